@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +29,10 @@ type BackupPlan struct {
 	Dir      string        // an existing directory; empty for no backups
 	Interval time.Duration // between two backups, at least 1 s
 	Keep     int           // how many of the newest to keep
+
+	// Copy puts a backup somewhere else. If it is set, a backup counts only once Copy has succeeded.
+	// It may be called several times for one file.
+	Copy func(ctx context.Context, file string) error
 }
 
 func (p BackupPlan) validate() error {
@@ -48,8 +54,9 @@ func (p BackupPlan) validate() error {
 
 // BackupStatus is the state of a node's own backups.
 type BackupStatus struct {
-	Last     time.Time // wall clock of the newest backup; zero before the first of this process
-	Revision uint64    // of the newest backup
+	Interval time.Duration
+	Last     time.Time // when the newest backup that counts was made; zero if there is none
+	Revision uint64    // of that backup
 	Bytes    int64     // of its file
 	Failures uint64    // since the process started
 	Failed   string    // why the last attempt failed; empty if it did not
@@ -63,38 +70,105 @@ type backups struct {
 	wall   func() time.Time
 	log    hclog.Logger
 	status atomic.Pointer[BackupStatus]
+
+	// Owned by the goroutine of run.
+	newest  backupFile // zero if there is none
+	counted bool       // newest is in the status
 }
+
+// backupFile is a backup that was verified and is on disk.
+type backupFile struct {
+	path     string
+	made     time.Time
+	revision uint64
+	bytes    int64
+}
+
+// backupTime is the layout of the time in the name of a backup.
+const backupTime = "20060102T150405.000Z"
 
 func newBackups(plan BackupPlan, node string, state func() *fsm.State, wall func() time.Time, log hclog.Logger) *backups {
 	b := &backups{plan: plan, node: node, state: state, wall: wall, log: log}
-	b.status.Store(&BackupStatus{})
+	b.status.Store(&BackupStatus{Interval: plan.Interval})
 	return b
 }
 
-// run makes a backup whenever the newest file in the directory is older than the interval. So a
-// restart of the node changes nothing.
+// run makes a backup whenever the newest one is older than the interval. It begins with the files in
+// the directory, so a restart of the node does not change the schedule.
 func (b *backups) run(ctx context.Context) {
-	tick := time.NewTicker(min(max(b.plan.Interval/10, 100*time.Millisecond), time.Minute))
-	defer tick.Stop()
+	b.newest = b.findNewest()
 	for {
+		pause := min(max(b.plan.Interval/10, 100*time.Millisecond), time.Minute)
+		if state := b.state(); state.ClusterID() != "" {
+			b.step(ctx, state)
+		} else {
+			pause = min(pause, time.Second) // the node is still starting
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
-		}
-		if state := b.state(); state.ClusterID() != "" && b.due() {
-			b.save(state)
+		case <-time.After(pause):
 		}
 	}
 }
 
-func (b *backups) due() bool {
-	files, err := b.files()
-	if err != nil || len(files) == 0 {
-		return true // the first backup, or an attempt that reports what is wrong
+// step makes a backup if one is due, and copies the newest one unless that was done.
+func (b *backups) step(ctx context.Context, state *fsm.State) {
+	due := b.wall().Sub(b.newest.made).Abs() >= b.plan.Interval // Abs, because the clock may have been set back
+	if !due && b.counted {
+		return
 	}
-	newest, err := os.Stat(files[len(files)-1])
-	return err != nil || b.wall().Sub(newest.ModTime()) >= b.plan.Interval
+	var err error
+	if due {
+		err = b.save(state)
+	}
+	next := *b.status.Load()
+	if b.newest.path != "" && !b.counted {
+		failed := b.copyNewest(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if b.counted = failed == nil; b.counted {
+			next.Last, next.Revision, next.Bytes = b.newest.made, b.newest.revision, b.newest.bytes
+		}
+		err = errors.Join(err, failed)
+	}
+	next.Failed = ""
+	if err != nil {
+		next.Failures++
+		next.Failed = err.Error()
+		b.log.Error("backup failed", "error", err)
+	}
+	b.status.Store(&next)
+}
+
+// copyNewest gives up after one interval, so that a copy that hangs does not stop the backups.
+func (b *backups) copyNewest(ctx context.Context) error {
+	if b.plan.Copy == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(b.plan.Interval, time.Minute))
+	defer cancel()
+	return b.plan.Copy(ctx, b.newest.path)
+}
+
+// findNewest returns the newest backup in the directory. It returns none after an error, because the
+// attempt to make one will say what is wrong.
+func (b *backups) findNewest() backupFile {
+	files, _ := b.files()
+	if len(files) == 0 {
+		return backupFile{}
+	}
+	path := files[len(files)-1]
+	name := strings.TrimPrefix(filepath.Base(path), "fencekv-"+b.node+"-")
+	at, number, _ := strings.Cut(strings.TrimSuffix(name, ".fksnap"), "-r")
+	made, badTime := time.Parse(backupTime, at)
+	revision, badNumber := strconv.ParseUint(number, 10, 64)
+	info, err := os.Stat(path)
+	if errors.Join(badTime, badNumber, err) != nil {
+		return backupFile{}
+	}
+	return backupFile{path, made, revision, info.Size()}
 }
 
 // files returns this node's backups, the oldest first. The names sort by time, which follows the
@@ -107,28 +181,23 @@ func (b *backups) files() ([]string, error) {
 	return files, err
 }
 
-func (b *backups) save(state *fsm.State) {
-	next := *b.status.Load()
+func (b *backups) save(state *fsm.State) error {
 	now := b.wall().UTC()
-	name := fmt.Sprintf("fencekv-%s-%s-r%d.fksnap", b.node, now.Format("20060102T150405.000Z"), state.Revision())
-	info, err := saveBackup(filepath.Join(b.plan.Dir, name), state)
-	if err == nil {
-		next.Last, next.Revision, next.Bytes, next.Failed = now, info.Revision, info.Bytes, ""
-		err = b.removeOld()
-	}
+	path := filepath.Join(b.plan.Dir, fmt.Sprintf("fencekv-%s-%s-r%d.fksnap", b.node, now.Format(backupTime), state.Revision()))
+	info, err := saveBackup(path, state)
 	if err != nil {
-		next.Failures++
-		next.Failed = err.Error()
-		b.log.Error("backup", "error", err)
-	} else {
-		b.log.Info("backup", "file", name, "bytes", info.Bytes)
+		return err
 	}
-	b.status.Store(&next)
+	b.newest, b.counted = backupFile{path, now, info.Revision, info.Bytes}, false
+	b.log.Info("backup", "file", path, "bytes", info.Bytes)
+	return b.removeOld()
 }
 
+// removeOld never removes the backup that was made last, even if others have later times in their names.
 func (b *backups) removeOld() error {
 	files, err := b.files()
-	for _, path := range files[:max(0, len(files)-b.plan.Keep)] {
+	files = slices.DeleteFunc(files, func(path string) bool { return path == b.newest.path })
+	for _, path := range files[:max(0, len(files)+1-b.plan.Keep)] {
 		err = errors.Join(err, os.Remove(path))
 	}
 	return err

@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -34,12 +37,9 @@ func TestBackups(t *testing.T) {
 	}
 	state := fsm.New()
 	for i := range uint64(6) {
-		if !b.due() {
-			t.Fatalf("no backup is due at %d", i)
-		}
 		command := fsm.NewCommand(fsm.Request{ID: "r" + string(rune('a'+i))}, &fsm.Put{Key: "k", Value: []byte("v")})
 		state, _ = state.Apply(fsm.Position{Index: i + 1, Term: 1}, command)
-		b.save(state)
+		b.step(t.Context(), state)
 		own, err := b.files()
 		if err != nil || len(own) != int(min(i+1, 3)) {
 			t.Fatalf("after %d backups there are %q, %v", i+1, own, err)
@@ -54,11 +54,9 @@ func TestBackups(t *testing.T) {
 		if s := b.status.Load(); err != nil || info.Revision != i+1 || s.Revision != i+1 || s.Bytes != info.Bytes || !s.Last.Equal(now) || s.Failed != "" {
 			t.Fatalf("%s contains %+v (%v), the status says %+v", newest, info, err, s)
 		}
-		if err := os.Chtimes(newest, now, now); err != nil {
-			t.Fatal(err)
-		}
-		if b.due() {
-			t.Fatal("another backup is due at once")
+		now = now.Add(time.Minute)
+		if b.step(t.Context(), state); b.newest.path != newest {
+			t.Fatal("another backup was made after a minute")
 		}
 		now = now.Add(time.Hour)
 	}
@@ -74,11 +72,57 @@ func TestBackups(t *testing.T) {
 
 	last := b.status.Load().Last
 	b.plan.Dir = filepath.Join(dir, "gone")
-	b.save(state)
+	b.step(t.Context(), state)
 	if s := b.status.Load(); s.Failures != 1 || !strings.Contains(s.Failed, "gone") || !s.Last.Equal(last) {
 		t.Fatalf("after a failure the status says %+v", s)
 	}
 	if err := b.plan.validate(); err == nil {
 		t.Fatal("a plan for a missing directory was accepted")
+	}
+}
+
+// If this fails, the alert stays quiet although no backup has left the machine, or fires after each restart.
+func TestBackupCountsWhenCopied(t *testing.T) {
+	start := time.Now().Truncate(time.Second)
+	now := start
+	var failure error
+	copies := 0
+	plan := BackupPlan{Dir: t.TempDir(), Interval: time.Hour, Keep: 1, Copy: func(_ context.Context, file string) error {
+		copies++
+		_, err := os.Stat(file)
+		return errors.Join(err, failure)
+	}}
+	var b *backups
+	restart := func() {
+		b = newBackups(plan, "n1", nil, func() time.Time { return now }, hclog.NewNullLogger())
+		b.newest = b.findNewest()
+	}
+	type result struct {
+		Last   time.Time
+		Failed string
+		Copies int
+	}
+	restart()
+	for _, step := range []struct {
+		name   string
+		minute time.Duration
+		before func()
+		want   result
+	}{
+		{"the first backup", 0, func() {}, result{start, "", 1}},
+		{"a restart", 1, restart, result{start, "", 1}},
+		{"the file was moved away", 2, func() { os.Remove(b.newest.path) }, result{start, "", 0}},
+		{"the copy fails", 60, func() { failure = errors.New("no route") }, result{start, "no route", 1}},
+		{"a restart while it fails", 61, restart, result{time.Time{}, "no route", 1}},
+		{"it works again", 62, func() { failure = nil }, result{start.Add(time.Hour), "", 1}},
+		{"the clock was set back", -60, func() {}, result{start.Add(-time.Hour), "", 1}},
+	} {
+		now, copies = start.Add(step.minute*time.Minute), 0
+		step.before()
+		b.step(t.Context(), fsm.New())
+		s := b.status.Load()
+		if diff := cmp.Diff(step.want, result{s.Last, s.Failed, copies}); diff != "" {
+			t.Fatalf("%s (-want +got):\n%s", step.name, diff)
+		}
 	}
 }

@@ -98,6 +98,11 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 		}
 		return secret.Text, (*certs.Pin)(ca), err
 	}
+	if cfg.backupCommand != "" {
+		o.Backups.Copy = func(ctx context.Context, file string) error {
+			return runBackupCommand(ctx, cfg.backupCommand, file, logger)
+		}
+	}
 	var adminSecret func() (wire.Secret, error)
 	if cfg.secret != "" {
 		adminSecret = func() (wire.Secret, error) { return readSecret("--admin-secret-file", cfg.secret) }

@@ -22,23 +22,24 @@ import (
 
 // serveConfig is the configuration of `fencekv serve`.
 type serveConfig struct {
-	node     cluster.Config
-	file     string // YAML file with more settings
-	http     string // host:port to listen on
-	most     int    // connections to http
-	mostFrom int    // connections to http from one address
-	tls      certs.Files
-	tlsCA    string        // file; empty for the CAs of the system
-	nodeTLS  certs.Files   // between nodes
-	insecure bool          // serve a network without TLS or access control
-	revoked  time.Duration // for which credentials count without a leader
-	secret   string        // file with the first secret of a new cluster; empty to make one
-	joinFile string        // file with the secret with which the node joins
-	joinText string        // that secret itself, from the environment
-	pprof    string        // loopback host:port to listen on; empty for none
-	logLevel string
-	logJSON  bool
-	auditLog string // file; - for stdout; empty for none
+	node          cluster.Config
+	file          string // YAML file with more settings
+	http          string // host:port to listen on
+	most          int    // connections to http
+	mostFrom      int    // connections to http from one address
+	tls           certs.Files
+	tlsCA         string        // file; empty for the CAs of the system
+	nodeTLS       certs.Files   // between nodes
+	insecure      bool          // serve a network without TLS or access control
+	revoked       time.Duration // for which credentials count without a leader
+	secret        string        // file with the first secret of a new cluster; empty to make one
+	joinFile      string        // file with the secret with which the node joins
+	joinText      string        // that secret itself, from the environment
+	pprof         string        // loopback host:port to listen on; empty for none
+	backupCommand string        // runs after each backup; empty for none
+	logLevel      string
+	logJSON       bool
+	auditLog      string // file; - for stdout; empty for none
 }
 
 // leastMaxSize is the smallest --max-size: room for a few of the largest values with their history.
@@ -77,6 +78,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.node.Backups.Dir, "backup-dir", "", "`directory` for automatic backups; none if empty")
 	f.DurationVar(&c.node.Backups.Interval, "backup-interval", node.Backups.Interval, "time between automatic backups, at least 1s")
 	f.IntVar(&c.node.Backups.Keep, "backup-keep", node.Backups.Keep, "`number` of automatic backups to keep")
+	f.StringVar(&c.backupCommand, "backup-command", "", "shell `command` that copies each automatic backup elsewhere; {} stands for the file")
 	standard, settings := fsm.DefaultSettings(), &c.node.Settings
 	retention := time.Duration(standard.RequestRetentionMs) * time.Millisecond
 	f.Func("request-retention", fmt.Sprintf("`duration` for which answers stay recorded (cluster-wide, default %s)", retention), c.setting(&settings.RequestRetentionMs, parseMilliseconds))
@@ -156,6 +158,9 @@ func (c *serveConfig) validate() error {
 		return fmt.Errorf("--log-level %q must be trace, debug, info, warn, error or off", c.logLevel)
 	case len(n.Expect) > 0 && n.Join != "":
 		return errors.New("--peers founds a cluster and --join joins an existing one; give only one of them")
+	}
+	if err := c.validateBackupCommand(); err != nil {
+		return err
 	}
 	if err := c.validatePeers(); err != nil {
 		return err

@@ -139,6 +139,8 @@ func TestServeConfigRefusals(t *testing.T) {
 		args    []string
 		words   []string
 	}{
+		"nothing to copy":      {file: "backup-command: cp {} x", words: []string{"--backup-dir"}},
+		"no shell command":     {args: []string{"--backup-dir", ".", "--backup-command", "cp '"}, words: []string{"--backup-command"}},
 		"unknown key":          {file: "hisory: 3", words: []string{"hisory"}},
 		"config within config": {file: "config: x", words: []string{"config"}},
 		"broken file":          {file: "a: [", words: []string{"--config"}},

@@ -65,11 +65,12 @@ type ShortStatus struct {
 
 // Backup describes the backups that a node makes on its own.
 type Backup struct {
-	LastAt   string `json:"lastAt,omitempty"` // latest success since the node started
-	Revision uint64 `json:"revision,omitempty"`
-	Bytes    int64  `json:"bytes,omitempty"`
-	Failures uint64 `json:"failures"`
-	Failed   string `json:"failed,omitempty"` // why the latest attempt failed
+	IntervalMs int64  `json:"intervalMs"`
+	LastAt     string `json:"lastAt,omitempty"` // of the newest backup that was verified, and copied if there is a --backup-command
+	Revision   uint64 `json:"revision,omitempty"`
+	Bytes      int64  `json:"bytes,omitempty"`
+	Failures   uint64 `json:"failures"`
+	Failed     string `json:"failed,omitempty"` // why the latest attempt failed
 }
 
 // Counts say how much is in the store.
