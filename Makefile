@@ -8,7 +8,7 @@ export CGO_ENABLED ?= 0
 # go.mod names a version of Go without known vulnerabilities. Some installations don't download it unless told.
 export GOTOOLCHAIN ?= auto
 
-.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-growth bench-endurance clean
+.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-growth bench-endurance clean
 
 build: ## the binary, static, in bin/
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
@@ -28,6 +28,7 @@ check: ## format, vet, static analysis, module file, other platforms, known vuln
 	@unformatted=$$($(GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
 	$(GO) vet ./...
 	cd test/bench && $(GO) vet ./...
+	cd test/deploy && $(GO) vet ./...
 	cd test/sql && $(GO) vet ./...
 	cd test/yaml && $(GO) vet ./...
 	cd conformance && $(GO) vet ./...
@@ -57,6 +58,9 @@ access-checks: ## 100,000 requests against the rules, 1,000 sequences against tw
 
 test-durability: ## restores, members, disks, flipped bits; prints what was checked. ROUNDS=10 does each drill ten times; root for all of it
 	$(GO) test ./test/durability -count=1 -v -timeout 90m -args -rounds $(or $(ROUNDS),10)
+
+test-deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
+	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
 
 test-sql: ## fencesql on SQLite, and on PostgreSQL and MariaDB where they are installed
 	cd test/sql && $(GO) test -count=1 ./...

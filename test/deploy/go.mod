@@ -1,0 +1,3 @@
+module github.com/fencekv/fencekv/test/deploy
+
+go 1.26.0
