@@ -68,6 +68,7 @@ func (a *answerer) refuseLater(w http.ResponseWriter, r *http.Request, err error
 // returns the problem to answer with.
 func (a *answerer) sendDecision(w http.ResponseWriter, c *call, d *fsm.Decision) error {
 	a.metrics.countDecision(d)
+	logLateWrite(a.log, c, d)
 	if d.IssuedFor != "" { // the state is not asked for after every write, because that slows down the next one
 		state, _ := a.node.Stale()
 		hideForeign(d, state, c.who)

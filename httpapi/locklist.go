@@ -12,13 +12,16 @@ import (
 // maxRefusals limits the refusals shown with one lock.
 const maxRefusals = 20
 
+// lockReader answers questions about locks.
+type lockReader struct{ states stateReader }
+
 // getLock describes the lock of one resource, with its queue and its latest refusals.
-func (h *Handler) getLock(w http.ResponseWriter, c *call) error {
+func (r lockReader) getLock(w http.ResponseWriter, c *call) error {
 	resource, err := c.resource()
 	if err != nil {
 		return err
 	}
-	state, read, err := h.states.read(w, c)
+	state, read, err := r.states.read(w, c)
 	if err != nil {
 		return err
 	}
@@ -45,9 +48,24 @@ func (h *Handler) getLock(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
+// getFenced tells a writer whether a key needs a token. Trying a write would tell it the same, but
+// would leave a refusal in the evidence and the metrics.
+func (r lockReader) getFenced(w http.ResponseWriter, c *call) error {
+	key, err := c.key()
+	if err != nil {
+		return err
+	}
+	state, read, err := r.states.read(w, c)
+	if err != nil {
+		return err
+	}
+	sendOK(w, &wire.Fenced{Fenced: state.NeedsToken(key), Read: read})
+	return nil
+}
+
 // listLocks returns a page of the locks that are held under a prefix. With ?all it also
 // returns the other resources that refuse writes without a token.
-func (h *Handler) listLocks(w http.ResponseWriter, c *call) error {
+func (r lockReader) listLocks(w http.ResponseWriter, c *call) error {
 	prefix, after, limit, err := c.queryPage()
 	if err != nil {
 		return err
@@ -56,7 +74,7 @@ func (h *Handler) listLocks(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	state, read, err := h.states.read(w, c)
+	state, read, err := r.states.read(w, c)
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ func (h *Handler) router() http.Handler {
 	fenced := append(slices.Clone(identified), wire.HeaderToken)
 	write := append(slices.Clone(fenced), wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch)
 	consistency := "consistency"
+	locks := lockReader{h.states}
 
 	h.route(m, wire.RouteKV, endpoint{"GET", []string{"prefix", "limit", "after", "values", "revision", consistency}, nil, onPrefix(fsm.RightRead), h.listKeys})
 	h.route(m, wire.RouteKV+"/{arg:.*}",
@@ -54,8 +55,9 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteRequire+"{arg:.*}", endpoint{"POST", nil, identified, onResource(fsm.RightAdmin), h.withoutBody(require)})
 	h.route(m, wire.RouteTouch+"{arg:.*}", endpoint{"POST", nil, fenced, onResource(fsm.RightLock), h.withoutBody(touch)})
 	h.route(m, wire.RoutePoints+"{arg:.*}", endpoint{"PUT", nil, fenced, onPoint(fsm.RightLock), h.reportPoint})
-	h.route(m, wire.RouteLocks, endpoint{"GET", []string{"prefix", "limit", "after", "all", consistency}, nil, onPrefix(fsm.RightRead), h.listLocks})
-	h.route(m, wire.RouteLocks+"/{arg:.*}", endpoint{"GET", []string{consistency}, nil, onResource(fsm.RightRead), h.getLock})
+	h.route(m, wire.RouteLocks, endpoint{"GET", []string{"prefix", "limit", "after", "all", consistency}, nil, onPrefix(fsm.RightRead), locks.listLocks})
+	h.route(m, wire.RouteLocks+"/{arg:.*}", endpoint{"GET", []string{consistency}, nil, onResource(fsm.RightRead), locks.getLock})
+	h.route(m, wire.RouteFenced+"{arg:.*}", endpoint{"GET", []string{consistency}, nil, onKey(fsm.RightWrite), locks.getFenced})
 
 	h.route(m, wire.RouteRequests+"{arg:.*}", endpoint{"GET", []string{"id", consistency}, nil, onResource(fsm.RightRead), h.getRequest})
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.sealRequest})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -97,9 +98,11 @@ func (a *app) write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 	if err := f.apply(cmd, &op, token); err != nil {
 		return err
 	}
-	answered, err := c.do(cmd.Context(), op)
-	if p, ok := errors.AsType[*refusal](err); ok && p.Code == wire.CodeTokenRequired && token == 0 && !f.noLock {
-		answered, err = a.writeLocked(cmd.Context(), c, key, op, f.wait)
+	var answered *client.Answer
+	if token != 0 || f.noLock {
+		answered, err = c.do(cmd.Context(), op)
+	} else {
+		answered, err = a.writeWithoutToken(cmd.Context(), c, key, op, f.wait)
 	}
 	if err != nil {
 		return err
@@ -116,9 +119,27 @@ func (a *app) write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 	})
 }
 
-// writeLocked takes the lock of key and sends op again with its token. It can use the same request
-// ID, because the store does not record a refusal for a missing token.
-func (a *app) writeLocked(ctx context.Context, c *caller, key string, op client.Call, wait time.Duration) (answered *client.Answer, err error) {
+// writeWithoutToken sends op, under the lock of key if the key is fenced. It asks first, because
+// operators alert on refused writes.
+func (a *app) writeWithoutToken(ctx context.Context, c *caller, key string, op client.Call, wait time.Duration) (*client.Answer, error) {
+	answered, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)})
+	if problem, ok := errors.AsType[*wire.Problem](err); ok {
+		return nil, &refusal{Problem: problem, write: true}
+	} else if err != nil {
+		return nil, err
+	}
+	var found wire.Fenced
+	if err := json.Unmarshal(answered.Body, &found); err != nil {
+		return nil, fmt.Errorf("ask whether %s is fenced: %w", printable(key), err)
+	}
+	if !found.Fenced {
+		answered, err = c.do(ctx, op)
+		if p, ok := errors.AsType[*refusal](err); !ok || p.Code != wire.CodeTokenRequired {
+			return answered, err
+		}
+		// Somebody has locked the key since. The request ID is still unused, because the store does
+		// not record this refusal.
+	}
 	err = a.locked(ctx, c, key, wait, func(lease *client.Lease) (err error) {
 		op.Header.Set(wire.HeaderToken, wire.FormatNumber(lease.Token()))
 		answered, err = c.do(ctx, op)

@@ -117,3 +117,9 @@ type Locks struct {
 	Next  string `json:"next,omitempty"`
 	Read
 }
+
+// Fenced answers GET /v1/fenced/{key}.
+type Fenced struct {
+	Fenced bool `json:"fenced"` // a write to the key needs a token
+	Read
+}

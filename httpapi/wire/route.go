@@ -18,6 +18,7 @@ const (
 	RouteTouch     = "/v1/touch/"
 	RoutePoints    = "/v1/points/"
 	RouteLocks     = "/v1/locks"
+	RouteFenced    = "/v1/fenced/"
 	RouteRequests  = "/v1/requests/"
 	RouteSeal      = "/v1/seal/"
 	RouteDecisions = "/v1/decisions"
