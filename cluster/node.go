@@ -27,6 +27,7 @@ type Node struct {
 	peers     *peers
 	store     *store
 	formation *formation
+	metrics   *metrics
 
 	// What the node does for its callers.
 	succession *succession
@@ -62,6 +63,7 @@ func newNode(cfg Config) *Node {
 	peers := newPeers(members, transport.NewPeers(cfg.Port, dialLimit), cfg.Stores.Stable, log, n.fail)
 	store := newStore(n.fail)
 	n.members, n.peers, n.store = members, peers, store
+	n.metrics = newMetrics(members)
 
 	absent := &absentCallers{}
 	n.succession = &succession{members: members, rtt: cfg.RTT}
@@ -71,7 +73,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.proposer = &proposer{
 		life: life, members: members, peers: peers, store: store,
-		disk: n.disk, absent: absent, succession: n.succession,
+		disk: n.disk, absent: absent, succession: n.succession, durations: n.metrics.proposals,
 		wall: cfg.Wall, log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
 	}
 	n.reader = &reader{
@@ -113,6 +115,7 @@ func newNode(cfg Config) *Node {
 	n.voterURLs = &voterURLs{life: life, members: members, store: store, greet: cfg.Greet}
 	if cfg.Backups.Dir != "" {
 		n.backups = newBackups(cfg.Backups, self.Name, store.state, cfg.Wall, log)
+		n.metrics.gauge("fencekv_backup_interval_seconds", "Time between two backups (--backup-interval).", cfg.Backups.Interval.Seconds)
 	}
 	return n
 }

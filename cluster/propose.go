@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -33,6 +34,7 @@ type proposer struct {
 	succession *succession
 	wall       func() time.Time
 	log        hclog.Logger
+	durations  prometheus.Histogram
 
 	queue *proposalQueue
 }
@@ -74,6 +76,7 @@ func (p *proposer) commit(ctx context.Context, patience time.Duration, c *fsm.Co
 	if err := p.queue.add(waiting, keepsLock(c.Op)); err != nil {
 		return fsm.Decision{}, err
 	}
+	defer observeSince(p.durations, time.Now())
 	return p.await(ctx, patience, waiting)
 }
 

@@ -77,13 +77,15 @@ func (n *Node) startRaft() error {
 		return err
 	}
 	watch := n.cfg.Stores.Watch
-	machine := watchedStore{n.store, watch}
+	machine := measuredStore{watchedStore{n.store, watch}, n.members, n.metrics}
+	entries := measuredLog{n.cfg.Stores.Log, n.metrics.logWrites}
 	checked := checkedTransport{n.transport, n.cfg.Stores.Log, n.members, n.peers, n.life.down, watch, n.log, make(chan raft.RPC)}
-	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, n.cfg.Stores.Log, n.cfg.Stores.Stable, n.cfg.Stores.Snapshots, checked)
+	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, n.cfg.Stores.Stable, n.cfg.Stores.Snapshots, measuredTransport{checked, n.metrics.lag})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		n.metrics.observeRaft(o)
 		switch seen := o.Data.(type) {
 		case raft.RaftState:
 			// Nobody could see this by asking for Raft's state, which may say Shutdown only

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -43,6 +44,9 @@ func (n *Node) Status() Status {
 	}
 	return s
 }
+
+// Metrics returns what the node measures, for a Prometheus registry.
+func (n *Node) Metrics() []prometheus.Collector { return n.metrics.all }
 
 // IsLeader reports whether this node may propose.
 func (n *Node) IsLeader() bool { return n.members.leads() }

@@ -165,6 +165,7 @@ func (d *draft) grantLock(w *Waiter, continuity bool) Decision {
 	}
 	d.s.token++
 	token, revision := d.s.token, d.nextRevision()
+	d.activity.TokensIssued++
 	next.Issued = token
 	next.Tokens = append(next.validTokens(d.s.clockMs), IssuedToken{
 		Token: token, Holder: w.Holder, Principal: w.Principal, Delegates: w.Delegates,

@@ -8,6 +8,16 @@ type draft struct {
 
 	changes []Change // see Batch.Changes
 	ended   []Wait   // see Batch.EndedWaits
+
+	activity Activity
+}
+
+// Activity counts what a Batch has done since Begin. It is only for metrics. It is not part of the
+// state, and differs between replicas.
+type Activity struct {
+	TokensIssued   uint64
+	TokensEnforced uint64 // times that a maxToken rose
+	LeasesExpired  uint64
 }
 
 func (d *draft) nextRevision() uint64 {
@@ -61,6 +71,9 @@ func (d *draft) setEntry(e *Entry) {
 // setFence replaces the fence of a resource.
 func (d *draft) setFence(f *Fence) {
 	old := d.s.putFence(f)
+	if f.MaxToken > 0 && (old == nil || old.MaxToken < f.MaxToken) {
+		d.activity.TokensEnforced++
+	}
 	if was, is := old.leaseEnd(), f.leaseEnd(); was != is {
 		if was != 0 {
 			d.s.deadlines.Delete(deadline{atMs: was, resource: f.Resource})

@@ -94,6 +94,7 @@ func (op *Release) apply(b *Batch) Decision {
 // leaseIsOver ends a lease whose time is over. Its token stays valid until somebody else takes
 // the lock, because so far the holder is only slow.
 func (d *draft) leaseIsOver(resource string) {
+	d.activity.LeasesExpired++
 	d.endLease(resource)
 	d.serveQueues(resource)
 }

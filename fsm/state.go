@@ -88,6 +88,7 @@ type Head struct {
 	ClusterID string
 	Access    *Access // see AccessOf
 	Schemas   bool    // whether the store has any schema
+	Activity  Activity
 
 	members *btree.Map[string, *Member]
 }

@@ -67,7 +67,6 @@ func (a *answerer) refuseLater(w http.ResponseWriter, r *http.Request, err error
 // sendDecision answers with a decision of the store. If the store refused the operation, it
 // returns the problem to answer with.
 func (a *answerer) sendDecision(w http.ResponseWriter, c *call, d *fsm.Decision) error {
-	a.metrics.countDecision(d)
 	logLateWrite(a.log, c, d)
 	if d.IssuedFor != "" { // the state is not asked for after every write, because that slows down the next one
 		state, _ := a.node.Stale()
@@ -86,6 +85,7 @@ func (a *answerer) sendDecision(w http.ResponseWriter, c *call, d *fsm.Decision)
 	case d.Outcome == fsm.OutcomeApplied:
 		header[wire.HeaderOutcome] = outcomes[wire.Applied]
 	case replayed:
+		a.metrics.replays.Inc()
 		header[wire.HeaderOutcome] = outcomes[wire.Replayed]
 	case d.Horizon != 0: // an earlier copy of the request may have taken effect
 		header[wire.HeaderOutcome] = outcomes[wire.Unknown]
@@ -162,7 +162,7 @@ func (a *answerer) sendProblem(w http.ResponseWriter, r *http.Request, err error
 	p := asProblem(err)
 	body := a.problemBody(p)
 	info, _ := wire.Lookup(p.code)
-	a.metrics.problems.WithLabelValues(string(info.Code)).Inc()
+	a.metrics.countProblem(r, p, info)
 	switch {
 	case info.Status == http.StatusInternalServerError:
 		a.log.Error("request failed", "method", r.Method, "path", truncate(r.URL.Path), "error", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
@@ -43,6 +44,7 @@ type Node interface {
 	Forecast(ctx context.Context, image io.Reader, o cluster.RestoreOrder) (*fsm.Restoration, error)
 	Hello() cluster.Hello
 	BackupStatus() *cluster.BackupStatus
+	Metrics() []prometheus.Collector
 }
 
 var _ Node = (*cluster.Node)(nil)

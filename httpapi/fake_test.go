@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
@@ -66,6 +68,8 @@ func newFakeNode(name, url string) *fakeNode {
 	n.keep(0)
 	return n
 }
+
+func (*fakeNode) Metrics() []prometheus.Collector { return nil }
 
 func (n *fakeNode) Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
 	if err := fsm.Validate(c); err != nil {

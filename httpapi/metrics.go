@@ -2,19 +2,24 @@ package httpapi
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // metrics are the numbers that Prometheus reads from a node. The code that answers requests
 // updates the counters. The gauges are read from the node for each scrape.
 type metrics struct {
 	registry  *prometheus.Registry
-	decisions *prometheus.CounterVec
+	requests  *prometheus.HistogramVec
+	refusals  *prometheus.CounterVec
+	replays   prometheus.Counter
 	problems  *prometheus.CounterVec
 	watchEnds *prometheus.CounterVec
 	scrape    http.Handler
@@ -25,9 +30,16 @@ type metrics struct {
 func newMetrics(cfg *Config, limits *limits) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
-		decisions: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "fencekv_decisions_total", Help: "Decisions of the store that this node sent to callers.",
-		}, []string{"op", "outcome", "code"}),
+		requests: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "fencekv_request_duration_seconds", Help: "Time to answer a client. Watches, long polls and acquires that may wait are left out.",
+			Buckets: cluster.LatencyBuckets(),
+		}, []string{"method", "route"}),
+		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "fencekv_refusals_total", Help: "Changes that were refused. Only one node counts each refusal.",
+		}, []string{"code"}),
+		replays: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "fencekv_replays_total", Help: "Resent requests that got their first answer again.",
+		}),
 		problems: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_problems_total", Help: "Answers that report a problem.",
 		}, []string{"code"}),
@@ -38,6 +50,14 @@ func newMetrics(cfg *Config, limits *limits) *metrics {
 			Name: "fencekv_watch_events_total", Help: "Events with changes sent to watches.",
 		}),
 	}
+	// Prometheus sees no increase in a series that begins at 1.
+	for _, info := range wire.Codes() {
+		m.problems.WithLabelValues(string(info.Code))
+		if isRefusal(info) {
+			m.refusals.WithLabelValues(string(info.Code))
+		}
+	}
+	m.registry.MustRegister(cfg.Node.Metrics()...)
 	dropped := prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "fencekv_log_lines_dropped_total", Help: "Log lines that were dropped because nothing read the log.",
 	}, func() float64 { return float64(cfg.DroppedLogLines()) })
@@ -47,7 +67,7 @@ func newMetrics(cfg *Config, limits *limits) *metrics {
 		}, func() float64 { return float64(cfg.AuditLog.Dropped()) }))
 	}
 	m.registry.MustRegister(
-		limits.quotas.refusals, m.decisions, m.problems, m.watchEnds, m.watchEvents, dropped, nodeCollector{cfg.Node, limits},
+		limits.quotas.refusals, m.requests, m.refusals, m.replays, m.problems, m.watchEnds, m.watchEvents, dropped, nodeCollector{cfg.Node, limits},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -63,8 +83,31 @@ func newMetrics(cfg *Config, limits *limits) *metrics {
 	return m
 }
 
-func (m *metrics) countDecision(d *fsm.Decision) {
-	m.decisions.WithLabelValues(d.Op.String(), d.Outcome.String(), string(d.Code)).Inc()
+// observeRequest measures a call, unless the caller asked to wait or another node measures it.
+func (m *metrics) observeRequest(c *call, method, route string, start time.Time) {
+	if c.waiting == nil && forwardedBy(c.Request) == "" {
+		m.requests.WithLabelValues(method, route).Observe(time.Since(start).Seconds())
+	}
+}
+
+// countProblem counts an answer that reports a problem. It is also a refusal if the caller wanted a
+// change and did not get it. That leaves out reads, dry runs, and resends of a write that took effect.
+func (m *metrics) countProblem(r *http.Request, p *problem, info wire.CodeInfo) {
+	m.problems.WithLabelValues(string(info.Code)).Inc()
+	if isRefusal(info) && mutates(r.Method) && !isDryRun(r) && p.facts.Applied == nil {
+		m.refusals.WithLabelValues(string(info.Code)).Inc()
+	}
+}
+
+// isRefusal reports whether a code means that a rule or limit forbids a request. The other codes
+// mean that the cluster failed to decide.
+func isRefusal(info wire.CodeInfo) bool {
+	return info.Status < http.StatusInternalServerError || info.Code == wire.CodeStorageLow
+}
+
+func isDryRun(r *http.Request) bool {
+	query := r.URL.Query()
+	return query.Has("dry-run") && query.Get("dry-run") != "false"
 }
 
 func (h *Handler) getMetrics(w http.ResponseWriter, c *call) error {
@@ -109,7 +152,7 @@ func gauges() []gauge {
 		newGauge("keys", "Keys that exist.", func(s sample) float64 { return float64(s.counts.Keys) }),
 		newGauge("tombstones", "Deleted keys that are still known.", func(s sample) float64 { return float64(s.counts.Tombstones) }),
 		newGauge("fences", "Resources whose tokens are known.", func(s sample) float64 { return float64(s.counts.Fences) }),
-		newGauge("locks", "Locks held.", func(s sample) float64 { return float64(s.counts.Locks) }),
+		newGauge("locks", "Locks held. Each has one lease.", func(s sample) float64 { return float64(s.counts.Locks) }),
 		newGauge("locks_limit", "Most locks that can be held.", func(sample) float64 { return fsm.MaxLocks }),
 		newGauge("waiters", "Acquires in queues.", func(s sample) float64 { return float64(s.counts.Waiters) }),
 		newGauge("waiters_limit", "Most acquires that can be in queues.", func(sample) float64 { return fsm.MaxWaitersTotal }),
@@ -118,9 +161,6 @@ func gauges() []gauge {
 		newGauge("request_window_seconds", "How long a request record is kept at the current rate of writes.", func(s sample) float64 { return s.window }),
 		newGauge("size_bytes", "Size of the store, as limited by size_limit_bytes.", func(s sample) float64 { return float64(s.counts.Bytes) }),
 		newGauge("size_limit_bytes", "Size at which the store refuses writes that make it grow (--max-size). Raise it or delete keys before size_bytes reaches 80 % of it.", func(s sample) float64 { return float64(s.state.Settings().MaxSize) }),
-		newGauge("size_warning", "1 if size_bytes is above 80 % of size_limit_bytes.", func(s sample) float64 {
-			return map[bool]float64{true: 1}[s.counts.Bytes > s.state.Settings().MaxSize/5*4]
-		}),
 		newGauge("raft_term", "Raft term.", func(s sample) float64 { return float64(s.term) }),
 		newGauge("raft_applied_index", "Newest log entry applied here.", func(s sample) float64 { return float64(s.applied) }),
 		newGauge("raft_commit_index", "Newest log entry known to be committed.", func(s sample) float64 { return float64(s.commit) }),

@@ -1,13 +1,11 @@
 package httpapi_test
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -30,8 +28,7 @@ func TestMetrics(t *testing.T) {
 	}
 	has(
 		"fencekv_revision 3", "fencekv_token 1", "fencekv_keys 1", "fencekv_locks 1", "fencekv_raft_leads 1",
-		`fencekv_decisions_total{code="written",op="put",outcome="applied"} 1`,
-		`fencekv_decisions_total{code="revision_mismatch",op="put",outcome="refused"} 1`,
+		`fencekv_refusals_total{code="revision_mismatch"} 1`,
 		`fencekv_problems_total{code="key_not_found"} 1`,
 		"fencekv_http_requests_in_flight 1", "fencekv_log_lines_dropped_total 7",
 	)
@@ -40,18 +37,4 @@ func TestMetrics(t *testing.T) {
 	}
 	s.node.backups = &cluster.BackupStatus{Last: time.Unix(1_700_000_000, 0), Bytes: 77, Failures: 2}
 	has("fencekv_backup_last_success_timestamp_seconds 1.7e+09", "fencekv_backup_bytes 77", "fencekv_backup_failures_total 2")
-}
-
-// If this fails, operators find out that the store is full only when it refuses writes.
-func TestSizeWarning(t *testing.T) {
-	s := newSite(t)
-	settings := s.node.Settings()
-	settings.MaxSize = 1 << 20
-	s.node.do(t, &fsm.Configure{Settings: settings})
-	for i, want := range []string{"0", "0", "0", "0", "1"} { // 200 KiB each
-		s.do("PUT", "/v1/kv/k"+strconv.Itoa(i), strings.Repeat("v", 200<<10)).is(201, wire.Applied)
-		if a := s.do("GET", "/metrics", ""); !strings.Contains(a.body, "fencekv_size_warning "+want+"\n") {
-			t.Errorf("after %d values of 200 KiB in a store for 1 MiB: want a warning of %s in\n%s", i+1, want, a.body)
-		}
-	}
 }

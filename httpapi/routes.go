@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gorilla/mux"
 
@@ -101,11 +102,12 @@ func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
 			allow = append(allow, http.MethodHead)
 		}
 	}
+	route, _, _ := strings.Cut(path, "{")
 	m.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 		for i := range endpoints {
 			method := endpoints[i].method
 			if r.Method == method || r.Method == http.MethodHead && method == http.MethodGet {
-				h.serve(w, r, &endpoints[i])
+				h.serve(w, r, route, &endpoints[i])
 				return
 			}
 		}
@@ -115,9 +117,10 @@ func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
 }
 
 // serve checks what all endpoints have in common, and calls the handler of e.
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, e *endpoint) {
+func (h *Handler) serve(w http.ResponseWriter, r *http.Request, route string, e *endpoint) {
 	c := &call{Request: r, accepted: e.headers, limits: h.limits}
 	defer c.release()
+	start := time.Now()
 	err := c.parse(w, e)
 	if err == nil {
 		err = h.access.require(c)
@@ -141,6 +144,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, e *endpoint) {
 		}
 		h.answers.sendProblem(w, r, err)
 	}
+	h.metrics.observeRequest(c, e.method, route, start)
 	c.finish(w)
 }
 
