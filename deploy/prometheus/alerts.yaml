@@ -1,0 +1,221 @@
+# Alert rules for fencekv. docs/monitoring.md says how to set them up.
+#
+# The name of the scrape job must begin with "fencekv". The label "cluster" must be the same on all
+# nodes of a cluster, and differ between clusters.
+groups:
+  - name: fencekv
+    rules:
+      - alert: FencekvNoLeader
+        expr: |
+          count by (cluster) (up{job=~"fencekv.*"})
+          unless on (cluster) fencekv_has_leader == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes answers."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoLeader.md
+
+      - alert: FencekvNodeDown
+        expr: up{job=~"fencekv.*"} == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeDown.md
+
+      - alert: FencekvNodeCutOff
+        expr: |
+          fencekv_has_leader == 0
+          and on (cluster) fencekv_has_leader == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not hear the leader."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeCutOff.md
+
+      - alert: FencekvLeaderFlapping
+        expr: max by (cluster) (increase(fencekv_leader_changes_total[15m])) > 5
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} keeps changing its leader."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLeaderFlapping.md
+
+      - alert: FencekvNodeLagging
+        expr: |
+          fencekv_raft_applied_index
+          < on (cluster) group_left ()
+          max by (cluster) (fencekv_raft_applied_index offset 1m)
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is more than a minute behind."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeLagging.md
+
+      - alert: FencekvRequestsFailing
+        expr: |
+          sum by (cluster) (rate(fencekv_problems_total{
+            code=~"internal|no_leader|not_ready|outcome_unknown|overloaded"}[2m]))
+          > 0.05 * sum by (cluster) (rate(fencekv_request_duration_seconds_count[2m]))
+          > 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} fails more than 5 % of its requests."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvRequestsFailing.md
+
+      - alert: FencekvDiskSlow
+        expr: histogram_quantile(0.99, rate(fencekv_log_write_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskSlow.md
+
+      - alert: FencekvDiskFilling
+        expr: predict_linear(fencekv_storage_free_bytes[1h], 4 * 3600) < 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within four hours."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskFilling.md
+
+      - alert: FencekvDiskLow
+        expr: fencekv_storage_low == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvDiskLow.md
+
+      - alert: FencekvSnapshotsFailing
+        expr: increase(fencekv_snapshot_failures_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} failed to write a snapshot."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvSnapshotsFailing.md
+
+      - alert: FencekvBackupOld
+        expr: |
+          time() - fencekv_backup_last_success_timestamp_seconds
+          > 2 * fencekv_backup_interval_seconds
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has no recent backup."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvBackupOld.md
+
+      - alert: FencekvNoBackups
+        expr: |
+          count by (cluster) (fencekv_build_info)
+          unless on (cluster) fencekv_backup_interval_seconds
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} makes no backups."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoBackups.md
+
+      - alert: FencekvClockStepped
+        expr: increase(fencekv_clock_steps_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} has jumped."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvClockStepped.md
+
+      - alert: FencekvCertificateEnding
+        expr: fencekv_certificate_end_timestamp_seconds - time() < 30 * 86400 >= 3 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} ends within 30 days."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCertificateEnding.md
+
+      - alert: FencekvCertificateEnding
+        expr: fencekv_certificate_end_timestamp_seconds - time() < 3 * 86400
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} has less than three days left."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCertificateEnding.md
+
+      - alert: FencekvMixedVersions
+        expr: count by (cluster) (count by (cluster, version) (fencekv_build_info)) > 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} runs {{ $value }} versions of fencekv."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvMixedVersions.md
+
+      - alert: FencekvUnprotected
+        expr: fencekv_insecure == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} serves a network with --insecure-allow-plaintext."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvUnprotected.md
+
+      - alert: FencekvLateWrites
+        expr: |
+          sum by (cluster) (increase(fencekv_refusals_total{
+            code=~"stale_owner|token_retired|token_not_issued"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} refused a worker that no longer had its lock."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLateWrites.md
+
+      - alert: FencekvLimitNear
+        expr: |
+          label_replace(
+            max by (cluster) (fencekv_size_bytes / fencekv_size_limit_bytes) > 0.8,
+            "limit", "size", "", "")
+          or label_replace(
+            max by (cluster) (fencekv_locks / fencekv_locks_limit) > 0.8,
+            "limit", "locks", "", "")
+          or label_replace(
+            max by (cluster) (fencekv_waiters / fencekv_waiters_limit) > 0.8,
+            "limit", "waiters", "", "")
+          or label_replace(
+            max by (cluster) (fencekv_watchers / fencekv_watchers_limit) > 0.8,
+            "limit", "watchers", "", "")
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its limit on {{ $labels.limit }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLimitNear.md
+
+      - alert: FencekvRequestWindowShort
+        expr: min by (cluster) (fencekv_request_window_seconds) < 60
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} remembers requests for less than a minute."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvRequestWindowShort.md
+
+      - alert: FencekvLogLinesDropped
+        expr: |
+          increase(fencekv_log_lines_dropped_total[10m]) > 0
+          or increase(fencekv_audit_lines_dropped_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has dropped lines of its log or audit log."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLogLinesDropped.md
