@@ -189,7 +189,7 @@ func (c *Client) markSilent(endpoint string) {
 // there directly.
 func (c *Client) learnLeader(endpoint, leader string) {
 	to, err := wire.ParseEndpoint(leader)
-	if err != nil || !c.trustsLeader(to) {
+	if err != nil || !c.Trusts(to) {
 		return
 	}
 	c.mu.Lock()
@@ -200,19 +200,19 @@ func (c *Client) learnLeader(endpoint, leader string) {
 	}
 }
 
-// trustsLeader reports whether calls may go to a leader that a node has named. A node can name any
+// Trusts reports whether calls may go to an address that a node has named. A node can name any
 // address, and would so get the caller's credential and data sent there. There are two good signs:
 //
 //  1. The address is on a host that the caller has listed, with the same scheme.
-//  2. The leader must prove its name with a certificate of the caller's own CA. The CAs of the
+//  2. The server must prove its name with a certificate of the caller's own CA. The CAs of the
 //     system prove too little, because they give everybody a certificate.
-func (c *Client) trustsLeader(leader *url.URL) bool {
-	if leader.Scheme == "https" && c.cfg.TLS.CA != "" {
+func (c *Client) Trusts(address *url.URL) bool {
+	if address.Scheme == "https" && c.cfg.TLS.CA != "" {
 		return true
 	}
 	return slices.ContainsFunc(c.cfg.Endpoints, func(endpoint string) bool {
 		listed, err := wire.ParseEndpoint(endpoint)
-		return err == nil && listed.Scheme == leader.Scheme && strings.EqualFold(listed.Hostname(), leader.Hostname())
+		return err == nil && listed.Scheme == address.Scheme && strings.EqualFold(listed.Hostname(), address.Hostname())
 	})
 }
 

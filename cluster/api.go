@@ -67,6 +67,9 @@ type Status struct {
 	Leader       Peer          // zero if none is known
 	FreeSpace    uint64        // bytes free for the data directory; 0 if nobody watches them
 	StorageLow   bool          // they are below the low-water mark
+	StorageMark  uint64        // that mark, in bytes
+	RecentWrites LogWrites
+	ClockSteps   ClockSteps
 
 	// Since the process started.
 	AppliedBytes     int64 // of all log entries that the node has applied

@@ -123,11 +123,16 @@ func (s measuredStore) ApplyBatch(entries []*raft.Log) []any {
 type measuredLog struct {
 	raft.LogStore
 	writes prometheus.Histogram
+	recent *recentWrites
 }
 
 func (l measuredLog) StoreLogs(entries []*raft.Log) error {
-	defer observeSince(l.writes, time.Now())
-	return l.LogStore.StoreLogs(entries)
+	start := time.Now()
+	err := l.LogStore.StoreLogs(entries)
+	took := time.Since(start)
+	l.writes.Observe(took.Seconds())
+	l.recent.add(took)
+	return err
 }
 
 // IsMonotonic implements raft.MonotonicLogStore. Without it, Raft would leave gaps in the log.

@@ -43,6 +43,8 @@ type Node struct {
 	announcer *announcer
 	compactor *compactor
 	disk      *diskGuard
+	writes    *recentWrites
+	clock     *clockWatch
 	voterURLs *voterURLs
 	backups   *backups // nil if the node makes none
 
@@ -112,6 +114,8 @@ func newNode(cfg Config) *Node {
 		transport: n.transport, log: log, identity: onDisk, waits: make(map[string]wait),
 	}
 	n.compactor = &compactor{cfg: cfg, life: life, members: members, store: store, log: log, fail: n.fail}
+	n.writes = &recentWrites{elapsed: cfg.Elapsed}
+	n.clock = &clockWatch{wall: cfg.Wall, elapsed: cfg.Elapsed, log: log}
 	n.voterURLs = &voterURLs{life: life, members: members, store: store, greet: cfg.Greet}
 	if cfg.Backups.Dir != "" {
 		n.backups = newBackups(cfg.Backups, self.Name, store.state, cfg.Wall, log)

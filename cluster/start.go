@@ -61,6 +61,7 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.run(n.leader.run)
 	n.life.run(n.announcer.run)
 	n.life.run(n.voterURLs.run)
+	n.life.run(func() { n.clock.run(n.life) })
 	n.life.run(n.compactor.run)
 	n.life.run(n.compactor.watchLog)
 	if n.backups != nil {
@@ -78,7 +79,7 @@ func (n *Node) startRaft() error {
 	}
 	watch := n.cfg.Stores.Watch
 	machine := measuredStore{watchedStore{n.store, watch}, n.members, n.metrics}
-	entries := measuredLog{n.cfg.Stores.Log, n.metrics.logWrites}
+	entries := measuredLog{n.cfg.Stores.Log, n.metrics.logWrites, n.writes}
 	checked := checkedTransport{n.transport, n.cfg.Stores.Log, n.members, n.peers, n.life.down, watch, n.log, make(chan raft.RPC)}
 	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, n.cfg.Stores.Stable, n.cfg.Stores.Snapshots, measuredTransport{checked, n.metrics.lag})
 	if err != nil {

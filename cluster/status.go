@@ -31,6 +31,7 @@ func (n *Node) Status() Status {
 		AppliedIndex: n.store.head.Load().Index, SnapshotFailures: n.compactor.failures.Load(),
 		AppliedBytes: n.store.backlog.written.Load(),
 	}
+	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.mark, n.writes.summary(), n.clock.steps()
 	r := n.members.raft.Load()
 	if r == nil {
 		return s

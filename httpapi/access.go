@@ -98,6 +98,13 @@ func (a *access) missesRevocations(c *call, own *fsm.Access) bool {
 // hasJustStarted reports whether this node may not even know that access control is on.
 func (a *access) hasJustStarted() bool { return !a.caughtUp.Load() }
 
+// mayDiagnose reports whether the caller of c may see how this node is doing. Unlike require, it never
+// asks the leader, because operators need the answer most when there is none.
+func (a *access) mayDiagnose(c *call, rules *fsm.Access) bool {
+	c.needs = []fsm.Need{{Right: fsm.RightMetrics}}
+	return a.check(c, rules) == nil && (!a.hasJustStarted() || c.who.Credential == fsm.SocketCredential)
+}
+
 // requireJoin returns nil if the caller of c may add the node j: a principal that may change members, or
 // the node itself with its join secret. A node that has joined but never run needs nothing. Its secret is
 // gone, but the answer may have been lost.

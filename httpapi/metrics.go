@@ -180,6 +180,7 @@ var (
 	backupTime     = prometheus.NewDesc("fencekv_backup_last_success_timestamp_seconds", "When this node made its latest backup. 0 before the first.", nil, nil)
 	backupSize     = prometheus.NewDesc("fencekv_backup_bytes", "Size of the latest backup that this node made.", nil, nil)
 	backupFailures = prometheus.NewDesc("fencekv_backup_failures_total", "Backups that this node failed to make.", nil, nil)
+	clockSteps     = prometheus.NewDesc("fencekv_clock_steps_total", "Times that the wall clock jumped by half a second or more.", nil, nil)
 	snapshotFails  = prometheus.NewDesc("fencekv_snapshot_failures_total", "Snapshots that failed. The log grows until one succeeds.", nil, nil)
 	buildInfo      = prometheus.NewDesc("fencekv_build_info", "1, with the version of the binary.", []string{"version"}, nil)
 )
@@ -195,7 +196,7 @@ func (nodeCollector) Describe(to chan<- *prometheus.Desc) {
 	for _, g := range gauges() {
 		to <- g.desc
 	}
-	for _, desc := range []*prometheus.Desc{backupTime, backupSize, backupFailures, snapshotFails, buildInfo} {
+	for _, desc := range []*prometheus.Desc{backupTime, backupSize, backupFailures, clockSteps, snapshotFails, buildInfo} {
 		to <- desc
 	}
 }
@@ -215,6 +216,7 @@ func (c nodeCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	to <- prometheus.MustNewConstMetric(buildInfo, prometheus.GaugeValue, 1, status.Build)
 	to <- prometheus.MustNewConstMetric(snapshotFails, prometheus.CounterValue, float64(status.SnapshotFailures))
+	to <- prometheus.MustNewConstMetric(clockSteps, prometheus.CounterValue, float64(status.ClockSteps.Count))
 	if b := c.node.BackupStatus(); b != nil {
 		last := 0.0
 		if !b.Last.IsZero() {

@@ -80,7 +80,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteStatus, endpoint{"GET", nil, nil, nothing, h.getStatus})
 	h.route(m, wire.RouteMetrics, endpoint{"GET", nil, nil, onStore(fsm.RightMetrics), h.getMetrics})
 	h.route(m, wire.RouteHealth, endpoint{"GET", nil, nil, nothing, getHealth})
-	h.route(m, wire.RouteReady, endpoint{"GET", nil, nil, nothing, h.getReady})
+	h.route(m, wire.RouteReady, endpoint{"GET", []string{"verbose"}, nil, nothing, h.getReady})
 	h.route(m, wire.RouteProblems+"{arg:[^/]*}", endpoint{"GET", nil, nil, nothing, problemPage})
 	m.NotFoundHandler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.answers.refuse(w, r, refuse(wire.CodeRouteNotFound))

@@ -32,6 +32,8 @@ type Handler struct {
 	log      hclog.Logger
 	routes   http.Handler
 
+	certificates map[string]func() time.Time // Config.CertificateEnds
+
 	hosts     hostCheck
 	access    *access
 	limits    *limits
@@ -55,7 +57,7 @@ func New(cfg Config) (*Handler, error) {
 	self := cfg.Node.Hello()
 	draining, drain := context.WithCancel(context.Background())
 	h := &Handler{
-		node: cfg.Node, name: self.Name, insecure: cfg.Insecure, log: cfg.Logger.Named("http"),
+		node: cfg.Node, name: self.Name, insecure: cfg.Insecure, certificates: cfg.CertificateEnds, log: cfg.Logger.Named("http"),
 		hosts:   hostCheck{advertised: hostOfURL(self.HTTPAddress), voterURLs: cfg.Node.VoterURLs},
 		limits:  newLimits(cfg, draining),
 		schemas: schema.NewChecker(),

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"time"
@@ -10,9 +9,6 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
-
-// readyTimeout is how long a node may take to find out whether it is ready.
-const readyTimeout = 2 * time.Second
 
 func limitsOf(state *fsm.State) wire.Limits {
 	return wire.Limits{
@@ -30,14 +26,16 @@ func limitsOf(state *fsm.State) wire.Limits {
 func (h *Handler) getStatus(w http.ResponseWriter, c *call) error {
 	s := h.node.Status()
 	state, _ := h.node.Stale()
-	c.needs = []fsm.Need{{Right: fsm.RightMetrics}}
-	refusal := h.access.check(c, fsm.AccessOf(state))
-	if refusal != nil || h.access.hasJustStarted() && c.who.Credential != fsm.SocketCredential {
+	if !h.access.mayDiagnose(c, fsm.AccessOf(state)) {
 		sendOK(w, &wire.ShortStatus{Name: s.Name, Revision: state.Revision(), ClockMs: state.ClockMs(), Limits: limitsOf(state)})
 		return nil
 	}
 	counts, settings := state.Counts(), state.Settings()
 	floor, _ := state.Floor()
+	ends := make(map[string]int64)
+	for port, end := range h.certificates {
+		ends[port] = end().UnixMilli()
+	}
 	sendOK(w, &wire.Status{
 		Name: s.Name, ServerID: s.ServerID, ClusterID: s.ClusterID, Role: s.Role, Build: s.Build,
 		Term: s.Term, AppliedIndex: s.AppliedIndex, CommitIndex: s.CommitIndex,
@@ -51,9 +49,16 @@ func (h *Handler) getStatus(w http.ResponseWriter, c *call) error {
 		},
 		Settings:  wire.Settings(settings),
 		Limits:    limitsOf(state),
-		FreeSpace: s.FreeSpace, StorageLow: s.StorageLow,
+		FreeSpace: s.FreeSpace, StorageLow: s.StorageLow, StorageMark: s.StorageMark,
 		AccessControl: state.AccessControl(), Insecure: h.insecure,
-		Backup: backupOf(h.node.BackupStatus()),
+		Backup: backupOf(h.node.BackupStatus()), Members: h.cluster().Members, CertificateEndsMs: ends,
+		LogWrites: wire.LogWrites{
+			Count: s.RecentWrites.Count, TypicalUs: s.RecentWrites.Typical.Microseconds(), SlowestUs: s.RecentWrites.Slowest.Microseconds(),
+		},
+		WallClock: wire.WallClock{
+			NowMs: time.Now().UnixMilli(), Steps: s.ClockSteps.Count,
+			LastStepMs: s.ClockSteps.Last.Milliseconds(), LastStepAgoMs: s.ClockSteps.Ago.Milliseconds(),
+		},
 	})
 	return nil
 }
@@ -73,17 +78,5 @@ func backupOf(s *cluster.BackupStatus) *wire.Backup {
 func getHealth(w http.ResponseWriter, _ *call) error {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	io.WriteString(w, "ok\n")
-	return nil
-}
-
-// getReady shows whether the node can commit writes and serve linearizable reads now.
-func (h *Handler) getReady(w http.ResponseWriter, c *call) error {
-	ctx, cancel := context.WithTimeout(c.Context(), readyTimeout)
-	defer cancel()
-	if err := h.node.Ready(ctx); err != nil || h.access.hasJustStarted() {
-		return refuse(wire.CodeNotReady)
-	}
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	io.WriteString(w, "ready\n")
 	return nil
 }

@@ -19,7 +19,7 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local",
-			"internal/server",
+			"internal/doctor", "internal/server", "internal/survey",
 		},
 		"httpapi":           {"cluster", "fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"httpapi/wire":      {},
@@ -35,6 +35,8 @@ func imports() map[string][]string {
 		"examples":           {"client", "httpapi/wire"},
 		"internal/authority": {"fsm", "internal/certs", "internal/durable"},
 		"internal/certs":     {},
+		"internal/doctor":    {"httpapi/wire", "internal/survey"},
+		"internal/survey":    {"client", "httpapi/wire"},
 		"internal/durable":   {},
 		"internal/load":      {"client", "fsm", "httpapi/wire"},
 		"internal/local":     {},

@@ -142,6 +142,7 @@ Exit codes: 0 ok, 1 usage or local error, 2 server or network, 3 not found,
 		acquireCommand(a), renewCommand(a), releaseCommand(a), lockCommand(a), locksCommand(a),
 		requestCommand(a), decisionsCommand(a),
 		backupCommand(a), verifyCommand(a), inspectCommand(a), restoreCommand(a),
+		doctorCommand(a), debugCommand(a),
 		membersCommand(a), accessCommand(a), tlsCommand(a), recoverCommand(a), statusCommand(a), versionCommand(a),
 	)
 	for _, cmd := range root.Commands() {

@@ -48,11 +48,32 @@ type Status struct {
 	Counts        Counts   `json:"counts"`
 	Settings      Settings `json:"settings"`
 	Limits        Limits   `json:"limits"`
-	FreeSpace     uint64   `json:"freeSpace"`  // bytes for the data directory; 0 if the node does not check
-	StorageLow    bool     `json:"storageLow"` // FreeSpace is below --storage-low
+	FreeSpace     uint64   `json:"freeSpace"`   // bytes for the data directory; 0 if the node does not check
+	StorageLow    bool     `json:"storageLow"`  // FreeSpace is below --storage-low
+	StorageMark   uint64   `json:"storageMark"` // --storage-low, in bytes
 	AccessControl bool     `json:"accessControl"`
 	Insecure      bool     `json:"insecure"`         // serves a network with --insecure-allow-plaintext
 	Backup        *Backup  `json:"backup,omitempty"` // absent if the node makes no backups
+
+	Members           []Member         `json:"members"`
+	LogWrites         LogWrites        `json:"logWrites"`
+	WallClock         WallClock        `json:"wallClock"`
+	CertificateEndsMs map[string]int64 `json:"certificateEndsMs,omitempty"` // Unix time, for the ports http and raft
+}
+
+// LogWrites says how long a node's log writes took in the last 30 seconds, including their fsync.
+type LogWrites struct {
+	Count     int64 `json:"count"`
+	TypicalUs int64 `json:"typicalUs"`
+	SlowestUs int64 `json:"slowestUs"`
+}
+
+// WallClock describes the clock of a node's machine.
+type WallClock struct {
+	NowMs         int64  `json:"nowMs"`                // Unix time
+	Steps         uint64 `json:"steps"`                // how often it has jumped since the node started
+	LastStepMs    int64  `json:"lastStepMs,omitempty"` // negative if it was set back
+	LastStepAgoMs int64  `json:"lastStepAgoMs,omitempty"`
 }
 
 // ShortStatus is the part of Status for callers without the right to read metrics.

@@ -10,4 +10,5 @@ const (
 	ExitStaleOwner       = 5 // the caller's token or lease is not valid here
 	ExitLockHeld         = 6 // somebody else has the lock, or the wait is over
 	ExitUnknown          = 7 // the request may or may not have taken effect
+	ExitWarning          = 8 // fencekv doctor has warnings, but no check fails
 )

@@ -4,6 +4,7 @@ package system
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -96,6 +97,7 @@ func TestNothingLeaks(t *testing.T) {
 		_, backup := l.send(n, "GET", "/v1/backup", "", "Authorization: Bearer "+l.secrets[0].Text)
 		places["backup"] += unpacked(t, backup)
 	}
+	places["bundle"] = l.bundle()
 	if err := c.Stop(harness.Patience); err != nil {
 		t.Error(err)
 	}
@@ -111,7 +113,7 @@ func TestNothingLeaks(t *testing.T) {
 	}
 	for place, wanted := range map[string]string{
 		"log": "[DEBUG]", "audit log": `"code":"break_glass"`, "commands": "Bearer ***", "/proc/*/cmdline": "watch\x00app/",
-		"/metrics": `code="unauthenticated"`, "backup": l.values[0],
+		"/metrics": `code="unauthenticated"`, "backup": l.values[0], "bundle": "3-n3/metrics.txt",
 	} {
 		if !strings.Contains(places[place], wanted) {
 			t.Errorf("%s has no %q, so this test proves nothing:\n%.2000s", place, wanted, places[place])
@@ -245,6 +247,30 @@ func (l *leakTest) command(args ...string) (stop func()) {
 		cancel()
 		_ = cmd.Wait()
 	}
+}
+
+// bundle returns the archive of fencekv debug, without its compression. The administrator collects it,
+// who could read everything.
+func (l *leakTest) bundle() string {
+	l.t.Helper()
+	path := filepath.Join(l.dir, "bundle.tar.gz")
+	l.must("debug", path, "--timeout", "1m", "--curl")
+	packed, err := os.ReadFile(path)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	archive, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	text, err := io.ReadAll(archive)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	if at := bytes.Index(text, []byte("app/")); at >= 0 {
+		l.t.Errorf("the bundle names a key: %.100s", text[at:])
+	}
+	return string(text)
 }
 
 // unpacked returns the contents of a backup, which is a short head and then a frame of zstd.

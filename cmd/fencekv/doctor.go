@@ -1,0 +1,140 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/doctor"
+	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/survey"
+)
+
+const surveyDataUsage = "begin at the node with this data `directory`, over its admin socket"
+
+func doctorCommand(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check the cluster, and say what to do about each problem",
+		Long: `Check the cluster, and say what to do about each problem. One address is enough
+to find all members, even without a quorum. You need the right "metrics".
+
+The checks are quorum, disk-latency, disk-space, size, clock, lag, certificates,
+backups, versions and protection. A check that could not be made does not pass.
+
+Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	data := cmd.Flags().String("data", "", surveyDataUsage)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		nodes, err := askMembers(a, cmd, *data)
+		if err != nil {
+			return err
+		}
+		report := doctor.Examine(cmd.Context(), nodes)
+		if err := cmd.Context().Err(); err != nil {
+			return err
+		}
+		if a.flags.output == asJSON {
+			err = json.NewEncoder(a.stdout).Encode(report)
+		} else {
+			_, err = fmt.Fprint(a.stdout, report)
+		}
+		switch {
+		case err != nil || report.Result == doctor.Pass:
+			return err
+		case report.Result == doctor.Warn:
+			return exitStatus(wire.ExitWarning)
+		}
+		return exitStatus(wire.ExitServer)
+	}
+	return cmd
+}
+
+func debugCommand(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "debug [FILE]",
+		Short: "Collect a bundle for a bug report, without values or credentials",
+		Long: `Collect a bundle for a bug report: the doctor's report, and each member's
+status, readiness and metrics. You need the right "metrics".
+
+The bundle has no keys, values or credentials. It does have the names and
+addresses of the nodes. FILE is fencekv-debug-TIME.tar.gz by default.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	data := cmd.Flags().String("data", "", surveyDataUsage)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		file := "fencekv-debug-" + time.Now().UTC().Format("20060102-150405") + ".tar.gz"
+		if len(args) == 1 {
+			file = args[0]
+		}
+		nodes, err := askMembers(a, cmd, *data)
+		if err != nil {
+			return err
+		}
+		bundle, err := doctor.Collect(cmd.Context(), nodes)
+		if err != nil {
+			return err
+		}
+		bundle.Files["version.txt"] = fmt.Appendln(nil, "fencekv", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		if err := durable.WriteFile(file, 0o600, func(f *os.File) error { return bundle.Pack(f) }); err != nil {
+			return err
+		}
+		if err := showBundle(a, file, bundle.Missing); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(nodes, func(n *survey.Node) bool { return n.Status != nil }) {
+			fmt.Fprintln(a.stderr, "fencekv: no node showed its status, so the bundle is nearly empty\nRun fencekv doctor to see why")
+			return exitStatus(wire.ExitServer)
+		}
+		return nil
+	}
+	return cmd
+}
+
+func showBundle(a *app, file string, missing []string) error {
+	written := struct {
+		File    string   `json:"file"`
+		Missing []string `json:"missing,omitempty"`
+	}{file, missing}
+	return a.showAs(written, func() sheet {
+		s := sheet{rows: [][]string{{"file", file}}}
+		for _, line := range missing {
+			s.rows = append(s.rows, []string{"missing", line})
+		}
+		return s
+	})
+}
+
+// askMembers asks every member for its status. It begins at --addr, and at the admin socket in data unless
+// that is empty.
+func askMembers(a *app, cmd *cobra.Command, data string) ([]*survey.Node, error) {
+	plain := *a
+	plain.flags.curl = false // with it, the client would not know that it has --cacert
+	c, err := plain.caller()
+	if err != nil {
+		return nil, err
+	}
+	cfg := survey.Config{Endpoints: a.flags.endpoints, Client: c.Client, Timeout: a.flags.timeout / 3}
+	if cfg.Transport, err = client.NewTransport(a.flags.tls); err != nil {
+		return nil, err
+	}
+	if data != "" {
+		cfg.Socket = adminTransport(data)
+		if !cmd.Flag("addr").Changed && a.env(envAddr) == "" {
+			cfg.Endpoints = nil
+		}
+	}
+	if a.flags.curl {
+		cfg.Transport = &curlPrinter{next: cfg.Transport, out: a.stderr, tls: a.flags.tls}
+	}
+	return survey.Ask(shown(cmd.Context(), wire.RouteStatus, ""), cfg)
+}

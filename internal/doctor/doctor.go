@@ -1,0 +1,131 @@
+// Package doctor checks a cluster from outside, and says what to do about each problem.
+//
+// Examine first collects the facts, and then runs the checks, which only look at those facts. A check
+// passes only if it has seen every node. It fails if clients or data are at risk now, and warns if
+// there is still time.
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/survey"
+)
+
+// Result is how a check ended.
+type Result string
+
+// The results, from best to worst.
+const (
+	Pass Result = "pass"
+	Warn Result = "warn"
+	Fail Result = "fail"
+)
+
+func worse(a, b Result) Result {
+	if a == Fail || b == Pass {
+		return a
+	}
+	return b
+}
+
+// Report is the outcome of all checks.
+type Report struct {
+	Result Result  `json:"result"` // the worst of the checks
+	Checks []Check `json:"checks"`
+}
+
+// Check is the outcome of one check.
+type Check struct {
+	Name      string   `json:"name"`
+	Result    Result   `json:"result"`
+	Findings  []string `json:"findings"`
+	Advice    []string `json:"advice,omitempty"`
+	Unchecked []string `json:"unchecked,omitempty"` // nodes that did not show their status
+}
+
+// add records a problem. Advice that fits several nodes appears once.
+func (c *Check) add(result Result, advice, format string, args ...any) {
+	c.Result = worse(c.Result, result)
+	c.Findings = append(c.Findings, fmt.Sprintf(format, args...))
+	if advice != "" && !slices.Contains(c.Advice, advice) {
+		c.Advice = append(c.Advice, advice)
+	}
+}
+
+// node is what the doctor knows of one node.
+type node struct {
+	*survey.Node
+	ready bool
+}
+
+// facts are all that the checks see.
+type facts struct {
+	nodes []node
+	seen  []node // those with a Status
+	now   time.Time
+}
+
+// commits reports whether the cluster commits writes. One ready member proves it.
+func (f *facts) commits() bool {
+	return slices.ContainsFunc(f.nodes, func(n node) bool { return n.ready && n.Member != nil })
+}
+
+// Examine checks the nodes of a survey, and updates their status.
+func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
+	nodes := make([]node, len(surveyed))
+	for i, n := range surveyed {
+		nodes[i].Node = n
+	}
+	survey.Each(surveyed, func(i int, n *survey.Node) {
+		// The probe makes an idle cluster commit an entry. So the next status has a recent log write.
+		answer, err := n.Get(ctx, wire.RouteReady)
+		nodes[i].ready = err == nil && answer.Code == http.StatusOK
+		n.Refresh(ctx)
+	})
+	return diagnose(nodes, time.Now())
+}
+
+func diagnose(nodes []node, now time.Time) *Report {
+	f := &facts{nodes: nodes, now: now}
+	var unseen []string
+	for _, n := range nodes {
+		if n.Status != nil {
+			f.seen = append(f.seen, n)
+		} else {
+			unseen = append(unseen, n.String())
+		}
+	}
+	report := &Report{Result: Pass}
+	for _, check := range []struct {
+		name string
+		run  func(*Check, *facts) (fine string) // adds the problems, and returns what to say if there are none
+	}{
+		{"quorum", checkQuorum},
+		{"disk-latency", checkDiskLatency},
+		{"disk-space", checkDiskSpace},
+		{"size", checkSize},
+		{"clock", checkClock},
+		{"lag", checkLag},
+		{"certificates", checkCertificates},
+		{"backups", checkBackups},
+		{"versions", checkVersions},
+		{"protection", checkProtection},
+	} {
+		c := Check{Name: check.name, Result: Pass, Unchecked: unseen}
+		switch fine := check.run(&c, f); {
+		case len(unseen) > 0 && c.Name != "quorum": // which says why
+			c.add(Warn, "", "Not checked on %s.", strings.Join(unseen, ", "))
+		case c.Result == Pass:
+			c.Findings = []string{fine}
+		}
+		report.Result = worse(report.Result, c.Result)
+		report.Checks = append(report.Checks, c)
+	}
+	return report
+}

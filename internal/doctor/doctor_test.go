@@ -1,0 +1,109 @@
+package doctor
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/survey"
+)
+
+func healthy(now time.Time) (nodes []node) {
+	for _, name := range []string{"n1", "n2", "n3"} {
+		nodes = append(nodes, node{ready: true, Node: &survey.Node{Name: name, Address: "https://" + name, Member: &wire.Member{Voter: true}, Status: &wire.Status{
+			LeaderName: "n1", Build: "v1", AppliedIndex: 50, CommitIndex: 50, AccessControl: true,
+			FreeSpace: 1 << 30, StorageMark: 128 << 20, Settings: wire.Settings{MaxSize: 100},
+			LogWrites: wire.LogWrites{Count: 1, TypicalUs: 900}, WallClock: wire.WallClock{NowMs: now.UnixMilli()},
+			CertificateEndsMs: map[string]int64{"http": now.Add(90 * day).UnixMilli()},
+			Backup:            &wire.Backup{IntervalMs: 60_000, LastAt: wire.FormatTime(now.UnixMilli())},
+		}}})
+	}
+	return nodes
+}
+
+// If this fails, the doctor misses a problem, reports one that is not there, or gives the wrong advice.
+func TestChecks(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	in := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
+	silent := func(err error) func(*node) { return func(n *node) { n.Err, n.Status, n.ready = err, nil, false } }
+	refused := func(err error) func(*node) { return silent(&tls.CertificateVerificationError{Err: err}) }
+	oldBackup := func(n *node) { n.Status.Backup.LastAt = wire.FormatTime(in(-time.Hour)) }
+	for _, c := range []struct {
+		check  string
+		want   Result
+		says   string
+		nodes  int // how many are changed
+		change func(*node)
+	}{
+		{"quorum", Pass, "10 pass", 0, nil},
+		{"quorum", Warn, "Start n1", 1, silent(syscall.ECONNREFUSED)},
+		{"quorum", Warn, "Writes work", 2, silent(errors.New("\x1b[2J" + strings.Repeat("x", 200)))},
+		{"quorum", Fail, "--raft ports", 3, func(n *node) { n.ready = false }},
+		{"quorum", Fail, `right "metrics"`, 3, func(n *node) { n.Status, n.Member = nil, nil }},
+		{"quorum", Warn, "not sent to n1", 1, func(n *node) { n.Status, n.Withheld = nil, true }},
+		{"quorum", Warn, "fewer than 3", 1, func(n *node) { n.Member.Voter = false }},
+		{"quorum", Fail, "another cluster", 1, func(n *node) { n.Member, n.Status.ClusterID = nil, "other" }},
+		{"disk-latency", Warn, "takes 60ms on n1", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 60_000 }},
+		{"disk-latency", Fail, "faster", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 600_000 }},
+		{"disk-latency", Warn, "took 2s", 1, func(n *node) { n.Status.LogWrites.SlowestUs = 2e6 }},
+		{"disk-latency", Warn, "Not measured", 1, func(n *node) { n.Status.LogWrites = wire.LogWrites{} }},
+		{"disk-space", Warn, "200 MiB", 1, func(n *node) { n.Status.FreeSpace = 200 << 20 }},
+		{"disk-space", Warn, "does not measure", 1, func(n *node) { n.Status.FreeSpace = 0 }},
+		{"disk-space", Fail, "needs 160 MiB", 1, func(n *node) { n.Status.FreeSpace, n.Status.StorageLow = 0, true }},
+		{"size", Warn, "--max-size", 3, func(n *node) { n.Status.Counts.Bytes = 81 }},
+		{"size", Fail, "--max-size", 3, func(n *node) { n.Status.Counts.Bytes = 99 }},
+		{"clock", Warn, "n1 is 2s behind", 1, func(n *node) { n.Ahead = -2 * time.Second }},
+		{"clock", Fail, "n1 is 1h0m0s ahead", 1, func(n *node) { n.Ahead = time.Hour }},
+		{"clock", Pass, "agree", 1, func(n *node) { n.Ahead, n.Doubt = 1500*time.Millisecond, time.Second }},
+		{"clock", Warn, "this machine", 3, func(n *node) { n.Ahead = time.Hour }},
+		{"clock", Warn, "jumped 5s back", 1, func(n *node) { n.Status.WallClock.Steps, n.Status.WallClock.LastStepMs = 1, -5000 }},
+		{"clock", Pass, "lately", 1, func(n *node) { n.Status.WallClock.Steps, n.Status.WallClock.LastStepAgoMs = 1, 601_000 }},
+		{"lag", Warn, "behind: 40", 1, func(n *node) { n.ready, n.Status.AppliedIndex = false, 10 }},
+		{"lag", Fail, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName = false, "" }},
+		{"certificates", Warn, "tls renew", 1, func(n *node) { n.Status.CertificateEndsMs["http"] = in(20 * day) }},
+		{"certificates", Fail, "tls request", 1, func(n *node) { n.Status.CertificateEndsMs["raft"] = in(-day) }},
+		{"certificates", Fail, "rotate-ca", 3, func(n *node) { n.Chain = []*x509.Certificate{{}, {NotAfter: now.Add(day)}} }},
+		{"certificates", Fail, "tls renew", 1, refused(x509.CertificateInvalidError{Reason: x509.Expired})},
+		{"certificates", Fail, "--cacert", 1, refused(x509.UnknownAuthorityError{})},
+		{"backups", Pass, "newest", 2, func(n *node) { n.Status.Backup = nil }},
+		{"backups", Warn, "No node", 3, func(n *node) { n.Status.Backup = nil }},
+		{"backups", Warn, "no backup yet", 3, func(n *node) { n.Status.Backup.LastAt = "" }},
+		{"backups", Warn, "1h0m0s old", 2, oldBackup},
+		{"backups", Fail, "--backup-command", 3, oldBackup},
+		{"backups", Warn, "failed: full", 3, func(n *node) { n.Status.Backup.Failed = "full" }},
+		{"versions", Warn, "v1 runs on n2, n3", 1, func(n *node) { n.Status.Build = "v2" }},
+		{"protection", Warn, "access enable", 3, func(n *node) { n.Status.AccessControl = false }},
+		{"protection", Fail, "access enable", 3, func(n *node) { n.Status.AccessControl, n.Status.Insecure = false, true }},
+		{"protection", Fail, "without TLS", 1, func(n *node) { n.Status.CertificateEndsMs, n.Status.Insecure = nil, true }},
+	} {
+		t.Run(c.check+" "+c.says, func(t *testing.T) {
+			nodes := healthy(now)
+			for i := range c.nodes {
+				c.change(&nodes[i])
+			}
+			report := diagnose(nodes, now)
+			text := report.String()
+			for _, want := range []string{string(c.want) + " " + c.check, c.says} {
+				if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
+					t.Errorf("no %q in\n%s", want, text)
+				}
+			}
+			if report.Result != c.want {
+				t.Errorf("the result is %s, want %s", report.Result, c.want)
+			}
+			if nodes[0].Status == nil && !strings.Contains(text, "\n0 pass") {
+				t.Errorf("a check passes that has not seen n1:\n%s", text)
+			}
+			for line := range strings.SplitSeq(text, "\n") {
+				if len(line) > 80 || strings.Contains(line, "\x1b") {
+					t.Errorf("not fit for a terminal: %q", line)
+				}
+			}
+		})
+	}
+}

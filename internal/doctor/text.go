@@ -1,0 +1,87 @@
+package doctor
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	columns = 80
+	margin  = len("pass  disk-latency  ")
+)
+
+// String returns the report for a terminal of 80 columns.
+func (r *Report) String() string {
+	var b strings.Builder
+	counts := make(map[Result]int)
+	for _, c := range r.Checks {
+		counts[c.Result]++
+		label := fmt.Sprintf("%s  %s", c.Result, c.Name)
+		for _, finding := range c.Findings {
+			writeParagraph(&b, label, finding)
+			label = ""
+		}
+		for _, advice := range c.Advice {
+			writeParagraph(&b, fmt.Sprintf("%*s", margin, "-> "), advice)
+		}
+	}
+	fmt.Fprintf(&b, "\n%d pass, %d warn, %d fail\n", counts[Pass], counts[Warn], counts[Fail])
+	return b.String()
+}
+
+// unbroken matches what stays on one line: a command, so that it can be copied, or a word that fits.
+var unbroken = regexp.MustCompile("`[^`]{1,57}`\\S?|\\S{1,60}")
+
+// writeParagraph wraps text to the right of a label. Parts of the text come from the network, so it
+// drops the characters that could control the terminal.
+func writeParagraph(b *strings.Builder, label, text string) {
+	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+	var line string
+	for _, word := range unbroken.FindAllString(text, -1) {
+		if margin+utf8.RuneCountInString(line+word) > columns {
+			fmt.Fprintf(b, "%-*s%s\n", margin, label, strings.TrimSpace(line))
+			label, line = "", ""
+		}
+		line += word + " "
+	}
+	fmt.Fprintf(b, "%-*s%s\n", margin, label, strings.TrimSpace(line))
+}
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// span rounds a duration for people.
+func span(d time.Duration) string {
+	switch {
+	case d >= 2*day:
+		return fmt.Sprintf("%d days", d/day)
+	case d >= 10*time.Second:
+		return d.Round(time.Second).String()
+	case d >= time.Second:
+		return d.Round(100 * time.Millisecond).String()
+	case d >= 10*time.Millisecond:
+		return d.Round(time.Millisecond).String()
+	}
+	return fmt.Sprintf("%.1fms", d.Seconds()*1000)
+}
+
+// signed is span with a word for the sign.
+func signed(d time.Duration, positive, negative string) string {
+	if d < 0 {
+		return span(-d) + " " + negative
+	}
+	return span(d) + " " + positive
+}
+
+func size[N int64 | uint64](bytes N) string {
+	switch {
+	case bytes >= 1<<30:
+		return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
+	case bytes >= 10<<20:
+		return fmt.Sprintf("%d MiB", bytes>>20)
+	}
+	return fmt.Sprintf("%d KiB", bytes>>10)
+}

@@ -1,0 +1,68 @@
+//go:build linux
+
+package system
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/doctor"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// If this fails, the doctor is of no use when it is needed most.
+func TestDoctorWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	c := harness.StartProtected(t, 3, "--revocation-limit", "1s")
+	n1, dir := c.Nodes[0], t.TempDir()
+	secret := filepath.Join(dir, "secret")
+	for _, args := range [][]string{{"access", "grant", "oncall", "", "metrics"}, {"access", "secret", "oncall", secret}} {
+		if said, err := harness.Command(append(args, "--data", n1.Data())...); err != nil {
+			t.Fatal(err, said)
+		}
+	}
+	// await repeats a command until it ends with this code and says all of these things.
+	await := func(args string, code int, wanted ...string) (output []byte) {
+		t.Helper()
+		defer func() { t.Logf("%s\n%s", args, output) }()
+		harness.Await(t, args+" to say "+strings.Join(wanted, ", "), func() bool {
+			cmd := exec.Command(os.Getenv(harness.BinaryVariable), strings.Fields(args+" --timeout 3s --auth-token-file "+secret)...)
+			cmd.Dir, cmd.Env = dir, append(os.Environ(), "FENCEKV_ADDR="+n1.Endpoint())
+			output, _ = cmd.CombinedOutput() // the exit code is checked below
+			met := cmd.ProcessState.ExitCode() == code
+			for _, want := range wanted {
+				met = met && strings.Contains(strings.Join(strings.Fields(string(output)), " "), want)
+			}
+			return met
+		})
+		return output
+	}
+	await("doctor", wire.ExitWarning, "All 3 voters are ready", "log write t", "pass clock", "pass lag", "No node makes backups")
+	if clock, err := harness.FindWallClock(); err == nil && clock.Set(c.Nodes[1], -time.Hour) == nil {
+		await("doctor", wire.ExitServer, "n2 is 1h0m0s behind", "n2 jumped 1h0m0s back")
+		if metrics := c.Nodes[1].Send(t, "GET", wire.RouteMetrics, nil, nil); !strings.Contains(string(metrics.Body), "\nfencekv_clock_steps_total 1\n") {
+			t.Error("the metrics do not count the step")
+		}
+	}
+
+	c.Nodes[1].Kill()
+	c.Nodes[2].Pause()
+	await("debug", wire.ExitOK, "n1: /metrics", "n3: no answer") // n1 is past its revocation limit
+	await("doctor", wire.ExitServer, "No quorum: reached 1 of 3", "Start n2", "no answer within 1s", " 0 pass")
+
+	c.Nodes[2].Kill()
+	n1.Kill()
+	n1.Start()
+	await("doctor", wire.ExitServer, "doctor --data DIR")
+	var report doctor.Report
+	err := json.Unmarshal(await("doctor -o json --data "+n1.Data(), wire.ExitServer, "No quorum: reached 1 of 3"), &report)
+	if err != nil || report.Result != doctor.Fail {
+		t.Errorf("%+v, %v", report, err)
+	}
+}
