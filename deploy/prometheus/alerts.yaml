@@ -106,7 +106,8 @@ groups:
 
       - alert: FencekvBackupOld
         expr: |
-          time() - fencekv_backup_last_success_timestamp_seconds
+          timestamp(fencekv_backup_last_success_timestamp_seconds)
+          - fencekv_backup_last_success_timestamp_seconds
           > 2 * fencekv_backup_interval_seconds
         for: 15m
         labels:

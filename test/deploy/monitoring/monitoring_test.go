@@ -1,0 +1,131 @@
+//go:build linux
+
+// Package monitoring tests the alert rules and the dashboard on what Prometheus scrapes from a real cluster.
+package monitoring
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/fencekv/fencekv/test/deploy/machine"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+const rulesFile = "deploy/prometheus/alerts.yaml"
+
+func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
+
+// If this fails, operators who follow docs/monitoring.md get empty panels, false alarms or no alarms.
+func TestMonitoring(t *testing.T) {
+	machine.NeedTools(t, "prometheus", "promtool")
+	s := startSite(t)
+	s.work(t)
+	before := s.scrape(t)
+	s.work(t)
+	healthy := extend(before, s.scrape(t))
+
+	t.Run("alerts", func(t *testing.T) { checkAlerts(t, healthy) })
+	t.Run("dashboard", func(t *testing.T) { checkDashboard(t, s) })
+	t.Run("table of metrics", func(t *testing.T) { checkTable(t, healthy) })
+}
+
+// If this fails, an alert links to a page that does not exist.
+func TestEachAlertHasItsPage(t *testing.T) {
+	var want []string
+	for _, r := range readRules(t) {
+		page := "docs/alerts/" + r.Alert + ".md"
+		if link := r.Annotations["runbook_url"]; !strings.HasSuffix(link, "/"+page) {
+			t.Errorf("%s links to %q", r.Alert, link)
+		}
+		if !strings.Contains(readFile(t, page), "\n## What to do\n") {
+			t.Errorf("%s does not say what to do", page)
+		}
+		want = append(want, machine.Path(t, page))
+	}
+	slices.Sort(want)
+	got, err := filepath.Glob(machine.Path(t, "docs/alerts") + "/*")
+	must(t, err)
+	if diff := cmp.Diff(slices.Compact(want), got); diff != "" {
+		t.Errorf("pages (-want +got):\n%s", diff)
+	}
+}
+
+func checkDashboard(t *testing.T, s *site) {
+	var dashboard struct {
+		Panels []struct {
+			Title, Type string
+			Targets     []struct{ Expr string }
+		}
+	}
+	must(t, json.Unmarshal([]byte(readFile(t, "deploy/grafana/dashboard.json")), &dashboard))
+	for _, panel := range dashboard.Panels {
+		if panel.Type != "row" && len(panel.Targets) == 0 {
+			t.Errorf("%q has no query", panel.Title)
+		}
+		for _, target := range panel.Targets {
+			for cluster, want := range map[string]bool{"main": true, "other": false} {
+				expr := strings.NewReplacer("$cluster", cluster, "$__rate_interval", "5m").Replace(target.Expr)
+				found, err := s.query("(" + expr + ") >= 0") // NaN is no data
+				must(t, err)
+				if got := len(found) > 0; got != want {
+					t.Errorf("%q has data: %t, want %t: %s", panel.Title, got, want, expr)
+				}
+			}
+		}
+	}
+}
+
+// checkTable compares the metrics of the nodes with those in the docs.
+func checkTable(t *testing.T, scraped []series) {
+	// These appear only with their first event.
+	served := map[string]bool{"fencekv_principal_refusals_total": true, "fencekv_watch_ends_total": true}
+	histogramPart := regexp.MustCompile(`_(bucket|sum|count)$`)
+	for _, s := range scraped {
+		if strings.HasPrefix(s.name(), "fencekv_") {
+			served[histogramPart.ReplaceAllString(s.name(), "")] = true
+		}
+	}
+	documented := regexp.MustCompile(`fencekv_\w+`).FindAllString(readFile(t, "docs/monitoring.md"), -1)
+	slices.Sort(documented)
+	if diff := cmp.Diff(slices.Sorted(maps.Keys(served)), slices.Compact(documented)); diff != "" {
+		t.Errorf("docs/monitoring.md (-served +documented):\n%s", diff)
+	}
+}
+
+type rule struct {
+	Alert               string
+	Labels, Annotations map[string]string
+}
+
+func readRules(t *testing.T) (rules []rule) {
+	var file struct{ Groups []struct{ Rules []rule } }
+	must(t, yaml.Unmarshal([]byte(readFile(t, rulesFile)), &file))
+	for _, group := range file.Groups {
+		rules = append(rules, group.Rules...)
+	}
+	return rules
+}
+
+// readFile returns a file of the repository.
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(machine.Path(t, name))
+	must(t, err)
+	return string(text)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
