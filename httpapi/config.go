@@ -64,6 +64,10 @@ type Config struct {
 	// AuditLog takes the lines of the audit log. Default: there is none.
 	AuditLog AuditLog
 
+	// Hosts are more names under which clients reach the node, such as that of a load balancer.
+	// Default: only loopback and the addresses of the members.
+	Hosts []string
+
 	// RequireAccess refuses clients while access control is off, because strangers can reach the node.
 	RequireAccess bool
 	// Insecure says that strangers can reach the node, and that its operator runs it without TLS or access

@@ -15,7 +15,8 @@ import (
 // the browser, the node is then part of that site, so the site could use a node that trusts
 // its network.
 type hostCheck struct {
-	advertised string // host of the node's own URL
+	advertised string   // host of the node's own URL
+	allowed    []string // Config.Hosts
 	voterURLs  func() []string
 }
 
@@ -32,6 +33,11 @@ func (c hostCheck) check(r *http.Request) error {
 	}
 	if ip, err := netip.ParseAddr(host); err == nil && ip.IsLoopback() {
 		return nil
+	}
+	for _, allowed := range c.allowed {
+		if hostOnly(allowed) == host {
+			return nil
+		}
 	}
 	for _, address := range c.voterURLs() {
 		if hostOfURL(address) == host {

@@ -58,7 +58,7 @@ func New(cfg Config) (*Handler, error) {
 	draining, drain := context.WithCancel(context.Background())
 	h := &Handler{
 		node: cfg.Node, name: self.Name, insecure: cfg.Insecure, certificates: cfg.CertificateEnds, log: cfg.Logger.Named("http"),
-		hosts:   hostCheck{advertised: hostOfURL(self.HTTPAddress), voterURLs: cfg.Node.VoterURLs},
+		hosts:   hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, voterURLs: cfg.Node.VoterURLs},
 		limits:  newLimits(cfg, draining),
 		schemas: schema.NewChecker(),
 		drain:   drain,

@@ -136,7 +136,7 @@ Exit codes: 0 ok, 1 usage or local error, 2 server or network, 3 not found,
 		"{{if .Runnable}}", "{{if not .HasSubCommands}}", // groups of commands only print their help
 	).Replace(root.UsageTemplate()))
 	root.AddCommand(
-		serveCommand(a), devCommand(a), demoCommand(a), benchCommand(a),
+		serveCommand(a), readyCommand(a), devCommand(a), demoCommand(a), benchCommand(a),
 		putCommand(a), getCommand(a), deleteCommand(a), listCommand(a), historyCommand(a), watchCommand(a),
 		diffCommand(a), rollbackCommand(a), txnCommand(a), exportCommand(a), applyCommand(a), execCommand(a), renderCommand(a),
 		acquireCommand(a), renewCommand(a), releaseCommand(a), lockCommand(a), locksCommand(a),

@@ -110,7 +110,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	o.MaxSize, o.Build, o.Logger = storeSizeFor(memorySize()), buildVersion(), logger
 	options := server.Options{
 		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
-		AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,
+		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,
 		Node: o, DroppedLogLines: queue.dropped.Load,
 	}
 	if cfg.auditLog != "" {

@@ -28,6 +28,7 @@ type serveConfig struct {
 	most          int    // connections to http
 	mostFrom      int    // connections to http from one address
 	tls           certs.Files
+	hosts         []string      // more names under which clients reach http
 	tlsCA         string        // file; empty for the CAs of the system
 	nodeTLS       certs.Files   // between nodes
 	insecure      bool          // serve a network without TLS or access control
@@ -63,6 +64,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.BoolVar(&c.insecure, "insecure-allow-plaintext", false, "serve clients on a network without TLS or access control, too")
 	f.StringVar(&c.node.RaftBind, "raft", "127.0.0.1:8701", "`address` to listen on for other nodes")
 	f.StringVar(&c.node.HTTPAddress, "advertise-http", "", "`URL` where others reach --http (default: from --peers, or --http itself)")
+	f.Func("allow-hosts", "more `names` or IP addresses that clients use for --http, such as a load balancer's, separated by commas", c.addHosts)
 	f.StringVar(&c.node.RaftAdvertise, "advertise-raft", "", "`address` where others reach --raft (default: --raft itself)")
 	f.StringVar(&c.nodeTLS.Cert, "peer-cert", "", "`file` with a certificate for --raft, if your company must issue it; see fencekv tls request")
 	f.StringVar(&c.nodeTLS.CA, "peer-ca", "", "`file` with the CAs that other nodes' --peer-cert must come from")
@@ -115,6 +117,18 @@ func parseNumber(text string) (int64, error) { return strconv.ParseInt(text, 10,
 func parseMilliseconds(text string) (int64, error) {
 	d, err := time.ParseDuration(text)
 	return d.Milliseconds(), err
+}
+
+// addHosts parses kv.example,10.0.0.9
+func (c *serveConfig) addHosts(text string) error {
+	for host := range strings.SplitSeq(text, ",") {
+		host = strings.TrimSpace(host)
+		if host == "" || net.ParseIP(host) == nil && strings.ContainsAny(host, ":/*[] ") {
+			return fmt.Errorf("%q is not a host name or an IP address\nGive names such as kv.example, without scheme, port or wildcard", host)
+		}
+		c.hosts = append(c.hosts, host)
+	}
+	return nil
 }
 
 // setPeers parses n1=http://…,n2=http://…

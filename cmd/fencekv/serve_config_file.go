@@ -80,6 +80,13 @@ func flagText(f *pflag.Flag, value any) (string, error) {
 		}
 		return strings.Join(pairs, ","), nil
 	}
+	if list, ok := value.([]any); ok && f.Name == "allow-hosts" {
+		var hosts []string
+		for _, host := range list {
+			hosts = append(hosts, fmt.Sprint(host))
+		}
+		return strings.Join(hosts, ","), nil
+	}
 	_, isBool := value.(bool)
 	if kind := f.Value.Type(); kind == "string" || isBool != (kind == "bool") {
 		return "", fmt.Errorf("%s can't be %v", f.Name, value)

@@ -78,6 +78,10 @@ func TestServeConfig(t *testing.T) {
 			args: []string{"--http", "10.0.0.1:8700", "--insecure-allow-plaintext"},
 			want: func(c *serveConfig) { c.http, c.insecure = "10.0.0.1:8700", true },
 		},
+		"more hosts from the file": {
+			file: "allow-hosts: [kv.example, 10.0.0.9, 'fd00::9']\n",
+			want: func(c *serveConfig) { c.hosts = []string{"kv.example", "10.0.0.9", "fd00::9"} },
+		},
 		"profiles on this machine": {
 			args: []string{"--pprof", "localhost:6060"},
 			want: func(c *serveConfig) { c.pprof = "localhost:6060" },

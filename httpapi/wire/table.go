@@ -108,7 +108,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeWrongHost, 421, ExitServer, "Wrong host",
-		"The Host header is not an address of this cluster. Nothing was changed. Use the address that the node advertises, or start the node with this name as its advertised address.",
+		"The Host header is not an address of this cluster. Nothing was changed. Use the address that the node advertises, or start the node with this name in --allow-hosts.",
 	},
 	{
 		CodeImageDamaged, 422, ExitUsage, "Backup damaged",

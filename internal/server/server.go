@@ -30,6 +30,7 @@ const (
 // Options describe the node.
 type Options struct {
 	HTTP            string                          // address to listen on for clients
+	Hosts           []string                        // see httpapi.Config
 	MaxConnections  int                             // of clients; 0 for no limit
 	MaxFromAddress  int                             // the same for clients at one address
 	TLS             certs.Files                     // of HTTP; CA is for certificates of clients. No TLS without Cert
@@ -76,7 +77,7 @@ func Start(o Options) (*Server, error) {
 	}
 	s := &Server{URL: o.Node.HTTPAddress, log: o.Node.Logger, served: make(chan error, 3)}
 	log := s.log.Named("http")
-	cfg := httpapi.Config{Logger: log, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog, RevocationLimit: o.RevocationLimit}
+	cfg := httpapi.Config{Logger: log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog, RevocationLimit: o.RevocationLimit}
 	cfg.CertificateEnds = make(map[string]func() time.Time)
 	cfg.Insecure, cfg.RequireAccess = o.Insecure && !IsLoopback(o.HTTP), !o.Insecure && !IsLoopback(o.HTTP)
 	if o.TLS.Cert != "" {
