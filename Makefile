@@ -13,6 +13,11 @@ export GOTOOLCHAIN ?= auto
 build: ## the binary, static, in bin/
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
 
+.PHONY: image
+image: ## the container image fencekv, or IMAGE
+	GOOS=linux $(GO) build -trimpath -o bin/image/fencekv ./cmd/fencekv
+	docker build -t $(or $(IMAGE),fencekv) -f deploy/docker/Dockerfile bin/image
+
 cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops them
 	$(BIN) dev --nodes 3
 

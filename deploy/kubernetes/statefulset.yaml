@@ -1,0 +1,122 @@
+# Three nodes with TLS and access control. setup.sh makes the Secrets. See docs/kubernetes.md.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: fencekv
+  namespace: fencekv
+spec:
+  replicas: 3
+  serviceName: fencekv-peers
+  podManagementPolicy: Parallel # no node becomes ready alone
+  updateStrategy:
+    type: RollingUpdate
+  minReadySeconds: 30 # lets DNS caches forget a pod's old address before the next pod stops
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: fencekv
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: fencekv
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false # their variables would begin with FENCEKV_, like the settings
+      terminationGracePeriodSeconds: 45 # a leader hands over before it stops
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: fencekv
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: fencekv
+      containers:
+        - name: fencekv
+          image: registry.example/fencekv:VERSION
+          args:
+            - serve
+            - --name=$(POD_NAME)
+            # A subdirectory, because the top of the volume belongs to root.
+            - --data=/data/node
+            - --http=:8700
+            - --raft=:8701
+            - --advertise-http=https://$(POD_NAME).fencekv-peers.fencekv.svc:8700
+            - --advertise-raft=$(POD_NAME).fencekv-peers.fencekv.svc:8701
+            - --allow-hosts=fencekv,fencekv.fencekv,fencekv.fencekv.svc,fencekv.fencekv.svc.cluster.local
+            - --allow-hosts=$(POD_IP) # for Prometheus
+            - --tls-cert=/tls/tls.crt
+            - --tls-key=/tls/tls.key
+            - --tls-ca=/tls/ca.crt
+            - --tls-client-ca=/tls/ca.crt
+            - --admin-secret-file=/admin/admin.secret
+          envFrom:
+            - configMapRef: {name: fencekv}
+            # Exists only while you replace a node. It overrides the ConfigMap.
+            - secretRef: {name: fencekv-join, optional: true}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: POD_IP
+              valueFrom:
+                fieldRef: {fieldPath: status.podIP}
+            # For commands in kubectl exec.
+            - {name: FENCEKV_ADDR, value: "https://localhost:8700"}
+            - {name: FENCEKV_CACERT, value: /tls/ca.crt}
+          ports:
+            - {name: https, containerPort: 8700}
+            - {name: raft, containerPort: 8701}
+          startupProbe: # a large store takes time to load
+            httpGet: {scheme: HTTPS, port: https, path: /healthz}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 300
+          livenessProbe: # not /readyz, because a restart does not bring a majority back
+            httpGet: {scheme: HTTPS, port: https, path: /healthz}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {scheme: HTTPS, port: https, path: /readyz}
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 3
+          resources: # no CPU limit, because a throttled leader misses heartbeats
+            requests: {cpu: 500m, memory: 2Gi}
+            limits: {memory: 2Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: admin, mountPath: /admin, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: fencekv-tls, defaultMode: 0440}
+        - name: admin
+          secret: {secretName: fencekv-admin, defaultMode: 0440}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}

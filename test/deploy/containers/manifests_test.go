@@ -1,0 +1,113 @@
+//go:build linux
+
+package containers
+
+import (
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
+	policy "k8s.io/api/policy/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+)
+
+// manifests are the objects in the namespace.
+type manifests struct {
+	set      *apps.StatefulSet
+	budget   *policy.PodDisruptionBudget
+	services map[string]*core.Service
+	configs  map[string]map[string]string
+	secrets  map[string]map[string][]byte
+}
+
+// readManifests decodes the files and the output of setup.sh.
+func readManifests(o *operator) *manifests {
+	m := &manifests{services: map[string]*core.Service{}, configs: map[string]map[string]string{}, secrets: map[string]map[string][]byte{}}
+	files, err := filepath.Glob(filepath.Join(o.dir, "*.yaml"))
+	check(o.t, err)
+	for _, file := range files {
+		m.apply(o.t, readFile(o.t, file))
+	}
+	m.apply(o.t, o.run("cd deploy/kubernetes; ./setup.sh"))
+	return m
+}
+
+// apply adds objects. It refuses unknown and repeated fields.
+func (m *manifests) apply(t *testing.T, text string) {
+	scheme := runtime.NewScheme()
+	types := runtime.NewSchemeBuilder(apps.AddToScheme, core.AddToScheme, policy.AddToScheme)
+	check(t, types.AddToScheme(scheme))
+	decoder := serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer()
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		object, _, err := decoder.Decode([]byte(document), nil, nil)
+		check(t, err)
+		if o := object.(meta.Object); o.GetNamespace() != "fencekv" {
+			t.Errorf("%s is in the namespace %q", o.GetName(), o.GetNamespace())
+		}
+		switch o := object.(type) {
+		case *apps.StatefulSet:
+			m.set = o
+		case *policy.PodDisruptionBudget:
+			m.budget = o
+		case *core.Service:
+			m.services[o.Name] = o
+		case *core.ConfigMap:
+			m.configs[o.Name] = o.Data
+		case *core.Secret:
+			m.secrets[o.Name] = o.Data
+		}
+	}
+}
+
+// If this fails, Kubernetes refuses the manifests, never starts the cluster, or stops its majority.
+func TestManifests(t *testing.T) {
+	m := readManifests(newOperator(t, "kubernetes"))
+	set, pod := m.set.Spec, m.set.Spec.Template
+	node, peers := pod.Spec.Containers[0], m.services[set.ServiceName].Spec
+	selects := func(selector labels.Set) bool {
+		return len(selector) > 0 && selector.AsSelector().Matches(labels.Set(pod.Labels))
+	}
+	maxSize, err := strconv.ParseInt(m.configs["fencekv"]["FENCEKV_MAX_SIZE"], 10, 64)
+	check(t, err)
+	facts := map[string]bool{
+		"the StatefulSet selects its pods":      selects(set.Selector.MatchLabels),
+		"all pods start at once":                set.PodManagementPolicy == apps.ParallelPodManagement,
+		"the service of the peers is headless":  peers.ClusterIP == core.ClusterIPNone,
+		"pods have names before they are ready": peers.PublishNotReadyAddresses,
+		"clients reach only ready pods":         !m.services["fencekv"].Spec.PublishNotReadyAddresses,
+		"the budget selects the pods":           selects(m.budget.Spec.Selector.MatchLabels),
+		"the budget allows one eviction":        m.budget.Spec.MaxUnavailable.IntValue() == 1,
+		"readiness needs a majority":            node.ReadinessProbe.HTTPGet.Path == "/readyz",
+		"liveness needs no majority":            node.LivenessProbe.HTTPGet.Path == "/healthz",
+		"the store fits into the memory limit":  4*maxSize <= node.Resources.Limits.Memory().Value(),
+	}
+	for name, service := range m.services {
+		facts[name+" selects the pods"] = selects(service.Spec.Selector)
+		for _, port := range service.Spec.Ports {
+			facts[name+" leads to the port "+port.Name] = portNumber(node, port.TargetPort.StrVal) == port.Port
+		}
+	}
+	for _, volume := range pod.Spec.Volumes {
+		facts["setup.sh makes "+volume.Secret.SecretName] = m.secrets[volume.Secret.SecretName] != nil
+	}
+	for fact, holds := range facts {
+		if !holds {
+			t.Errorf("it is not true that %s", fact)
+		}
+	}
+}
+
+// portNumber returns the container's port with this name, or 0.
+func portNumber(c core.Container, name string) int32 {
+	if i := slices.IndexFunc(c.Ports, func(p core.ContainerPort) bool { return p.Name == name }); i >= 0 {
+		return c.Ports[i].ContainerPort
+	}
+	return 0
+}
