@@ -231,8 +231,11 @@ func (c *memberChanges) transfer(ctx context.Context, name string) error {
 	if name == "" {
 		return awaitChange(ctx, r.LeadershipTransfer())
 	}
+	if name == NameOf(c.members.self) {
+		return nil // it already leads
+	}
 	for _, s := range c.members.voters() {
-		if NameOf(s.ID) == name && s.ID != c.members.self {
+		if NameOf(s.ID) == name {
 			return awaitChange(ctx, r.LeadershipTransferToServer(s.ID, s.Address))
 		}
 	}
