@@ -125,5 +125,6 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	if err != nil {
 		return err
 	}
+	go reportToSystemd(node.Node, o.Dir, logger)
 	return node.Run(ctx)
 }
