@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -225,7 +226,8 @@ func (c *serveConfig) validateAdminSecret() error {
 		return nil
 	}
 	_, err := readSecret("--admin-secret-file", c.secret)
-	if _, none := os.Stat(c.node.Dir); errors.Is(err, fs.ErrNotExist) && none == nil {
+	// The data directory alone proves nothing, because a package or a volume creates it.
+	if _, none := os.Stat(filepath.Join(c.node.Dir, "identity.json")); errors.Is(err, fs.ErrNotExist) && none == nil {
 		return nil // the node has run before
 	}
 	if err != nil {
