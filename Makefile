@@ -40,10 +40,23 @@ check: ## format, vet, static analysis, module file, other platforms, known vuln
 	cd examples/postgres && $(GO) vet ./...
 	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 	$(GO) mod tidy -diff
+	cd deploy/release && $(GO) vet . && $(GO) test .
+	$(RELEASE) -licences >/dev/null
 	$(GO) test ./test
 	GOOS=darwin $(GO) build -o /dev/null ./cmd/fencekv
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
 	$(GO) run ./test/vulnerabilities $(BIN)
+
+# A release uses exactly the Go version of go.mod, because another one would give other bytes.
+RELEASE = GOTOOLCHAIN=$(shell sed -n 's/^toolchain //p' go.mod) $(GO) run -C deploy/release .
+
+.PHONY: release licences
+
+release: ## archives, packages, SBOMs and checksums in dist/; PLATFORMS=host for this machine only
+	@$(RELEASE) -version '$(VERSION)' $(if $(PLATFORMS),-platforms '$(PLATFORMS)') $(if $(DIST),-out '$(DIST)') $(if $(APACHE),-apache '$(APACHE)')
+
+licences: ## the licence of each module in the binary; fails if one is not allowed
+	@$(RELEASE) -licences
 
 histories: ## 10,000 random histories against the reference model, the promises, the replicas
 	$(GO) test ./fsm -run 'AgreesWithModel|Promises|NothingStays|ReplicasAgree|RestoreLowersNothing' -rapid.checks=10000 -timeout 30m
@@ -128,4 +141,4 @@ bench-endurance: bench-build ## an hour at the full rate; writes docs/performanc
 	cd test/bench && ../../bin/fencekv-bench endurance -docs ../../docs -duration $(or $(DURATION),60m)
 
 clean:
-	rm -rf bin
+	rm -rf bin dist

@@ -1,38 +1,61 @@
 package main
 
 import (
+	"cmp"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
 )
 
+// make release sets these with the linker. Other builds use what the go command has recorded.
+var releaseVersion, releaseCommit, releaseDate string
+
 func versionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "version",
-		Short:             "Print the version of this binary",
+		Short:             "Print the version, commit and date of this binary",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
 				Version string `json:"version"`
+				Commit  string `json:"commit"`
+				Date    string `json:"date"` // of the commit, so that builds are reproducible
 				Go      string `json:"go"`
 				OS      string `json:"os"`
 				Arch    string `json:"arch"`
-			}{buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+			}{
+				buildVersion(), cmp.Or(releaseCommit, buildSetting("vcs.revision")), cmp.Or(releaseDate, buildSetting("vcs.time")),
+				runtime.Version(), runtime.GOOS, runtime.GOARCH,
+			}
 			return a.showAs(v, func() sheet {
-				return sheet{rows: [][]string{{"fencekv", v.Version}, {"go", v.Go}, {"platform", v.OS + "/" + v.Arch}}}
+				return sheet{rows: [][]string{
+					{"fencekv", v.Version}, {"commit", v.Commit}, {"date", v.Date}, {"go", v.Go}, {"platform", v.OS + "/" + v.Arch},
+				}}
 			})
 		},
 	}
 }
 
-// buildVersion returns the version that the go command has recorded in the binary. It is a release
-// or the pseudo-version of a commit, with +dirty if there were local changes. Without a recorded
-// version it is (devel).
+// buildVersion returns the version of this binary. It is a release or the pseudo-version of a commit,
+// with +dirty if there were local changes. Without a recorded version it is (devel).
 func buildVersion() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
+	recorded := ""
+	if info, ok := debug.ReadBuildInfo(); ok {
+		recorded = info.Main.Version
 	}
-	return "(devel)"
+	return cmp.Or(releaseVersion, recorded, "(devel)")
+}
+
+// buildSetting returns a fact that the go command has recorded in the binary, or "unknown".
+func buildSetting(key string) string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == key {
+				return s.Value
+			}
+		}
+	}
+	return "unknown"
 }
