@@ -14,7 +14,10 @@ import (
 	"github.com/goreleaser/nfpm/v2/rpm"
 )
 
-const docDir = "/usr/share/doc/fencekv/"
+const (
+	docDir   = "/usr/share/doc/fencekv/"
+	shareDir = "/usr/share/fencekv/"
+)
 
 // contents lists the files of an archive or a package. The generated ones are in stage.
 func contents(p platform, stage string) files.Contents {
@@ -24,6 +27,9 @@ func contents(p platform, stage string) files.Contents {
 		file(filepath.Join(stage, noticesFile), docDir+noticesFile, 0o644),
 		file("CHANGELOG.md", docDir+"CHANGELOG.md", 0o644),
 		file("docs/install.md", docDir+"install.md", 0o644),
+		file("deploy/prometheus/prometheus.yaml", shareDir+"prometheus.yaml", 0o644),
+		file("deploy/prometheus/alerts.yaml", shareDir+"alerts.yaml", 0o644),
+		file("deploy/grafana/dashboard.json", shareDir+"dashboard.json", 0o644),
 	}
 	if p.os == "linux" {
 		all = append(all, file("deploy/systemd/fencekv.service", "/usr/lib/systemd/system/fencekv.service", 0o644))
@@ -77,7 +83,7 @@ func (r release) linuxPackage(format string, p platform, stage string) ([]byte, 
 		info.Contents = append(contents(p, stage), file("LICENSE", docDir+"copyright", 0o644))
 	} else {
 		packager, info.Depends = rpm.DefaultRPM, []string{"/bin/sh", "/usr/sbin/useradd"}
-		info.Contents = append(contents(p, stage), &files.Content{Destination: docDir, Type: files.TypeDir})
+		info.Contents = append(contents(p, stage), &files.Content{Destination: docDir, Type: files.TypeDir}, &files.Content{Destination: shareDir, Type: files.TypeDir})
 		info.RPM.BuildHost = "localhost"
 	}
 	var out bytes.Buffer

@@ -40,21 +40,10 @@ func installCluster(t *testing.T) *installedCluster {
 	machine.Docker(t, "network", "create", "--internal", network)
 	t.Cleanup(func() { machine.Docker(t, "network", "rm", network) })
 	c := &installedCluster{t: t, admin: bootDebian(t, network)}
-	var addresses []string
 	for i := range c.nodes {
 		c.nodes[i] = bootDebian(t, network)
-		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), c.nodes[i].address)
 	}
-	page := strings.NewReplacer(addresses...).Replace(machine.Run(t, "cat", machine.Path(t, "docs/install.md")))
-	step := func(text string) string {
-		for _, rest := range strings.Split(page, "```sh\n")[1:] {
-			if block, _, _ := strings.Cut(rest, "```"); strings.Contains(block, text) {
-				return block
-			}
-		}
-		t.Fatalf("docs/install.md has no command with %q", text)
-		return ""
-	}
+	step := c.commandsOf("docs/install.md")
 
 	c.admin.upload(files+".tar.gz", sums)
 	c.admin.run(step("sha256sum") + step("tar -x") + step("tls init"))
@@ -80,6 +69,24 @@ func installCluster(t *testing.T) *installedCluster {
 		c.admin.expect("curl -so /dev/null -w '%{http_code}' --cacert tls/ca.pem https://"+n.address+":8700/v1/kv/greeting", "401")
 	}
 	return c
+}
+
+// commandsOf returns a function that finds the first block of commands on a page that contains a text.
+func (c *installedCluster) commandsOf(name string) func(text string) string {
+	var addresses []string
+	for i, n := range c.nodes {
+		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), n.address)
+	}
+	page := strings.NewReplacer(addresses...).Replace(machine.Run(c.t, "cat", machine.Path(c.t, name)))
+	return func(text string) string {
+		for _, rest := range strings.Split(page, "```sh\n")[1:] {
+			if block, _, _ := strings.Cut(rest, "```"); strings.Contains(block, text) {
+				return block
+			}
+		}
+		c.t.Fatalf("%s has no command with %q", name, text)
+		return ""
+	}
 }
 
 func (c *installedCluster) awaitReady() {

@@ -5,6 +5,7 @@ package fault
 import (
 	"context"
 	"net/http"
+	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -154,7 +155,7 @@ func clockFaults(t *testing.T) []fault {
 		n.SetClock(r.ahead)
 		return func() bool { n.Start(); return true }
 	}}}
-	wall, err := harness.FindWallClock()
+	wall, err := harness.FindWallClock(os.Getenv(harness.BinaryVariable))
 	if err != nil {
 		t.Log("this run has no steps of the wall clock: ", err)
 		return all
@@ -162,11 +163,11 @@ func clockFaults(t *testing.T) []fault {
 	steps := []time.Duration{time.Minute, -time.Minute, 48 * time.Hour, -48 * time.Hour}
 	return append(all, fault{"step of the wall clock", 3 * time.Second, func(r *run, n *harness.Node) func() bool {
 		step := steps[r.random.IntN(len(steps))]
-		_ = wall.Set(n, step) // if that fails, the fault is not felt
+		_ = wall.Set(n.Pid(), step) // if that fails, the fault is not felt
 		return func() bool {
 			a, _ := probe(n, wire.RouteHealth)
 			shown, err := http.ParseTime(a.Header.Get("Date"))
-			return wall.Set(n, 0) == nil && err == nil && (time.Until(shown)-step).Abs() < 10*time.Second
+			return wall.Set(n.Pid(), 0) == nil && err == nil && (time.Until(shown)-step).Abs() < 10*time.Second
 		}
 	}})
 }

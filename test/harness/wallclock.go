@@ -5,11 +5,11 @@ package harness
 import (
 	"bytes"
 	"debug/elf"
+	"debug/gosym"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 )
 
@@ -25,34 +25,44 @@ type WallClock struct {
 	address int64 // of wallOffset in the code of time.Now
 }
 
-// FindWallClock finds the wall clock in the binary under test. That must be for amd64 and have symbols.
-func FindWallClock() (WallClock, error) {
-	file, err := elf.Open(os.Getenv(BinaryVariable))
+// FindWallClock finds the wall clock in a binary for amd64.
+func FindWallClock(path string) (WallClock, error) {
+	file, err := elf.Open(path)
 	if err != nil {
 		return WallClock{}, err
 	}
 	defer file.Close()
-	symbols, _ := file.Symbols() // without any, the search fails
-	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == "time.Now" })
-	if i < 0 || file.Type != elf.ET_EXEC {
-		return WallClock{}, errors.New("the binary does not say where time.Now is")
+	text, lines := file.Section(".text"), file.Section(".gopclntab") // a release has no other symbols
+	if text == nil || lines == nil || file.Type != elf.ET_EXEC {
+		return WallClock{}, errors.New("the binary does not say where its functions are")
 	}
-	now := symbols[i]
-	section, code := file.Sections[now.Section], make([]byte, now.Size)
-	if _, err := section.ReadAt(code, int64(now.Value-section.Addr)); err != nil {
+	data, err := lines.Data()
+	if err != nil {
+		return WallClock{}, err
+	}
+	functions, err := gosym.NewTable(nil, gosym.NewLineTable(data, text.Addr))
+	if err != nil {
+		return WallClock{}, err
+	}
+	now := functions.LookupFunc("time.Now")
+	if now == nil {
+		return WallClock{}, errors.New("the binary has no time.Now")
+	}
+	code := make([]byte, now.End-now.Entry)
+	if _, err := text.ReadAt(code, int64(now.Entry-text.Addr)); err != nil {
 		return WallClock{}, err
 	}
 	offset := binary.LittleEndian.AppendUint32(nil, wallOffset)
 	if bytes.Count(code, offset) != 1 {
 		return WallClock{}, errors.New("time.Now has other code than expected")
 	}
-	return WallClock{int64(now.Value) + int64(bytes.Index(code, offset))}, nil
+	return WallClock{int64(now.Entry) + int64(bytes.Index(code, offset))}, nil
 }
 
 // Set makes the wall clock of a node wrong by whole seconds, until the next Set or the end of its
 // process. It fails if the process has ended.
-func (c WallClock) Set(n *Node, ahead time.Duration) error {
-	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", n.Pid()), os.O_WRONLY, 0)
+func (c WallClock) Set(pid int, ahead time.Duration) error {
+	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", pid), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func TestDoctorWithoutQuorum(t *testing.T) {
 		return output
 	}
 	await("doctor", wire.ExitWarning, "All 3 voters are ready", "log write t", "pass clock", "pass lag", "No node makes backups")
-	if clock, err := harness.FindWallClock(); err == nil && clock.Set(c.Nodes[1], -time.Hour) == nil {
+	if clock, err := harness.FindWallClock(os.Getenv(harness.BinaryVariable)); err == nil && clock.Set(c.Nodes[1].Pid(), -time.Hour) == nil {
 		await("doctor", wire.ExitServer, "n2 is 1h0m0s behind", "n2 jumped 1h0m0s back")
 		if metrics := c.Nodes[1].Send(t, "GET", wire.RouteMetrics, nil, nil); !strings.Contains(string(metrics.Body), "\nfencekv_clock_steps_total 1\n") {
 			t.Error("the metrics do not count the step")
