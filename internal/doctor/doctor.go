@@ -46,7 +46,7 @@ type Check struct {
 	Result    Result   `json:"result"`
 	Findings  []string `json:"findings"`
 	Advice    []string `json:"advice,omitempty"`
-	Unchecked []string `json:"unchecked,omitempty"` // nodes that did not show their status
+	Unchecked []string `json:"unchecked,omitempty"` // nodes on which it could not be made
 }
 
 // add records a problem. Advice that fits several nodes appears once.
@@ -67,7 +67,7 @@ type node struct {
 // facts are all that the checks see.
 type facts struct {
 	nodes []node
-	seen  []node // those with a Status
+	seen  []node // those with a Status that the check can use
 	now   time.Time
 }
 
@@ -92,31 +92,32 @@ func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
 }
 
 func diagnose(nodes []node, now time.Time) *Report {
-	f := &facts{nodes: nodes, now: now}
-	var unseen []string
-	for _, n := range nodes {
-		if n.Status != nil {
-			f.seen = append(f.seen, n)
-		} else {
-			unseen = append(unseen, n.String())
-		}
-	}
 	report := &Report{Result: Pass}
 	for _, check := range []struct {
-		name string
-		run  func(*Check, *facts) (fine string) // adds the problems, and returns what to say if there are none
+		name   string
+		usable func(*wire.Status) bool
+		run    func(*Check, *facts) (fine string) // adds the problems, and returns what to say if there are none
 	}{
-		{"quorum", checkQuorum},
-		{"disk-latency", checkDiskLatency},
-		{"disk-space", checkDiskSpace},
-		{"size", checkSize},
-		{"clock", checkClock},
-		{"lag", checkLag},
-		{"certificates", checkCertificates},
-		{"backups", checkBackups},
-		{"versions", checkVersions},
-		{"protection", checkProtection},
+		{"quorum", hasFormed, checkQuorum},
+		{"disk-latency", hasFormed, checkDiskLatency},
+		{"disk-space", hasFormed, checkDiskSpace},
+		{"size", hasState, checkSize},
+		{"clock", hasFormed, checkClock},
+		{"lag", hasFormed, checkLag},
+		{"certificates", hasFormed, checkCertificates},
+		{"backups", hasState, checkBackups},
+		{"versions", hasFormed, checkVersions},
+		{"protection", hasState, checkProtection},
 	} {
+		f := &facts{nodes: nodes, now: now}
+		var unseen []string
+		for _, n := range nodes {
+			if n.Status != nil && check.usable(n.Status) {
+				f.seen = append(f.seen, n)
+			} else {
+				unseen = append(unseen, n.String())
+			}
+		}
 		c := Check{Name: check.name, Result: Pass, Unchecked: unseen}
 		switch fine := check.run(&c, f); {
 		case len(unseen) > 0 && c.Name != "quorum": // which says why
@@ -129,3 +130,9 @@ func diagnose(nodes []node, now time.Time) *Report {
 	}
 	return report
 }
+
+func hasFormed(s *wire.Status) bool { return s.Role != "forming" }
+
+// hasState is false for a node that waits for a leader before it can apply its log. Its status
+// describes an empty store without access control.
+func hasState(s *wire.Status) bool { return s.AppliedIndex > 0 }

@@ -76,7 +76,7 @@ func explainNode(c *Check, f *facts, n node) {
 	case n.Status == nil:
 		c.add(Warn, "Start all other nodes. On a node's machine, `fencekv doctor --data DIR` needs neither a leader nor a credential.",
 			`%s is not ready and hides its status. It has found no leader since its start, or you lack the right "metrics".`, n)
-	case n.Status.Role == "forming":
+	case !hasFormed(n.Status):
 		c.add(Warn, "Its log says what it waits for.", "%s has not formed or joined a cluster yet.", who)
 	case n.Member == nil && slices.ContainsFunc(f.seen, func(o node) bool { return o.Member != nil && o.Status.ClusterID != n.Status.ClusterID }):
 		c.add(Fail, "Clients that use both can hold the same lock twice. Give them the addresses of one cluster only.", "%s belongs to another cluster.", who)

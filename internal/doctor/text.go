@@ -39,6 +39,7 @@ var unbroken = regexp.MustCompile("`[^`]{1,57}`\\S?|\\S{1,60}")
 // writeParagraph wraps text to the right of a label. Parts of the text come from the network, so it
 // drops the characters that could control the terminal.
 func writeParagraph(b *strings.Builder, label, text string) {
+	text = strings.ReplaceAll(text, "\n", ". ") // the second line of an error is a new sentence
 	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
 	var line string
 	for _, word := range unbroken.FindAllString(text, -1) {

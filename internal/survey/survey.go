@@ -107,6 +107,9 @@ func (s *survey) result(given []*Node) (nodes []*Node) {
 		nodes = append(nodes, s.nodeOf(m, given))
 	}
 	for _, n := range given {
+		if n.Err == nil && n.Status == nil && slices.ContainsFunc(nodes, func(o *Node) bool { return o.Name == n.Name }) {
+			continue // a second way to the same node
+		}
 		if !slices.ContainsFunc(members, func(m wire.Member) bool { return n.is(m) || n.Address == m.HTTPAddress }) {
 			nodes = append(nodes, n)
 		}
