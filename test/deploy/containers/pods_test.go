@@ -46,6 +46,11 @@ func TestPods(t *testing.T) {
 		machine.Docker(t, "exec", "-e", "FENCEKV_AUTH_TOKEN="+p.adminSecret(), p.container(0),
 			"fencekv", "get", "app/greeting", "--addr", "https://"+name+":8700")
 	}
+	// A busy machine may cause warnings, so the exit code does not count.
+	report, _ := machine.Try("docker", "exec", p.container(1), "fencekv", "doctor", "--auth-token-file", "/admin/admin.secret")
+	if !strings.Contains(report, "pass  protection") {
+		t.Errorf("the doctor in a pod can't confirm that all nodes are protected:\n%s", report)
+	}
 	for host, want := range map[string]int{p.addresses[0]: http.StatusOK, "rogue.example": http.StatusMisdirectedRequest} {
 		if got := p.get("https://"+p.addresses[0]+":8700/metrics", host, p.adminSecret()); got != want {
 			t.Errorf("metrics under the name %s: status %d, want %d", host, got, want)
