@@ -5,6 +5,7 @@ package monitoring
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -59,27 +60,39 @@ func TestEachAlertHasItsPage(t *testing.T) {
 	}
 }
 
+// checkDashboard runs all queries with promtool. Each must find data, but only for the chosen cluster.
 func checkDashboard(t *testing.T, s *site) {
 	var dashboard struct {
 		Panels []struct {
 			Title, Type string
-			Targets     []struct{ Expr string }
+			Targets     []struct{ RefID, Expr string }
 		}
 	}
 	must(t, json.Unmarshal([]byte(readFile(t, "deploy/grafana/dashboard.json")), &dashboard))
+	var names, queries []string
 	for _, panel := range dashboard.Panels {
 		if panel.Type != "row" && len(panel.Targets) == 0 {
 			t.Errorf("%q has no query", panel.Title)
 		}
 		for _, target := range panel.Targets {
-			for cluster, want := range map[string]bool{"main": true, "other": false} {
-				expr := strings.NewReplacer("$cluster", cluster, "$__rate_interval", "5m").Replace(target.Expr)
-				found, err := s.query("(" + expr + ") >= 0") // NaN is no data
-				must(t, err)
-				if got := len(found) > 0; got != want {
-					t.Errorf("%q has data: %t, want %t: %s", panel.Title, got, want, expr)
-				}
-			}
+			// The comparison drops NaN, which a panel shows as no data.
+			name := fmt.Sprintf("%s (%s), query %s", panel.Title, panel.Type, target.RefID)
+			queries = append(queries, fmt.Sprintf(`label_replace(count((%s) >= 0), "query", %q, "", "")`, target.Expr, name))
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	for cluster, want := range map[string][]string{"main": names, "other": nil} {
+		expr := strings.NewReplacer("$cluster", cluster, "$__rate_interval", "5m").Replace(strings.Join(queries, " or\n"))
+		var found []sample
+		must(t, json.Unmarshal([]byte(machine.Run(t, "promtool", "query", "instant", "-o", "json", s.prometheus, expr)), &found))
+		var got []string
+		for _, f := range found {
+			got = append(got, f.Metric["query"])
+		}
+		slices.Sort(got)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("queries with data for the cluster %q (-want +got):\n%s", cluster, diff)
 		}
 	}
 }
