@@ -177,7 +177,7 @@ func gauges() []gauge {
 }
 
 var (
-	backupTime     = prometheus.NewDesc("fencekv_backup_last_success_timestamp_seconds", "When this node made its latest backup. 0 before the first.", nil, nil)
+	backupTime     = prometheus.NewDesc("fencekv_backup_last_success_timestamp_seconds", "When this node made its latest good backup. With --backup-command, only copied ones count. 0 before the first.", nil, nil)
 	backupSize     = prometheus.NewDesc("fencekv_backup_bytes", "Size of the latest backup that this node made.", nil, nil)
 	backupFailures = prometheus.NewDesc("fencekv_backup_failures_total", "Backups that this node failed to make.", nil, nil)
 	clockSteps     = prometheus.NewDesc("fencekv_clock_steps_total", "Times that the wall clock jumped by half a second or more.", nil, nil)

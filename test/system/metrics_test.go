@@ -4,6 +4,9 @@ package system
 
 import (
 	"bytes"
+	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,7 +20,11 @@ import (
 
 // If this fails, operators are woken for nothing, or not woken when they should be.
 func TestMetrics(t *testing.T) {
-	c := harness.Start(t, 3, "--backup-dir", t.TempDir(), "--audit-log", "-")
+	remote := filepath.Join(t.TempDir(), "remote")
+	c := harness.Start(t, 3, "--audit-log", "-", "--allow-hosts", "kv.example",
+		"--backup-dir", t.TempDir(), "--backup-interval", "5s", "--backup-command", "cp {} '"+remote+"/'")
+	t.Run("a backup counts once it is copied", func(t *testing.T) { checkBackupMetrics(t, c.Nodes[0], remote) })
+	t.Run("a scraper may use an allowed name", func(t *testing.T) { checkAllowedHosts(t, c.Nodes[0]) })
 	t.Run("each event counts once in the cluster", func(t *testing.T) { checkCounters(t, c) })
 	t.Run("conventions", func(t *testing.T) {
 		page := c.Leader().Send(t, "GET", "/metrics", nil, nil).Body
@@ -46,6 +53,43 @@ func metricSums(t *testing.T, nodes ...*harness.Node) map[string]float64 {
 		}
 	}
 	return sums
+}
+
+// checkBackupMetrics expects a node that copies its backups to remote, which does not exist yet.
+func checkBackupMetrics(t *testing.T, n *harness.Node, remote string) {
+	const lastSuccess = "backup_last_success_timestamp_seconds"
+	harness.Await(t, "the first attempt at a backup", func() bool {
+		now := metricSums(t, n)
+		return now["backup_failures_total"] > 0 || now[lastSuccess] > 0
+	})
+	if metricSums(t, n)[lastSuccess] > 0 {
+		t.Fatal("a backup counts although it was not copied")
+	}
+	if err := os.Mkdir(remote, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	harness.Await(t, "a backup that counts", func() bool { return metricSums(t, n)[lastSuccess] > 0 })
+	if copies, err := filepath.Glob(filepath.Join(remote, "fencekv-"+n.Name+"-*.fksnap")); len(copies) == 0 {
+		t.Error("the backup has no copy", err)
+	}
+}
+
+func checkAllowedHosts(t *testing.T, n *harness.Node) {
+	for host, want := range map[string]int{"kv.example:8700": http.StatusOK, "other.example:8700": http.StatusMisdirectedRequest} {
+		request, err := http.NewRequestWithContext(t.Context(), "GET", n.Endpoint()+wire.RouteMetrics, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Host = host
+		answer, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer.Body.Close()
+		if answer.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", host, answer.StatusCode, want)
+		}
+	}
 }
 
 func checkCounters(t *testing.T, c *harness.Cluster) {
