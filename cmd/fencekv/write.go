@@ -122,6 +122,13 @@ func (a *app) write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 // writeWithoutToken sends op, under the lock of key if the key is fenced. It asks first, because
 // operators alert on refused writes.
 func (a *app) writeWithoutToken(ctx context.Context, c *caller, key string, op client.Call, wait time.Duration) (*client.Answer, error) {
+	sent := false
+	defer func() {
+		// The error is then about the question or the lock. Its outcome says nothing about the write.
+		if !sent && op.RequestID != "" {
+			fmt.Fprintln(a.stderr, "fencekv: the write was not sent now, but an earlier try may have taken effect\nRepeat the command, or look up its request ID with fencekv request show")
+		}
+	}()
 	answered, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)})
 	if problem, ok := errors.AsType[*wire.Problem](err); ok {
 		return nil, &refusal{Problem: problem, write: true}
@@ -135,12 +142,14 @@ func (a *app) writeWithoutToken(ctx context.Context, c *caller, key string, op c
 	if !found.Fenced {
 		answered, err = c.do(ctx, op)
 		if p, ok := errors.AsType[*refusal](err); !ok || p.Code != wire.CodeTokenRequired {
+			sent = true
 			return answered, err
 		}
 		// Somebody has locked the key since. The request ID is still unused, because the store does
 		// not record this refusal.
 	}
 	err = a.locked(ctx, c, key, wait, func(lease *client.Lease) (err error) {
+		sent = true
 		op.Header.Set(wire.HeaderToken, wire.FormatNumber(lease.Token()))
 		answered, err = c.do(ctx, op)
 		return err
