@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -152,8 +151,8 @@ func (b *backups) copyNewest(ctx context.Context) error {
 	return b.plan.Copy(ctx, b.newest.path)
 }
 
-// findNewest returns the newest backup in the directory. It returns none after an error, because the
-// attempt to make one will say what is wrong.
+// findNewest returns the newest backup in the directory. It returns none if that file is damaged, so
+// that the file neither counts nor replaces its good copy elsewhere.
 func (b *backups) findNewest() backupFile {
 	files, _ := b.files()
 	if len(files) == 0 {
@@ -161,14 +160,23 @@ func (b *backups) findNewest() backupFile {
 	}
 	path := files[len(files)-1]
 	name := strings.TrimPrefix(filepath.Base(path), "fencekv-"+b.node+"-")
-	at, number, _ := strings.Cut(strings.TrimSuffix(name, ".fksnap"), "-r")
+	at, _, _ := strings.Cut(name, "-r")
 	made, badTime := time.Parse(backupTime, at)
-	revision, badNumber := strconv.ParseUint(number, 10, 64)
-	info, err := os.Stat(path)
-	if errors.Join(badTime, badNumber, err) != nil {
+	info, damage := verifyBackup(path)
+	if err := errors.Join(badTime, damage); err != nil {
+		b.log.Warn("the newest backup can't be read, so a new one is due", "file", path, "error", err)
 		return backupFile{}
 	}
-	return backupFile{path, made, revision, info.Size()}
+	return backupFile{path, made, info.Revision, info.Bytes}
+}
+
+func verifyBackup(path string) (snapshot.Info, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return snapshot.Info{}, err
+	}
+	defer file.Close()
+	return snapshot.Verify(file, snapshot.NoLimit)
 }
 
 // files returns this node's backups, the oldest first. The names sort by time, which follows the

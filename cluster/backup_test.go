@@ -115,6 +115,7 @@ func TestBackupCountsWhenCopied(t *testing.T) {
 		{"the copy fails", 60, func() { failure = errors.New("no route") }, result{start, "no route", 1}},
 		{"a restart while it fails", 61, restart, result{time.Time{}, "no route", 1}},
 		{"it works again", 62, func() { failure = nil }, result{start.Add(time.Hour), "", 1}},
+		{"a restart with a damaged file", 63, func() { os.Truncate(b.newest.path, 10); restart() }, result{start.Add(63 * time.Minute), "", 1}},
 		{"the clock was set back", -60, func() {}, result{start.Add(-time.Hour), "", 1}},
 	} {
 		now, copies = start.Add(step.minute*time.Minute), 0

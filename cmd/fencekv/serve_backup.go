@@ -17,7 +17,16 @@ import (
 	"github.com/fencekv/fencekv/internal/local"
 )
 
-const backupShell = "/bin/sh"
+// backupShell returns the shell for --backup-command, with its options. It prefers one with pipefail.
+// Without that, "encrypt {} | upload" succeeds even if encrypt fails and the upload is empty.
+func backupShell() (path string, options []string) {
+	for _, path := range []string{"/bin/sh", "/bin/bash"} {
+		if exec.Command(path, "-o", "pipefail", "-c", ":").Run() == nil {
+			return path, []string{"-o", "pipefail"}
+		}
+	}
+	return "/bin/sh", nil
+}
 
 // validateBackupCommand finds the mistakes that would otherwise show only at the next backup.
 func (c *serveConfig) validateBackupCommand() error {
@@ -27,10 +36,11 @@ func (c *serveConfig) validateBackupCommand() error {
 	if c.node.Backups.Dir == "" {
 		return errors.New("--backup-command has nothing to copy\nGive --backup-dir, too")
 	}
-	if _, err := os.Stat(backupShell); err != nil {
+	shell, _ := backupShell()
+	if _, err := os.Stat(shell); err != nil {
 		return fmt.Errorf("--backup-command needs a shell: %w\nIn a container, use an image with a shell and your tool", err)
 	}
-	if said, err := exec.Command(backupShell, "-n", "-c", c.backupCommand).CombinedOutput(); err != nil {
+	if said, err := exec.Command(shell, "-n", "-c", c.backupCommand).CombinedOutput(); err != nil {
 		return fmt.Errorf("the shell can't read --backup-command: %s", strings.TrimSpace(string(said)))
 	}
 	return nil
@@ -48,7 +58,8 @@ func runBackupCommand(ctx context.Context, command, file string, log hclog.Logge
 	}
 	// The file is an argument, so the shell never reads its name as code.
 	script := strings.NewReplacer(`'{}'`, `"$1"`, `"{}"`, `"$1"`, `{}`, `"$1"`).Replace(command)
-	cmd := exec.CommandContext(ctx, backupShell, "-c", script, "sh", file)
+	shell, options := backupShell()
+	cmd := exec.CommandContext(ctx, shell, append(options, "-c", script, "sh", file)...)
 	var output lastBytes
 	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = local.ChildAttributes()

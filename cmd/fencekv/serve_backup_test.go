@@ -37,6 +37,13 @@ func TestBackupCommandFails(t *testing.T) {
 	}
 }
 
+// If this fails, an empty upload counts as a backup.
+func TestBackupCommandFailsInPipeline(t *testing.T) {
+	if runBackupCommand(t.Context(), "false {} | cat", "file", hclog.NewNullLogger()) == nil {
+		t.Error("the pipeline counts as a success, although its first command failed")
+	}
+}
+
 // If this fails, uploads that hang pile up on the machine.
 func TestBackupCommandIsKilled(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
