@@ -217,8 +217,8 @@ func (p *production) endCertificate() {
 	install := func() {
 		p.nodes[0].run("echo '" + p.admin.run("cat "+cert) + "' >/etc/fencekv/tls/cert.pem; systemctl reload fencekv")
 	}
-	p.admin.run("openssl x509 -in " + cert + " -key tls/nodes/n1/key.pem -out self.pem") // openssl renews only self-signed ones
-	p.admin.run("openssl x509 -in self.pem -CA tls/ca.pem -CAkey tls/ca-key.pem -days 2 -out " + cert)
+	p.admin.run("openssl req -config /dev/null -new -key tls/nodes/n1/key.pem -subj /CN=n1 -addext subjectAltName=IP:" + p.nodes[0].address +
+		" | openssl x509 -req -copy_extensions copy -CA tls/ca.pem -CAkey tls/ca-key.pem -days 2 -out " + cert)
 	install()
 	p.awaitTrouble("FencekvCertificateEnding", "certificates", "fencekv tls renew")
 	p.admin.run("fencekv tls renew tls")
