@@ -31,7 +31,7 @@ func tlsCommand(a *app) *cobra.Command {
 		Use:   "init DIR --node NAME=HOST[,HOST] [--client NAME]",
 		Short: "Make a CA and certificates in DIR, or add certificates",
 		Long: `Make a CA in DIR, and a certificate for each node and client. If DIR has a CA,
-use that one, and make only the certificates that are missing.
+use that one, and make only the certificates that are missing or lack a HOST.
 
 HOST is a DNS name or an IP address at which others reach the node.`,
 		Example: "  fencekv tls init tls --node n1=10.0.0.1,n1.example --node n2=10.0.0.2",

@@ -21,6 +21,7 @@ x-node: &node
     FENCEKV_TLS_CLIENT_CA: /secrets/ca.pem
     FENCEKV_ADMIN_SECRET_FILE: /secrets/admin.secret
     FENCEKV_BACKUP_DIR: /data
+    FENCEKV_AUDIT_LOG: "-" # into the log of the container
     # You set these three only to replace a node.
     FENCEKV_PEERS: ${FENCEKV_PEERS-n1=https://n1:8700,n2=https://n2:8700,n3=https://n3:8700}
     FENCEKV_JOIN: ${FENCEKV_JOIN-}

@@ -7,6 +7,12 @@ global:
 rule_files:
   - alerts.yaml
 
+# Nobody gets the alerts until you name your Alertmanager here, as in [alerts.example:9093].
+alerting:
+  alertmanagers:
+    - static_configs:
+        - targets: []
+
 scrape_configs:
   # Add one job for each cluster. Its name must begin with "fencekv".
   - job_name: fencekv

@@ -45,6 +45,10 @@ func TestCompose(t *testing.T) {
 
 	o.follow("Start three nodes")
 	o.checkStrangersRefused()
+	harness.Await(t, "the audit log to show the strangers", func() bool {
+		return strings.Contains(o.run("docker compose logs"), `"code":"unauthenticated"`)
+	})
+	o.follow("Find a problem")
 	if !strings.Contains(o.run("fencekv status -o json"), `"maxSize":536870912`) {
 		t.Error("the size limit of the store is not a quarter of the container's memory")
 	}
@@ -81,6 +85,9 @@ func TestCompose(t *testing.T) {
 	// A second setup must keep the CA and the admin secret.
 	o.run("docker compose down; cd ../..")
 	o.follow("Start three nodes")
+	o.run("fencekv get 'during a replacement'")
+
+	o.follow("Recover from one node")
 	o.run("fencekv get 'during a replacement'")
 }
 
