@@ -97,6 +97,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		patience += op.Wait
 	}
 	until := time.Now().Add(patience)
+	var noLeader error // a node's report of this explains more than the silence of the others
 	for tries := 1; ; tries++ {
 		endpoint := op.Endpoint
 		if tries == 1 {
@@ -120,9 +121,15 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		if retry {
 			c.switchEndpoint(endpoint)
 		}
+		if CodeOf(err) == wire.CodeNoLeader {
+			noLeader = &UnavailableError{Endpoint: endpoint, Err: err}
+		}
 		triedAll := tries%nodes == 0 // pause only after each node had its turn
 		if !retry || mayHaveApplied && op.AtMostOnce || ctx.Err() != nil ||
 			triedAll && !sleep(ctx, until, max(pause.NextBackOff(), retryAfter(a))) {
+			if noLeader != nil && a == nil && retry && !mayHaveApplied && ctx.Err() == nil {
+				return nil, noLeader
+			}
 			return a, op.finalError(endpoint, err, retry, mayHaveApplied)
 		}
 	}

@@ -463,3 +463,14 @@ func TestRefusedButUnknown(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, a cluster without a quorum looks like a wrong address.
+func TestNoLeaderIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]node{"n1": script("no_leader")}}
+		_, err := n.newClient(t, "n1", "n2", "n3").Put(t.Context(), "k", []byte("v"))
+		if !is[*client.UnavailableError](err) || !strings.Contains(err.Error(), "no_leader") {
+			t.Errorf("with n2 and n3 down: %T %v", err, err)
+		}
+	})
+}

@@ -60,8 +60,8 @@ func (e *UnknownError) Resend() WriteOption {
 // UnavailableError means that no node could decide on the call in time, for example because the
 // cluster has no leader. The call did not take effect and never will, so it is safe to call again.
 type UnavailableError struct {
-	Endpoint string // where the last try went
-	Err      error  // how the last try ended
+	Endpoint string // where the last try went; if that node is down, one that reported no_leader
+	Err      error  // how that try ended
 }
 
 func (e *UnavailableError) Error() string {
