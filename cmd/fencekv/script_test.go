@@ -32,7 +32,7 @@ import (
 const patience = time.Minute
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"fencekv": main})
+	testscript.Main(m, map[string]func(){"fencekv": main, "terminal": terminalProgram})
 }
 
 // TestScripts runs command lines as people type them. Each script has its own node, which is a
