@@ -77,7 +77,7 @@ func Start(o Options) (*Server, error) {
 	}
 	s := &Server{URL: o.Node.HTTPAddress, log: o.Node.Logger, served: make(chan error, 3)}
 	log := s.log.Named("http")
-	cfg := httpapi.Config{Logger: log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog, RevocationLimit: o.RevocationLimit}
+	cfg := httpapi.Config{Logger: s.log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog, RevocationLimit: o.RevocationLimit}
 	cfg.CertificateEnds = make(map[string]func() time.Time)
 	cfg.Insecure, cfg.RequireAccess = o.Insecure && !IsLoopback(o.HTTP), !o.Insecure && !IsLoopback(o.HTTP)
 	if o.TLS.Cert != "" {
