@@ -53,6 +53,7 @@ type globalFlags struct {
 	output        string        // asTable, asJSON or asRaw
 	timeout       time.Duration // of one call with all its tries, not counting a wait for a lock
 	curl          bool
+	yes           bool
 
 	endpoints []string // addr, taken apart
 	token     uint64   // fenceToken as a number, 0 for none
@@ -127,6 +128,7 @@ Exit codes: 0 ok, 1 usage or local error, 2 server or network, 3 not found,
 	f.StringVarP(&a.flags.output, "output", "o", asTable, "output `format`: table, json (as the server sent it) or raw (only the value)")
 	f.DurationVar(&a.flags.timeout, "timeout", 10*time.Second, "give up after this time, including retries")
 	f.BoolVar(&a.flags.curl, "curl", false, "also print the request as a curl command on stderr, without credentials")
+	f.BoolVarP(&a.flags.yes, "yes", "y", false, "go ahead without asking")
 	forms := cobra.FixedCompletions([]string{asTable, asJSON, asRaw}, cobra.ShellCompDirectiveNoFileComp)
 	if err := root.RegisterFlagCompletionFunc("output", forms); err != nil {
 		panic(err) // the flag is defined above
