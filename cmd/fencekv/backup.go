@@ -90,8 +90,10 @@ func (a *app) backup(cmd *cobra.Command, path string, stale bool) error {
 		return err
 	}
 	var info snapshot.Info
+	meter, done := a.progress.showBytes("saving the backup")
+	defer done()
 	save := func(r io.Reader) error {
-		info, err = saveImage(a, path, r)
+		info, err = saveImage(a, path, meter.count(r, 0))
 		return err
 	}
 	if path != "-" {
@@ -113,7 +115,6 @@ func (a *app) backup(cmd *cobra.Command, path string, stale bool) error {
 // saveImage writes a backup to path and verifies it. The file appears once the backup is complete
 // and on disk. After an error the client tries again, unless the backup goes to standard output.
 func saveImage(a *app, path string, r io.Reader) (info snapshot.Info, err error) {
-	r = withProgress(a, r)
 	if path == "-" {
 		return snapshot.Verify(io.TeeReader(r, a.stdout), snapshot.NoLimit)
 	}

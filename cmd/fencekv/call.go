@@ -15,10 +15,13 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+const waitingForCluster = "waiting for the cluster to answer"
+
 // caller is the client of one command.
 type caller struct {
 	*client.Client
-	bodyArg string // where curl reads the body, such as @FILE; if empty, the command line contains the body
+	bodyArg  string // where curl reads the body, such as @FILE; if empty, the command line contains the body
+	progress *progress
 }
 
 // caller returns a client that follows the global flags.
@@ -40,7 +43,7 @@ func (a *app) caller() (*caller, error) {
 		cfg.AuthToken = strings.TrimSpace(a.env(envAuthToken))
 	}
 	c, err := client.New(cfg)
-	return &caller{Client: c}, err
+	return &caller{Client: c, progress: a.progress}, err
 }
 
 // refusal is a problem that a node answered with.
@@ -55,6 +58,7 @@ func (r *refusal) Unwrap() error { return r.Problem }
 // decide and this was the last answer. Other errors are *client.UnknownError,
 // *client.UnavailableError, or local ones.
 func (c *caller) do(ctx context.Context, op client.Call) (*client.Answer, error) {
+	defer c.progress.showIfIdle(waitingForCluster)()
 	a, err := c.Do(shown(ctx, op.Path, c.bodyArg), op)
 	problem, answered := errors.AsType[*wire.Problem](err)
 	if _, unknown := errors.AsType[*client.UnknownError](err); answered && !unknown {

@@ -45,7 +45,7 @@ func (a *app) demo(ctx context.Context) error {
 		return err
 	}
 	key := "demo/report-" + strings.ToLower(rand.Text()[:6])
-	story := &story{out: a.stdout, colors: terminal(a.stdout) != nil}
+	story := &story{out: a.stdout, colors: a.screenOf(a.stdout).colours}
 	fmt.Fprintf(a.stdout, "Two workers write the same report, %s.\n\n", key)
 
 	first, err := a.acquireBriefly(ctx, c, key)

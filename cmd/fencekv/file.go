@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -133,40 +132,4 @@ func (m *fileMode) Set(text string) error {
 	}
 	*m = fileMode(n)
 	return nil
-}
-
-// terminal returns standard error if it is a terminal, and nil otherwise.
-func terminal(to io.Writer) io.Writer {
-	if f, ok := to.(*os.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-			return f
-		}
-	}
-	return nil
-}
-
-// withProgress returns r, and shows on the terminal how much was read.
-func withProgress(a *app, r io.Reader) io.Reader {
-	return &progress{r: r, to: terminal(a.stderr), last: time.Now()}
-}
-
-type progress struct {
-	r    io.Reader
-	to   io.Writer // nil if there is no terminal
-	n    int64
-	last time.Time
-}
-
-// Read implements io.Reader.
-func (p *progress) Read(b []byte) (int, error) {
-	n, err := p.r.Read(b)
-	p.n += int64(n)
-	if p.to != nil && (time.Since(p.last) > time.Second || err != nil) {
-		fmt.Fprintf(p.to, "\r%.1f MB", float64(p.n)/1e6)
-		p.last = time.Now()
-		if err != nil {
-			fmt.Fprintln(p.to)
-		}
-	}
-	return n, err
 }

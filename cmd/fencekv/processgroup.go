@@ -26,7 +26,7 @@ type group struct {
 func startGroup(a *app, path string, argv, env []string) (*group, error) {
 	cmd := exec.Command(path, argv[1:]...)
 	cmd.Args[0] = argv[0]
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, handOver(a.stdout), handOver(a.stderr)
 	cmd.Env = env
 	cmd.SysProcAttr = local.ChildAttributes()
 	terminal, foreground := ownTerminal(a.stdin)

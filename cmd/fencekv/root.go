@@ -43,6 +43,8 @@ type app struct {
 	stderr  io.Writer
 	environ []string
 	flags   globalFlags
+
+	progress *progress // nil unless stderr is a terminal
 }
 
 type globalFlags struct {
@@ -83,6 +85,7 @@ func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)
 // good order.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, environ []string) int {
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, environ: environ}
+	connectOutlets(a)
 	root := rootCommand(a)
 	root.SetArgs(slices.Concat([]string{}, args)) // for nil, cobra would use os.Args
 	root.SetIn(stdin)

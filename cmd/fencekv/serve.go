@@ -38,7 +38,7 @@ those it was given and leaves the others as they are.`,
 			if err := a.loadServeConfig(&cfg, cmd.LocalNonPersistentFlags()); err != nil {
 				return err
 			}
-			if code := runServe(cmd.Context(), cfg, a.stdout, a.stderr); code != 0 {
+			if code := runServe(cmd.Context(), cfg, handOver(a.stdout), handOver(a.stderr)); code != 0 {
 				return exitStatus(code)
 			}
 			return nil

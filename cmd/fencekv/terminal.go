@@ -15,6 +15,9 @@ type screen struct {
 
 // screenOf returns the terminal behind stdin, stdout or stderr.
 func (a *app) screenOf(stream any) screen {
+	if o, ok := stream.(*outlet); ok {
+		return o.screen
+	}
 	file, ok := stream.(*os.File)
 	if !ok {
 		return screen{}
