@@ -83,6 +83,7 @@ func accessListCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:               "ls",
 		Short:             "List principals, their grants and their secrets",
+		Example:           "  fencekv access ls",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -138,6 +139,7 @@ func accessShowCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:               "show NAME",
 		Short:             "Show a principal with its grants and secrets",
+		Example:           "  fencekv access show bill",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -183,6 +185,7 @@ func accessWhoamiCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:               "whoami",
 		Short:             "Show who you are to the nodes, and what you may do",
+		Example:           "  fencekv access whoami --auth-token-file bill.secret",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -35,6 +35,7 @@ Principals in the file get exactly the grants that are there, and keep their
 secrets. Others stay as they are, unless you give --prune, which revokes them.
 Even then, admin and you stay. The output of fencekv access ls -o json is such a
 file.`,
+		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: fileAt(0),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -132,6 +132,7 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:               "ungrant NAME PREFIX [RIGHTS]",
 		Short:             "Take a grant back, or only some of its rights",
+		Example:           "  fencekv access ungrant bill app/bill/ write",
 		Args:              cobra.RangeArgs(2, 3),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -188,6 +189,7 @@ of these stay void.
 
 The store keeps the name for that. With --forget it does not. Only use that if
 there are no certificates, because they would count again after a new grant.`,
+		Example:           "  fencekv access revoke bill",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -78,6 +78,7 @@ not know it, so nobody can show it again.
 Older secrets stay valid until you revoke them.
 
 Use it with --auth-token-file FILE, or in ` + envAuthToken + `.`,
+		Example:           "  fencekv access secret bill bill.secret --ttl 90d",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: fileAt(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -107,6 +108,7 @@ func accessNewSecretCommand(a *accessApp) *cobra.Command {
 No node is asked. Start all nodes of the new cluster with:
 
   fencekv serve --admin-secret-file FILE`,
+		Example:           "  fencekv access new-secret admin.secret",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: fileAt(0),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -131,6 +133,7 @@ once. Copy FILE to the machine of the node, and start it there with:
 
 If you trust the nodes because of --cacert, the secret names their CA. So the
 new node can trust them without --tls-ca.`,
+		Example:           "  fencekv access join-secret n4 n4.secret",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: fileAt(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -237,6 +240,7 @@ refused. Run it on the machine of a node.
 
 If nobody has a secret with the right access yet, it makes the principal admin
 and writes its secret to DIR/` + server.AdminSecretFile + `.`,
+		Example:           "  fencekv access enable --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -277,6 +281,7 @@ func accessResetCommand(a *accessApp) *cobra.Command {
 All its older secrets and certificates are void. It gets all rights again.
 
 Run it on the machine of a node. More than half of the nodes must be up.`,
+		Example:           "  fencekv access reset-admin --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

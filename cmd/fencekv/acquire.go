@@ -77,8 +77,16 @@ func acquireCommand(a *app) *cobra.Command {
 		Long: `Take the lock of a key, or of all keys under a prefix that ends in a slash.
 Renew and release it with the lease ID that is printed. To run a command under
 a lock, use fencekv lock, which does both.`,
+		Example: `  # Take a lock for 5 seconds, and write with the token that it prints.
+  fencekv acquire jobs/report --ttl 5s
+  fencekv put jobs/report draft --fence-token TOKEN
+
+  # Take the lock over. A late write with the first token is now refused.
+  fencekv acquire jobs/report --wait 1m
+  fencekv put jobs/report late --fence-token TOKEN
+  fencekv decisions`,
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op, err := leaseCall(wire.RouteAcquire, args[0], wire.Acquire{
 				Holder: f.holderName(a), TTLMs: f.ttl.Milliseconds(), WaitMs: f.wait.Milliseconds(),
@@ -117,10 +125,11 @@ func grantedSheet(g wire.Granted) sheet {
 func renewCommand(a *app) *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{
-		Use:               "renew NAME LEASE_ID",
+		Use:               "renew NAME LEASE",
 		Short:             "Extend a lease",
+		Example:           "  fencekv renew jobs/report LEASE --ttl 1m  # acquire prints the lease ID",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op, err := leaseCall(wire.RouteRenew, args[0], wire.Renew{LeaseID: args[1], TTLMs: ttl.Milliseconds()}, client.NewRequestID())
 			if err != nil {
@@ -141,12 +150,13 @@ func renewCommand(a *app) *cobra.Command {
 
 func releaseCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "release NAME LEASE_ID",
+		Use:   "release NAME LEASE",
 		Short: "Release a lock",
 		Long: `Release a lock. Its token stops working. You need the lease ID, so that you
 can't release a lock that somebody else holds by now.`,
+		Example:           "  fencekv release jobs/report LEASE  # acquire prints the lease ID",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op, err := leaseCall(wire.RouteRelease, args[0], wire.Release{LeaseID: args[1]}, client.NewRequestID())
 			if err != nil {

@@ -75,7 +75,8 @@ output.
 
 The backup contains every write acknowledged before. With --stale it contains
 what one node has, which works without a leader.`,
-		Args: cobra.ExactArgs(1),
+		Example: "  fencekv backup monday.backup",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.backup(cmd, args[0], stale)
 		},
@@ -130,9 +131,10 @@ func saveImage(a *app, path string, r io.Reader) (info snapshot.Info, err error)
 
 func verifyCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "verify FILE",
-		Short: "Check that a backup is complete and undamaged",
-		Args:  cobra.ExactArgs(1),
+		Use:     "verify FILE",
+		Short:   "Check that a backup is complete and undamaged",
+		Example: "  fencekv verify monday.backup",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := os.Open(args[0])
 			if err != nil {
@@ -155,7 +157,8 @@ func inspectCommand(a *app) *cobra.Command {
 		Short: "List the keys in a backup",
 		Long: `Check a backup, and list the keys in it that begin with PREFIX. It shows the
 revision, size and tokens of each key, but not the value. No node is needed.`,
-		Args: cobra.RangeArgs(1, 2),
+		Example: "  fencekv inspect monday.backup app/web/",
+		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := os.Open(args[0])
 			if err != nil {

@@ -72,6 +72,7 @@ processor. So bench also prints how much processor time it used itself.
 With access control, a node accepts only so many writes per second from one
 principal, and bench counts the others as errors. To measure the cluster, first
 raise the limit "rate" of your principal.`,
+		Example:   "  fencekv bench put --clients 16 --duration 30s",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: kinds,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -15,8 +15,9 @@ func deleteCommand(a *app) *cobra.Command {
 		Short: "Delete a key",
 		Long: `Delete a key. Like put, it needs a token if the key is fenced, or else takes the
 key's lock itself. The history of a deleted key is kept for a day.`,
+		Example:           "  fencekv delete app/web/rps",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.write(cmd, args[0], client.Call{Method: http.MethodDelete}, "", &f)
 		},

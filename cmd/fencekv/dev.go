@@ -112,6 +112,8 @@ func devCommand(a *app) *cobra.Command {
 		Long: `Run a cluster on this machine, with one process for each node. If a node dies,
 it is started again, so you can kill one and watch the others. Ctrl-C stops
 all.`,
+		Example: `  fencekv dev
+  fencekv status  # in a second terminal`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runDev(cmd.Context(), cfg, a.stdout, a.stderr)

@@ -70,9 +70,10 @@ The command runs without a shell. It does not see the credential in
 
 Exit code: the command's own (128 + N if signal N ended it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.`,
+		Example: "  fencekv exec --prefix app/web/ --watch -- ./server",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 0 || len(args) < 1 {
-				return exitWith(a, exitFailed, errors.New("usage: fencekv exec --prefix PREFIX/ [flags] -- COMMAND [ARG...]"))
+				return exitWith(a, exitFailed, commandLineError(cmd, args))
 			}
 			return nil
 		},
@@ -103,7 +104,7 @@ failed, 126 the command cannot run, 127 no such command.`,
 	cmd.Flags().StringVar(&cfg.check, "check", "", "a restarted command is healthy as soon as this `command` succeeds; sh runs it every second")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "time that --check has to succeed")
 	cmd.MarkFlagsMutuallyExclusive("pristine", "keep-credential")
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitWith(a, exitFailed, err) })
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return exitWith(a, exitFailed, flagError(cmd, err)) })
 	return cmd
 }
 

@@ -25,8 +25,9 @@ otherwise.
 apply reads the file back exactly. JSON lists are written as lists, binary
 values as base64, and other content types beside their values. A .env file can
 hold none of these, so export refuses them there.`,
+		Example:           "  fencekv export app/web/ web.yaml",
 		Args:              cobra.RangeArgs(1, 2),
-		ValidArgsFunction: fileAt(1),
+		ValidArgsFunction: byPosition(completeKeys(a), completeFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := parsePrefix(args[0]); err != nil {
 				return err

@@ -42,8 +42,10 @@ leader.
 
 The value is printed with a line end, and quoted if it is not plain text. -o raw
 prints exactly the bytes.`,
+		Example: `  fencekv get app/web/rps
+  fencekv get app/web/rps --meta`,
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := consistency(stale)
 			if cmd.Flags().Changed("revision") {

@@ -19,8 +19,9 @@ func listCommand(a *app) *cobra.Command {
 		Use:               "list [PREFIX]",
 		Short:             "List keys",
 		Long:              "List all keys that begin with PREFIX, in order.",
+		Example:           "  fencekv list app/web/ --values",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := consistency(stale)
 			if len(args) == 1 {

@@ -80,13 +80,15 @@ processes that survive.
 Exit code: the command's own (128 + N if signal N ended it), else 123 lease
 lost, 124 wait over, 125 fencekv failed, 126 the command cannot run, 127 no
 such command.`,
+		Example: `  fencekv lock jobs/report -- ./report.sh
+  fencekv lock jobs/report -- fencekv put jobs/report done`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-				return exitWith(a, exitFailed, errors.New("usage: fencekv lock NAME [flags] -- COMMAND [ARG...]"))
+				return exitWith(a, exitFailed, commandLineError(cmd, args))
 			}
 			return nil
 		},
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.name, cfg.argv = args[0], args[1:]
 			if !cmd.Flags().Changed("grace") {
@@ -98,7 +100,7 @@ such command.`,
 	cfg.define(cmd, time.Minute)
 	cmd.Flags().DurationVar(&cfg.grace, "grace", 5*time.Second, "time between SIGTERM and the end of the lease; by default at most a third of the lease")
 	cmd.Flags().StringVar(&cfg.onLost, "on-lost", onLostTerm, "what to do with the command if the lease is lost: term ends it, keep lets it run")
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitWith(a, exitFailed, err) })
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return exitWith(a, exitFailed, flagError(cmd, err)) })
 	return cmd
 }
 

@@ -19,6 +19,7 @@ node can serve reads. You need no credential.
 
 If a node is not ready after --timeout, the exit code is 1, as Docker expects
 from a health check.`,
+		Example:           "  fencekv ready --timeout 1m",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -30,6 +30,7 @@ become stale. Lost nodes that come back can't join again.
 If several nodes are left, run recover without --yes on each. Choose the one
 with the highest term, and among equal terms the one with the highest entry.
 Delete the data of the others and start them with --join.`,
+		Example:           "  fencekv recover --name n1 --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -57,7 +57,8 @@ then is reported and tried again, as often as the MAX of --wait says.
 
 With --watch and --exec, replicas with the same prefix replace their files one
 after another. If --exec fails at one, the others wait until it succeeds there.`,
-		Args: cobra.MinimumNArgs(1),
+		Example: "  fencekv render --prefix app/web/ nginx.tmpl:nginx.conf --watch",
+		Args:    cobra.MinimumNArgs(1),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault
 		},

@@ -17,8 +17,9 @@ func requestCommand(a *app) *cobra.Command {
 		Short: "Show what happened to a request",
 		Long: `Show what happened to a request. Its scope is the key that was written, or the
 resource of the lock or transaction.`,
+		Example:           "  fencekv request show app/web/rps deploy-42",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.askFate(cmd, http.MethodGet, wire.RouteRequests, args, nil)
 		},
@@ -34,8 +35,9 @@ transaction.
 The store forgets requests after a while. Give the store's revision from before
 you first sent the request with --request-base. Without it, the answer can only
 be "unknown" for a request that is not on record.`,
+		Example:           "  fencekv request seal app/web/rps deploy-42",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("request-base") {
 				return a.askFate(cmd, http.MethodPost, wire.RouteSeal, args, &base)

@@ -107,10 +107,9 @@ func rootCommand(a *app) *cobra.Command {
 		Short: "A key-value store for workers that run under locks",
 		Long: `fencekv is a key-value store for workers that run under locks. Each lock comes
 with a fencing token. If a worker stops and somebody else takes its lock, the
-store refuses the worker's late writes.
-
-Exit codes: 0 ok, 1 usage or local error, 2 server or network, 3 not found,
-4 revision mismatch, 5 stale owner, 6 lock held or wait over, 7 outcome unknown.`,
+store refuses the worker's late writes.`,
+		Example:       firstSteps,
+		Version:       buildVersion(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
@@ -136,10 +135,6 @@ Exit codes: 0 ok, 1 usage or local error, 2 server or network, 3 not found,
 	if err := root.RegisterFlagCompletionFunc("output", forms); err != nil {
 		panic(err) // the flag is defined above
 	}
-	root.SetUsageTemplate(strings.NewReplacer(
-		"Flags.FlagUsages ", "Flags.FlagUsagesWrapped 80 ", // they fit into a terminal of 80 columns
-		"{{if .Runnable}}", "{{if not .HasSubCommands}}", // groups of commands only print their help
-	).Replace(root.UsageTemplate()))
 	root.AddCommand(
 		serveCommand(a), readyCommand(a), devCommand(a), demoCommand(a), benchCommand(a),
 		putCommand(a), getCommand(a), deleteCommand(a), listCommand(a), historyCommand(a), watchCommand(a),
@@ -149,43 +144,12 @@ Exit codes: 0 ok, 1 usage or local error, 2 server or network, 3 not found,
 		backupCommand(a), verifyCommand(a), inspectCommand(a), restoreCommand(a),
 		doctorCommand(a), debugCommand(a),
 		membersCommand(a), accessCommand(a), tlsCommand(a), recoverCommand(a), statusCommand(a), versionCommand(a),
+		completionCommand(a), manCommand(),
 	)
-	for _, cmd := range root.Commands() {
-		for _, sub := range cmd.Commands() {
-			explainArgs(sub)
-		}
-		if cmd.HasSubCommands() {
-			cmd.Args, cmd.RunE = checkSubcommand, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-		} else {
-			explainArgs(cmd)
-		}
-	}
+	addHelp(root)
+	addFlagCompletions(a, root)
+	explainUsage(root)
 	return root
-}
-
-// explainArgs makes a command show how it is used if the number of its arguments is wrong.
-func explainArgs(cmd *cobra.Command) {
-	check := cmd.Args
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if err := check(cmd, args); err != nil {
-			return fmt.Errorf("%w\nUsage: %s", err, cmd.UseLine())
-		}
-		return nil
-	}
-}
-
-// checkSubcommand refuses a mistyped subcommand of a group such as access. Without it, cobra would print
-// the help, and a script would take that for a success.
-func checkSubcommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	text := fmt.Sprintf("unknown command %q for %q", args[0], cmd.CommandPath())
-	cmd.SuggestionsMinimumDistance = 2
-	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-		text += "\n\nDid you mean this?\n\t" + strings.Join(similar, "\n\t") + "\n"
-	}
-	return errors.New(text)
 }
 
 // completeFlags reads the environment variables for flags that were not given, and checks all

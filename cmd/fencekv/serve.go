@@ -32,6 +32,8 @@ overrides the environment, and the environment overrides the file.
 
 The settings marked as cluster-wide apply to all nodes. The leader changes
 those it was given and leaves the others as they are.`,
+		Example: `  fencekv serve --name n1 --data n1
+  fencekv serve --config fencekv.yaml`,
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -43,9 +43,10 @@ HOST is a DNS name or an IP address at which others reach the node.`,
 	initialize.Flags().StringArrayVar(&nodes, "node", nil, "make a certificate for this node; `NAME=HOST,HOST`")
 	initialize.Flags().StringArrayVar(&clients, "client", nil, "make a certificate for the principal `NAME`")
 	renew := &cobra.Command{
-		Use:   "renew DIR",
-		Short: "Renew the certificates that end within three months",
-		Args:  cobra.ExactArgs(1),
+		Use:     "renew DIR",
+		Short:   "Renew the certificates that end within three months",
+		Example: "  fencekv tls renew tls",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -66,6 +67,8 @@ HOST is a DNS name or an IP address at which others reach the node.`,
 
 After each step, copy the files to the nodes and clients. Then take the next
 step with --copied. Without it, a rotation that has begun stays where it is.`,
+		Example: `  fencekv tls rotate-ca tls
+  fencekv tls rotate-ca tls --copied`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return rotateCA(a.stdout, args[0], copied) },
 	}
@@ -86,6 +89,7 @@ The certificate is for the key in the data directory of the node. A new node
 gets its key now, so run this as the user of the node. Start the node with:
 
   fencekv serve --peer-cert FILE --peer-ca FILE`,
+		Example:           "  fencekv tls request --name n1 --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error {

@@ -33,7 +33,8 @@ FILE is the JSON of POST /v1/txn:
 If the file has no "tokens", the transaction carries --fence-token, or the
 token of the fencekv lock it runs under. That lock must cover every key that is
 written. To write under several locks, list their tokens in the file.`,
-		Args: cobra.ExactArgs(1),
+		Example: "  fencekv txn changes.json",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body, err := txnBody(a, args[0])
 			if err != nil {

@@ -24,8 +24,9 @@ fail.
 To continue from an earlier list or watch, give its revision to --after. If the
 store no longer has all changes since then, the command ends with "compacted".
 List the keys again, and watch from the revision of that list.`,
+		Example:           "  fencekv watch app/web/",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			prefix := ""
 			if len(args) == 1 {

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// completionTime is how long the Tab key waits for the cluster, unless --timeout is given.
+const completionTime = 700 * time.Millisecond
+
+// plainWord matches names that mean nothing special to a shell, a terminal or the flag parser. Other
+// people choose the names in the store, so completion offers only these.
+var plainWord = regexp.MustCompile(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
+
+func completionCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "completion bash|zsh|fish",
+		Short: "Print the script that makes the Tab key work in your shell",
+		Long: `Print the script that completes commands, flags, keys, locks and members.
+The deb and rpm packages install it for you. Bash needs the package
+bash-completion. Names that would need quotes are not completed.`,
+		Example: `  fencekv completion bash > ~/.local/share/bash-completion/completions/fencekv
+  fencekv completion zsh > "${fpath[1]}/_fencekv"
+  fencekv completion fish > ~/.config/fish/completions/fencekv.fish`,
+		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
+		ValidArgs: []string{"bash", "zsh", "fish"},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch args[0] {
+			case "zsh":
+				return cmd.Root().GenZshCompletion(a.stdout)
+			case "fish":
+				return cmd.Root().GenFishCompletion(a.stdout, true)
+			}
+			return cmd.Root().GenBashCompletionV2(a.stdout, true)
+		},
+	}
+}
+
+// addFlagCompletions completes the flags whose value is a name in the store.
+func addFlagCompletions(a *app, root *cobra.Command) {
+	walk(root, func(cmd *cobra.Command) {
+		// These fail for commands without the flag.
+		_ = cmd.RegisterFlagCompletionFunc("prefix", completeKeys(a))
+		_ = cmd.RegisterFlagCompletionFunc("resource", completeLocks(a))
+	})
+}
+
+// byPosition completes each argument with its function, and offers nothing for further ones.
+func byPosition(each ...cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) >= len(each) {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return each[len(args)](cmd, args, typed)
+	}
+}
+
+func completeFiles(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return nil, cobra.ShellCompDirectiveDefault
+}
+
+// orFiles lets the shell complete a file if complete finds nothing.
+func orFiles(complete cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		names, directive := complete(cmd, args, typed)
+		return names, directive &^ cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+func completeKeys(a *app) cobra.CompletionFunc {
+	return completeNames(a, func(ctx context.Context, c *caller, typed string) []string {
+		return oneLevel(typed, func(query url.Values) (names []string, next string) {
+			page := getOrEmpty[wire.List](ctx, c, wire.RouteKV, query)
+			for _, k := range page.Keys {
+				names = append(names, k.Key)
+			}
+			return names, page.Next
+		})
+	})
+}
+
+// completeLocks also offers the free locks that the store remembers.
+func completeLocks(a *app) cobra.CompletionFunc {
+	return completeNames(a, func(ctx context.Context, c *caller, typed string) []string {
+		return oneLevel(typed, func(query url.Values) (names []string, next string) {
+			query.Set("all", "true")
+			page := getOrEmpty[wire.Locks](ctx, c, wire.RouteLocks, query)
+			for _, l := range page.Locks {
+				names = append(names, l.Resource)
+			}
+			return names, page.Next
+		})
+	})
+}
+
+func completeMembers(a *app) cobra.CompletionFunc {
+	return completeNames(a, func(ctx context.Context, c *caller, _ string) (names []string) {
+		for _, m := range getOrEmpty[wire.Cluster](ctx, c, wire.RouteCluster, nil).Members {
+			names = append(names, m.Name)
+		}
+		return names
+	})
+}
+
+// completeNames offers the names that find gets from the cluster. It prints no errors and asks no
+// questions, because the user is in the middle of a line.
+func completeNames(a *app, find func(ctx context.Context, c *caller, typed string) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		directive := cobra.ShellCompDirectiveNoFileComp
+		a.stdin, a.stderr = strings.NewReader(""), io.Discard
+		if a.completeFlags(cmd) != nil {
+			return nil, directive
+		}
+		if !cmd.Flag("timeout").Changed {
+			a.flags.timeout = completionTime
+		}
+		c, err := a.caller()
+		if err != nil {
+			return nil, directive
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), a.flags.timeout)
+		defer cancel()
+		names := slices.DeleteFunc(find(ctx, c, typed), func(name string) bool {
+			return !strings.HasPrefix(name, typed) || !plainWord.MatchString(name)
+		})
+		if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "/") }) {
+			directive |= cobra.ShellCompDirectiveNoSpace
+		}
+		return names, directive
+	}
+}
+
+// oneLevel lists the names that begin with prefix, each up to its next slash. Its reads are stale, so
+// they work without a leader.
+func oneLevel(prefix string, page func(url.Values) (names []string, next string)) []string {
+	query := consistency(true)
+	query.Set("prefix", prefix)
+	query.Set("limit", strconv.Itoa(wire.DefaultPage))
+	var level []string
+	for {
+		names, next := page(query)
+		for _, name := range names {
+			if part, _, deeper := strings.Cut(strings.TrimPrefix(name, prefix), "/"); deeper {
+				name = prefix + part + "/"
+			}
+			level = append(level, name)
+		}
+		if next == "" {
+			return slices.Compact(level)
+		}
+		if part, _, deeper := strings.Cut(strings.TrimPrefix(next, prefix), "/"); deeper {
+			next = max(next, prefix+part+"/"+string(utf8.MaxRune)) // skip the rest of this subtree
+		}
+		query.Set("after", next)
+	}
+}
+
+// getOrEmpty returns the answer to a GET, or an empty one after any error.
+func getOrEmpty[T any](ctx context.Context, c *caller, path string, query url.Values) (body T) {
+	if answer, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: path, Query: query}); err == nil {
+		_ = json.Unmarshal(answer.Body, &body)
+	}
+	return body
+}
