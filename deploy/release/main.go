@@ -58,6 +58,13 @@ func buildRelease(version, apache, out string, platforms []platform) error {
 	if r.licence, err = os.ReadFile(apache); err != nil {
 		return fmt.Errorf("the text of the licence is missing: %w\nBuild on Debian, or name a copy of its file with APACHE=FILE", err)
 	}
+	if r.manualDir, err = os.MkdirTemp("", "fencekv-manuals"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(r.manualDir)
+	if r.manPages, err = writeManuals(r.manualDir); err != nil {
+		return err
+	}
 	files := map[string][]byte{}
 	for _, p := range platforms {
 		fmt.Printf("building %s for %s/%s\n", r.version, p.os, p.arch)
@@ -80,6 +87,9 @@ type release struct {
 	commit  string
 	date    time.Time
 	licence []byte
+
+	manualDir string // has the man pages and completion scripts
+	manPages  []string
 }
 
 // describeCommit returns the release of the current commit. Without a version or a tag, it gets a

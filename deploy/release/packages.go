@@ -7,6 +7,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
 	"github.com/goreleaser/nfpm/v2/deb"
@@ -41,18 +43,22 @@ func file(source, destination string, mode os.FileMode) *files.Content {
 	return &files.Content{Source: source, Destination: destination, FileInfo: &files.ContentFileInfo{Mode: mode}}
 }
 
-// archive returns a tar.gz that has all files in the directory dir.
+// archive returns a tar.gz that has all files in the directory dir, and the manuals in dir/share.
 func (r release) archive(dir string, all files.Contents) ([]byte, error) {
 	var out bytes.Buffer
 	compressed := gzip.NewWriter(&out)
 	w := tar.NewWriter(compressed)
-	for _, f := range all {
+	for _, f := range slices.Concat(all, r.manuals("site-functions")) {
+		name := filepath.Base(f.Destination)
+		if !slices.Contains(all, f) {
+			name = strings.TrimPrefix(f.Destination, "/usr/")
+		}
 		content, err := os.ReadFile(f.Source)
 		if err != nil {
 			return nil, err
 		}
 		header := tar.Header{
-			Name: dir + "/" + filepath.Base(f.Destination), Mode: int64(f.FileInfo.Mode), Size: int64(len(content)), ModTime: r.date,
+			Name: dir + "/" + name, Mode: int64(f.FileInfo.Mode), Size: int64(len(content)), ModTime: r.date,
 		}
 		if err := w.WriteHeader(&header); err != nil {
 			return nil, err
@@ -81,9 +87,11 @@ func (r release) linuxPackage(format string, p platform, stage string) ([]byte, 
 	if format == "deb" {
 		packager, info.Depends = deb.Default, []string{"passwd"}
 		info.Contents = append(contents(p, stage), file("LICENSE", docDir+"copyright", 0o644))
+		info.Contents = append(info.Contents, r.manuals("vendor-completions")...)
 	} else {
 		packager, info.Depends = rpm.DefaultRPM, []string{"/bin/sh", "/usr/sbin/useradd"}
 		info.Contents = append(contents(p, stage), &files.Content{Destination: docDir, Type: files.TypeDir}, &files.Content{Destination: shareDir, Type: files.TypeDir})
+		info.Contents = append(info.Contents, r.manuals("site-functions")...)
 		info.RPM.BuildHost = "localhost"
 	}
 	var out bytes.Buffer
