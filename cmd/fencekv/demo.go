@@ -1,15 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
+	"net/url"
 	"os"
-	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -22,189 +24,278 @@ import (
 	"github.com/fencekv/fencekv/internal/local"
 )
 
+const (
+	demoLease   = 3 * time.Second        // of worker A
+	readingTime = 800 * time.Millisecond // between two steps on a terminal
+
+	reportOfA = "the report of A"
+	reportOfB = "the report of B"
+)
+
 func demoCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "demo",
 		Short: "Show how the store refuses the write of a late worker",
-		Long: `Play the story of a late worker on the running cluster, with real processes.
-Worker A takes a lock and is stopped. Its lease ends, and worker B takes over.
-Then A continues and writes.
+		Long: `Play the story of a late worker, in about ten seconds. Worker A takes a lock
+and freezes. Its lease ends, and worker B takes over. Then A wakes up and
+writes.
 
-It takes a few seconds, and uses one key under demo/, which it deletes at the
-end. The exit code is 1 if the store accepts the late write.`,
+If you name no cluster and none runs on this machine, the demo starts a
+temporary one. It uses one key under demo/ and deletes it at the end. The exit
+code is 1 if the store accepts the late write.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.demo(cmd.Context()) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			named := cmd.Flag("addr").Changed || a.env(envAddr) != "" || !slices.Equal(a.flags.endpoints, []string{defaultAddr})
+			d := &demo{
+				app: a, key: "demo/report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !defaultNodeListens(),
+				story: story{out: a.stdout, screen: a.screenOf(a.stdout), began: time.Now()},
+			}
+			err := d.run(cmd.Context())
+			if cmd.Context().Err() != nil {
+				return exitStatus(128 + syscall.SIGINT)
+			}
+			return err
+		},
 	}
 }
 
-// demo tells the story. It returns an error if a step could not be played, and exitStatus(1) if the
-// store broke its promise.
-func (a *app) demo(ctx context.Context) error {
-	c, err := a.caller()
-	if err != nil {
-		return err
+func defaultNodeListens() bool {
+	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(defaultAddr, "http://"), time.Second)
+	if err == nil {
+		conn.Close()
 	}
-	key := "demo/report-" + strings.ToLower(rand.Text()[:6])
-	story := &story{out: a.stdout, colors: a.screenOf(a.stdout).colours}
-	fmt.Fprintf(a.stdout, "Two workers write the same report, %s.\n\n", key)
+	return err == nil
+}
 
-	first, err := a.acquireBriefly(ctx, c, key)
-	if err != nil {
-		return err
-	}
-	story.step(true, "Worker A takes the lock for one second", "token %d", first.Token)
-	late, err := a.startLateWorker(ctx, c, key, first.Token)
-	if err != nil {
-		return err
-	}
-	defer late.kill()
-	story.step(true, "A is stopped just before it writes", "SIGSTOP to process %d, a fencekv put", late.cmd.Process.Pid)
+// demo is one run of the story.
+type demo struct {
+	app       *app
+	key       string
+	temporary bool // it starts its own cluster
+	story     story
 
-	began := time.Now()
-	lease, err := c.Lock(ctx, key, client.LockOptions{Holder: "worker B", Wait: 10 * time.Second})
-	if err != nil {
-		return fmt.Errorf("take the lock for worker B: %w", err)
-	}
-	defer a.cleanUp(c, lease)
-	story.step(lease.Token() > first.Token, "A's lease ends, and worker B takes the lock",
-		"token %d, after %.1f s", lease.Token(), time.Since(began).Seconds())
-	written, err := c.Put(ctx, key, []byte("the report of B"), lease.Fence())
-	if err != nil {
-		return fmt.Errorf("write as worker B: %w", err)
-	}
-	story.step(true, "B writes its report", "revision %d", written.Revision)
+	// The steps fill these in.
+	store   *caller
+	leaseA  wire.Granted
+	workerA *lateWorker
+	leaseB  *client.Lease
+}
 
-	refused, err := late.finish()
-	if err != nil {
+func (d *demo) run(ctx context.Context) (err error) {
+	fmt.Fprint(d.story.out, "Two workers write the same report. One of them is late.\n\n")
+	next := "See the evidence:  fencekv decisions --late"
+	if d.temporary {
+		next = "Start a cluster of your own:  fencekv dev"
+		dir, err := os.MkdirTemp("", "fencekv-demo-")
+		if err != nil {
+			return fmt.Errorf("make data directory: %w", err)
+		}
+		defer os.RemoveAll(dir)
+		cluster, err := local.New(local.Options{Dir: dir, Nodes: 3, Flags: []string{"--small-numbers"}})
+		if err != nil {
+			return err
+		}
+		defer cluster.Kill()
+		if err := d.start(ctx, cluster); err != nil {
+			return err
+		}
+	}
+	if d.store, err = d.app.caller(); err != nil {
 		return err
 	}
-	if refused != nil {
-		story.step(refused.Code == wire.CodeStaleOwner, "A continues and writes, and the store refuses it",
-			"%d %s: %s", refused.Status, refused.Code, refused.Detail)
-	} else {
-		story.step(false, "A continues and writes, and the store ACCEPTS it", "it should answer 409 %s", wire.CodeStaleOwner)
+	if err := d.play(ctx); err != nil {
+		return err
 	}
-	found, err := c.Get(ctx, key)
-	if err != nil {
-		return fmt.Errorf("read the report: %w", err)
-	}
-	story.step(found.Revision == written.Revision, "Whoever reads the report now gets", "%s", found.Value)
-	if story.broken {
-		return exitStatus(wire.ExitUsage)
-	}
-	fmt.Fprintf(a.stdout, "\nThe refusal is on record: fencekv decisions --resource %s\n", key)
+	fmt.Fprintf(d.story.out, "\nThe lock could not stop the late write. The fencing token did.\n%s\n", next)
 	return nil
 }
 
-// acquireBriefly takes the lock for worker A. Nobody renews it, because A is about to be stopped.
-func (a *app) acquireBriefly(ctx context.Context, c *caller, key string) (granted wire.Granted, err error) {
-	op, err := leaseCall(wire.RouteAcquire, key, wire.Acquire{Holder: "worker A", TTLMs: client.MinTTL.Milliseconds()}, "")
-	if err != nil {
-		return granted, err
-	}
-	answered, err := c.do(ctx, op)
-	if err != nil {
-		return granted, err
-	}
-	return granted, json.Unmarshal(answered.Body, &granted)
-}
-
-// cleanUp deletes the key, so that the store can forget its fence, and releases the lock. It also
-// works after Ctrl-C.
-func (a *app) cleanUp(c *caller, lease *client.Lease) {
-	ctx, cancel := context.WithTimeout(context.Background(), a.flags.timeout)
+// start starts the temporary cluster, and makes it the one that the workers talk to.
+func (d *demo) start(ctx context.Context, cluster *local.Cluster) error {
+	d.story.tell(green, "No cluster is running, so the demo starts a temporary one", "%s", strings.Join(cluster.Endpoints(), " "))
+	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	_, err := c.Delete(ctx, lease.Resource(), lease.Fence())
-	if _, none := errors.AsType[*client.NotFoundError](err); none {
-		err = nil // B had not written yet
+	err := cluster.Start(starting)
+	if err != nil && ctx.Err() == nil {
+		cluster.ShowLogs(d.app.stderr)
 	}
-	if err = errors.Join(err, lease.Release(ctx)); err != nil {
-		fmt.Fprintf(a.stderr, "fencekv: %s is left behind: %v\n", lease.Resource(), err)
-	}
+	d.app.flags.endpoints = cluster.Endpoints()
+	return err
 }
 
-// lateWorker is worker A: a `fencekv put` that is stopped before it sends its write.
-type lateWorker struct {
-	cmd    *exec.Cmd
-	stderr bytes.Buffer
+func (d *demo) play(ctx context.Context) error {
+	if err := d.lockAsA(ctx); err != nil {
+		return err
+	}
+	defer d.cleanUp(context.WithoutCancel(ctx))
+	for _, step := range []func(context.Context) error{d.freezeA, d.lockAsB, d.writeAsB, d.wakeA, d.readReport, d.findRefusal} {
+		if err := d.story.pause(ctx); err != nil {
+			return err
+		}
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return d.story.pause(ctx)
 }
 
-func (a *app) startLateWorker(ctx context.Context, c *caller, key string, token uint64) (*lateWorker, error) {
-	self, err := os.Executable()
+// lockAsA takes the lock for worker A. Nobody renews it, because A is about to freeze.
+func (d *demo) lockAsA(ctx context.Context) error {
+	op, err := leaseCall(wire.RouteAcquire, d.key, wire.Acquire{Holder: "worker A", TTLMs: demoLease.Milliseconds()}, "")
 	if err != nil {
-		return nil, fmt.Errorf("find this binary: %w", err)
+		return err
 	}
-	w := &lateWorker{cmd: exec.CommandContext(ctx, self, "put", key, "-", "--fence-token", wire.FormatNumber(token), "--output", asJSON)}
-	w.cmd.Env = append(a.environ, a.flags.variables(c.AuthToken())...)
-	w.cmd.Stderr = &w.stderr
-	w.cmd.SysProcAttr = local.ChildAttributes()
-	report, err := w.cmd.StdinPipe()
+	if err := d.call(ctx, op, &d.leaseA); err != nil {
+		return err
+	}
+	d.story.tell(green, "Worker A takes the lock", "%s, token %d, lease of %s", d.key, d.leaseA.Token, demoLease)
+	return nil
+}
+
+func (d *demo) freezeA(ctx context.Context) (err error) {
+	environ := slices.Concat(d.app.environ, d.app.flags.variables(d.store.AuthToken()))
+	if d.workerA, err = startLateWorker(ctx, environ, d.key, d.leaseA.Token); err != nil {
+		return err
+	}
+	d.story.tell(red, "A freezes just before it writes, and its lease runs out", "SIGSTOP to process %d", d.workerA.cmd.Process.Pid)
+	return nil
+}
+
+func (d *demo) lockAsB(ctx context.Context) (err error) {
+	if d.leaseB, err = d.store.Lock(ctx, d.key, client.LockOptions{Holder: "worker B", Wait: time.Minute}); err != nil {
+		return fmt.Errorf("take the lock for worker B: %w", err)
+	}
+	if d.leaseB.Token() <= d.leaseA.Token {
+		return d.story.fail("B's token is not higher than A's", "token %d", d.leaseB.Token())
+	}
+	d.story.tell(green, "Worker B takes over, with a higher token", "token %d", d.leaseB.Token())
+	return nil
+}
+
+func (d *demo) writeAsB(ctx context.Context) error {
+	// Ctrl-C must not abandon the write, or it could arrive after the key was deleted.
+	if _, err := d.store.Put(context.WithoutCancel(ctx), d.key, []byte(reportOfB), d.leaseB.Fence()); err != nil {
+		return fmt.Errorf("write as worker B: %w", err)
+	}
+	d.story.tell(green, "B writes its report", "put %q with token %d: accepted", reportOfB, d.leaseB.Token())
+	return nil
+}
+
+func (d *demo) wakeA(context.Context) error {
+	refused, err := d.workerA.finish()
+	switch {
+	case err != nil:
+		return err
+	case refused == nil:
+		return d.story.fail("the store accepts A's late write", "it should answer 409 %s", wire.CodeStaleOwner)
+	case refused.Code != wire.CodeStaleOwner:
+		return fmt.Errorf("write as worker A: %w", refused)
+	}
+	d.story.tell(red, "A wakes up and writes, as if it still held the lock", "put %q with token %d: REFUSED\n%d %s: the fence is at token %d",
+		reportOfA, refused.Token, refused.Status, refused.Code, refused.MaxToken)
+	return nil
+}
+
+func (d *demo) readReport(ctx context.Context) error {
+	found, err := d.store.Get(ctx, d.key)
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("read the report: %w", err)
 	}
-	if err := w.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start worker A: %w", err)
+	if string(found.Value) != reportOfB {
+		return d.story.fail("B's report is lost", "get: %q", found.Value)
 	}
-	// The process reads its standard input before it writes, so it can't be too fast for the signal.
-	var state syscall.WaitStatus
-	err = w.cmd.Process.Signal(syscall.SIGSTOP)
-	if err == nil {
-		_, err = syscall.Wait4(w.cmd.Process.Pid, &state, syscall.WUNTRACED, nil)
-	}
-	if err == nil && !state.Stopped() {
-		err = errors.New("it has ended")
-	}
-	if err == nil {
-		_, err = io.WriteString(report, "the report of A")
-	}
-	if err = errors.Join(err, report.Close()); err != nil {
-		w.kill()
-		return nil, fmt.Errorf("stop worker A: %w\n%s", err, w.stderr.String())
-	}
-	return w, nil
+	d.story.tell(green, "B's report is safe", "get: %q, version %d", found.Value, found.Version)
+	return nil
 }
 
-// finish lets the worker continue. It returns the store's refusal, or nil if the write was accepted.
-func (w *lateWorker) finish() (*wire.Problem, error) {
-	if err := w.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		return nil, fmt.Errorf("continue worker A: %w", err)
+func (d *demo) findRefusal(ctx context.Context) error {
+	var found wire.Decisions
+	query := url.Values{"resource": {d.key}, "code": {string(wire.CodeStaleOwner)}}
+	if err := d.call(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteDecisions, Query: query}, &found); err != nil {
+		return fmt.Errorf("read the decisions: %w", err)
 	}
-	err := w.cmd.Wait()
-	if err == nil {
-		return nil, nil
+	if len(found.Decisions) == 0 || found.Decisions[0].EnforcedBy == nil {
+		return d.story.fail("the refusal is not on record", "no %s for %s", wire.CodeStaleOwner, d.key)
 	}
-	var refused wire.Problem
-	if json.Unmarshal(w.stderr.Bytes(), &refused) != nil {
-		return nil, fmt.Errorf("worker A: %w\n%s", err, w.stderr.String())
-	}
-	return &refused, nil
+	e := found.Decisions[0]
+	d.story.tell(green, "The refusal is on record", "decision %d: token %d came after %s took over", e.Seq, e.Token, e.EnforcedBy.Holder)
+	return nil
 }
 
-// kill ends the process, if it still runs.
-func (w *lateWorker) kill() {
-	_ = w.cmd.Process.Kill()
-	_ = w.cmd.Wait()
+// cleanUp undoes as much of the story as was played.
+func (d *demo) cleanUp(ctx context.Context) {
+	if d.workerA != nil {
+		d.workerA.kill()
+	}
+	if err := d.deleteAndRelease(ctx); err != nil {
+		fmt.Fprintf(d.app.stderr, "fencekv: the demo could not clean up: %v\nRun: fencekv delete %s\n", err, d.key)
+		return
+	}
+	d.story.tell(green, "The demo cleans up", "no key and no lock is left, so the store can forget the fence")
 }
 
-// story prints each step as it happens: a line, and the evidence below it.
+func (d *demo) deleteAndRelease(ctx context.Context) error {
+	if d.leaseB != nil {
+		_, err := d.store.Delete(ctx, d.key, d.leaseB.Fence())
+		if _, none := errors.AsType[*client.NotFoundError](err); none {
+			err = nil // B had not written yet
+		}
+		return errors.Join(err, d.leaseB.Release(ctx))
+	}
+	op, err := leaseCall(wire.RouteRelease, d.key, wire.Release{LeaseID: d.leaseA.LeaseID}, "")
+	if err != nil {
+		return err
+	}
+	if _, err = d.store.do(ctx, op); client.CodeOf(err) == wire.CodeNotHolder {
+		return nil // A's lease has run out
+	}
+	return err
+}
+
+func (d *demo) call(ctx context.Context, op client.Call, answer any) error {
+	answered, err := d.store.do(ctx, op)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(answered.Body, answer)
+}
+
+// story prints each step as it happens.
 type story struct {
 	out    io.Writer
-	colors bool
-	broken bool // a step did not end as it must
+	screen screen
+	began  time.Time
 }
 
-func (s *story) step(asPromised bool, line, evidence string, args ...any) {
-	mark, color := "ok     ", text.FgGreen
-	if !asPromised {
-		mark, color, s.broken = "BROKEN ", text.FgRed, true
+// tell prints a step, and the evidence below it. A step is red if it goes badly for a worker.
+func (s story) tell(c colour, step, evidence string, args ...any) {
+	const indent = "           "
+	mark := "✓ "
+	if c == red {
+		mark = "✗ "
 	}
-	if s.colors {
-		mark = color.Sprint(mark)
+	when := fmt.Sprintf("%5.1fs", time.Since(s.began).Seconds())
+	fmt.Fprintf(s.out, "%s %s\n", s.screen.paint(faint, when), s.screen.paint(c, mark+step))
+	for fact := range strings.SplitSeq(fmt.Sprintf(evidence, args...), "\n") {
+		for line := range strings.SplitSeq(text.WrapSoft(printable(fact), 80-len(indent)), "\n") {
+			fmt.Fprintln(s.out, indent+strings.TrimRight(line, " "))
+		}
 	}
-	fmt.Fprintf(s.out, "%s%s\n", mark, line)
-	const indent = "         "
-	shown := text.WrapSoft(printable(fmt.Sprintf(evidence, args...)), 80-len(indent))
-	for line := range strings.SplitSeq(shown, "\n") {
-		fmt.Fprintf(s.out, "%s%s\n", indent, strings.TrimRight(line, " "))
+}
+
+// fail says that the store broke a promise, and returns the error that ends the demo.
+func (s story) fail(step, evidence string, args ...any) error {
+	s.tell(red, "BROKEN: "+step, evidence, args...)
+	return exitStatus(wire.ExitUsage)
+}
+
+// pause gives a person time to read. It returns an error after Ctrl-C.
+func (s story) pause(ctx context.Context) error {
+	if s.screen.isTerminal() {
+		select {
+		case <-time.After(readingTime):
+		case <-ctx.Done():
+		}
 	}
+	return ctx.Err()
 }
