@@ -19,6 +19,7 @@ type TreeKey struct {
 	Value       []byte
 	ContentType string // empty if the writer gave none
 	Revision    uint64 // when the value was written; pass it to AtRevision
+	Version     uint64 // counts the writes to the key
 }
 
 // treeTries is how often Tree starts again if the store dropped a revision while Tree was reading
@@ -63,6 +64,6 @@ func (t *Tree) set(key string, meta wire.ValueMeta, v wire.Value) error {
 	if err != nil {
 		return fmt.Errorf("read value of %s: %w", key, err)
 	}
-	t.Keys[key] = TreeKey{value, meta.ContentType, meta.Revision}
+	t.Keys[key] = TreeKey{value, meta.ContentType, meta.Revision, meta.Version}
 	return nil
 }

@@ -277,3 +277,12 @@ func TestLargeBodyOfUnknownLength(t *testing.T) {
 		t.Errorf("body %s", w.Body)
 	}
 }
+
+// If this fails, values that were written with curl are served as forms.
+func TestFormTypeIsNoType(t *testing.T) {
+	s := newSite(t)
+	for _, form := range []string{"application/x-www-form-urlencoded", "Application/X-WWW-Form-Urlencoded; charset=UTF-8"} {
+		s.do("PUT", "/v1/kv/k", "v", "Content-Type: "+form).is2xx()
+		s.do("GET", "/v1/kv/k", "").has("Content-Type", "application/octet-stream")
+	}
+}

@@ -172,7 +172,8 @@ func (c *call) precondition() (fsm.Condition, error) {
 	return fsm.Condition{Revision: revision, Absent: revision == 0}, nil
 }
 
-// contentType returns the content type that is stored with a value.
+// contentType returns the content type that is stored with a value. The type of a form counts as
+// none, because curl sends it unless the user names another.
 func (c *call) contentType() (string, error) {
 	text, given := headerValue(c.Header, "Content-Type")
 	if !given {
@@ -180,6 +181,9 @@ func (c *call) contentType() (string, error) {
 	}
 	if problem := fsm.ContentTypeProblem(text); problem != "" {
 		return "", invalid("Content-Type", "%s", problem)
+	}
+	if media, _, _ := strings.Cut(text, ";"); strings.EqualFold(strings.TrimSpace(media), "application/x-www-form-urlencoded") {
+		return "", nil
 	}
 	return text, nil
 }

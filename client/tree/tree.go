@@ -103,13 +103,16 @@ func FormatOf(name string) (Format, error) {
 var byteOrderMark = []byte("\ufeff")
 
 // Parse reads text, the content of a file. The name in file is only used in errors. It reports all
-// mistakes that it finds, joined into one error. Each is an *Error.
+// mistakes that it finds, joined into one error. Each is an *Error. The tree then has the keys that
+// could be read.
 func Parse(file string, f Format, text []byte) (Tree, error) {
 	text = bytes.TrimPrefix(text, byteOrderMark)
 	p := &parser{file: file, tree: Tree{}, valueObjects: map[string]*valueObject{}}
-	if !utf8.Valid(text) {
-		p.fail(0, "is not UTF-8")
-		return nil, errors.Join(p.errs...)
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if !utf8.Valid(line) {
+			p.fail(i+1, "is not UTF-8")
+			return nil, errors.Join(p.errs...)
+		}
 	}
 	switch f {
 	case YAML:

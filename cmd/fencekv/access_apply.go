@@ -34,7 +34,7 @@ func accessApplyCommand(a *accessApp) *cobra.Command {
 Principals in the file get exactly the grants that are there, and keep their
 secrets. Others stay as they are, unless you give --prune, which revokes them.
 Even then, admin and you stay. The output of fencekv access ls -o json is such a
-file.`,
+file. With --prune, the command asks first. A script must pass --yes.`,
 		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: fileAt(0),
@@ -52,11 +52,18 @@ file.`,
 				return err
 			}
 			var changes []tree.Change
+			asks := prune && !dry && !a.flags.yes
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
 				change := planAccess(now, want, prune, me.Name)
 				changes = tree.Compare(accessTree(now.Principals), accessTree(after(now.Principals, change)), true)
 				if dry || len(changes) == 0 {
 					return nil, nil
+				}
+				if asks { // again if somebody else changes access meanwhile
+					if err := showAccessPlan(a.app, changes); err != nil {
+						return nil, err
+					}
+					return change, confirm(cmd.Context(), a.app, "", "Apply this plan?")
 				}
 				return change, nil
 			})
@@ -71,12 +78,29 @@ file.`,
 					a.warnSingleKey(prefix)
 				}
 			}
-			return a.showPlan(&keyTree{}, changes)
+			if asks && len(changes) > 0 {
+				return nil
+			}
+			return showAccessPlan(a.app, changes)
 		},
 	}
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what would change")
 	cmd.Flags().BoolVar(&prune, "prune", false, "revoke the principals that are not in the file")
 	return cmd
+}
+
+// showAccessPlan prints a line for each grant or setting that goes, and for each that comes.
+func showAccessPlan(a *app, changes []tree.Change) error {
+	d := &diffText{screen: a.screenOf(a.stdout)}
+	for _, c := range changes {
+		if c.Kind != tree.Add {
+			d.line(red, "- ", fmt.Sprintf("%s = %q", printable(c.Key), c.Have.Data))
+		}
+		if c.Kind != tree.Delete {
+			d.line(green, "+ ", fmt.Sprintf("%s = %q", printable(c.Key), c.Want.Data))
+		}
+	}
+	return showChanges(a, "", changes, d)
 }
 
 // loadPrincipals reads principals from a file, or from standard input if path is -.

@@ -27,8 +27,9 @@ func applyCommand(a *app) *cobra.Command {
 		Long: `Write a file of configuration to the keys under a prefix. It can also be a
 directory with one file for each key. See what would change with fencekv diff.
 
-Keys that are not in the file stay, unless you give --prune. With --prune, an
-empty file is refused, because it would delete everything.
+Keys that are not in the file stay, unless you give --prune. With --prune, apply
+shows the plan and asks first. A script must pass --yes. An empty file is
+refused, because it would delete everything.
 
 All changes are one transaction, so readers see all of them or none. It can
 have 4,000 changes and 4 MiB. If the store would refuse the changes, apply says
@@ -66,27 +67,41 @@ func (a *app) apply(cmd *cobra.Command, args []string, f *treeFlags) error {
 	if err != nil {
 		return err
 	}
-	t, changes, err := want.plan(cmd.Context(), c.Client, prefix, f.prune)
+	compared := a.progress.show("comparing with " + prefix)
+	p, err := want.review(cmd.Context(), c.Client, path, prefix, f)
+	compared()
 	if err != nil {
 		return err
 	}
-	refused := checkPlan(cmd.Context(), c.Client, path, t, changes, client.Reason(f.reason))
-	if refused != nil || f.dry || len(changes) == 0 {
-		return cmp.Or(a.showPlan(t, changes), refused)
+	if p.refused != nil || f.dry || len(p.changes) == 0 {
+		return cmp.Or(p.show(a, f.revisions), p.refused)
 	}
+	asks := f.prune && !a.flags.yes
+	if asks {
+		if err := p.show(a, f.revisions); err != nil {
+			return err
+		}
+		if err := confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+countOf(p.count(tree.Delete), "key")+"?"); err != nil {
+			return err
+		}
+	}
+	defer a.progress.show("applying the changes to " + prefix)()
 	return asRefusal(a.withToken(cmd.Context(), c, prefix, f.wait, func(ctx context.Context, token uint64) error {
-		t, changes, err := want.plan(ctx, c.Client, prefix, f.prune)
+		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
+		// user has agreed to stays as it is. It fails if one of its keys has changed.
+		if !asks {
+			if p, err = want.plan(ctx, c.Client, prefix, f.prune); err != nil {
+				return err
+			}
+			if err := cmp.Or(p.show(a, f.revisions), checkPlanSize(path, p.have, p.changes)); err != nil || len(p.changes) == 0 {
+				return err
+			}
+		}
+		done, err := c.Txn(ctx, prefix, opsOf(p.have, p.changes), client.Fence(token), client.Reason(f.reason))
 		if err != nil {
-			return err
+			return a.explainFailure(err, p.changes)
 		}
-		if err := cmp.Or(a.showPlan(t, changes), checkPlanSize(path, t, changes)); err != nil || len(changes) == 0 {
-			return err
-		}
-		done, err := c.Txn(ctx, prefix, opsOf(t, changes), client.Fence(token), client.Reason(f.reason))
-		if err != nil {
-			return a.explainFailure(err, changes)
-		}
-		fmt.Fprintf(a.stderr, "%d changes applied at revision %d\n", len(changes), done.Revision)
+		fmt.Fprintf(a.stderr, "%s applied%s\n", countOf(len(p.changes), "change"), atRevision(f.revisions, done.Revision))
 		return nil
 	}))
 }
@@ -98,7 +113,7 @@ func checkPlan(ctx context.Context, c *client.Client, path string, t *keyTree, c
 		return nil
 	}
 	if deletesAll(t, changes) {
-		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s. List the keys to keep, or use fencekv delete", path, len(changes), t.prefix)
+		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete", path, len(changes), t.prefix)
 	}
 	if err := checkPlanSize(path, t, changes); err != nil {
 		return err
@@ -107,21 +122,25 @@ func checkPlan(ctx context.Context, c *client.Client, path string, t *keyTree, c
 	if err != nil {
 		return asRefusal(err)
 	}
-	var errs []error
+	var found mistakes
 	for _, p := range refusals {
-		if p.Code == wire.CodeRevisionMismatch || p.Code == wire.CodeKeyNotFound {
-			continue // somebody has just changed the key, and apply plans again under the lock
+		switch {
+		case p.Code == wire.CodeRevisionMismatch || p.Code == wire.CodeKeyNotFound:
+		// Somebody has just changed the key. That is no mistake in the file.
+		case p.FailedOp == nil || changes[*p.FailedOp].Kind == tree.Delete:
+			found = append(found, &tree.Error{File: path, Text: p.Detail})
+		case len(p.Violations) == 0:
+			found.add(changes[*p.FailedOp].Want, "", "%s", p.Detail)
+		default:
+			for _, v := range p.Violations {
+				found.add(changes[*p.FailedOp].Want, v.At, "%s, rule %s at %q", p.Detail, v.Rule, v.At)
+			}
 		}
-		text := p.Detail
-		for _, v := range p.Violations {
-			text += fmt.Sprintf(", rule %s at %q", v.Rule, v.At)
-		}
-		if p.FailedOp != nil && changes[*p.FailedOp].Want.Position != "" {
-			text = changes[*p.FailedOp].Want.Position + ": " + text
-		}
-		errs = append(errs, errors.New(text))
 	}
-	return errors.Join(errs...)
+	if found == nil {
+		return nil
+	}
+	return found
 }
 
 // checkPlanSize returns an error if the changes do not fit into one transaction.
@@ -192,6 +211,11 @@ func (a *app) explainFailure(err error, changes []tree.Change) error {
 		return exitStatus(wire.ExitUnknown)
 	}
 	problem, refused := errors.AsType[*client.Problem](err)
+	if refused && a.flags.output != asJSON && (problem.Code == wire.CodeRevisionMismatch || problem.Code == wire.CodeKeyNotFound) {
+		fmt.Fprintf(a.stderr, "fencekv: %s has changed since the plan was made\nNothing was applied. Run the command again to see the new plan.\n", printable(problem.Key))
+		info, _ := wire.Lookup(problem.Code)
+		return exitStatus(info.Exit)
+	}
 	if refused && valueRefusals[problem.Code] && problem.FailedOp != nil && int(*problem.FailedOp) < len(changes) {
 		if at := changes[*problem.FailedOp].Want.Position; at != "" {
 			fmt.Fprintf(a.stderr, "%s:\n", at)

@@ -64,9 +64,6 @@ func (p *curlPrinter) print(r *http.Request, bodyArg string) {
 			words = append(words, file.flag, file.name)
 		}
 	}
-	if r.Method == http.MethodPut && r.Header.Get("Content-Type") == "" {
-		words = append(words, "-H", "Content-Type:") // otherwise curl sends the type of a form
-	}
 	switch {
 	case bodyArg != "":
 		words = append(words, "--data-binary", bodyArg)

@@ -5,22 +5,19 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // exitDifferent is the exit code of diff --exit-code if there are differences.
 const exitDifferent = exitStatus(8)
 
 // versioned is a version of a key, written KEY@vN.
-var versioned = regexp.MustCompile(`^(.+)@v([0-9]+)$`)
+var versioned = regexp.MustCompile(`^(.+)@(v[0-9]+)$`)
 
 func diffCommand(a *app) *cobra.Command {
 	var f treeFlags
@@ -42,31 +39,17 @@ also with --exit-code.`,
 			if err != nil {
 				return err
 			}
-			var t *keyTree
 			var changes []tree.Change
-			var refused error
 			switch {
 			case versioned.MatchString(args[0]) && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-				t, changes, err = diffVersions(cmd.Context(), c.Client, args)
+				changes, err = diffVersions(cmd.Context(), a, c.Client, args, f.revisions)
 			case len(args) != 2:
 				return fmt.Errorf("diff needs a file and a prefix, or a version of a key such as app/web@v3")
 			default:
-				if err := parsePrefix(args[1]); err != nil {
-					return err
-				}
-				var want wantedTree
-				if want, err = a.loadTree(args[0], f.format, args[1]); err != nil {
-					return err
-				}
-				if t, changes, err = want.plan(cmd.Context(), c.Client, args[1], f.prune); err == nil {
-					refused = checkPlan(cmd.Context(), c.Client, args[0], t, changes)
-				}
+				changes, err = diffFile(cmd.Context(), a, c.Client, args[0], args[1], &f)
 			}
 			if err != nil {
 				return asRefusal(err)
-			}
-			if err := cmp.Or(a.showPlan(t, changes), refused); err != nil {
-				return err
 			}
 			if exitCode && len(changes) > 0 {
 				return exitDifferent
@@ -79,42 +62,62 @@ also with --exit-code.`,
 	return cmd
 }
 
-// diffVersions compares two versions of keys.
-func diffVersions(ctx context.Context, c *client.Client, args []string) (*keyTree, []tree.Change, error) {
-	if len(args) == 1 {
-		args = []string{args[0], versioned.FindStringSubmatch(args[0])[1]}
+// diffFile prints and returns the changes that apply would make.
+func diffFile(ctx context.Context, a *app, c *client.Client, path, prefix string, f *treeFlags) ([]tree.Change, error) {
+	if err := parsePrefix(prefix); err != nil {
+		return nil, err
 	}
-	var sides [2]tree.Tree
-	t := &keyTree{}
+	want, err := a.loadTree(path, f.format, prefix)
+	if err != nil {
+		return nil, err
+	}
+	defer a.progress.show("comparing with " + prefix)()
+	p, err := want.review(ctx, c, path, prefix, f)
+	if err != nil {
+		return nil, err
+	}
+	return p.changes, cmp.Or(p.show(a, f.revisions), p.refused)
+}
+
+// diffVersions prints and returns the difference between two versions, which may be of two keys.
+func diffVersions(ctx context.Context, a *app, c *client.Client, args []string, revisions bool) ([]tree.Change, error) {
+	first, _ := cutVersion(args[0])
+	if len(args) == 1 {
+		args = []string{args[0], first}
+	}
+	sides := [2]tree.Tree{{}, {}}
 	for i, arg := range args {
-		key, version := arg, uint64(0)
-		if m := versioned.FindStringSubmatch(arg); m != nil {
-			key = m[1]
-			var err error
-			if version, err = strconv.ParseUint(m[2], 10, 64); err != nil || version == 0 {
-				return nil, nil, fmt.Errorf("%s: versions are numbers from 1", arg)
-			}
-		}
+		key, name := cutVersion(arg)
 		h, err := c.History(ctx, key)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		t.revision = h.StoreRevision
-		kept := writesOf(*h)
-		at := slices.IndexFunc(kept, func(m wire.ValueMeta) bool { return version == 0 || m.Version == version })
-		if at < 0 {
-			return nil, nil, fmt.Errorf("version %[2]d of %[1]s is not kept, only %[3]d to %[4]d", key, version, kept[len(kept)-1].Version, h.Version)
+		v, err := findVersion(h, cmp.Or(name, versionName(h.Version)))
+		if err != nil {
+			return nil, err
 		}
-		sides[i] = tree.Tree{}
-		if kept[at].Deleted {
+		if v.Deleted {
 			continue
 		}
-		e, err := c.Get(ctx, key, client.AsOf(kept[at].Revision))
+		e, err := c.Get(ctx, key, client.AsOf(v.Revision))
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		// The two keys may have different names, so compare them under one.
-		sides[i][args[0]] = tree.Value{Data: e.Value, ContentType: kept[at].ContentType}
+		position := mark(key != first, key+"@") + versionName(v.Version) + atRevision(revisions, v.Revision)
+		sides[i][first] = tree.Value{Data: e.Value, ContentType: v.ContentType, Position: position}
 	}
-	return t, tree.Compare(sides[0], sides[1], true), nil
+	changes := tree.Compare(sides[0], sides[1], true)
+	d := &diffText{screen: a.screenOf(a.stdout)}
+	for _, change := range changes {
+		d.change(first, change)
+	}
+	return changes, showChanges(a, "", changes, d)
+}
+
+// cutVersion splits KEY@vN. The version is empty if arg is only a key.
+func cutVersion(arg string) (key, version string) {
+	if m := versioned.FindStringSubmatch(arg); m != nil {
+		return m[1], m[2]
+	}
+	return arg, ""
 }

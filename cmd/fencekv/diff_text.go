@@ -1,102 +1,115 @@
 package main
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/aymanbagabas/go-udiff"
+	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// maxShown is the number of bytes of a value that a line shows.
-const maxShown = 120
+// diffText shows changes as a pull request does: a heading for each key, then the lines that go and
+// the lines that come. It never shortens a text, because a reviewer must see every change.
+type diffText struct {
+	strings.Builder
+	screen screen
+}
 
-// writeChange writes a change in a form for people.
-func writeChange(b *strings.Builder, key string, c tree.Change) {
-	key = printable(key)
-	switch c.Kind {
-	case tree.Add:
-		fmt.Fprintf(b, "+ %s = %s\n", key, shortValue(c.Want, 0))
-	case tree.Delete:
-		fmt.Fprintf(b, "- %s = %s\n", key, shortValue(c.Have, 0))
-	case tree.Update:
-		if lines(c.Have) && lines(c.Want) && c.Have.ContentType == c.Want.ContentType {
-			fmt.Fprintf(b, "~ %s\n", key)
-			writeLines(b, string(c.Have.Data), string(c.Want.Data))
-			return
+var diffColours = map[byte]colour{'+': green, '-': red, '@': cyan, '\\': faint}
+
+// change writes the change of one key. The heading has the positions of the two values, which are
+// versions or places in a file.
+func (d *diffText) change(key string, c tree.Change) {
+	sides := c.Have.Position + mark(c.Kind == tree.Update, " -> ") + c.Want.Position
+	d.line(bold, "", fmt.Sprintf("%s %s (%s)", c.Kind, printable(key), printable(sides)))
+	if have, want := c.Have.ContentType, c.Want.ContentType; have != want {
+		if have != "" {
+			d.line(red, "-", "(content type "+printable(have)+")")
 		}
-		from := difference(c.Have.Data, c.Want.Data)
-		fmt.Fprintf(b, "~ %s = %s -> %s\n", key, shortValue(c.Have, from), shortValue(c.Want, from))
-	}
-}
-
-// lines reports whether a value is text with several lines, which can be compared line by line.
-func lines(v tree.Value) bool {
-	return utf8.Valid(v.Data) && strings.Contains(strings.TrimSuffix(string(v.Data), "\n"), "\n")
-}
-
-// writeLines writes the differences between two texts, indented.
-func writeLines(b *strings.Builder, have, want string) {
-	text := udiff.Unified("", "", have, want)
-	for i, line := range strings.Split(strings.TrimSuffix(text, "\n"), "\n") {
-		if i < 2 {
-			continue // skip the file names
+		if want != "" {
+			d.line(green, "+", "(content type "+printable(want)+")")
 		}
-		fmt.Fprintf(b, "    %s\n", printableLine(line))
 	}
-}
-
-// printableLine is like printable, but leaves tabs as they are.
-func printableLine(line string) string {
-	parts := strings.Split(line, "\t")
-	for i, p := range parts {
-		parts[i] = printable(p)
-	}
-	return strings.Join(parts, "\t")
-}
-
-// difference returns the position from which to show two long values, so that their first
-// difference is visible.
-func difference(have, want []byte) int {
-	if len(have) <= maxShown && len(want) <= maxShown {
-		return 0
-	}
-	same := 0
-	for same < min(len(have), len(want)) && have[same] == want[same] {
-		same++
-	}
-	from := max(0, same-maxShown/4)
-	for from > 0 && !utf8.RuneStart(have[from]) {
-		from--
-	}
-	return from
-}
-
-// shortValue returns the part of a value that starts at byte from, on one line. A rune must start
-// there.
-func shortValue(v tree.Value, from int) string {
-	text := fmt.Sprintf("(%d bytes, no text)", len(v.Data))
-	if utf8.Valid(v.Data) {
-		cut := from > 0
-		if text = strconv.Quote(string(v.Data[from:])); cut {
-			text = `"…` + text[1:]
+	have, want := comparedTexts(c)
+	needsLineNumbers := c.Kind == tree.Update && strings.Count(have+want, "\n") > 2
+	for i, line := range strings.Split(udiff.Unified("", "", have, want), "\n") {
+		if isFileName := i < 2; isFileName || line == "" || line[0] == '@' && !needsLineNumbers {
+			continue
 		}
-		if len(text) > maxShown {
-			end := maxShown
-			for !utf8.RuneStart(text[end]) {
-				end--
+		d.line(diffColours[line[0]], line[:1], printableLine(line[1:]))
+	}
+}
+
+// line writes content after a sign. On a terminal, a long line continues after the sign and "…".
+func (d *diffText) line(c colour, sign, content string) {
+	row := sign
+	if d.screen.isTerminal() {
+		width := len(sign)
+		for _, r := range strings.ReplaceAll(content, "\t", "    ") {
+			if width+text.RuneWidth(r) > d.screen.columns {
+				d.WriteString(d.screen.paint(c, row) + "\n")
+				row, width = sign+"…", len(sign)+1
 			}
-			text, cut = text[:end]+"…", true
+			row, width = row+string(r), width+text.RuneWidth(r)
 		}
-		if cut {
-			text = fmt.Sprintf("%s (%d bytes)", text, len(v.Data))
+	} else {
+		row += content
+	}
+	d.WriteString(d.screen.paint(c, row) + "\n")
+}
+
+// longJSON is the size in bytes above which one line of JSON is hard to compare by eye.
+const longJSON = 72
+
+// comparedTexts returns the two sides of a change as lines. A side that does not exist has none.
+func comparedTexts(c tree.Change) (have, want string) {
+	have, want = valueText(c.Have.Data), valueText(c.Want.Data)
+	if max(len(have), len(want)) > longJSON {
+		// If only the spacing differs, indenting would hide the change.
+		if h, w := indentJSON(have, c.Have.ContentType), indentJSON(want, c.Want.ContentType); h != w {
+			have, want = h, w
 		}
 	}
-	if v.ContentType != "" {
-		text += " as " + printable(v.ContentType)
+	switch {
+	case c.Kind == tree.Add:
+		return "", strings.TrimSuffix(want, "\n") + "\n"
+	case c.Kind == tree.Delete:
+		return strings.TrimSuffix(have, "\n") + "\n", ""
+	case !strings.HasSuffix(have, "\n") && !strings.HasSuffix(want, "\n"):
+		return have + "\n", want + "\n" // mention a missing newline only if it is a difference
 	}
-	return text
+	return have, want
+}
+
+func valueText(data []byte) string {
+	if utf8.Valid(data) {
+		return string(data)
+	}
+	sum := sha256.Sum256(data)
+	return fmt.Sprintf("(binary, %d bytes, SHA-256 %x…)", len(data), sum[:8])
+}
+
+// indentJSON spreads one line of JSON over several. It returns other values as they are.
+func indentJSON(value, contentType string) string {
+	var b bytes.Buffer
+	if contentType != wire.TypeJSON || strings.Contains(strings.TrimSpace(value), "\n") || json.Indent(&b, []byte(value), "", "  ") != nil {
+		return value
+	}
+	return b.String()
+}
+
+// printableLine quotes a line that has control characters other than tabs, or space at its end.
+func printableLine(line string) string {
+	if spaced := strings.ReplaceAll(line, "\t", " "); printable(spaced) != spaced || strings.HasSuffix(spaced, " ") {
+		return strconv.Quote(line)
+	}
+	return line
 }

@@ -47,6 +47,7 @@ hold none of these, so export refuses them there.`,
 			if err != nil {
 				return err
 			}
+			defer a.progress.show("exporting " + args[0])()
 			t, err := readTree(cmd.Context(), c.Client, args[0])
 			if err != nil {
 				return err
@@ -65,7 +66,7 @@ hold none of these, so export refuses them there.`,
 			if err := replaceFile(args[1], os.FileMode(mode), bytes.NewReader(text)); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.stderr, "%d keys at revision %d\n", len(t.values), t.revision)
+			_, err = fmt.Fprintf(a.stderr, "%s at revision %d\n", countOf(len(t.values), "key"), t.revision)
 			return err
 		},
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,10 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// fileTypes are the content types of files. The system's table is not used, so that every machine
+// stores the same type.
+var fileTypes = map[string]string{".json": wire.TypeJSON, ".yaml": "application/yaml", ".yml": "application/yaml"}
+
 func putCommand(a *app) *cobra.Command {
 	var f writeFlags
 	var contentType string
@@ -22,7 +27,8 @@ func putCommand(a *app) *cobra.Command {
 		Use:   "put KEY VALUE|-|@FILE",
 		Short: "Write a key",
 		Long: `Write a key. The value is the argument, the contents of a file with @FILE, or
-standard input with -.
+standard input with -. A file that ends in .json, .yaml or .yml is stored with
+the matching content type, unless you give --content-type.
 
 A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
@@ -36,6 +42,9 @@ any, put takes the key's lock for the duration of the write, or refuses with
 				return err
 			}
 			op := client.Call{Method: http.MethodPut, Header: http.Header{}, Body: data}
+			if strings.HasPrefix(args[1], "@") && !cmd.Flags().Changed("content-type") {
+				contentType = fileTypes[strings.ToLower(filepath.Ext(args[1]))]
+			}
 			if contentType != "" {
 				op.Header.Set("Content-Type", contentType)
 			}

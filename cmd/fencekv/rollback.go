@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -13,35 +14,45 @@ import (
 
 func rollbackCommand(a *app) *cobra.Command {
 	var f writeFlags
-	var to uint64
 	cmd := &cobra.Command{
-		Use:   "rollback KEY --to REVISION",
+		Use:   "rollback KEY [VERSION]",
 		Short: "Write an earlier value of a key again",
-		Long: `Write an earlier value of a key again. fencekv history KEY lists the revisions.
+		Long: `Write an earlier value of a key again. Name its version, such as v1, which
+fencekv history KEY lists. Without one, rollback undoes the last write or
+delete. So a second rollback undoes the first.
 
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.`,
-		Args:              cobra.ExactArgs(1),
+		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			key, version := cutVersion(args[0])
+			if len(args) == 2 {
+				if args[1] == "" { // probably a variable that is not set
+					return errors.New("the version is empty\nName one such as v1, or leave it out")
+				}
+				key, version = args[0], args[1]
+			}
 			c, err := a.caller()
 			if err != nil {
 				return err
 			}
-			h, err := c.History(cmd.Context(), args[0])
+			h, err := c.History(cmd.Context(), key)
 			if err != nil {
 				return asRefusal(err)
 			}
-			e, err := c.Get(cmd.Context(), args[0], client.AsOf(to))
+			to, err := rollbackTarget(h, version)
+			if err != nil {
+				return err
+			}
+			e, err := c.Get(cmd.Context(), key, client.AsOf(to.Revision))
 			if err != nil {
 				return asRefusal(err)
 			}
 			op := client.Call{Method: http.MethodPut, Header: http.Header{}, Body: e.Value}
 			// Use the content type of the write. A read returns a default if there was none.
-			for _, m := range writesOf(*h) {
-				if m.Revision == e.Revision && m.ContentType != "" {
-					op.Header.Set("Content-Type", m.ContentType)
-				}
+			if to.ContentType != "" {
+				op.Header.Set("Content-Type", to.ContentType)
 			}
 			if !cmd.Flags().Changed("if-revision") {
 				current := h.Revision
@@ -50,14 +61,29 @@ refused if somebody else writes the key at the same time.`,
 				}
 				op.Header.Set(wire.HeaderIfMatch, wire.FormatETag(current))
 			}
-			f.reason = strings.TrimSuffix(fmt.Sprintf("rollback to revision %d: %s", e.Revision, f.reason), ": ")
-			return a.write(cmd, args[0], op, "@-", &f)
+			f.reason = strings.TrimSuffix(fmt.Sprintf("rollback to v%d: %s", to.Version, f.reason), ": ")
+			f.summary = func(w wire.Written) sheet {
+				return sheet{head: []string{"key", "version", "rolled back to"}, rows: [][]string{{key, versionName(w.Version), versionName(to.Version)}}}
+			}
+			return a.write(cmd, key, op, "@-", &f)
 		},
 	}
 	f.define(cmd)
-	cmd.Flags().Uint64Var(&to, "to", 0, "write the value that the key had at this `revision`, see fencekv history")
-	if err := cmd.MarkFlagRequired("to"); err != nil {
-		panic(err) // the flag is defined above
-	}
 	return cmd
+}
+
+// rollbackTarget returns the named version of a key, or the previous one if version is empty.
+func rollbackTarget(e *wire.Entry, version string) (to wire.ValueMeta, err error) {
+	switch {
+	case version != "":
+		to, err = findVersion(e, version)
+	case len(e.History) == 0:
+		err = fmt.Errorf("the store has no version of %s before v%d\nWrite the value that you want with fencekv put", printable(e.Key), e.Version)
+	default:
+		to = e.History[0]
+	}
+	if to.Deleted {
+		err = fmt.Errorf("v%d of %s is a delete, so it has no value\n%s", to.Version, printable(e.Key), keptVersions(e))
+	}
+	return to, err
 }

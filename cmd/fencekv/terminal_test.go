@@ -26,6 +26,7 @@ func terminalProgram() {
 	flags := flag.NewFlagSet("terminal", flag.ExitOnError)
 	columns := flags.Int("columns", 80, "width of the terminal")
 	typed := flags.String("type", "", "the answer to each question that ends in [y/N]")
+	meanwhile := flags.String("meanwhile", "", "a shell command to run between a question and its answer")
 	raw := flags.Bool("raw", false, "also print colours and the text that was overwritten")
 	_ = flags.Parse(os.Args[1:]) // exits after an error
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -40,6 +41,9 @@ func terminalProgram() {
 		n, err = tty.Read(buffer)
 		sent = append(sent, buffer[:n]...)
 		if *typed != "" && strings.HasSuffix(string(sent), "[y/N] ") {
+			if out, err := exec.CommandContext(ctx, "sh", "-c", *meanwhile).CombinedOutput(); err != nil {
+				panic(fmt.Sprintf("%v: %s", err, out))
+			}
 			_, err = io.WriteString(tty, *typed+"\n")
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func readTree(ctx context.Context, c *client.Client, prefix string) (*keyTree, e
 	t := &keyTree{prefix, tree.Tree{}, map[string]uint64{}, now.Revision}
 	for key, k := range now.Keys {
 		key = strings.TrimPrefix(key, prefix)
-		t.values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType}
+		t.values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: versionName(k.Version)}
 		t.revisions[key] = k.Revision
 	}
 	return t, nil
@@ -53,12 +54,16 @@ func parsePrefix(prefix string) error {
 // wantedTree has the keys that the user wants.
 type wantedTree struct {
 	tree.Tree
-	untyped bool // it comes from a format without content types
+	untyped  bool     // it comes from a format without content types
+	mistakes mistakes // the keys that they concern are not in Tree
 }
 
 // loadTree reads the wanted keys under prefix from a file or directory, or from standard input if
-// path is -.
+// path is -. Mistakes in the files are part of the result, so that the store can check the rest.
 func (a *app) loadTree(path, format, prefix string) (t wantedTree, err error) {
+	if path != "-" { // the user may be typing
+		defer a.progress.show("reading " + path)()
+	}
 	switch {
 	case path == "-" || format != "":
 		f := tree.Format(format)
@@ -82,29 +87,32 @@ func (a *app) loadTree(path, format, prefix string) (t wantedTree, err error) {
 		t.untyped = f == tree.Env || failed == nil && info.IsDir()
 		t.Tree, err = tree.Load(path)
 	}
-	if err != nil {
+	if t.mistakes = mistakesIn(err); err != nil && t.mistakes == nil {
 		return t, err
 	}
-	var errs []error
 	for _, key := range t.Keys() {
-		v := t.Tree[key]
+		v, before := t.Tree[key], len(t.mistakes)
 		if v.ContentType != "" && fsm.ContentTypeProblem(v.ContentType) != "" {
-			errs = append(errs, fmt.Errorf("%s: the content type of %s must be visible ASCII of at most %d bytes", v.Position, prefix+key, fsm.MaxContentTypeBytes))
+			t.mistakes.add(v, "", "the content type of %s must be visible ASCII of at most %d bytes", prefix+key, fsm.MaxContentTypeBytes)
 		}
 		if problem := fsm.KeyProblem(prefix + key); problem != "" {
-			errs = append(errs, fmt.Errorf("%s: the key %q %s", v.Position, prefix+key, problem))
+			t.mistakes.add(v, "", "the key %q %s", prefix+key, problem)
 		}
 		if len(v.Data) > fsm.MaxValueBytes {
-			errs = append(errs, fmt.Errorf("%s: the value of %s is longer than %d bytes, the limit of every store", v.Position, prefix+key, fsm.MaxValueBytes))
+			t.mistakes.add(v, "", "the value of %s is longer than %d bytes, the limit of every store", prefix+key, fsm.MaxValueBytes)
+		}
+		if len(t.mistakes) > before {
+			delete(t.Tree, key)
 		}
 	}
-	return t, errors.Join(errs...)
+	return t, nil
 }
 
 // treeFlags are the flags of diff and apply.
 type treeFlags struct {
-	format string
-	prune  bool
+	format    string
+	prune     bool
+	revisions bool
 
 	// Only apply has these.
 	dry    bool
@@ -115,19 +123,70 @@ type treeFlags struct {
 func (f *treeFlags) define(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json or env (default: from the name of FILE)")
 	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")
+	cmd.Flags().BoolVar(&f.revisions, "revisions", false, "also show the store's revisions")
 }
 
-// plan returns the keys under prefix, and the changes that turn them into w.
-func (w wantedTree) plan(ctx context.Context, c *client.Client, prefix string, prune bool) (*keyTree, []tree.Change, error) {
+// changePlan has the changes that turn the keys in the store into those of a file.
+type changePlan struct {
+	have    *keyTree
+	changes []tree.Change
+	refused error // why the store would refuse the changes; only review sets it
+}
+
+// plan compares w with the keys under prefix.
+func (w wantedTree) plan(ctx context.Context, c *client.Client, prefix string, prune bool) (*changePlan, error) {
 	have, err := readTree(ctx, c, prefix)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	want := w.Tree
 	if w.untyped {
 		want = want.FillContentTypes(have.values)
 	}
-	return have, tree.Compare(have.values, want, prune), nil
+	return &changePlan{have: have, changes: tree.Compare(have.values, want, prune)}, nil
+}
+
+// review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,
+// the plan would be incomplete. The error then lists them, together with those that the store finds.
+func (w wantedTree) review(ctx context.Context, c *client.Client, path, prefix string, f *treeFlags) (*changePlan, error) {
+	if w.mistakes != nil && len(w.Tree) == 0 {
+		return nil, w.mistakes
+	}
+	p, err := w.plan(ctx, c, prefix, f.prune && w.mistakes == nil)
+	var found mistakes
+	if err == nil {
+		p.refused = checkPlan(ctx, c, path, p.have, p.changes, client.Reason(f.reason))
+		found, _ = errors.AsType[mistakes](p.refused)
+	}
+	if w.mistakes != nil {
+		return nil, append(found, w.mistakes...)
+	}
+	return p, err
+}
+
+func (p *changePlan) count(kind tree.Kind) (n int) {
+	for _, c := range p.changes {
+		if c.Kind == kind {
+			n++
+		}
+	}
+	return n
+}
+
+// show prints the plan for a review.
+func (p *changePlan) show(a *app, revisions bool) error {
+	d := &diffText{screen: a.screenOf(a.stdout)}
+	for _, c := range p.changes {
+		c.Have.Position += atRevision(revisions && c.Kind != tree.Add, p.have.revisions[c.Key])
+		d.change(p.have.prefix+c.Key, c)
+		d.WriteByte('\n')
+	}
+	if at := atRevision(revisions, p.have.revision); len(p.changes) == 0 {
+		d.line("", "", "no changes: "+p.have.prefix+" already matches"+at)
+	} else {
+		d.line("", "", fmt.Sprintf("plan%s: %d to add, %d to update, %d to delete", at, p.count(tree.Add), p.count(tree.Update), p.count(tree.Delete)))
+	}
+	return showChanges(a, p.have.prefix, p.changes, d)
 }
 
 // shownChange is a change in the output of -o json.
@@ -147,14 +206,15 @@ func shownBytes(data []byte, contentType string) *shownValue {
 	return &shownValue{wire.MakeValue(data), contentType}
 }
 
-// showPlan prints changes for a review.
-func (a *app) showPlan(t *keyTree, changes []tree.Change) error {
+// showChanges prints text, or the changes with -o json.
+func showChanges(a *app, prefix string, changes []tree.Change, text *diffText) error {
+	if a.flags.output != asJSON {
+		_, err := io.WriteString(a.stdout, cmp.Or(text.String(), "no changes\n"))
+		return err
+	}
 	shown := make([]shownChange, 0, len(changes))
-	var text strings.Builder
-	counts := map[tree.Kind]int{}
 	for _, c := range changes {
-		counts[c.Kind]++
-		s := shownChange{Key: t.prefix + c.Key, Kind: c.Kind}
+		s := shownChange{Key: prefix + c.Key, Kind: c.Kind}
 		if c.Kind != tree.Add {
 			s.Have = shownBytes(c.Have.Data, c.Have.ContentType)
 		}
@@ -162,23 +222,6 @@ func (a *app) showPlan(t *keyTree, changes []tree.Change) error {
 			s.Want = shownBytes(c.Want.Data, c.Want.ContentType)
 		}
 		shown = append(shown, s)
-		writeChange(&text, t.prefix+c.Key, c)
 	}
-	if a.flags.output == asJSON {
-		return a.showAs(shown, nil)
-	}
-	if t.prefix == "" { // the changes are between two versions of a key
-		if len(changes) == 0 {
-			text.WriteString("no changes\n")
-		}
-		_, err := io.WriteString(a.stdout, text.String())
-		return err
-	}
-	if len(changes) == 0 {
-		_, err := fmt.Fprintf(a.stdout, "no changes: %s already matches at revision %d\n", t.prefix, t.revision)
-		return err
-	}
-	_, err := fmt.Fprintf(a.stdout, "%splan at revision %d: %d to add, %d to update, %d to delete\n",
-		text.String(), t.revision, counts[tree.Add], counts[tree.Update], counts[tree.Delete])
-	return err
+	return a.showAs(shown, nil)
 }

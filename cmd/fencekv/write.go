@@ -24,6 +24,8 @@ type writeFlags struct {
 	reason      string
 	noLock      bool
 	wait        time.Duration
+
+	summary func(wire.Written) sheet // if set, it replaces the table of the result
 }
 
 // defineRequest defines the flags that txn has, too.
@@ -109,6 +111,9 @@ func (a *app) write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 	}
 	var w wire.Written
 	return a.show(answered.Body, &w, func() sheet {
+		if f.summary != nil {
+			return f.summary(w)
+		}
 		return sheet{
 			head: []string{"key", "revision", "version", "token", "request", ""},
 			rows: [][]string{{

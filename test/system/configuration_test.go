@@ -81,21 +81,15 @@ func TestConfiguration(t *testing.T) {
 	leader := s.cluster.Leader()
 	leader.Kill()
 	s.cluster.Leader()
-	s.says(0, "3 changes applied", "apply", second, "app/web/", "--prune", "--reason", "for the sale")
+	s.says(0, "3 changes applied", "apply", second, "app/web/", "--prune", "--yes", "--reason", "for the sale")
 	leader.Start()
 	s.cluster.AwaitReady()
 
-	history := s.says(0, "for the sale", "history", "app/web/limits/rps")
-	var revision string
-	for line := range strings.Lines(history) {
-		if strings.Contains(line, "first rollout") {
-			revision, _, _ = strings.Cut(line, " ")
-		}
-	}
-	s.says(0, `"100" -> "250"`, "diff", "app/web/limits/rps@v1", "app/web/limits/rps@v2")
-	s.says(0, "app/web/limits/rps", "rollback", "app/web/limits/rps", "--to", revision, "--reason", "too fast")
+	s.says(0, "for the sale", "history", "app/web/limits/rps")
+	s.says(0, "-100\n+250\n", "diff", "app/web/limits/rps@v1", "app/web/limits/rps@v2")
+	s.says(0, "app/web/limits/rps", "rollback", "app/web/limits/rps", "v1", "--reason", "too fast")
 	for range 3 {
-		s.says(0, "rollback to revision "+revision+": too fast", "history", "app/web/limits/rps")
+		s.says(0, "rollback to v1: too fast", "history", "app/web/limits/rps")
 		s.says(0, wire.Anonymous, "history", "app/web/limits/rps")
 		s.says(0, "feature: new\nlimits:\n  rps: \"100\"\n", "export", "app/web/")
 		s.says(5, "stale_owner", "put", "app/web/name", "late", "--fence-token", "1")

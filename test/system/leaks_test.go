@@ -73,7 +73,7 @@ func TestNothingLeaks(t *testing.T) {
 	l.run(l.values[0], "put", "app/0", "-", "--curl")
 	l.run(`{"resource":"app/","ops":[{"op":"put","key":"app/1","value":"`+l.values[1]+`"}]}`, "txn", "-", "--curl")
 	l.run(l.values[2], "put", "app/0", "-", "--if-revision", "1", "--curl") // refused
-	l.run("", "rollback", "app/0", "--to", "1", "--curl")
+	l.run("", "rollback", "app/0", "--curl")
 	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
 		t.Fatal(err)
