@@ -58,9 +58,12 @@ func TestSchema(t *testing.T) {
 			continue
 		}
 		p := decode[wire.Problem](a.is(422, wire.NotApplied))
+		explained := func(got, want wire.Violation) bool {
+			return got.At == want.At && got.Rule == want.Rule && got.Message != ""
+		}
 		slices.SortFunc(p.Violations, func(a, b wire.Violation) int { return strings.Compare(a.At+a.Rule, b.At+b.Rule) })
 		slices.SortFunc(test.violations, func(a, b wire.Violation) int { return strings.Compare(a.At+a.Rule, b.At+b.Rule) })
-		if p.Code != wire.CodeSchemaViolation || p.Key != test.key || !strings.HasPrefix(p.Schema, "_schema/app") || p.SchemaRevision == 0 || !slices.Equal(p.Violations, test.violations) {
+		if p.Code != wire.CodeSchemaViolation || p.Key != test.key || !strings.HasPrefix(p.Schema, "_schema/app") || p.SchemaRevision == 0 || !slices.EqualFunc(p.Violations, test.violations, explained) {
 			t.Errorf("%s = %q: %+v, violations %+v", test.key, test.value, p, p.Violations)
 		}
 		if strings.Contains(a.body, "5000") || strings.Contains(a.body, "much too") || strings.Contains(a.body, "secret") {

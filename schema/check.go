@@ -54,10 +54,11 @@ func (e *Error) Error() string {
 	return e.Detail
 }
 
-// Violation is a rule that a value breaks. Both fields are JSON pointers (RFC 6901).
+// Violation is a rule that a value breaks. At and Rule are JSON pointers (RFC 6901).
 type Violation struct {
-	At   string // place in the value
-	Rule string // place in the schema
+	At      string // place in the value
+	Rule    string // place in the schema
+	Message string // such as "is above the maximum of 1000"
 }
 
 // Checker compares values with schemas.
@@ -126,12 +127,14 @@ func (c *Checker) checkPut(ctx context.Context, state *fsm.State, put *fsm.Put) 
 			refusal.Violations = violations(nil, invalid)
 		}
 	}
-	refusal.Detail = fmt.Sprintf("the value of %q does not match the schema %q", put.Key, schema.Key)
-	if len(refusal.Violations) == 0 {
-		refusal.Detail += fmt.Sprintf(": it is not JSON with numbers of at most %d digits", maxDigits)
-		if put.ContentType != typeJSON {
-			refusal.Detail += ", and not UTF-8 text"
-		}
+	if len(refusal.Violations) > 0 {
+		first := refusal.Violations[0]
+		refusal.Detail = put.Key + first.At + " " + first.Message
+		return &refusal
+	}
+	refusal.Detail = fmt.Sprintf("%s is not JSON with numbers of at most %d digits", put.Key, maxDigits)
+	if put.ContentType != typeJSON {
+		refusal.Detail += ", and not UTF-8 text"
 	}
 	return &refusal
 }
@@ -178,9 +181,9 @@ func violations(all []Violation, e *jsonschema.ValidationError) []Violation {
 	if len(all) == maxViolations {
 		return all
 	}
-	if len(e.Causes) == 0 {
+	if len(e.Causes) == 0 || isChoice(e.ErrorKind) {
 		_, rule, _ := strings.Cut(e.SchemaURL, "#")
-		return append(all, Violation{At: pointer(e.InstanceLocation), Rule: rule + pointer(e.ErrorKind.KeywordPath())})
+		return append(all, Violation{At: pointer(e.InstanceLocation), Rule: rule + pointer(e.ErrorKind.KeywordPath()), Message: message(e.ErrorKind)})
 	}
 	for _, cause := range e.Causes {
 		all = violations(all, cause)

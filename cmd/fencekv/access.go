@@ -36,7 +36,7 @@ func (a *accessApp) caller() (*caller, error) {
 		transport = &curlPrinter{next: transport, out: a.stderr, socket: filepath.Join(a.data, server.AdminSocketFile)}
 	}
 	c, err := client.New(client.Config{Endpoints: []string{"http://localhost"}, Timeout: a.flags.timeout, Transport: transport})
-	return &caller{Client: c}, err
+	return &caller{Client: c, progress: a.progress}, err
 }
 
 // access returns who may do what.
@@ -131,7 +131,7 @@ func shortRights(g wire.Grant) string {
 // warnOpen says that grants mean nothing yet.
 func (a *accessApp) warnOpen(accessControl bool) {
 	if !accessControl {
-		fmt.Fprintln(a.stderr, "Access control is off, so everybody may do everything. Switch it on with: fencekv access enable --data DIR")
+		notef(a.app, "Access control is off, so everybody may do everything. Switch it on with: fencekv access enable --data DIR\n")
 	}
 }
 

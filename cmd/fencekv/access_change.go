@@ -101,7 +101,7 @@ the key or lock with that name.`,
 				a.adviseSecret(name, before)
 			}
 			if p.Disabled {
-				fmt.Fprintf(a.stderr, "%s is disabled, and stays so until you enable it with fencekv access apply\n", name)
+				notef(a.app, "%s is disabled, and stays so until you enable it with fencekv access apply\n", name)
 			}
 			return a.say(p, fmt.Sprintf("%s has %s on %s\n", name, rightsOn(p.Grants, prefix), place(prefix)))
 		},
@@ -112,7 +112,7 @@ const enabledAgain = "enabled again, but its old secrets and certificates stay v
 
 // adviseSecret says that a principal needs a secret. It is new, or enabledAgain.
 func (a *accessApp) adviseSecret(name, state string) {
-	fmt.Fprintf(a.stderr, "%[1]s is %[2]s. Make a secret for it with: fencekv access secret %[1]s FILE\n", name, state)
+	notef(a.app, "%[1]s is %[2]s. Make a secret for it with: fencekv access secret %[1]s FILE\n", name, state)
 }
 
 // warnSingleKey warns about a grant on a single key, because most people mean everything under it.
@@ -122,10 +122,10 @@ func (a *accessApp) warnSingleKey(prefix string) {
 	}
 	if strings.HasSuffix(prefix, "*") {
 		tree := prefix[:strings.LastIndexByte(prefix, '/')+1]
-		fmt.Fprintf(a.stderr, "The * in %s is no wildcard. For %s, grant the rights on %s\n", printable(prefix), place(tree), shownPrefix(tree))
+		notef(a.app, "The * in %s is no wildcard. For %s, grant the rights on %s\n", printable(prefix), place(tree), shownPrefix(tree))
 		return
 	}
-	fmt.Fprintf(a.stderr, "The grant on %[1]s does not cover what is under %[1]s/. For that, grant the rights on %[1]s/\n", printable(prefix))
+	notef(a.app, "The grant on %[1]s does not cover what is under %[1]s/. For that, grant the rights on %[1]s/\n", printable(prefix))
 }
 
 func accessUngrantCommand(a *accessApp) *cobra.Command {

@@ -185,7 +185,7 @@ func (a *accessApp) presentedCA(ctx context.Context) (*certs.Pin, error) {
 		}
 		ca := certs.PinOf(answer.TLS)
 		if ca == nil {
-			fmt.Fprintf(a.stderr, "The secret names no CA, because %s presents none. Start the new node with --tls-ca, too\n", endpoint)
+			notef(a.app, "The secret names no CA, because %s presents none. Start the new node with --tls-ca, too\n", endpoint)
 		}
 		return ca, nil
 	}
@@ -209,7 +209,7 @@ func (a *accessApp) deliver(file []string, c wire.Credential, secret wire.Secret
 	if err := add(); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stderr, "This is the secret %s, valid until %s. Nobody can show it again:\n", c.ID, shownTime(c.Expires))
+	notef(a.app, "This is the secret %s, valid until %s. Nobody can show it again:\n", c.ID, shownTime(c.Expires))
 	return a.say(newSecret{c, secret.Text}, secret.Text+"\n")
 }
 
@@ -225,7 +225,7 @@ func (a *accessApp) writeSecret(path string, secret wire.Secret, add func() erro
 		return errors.Join(err, file.Discard())
 	}
 	if old != nil && isPublic(old.Mode()) {
-		fmt.Fprintf(a.stderr, "Every user of this machine could read %s. Now only its owner can\n", path)
+		notef(a.app, "Every user of this machine could read %s. Now only its owner can\n", path)
 	}
 	return file.Replace()
 }
@@ -327,7 +327,7 @@ func (a *accessApp) resetAdmin(ctx context.Context, change wire.AccessChange) er
 		})
 	})
 	if err == nil {
-		fmt.Fprintf(a.stderr, "%s has the new secret of admin. No older one is valid\n", path)
+		notef(a.app, "%s has the new secret of admin. No older one is valid\n", path)
 	}
 	return err
 }

@@ -96,8 +96,18 @@ a lock, use fencekv lock, which does both.`,
 				return err
 			}
 			op.Wait, op.RetryDuringWait = f.wait, true
+			c, err := a.caller()
+			if err != nil {
+				return err
+			}
+			done := c.showLockWait(cmd.Context(), args[0])
+			answered, err := c.do(cmd.Context(), op)
+			done()
+			if err != nil {
+				return err
+			}
 			var g wire.Granted
-			return a.ask(cmd, op, &g, func() sheet { return grantedSheet(g) })
+			return a.show(answered.Body, &g, func() sheet { return grantedSheet(g) })
 		},
 	}
 	f.define(cmd, 0)

@@ -133,7 +133,7 @@ func checkPlan(ctx context.Context, c *client.Client, path string, t *keyTree, c
 			found.add(changes[*p.FailedOp].Want, "", "%s", p.Detail)
 		default:
 			for _, v := range p.Violations {
-				found.add(changes[*p.FailedOp].Want, v.At, "%s, rule %s at %q", p.Detail, v.Rule, v.At)
+				found.add(changes[*p.FailedOp].Want, v.At, "%s%s %s", p.Key, v.At, v.Message)
 			}
 		}
 	}

@@ -91,15 +91,15 @@ func (a *app) backup(cmd *cobra.Command, path string, stale bool) error {
 		return err
 	}
 	var info snapshot.Info
-	meter, done := a.progress.showBytes("saving the backup")
-	defer done()
 	save := func(r io.Reader) error {
+		meter, done := a.progress.showBytes("saving the backup")
+		defer done()
 		info, err = saveImage(a, path, meter.count(r, 0))
 		return err
 	}
 	if path != "-" {
 		if _, err := os.Lstat(path); err == nil {
-			return fmt.Errorf("%s already exists", path)
+			return fmt.Errorf("%s already exists\nChoose another name, or move the file away", path)
 		}
 	}
 	op := client.Call{Method: http.MethodGet, Path: wire.RouteBackup, Query: consistency(stale), Sink: save, Wait: transferLimit}
@@ -141,7 +141,9 @@ func verifyCommand(a *app) *cobra.Command {
 				return err
 			}
 			defer file.Close()
-			info, err := snapshot.Verify(file, snapshot.NoLimit)
+			r, done := a.progress.showFile("checking the backup", file)
+			info, err := snapshot.Verify(r, snapshot.NoLimit)
+			done()
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
@@ -165,7 +167,9 @@ revision, size and tokens of each key, but not the value. No node is needed.`,
 				return err
 			}
 			defer file.Close()
-			state, _, err := snapshot.Read(file, snapshot.NoLimit)
+			r, done := a.progress.showFile("reading the backup", file)
+			state, _, err := snapshot.Read(r, snapshot.NoLimit)
+			done()
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
@@ -201,7 +205,10 @@ func keyOf(s *fsm.State, e *fsm.Entry) imageKey {
 }
 
 func keySheet(keys []imageKey) sheet {
-	s := sheet{head: []string{"key", "revision", "version", "size", "token", "max token", "holder", "at"}}
+	s := sheet{
+		head:     []string{"key", "revision", "version", "size", "token", "max token", "holder", "at"},
+		optional: []string{"at", "holder", "max token", "revision"},
+	}
 	for _, k := range keys {
 		s.rows = append(s.rows, []string{
 			k.Key, fmt.Sprint(k.Revision), fmt.Sprint(k.Version), fmt.Sprint(k.Size),

@@ -114,7 +114,9 @@ func runBench(ctx context.Context, a *app, o load.Options) error {
 		return err
 	}
 	o.TLS = files.ClientConfig()
+	done := a.progress.show("running the benchmark")
 	report, err := load.Run(ctx, o)
+	done()
 	if report == nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"slices"
@@ -37,7 +36,7 @@ func (a *app) caller() (*caller, error) {
 	if file := a.flags.authTokenFile; file != "" {
 		cfg.AuthTokenFile = file
 		if info, err := os.Stat(file); err == nil && isPublic(info.Mode()) {
-			fmt.Fprintf(a.stderr, "fencekv: every user of this machine can read your credential in %[1]s; run: chmod o-r %[1]s\n", file)
+			notef(a, "fencekv: every user of this machine can read your credential in %[1]s; run: chmod o-r %[1]s\n", file)
 		}
 	} else {
 		cfg.AuthToken = strings.TrimSpace(a.env(envAuthToken))
@@ -58,7 +57,6 @@ func (r *refusal) Unwrap() error { return r.Problem }
 // decide and this was the last answer. Other errors are *client.UnknownError,
 // *client.UnavailableError, or local ones.
 func (c *caller) do(ctx context.Context, op client.Call) (*client.Answer, error) {
-	defer c.progress.showIfIdle(waitingForCluster)()
 	a, err := c.Do(shown(ctx, op.Path, c.bodyArg), op)
 	problem, answered := errors.AsType[*wire.Problem](err)
 	if _, unknown := errors.AsType[*client.UnknownError](err); answered && !unknown {

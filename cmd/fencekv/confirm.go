@@ -8,12 +8,14 @@ import (
 	"strings"
 )
 
+var errDeclined = errors.New("nothing was changed")
+
 // confirm says on stderr what a command is about to do, and returns nil if the user agrees. On a
 // terminal it asks the question. A script agrees with --yes. The effect consists of whole sentences,
 // and is empty if the command has shown it already.
 func confirm(ctx context.Context, a *app, effect, question string) error {
 	if effect != "" {
-		fmt.Fprintln(a.stderr, effect)
+		fmt.Fprintln(a.stderr, a.screenOf(a.stderr).wrap(effect))
 	}
 	if a.flags.yes {
 		return nil
@@ -27,13 +29,14 @@ func confirm(ctx context.Context, a *app, effect, question string) error {
 	go func() { answers <- readAnswer(a.stdin) }() // a read cannot be interrupted, but Ctrl-C must work
 	select {
 	case answer := <-answers:
+		a.progress.answered()
 		if answer == "y" || answer == "yes" {
 			return nil
 		}
 	case <-ctx.Done():
 		fmt.Fprintln(a.stderr)
 	}
-	return errors.New("nothing was changed")
+	return errDeclined
 }
 
 // readAnswer reads one line and not a byte more, because the command may need the rest of its input.

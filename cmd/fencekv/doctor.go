@@ -39,7 +39,9 @@ Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,
 		if err != nil {
 			return err
 		}
+		done := a.progress.show("examining the cluster")
 		report := doctor.Examine(cmd.Context(), nodes)
+		done()
 		if err := cmd.Context().Err(); err != nil {
 			return err
 		}
@@ -80,7 +82,9 @@ addresses of the nodes. FILE is fencekv-debug-TIME.tar.gz by default.`,
 		if err != nil {
 			return err
 		}
+		done := a.progress.show("collecting the bundle")
 		bundle, err := doctor.Collect(cmd.Context(), nodes)
+		done()
 		if err != nil {
 			return err
 		}
@@ -136,5 +140,6 @@ func askMembers(a *app, cmd *cobra.Command, data string) ([]*survey.Node, error)
 	if a.flags.curl {
 		cfg.Transport = &curlPrinter{next: cfg.Transport, out: a.stderr, tls: a.flags.tls}
 	}
+	defer a.progress.show("asking the members")()
 	return survey.Ask(shown(cmd.Context(), wire.RouteStatus, ""), cfg)
 }

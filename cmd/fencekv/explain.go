@@ -1,64 +1,95 @@
 package main
 
 import (
-	"crypto/x509"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"regexp"
 	"strings"
-	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/certs"
 )
+
+// explanation is an error as people read it.
+type explanation struct {
+	wrong  string     // the first line: what is wrong
+	advice string     // the second line: what to do
+	facts  [][]string // names and values
+}
+
+func (e explanation) render(on screen) string {
+	text := on.paint(red, on.wrap("fencekv: "+e.wrong)) + "\n"
+	if e.advice != "" {
+		text += on.wrap(e.advice) + "\n"
+	}
+	var facts sheet
+	for _, fact := range e.facts {
+		facts.rows = append(facts.rows, []string{"  " + fact[0], fact[1]})
+	}
+	return text + facts.render(on)
+}
 
 // explain prints why the program fails and returns its exit code.
 func (a *app) explain(err error) int {
+	on := a.screenOf(a.stderr)
 	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
-		fmt.Fprintf(a.stderr, "fencekv: %v\n", err)
-		return a.explainUnknown(unknown)
+		fmt.Fprint(a.stderr, describeUnknown(&a.flags, unknown).render(on))
+		return wire.ExitUnknown
 	}
-	r, refused := errors.AsType[*refusal](err)
-	if p, ok := errors.AsType[*wire.Problem](err); ok && !refused {
-		r, refused = &refusal{p, true}, true // an error of taking a lock
-	}
-	_, unavailable := errors.AsType[*client.UnavailableError](err)
-	_, none := errors.AsType[*client.NoKeysError](err)
-	_, uncovered := errors.AsType[*uncoveredError](err)
+	var e explanation
+	r := refusalIn(err)
 	switch {
-	case refused && a.flags.output == asJSON:
-		text, err := json.Marshal(r.Problem)
-		if err != nil {
-			panic(err) // it was read from JSON
-		}
-		fmt.Fprintf(a.stderr, "%s\n", text)
-	case refused:
-		explainRefusal(a.stderr, r)
-		if r.Code == wire.CodeUnauthenticated {
-			fmt.Fprintln(a.stderr, a.sentCredential())
-		}
+	case r == nil:
+		e = describeError(&a.flags, err)
+	case a.flags.output == asJSON:
+		_ = json.NewEncoder(a.stderr).Encode(r.Problem) // there is no other place to report a failure
+		return exitCodeOf(err)
 	default:
-		fmt.Fprintf(a.stderr, "fencekv: %v\n", err)
-		if _, stranger := errors.AsType[x509.UnknownAuthorityError](err); stranger {
-			fmt.Fprintln(a.stderr, "Give the certificates of the CA that the nodes use with --cacert.")
-		}
-		own := certs.Files{Cert: a.flags.tls.Cert, Key: a.flags.tls.Key}
-		if files, err := own.Load(nil); err == nil && files.Pair != nil && time.Now().After(files.Pair.Leaf.NotAfter) {
-			fmt.Fprintf(a.stderr, "Your certificate %s ended at %s.\n", own.Cert, shownTime(files.Pair.Leaf.NotAfter))
+		e = describeRefusal(r)
+		if r.Code == wire.CodeUnauthenticated {
+			e.advice = a.sentCredential(e.advice)
 		}
 	}
+	if unsent, ok := errors.AsType[*unsentError](err); ok {
+		e.advice += "\nThe write was not sent now, but an earlier try may have taken effect.\nTo find out, repeat the command or use fencekv request show."
+		if r == nil {
+			e.facts = [][]string{{"request", unsent.requestID}, {"outcome", string(wire.Unknown)}}
+		}
+	}
+	fmt.Fprint(a.stderr, e.render(on))
+	return exitCodeOf(err)
+}
+
+// refusalIn returns the refusal that caused err, or nil.
+func refusalIn(err error) *refusal {
+	p, ok := errors.AsType[*wire.Problem](err)
+	if !ok {
+		return nil
+	}
+	if unsent, ok := errors.AsType[*unsentError](err); ok {
+		write := *p
+		write.RequestID, write.Outcome = unsent.requestID, wire.Unknown
+		return &refusal{&write, true}
+	}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r
+	}
+	return &refusal{p, true} // an error of taking a lock
+}
+
+func exitCodeOf(err error) int {
 	switch {
-	case refused:
-		info, _ := wire.Lookup(r.Code)
+	case hasType[*wire.Problem](err):
+		info, _ := wire.Lookup(client.CodeOf(err))
 		return info.Exit
-	case unavailable:
+	case hasType[*client.UnavailableError](err):
 		return wire.ExitServer
-	case none, errors.Is(err, errNotFound):
+	case hasType[*client.NoKeysError](err), errors.Is(err, errNotFound):
 		return wire.ExitNotFound
-	case uncovered:
+	case hasType[*uncoveredError](err):
 		return wire.ExitStaleOwner // the same as if the store had refused the token
 	}
 	return wire.ExitUsage
@@ -66,7 +97,7 @@ func (a *app) explain(err error) int {
 
 // sentCredential says which credential a node has refused, or what is wrong with it. The answer of the node
 // does not: it is the same for all reasons.
-func (a *app) sentCredential() string {
+func (a *app) sentCredential(advice string) string {
 	from, text := envAuthToken, a.env(envAuthToken)
 	if file := a.flags.authTokenFile; file != "" {
 		content, _ := os.ReadFile(file) // empty if it is gone
@@ -76,57 +107,72 @@ func (a *app) sentCredential() string {
 	secret, _, err := wire.ParseJoinSecret(text)
 	switch {
 	case text == "" && a.flags.tls.Cert != "":
-		return fmt.Sprintf("You sent the certificate %s.", a.flags.tls.Cert)
+		return fmt.Sprintf("You sent the certificate %s. %s", a.flags.tls.Cert, advice)
 	case text == "" && from != envAuthToken:
-		return from + " is empty."
+		return from + " is empty. Put your secret into it."
 	case text == "":
 		return fmt.Sprintf("Give your secret with --auth-token-file or %s.", envAuthToken)
 	case err != nil && from == envAuthToken:
 		return fmt.Sprintf("%s %v. To name a file, use --auth-token-file.", from, err)
 	case err != nil:
-		return fmt.Sprintf("%s %v.", from, err)
+		return fmt.Sprintf("%s %v. %s", from, err, advice)
 	}
-	return fmt.Sprintf("You sent the secret %s from %s.", secret.ID, from)
+	return fmt.Sprintf("You sent the secret %s from %s. %s", secret.ID, from, advice)
 }
 
-func (a *app) explainUnknown(unknown *client.UnknownError) int {
-	fmt.Fprintln(a.stderr, "The outcome is unknown: it may have taken effect, or may yet.")
+func describeUnknown(f *globalFlags, unknown *client.UnknownError) explanation {
+	reason, _ := networkTrouble(f, unknown.Err)
+	if r := refusalIn(unknown.Err); r != nil {
+		reason = describeRefusal(r).wrong
+	}
+	e := explanation{
+		wrong: "outcome unknown: the change may have taken effect, or may yet",
+		facts: [][]string{
+			{"last try", unknown.Endpoint + ": " + reason},
+			{"request", unknown.RequestID},
+			{"code", string(wire.CodeOutcomeUnknown)},
+			{"outcome", string(wire.Unknown)},
+		},
+	}
 	request := unknown.RequestID
 	if unknown.RequestBase != nil {
 		request += " --request-base " + wire.FormatNumber(*unknown.RequestBase)
 	}
 	switch {
 	case unknown.RequestID == "":
-	case a.flags.resends:
-		fmt.Fprintf(a.stderr, `Repeat the command with --request-id %[1]s to get its answer: it
-takes effect at most once. Or make sure that it never does:
-fencekv request seal SCOPE %[1]s
-`, request)
+		e.advice = "Check the current state before you run the command again."
+	case f.resends:
+		e.advice = fmt.Sprintf(`To get its answer, repeat the command with these flags:
+  --request-id %[1]s
+It takes effect at most once. Or make sure that it never does:
+  fencekv request seal SCOPE %[1]s`, request)
 	default:
-		fmt.Fprintf(a.stderr, `Make sure that it never does, or learn that it did:
-fencekv request seal SCOPE %s
-`, request)
+		e.advice = "Make sure that it never does, or learn that it did:\n  fencekv request seal SCOPE " + request
 	}
-	return wire.ExitUnknown
+	return e
 }
 
-func explainRefusal(to io.Writer, r *refusal) {
-	fmt.Fprintf(to, "fencekv: %s (%s)\n", printable(r.Title), r.Code)
-	if r.Detail != "" {
-		fmt.Fprintf(to, "%s\n", printable(r.Detail))
-	}
-	facts := sheet{rows: problemFacts(r.Problem)}
-	if r.write {
-		facts.rows = append(facts.rows, []string{"outcome", string(r.Outcome)})
-	}
-	var table strings.Builder
-	if err := facts.print(&table); err != nil {
-		return // a strings.Builder has no errors
-	}
-	for line := range strings.Lines(table.String()) {
-		if strings.TrimSpace(line) != "" {
-			fmt.Fprint(to, "  ", line)
+// ownAdvice splits a node's detail before the first sentence that says what to do. It skips quoted names.
+var ownAdvice = regexp.MustCompile(`^((?:[^"]|"(?:[^"\\]|\\.)*")*?)\. ((?:Ask|Check|Its operator|List|Lock|Use|Wait) .*?)\.?$`)
+
+// describeRefusal explains a node's answer. The advice comes from the table of codes, unless the node
+// has a more exact one.
+func describeRefusal(r *refusal) explanation {
+	info, _ := wire.Lookup(r.Code)
+	detail, advice := r.Detail, info.Advice
+	if detail == "" || detail == info.Text { // after its first sentence, that text is about HTTP
+		detail, _, _ = strings.Cut(info.Text, ". ")
+		detail = strings.ToLower(detail[:1]) + strings.ReplaceAll(detail[1:], "`bound`", fmt.Sprint(r.Bound))
+	} else if parts := ownAdvice.FindStringSubmatch(detail); parts != nil {
+		detail = parts[1]
+		if !strings.Contains(parts[2], "Retry-After") {
+			advice = parts[2] + "."
 		}
+	}
+	return explanation{
+		wrong:  printable(strings.ToLower(cmp.Or(r.Title, info.Title))) + ": " + printable(detail),
+		advice: printable(advice),
+		facts:  append(problemFacts(r.Problem), []string{"code", string(r.Code)}, []string{"outcome", mark(r.write, string(r.Outcome))}),
 	}
 }
 
@@ -155,8 +201,8 @@ func problemFacts(p *wire.Problem) [][]string {
 	if p.Schema != "" {
 		rows = append(rows, []string{"schema", fmt.Sprintf("%s at revision %d", p.Schema, p.SchemaRevision)})
 	}
-	for _, v := range p.Violations {
-		rows = append(rows, []string{"violation", fmt.Sprintf("at %q: %s", v.At, v.Rule)})
+	for _, v := range p.Violations[min(1, len(p.Violations)):] { // the detail has the first
+		rows = append(rows, []string{"also", p.Key + v.At + " " + v.Message})
 	}
 	return append(rows,
 		[]string{"expected sequence", number(p.Expected)},

@@ -57,7 +57,9 @@ func (f *consumerFlags) first(ctx context.Context, a *app, c *caller, use func(*
 		}
 		return use(t)
 	}
+	done := a.progress.show("reading " + f.prefix)
 	t, err := c.Tree(ctx, f.prefix)
+	done()
 	if err == nil {
 		if err := start(t); err != nil {
 			return err
@@ -73,7 +75,7 @@ func (f *consumerFlags) first(ctx context.Context, a *app, c *caller, use func(*
 	if failed != nil {
 		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
 	}
-	fmt.Fprintf(a.stderr, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be read: %v\n", t.Revision, at, err)
+	notef(a, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be read: %v\n", t.Revision, at, err)
 	return start(t)
 }
 
@@ -89,7 +91,7 @@ func (f *consumerFlags) keep(a *app, t *client.Tree) {
 		return
 	}
 	if err := saveCache(f.cache, f.prefix, t); err != nil {
-		fmt.Fprintf(a.stderr, "fencekv: --cache: %v\n", err)
+		notef(a, "fencekv: --cache: %v\n", err)
 	}
 }
 
@@ -111,11 +113,11 @@ func (f *consumerFlags) follow(ctx context.Context, a *app, c *caller) <-chan *c
 			if cutOff, ok := errors.AsType[*client.CutOffError](err); ok {
 				since = cutOff.Since
 			} else if !since.IsZero() {
-				fmt.Fprintf(a.stderr, "fencekv: in contact with the cluster again, after %s\n", time.Since(since).Round(time.Second))
+				notef(a, "fencekv: in contact with the cluster again, after %s\n", time.Since(since).Round(time.Second))
 				since = time.Time{}
 			}
 			if err != nil {
-				fmt.Fprintf(a.stderr, "fencekv: the current values stay in use: %v\n", err)
+				notef(a, "fencekv: the current values stay in use: %v\n", err)
 				continue
 			}
 			select {

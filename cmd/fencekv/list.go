@@ -85,7 +85,10 @@ func pages(limit int, page func(size int) (next string, n int, err error)) error
 }
 
 func listSheet(l wire.List, values bool) sheet {
-	s := sheet{head: []string{"key", "revision", "version", "size", "token", "written"}}
+	s := sheet{
+		head:     []string{"key", "revision", "version", "size", "token", "written"},
+		optional: []string{"revision", "token", "size"},
+	}
 	if values {
 		s.head = append(s.head, "value")
 	}

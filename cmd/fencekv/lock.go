@@ -129,7 +129,9 @@ func (a *app) lock(cmd *cobra.Command, cfg lockConfig) error {
 	defer cancel()
 	held := context.AfterFunc(cmd.Context(), cancel)
 	patience := time.AfterFunc(2*time.Second, func() {
-		fmt.Fprintf(a.stderr, "fencekv: waiting for the lock %s, for at most %s\n", cfg.name, cfg.wait)
+		if a.progress == nil { // a log gets one line instead
+			fmt.Fprintf(a.stderr, "fencekv: waiting for the lock %s, for at most %s\n", cfg.name, cfg.wait)
+		}
 	})
 	lease, err := c.Lock(shown(ctx, wire.RouteAcquire+wire.KeyPath(cfg.name), ""), cfg.name, cfg.options(a))
 	patience.Stop()

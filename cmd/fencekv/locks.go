@@ -68,7 +68,10 @@ func locksListCommand(a *app) *cobra.Command {
 }
 
 func locksSheet(l wire.Locks) sheet {
-	s := sheet{head: []string{"resource", "holder", "token", "remaining", "fence", "max token", "waiting", "granted"}}
+	s := sheet{
+		head:     []string{"resource", "holder", "token", "remaining", "fence", "max token", "waiting", "granted"},
+		optional: []string{"granted", "fence", "max token"},
+	}
 	for _, k := range l.Locks {
 		s.rows = append(s.rows, []string{
 			k.Resource, k.Holder, number(k.Token), duration(k.RemainingMs), k.Fence,

@@ -106,7 +106,10 @@ func (a *app) askMembers(cmd *cobra.Command, op client.Call) error {
 	}
 	var c wire.Cluster
 	return a.ask(cmd, op, &c, func() sheet {
-		s := sheet{head: []string{"name", "role", "http", "raft", "build", "server ID"}}
+		s := sheet{
+			head:     []string{"name", "role", "http", "raft", "build", "server ID"},
+			optional: []string{"server ID", "build"},
+		}
 		for _, m := range c.Members {
 			s.rows = append(s.rows, []string{m.Name, role(m), m.HTTPAddress, m.RaftAddress, m.Build, m.ServerID})
 		}

@@ -162,6 +162,31 @@ func (s sheet) blocks(on screen) string {
 	return strings.Join(blocks, "\n")
 }
 
+// wrap fits lines of prose to the screen. A line that is a command continues after a backslash, so
+// that it still works when it is pasted.
+func (s screen) wrap(prose string) string {
+	lines := strings.Split(prose, "\n")
+	for i, line := range lines {
+		if !s.isTerminal() || textWidth(line) <= s.columns {
+			continue
+		}
+		words := strings.TrimLeft(line, " ")
+		indent := len(line) - len(words)
+		if strings.HasPrefix(words, "fencekv ") {
+			words = strings.ReplaceAll(screen{columns: s.columns - 2}.wrapAt(indent, words), "\n", " \\\n")
+		} else {
+			words = s.wrapAt(indent, words)
+		}
+		lines[i] = line[:indent] + words
+	}
+	return strings.Join(lines, "\n")
+}
+
+// notef prints a remark on stderr, wrapped to the terminal.
+func notef(a *app, format string, args ...any) {
+	fmt.Fprint(a.stderr, a.screenOf(a.stderr).wrap(fmt.Sprintf(format, args...)))
+}
+
 // wrapAt breaks a line that starts in column indent at its spaces, and indents the new lines as far.
 // A word that is too long for that moves to the left, but stays whole.
 func (s screen) wrapAt(indent int, line string) string {

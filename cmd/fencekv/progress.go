@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -89,6 +90,16 @@ func (p *progress) showFunc(label func() string) (done func()) {
 func (p *progress) showBytes(label string) (m *meter, done func()) {
 	m = &meter{}
 	return m, p.showFunc(func() string { return label + ": " + m.String() })
+}
+
+// showFile is like showBytes for reading a whole file.
+func (p *progress) showFile(label string, file *os.File) (r io.Reader, done func()) {
+	var size int64
+	if info, err := file.Stat(); err == nil {
+		size = info.Size()
+	}
+	m, done := p.showBytes(label)
+	return m.count(file, size), done
 }
 
 // answered reports that the user has ended the line of a question.

@@ -64,7 +64,9 @@ func recoverNode(a *app, o cluster.RecoverOptions, sure bool) error {
 	syscall.Umask(0o077) // as serve does
 	o.Wall = time.Now()
 	o.Logger = hclog.New(&hclog.LoggerOptions{Name: "fencekv", Level: hclog.Warn, Output: a.stderr})
+	hide := a.progress.show("reading the data in " + o.Dir)
 	r, err := cluster.Recover(o, sure)
+	hide()
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ those of the backup. End those that were revoked after the backup again.`,
 }
 
 func (a *app) restore(cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, id string) error {
-	if err := verifyFile(path); err != nil {
+	if err := verifyFile(a.progress, path); err != nil {
 		return err
 	}
 	c, err := a.caller()
@@ -98,13 +98,15 @@ func openFile(path string) (io.ReadCloser, int64, error) {
 }
 
 // verifyFile checks a backup before it is sent.
-func verifyFile(path string) error {
+func verifyFile(p *progress, path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if _, err := snapshot.Verify(file, snapshot.NoLimit); err != nil {
+	r, done := p.showFile("checking the backup", file)
+	defer done()
+	if _, err := snapshot.Verify(r, snapshot.NoLimit); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil

@@ -60,6 +60,7 @@ type globalFlags struct {
 	endpoints []string // addr, taken apart
 	token     uint64   // fenceToken as a number, 0 for none
 	resends   bool     // the verb takes the ID of a request to send it again
+	command   string   // such as "fencekv locks list"
 }
 
 // variables returns the environment variables with which another fencekv command reaches the same
@@ -156,6 +157,7 @@ store refuses the worker's late writes.`,
 // global flags.
 func (a *app) completeFlags(cmd *cobra.Command) (err error) {
 	f := &a.flags
+	f.command = cmd.CommandPath()
 	f.resends = cmd.Flag("request-id") != nil
 	f.tls = client.TLSFiles{
 		CA: a.given(cmd, "cacert", envCACert), Cert: a.given(cmd, "cert", envCert), Key: a.given(cmd, "key", envKey),

@@ -37,7 +37,9 @@ List the keys again, and watch from the revision of that list.`,
 				return err
 			}
 			if !cmd.Flags().Changed("after") {
+				done := a.progress.show(waitingForCluster)
 				page, err := c.List(cmd.Context(), prefix, client.Limit(1))
+				done()
 				if err != nil {
 					return asRefusal(err)
 				}

@@ -115,7 +115,8 @@ func (a *app) write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 			return f.summary(w)
 		}
 		return sheet{
-			head: []string{"key", "revision", "version", "token", "request", ""},
+			head:     []string{"key", "revision", "version", "token", "request", ""},
+			optional: []string{"request"},
 			rows: [][]string{{
 				w.Key, number(w.Revision), number(w.Version), number(w.Token), w.RequestID,
 				mark(w.Created, "created") + mark(w.Deleted, "deleted") + mark(w.Replayed, " replayed"),
@@ -126,12 +127,11 @@ func (a *app) write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 
 // writeWithoutToken sends op, under the lock of key if the key is fenced. It asks first, because
 // operators alert on refused writes.
-func (a *app) writeWithoutToken(ctx context.Context, c *caller, key string, op client.Call, wait time.Duration) (*client.Answer, error) {
+func (a *app) writeWithoutToken(ctx context.Context, c *caller, key string, op client.Call, wait time.Duration) (_ *client.Answer, err error) {
 	sent := false
 	defer func() {
-		// The error is then about the question or the lock. Its outcome says nothing about the write.
 		if !sent && op.RequestID != "" {
-			fmt.Fprintln(a.stderr, "fencekv: the write was not sent now, but an earlier try may have taken effect\nRepeat the command, or look up its request ID with fencekv request show")
+			err = &unsentError{err, op.RequestID}
 		}
 	}()
 	answered, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)})
@@ -162,6 +162,15 @@ func (a *app) writeWithoutToken(ctx context.Context, c *caller, key string, op c
 	return answered, err
 }
 
+// unsentError means that a repeated write failed before it was sent, for example on the lock. The
+// outcome of that step says nothing about earlier tries of the write.
+type unsentError struct {
+	error
+	requestID string // of the write
+}
+
+func (e *unsentError) Unwrap() error { return e.error }
+
 // locked takes the lock of key, runs work and releases the lock.
 func (a *app) locked(ctx context.Context, c *caller, key string, wait time.Duration, work func(*client.Lease) error) error {
 	ttl := max(a.flags.timeout+5*time.Second, client.MinTTL)
@@ -173,8 +182,9 @@ func (a *app) locked(ctx context.Context, c *caller, key string, wait time.Durat
 	}
 	err = work(lease)
 	release := shown(context.WithoutCancel(ctx), wire.RouteRelease+wire.KeyPath(key), "")
+	defer a.progress.show("releasing the lock " + key)()
 	if failed := lease.Release(release); failed != nil && !leaseOver(failed) {
-		fmt.Fprintf(a.stderr, "fencekv: the lock of %s was not released, and ends in %s: %v\n", key, ttl, failed)
+		notef(a, "fencekv: the lock of %s was not released, and ends in %s: %v\n", key, ttl, failed)
 	}
 	return err
 }

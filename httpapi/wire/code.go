@@ -62,6 +62,7 @@ type CodeInfo struct {
 	Exit   int    // exit code of the command line
 	Title  string // a few words
 	Text   string // what is wrong, what became of the request, and what to do
+	Advice string // what to do on the command line, in at most 80 characters
 }
 
 // Codes returns all codes in order of status.

@@ -55,11 +55,12 @@ type Facts struct {
 	At       string `json:"at,omitempty"`
 }
 
-// Violation is a rule of a schema that a value breaks. Both fields are JSON pointers (RFC
+// Violation is a rule of a schema that a value breaks. At and Rule are JSON pointers (RFC
 // 6901).
 type Violation struct {
-	At   string `json:"at"`   // place in the value
-	Rule string `json:"rule"` // place in the schema
+	At      string `json:"at"`      // place in the value
+	Rule    string `json:"rule"`    // place in the schema
+	Message string `json:"message"` // such as "is above the maximum of 1000"; never quotes the value
 }
 
 // Enforcement says why tokens below MaxToken are refused.

@@ -74,7 +74,7 @@ func TestConfiguration(t *testing.T) {
 	for i := range 6 {
 		s.says(0, "_schema/app/web/limits", "put", "_schema/app/web/limits", fmt.Sprintf(`{"type":"integer","maximum":%d}`, 300+i))
 		s.says(1, "schema_violation", "lock", "app/web/", "--", os.Getenv(harness.BinaryVariable), "put", "app/web/limits/rps", fmt.Sprint(301+i))
-		s.says(1, "does not match the schema", "apply", s.file("bad.yaml", fmt.Sprintf("name: bad\nlimits:\n  rps: %d\n", 301+i)), "app/web/")
+		s.says(1, "is above the maximum", "apply", s.file("bad.yaml", fmt.Sprintf("name: bad\nlimits:\n  rps: %d\n", 301+i)), "app/web/")
 	}
 	s.says(0, "no changes", "diff", first, "app/web/", "--prune", "--exit-code")
 

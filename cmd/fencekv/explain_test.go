@@ -1,0 +1,58 @@
+package main
+
+import (
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If this fails, some refusal leaves people without a next step, or sends them to the HTTP API.
+func TestEveryCodeIsExplained(t *testing.T) {
+	jargon := regexp.MustCompile("`|/v1/|GET|POST|Retry-After")
+	for _, info := range wire.Codes() {
+		var out strings.Builder
+		exit := (&app{stderr: &out}).explain(&wire.Problem{Code: info.Code, Detail: info.Text, Outcome: wire.NotApplied})
+		want := "^fencekv: " + strings.ToLower(info.Title) + ": .+\n[A-Z].{15,79}\n  code +" + string(info.Code) + "\n  outcome +not_applied\n$"
+		if !regexp.MustCompile(want).MatchString(out.String()) || jargon.MatchString(out.String()) {
+			t.Errorf("%s is explained as:\n%s", info.Code, &out)
+		}
+		if exit != info.Exit {
+			t.Errorf("%s: exit code %d, want %d", info.Code, exit, info.Exit)
+		}
+		for _, named := range regexp.MustCompile(`fencekv ([a-z ]+)`).FindAllStringSubmatch(info.Advice, -1) {
+			if cmd, _, err := rootCommand(&app{}).Find(strings.Fields(named[1])); err != nil || cmd.HasSubCommands() {
+				t.Errorf("%s: there is no command %q", info.Code, named[0])
+			}
+		}
+	}
+}
+
+// If this fails, people get an error of the network or the file system, and no way forward.
+func TestLocalErrorsAreExplained(t *testing.T) {
+	plain, stranger := httptest.NewServer(http.NotFoundHandler()), httptest.NewUnstartedServer(http.NotFoundHandler())
+	defer plain.Close()
+	stranger.Config.ErrorLog = log.New(io.Discard, "", 0)
+	stranger.StartTLS()
+	defer stranger.Close()
+	for line, want := range map[string]string{
+		"get k --timeout 1s --addr http://127.0.0.1:1":                        ":1: connection refused\nStart the node",
+		"get k --timeout 2s --addr " + stranger.URL:                           "unknown authority\nGive the certificates",
+		"get k --timeout 2s --addr https://" + plain.Listener.Addr().String(): "\nUse an http:// address",
+		"verify missing":     "fencekv: missing: no such file or directory\nCheck the path",
+		"verify main.go":     "\nGive a file that fencekv backup",
+		"put k @testdata":    "is a directory\nGive the path of a file",
+		"get k --timeout 0s": "above zero\nSee fencekv get --help",
+	} {
+		var out strings.Builder
+		run(t.Context(), strings.Fields(line), nil, io.Discard, &out, nil)
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%s: got %q, want %q in it", line, &out, want)
+		}
+	}
+}
