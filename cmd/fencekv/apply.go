@@ -207,12 +207,12 @@ var valueRefusals = map[client.Code]bool{
 // where that value is in the file.
 func (a *app) explainFailure(err error, changes []tree.Change) error {
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
-		fmt.Fprintf(a.stderr, "fencekv: %v\nThe outcome is unknown. Run the command again: it only makes the changes that are missing.\n", err)
+		notef(a, "fencekv: %v\nThe outcome is unknown. Run the command again: it only makes the changes that are missing.\n", err)
 		return exitStatus(wire.ExitUnknown)
 	}
 	problem, refused := errors.AsType[*client.Problem](err)
 	if refused && a.flags.output != asJSON && (problem.Code == wire.CodeRevisionMismatch || problem.Code == wire.CodeKeyNotFound) {
-		fmt.Fprintf(a.stderr, "fencekv: %s has changed since the plan was made\nNothing was applied. Run the command again to see the new plan.\n", printable(problem.Key))
+		notef(a, "fencekv: %s has changed since the plan was made\nNothing was applied. Run the command again to see the new plan.\n", printable(problem.Key))
 		info, _ := wire.Lookup(problem.Code)
 		return exitStatus(info.Exit)
 	}

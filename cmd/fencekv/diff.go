@@ -82,6 +82,7 @@ func diffFile(ctx context.Context, a *app, c *client.Client, path, prefix string
 // diffVersions prints and returns the difference between two versions, which may be of two keys.
 func diffVersions(ctx context.Context, a *app, c *client.Client, args []string, revisions bool) ([]tree.Change, error) {
 	first, _ := cutVersion(args[0])
+	defer a.progress.show("reading the versions of " + first)()
 	if len(args) == 1 {
 		args = []string{args[0], first}
 	}

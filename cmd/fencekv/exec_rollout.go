@@ -103,7 +103,7 @@ func (r *rollout) readFirst(ctx context.Context, c *caller) error {
 		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
 	}
 	r.newest = r.worked
-	fmt.Fprintf(r.app.stderr, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be used: %v\n", saved.Revision, at, err)
+	notef(r.app, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be used: %v\n", saved.Revision, at, err)
 	return nil
 }
 
@@ -176,7 +176,7 @@ func (r *rollout) wait() {
 		r.learn(turn.tree)
 		if r.newest.id == turn.refused && r.refused != turn.refused {
 			r.refused = turn.refused
-			fmt.Fprintf(r.app.stderr, "fencekv: the command keeps the values it has, because that of another replica did not work with those of revision %d\n", r.newest.tree.Revision)
+			notef(r.app, "fencekv: the command keeps the values it has, because that of another replica did not work with those of revision %d\n", r.newest.tree.Revision)
 		}
 	case r.failure = <-r.health.result:
 		r.health.stop()
@@ -204,7 +204,7 @@ func (r *rollout) learn(t *client.Tree) {
 		c, problem = r.running, err.Error()
 	}
 	if problem != "" && problem != r.problem {
-		fmt.Fprintf(r.app.stderr, "fencekv: the command keeps the values it has: %s\n", problem)
+		notef(r.app, "fencekv: the command keeps the values it has: %s\n", problem)
 	}
 	r.problem = problem
 	if c.id != r.newest.id {
@@ -217,7 +217,7 @@ func (r *rollout) learn(t *client.Tree) {
 func (r *rollout) missing() bool {
 	_, err := exec.LookPath(r.path)
 	if err != nil {
-		fmt.Fprintf(r.app.stderr, "fencekv: the command keeps the values it has, because it could not start again: %v\n", err)
+		notef(r.app, "fencekv: the command keeps the values it has, because it could not start again: %v\n", err)
 	}
 	return err != nil
 }
@@ -239,13 +239,13 @@ func (r *rollout) goBack(reason error) error {
 	}
 	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
 		// The values may be good. Try them again in another turn.
-		fmt.Fprintf(r.app.stderr, "fencekv: the command gets the values of revision %d again, because its turn ended before it was healthy with those of revision %d: %v\n",
+		notef(r.app, "fencekv: the command gets the values of revision %d again, because its turn ended before it was healthy with those of revision %d: %v\n",
 			r.worked.tree.Revision, r.running.tree.Revision, reason)
 		return r.restart(r.worked)
 	}
 	r.refused = r.running.id
 	r.turns.refuse(r.refused)
-	fmt.Fprintf(r.app.stderr, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
+	notef(r.app, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
 		"Correct the values. To try the same ones again, write one of them again.\n",
 		r.running.tree.Revision, r.worked.tree.Revision, reason)
 	return r.restart(r.worked)

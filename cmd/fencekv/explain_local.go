@@ -22,7 +22,7 @@ import (
 
 // describeError explains an error that is no node's answer. An error of several lines has its own advice.
 func describeError(f *globalFlags, err error) explanation {
-	wrong, advice, complete := strings.Cut(err.Error(), "\n")
+	wrong, advice, complete := strings.Cut(strings.TrimPrefix(err.Error(), "client: "), "\n")
 	if complete {
 		return explanation{wrong: wrong, advice: advice}
 	}
@@ -65,7 +65,7 @@ func localAdvice(f *globalFlags, err error) string {
 	if hasType[*client.NoKeysError](err) {
 		return "Check the prefix. To see all keys: fencekv list"
 	}
-	return fmt.Sprintf("See %s --help.", cmp.Or(f.command, "fencekv"))
+	return fmt.Sprintf("See: %s --help", cmp.Or(f.command, "fencekv"))
 }
 
 // networkTrouble says why a node did not answer, and what to do.

@@ -47,7 +47,8 @@ func TestLocalErrorsAreExplained(t *testing.T) {
 		"verify missing":     "fencekv: missing: no such file or directory\nCheck the path",
 		"verify main.go":     "\nGive a file that fencekv backup",
 		"put k @testdata":    "is a directory\nGive the path of a file",
-		"get k --timeout 0s": "above zero\nSee fencekv get --help",
+		"get k --timeout 0s": "above zero\nSee: fencekv get --help",
+		"release x":          "\nSee: fencekv release --help",
 	} {
 		var out strings.Builder
 		run(t.Context(), strings.Fields(line), nil, io.Discard, &out, nil)

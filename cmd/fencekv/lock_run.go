@@ -29,7 +29,7 @@ func (h *hold) release() error {
 	ctx := shown(context.Background(), wire.RouteRelease+wire.KeyPath(h.cfg.name), "")
 	err := h.lease.Release(ctx)
 	if err != nil && !leaseOver(err) {
-		fmt.Fprintf(h.app.stderr, "fencekv: lock %s was not released, and ends with its lease: %v\n", h.cfg.name, err)
+		notef(h.app, "fencekv: lock %s was not released, and ends with its lease: %v\n", h.cfg.name, err)
 		return nil
 	}
 	return err
@@ -110,7 +110,7 @@ func (h *hold) lose(g *group) {
 	if leaseOver(cause) {
 		kill = time.Now().Add(h.cfg.grace)
 	}
-	fmt.Fprintf(h.app.stderr, "fencekv: lock %s: the lease is lost: %v\n", h.cfg.name, errors.Unwrap(cause))
+	notef(h.app, "fencekv: lock %s: the lease is lost: %v\n", h.cfg.name, errors.Unwrap(cause))
 	if h.cfg.onLost == onLostKeep {
 		return
 	}

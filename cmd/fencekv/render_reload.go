@@ -96,7 +96,7 @@ func (r *renderer) apply(ctx context.Context, changes []fileChange) error {
 	}
 	for _, note := range due {
 		if err := os.Remove(note); err != nil {
-			fmt.Fprintf(r.app.stderr, "fencekv: --exec has succeeded, but will run again after the next change: %v\n", err)
+			notef(r.app, "fencekv: --exec has succeeded, but will run again after the next change: %v\n", err)
 		}
 	}
 	return nil
@@ -179,7 +179,7 @@ func (r *renderer) watch(ctx context.Context, c *caller) error {
 	trees := r.cfg.follow(ctx, r.app, c)
 	update := func(changes []fileChange, refused error) {
 		if err := r.update(ctx, newest, changes, refused, turns); err != nil && ctx.Err() == nil {
-			fmt.Fprintf(r.app.stderr, "fencekv: %v\n", err)
+			notef(r.app, "fencekv: %v\n", err)
 			settle.again()
 		}
 	}

@@ -37,6 +37,7 @@ refused if somebody else writes the key at the same time.`,
 			if err != nil {
 				return err
 			}
+			defer a.progress.show("rolling back " + key)()
 			h, err := c.History(cmd.Context(), key)
 			if err != nil {
 				return asRefusal(err)

@@ -92,13 +92,14 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return wire.ExitOK
 	}
 	if status, ok := errors.AsType[exitStatus](err); ok {
 		return int(status)
 	}
+	a.flags.command = cmd.CommandPath() // wrong arguments fail before the flags are completed
 	return a.explain(err)
 }
 

@@ -110,11 +110,11 @@ func (t *turns) wait(ctx context.Context) *turn {
 		case ctx.Err() != nil:
 			return nil
 		case others && options.Wait == 0:
-			fmt.Fprintf(t.app.stderr, "fencekv: new values wait for their turn, which %s has (lock %s)\n", held.Holder, t.lock)
+			notef(t.app, "fencekv: new values wait for their turn, which %s has (lock %s)\n", held.Holder, t.lock)
 			options.Wait = client.MaxWait
 			continue
 		case !others:
-			fmt.Fprintf(t.app.stderr, "fencekv: new values wait, because the lock %s can't be taken: %v\n", t.lock, err)
+			notef(t.app, "fencekv: new values wait, because the lock %s can't be taken: %v\n", t.lock, err)
 		}
 		select {
 		case <-time.After(pause):
@@ -148,7 +148,7 @@ func (t *turns) refuse(values string) {
 	t.background.Go(func() {
 		_, err := t.client.Put(lease.Context(), t.lock, []byte(values), lease.Fence())
 		if err != nil && lease.Context().Err() == nil {
-			fmt.Fprintf(t.app.stderr, "fencekv: other replicas may try the same values, because the key %s can't be written: %v\n", t.lock, err)
+			notef(t.app, "fencekv: other replicas may try the same values, because the key %s can't be written: %v\n", t.lock, err)
 		}
 	})
 }
@@ -184,7 +184,7 @@ func (t *turns) release(lease *client.Lease) {
 		select {
 		case <-time.After(500 * time.Millisecond):
 		case <-ctx.Done():
-			fmt.Fprintf(t.app.stderr, "fencekv: the lock %s was not released, and ends with its lease: %v\n", t.lock, err)
+			notef(t.app, "fencekv: the lock %s was not released, and ends with its lease: %v\n", t.lock, err)
 			return
 		}
 	}
