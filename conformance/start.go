@@ -109,7 +109,7 @@ func launchFencekv(dir, binary string) (*backend, error) {
 		files:   copyOfFiles(cluster.Nodes[0].Data(), cluster.Kill, start),
 		command: &backup{
 			save:    func() error { return errors.Join(os.RemoveAll(saved), run("backup", saved)) },
-			restore: func() error { return run("restore", saved) },
+			restore: func() error { return run("restore", "--yes", saved) },
 		},
 	}, nil
 }

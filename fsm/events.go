@@ -85,6 +85,30 @@ func (t *eventTable) Events(after uint64) iter.Seq[*Event] {
 	}
 }
 
+// NewestEvent returns the number of the newest event, or 0 if there has been none.
+func (t *eventTable) NewestEvent() uint64 { return t.eventSeq }
+
+// EventsDownFrom yields the events that are still kept and have a number up to seq, the newest first.
+func (t *eventTable) EventsDownFrom(seq uint64) iter.Seq[*Event] {
+	return func(yield func(*Event) bool) {
+		for top := seq; top > 0; {
+			var newest *Event
+			for _, ring := range t.events {
+				ring.Descend(top, func(_ uint64, e *Event) bool {
+					if newest == nil || e.Seq > newest.Seq {
+						newest = e
+					}
+					return false
+				})
+			}
+			if newest == nil || !yield(newest) {
+				return
+			}
+			top = newest.Seq - 1
+		}
+	}
+}
+
 // putEvent adds e to its ring. A full ring drops its oldest event.
 func (t *eventTable) putEvent(e *Event) {
 	ring := t.events[ringOf(e.Decision)]

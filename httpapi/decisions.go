@@ -3,52 +3,88 @@ package httpapi
 import (
 	"cmp"
 	"net/http"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// listDecisions returns a page of the evidence log, oldest first.
+// maxSince is only there to refuse nonsense.
+const maxSince = 100_000 * time.Hour
+
+// listDecisions returns a page of the evidence log, newest first.
 func (h *Handler) listDecisions(w http.ResponseWriter, c *call) error {
-	resource, err := c.queryPrefix("resource")
+	wanted, err := decisionFilter(c)
 	if err != nil {
 		return err
 	}
-	after, _, err := c.queryNumber("after")
-	if err != nil {
-		return err
-	}
-	limit, err := c.queryLimit()
-	if err != nil {
+	after, polls, afterErr := c.queryNumber("after")
+	before, paged, beforeErr := c.queryNumber("before")
+	limit, limitErr := c.queryLimit()
+	if err := cmp.Or(afterErr, beforeErr, limitErr); err != nil {
 		return err
 	}
 	state, read, err := h.states.read(w, c)
 	if err != nil {
 		return err
 	}
-	code := fsm.Code(c.query.Get("code"))
-	page := wire.Decisions{Decisions: []wire.Decision{}, Read: read}
-	for oldest := range state.Events(0) {
-		page.Oldest = oldest.Seq
-		break
+	page := wire.Decisions{Decisions: []wire.Decision{}, Newest: state.NewestEvent(), Read: read}
+	// The page covers the numbers above after, up to and including top.
+	top, kept := page.Newest, uint64(0)
+	if paged {
+		top = min(top, max(before, 1)-1)
 	}
 	list := jsonList{call: c}
-	last := uint64(0)
-	for e := range state.Events(after) {
-		if code != "" && e.Decision.Code != code || resource != "" && !isAbout(e.Decision, resource) {
-			continue
-		}
-		if list.items == limit {
-			page.Next = last
+	for e := range state.EventsDownFrom(top) {
+		if e.Seq <= after {
 			break
 		}
-		if err := list.add(decisionOf(e, state, c.who)); err != nil {
-			return err
+		if wanted(e.Decision) {
+			if list.items == limit {
+				page.Next, after = e.Seq+1, e.Seq
+				break
+			}
+			if err := list.add(decisionOf(e, state, c.who)); err != nil {
+				return err
+			}
 		}
-		last = e.Seq
+		kept++
+	}
+	if polls && top > after {
+		page.Missed = top - after - kept
 	}
 	list.send(w, &page)
 	return nil
+}
+
+// decisionFilter returns a function that reports whether the query asks for a decision.
+func decisionFilter(c *call) (func(*fsm.Decision) bool, error) {
+	resource, err := c.queryPrefix("resource")
+	if err != nil {
+		return nil, err
+	}
+	since, err := c.queryDuration("since", maxSince)
+	if err != nil {
+		return nil, err
+	}
+	outcome := wire.Outcome(c.query.Get("outcome"))
+	if outcome != "" && outcome != wire.Applied && outcome != wire.Refused {
+		return nil, invalid("outcome", "must be applied or refused")
+	}
+	const maxCodes = 64
+	codes := strings.FieldsFunc(c.query.Get("code"), func(r rune) bool { return r == ',' })
+	if len(codes) > maxCodes {
+		return nil, invalid("code", "must have at most %d codes", maxCodes)
+	}
+	earliest := time.Now().Add(-since).UnixMilli()
+	return func(d *fsm.Decision) bool {
+		return (len(codes) == 0 || slices.Contains(codes, string(d.Code))) &&
+			(outcome == "" || (outcome == wire.Refused) == (d.Outcome == fsm.OutcomeRefused)) &&
+			(resource == "" || isAbout(d, resource)) &&
+			(since == 0 || d.WallMs >= earliest)
+	}, nil
 }
 
 // isAbout reports whether d is about resource or something under it.

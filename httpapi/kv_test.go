@@ -41,7 +41,7 @@ func TestLateWriteIsRefusedWithEvidence(t *testing.T) {
 			Seq: decisions.Decisions[0].Seq, Index: s.node.index, Op: "put", Code: wire.CodeStaleOwner,
 			Outcome: wire.Refused, Author: wire.Anonymous, Facts: p.Facts,
 		}},
-		Oldest: 1,
+		Newest: decisions.Decisions[0].Seq,
 	}, decisions, "Read")
 	lock := decode[wire.LockDetail](s.do("GET", "/v1/locks/app/report", ""))
 	if !lock.Held || lock.Holder != "B" || lock.Issued != 2 || lock.MaxToken != 2 || len(lock.Refusals) != 1 || len(lock.Tokens) != 1 {

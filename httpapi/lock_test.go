@@ -2,12 +2,13 @@ package httpapi_test
 
 import (
 	"context"
-	"encoding/json"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -190,22 +191,37 @@ func TestLocksPage(t *testing.T) {
 	}
 }
 
+// If this fails, somebody who pages or polls skips evidence without knowing it.
 func TestDecisionsPage(t *testing.T) {
 	s := newSite(t)
 	s.acquire("k", "A")
-	for range 3 {
-		s.do("PUT", "/v1/kv/k", "v").is(428, wire.Refused)
+	refuse := func(n int) {
+		for range n {
+			s.do("PUT", "/v1/kv/k", "v").is(428, wire.Refused)
+		}
 	}
-	page := decode[wire.Decisions](s.do("GET", "/v1/decisions?code=token_required&limit=2", ""))
-	if len(page.Decisions) != 2 || page.Next != page.Decisions[1].Seq {
-		t.Fatalf("page %+v", page)
+	check := func(query string, next, missed uint64, want ...uint64) {
+		t.Helper()
+		page := decode[wire.Decisions](s.do("GET", "/v1/decisions?"+query, "").is(200, ""))
+		var got []uint64
+		for _, d := range page.Decisions {
+			got = append(got, d.Seq)
+		}
+		if !slices.Equal(got, want) || page.Next != next || page.Missed != missed {
+			t.Errorf("%s: %v, next %d, missed %d; want %v, %d, %d", query, got, page.Next, page.Missed, want, next, missed)
+		}
 	}
-	next, err := json.Marshal(page.Next)
-	if err != nil {
-		t.Fatal(err)
-	}
-	page = decode[wire.Decisions](s.do("GET", "/v1/decisions?code=token_required&limit=2&after="+string(next), ""))
-	if len(page.Decisions) != 1 || page.Next != 0 {
-		t.Errorf("page %+v", page)
-	}
+	refuse(3)
+	s.acquire("other", "B")
+	check("code=granted,token_required", 0, 0, 5, 4, 3, 2, 1)
+	check("code=token_required&limit=2", 3, 0, 4, 3)
+	check("code=token_required&limit=2&before=3", 0, 0, 2)
+	check("outcome=applied", 0, 0, 5, 1)
+	check("outcome=refused&after=2", 0, 0, 4, 3)
+	check("after=9", 0, 0)
+	check("before=0", 0, 0)
+	refuse(fsm.MaxEvents - 1) // pushes out 2 and 3, although 1 is older
+	check("after=0&before=6&limit=1", 5, 0, 5)
+	check("after=0&before=5", 0, 2, 4, 1)
+	check("after=2&outcome=applied", 0, 1, 5)
 }

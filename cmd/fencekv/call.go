@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -81,19 +82,26 @@ func (a *app) ask(cmd *cobra.Command, op client.Call, body any, view func() shee
 // askChange is ask for operations that answer with a wire.Changed.
 func (a *app) askChange(cmd *cobra.Command, op client.Call) error {
 	var ch wire.Changed
-	return a.ask(cmd, op, &ch, func() sheet {
-		return sheet{
-			head: []string{"resource", "", "token", "holder", "max token", "revision"},
-			rows: [][]string{{ch.Resource, ch.Code, number(ch.Token), ch.Holder, number(ch.MaxToken), number(ch.Revision)}},
-		}
-	})
+	return a.ask(cmd, op, &ch, func() sheet { return changedSheet(ch) })
 }
 
-// parseEndpoints parses base URLs that are separated by commas.
-func parseEndpoints(list string) ([]string, error) {
+func changedSheet(ch wire.Changed) sheet {
+	return sheet{
+		head: []string{"resource", "", "token", "holder", "max token", "revision"},
+		rows: [][]string{{ch.Resource, ch.Code, number(ch.Token), ch.Holder, number(ch.MaxToken), number(ch.Revision)}},
+	}
+}
+
+// parseEndpoints parses base URLs that are separated by commas. HOST:PORT means http, or https if
+// there are certificates to use.
+func parseEndpoints(list string, tls client.TLSFiles) ([]string, error) {
 	var endpoints []string
 	for text := range strings.SplitSeq(list, ",") {
-		endpoint, err := wire.ParseEndpoint(strings.TrimSpace(text))
+		text = strings.TrimSpace(text)
+		if host, _, err := net.SplitHostPort(text); err == nil && host != "" && !strings.Contains(text, "/") {
+			text = "http" + mark(tls.CA != "" || tls.Cert != "", "s") + "://" + text
+		}
+		endpoint, err := wire.ParseEndpoint(text)
 		if err != nil {
 			return nil, err
 		}

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,38 +17,51 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// screenful is how many entries a terminal gets, so that the newest does not scroll away.
+const screenful = 7
+
+// decisionFlags select decisions.
+type decisionFlags struct {
+	resource              string
+	codes                 []string
+	late, refused, follow bool
+	since                 time.Duration
+	before                uint64
+	limit                 int
+}
+
 func decisionsCommand(a *app) *cobra.Command {
-	var resource, code string
-	var after uint64
-	var limit int
+	var f decisionFlags
 	cmd := &cobra.Command{
 		Use:   "decisions",
 		Short: "Show refused writes and what happened to locks",
-		Long: `Show refused writes and what happened to locks, the oldest first. Each line has
-the facts that decided. To see the next page, give the number of the last line
-to --after.`,
+		Long: `Show refused writes and what happened to locks, the newest first. Each entry has
+the facts that decided. Times are in UTC.
+
+With --follow, the newest comes last, and new entries appear as they happen.`,
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			query := url.Values{}
-			for name, value := range map[string]string{"resource": resource, "code": code} {
-				if value != "" {
-					query.Set(name, value)
-				}
+			if !cmd.Flag("limit").Changed && f.since == 0 && a.screenOf(a.stdout).isTerminal() {
+				f.limit = screenful
 			}
-			if after > 0 {
-				query.Set("after", wire.FormatNumber(after))
+			if f.follow {
+				return followDecisions(cmd.Context(), a, f.query())
 			}
-			query.Set("limit", strconv.Itoa(limit))
-			op := client.Call{Method: http.MethodGet, Path: wire.RouteDecisions, Query: query}
-			var d wire.Decisions
-			return a.ask(cmd, op, &d, func() sheet { return decisionsSheet(d) })
+			return listDecisions(cmd.Context(), a, f.query())
 		},
 	}
-	cmd.Flags().StringVar(&resource, "resource", "", "show only decisions about this `key` or lock")
-	cmd.Flags().StringVar(&code, "code", "", "show only decisions with this `code`, such as stale_owner")
-	cmd.Flags().Uint64Var(&after, "after", 0, "start after the line with this `number`")
-	cmd.Flags().IntVar(&limit, "limit", wire.DefaultPage, fmt.Sprintf("`number` of lines to show at most, up to %d", wire.MaxPage))
+	flags := cmd.Flags()
+	flags.BoolVar(&f.late, "late", false, "show only late writes, whose token was stale or retired")
+	flags.BoolVar(&f.refused, "refused", false, "show only refusals")
+	flags.BoolVarP(&f.follow, "follow", "f", false, "keep printing new decisions")
+	flags.DurationVar(&f.since, "since", 0, "show only the recent past, such as 10m")
+	flags.StringVar(&f.resource, "resource", "", "show only decisions about this `key` or lock")
+	flags.StringSliceVar(&f.codes, "code", nil, "show only these `codes`, such as granted,expired")
+	flags.Uint64Var(&f.before, "before", 0, "show what is older than the line with this `number`")
+	flags.IntVar(&f.limit, "limit", wire.DefaultPage, fmt.Sprintf("`number` of entries to show at most, up to %d; a terminal gets %d without --since", wire.MaxPage, screenful))
+	cmd.MarkFlagsMutuallyExclusive("late", "code")
+	cmd.MarkFlagsMutuallyExclusive("follow", "before")
 	codes := cobra.CompletionFunc(func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var all []cobra.Completion
 		for _, info := range wire.Codes() {
@@ -57,6 +73,106 @@ to --after.`,
 		panic(err) // the flag is defined above
 	}
 	return cmd
+}
+
+func (f decisionFlags) query() url.Values {
+	if f.late {
+		f.codes = []string{string(wire.CodeStaleOwner), string(wire.CodeTokenRetired)}
+	}
+	query := url.Values{"limit": {strconv.Itoa(f.limit)}}
+	for name, value := range map[string]string{
+		"resource": f.resource, "code": strings.Join(f.codes, ","), "before": number(f.before),
+		"outcome": mark(f.refused, string(wire.Refused)), "since": mark(f.since != 0, f.since.String()),
+	} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	return query
+}
+
+// fetch reads a JSON answer.
+func fetch[T any](ctx context.Context, c *caller, path string, query url.Values) (body T, err error) {
+	answered, err := c.do(ctx, client.Call{Method: http.MethodGet, Path: path, Query: query})
+	if err != nil {
+		return body, err
+	}
+	if err := json.Unmarshal(answered.Body, &body); err != nil {
+		return body, fmt.Errorf("read answer: %w", err)
+	}
+	return body, nil
+}
+
+func listDecisions(ctx context.Context, a *app, query url.Values) error {
+	c, err := a.caller()
+	if err != nil {
+		return err
+	}
+	page, err := fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	switch screen := a.screenOf(a.stdout); {
+	case err != nil:
+		return err
+	case a.flags.output == asJSON || !screen.isTerminal():
+		err = a.showAs(page, func() sheet { return decisionsSheet(page) })
+	case len(page.Decisions) == 0:
+		fmt.Fprintln(a.stderr, "No such decision is on record.")
+	default:
+		for _, d := range page.Decisions {
+			fmt.Fprintln(a.stdout, decisionText(d, screen))
+		}
+	}
+	if page.Next != 0 && a.flags.output != asJSON {
+		fmt.Fprintf(a.stderr, "To see older ones, add --before %d or raise --limit.\n", page.Next)
+	}
+	return err
+}
+
+// decisionText returns one entry. A table of all facts is too wide for a terminal, so there they
+// come below a headline. A pipe gets one line.
+func decisionText(d wire.Decision, s screen) string {
+	facts := decisionFacts(d)
+	what := printable(strings.Join(strings.Fields(d.Op+" "+d.Resource+" "+strings.Join(d.Names, " ")), " "))
+	when, code := printable(d.At), printable(string(d.Code))
+	if !s.isTerminal() {
+		return strings.Join(append([]string{number(d.Seq), when, code, what}, facts...), "  ")
+	}
+	if at, err := time.Parse(time.RFC3339, d.At); err == nil {
+		when = at.Format(time.DateTime) + "Z"
+	}
+	tint := green
+	if d.Outcome == wire.Refused {
+		tint = red
+	}
+	lines := []string{when + "  " + s.paint(tint, code) + "  " + what}
+	for i, fact := range facts {
+		if last := len(lines) - 1; i > 0 && len(lines[last]+", "+fact) <= s.columns {
+			lines[last] += ", " + fact
+		} else {
+			lines = append(lines, "    "+fact)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func decisionFacts(d wire.Decision) (facts []string) {
+	fence := mark(d.MaxToken != d.Token, number(d.MaxToken))
+	if e := d.EnforcedBy; fence != "" && e != nil {
+		fence += " (" + e.Cause + mark(e.Holder != "", ", "+e.Holder) + ")"
+	}
+	for _, fact := range [][2]string{
+		{"key", d.Key},
+		{"token", number(d.Token)},
+		{"max token", fence},
+		{"holder", d.Holder},
+		{"by", mark(d.Author != wire.Anonymous, d.Author)},
+		{"request", d.RequestID},
+		{"reason:", d.Reason},
+	} {
+		if fact[1] != "" {
+			facts = append(facts, fact[0]+" "+printable(fact[1]))
+		}
+	}
+	return facts
 }
 
 func decisionsSheet(d wire.Decisions) sheet {

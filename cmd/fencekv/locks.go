@@ -192,6 +192,9 @@ func locksChangeCommand(a *app, verb, route, short string) *cobra.Command {
 				op.Header.Set(wire.HeaderReason, reason)
 			}
 			op.RequestID = requestID
+			if route == wire.RouteRevoke {
+				return revokeLock(cmd, a, args[0], op)
+			}
 			return a.askChange(cmd, op)
 		},
 	}

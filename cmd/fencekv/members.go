@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,6 +46,9 @@ does this itself.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := confirmRemoval(cmd.Context(), a, args[0]); err != nil {
+				return err
+			}
 			return a.askMembers(cmd, client.Call{Method: http.MethodDelete, Path: wire.RouteMembers + "/" + url.PathEscape(args[0]), AtMostOnce: true})
 		},
 	}
@@ -56,7 +62,7 @@ does this itself.`,
 			if len(args) == 1 {
 				t.To = args[0]
 			}
-			return a.postMembers(cmd, wire.RouteTransfer, t)
+			return transferLeadership(cmd.Context(), a, t)
 		},
 	}
 	cmd.AddCommand(list, join, remove, transfer)
@@ -65,14 +71,16 @@ does this itself.`,
 
 // join asks the node at address for its identity, and asks the cluster to add it.
 func (a *app) join(cmd *cobra.Command, address string) error {
-	nodes, err := parseEndpoints(address)
+	nodes, err := parseEndpoints(address, a.flags.tls)
 	if err != nil {
 		return err
 	}
 	if len(nodes) != 1 {
 		return fmt.Errorf("%q must be one URL", address)
 	}
-	c, err := a.caller()
+	stranger := *a // the node is not a member yet, so it must not get the credential
+	stranger.flags.authTokenFile, stranger.environ = "", withoutCredential(a.environ)
+	c, err := stranger.caller()
 	if err != nil {
 		return err
 	}
@@ -114,6 +122,68 @@ func (a *app) askMembers(cmd *cobra.Command, op client.Call) error {
 			s.rows = append(s.rows, []string{m.Name, role(m), m.HTTPAddress, m.RaftAddress, m.Build, m.ServerID})
 		}
 		return s
+	})
+}
+
+// confirmRemoval says what is left of the cluster without a member, and asks.
+func confirmRemoval(ctx context.Context, a *app, name string) error {
+	c, err := a.caller()
+	if err != nil {
+		return err
+	}
+	now, err := fetch[wire.Cluster](ctx, c, wire.RouteCluster, nil)
+	if err != nil && client.CodeOf(err) != wire.CodeForbidden {
+		return err
+	}
+	effect := fmt.Sprintf("This removes %s for good and ends its process.", name)
+	if i := slices.IndexFunc(now.Members, func(m wire.Member) bool { return m.Name == name }); i >= 0 {
+		effect += mark(now.Members[i].Leader, " It is the leader.")
+		left := len(slices.DeleteFunc(now.Members, func(m wire.Member) bool { return m.Name == name || !m.Voter }))
+		effect += fmt.Sprintf("\nVoters left: %d, and writes need %d.", left, left/2+1) + mark(left < 3, " Any failure then stops all writes.")
+	} else if err == nil && !a.flags.yes {
+		return exitWith(a, wire.ExitNotFound, fmt.Errorf("no member is named %s\nRun fencekv members ls to see the names.", name))
+	}
+	return confirm(ctx, a, effect, "Remove "+name+"?")
+}
+
+// transferLeadership asks the leader to step down, waits for the next one, and prints it.
+func transferLeadership(ctx context.Context, a *app, t wire.Transfer) error {
+	c, err := a.caller()
+	if err != nil {
+		return err
+	}
+	body, err := json.Marshal(t)
+	if err != nil {
+		return fmt.Errorf("encode request: %w", err)
+	}
+	answered, err := c.do(ctx, client.Call{
+		Method: http.MethodPost, Path: wire.RouteTransfer, Header: http.Header{"Content-Type": {wire.TypeJSON}},
+		Body: body, AtMostOnce: true, Wait: 10 * time.Second,
+	})
+	if err != nil {
+		return err
+	}
+	var now wire.Cluster
+	if err := json.Unmarshal(answered.Body, &now); err != nil {
+		return fmt.Errorf("read answer: %w", err)
+	}
+	old := now.Node // only the leader answers a transfer
+	deadline := time.After(a.flags.timeout)
+	for now.Leader == "" || now.Leader == old && t.To != old {
+		select {
+		case <-deadline:
+			return exitWith(a, wire.ExitServer, errors.New("no other node has become the leader\nRun fencekv status to see who leads."))
+		case <-time.After(50 * time.Millisecond):
+		}
+		if now, err = fetch[wire.Cluster](ctx, c, wire.RouteCluster, nil); err != nil {
+			return fmt.Errorf("%s has stepped down, but the new leader is unknown: %w", old, err)
+		}
+	}
+	if t.To != "" && now.Leader != t.To {
+		return exitWith(a, wire.ExitServer, fmt.Errorf("%s won the election instead of %s\nRun the command again.", now.Leader, t.To))
+	}
+	return a.showAs(now, func() sheet {
+		return sheet{rows: [][]string{{"leader", now.Leader}, {"before", old}, {"term", number(now.Term)}}}
 	})
 }
 

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -27,7 +30,8 @@ func restoreCommand(a *app) *cobra.Command {
 after the old one was lost. Everything written after the backup is lost. All
 locks end, and all tokens issued before become stale.
 
-Look first: --dry-run shows what would change, and changes nothing.
+The command shows what will change, and asks. Scripts must pass --yes.
+With --dry-run it changes nothing.
 
 New tokens are higher than all old ones, because they contain the time. If the
 clock of this cluster may be behind that of an earlier one, give the highest
@@ -69,10 +73,16 @@ func (a *app) restore(cmd *cobra.Command, path string, dryRun, access bool, minE
 	h := http.Header{}
 	h.Set("Content-Type", wire.TypeBytes)
 	c.bodyArg = "@" + path
-	answered, err := c.do(cmd.Context(), client.Call{
+	op := client.Call{
 		Method: http.MethodPost, Path: wire.RouteRestore, Query: query, Header: h, Wait: transferLimit,
 		WithRequestID: true, RequestID: id, GetBody: func() (io.ReadCloser, int64, error) { return openFile(path) },
-	})
+	}
+	if !dryRun {
+		if err := confirmRestore(cmd.Context(), a, c, op); err != nil {
+			return err
+		}
+	}
+	answered, err := c.do(cmd.Context(), op)
 	if err != nil {
 		return err
 	}
@@ -82,6 +92,28 @@ func (a *app) restore(cmd *cobra.Command, path string, dryRun, access bool, minE
 	}
 	var done wire.Restored
 	return a.show(answered.Body, &done, func() sheet { return did("restored", done.Restoration) })
+}
+
+// confirmRestore says what op will change, and asks. With --yes it leaves out the counts, because they
+// cost a second upload.
+func confirmRestore(ctx context.Context, a *app, c *caller, op client.Call) error {
+	effect := "This replaces the store's contents. Everything written after the backup is lost.\nAll locks end, and all tokens become stale."
+	if !a.flags.yes {
+		op.Query, op.RequestID = maps.Clone(op.Query), ""
+		op.Query.Set("dry-run", "true")
+		answered, err := c.do(ctx, op)
+		if err != nil {
+			return err
+		}
+		var plan wire.Forecast
+		if err := json.Unmarshal(answered.Body, &plan); err != nil {
+			return fmt.Errorf("read answer: %w", err)
+		}
+		if r := plan.Restoration; r != nil {
+			effect += fmt.Sprintf("\nKeys: %d to add, %d to change, %d to remove. Locks held: %d.", r.Added, r.Changed, r.Removed, r.Locks)
+		}
+	}
+	return confirm(ctx, a, effect, "Restore the backup?")
 }
 
 // openFile opens a file and returns its size.

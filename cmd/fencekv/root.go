@@ -173,7 +173,7 @@ func (a *app) completeFlags(cmd *cobra.Command) (err error) {
 	case (f.tls.Cert == "") != (f.tls.Key == ""):
 		return fmt.Errorf("--cert and --key (or %s and %s) go together", envCert, envKey)
 	}
-	if f.endpoints, err = parseEndpoints(a.given(cmd, "addr", envAddr)); err != nil {
+	if f.endpoints, err = parseEndpoints(a.given(cmd, "addr", envAddr), f.tls); err != nil {
 		return fmt.Errorf("--addr (or %s): %w", envAddr, err)
 	}
 	if f.token, err = parseToken(a.given(cmd, "fence-token", envFenceToken)); err != nil {

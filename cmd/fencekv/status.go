@@ -2,98 +2,124 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/survey"
 )
 
 func statusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "status",
-		Short: "Show the state of each node at --addr",
-		Long: `Show the state of each node at --addr. With -o json there is a line for each
-node. The command fails if a node does not answer. With access control, you
-need the right "metrics" to see most of it.`,
-		Args:              cobra.NoArgs,
+		Use:   "status [NAME]",
+		Short: "Show the state of the cluster, or of one node",
+		Long: `Show the state of the cluster, or the details of the node NAME. One address is
+enough to find all members, even without a quorum. The command fails if a node
+does not answer. With -o json there is a line for each node that does.
+
+With access control, you need the right "metrics" to see most of it.`,
+		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.status(cmd)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return showStatus(a, cmd, args)
 		},
 	}
 }
 
-func (a *app) status(cmd *cobra.Command) error {
-	endpoints := a.flags.endpoints
-	answers, errs := make([]*client.Answer, len(endpoints)), make([]error, len(endpoints))
-	var all sync.WaitGroup
-	for i, endpoint := range endpoints {
-		c, err := a.caller()
-		if err != nil {
-			return err
-		}
-		all.Go(func() {
-			answers[i], errs[i] = c.do(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteStatus, Endpoint: endpoint})
-		})
+func showStatus(a *app, cmd *cobra.Command, names []string) error {
+	nodes, err := reachMembers(a, cmd)
+	if err != nil {
+		return err
 	}
-	all.Wait()
-	var nodes []wire.Status
-	for _, answered := range answers {
-		switch {
-		case answered == nil:
-			continue
-		case a.flags.output == asJSON:
-			fmt.Fprintf(a.stdout, "%s\n", bytes.TrimSpace(answered.Body))
+	if len(names) > 0 {
+		nodes = slices.DeleteFunc(nodes, func(n *survey.Node) bool { return n.Name != names[0] })
+		if len(nodes) == 0 {
+			return fmt.Errorf("found no node named %s\nRun fencekv status to see the nodes.", names[0])
+		}
+	}
+	var errs []error
+	var hint string
+	states := make([]wire.Status, len(nodes))
+	for i, n := range nodes {
+		if n.Err != nil {
+			errs = append(errs, fmt.Errorf("no answer from %s: %s", printable(n.String()), printable(n.Err.Error())))
 			continue
 		}
-		var s wire.Status
-		if err := json.Unmarshal(answered.Body, &s); err != nil {
+		if err := json.Unmarshal(n.Body, &states[i]); err != nil {
 			return fmt.Errorf("read answer: %w", err)
 		}
-		nodes = append(nodes, s)
+		hint = cmp.Or(hint, whyShort(n, states[i]))
+		if a.flags.output == asJSON {
+			fmt.Fprintf(a.stdout, "%s\n", bytes.TrimSpace(n.Body))
+		}
 	}
-	if len(nodes) > 0 {
-		if err := statusSheet(nodes, len(endpoints)).print(a.stdout); err != nil {
+	if a.flags.output != asJSON {
+		if err := a.showAs(nil, func() sheet { return statusSheet(nodes, states) }); err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(nodes, isShort); i >= 0 && nodes[i].Revision == 0 && nodes[i].ClockMs == 0 {
-			fmt.Fprintln(a.stderr, "A node that has just started shows the rest once there is a leader")
-		} else if i >= 0 {
-			fmt.Fprintln(a.stderr, "You need the right \"metrics\" to see the rest")
-		}
+		fmt.Fprint(a.stderr, hint)
 	}
-	return errors.Join(errs...)
+	if len(errs) > 0 {
+		return exitWith(a, wire.ExitServer, fmt.Errorf("%w\nRun fencekv doctor to see what to do.", errors.Join(errs...)))
+	}
+	return nil
+}
+
+// reachMembers is like askMembers, but waits until some node answers, as other commands do.
+func reachMembers(a *app, cmd *cobra.Command) ([]*survey.Node, error) {
+	nodes, err := askMembers(a, cmd, "")
+	if err != nil || slices.ContainsFunc(nodes, func(n *survey.Node) bool { return n.Err == nil }) {
+		return nodes, err
+	}
+	c, err := a.caller()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := fetch[wire.Status](cmd.Context(), c, wire.RouteStatus, nil); err != nil {
+		return nil, err
+	}
+	return askMembers(a, cmd, "")
 }
 
 // isShort reports whether a node sent only a wire.ShortStatus.
 func isShort(n wire.Status) bool { return n.ServerID == "" }
 
+// whyShort returns a line that says why a node shows so little, or nothing if it shows all.
+func whyShort(n *survey.Node, s wire.Status) string {
+	switch {
+	case !isShort(s):
+		return ""
+	case n.Withheld:
+		return "To send your credential to all nodes, name them in --addr or use --cacert\n"
+	case s.Revision == 0 && s.ClockMs == 0:
+		return "A node that has just started shows the rest once there is a leader\n"
+	}
+	return "You need the right \"metrics\" to see the rest\n"
+}
+
 // statusSheet shows one node in detail, or several in a table.
-func statusSheet(nodes []wire.Status, asked int) sheet {
-	if asked == 1 && len(nodes) == 1 {
-		return nodeSheet(nodes[0])
+func statusSheet(nodes []*survey.Node, states []wire.Status) sheet {
+	if len(nodes) == 1 && nodes[0].Err == nil {
+		return nodeSheet(states[0])
 	}
-	if slices.ContainsFunc(nodes, isShort) {
-		s := sheet{head: []string{"name", "revision"}}
-		for _, n := range nodes {
-			s.rows = append(s.rows, []string{n.Name, fmt.Sprint(n.Revision)})
+	s := sheet{head: []string{"name", "role", "leader", "term", "applied", "keys", "locks", "build"}}
+	for i, n := range states {
+		row := []string{nodes[i].String(), "up", "", "", "", "", "", ""}
+		if nodes[i].Err != nil {
+			row[1] = "no answer"
+		} else if !isShort(n) {
+			row = []string{
+				n.Name, n.Role, cmp.Or(n.LeaderName, "none"), number(n.Term), number(n.AppliedIndex),
+				fmt.Sprint(n.Counts.Keys), fmt.Sprint(n.Counts.Locks), n.Build,
+			}
 		}
-		return s
-	}
-	s := sheet{head: []string{"name", "role", "leader", "term", "applied", "revision", "token", "floor", "keys", "locks", "build"}}
-	for _, n := range nodes {
-		s.rows = append(s.rows, []string{
-			n.Name, n.Role, n.LeaderName, number(n.Term), number(n.AppliedIndex), fmt.Sprint(n.Revision),
-			fmt.Sprint(n.Token), fmt.Sprint(n.Floor), fmt.Sprint(n.Counts.Keys), fmt.Sprint(n.Counts.Locks), n.Build,
-		})
+		s.rows = append(s.rows, row)
 	}
 	return s
 }

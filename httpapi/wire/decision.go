@@ -3,7 +3,7 @@ package wire
 // Decision is an entry of the evidence log: a refusal, an event of a lock, or a change by an
 // administrator.
 type Decision struct {
-	Seq     uint64   `json:"seq"`   // rises by one with each entry
+	Seq     uint64   `json:"seq"`   // rises by one with each entry, and jumps at a restore
 	Index   uint64   `json:"index"` // Raft index of the command
 	Op      string   `json:"op"`
 	Code    Code     `json:"code"`
@@ -14,10 +14,11 @@ type Decision struct {
 	Facts
 }
 
-// Decisions is a page of the evidence log, oldest first. It answers GET /v1/decisions.
+// Decisions is a page of the evidence log, newest first. It answers GET /v1/decisions.
 type Decisions struct {
 	Decisions []Decision `json:"decisions"`
-	Next      uint64     `json:"next,omitempty"` // send it as `after` to get the next page; absent on the last
-	Oldest    uint64     `json:"oldest"`         // seq of the oldest entry that is kept; 0 if there is none
+	Next      uint64     `json:"next,omitempty"`   // send it as `before` to get the next page; absent on the last
+	Newest    uint64     `json:"newest"`           // seq of the newest entry of the whole log; send it as `after` to poll
+	Missed    uint64     `json:"missed,omitempty"` // with `after`: entries in the range of this page that are no longer kept
 	Read
 }

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -23,12 +22,14 @@ type Result string
 // The results, from best to worst.
 const (
 	Pass Result = "pass"
+	Part Result = "part" // the check found no problem, but did not see every node
+	Skip Result = "skip" // it saw no node
 	Warn Result = "warn"
 	Fail Result = "fail"
 )
 
 func worse(a, b Result) Result {
-	if a == Fail || b == Pass {
+	if order := []Result{Pass, Part, Skip, Warn, Fail}; slices.Index(order, a) > slices.Index(order, b) {
 		return a
 	}
 	return b
@@ -36,7 +37,7 @@ func worse(a, b Result) Result {
 
 // Report is the outcome of all checks.
 type Report struct {
-	Result Result  `json:"result"` // the worst of the checks
+	Result Result  `json:"result"` // the worst of the checks; Part and Skip count as Warn
 	Checks []Check `json:"checks"`
 }
 
@@ -120,8 +121,12 @@ func diagnose(nodes []node, now time.Time) *Report {
 		}
 		c := Check{Name: check.name, Result: Pass, Unchecked: unseen}
 		switch fine := check.run(&c, f); {
-		case len(unseen) > 0 && c.Name != "quorum": // which says why
-			c.add(Warn, "", "Not checked on %s.", strings.Join(unseen, ", "))
+		case len(unseen) > 0 && c.Result == Pass:
+			c.Result, c.Findings = Skip, []string{"No node could be checked."}
+			if len(f.seen) > 0 {
+				c.Result, c.Findings = Part, []string{fmt.Sprintf("No problem on %d of %d nodes.", len(f.seen), len(nodes))}
+			}
+			report.Result = worse(report.Result, Warn)
 		case c.Result == Pass:
 			c.Findings = []string{fine}
 		}

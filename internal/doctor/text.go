@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -18,7 +19,9 @@ const (
 func (r *Report) String() string {
 	var b strings.Builder
 	counts := make(map[Result]int)
+	var unchecked []string
 	for _, c := range r.Checks {
+		unchecked = append(unchecked, c.Unchecked...)
 		counts[c.Result]++
 		label := fmt.Sprintf("%s  %s", c.Result, c.Name)
 		for _, finding := range c.Findings {
@@ -29,8 +32,14 @@ func (r *Report) String() string {
 			writeParagraph(&b, fmt.Sprintf("%*s", margin, "-> "), advice)
 		}
 	}
-	fmt.Fprintf(&b, "\n%d pass, %d warn, %d fail\n", counts[Pass], counts[Warn], counts[Fail])
-	return b.String()
+	if slices.Sort(unchecked); len(unchecked) > 0 {
+		writeParagraph(&b, "      not checked", strings.Join(slices.Compact(unchecked), ", "))
+	}
+	fmt.Fprintf(&b, "\n%d pass, %d warn, %d fail", counts[Pass], counts[Warn], counts[Fail])
+	if n := counts[Part] + counts[Skip]; n > 0 {
+		fmt.Fprintf(&b, ", %d incomplete", n)
+	}
+	return b.String() + "\n"
 }
 
 // unbroken matches what stays on one line: a command, so that it can be copied, or a word that fits.

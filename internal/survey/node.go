@@ -27,6 +27,7 @@ type Node struct {
 
 	Err    error               // why it did not answer
 	Status *wire.Status        // nil if it did not answer, or only with a wire.ShortStatus
+	Body   []byte              // the status as it was sent, even a short one
 	Chain  []*x509.Certificate // from its certificate to the CA; nil without TLS
 
 	// Its wall clock is ahead of this machine's by Ahead, give or take Doubt.
@@ -74,7 +75,7 @@ func (n *Node) readStatus(ctx context.Context) error {
 	if err := json.Unmarshal(a.Body, &status); err != nil {
 		return fmt.Errorf("read its status: %w", err)
 	}
-	n.Name, n.Chain = status.Name, a.chain
+	n.Name, n.Chain, n.Body = status.Name, a.chain, a.Body
 	if status.ServerID != "" {
 		n.Status, n.Doubt = &status, time.Since(sent)/2
 		n.Ahead = time.UnixMilli(status.WallClock.NowMs).Sub(sent.Add(n.Doubt))

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -52,7 +53,7 @@ func Ask(ctx context.Context, cfg Config) ([]*Node, error) {
 	}
 	s.start(ctx, given...)
 	s.running.Wait()
-	return s.result(given), ctx.Err()
+	return s.result(ctx, given), ctx.Err()
 }
 
 type survey struct {
@@ -101,7 +102,7 @@ func (s *survey) learn(members []wire.Member) (nodes []*Node) {
 	return nodes
 }
 
-func (s *survey) result(given []*Node) (nodes []*Node) {
+func (s *survey) result(ctx context.Context, given []*Node) (nodes []*Node) {
 	members := s.newestMembers(given)
 	for _, m := range members {
 		nodes = append(nodes, s.nodeOf(m, given))
@@ -110,11 +111,36 @@ func (s *survey) result(given []*Node) (nodes []*Node) {
 		if n.Err == nil && n.Status == nil && slices.ContainsFunc(nodes, func(o *Node) bool { return o.Name == n.Name }) {
 			continue // a second way to the same node
 		}
-		if !slices.ContainsFunc(members, func(m wire.Member) bool { return n.is(m) || n.Address == m.HTTPAddress }) {
+		if !slices.ContainsFunc(members, func(m wire.Member) bool { return n.is(m) || n.Address == m.HTTPAddress || s.isSilentAlias(ctx, n, m) }) {
 			nodes = append(nodes, n)
 		}
 	}
 	return nodes
+}
+
+// isSilentAlias reports whether n is another name for a member that does not answer, as localhost is
+// for 127.0.0.1. Such a node can't say who it is, so the addresses have to.
+func (s *survey) isSilentAlias(ctx context.Context, n *Node, m wire.Member) bool {
+	if own := s.asked[m.HTTPAddress]; n.Err == nil || own == nil || own.Err == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout/3)
+	defer cancel()
+	own := resolve(ctx, m.HTTPAddress)
+	return slices.ContainsFunc(resolve(ctx, n.Address), func(address string) bool { return slices.Contains(own, address) })
+}
+
+// resolve returns the IP addresses and the port of an endpoint, or nothing if they are unknown.
+func resolve(ctx context.Context, endpoint string) []string {
+	url, err := wire.ParseEndpoint(endpoint)
+	if err != nil || url.Port() == "" {
+		return nil
+	}
+	addresses, _ := net.DefaultResolver.LookupHost(ctx, url.Hostname()) // none after an error
+	for i, ip := range addresses {
+		addresses[i] = net.JoinHostPort(ip, url.Port())
+	}
+	return addresses
 }
 
 // newestMembers returns the members of the first cluster among given. A node that was cut off may have

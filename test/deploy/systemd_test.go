@@ -160,7 +160,7 @@ func (c *installedCluster) checkUpgradeAndPurge() {
 // checkRemovedNode checks that a restart by systemd doesn't bring a removed node back.
 func (c *installedCluster) checkRemovedNode() {
 	n := c.nodes[2]
-	c.admin.run(c.exports + "fencekv members remove n3")
+	c.admin.run(c.exports + "fencekv members remove n3 --yes")
 	n.await("test $(journalctl -u fencekv | grep -c 'node stops.*removed') -ge 2")
 	c.admin.run(c.exports + "fencekv put greeting again")
 	n.run("systemctl disable --now fencekv")

@@ -73,7 +73,7 @@ func TestCompose(t *testing.T) {
 	}
 
 	o.follow("Back up")
-	o.run("fencekv restore store-*.fksnap")
+	o.run("fencekv restore --yes store-*.fksnap")
 	o.writeDuring("an upgrade", func() { o.follow("Upgrade") }, nil)
 	o.writeDuring("a replacement", func() { o.follow("Replace a node") }, o.awaitVoters)
 

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const decisionPollInterval = 500 * time.Millisecond
+
+// followDecisions prints the newest page, and then every new decision until ctx ends. All nodes number
+// the decisions alike, so any of them can continue where another one stopped.
+func followDecisions(ctx context.Context, a *app, query url.Values) error {
+	c, err := clusterCaller(ctx, a)
+	if err != nil {
+		return err
+	}
+	page, err := fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	if err != nil {
+		return err
+	}
+	if page.Next != 0 {
+		fmt.Fprintln(a.stderr, "Older decisions are left out. To see them, raise --limit.")
+	}
+	query.Del("since") // it would hide what happens during a long outage
+	query.Set("limit", strconv.Itoa(wire.MaxPage))
+	for err == nil {
+		if err = printFollowed(a, page); err == nil {
+			page, err = awaitDecisions(ctx, a, c, query, page.Newest)
+		}
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// clusterCaller returns a client that also knows the other members, as far as it can trust their
+// addresses. It keeps working when the only node at --addr dies.
+func clusterCaller(ctx context.Context, a *app) (*caller, error) {
+	c, err := a.caller()
+	if err != nil {
+		return nil, err
+	}
+	status, err := fetch[wire.Status](ctx, c, wire.RouteStatus, nil)
+	if err != nil {
+		return nil, err
+	}
+	wider := *a
+	for _, m := range status.Members {
+		address, err := wire.ParseEndpoint(m.HTTPAddress)
+		if err != nil || slices.Contains(a.flags.endpoints, m.HTTPAddress) {
+			continue
+		}
+		unprotected := c.AuthToken() == "" && !slices.ContainsFunc(a.flags.endpoints, isHTTPS)
+		if unprotected || c.Trusts(address) {
+			wider.flags.endpoints = append(slices.Clip(wider.flags.endpoints), m.HTTPAddress)
+		}
+	}
+	return wider.caller()
+}
+
+func isHTTPS(endpoint string) bool { return strings.HasPrefix(endpoint, "https://") }
+
+// awaitDecisions polls until the cluster answers. It gives up only if the caller is refused.
+func awaitDecisions(ctx context.Context, a *app, c *caller, query url.Values, after uint64) (wire.Decisions, error) {
+	for away := false; ; {
+		select {
+		case <-ctx.Done():
+			return wire.Decisions{}, ctx.Err()
+		case <-time.After(decisionPollInterval):
+		}
+		page, err := decisionsAfter(ctx, c, query, after)
+		problem, refused := errors.AsType[*wire.Problem](err)
+		switch {
+		case err == nil && page.Newest < after:
+			fmt.Fprintln(a.stderr, "fencekv: the cluster was replaced, so decisions may be missing here")
+			after = 0
+		case err == nil:
+			fmt.Fprint(a.stderr, mark(away, "fencekv: the cluster answers again\n"))
+			return page, nil
+		case ctx.Err() != nil, refused && problem.Status < 500 && problem.Status != http.StatusTooManyRequests:
+			return page, err
+		case !away:
+			away = true
+			fmt.Fprintln(a.stderr, "fencekv: the cluster does not answer. Still trying.")
+		}
+	}
+}
+
+// decisionsAfter returns all pages after a line as one.
+func decisionsAfter(ctx context.Context, c *caller, query url.Values, after uint64) (wire.Decisions, error) {
+	query = maps.Clone(query)
+	query.Set("after", wire.FormatNumber(after))
+	all, err := fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	for err == nil && all.Next != 0 {
+		query.Set("before", wire.FormatNumber(all.Next))
+		var page wire.Decisions
+		page, err = fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+		all.Decisions, all.Next, all.Missed = append(all.Decisions, page.Decisions...), page.Next, all.Missed+page.Missed
+	}
+	return all, err
+}
+
+func printFollowed(a *app, page wire.Decisions) (err error) {
+	if page.Missed > 0 {
+		fmt.Fprintln(a.stderr, "fencekv: decisions may be missing here: the store dropped some, or was restored")
+	}
+	for _, d := range slices.Backward(page.Decisions) {
+		if a.flags.output == asJSON {
+			err = json.NewEncoder(a.stdout).Encode(d)
+		} else {
+			_, err = fmt.Fprintln(a.stdout, decisionText(d, a.screenOf(a.stdout)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// revokeLock shows who holds a lock, asks, and sends op. The lock may change hands while the user
+// thinks, so it looks again after the answer. A revoke has no condition, so the lock can still change
+// hands while op is on its way. That can only be reported.
+func revokeLock(cmd *cobra.Command, a *app, name string, op client.Call) error {
+	c, err := a.caller()
+	if err != nil {
+		return err
+	}
+	ctx, path := cmd.Context(), wire.RouteLocks+"/"+wire.KeyPath(name)
+	seen, err := fetch[wire.LockDetail](ctx, c, path, nil)
+	visible := err == nil
+	effect := fmt.Sprintf("This shuts out whoever holds %s.", name)
+	if code := client.CodeOf(err); visible {
+		effect = revokeEffect(seen)
+	} else if code != wire.CodeForbidden && (code == "" || !a.flags.yes) { // the right to revoke does not include reading
+		return err
+	}
+	if err := confirm(ctx, a, effect, "Revoke it?"); err != nil {
+		return err
+	}
+	if a.flags.yes || !visible {
+		return a.askChange(cmd, op)
+	}
+	now, err := fetch[wire.LockDetail](ctx, c, path, nil)
+	if err != nil {
+		return err
+	}
+	if now.Issued != seen.Issued {
+		return exitWith(a, wire.ExitLockHeld, errors.New("nothing was revoked, because the lock has changed hands\nRun the command again to see who holds it now."))
+	}
+	answered, err := c.do(ctx, op)
+	if err != nil {
+		return err
+	}
+	var done wire.Changed
+	if err := json.Unmarshal(answered.Body, &done); err != nil {
+		return fmt.Errorf("read answer: %w", err)
+	}
+	if done.Token > seen.Issued {
+		return exitWith(a, wire.ExitServer, fmt.Errorf("the lock changed hands at the last moment, and %s has lost it\nCheck that this worker takes the lock again.", printable(done.Holder)))
+	}
+	return a.showAs(done, func() sheet { return changedSheet(done) })
+}
+
+func revokeEffect(d wire.LockDetail) string {
+	if !d.Held {
+		return fmt.Sprintf("Nobody holds %s.\nAll tokens issued for it so far will be refused.", d.Resource)
+	}
+	effect := fmt.Sprintf("%s holds %s with token %d.\nIt will lose the lock, and its writes will be refused.", printable(d.Holder), d.Resource, d.Token)
+	if len(d.Waiters) > 0 {
+		effect += fmt.Sprintf("\nNext in line is %s.", printable(d.Waiters[0].Holder))
+	}
+	return effect
+}
