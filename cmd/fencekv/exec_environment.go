@@ -58,6 +58,11 @@ func readerOf(variable string) string {
 	return ""
 }
 
+// childEnvironment returns the caller's variables, and the address that keeps a child on the same cluster.
+func childEnvironment(a *app) []string {
+	return append(slices.Clip(a.environ), envAddr+"="+strings.Join(a.flags.endpoints, ","))
+}
+
 // withoutCredential returns the environment without the credential of the caller.
 func withoutCredential(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool { return strings.HasPrefix(pair, envAuthToken+"=") })
@@ -76,9 +81,15 @@ func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 	}
 	env = []string{} // not nil, because exec.Cmd would use the environment of this process
 	if !x.cfg.pristine {
-		env = append(env, x.app.environ...)
+		env = childEnvironment(x.app)
 		if !x.cfg.keepCredential {
 			env = withoutCredential(env)
+		} else if file := x.app.flags.authTokenFile; file != "" && x.app.env(envContextAddr) != "" {
+			secret, err := os.ReadFile(file)
+			if err != nil {
+				return nil, nil, err
+			}
+			env = append(env, envAuthToken+"="+strings.TrimSpace(string(secret)))
 		}
 	}
 	// Environ removes all but the last variable of each name.

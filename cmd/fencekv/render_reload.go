@@ -77,7 +77,7 @@ func (r *renderer) check(ctx context.Context, out string, content []byte) (err e
 
 func (r *renderer) shell(ctx context.Context, command string, args ...string) error {
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", command, "sh"}, args...)...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = r.app.stdout, r.app.stderr, withoutCredential(r.app.environ)
+	cmd.Stdout, cmd.Stderr, cmd.Env = r.app.stdout, r.app.stderr, withoutCredential(childEnvironment(r.app))
 	return cmd.Run()
 }
 

@@ -55,12 +55,14 @@ type globalFlags struct {
 	output        string        // asTable, asJSON or asRaw
 	timeout       time.Duration // of one call with all its tries, not counting a wait for a lock
 	curl          bool
+	context       string
 	yes           bool
 
-	endpoints []string // addr, taken apart
-	token     uint64   // fenceToken as a number, 0 for none
-	resends   bool     // the verb takes the ID of a request to send it again
-	command   string   // such as "fencekv locks list"
+	endpoints  []string // addr, taken apart
+	token      uint64   // fenceToken as a number, 0 for none
+	resends    bool     // the verb takes the ID of a request to send it again
+	command    string   // such as "fencekv locks list"
+	production string   // name of the context, if it asks before writes
 }
 
 // variables returns the environment variables with which another fencekv command reaches the same
@@ -116,6 +118,9 @@ store refuses the worker's late writes.`,
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			err := a.completeFlags(cmd)
+			if err == nil {
+				err = guardProduction(a, cmd)
+			}
 			if err != nil && (cmd.Name() == "lock" || cmd.Name() == "exec") {
 				return exitWith(a, exitFailed, err)
 			}
@@ -124,6 +129,7 @@ store refuses the worker's late writes.`,
 	}
 	f := root.PersistentFlags()
 	f.StringVar(&a.flags.addr, "addr", defaultAddr, "`URLs` of the nodes, separated by commas; or "+envAddr)
+	f.StringVar(&a.flags.context, "context", "", "`name` of the cluster, see fencekv context; or "+envContext)
 	f.StringVar(&a.flags.fenceToken, "fence-token", "", "fencing `token` to write with, '' for none; or "+envFenceToken)
 	f.StringVar(&a.flags.authTokenFile, "auth-token-file", "", "`file` with your credential; or "+envAuthToken)
 	f.StringVar(&a.flags.tls.CA, "cacert", "", "`file` with the CA certificates to trust for https; or "+envCACert)
@@ -134,8 +140,8 @@ store refuses the worker's late writes.`,
 	f.BoolVar(&a.flags.curl, "curl", false, "also print the request as a curl command on stderr, without credentials")
 	f.BoolVarP(&a.flags.yes, "yes", "y", false, "go ahead without asking")
 	forms := cobra.FixedCompletions([]string{asTable, asJSON, asRaw}, cobra.ShellCompDirectiveNoFileComp)
-	if err := root.RegisterFlagCompletionFunc("output", forms); err != nil {
-		panic(err) // the flag is defined above
+	if err := errors.Join(root.RegisterFlagCompletionFunc("output", forms), root.RegisterFlagCompletionFunc("context", contextNames(a))); err != nil {
+		panic(err) // the flags are defined above
 	}
 	root.AddCommand(
 		serveCommand(a), readyCommand(a), devCommand(a), demoCommand(a), benchCommand(a),
@@ -146,7 +152,7 @@ store refuses the worker's late writes.`,
 		backupCommand(a), verifyCommand(a), inspectCommand(a), restoreCommand(a),
 		doctorCommand(a), debugCommand(a),
 		membersCommand(a), accessCommand(a), tlsCommand(a), recoverCommand(a), statusCommand(a), versionCommand(a),
-		completionCommand(a), manCommand(),
+		contextCommand(a), completionCommand(a), manCommand(),
 	)
 	addHelp(root)
 	addFlagCompletions(a, root)
@@ -157,6 +163,9 @@ store refuses the worker's late writes.`,
 // completeFlags reads the environment variables for flags that were not given, and checks all
 // global flags.
 func (a *app) completeFlags(cmd *cobra.Command) (err error) {
+	if err := selectContext(a, cmd); err != nil {
+		return err
+	}
 	f := &a.flags
 	f.command = cmd.CommandPath()
 	f.resends = cmd.Flag("request-id") != nil

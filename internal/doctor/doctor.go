@@ -124,7 +124,7 @@ func diagnose(nodes []node, now time.Time) *Report {
 		case len(unseen) > 0 && c.Result == Pass:
 			c.Result, c.Findings = Skip, []string{"No node could be checked."}
 			if len(f.seen) > 0 {
-				c.Result, c.Findings = Part, []string{fmt.Sprintf("No problem on %d of %d nodes.", len(f.seen), len(nodes))}
+				c.Result, c.Findings = Part, []string{fmt.Sprintf("Found no problem on %d of %d nodes.", len(f.seen), len(nodes))}
 			}
 			report.Result = worse(report.Result, Warn)
 		case c.Result == Pass:

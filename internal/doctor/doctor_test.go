@@ -78,7 +78,7 @@ func TestChecks(t *testing.T) {
 		{"backups", Fail, "--backup-command", 3, oldBackup},
 		{"backups", Warn, "failed: full", 3, func(n *node) { n.Status.Backup.Failed = "full" }},
 		{"versions", Warn, "v1 runs on n2, n3", 1, func(n *node) { n.Status.Build = "v2" }},
-		{"protection", Part, "protection No problem on 2 of 3", 1, func(n *node) { n.Status.AccessControl, n.Status.AppliedIndex = false, 0 }},
+		{"protection", Part, "protection Found no problem on 2 of 3", 1, func(n *node) { n.Status.AccessControl, n.Status.AppliedIndex = false, 0 }},
 		{"protection", Warn, "access enable", 3, func(n *node) { n.Status.AccessControl = false }},
 		{"protection", Fail, "access enable", 3, func(n *node) { n.Status.AccessControl, n.Status.Insecure = false, true }},
 		{"protection", Fail, "without TLS", 1, func(n *node) { n.Status.CertificateEndsMs, n.Status.Insecure = nil, true }},

@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,7 +23,8 @@ func Run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if err := build(dir); err != nil {
+	// A test must never reach a cluster through the contexts of whoever runs it.
+	if err := errors.Join(os.Setenv("FENCEKV_CONTEXT_FILE", filepath.Join(dir, "contexts.yaml")), build(dir)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

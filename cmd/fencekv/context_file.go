@@ -1,0 +1,89 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/fencekv/fencekv/internal/durable"
+)
+
+// clusterContext says how to reach one cluster. It names files, and holds no secret itself.
+type clusterContext struct {
+	Addr          string `yaml:"addr" json:"addr"`
+	AuthTokenFile string `yaml:"auth-token-file,omitempty" json:"authTokenFile,omitempty"`
+	CACert        string `yaml:"cacert,omitempty" json:"cacert,omitempty"`
+	Cert          string `yaml:"cert,omitempty" json:"cert,omitempty"`
+	Key           string `yaml:"key,omitempty" json:"key,omitempty"`
+	Production    bool   `yaml:"production,omitempty" json:"production"`
+}
+
+// contextFile holds all contexts of a user.
+type contextFile struct {
+	Current  string                    `yaml:"current,omitempty" json:"current,omitempty"`
+	Contexts map[string]clusterContext `yaml:"contexts,omitempty" json:"contexts"`
+}
+
+// contextPath returns where the contexts are kept, or an empty string if there is no home directory.
+func contextPath(a *app) string {
+	switch file, config, home := a.env(envContextFile), a.env("XDG_CONFIG_HOME"), a.env("HOME"); {
+	case file != "":
+		return file
+	case filepath.IsAbs(config):
+		return filepath.Join(config, "fencekv", "contexts.yaml")
+	case home != "":
+		return filepath.Join(home, ".config", "fencekv", "contexts.yaml")
+	}
+	return ""
+}
+
+func readContexts(path string) (*contextFile, error) {
+	file := new(contextFile)
+	info, err := os.Stat(path)
+	if err != nil {
+		return file, nil // there is none, or a service runs with a home that it may not enter
+	}
+	if info.Mode().Perm()&0o022 != 0 { // they could point a credential at their own server
+		return nil, fmt.Errorf("other users can change your contexts\nCheck the addresses in the file, then run: chmod 600 %s", path)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true) // a typo in "production" must not switch the question off
+	if err := decoder.Decode(file); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w\nCorrect the file, or use --addr.", path, err)
+	}
+	return file, nil
+}
+
+func (f *contextFile) find(name string) (clusterContext, error) {
+	c := f.Contexts[name]
+	if c.Addr == "" {
+		return c, fmt.Errorf("there is no context named %q\nRun fencekv context ls to see the names.", name)
+	}
+	return c, nil
+}
+
+func (f *contextFile) write(path string) error {
+	if path == "" {
+		return fmt.Errorf("there is no home directory to keep contexts in\nSet HOME or %s.", envContextFile)
+	}
+	text, err := yaml.Marshal(f)
+	if err != nil {
+		return fmt.Errorf("encode contexts: %w", err)
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return durable.WriteFile(path, 0o600, func(file *os.File) error {
+		_, err := file.Write(text)
+		return err
+	})
+}

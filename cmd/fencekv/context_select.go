@@ -1,0 +1,138 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+)
+
+const (
+	envContext     = "FENCEKV_CONTEXT"
+	envContextFile = "FENCEKV_CONTEXT_FILE"
+	// envContextAddr tells a child process that the credentials in its environment come from a
+	// context, and are only for these addresses.
+	envContextAddr = "FENCEKV_CONTEXT_ADDR"
+)
+
+// impact is what a command does to the cluster at --addr.
+type impact int
+
+const (
+	impactUnknown impact = iota // treated as a write
+	impactNone                  // does not talk to it
+	impactRead
+	impactWrite   // also if only a child process may write
+	impactDestroy // asks in every context
+)
+
+var impacts = map[impact][]string{
+	impactNone: {
+		"serve", "dev", "verify", "inspect", "recover", "version", "help", "completion", "man",
+		"tls init", "tls renew", "tls rotate-ca", "tls request", "access new-secret", "access enable", "access disable", "access reset-admin",
+		"context set", "context use", "context unset", "context delete", "context ls",
+		cobra.ShellCompRequestCmd,
+	},
+	impactRead: {
+		"get", "list", "history", "watch", "diff", "export", "decisions", "backup", "status", "ready", "doctor", "debug",
+		"locks ls", "locks show", "request show", "members ls", "access ls", "access show", "access whoami", "access can",
+	},
+	impactWrite: {
+		"put", "delete", "txn", "rollback", "apply", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
+		"locks touch", "locks report", "locks require", "request seal", "members join", "members transfer",
+		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
+	},
+	impactDestroy: {"restore", "locks revoke", "members remove"},
+}
+
+func impactOf(cmd *cobra.Command) impact {
+	if data := cmd.Flag("data"); cmd.HasSubCommands() || data != nil && data.Value.String() != "" {
+		return impactNone // it prints help, or works on a node of this machine
+	}
+	for kind, commands := range impacts {
+		if slices.Contains(commands, strings.TrimPrefix(cmd.CommandPath(), "fencekv ")) {
+			return kind
+		}
+	}
+	return impactUnknown
+}
+
+// selectContext puts the chosen context into the environment of a. The global flags read it there, and
+// child processes inherit it. So a child stays on this cluster if the current context changes.
+func selectContext(a *app, cmd *cobra.Command) error {
+	name, addressed := a.flags.context, cmd.Flag("addr").Changed
+	switch {
+	case impactOf(cmd) == impactNone && name != "" && cmd.Flag("data") != nil:
+		return errors.New("this command works on this machine, not on a context\nLeave out --context.")
+	case impactOf(cmd) == impactNone:
+		return nil
+	case name == "" && cmd.Flag("context").Changed:
+		return errors.New("--context is empty\nRun fencekv context ls to see the names.")
+	case name != "" && addressed:
+		return errors.New("--context and --addr both choose the cluster\nLeave out one of them.")
+	case name == "" && (addressed || a.env(envAddr) != ""):
+		dropForeignCredentials(a, a.given(cmd, "addr", envAddr))
+		return nil
+	}
+	file, err := readContexts(contextPath(a))
+	if err != nil {
+		return err
+	}
+	if name = cmp.Or(name, a.env(envContext), file.Current); name == "" {
+		dropForeignCredentials(a, defaultAddr)
+		return nil
+	}
+	c, err := file.find(name)
+	if err != nil {
+		return err
+	}
+	if c.Production && a.env(envContextAddr) != c.Addr { // otherwise the parent has asked
+		a.flags.production = name
+	}
+	if outer := a.env(envAddr); outer != "" && outer != c.Addr {
+		unsetVariables(a, envFenceToken, envLock) // they belong to another cluster
+	}
+	if !cmd.Flag("auth-token-file").Changed {
+		a.flags.authTokenFile = c.AuthTokenFile
+	}
+	unsetVariables(a, envAuthToken, envCACert, envCert, envKey)
+	chosen := globalFlags{endpoints: []string{c.Addr}, tls: client.TLSFiles{CA: c.CACert, Cert: c.Cert, Key: c.Key}}
+	a.environ = slices.Concat(a.environ, chosen.variables(""), []string{envContextAddr + "=" + c.Addr})
+	return nil
+}
+
+// dropForeignCredentials forgets the credentials that a parent took from a context, unless all
+// addresses belong to that context.
+func dropForeignCredentials(a *app, addresses string) {
+	own := a.env(envContextAddr)
+	for address := range strings.SplitSeq(addresses, ",") {
+		if own != "" && !slices.Contains(strings.Split(own, ","), address) {
+			unsetVariables(a, envAuthToken, envCert, envKey, envContextAddr)
+		}
+	}
+}
+
+func unsetVariables(a *app, names ...string) {
+	a.environ = slices.DeleteFunc(slices.Clone(a.environ), func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		return slices.Contains(names, name)
+	})
+}
+
+// guardProduction asks before a command writes to a production context.
+func guardProduction(a *app, cmd *cobra.Command) error {
+	dry := cmd.Flag("dry-run")
+	if a.flags.production == "" || a.flags.yes || impactOf(cmd) == impactRead || dry != nil && dry.Value.String() == "true" {
+		return nil
+	}
+	fmt.Fprintln(a.stderr, a.screenOf(a.stderr).paint(yellow, printable(a.flags.production)+" is a production context."))
+	if impactOf(cmd) == impactDestroy {
+		return nil // one question is enough
+	}
+	return confirm(cmd.Context(), a, "", "Run "+cmd.CommandPath()+" there?")
+}
