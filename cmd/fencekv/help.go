@@ -30,7 +30,7 @@ var aliases = map[string][]string{
 
 const firstSteps = `  fencekv dev                     # run a cluster; go on in a second terminal
   fencekv acquire jobs/a          # take a lock; its --help shows a late write
-  fencekv decisions               # find the writes that were refused
+  fencekv decisions --late        # find the writes that were refused
   fencekv put app/web/rps 100     # change a setting
   fencekv rollback app/web/rps    # go back to its previous value`
 
