@@ -37,7 +37,7 @@ Even then, admin and you stay. The output of fencekv access ls -o json is such a
 file. With --prune, the command asks first. A script must pass --yes.`,
 		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: fileAt(0),
+		ValidArgsFunction: byPosition(completeFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			want, err := a.loadPrincipals(args[0])
 			if err != nil {

@@ -80,7 +80,7 @@ Older secrets stay valid until you revoke them.
 Use it with --auth-token-file FILE, or in ` + envAuthToken + `.`,
 		Example:           "  fencekv access secret bill bill.secret --ttl 90d",
 		Args:              cobra.RangeArgs(1, 2),
-		ValidArgsFunction: fileAt(1),
+		ValidArgsFunction: byPosition(cobra.NoFileCompletions, completeFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			secret := wire.NewSecret()
 			c := wire.Credential{ID: secret.ID, Principal: args[0], Expires: ttl.end()}
@@ -110,7 +110,7 @@ No node is asked. Start all nodes of the new cluster with:
   fencekv serve --admin-secret-file FILE`,
 		Example:           "  fencekv access new-secret admin.secret",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: fileAt(0),
+		ValidArgsFunction: byPosition(completeFiles),
 		RunE: func(_ *cobra.Command, args []string) error {
 			secret := wire.NewSecret()
 			if err := a.writeSecret(args[0], secret, func() error { return nil }); err != nil {
@@ -135,7 +135,7 @@ If you trust the nodes because of --cacert, the secret names their CA. So the
 new node can trust them without --tls-ca.`,
 		Example:           "  fencekv access join-secret n4 n4.secret",
 		Args:              cobra.RangeArgs(1, 2),
-		ValidArgsFunction: fileAt(1),
+		ValidArgsFunction: byPosition(cobra.NoFileCompletions, completeFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			secret := wire.NewSecret()
 			ca, err := a.presentedCA(cmd.Context())
@@ -250,6 +250,7 @@ and writes its secret to DIR/` + server.AdminSecretFile + `.`,
 A node that listens on a network refuses all clients, unless it runs with
 --insecure-allow-plaintext. To let them in again, run fencekv access enable.`
 		cmd.Use, cmd.Short, cmd.Long = "disable --data DIR", "Switch access control off", "Switch access control off.\n\n"+effect
+		cmd.Example = "  fencekv access disable --data /var/lib/fencekv"
 		done = "Access control is off.\n" + effect + "\n"
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

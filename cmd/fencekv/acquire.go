@@ -77,11 +77,11 @@ func acquireCommand(a *app) *cobra.Command {
 		Long: `Take the lock of a key, or of all keys under a prefix that ends in a slash.
 Renew and release it with the lease ID that is printed. To run a command under
 a lock, use fencekv lock, which does both.`,
-		Example: `  # Take a lock for 5 seconds, and write with the token that it prints.
-  fencekv acquire jobs/report --ttl 5s
+		Example: `  # Take a lock for 30 seconds, and write with the token that it prints.
+  fencekv acquire jobs/report --ttl 30s
   fencekv put jobs/report draft --fence-token TOKEN
 
-  # Take the lock over. A late write with the first token is now refused.
+  # Take it over when the lease ends. The first token is now refused.
   fencekv acquire jobs/report --wait 1m
   fencekv put jobs/report late --fence-token TOKEN
   fencekv decisions`,

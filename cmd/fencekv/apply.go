@@ -35,8 +35,9 @@ All changes are one transaction, so readers see all of them or none. It can
 have 4,000 changes and 4 MiB. If the store would refuse the changes, apply says
 why and writes nothing. Otherwise it takes the lock of the prefix, or uses the
 token you give.`,
+		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: fileAt(0),
+		ValidArgsFunction: byPosition(completeFiles, completeKeys(a)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.apply(cmd, args, &f) },
 	}
 	f.define(cmd)

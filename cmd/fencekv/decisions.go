@@ -39,6 +39,7 @@ func decisionsCommand(a *app) *cobra.Command {
 the facts that decided. Times are in UTC.
 
 With --follow, the newest comes last, and new entries appear as they happen.`,
+		Example:           "  fencekv decisions --resource jobs/report",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

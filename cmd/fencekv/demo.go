@@ -43,7 +43,8 @@ writes.
 If you name no cluster and none runs on this machine, the demo starts a
 temporary one. It uses one key under demo/ and deletes it at the end. The exit
 code is 1 if the store accepts the late write.`,
-		Args: cobra.NoArgs,
+		Example: "  fencekv demo",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			named := cmd.Flag("addr").Changed || a.env(envAddr) != "" || !slices.Equal(a.flags.endpoints, []string{defaultAddr})
 			d := &demo{

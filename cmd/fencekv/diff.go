@@ -33,7 +33,7 @@ If the store would refuse the changes, diff says why and ends with exit code 1,
 also with --exit-code.`,
 		Example:           "  fencekv diff web.yaml app/web/ --prune\n  fencekv diff app/web/limits@v3 app/web/limits@v5",
 		Args:              cobra.RangeArgs(1, 2),
-		ValidArgsFunction: fileAt(0),
+		ValidArgsFunction: byPosition(orFiles(completeKeys(a)), completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.caller()
 			if err != nil {

@@ -30,6 +30,7 @@ The checks are quorum, disk-latency, disk-space, size, clock, lag, certificates,
 backups, versions and protection. A check that could not be made does not pass.
 
 Exit codes: 0 all checks pass, 2 a check fails, 8 there are only warnings.`,
+		Example:           "  fencekv doctor",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -70,7 +71,8 @@ status, readiness and metrics. You need the right "metrics".
 
 The bundle has no keys, values or credentials. It does have the names and
 addresses of the nodes. FILE is fencekv-debug-TIME.tar.gz by default.`,
-		Args: cobra.MaximumNArgs(1),
+		Example: "  fencekv debug",
+		Args:    cobra.MaximumNArgs(1),
 	}
 	data := cmd.Flags().String("data", "", surveyDataUsage)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -68,6 +68,14 @@ func addHelp(root *cobra.Command) {
 		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "Exit codes:\n" + exitCodes},
 	)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), helpText(cmd)) })
+	root.InitDefaultHelpCmd()
+	subcommand(root, "help").Args = func(_ *cobra.Command, args []string) error {
+		cmd, rest, err := root.Find(args)
+		if err != nil || !cmd.HasSubCommands() {
+			return err
+		}
+		return checkSubcommand(cmd, rest)
+	}
 }
 
 // walk visits a command and all commands below it, except for hidden ones and help topics.

@@ -22,8 +22,9 @@ func historyCommand(a *app) *cobra.Command {
 		Long: `List the versions of a key that the store still has, the newest first. Compare
 one with the current value with fencekv diff KEY@v1, and go back to it with
 fencekv rollback KEY v1.`,
+		Example:           "  fencekv history app/web/rps",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.showEntry(cmd, args[0], consistency(stale), func(e wire.Entry) sheet { return historySheet(e, revisions) })
 		},

@@ -30,8 +30,9 @@ func locksListCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "ls [PREFIX]",
 		Short:             "List the locks that are held",
+		Example:           "  fencekv locks ls jobs/",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := consistency(stale)
 			if len(args) == 1 {
@@ -86,8 +87,9 @@ func locksShowCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "show NAME",
 		Short:             "Show a lock: holder, tokens issued and enforced, waiters, refusals",
+		Example:           "  fencekv locks show jobs/report",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := client.Call{Method: http.MethodGet, Path: wire.RouteLocks + "/" + wire.KeyPath(args[0]), Query: consistency(stale)}
 			var d wire.LockDetail
@@ -143,8 +145,9 @@ func locksTouchCommand(a *app) *cobra.Command {
 		Long: `Refuse older tokens from now on, without writing a value. This is for locks
 taken with --fence=write, where older tokens work until the new holder's first
 write.`,
+		Example:           "  fencekv locks touch jobs/report --fence-token TOKEN",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.askFenced(cmd, http.MethodPost, wire.RouteTouch+wire.KeyPath(args[0]), new(wire.Changed))
 		},
@@ -158,8 +161,9 @@ func locksReportCommand(a *app) *cobra.Command {
 		Short: "Report that another store enforces --fence-token",
 		Long: `Report that another store, called POINT, enforces --fence-token for the lock
 NAME. fencekv locks show NAME lists what each store has reported.`,
+		Example:           "  fencekv locks report jobs/report postgres --fence-token TOKEN",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := wire.RoutePoints + wire.KeyPath(args[0]) + "/" + url.PathEscape(args[1])
 			return a.askFenced(cmd, http.MethodPut, path, new(wire.Written))
@@ -184,8 +188,9 @@ func locksChangeCommand(a *app, verb, route, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               verb + " NAME",
 		Short:             short,
+		Example:           "  fencekv locks " + verb + " jobs/report",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := client.Call{Method: http.MethodPost, Path: route + wire.KeyPath(args[0]), Header: http.Header{}, WithRequestID: true}
 			if reason != "" {

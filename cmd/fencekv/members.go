@@ -22,6 +22,7 @@ func membersCommand(a *app) *cobra.Command {
 	list := &cobra.Command{
 		Use:               "ls",
 		Short:             "List the members",
+		Example:           "  fencekv members ls",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -34,6 +35,7 @@ func membersCommand(a *app) *cobra.Command {
 		Long: `Add the node at URL to the cluster. It must be running and belong to no cluster
 yet. It gets a vote once it has caught up. A node started with serve --join
 does this itself.`,
+		Example:           "  fencekv members join https://10.0.0.4:8700",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -43,8 +45,9 @@ does this itself.`,
 	remove := &cobra.Command{
 		Use:               "remove NAME",
 		Short:             "Remove a node from the cluster, which ends its process",
+		Example:           "  fencekv members remove n3",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeMembers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := confirmRemoval(cmd.Context(), a, args[0]); err != nil {
 				return err
@@ -55,8 +58,9 @@ does this itself.`,
 	transfer := &cobra.Command{
 		Use:               "transfer [NAME]",
 		Short:             "Make another node the leader",
+		Example:           "  fencekv members transfer n2",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeMembers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var t wire.Transfer
 			if len(args) == 1 {

@@ -34,8 +34,11 @@ A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
 any, put takes the key's lock for the duration of the write, or refuses with
 --no-lock.`,
+		Example: `  fencekv put app/web/rps 100
+  fencekv put app/web/limits @limits.json --reason 'more traffic'
+  fencekv put jobs/report done --fence-token TOKEN  # acquire prints the token`,
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: fileAt(1),
+		ValidArgsFunction: byPosition(completeKeys(a), completeFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			data, curl, err := a.value(args[1])
 			if err != nil {
@@ -59,16 +62,6 @@ any, put takes the key's lock for the duration of the write, or refuses with
 	cmd.Flags().BoolVar(&ifAbsent, "if-absent", false, "write only if the key does not exist")
 	cmd.MarkFlagsMutuallyExclusive("if-absent", "if-revision")
 	return cmd
-}
-
-// fileAt completes file names for one argument, counted from 0, and nothing for the others.
-func fileAt(place int) cobra.CompletionFunc {
-	return func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) == place {
-			return nil, cobra.ShellCompDirectiveDefault
-		}
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
 }
 
 // value reads the value argument: - stands for standard input, @FILE for the contents of a file,

@@ -23,8 +23,9 @@ delete. So a second rollback undoes the first.
 
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.`,
+		Example:           "  fencekv rollback app/web/rps",
 		Args:              cobra.RangeArgs(1, 2),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, version := cutVersion(args[0])
 			if len(args) == 2 {

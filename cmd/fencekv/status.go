@@ -24,6 +24,7 @@ enough to find all members, even without a quorum. The command fails if a node
 does not answer. With -o json there is a line for each node that does.
 
 With access control, you need the right "metrics" to see most of it.`,
+		Example:           "  fencekv status",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -55,6 +55,16 @@ func TestRelease(t *testing.T) {
 		}
 	})
 
+	t.Run("man pages and completions", func(t *testing.T) {
+		machine.NeedTools(t, "dpkg-deb")
+		installed := t.TempDir()
+		machine.Run(t, "dpkg-deb", "--extract", files+".deb", installed)
+		for _, share := range []string{unpacked + "/share/", installed + "/usr/share/"} {
+			machine.Run(t, "zgrep", "fencekv release NAME LEASE", share+"man/man1/fencekv-release.1.gz")
+			machine.Run(t, "grep", "__complete", share+"bash-completion/completions/fencekv")
+		}
+	})
+
 	t.Run("static", func(t *testing.T) {
 		file, err := elf.Open(binary)
 		if err != nil {
