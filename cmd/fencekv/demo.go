@@ -46,7 +46,7 @@ code is 1 if the store accepts the late write.`,
 		Example: "  fencekv demo",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			named := cmd.Flag("addr").Changed || a.env(envAddr) != "" || !slices.Equal(a.flags.endpoints, []string{defaultAddr})
+			named := cmd.Flag("addr").Changed || a.env(envAddr) != "" // a context sets the variable, too
 			d := &demo{
 				app: a, key: "demo/report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !defaultNodeListens(),
 				story: story{out: a.stdout, screen: a.screenOf(a.stdout), began: time.Now()},
