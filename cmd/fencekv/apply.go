@@ -219,7 +219,7 @@ func (a *app) explainFailure(err error, changes []tree.Change) error {
 	}
 	if refused && valueRefusals[problem.Code] && problem.FailedOp != nil && int(*problem.FailedOp) < len(changes) {
 		if at := changes[*problem.FailedOp].Want.Position; at != "" {
-			fmt.Fprintf(a.stderr, "%s:\n", at)
+			fmt.Fprintf(a.stderr, "%s:\n", printable(at))
 		}
 	}
 	return asRefusal(err)

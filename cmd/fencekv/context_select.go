@@ -18,6 +18,8 @@ const (
 	// envContextAddr tells a child process that the credentials in its environment come from a
 	// context, and are only for these addresses.
 	envContextAddr = "FENCEKV_CONTEXT_ADDR"
+	// envContextAgreed tells a child process for which production context its parent has asked.
+	envContextAgreed = "FENCEKV_CONTEXT_AGREED"
 )
 
 // impact is what a command does to the cluster at --addr.
@@ -91,8 +93,9 @@ func selectContext(a *app, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if c.Production && a.env(envContextAddr) != c.Addr { // otherwise the parent has asked
+	if c.Production && (a.env(envContextAgreed) != name || a.env(envContextAddr) != c.Addr) {
 		a.flags.production = name
+		a.environ = append(slices.Clip(a.environ), envContextAgreed+"="+name)
 	}
 	if outer := a.env(envAddr); outer != "" && outer != c.Addr {
 		unsetVariables(a, envFenceToken, envLock) // they belong to another cluster

@@ -100,10 +100,31 @@ func valueText(data []byte) string {
 // indentJSON spreads one line of JSON over several. It returns other values as they are.
 func indentJSON(value, contentType string) string {
 	var b bytes.Buffer
-	if contentType != wire.TypeJSON || strings.Contains(strings.TrimSpace(value), "\n") || json.Indent(&b, []byte(value), "", "  ") != nil {
+	if contentType != wire.TypeJSON || strings.Contains(strings.TrimSpace(value), "\n") ||
+		!json.Valid([]byte(value)) || isDeepJSON(value) || json.Indent(&b, []byte(value), "", "  ") != nil {
 		return value
 	}
 	return b.String()
+}
+
+// isDeepJSON reports whether value is nested too deeply to indent. Kilobytes could become gigabytes.
+func isDeepJSON(value string) bool {
+	const maxDepth = 16
+	decoder := json.NewDecoder(strings.NewReader(value))
+	decoder.UseNumber() // otherwise a huge number would end the search
+	for depth := 0; depth <= maxDepth; {
+		token, err := decoder.Token()
+		if err != nil {
+			return false
+		}
+		switch token {
+		case json.Delim('['), json.Delim('{'):
+			depth++
+		case json.Delim(']'), json.Delim('}'):
+			depth--
+		}
+	}
+	return true
 }
 
 // printableLine quotes a line that has control characters other than tabs, or space at its end.

@@ -21,15 +21,27 @@ type explanation struct {
 }
 
 func (e explanation) render(on screen) string {
-	text := on.paint(red, on.wrap("fencekv: "+e.wrong)) + "\n"
+	text := on.paint(red, on.wrap("fencekv: "+printableLines(e.wrong))) + "\n"
 	if e.advice != "" {
-		text += on.wrap(e.advice) + "\n"
+		text += on.wrap(printableLines(e.advice)) + "\n"
 	}
 	var facts sheet
 	for _, fact := range e.facts {
 		facts.rows = append(facts.rows, []string{"  " + fact[0], fact[1]})
 	}
 	return text + facts.render(on)
+}
+
+// printableLines quotes the lines that could send commands to the terminal. An error can contain the
+// name of a file that somebody else chose.
+func printableLines(text string) string {
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		if spaced := strings.ReplaceAll(line, "\t", " "); printable(spaced) != spaced {
+			lines[i] = printable(line)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // explain prints why the program fails and returns its exit code.

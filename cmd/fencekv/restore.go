@@ -55,6 +55,10 @@ those of the backup. End those that were revoked after the backup again.`,
 }
 
 func (a *app) restore(cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, id string) error {
+	checked, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
 	if err := verifyFile(a.progress, path); err != nil {
 		return err
 	}
@@ -77,7 +81,7 @@ func (a *app) restore(cmd *cobra.Command, path string, dryRun, access bool, minE
 	c.bodyArg = "@" + path
 	op := client.Call{
 		Method: http.MethodPost, Path: wire.RouteRestore, Query: query, Header: h, Wait: transferLimit,
-		WithRequestID: true, RequestID: id, GetBody: func() (io.ReadCloser, int64, error) { return openFile(path) },
+		WithRequestID: true, RequestID: id, GetBody: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) },
 	}
 	if !dryRun {
 		if err := confirmRestore(cmd.Context(), a, c, op); err != nil {
@@ -118,13 +122,17 @@ func confirmRestore(ctx context.Context, a *app, c *caller, op client.Call) erro
 	return confirm(ctx, a, effect, "Restore the backup?")
 }
 
-// openFile opens a file and returns its size.
-func openFile(path string) (io.ReadCloser, int64, error) {
+// openUnchanged opens a file and returns its size, unless it is no longer the one that was checked.
+// A backup job may replace it while the user reads the question.
+func openUnchanged(path string, checked os.FileInfo) (io.ReadCloser, int64, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, 0, err
 	}
 	info, err := f.Stat()
+	if err == nil && (!os.SameFile(info, checked) || info.Size() != checked.Size() || !info.ModTime().Equal(checked.ModTime())) {
+		err = fmt.Errorf("%s has changed since it was checked\nMake sure that it is the right backup, and run the command again.", path)
+	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -39,13 +40,24 @@ refused if somebody else writes the key at the same time.`,
 				return err
 			}
 			defer a.progress.show("rolling back " + key)()
+			if key != args[0] {
+				if _, err := c.History(cmd.Context(), args[0]); err == nil {
+					return fmt.Errorf("%s is a key, and could also mean a version of %s\nGive the key and the version as two arguments", printable(args[0]), printable(key))
+				}
+			}
 			h, err := c.History(cmd.Context(), key)
 			if err != nil {
 				return asRefusal(err)
 			}
+			wrote := rewindHistory(h, f.requestID)
 			to, err := rollbackTarget(h, version)
-			if err != nil {
+			switch {
+			case err != nil && wrote != 0:
+				return fmt.Errorf("this request has already written v%d of %s\nTo see it, use fencekv history", wrote, printable(key))
+			case err != nil:
 				return err
+			case wrote == 0 && version == "" && cmd.Flag("request-base").Changed && h.Revision > f.requestBase:
+				return fmt.Errorf("%s was written after the first try, so this would undo another write\nCheck fencekv history, and name the version that you want", printable(key))
 			}
 			e, err := c.Get(cmd.Context(), key, client.AsOf(to.Revision))
 			if err != nil {
@@ -72,6 +84,21 @@ refused if somebody else writes the key at the same time.`,
 	}
 	f.define(cmd)
 	return cmd
+}
+
+// rewindHistory sets e back to what the first try of a request saw, so that a repeat sends the same
+// write. It returns the version that the request wrote, or 0 if there is none.
+func rewindHistory(e *wire.Entry, requestID string) uint64 {
+	all := append([]wire.ValueMeta{e.ValueMeta}, e.History...)
+	i := slices.IndexFunc(all, func(v wire.ValueMeta) bool { return v.RequestID == requestID })
+	if requestID == "" || i < 0 {
+		return 0
+	}
+	e.ValueMeta, e.History = wire.ValueMeta{}, nil
+	if older := all[i+1:]; len(older) > 0 {
+		e.ValueMeta, e.History = older[0], older[1:]
+	}
+	return all[i].Version
 }
 
 // rollbackTarget returns the named version of a key, or the previous one if version is empty.
