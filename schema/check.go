@@ -56,7 +56,7 @@ func (e *Error) Error() string {
 
 // Violation is a rule that a value breaks. At and Rule are JSON pointers (RFC 6901).
 type Violation struct {
-	At      string // place in the value
+	At      string // place in the value, shortened if it is very long
 	Rule    string // place in the schema
 	Message string // such as "is above the maximum of 1000"
 }
@@ -183,7 +183,7 @@ func violations(all []Violation, e *jsonschema.ValidationError) []Violation {
 	}
 	if len(e.Causes) == 0 || isChoice(e.ErrorKind) {
 		_, rule, _ := strings.Cut(e.SchemaURL, "#")
-		return append(all, Violation{At: pointer(e.InstanceLocation), Rule: rule + pointer(e.ErrorKind.KeywordPath()), Message: message(e.ErrorKind)})
+		return append(all, Violation{At: shorten(pointer(e.InstanceLocation)), Rule: rule + pointer(e.ErrorKind.KeywordPath()), Message: message(e.ErrorKind)})
 	}
 	for _, cause := range e.Causes {
 		all = violations(all, cause)

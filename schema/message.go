@@ -20,6 +20,11 @@ func message(broken jsonschema.ErrorKind) string {
 	if text == "" {
 		text = shapeMessage(broken)
 	}
+	return shorten(text)
+}
+
+// shorten keeps a refusal small, whatever is in the schema or the names of fields.
+func shorten(text string) string {
 	if len(text) > maxMessageBytes {
 		text = strings.ToValidUTF8(text[:maxMessageBytes], "") + " …"
 	}

@@ -40,6 +40,7 @@ func TestMessages(t *testing.T) {
 		{`"uniqueItems":true`, `[4711,4711]`, "k has the same item twice"},
 		{`"anyOf":[{"const":1},{"const":2}]`, `4711`, "k matches none of the alternatives"},
 		{`"oneOf":[{},{}]`, `4711`, "k must match exactly one of the alternatives"},
+		{`"additionalProperties":{"const":1}`, `{"` + strings.Repeat("a", 999) + `":2}`, "k/" + strings.Repeat("a", 199) + " … must be 1"},
 		{`"not":{}`, `4711`, "k is not allowed"},
 	} {
 		state := stateWith(t, map[string]string{"k": "{" + test.rules + "}"})
