@@ -84,7 +84,7 @@ a lock, use fencekv lock, which does both.`,
   # Take it over when the lease ends. The first token is now refused.
   fencekv acquire jobs/report --wait 1m
   fencekv put jobs/report late --fence-token TOKEN
-  fencekv decisions`,
+  fencekv decisions --late`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: byPosition(completeLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {

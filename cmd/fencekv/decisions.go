@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -36,10 +37,11 @@ func decisionsCommand(a *app) *cobra.Command {
 		Use:   "decisions",
 		Short: "Show refused writes and what happened to locks",
 		Long: `Show refused writes and what happened to locks, the newest first. Each entry has
-the facts that decided. Times are in UTC.
+the facts that decided. Times are in UTC. A late write shows the holder of its
+token, as long as the grant is on record.
 
 With --follow, the newest comes last, and new entries appear as they happen.`,
-		Example:           "  fencekv decisions --resource jobs/report",
+		Example:           "  fencekv decisions --late\n  fencekv decisions --resource jobs/report",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -110,6 +112,9 @@ func listDecisions(ctx context.Context, a *app, query url.Values) error {
 		return err
 	}
 	page, err := fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	if a.flags.output != asJSON {
+		nameLateHolders(ctx, c, page.Decisions)
+	}
 	switch screen := a.screenOf(a.stdout); {
 	case err != nil:
 		return err
@@ -158,13 +163,13 @@ func decisionText(d wire.Decision, s screen) string {
 func decisionFacts(d wire.Decision) (facts []string) {
 	fence := mark(d.MaxToken != d.Token, number(d.MaxToken))
 	if e := d.EnforcedBy; fence != "" && e != nil {
-		fence += " (" + e.Cause + mark(e.Holder != "", ", "+e.Holder) + ")"
+		fence += " (" + cmp.Or(whyLate(d), e.Cause+mark(e.Holder != "", ", "+e.Holder)) + ")"
 	}
 	for _, fact := range [][2]string{
 		{"key", d.Key},
 		{"token", number(d.Token)},
-		{"max token", fence},
 		{"holder", d.Holder},
+		{"max token", fence},
 		{"by", mark(d.Author != wire.Anonymous, d.Author)},
 		{"request", d.RequestID},
 		{"reason:", d.Reason},
@@ -184,10 +189,17 @@ func decisionsSheet(d wire.Decisions) sheet {
 	if said {
 		s.head = append(s.head, "author", "reason")
 	}
+	late := slices.ContainsFunc(d.Decisions, func(e wire.Decision) bool { return whyLate(e) != "" })
+	if late {
+		s.head = append(s.head, "why late")
+	}
 	for _, e := range d.Decisions {
 		row := []string{number(e.Seq), e.At, e.Op, string(e.Code), strings.TrimSpace(e.Resource + " " + strings.Join(e.Names, " ")), number(e.Token), number(e.MaxToken), e.Holder, e.RequestID}
 		if said {
 			row = append(row, e.Author, e.Reason)
+		}
+		if late {
+			row = append(row, whyLate(e))
 		}
 		s.rows = append(s.rows, row)
 	}

@@ -35,6 +35,9 @@ func followDecisions(ctx context.Context, a *app, query url.Values) error {
 	query.Del("since") // it would hide what happens during a long outage
 	query.Set("limit", strconv.Itoa(wire.MaxPage))
 	for err == nil {
+		if a.flags.output != asJSON {
+			nameLateHolders(ctx, c, page.Decisions)
+		}
 		if err = printFollowed(a, page); err == nil {
 			page, err = awaitDecisions(ctx, a, c, query, page.Newest)
 		}

@@ -80,7 +80,7 @@ func announceDev(c *local.Cluster, dir string, temporary bool, took time.Duratio
 	fmt.Fprint(stdout, "  tokens and revisions begin at 1; those of fencekv serve have 14 digits\n\ntry:\n\n")
 	fmt.Fprintf(stdout, "  curl -i -X PUT %s/v1/kv/hello -d world\n", first)
 	fmt.Fprintf(stdout, "  curl -s %s/v1/kv/hello\n", c.Nodes[len(c.Nodes)-1].Endpoint())
-	fmt.Fprintf(stdout, "  fencekv demo --addr %s\n\nCtrl-C stops all.\n", strings.Join(c.Endpoints(), ","))
+	fmt.Fprintf(stdout, "  export FENCEKV_ADDR=%s\n  fencekv demo\n\nCtrl-C stops all.\n", strings.ReplaceAll(strings.Join(c.Endpoints(), ","), "http://", ""))
 }
 
 // keepUp restarts a node two seconds after its process has ended.

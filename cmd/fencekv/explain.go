@@ -201,6 +201,9 @@ func problemFacts(p *wire.Problem) [][]string {
 		{"holder", p.Holder},
 		{"remaining", duration(p.RemainingMs)},
 	}
+	if p.Code == wire.CodeStaleOwner && p.EnforcedBy != nil { // the detail has the other facts
+		rows = [][]string{{"enforced at", p.EnforcedBy.At}}
+	}
 	if p.Applied != nil {
 		rows = append(rows, []string{"applied before", appliedAt(p.Applied)})
 	}

@@ -76,6 +76,8 @@ func TestUsageErrors(t *testing.T) {
 	for line, want := range map[string]string{
 		"release a":           "release needs the lease ID: fencekv release NAME LEASE",
 		"release":             "release needs the name of the lock: fencekv release NAME LEASE",
+		"release a --force":   "fencekv locks revoke NAME",
+		"unlock a":            "locks revoke",
 		"put a":               "put needs the value:",
 		"members rm":          "members remove needs the name of the node:",
 		"render --prefix a/":  "render needs a template:",

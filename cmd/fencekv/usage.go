@@ -26,7 +26,7 @@ var argumentNames = map[string]string{
 var foreignCommands = map[string]string{
 	"kv": "get, put, delete or list", "read": "get", "cat": "get", "write": "put", "import": "apply",
 	"log": "history", "revert": "rollback", "undo": "rollback", "describe": "get KEY --meta",
-	"lease": "acquire, renew or release", "session": "acquire, renew or release", "unlock": "release", "elect": "lock",
+	"lease": "acquire, renew or release", "session": "acquire, renew or release", "unlock": "release or locks revoke", "elect": "lock",
 	"snapshot": "backup or restore", "endpoint": "status", "info": "status", "health": "doctor", "alarm": "doctor",
 	"operator": "members", "move-leader": "members transfer", "members add": "members join",
 	"user": "access", "role": "access", "auth": "access", "acl": "access", "policy": "access",
@@ -45,6 +45,7 @@ var foreignFlags = map[string]string{
 	"list prefix":          "Leave it out. The argument is always a prefix.",
 	"watch prefix":         "Leave it out. The argument is always a prefix.",
 	"delete prefix":        "It deletes one key. For many keys, see --prune in: fencekv apply --help",
+	"release force":        "To free a lock without its lease ID, run: fencekv locks revoke NAME",
 	"apply f":              "Give the file as an argument: fencekv apply FILE PREFIX/",
 }
 

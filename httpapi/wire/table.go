@@ -94,7 +94,7 @@ var codes = []CodeInfo{
 	{
 		CodeStaleOwner, 409, ExitStaleOwner, "Stale owner",
 		"Somebody else got the lock after the caller, and the caller's token is too old now. `enforcedBy` says who and when. The write was refused. Stop the old work. Acquire the lock again, and read before writing.",
-		"Stop this work, take the lock again, and read first. Evidence: fencekv decisions",
+		"Stop, take the lock again, and read first. Evidence: fencekv decisions --late",
 	},
 	{
 		CodeTokenRetired, 409, ExitStaleOwner, "Token retired",
@@ -169,7 +169,7 @@ var codes = []CodeInfo{
 	{
 		CodeLockHeld, 423, ExitLockHeld, "Lock held",
 		"Somebody holds this lock or one that overlaps it, or is waiting for it. `holder` says who, and `remainingMs` for how long at most. No lock was granted. Try again later, or wait longer with waitMs.",
-		"Try again later, or wait longer with --wait.",
+		"Wait longer with --wait. If the holder is stuck, use fencekv locks revoke.",
 	},
 	{
 		CodeTokenRequired, 428, ExitStaleOwner, "Token required",
