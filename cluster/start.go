@@ -14,6 +14,9 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 )
 
+// ErrDirInUse means that another process has locked the data directory.
+var ErrDirInUse = storage.ErrInUse
+
 const (
 	dialLimit = 2 * time.Second  // to connect to another node
 	callLimit = 10 * time.Second // for one of Raft's calls to make progress

@@ -15,6 +15,9 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
+// ErrInUse means that another process has locked the data directory.
+var ErrInUse = errors.New("data directory in use by another process")
+
 const (
 	boltLogBucket    = "logs" // raft-boltdb's, with the entries by index, big endian
 	boltStableBucket = "conf" // raft-boltdb's, with the pairs of the stable store
@@ -74,7 +77,7 @@ func boltOptions(readOnly bool) *bbolt.Options {
 func explainBoltOpen(path string, err error) error {
 	switch {
 	case errors.Is(err, berrors.ErrTimeout):
-		return fmt.Errorf("data directory in use by another process: lock %s: %w", path, err)
+		return fmt.Errorf("%w: lock %s: %w", ErrInUse, path, err)
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
 		return fmt.Errorf("open %s: %w: %w; %s", path, ErrDamaged, err, RejoinAdvice)
 	}

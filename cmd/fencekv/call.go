@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -77,6 +80,23 @@ func (a *app) ask(cmd *cobra.Command, op client.Call, body any, view func() shee
 		return err
 	}
 	return a.show(answered.Body, body, view)
+}
+
+// answerTo sends op and decodes its JSON answer.
+func answerTo[T any](ctx context.Context, c *caller, op client.Call) (body T, err error) {
+	answered, err := c.do(ctx, op)
+	if err != nil {
+		return body, err
+	}
+	if err := json.Unmarshal(answered.Body, &body); err != nil {
+		return body, fmt.Errorf("read answer: %w", err)
+	}
+	return body, nil
+}
+
+// fetch is answerTo for a GET.
+func fetch[T any](ctx context.Context, c *caller, path string, query url.Values) (T, error) {
+	return answerTo[T](ctx, c, client.Call{Method: http.MethodGet, Path: path, Query: query})
 }
 
 // askChange is ask for operations that answer with a wire.Changed.

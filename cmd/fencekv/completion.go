@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"io"
-	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -15,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -171,8 +168,6 @@ func oneLevel(prefix string, page func(url.Values) (names []string, next string)
 
 // getOrEmpty returns the answer to a GET, or an empty one after any error.
 func getOrEmpty[T any](ctx context.Context, c *caller, path string, query url.Values) (body T) {
-	if answer, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: path, Query: query}); err == nil {
-		_ = json.Unmarshal(answer.Body, &body)
-	}
+	body, _ = fetch[T](ctx, c, path, query)
 	return body
 }

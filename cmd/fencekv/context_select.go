@@ -129,13 +129,18 @@ func unsetVariables(a *app, names ...string) {
 
 // guardProduction asks before a command writes to a production context.
 func guardProduction(a *app, cmd *cobra.Command) error {
-	dry := cmd.Flag("dry-run")
-	if a.flags.production == "" || a.flags.yes || impactOf(cmd) == impactRead || dry != nil && dry.Value.String() == "true" {
+	if a.flags.production == "" || a.flags.yes || impactOf(cmd) == impactRead || isOn(cmd, "dry-run") {
 		return nil
 	}
 	fmt.Fprintln(a.stderr, a.screenOf(a.stderr).paint(yellow, printable(a.flags.production)+" is a production context."))
-	if impactOf(cmd) == impactDestroy {
-		return nil // one question is enough
+	if impactOf(cmd) == impactDestroy || isOn(cmd, "prune") {
+		return nil // the command asks by itself
 	}
 	return confirm(cmd.Context(), a, "", "Run "+cmd.CommandPath()+" there?")
+}
+
+// isOn reports whether a command has this boolean flag, and it is true.
+func isOn(cmd *cobra.Command, flag string) bool {
+	on, err := cmd.Flags().GetBool(flag)
+	return err == nil && on
 }

@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -41,7 +38,7 @@ the facts that decided. Times are in UTC. A late write shows the holder of its
 token, as long as the grant is on record.
 
 With --follow, the newest comes last, and new entries appear as they happen.`,
-		Example:           "  fencekv decisions --late\n  fencekv decisions --resource jobs/report",
+		Example:           "  fencekv decisions --late --since 10m\n  fencekv decisions --resource jobs/report --follow",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -92,18 +89,6 @@ func (f decisionFlags) query() url.Values {
 		}
 	}
 	return query
-}
-
-// fetch reads a JSON answer.
-func fetch[T any](ctx context.Context, c *caller, path string, query url.Values) (body T, err error) {
-	answered, err := c.do(ctx, client.Call{Method: http.MethodGet, Path: path, Query: query})
-	if err != nil {
-		return body, err
-	}
-	if err := json.Unmarshal(answered.Body, &body); err != nil {
-		return body, fmt.Errorf("read answer: %w", err)
-	}
-	return body, nil
 }
 
 func listDecisions(ctx context.Context, a *app, query url.Values) error {

@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
@@ -16,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
@@ -146,7 +143,7 @@ func (d *demo) lockAsA(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.call(ctx, op, &d.leaseA); err != nil {
+	if d.leaseA, err = answerTo[wire.Granted](ctx, d.store, op); err != nil {
 		return err
 	}
 	d.story.tell(green, "Worker A takes the lock", "%s, token %d, lease of %s", d.key, d.leaseA.Token, demoLease)
@@ -210,9 +207,9 @@ func (d *demo) readReport(ctx context.Context) error {
 }
 
 func (d *demo) findRefusal(ctx context.Context) error {
-	var found wire.Decisions
 	query := url.Values{"resource": {d.key}, "code": {string(wire.CodeStaleOwner)}}
-	if err := d.call(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteDecisions, Query: query}, &found); err != nil {
+	found, err := fetch[wire.Decisions](ctx, d.store, wire.RouteDecisions, query)
+	if err != nil {
 		return fmt.Errorf("read the decisions: %w", err)
 	}
 	if len(found.Decisions) == 0 || found.Decisions[0].EnforcedBy == nil {
@@ -253,14 +250,6 @@ func (d *demo) deleteAndRelease(ctx context.Context) error {
 	return err
 }
 
-func (d *demo) call(ctx context.Context, op client.Call, answer any) error {
-	answered, err := d.store.do(ctx, op)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(answered.Body, answer)
-}
-
 // story prints each step as it happens.
 type story struct {
 	out    io.Writer
@@ -276,11 +265,9 @@ func (s story) tell(c colour, step, evidence string, args ...any) {
 		mark = "✗ "
 	}
 	when := fmt.Sprintf("%5.1fs", time.Since(s.began).Seconds())
-	fmt.Fprintf(s.out, "%s %s\n", s.screen.paint(faint, when), s.screen.paint(c, mark+step))
+	fmt.Fprintf(s.out, "%s %s\n", s.screen.paint(faint, when), s.screen.paint(c, mark+s.screen.wrapAt(textWidth(when+" "+mark), step)))
 	for fact := range strings.SplitSeq(fmt.Sprintf(evidence, args...), "\n") {
-		for line := range strings.SplitSeq(text.WrapSoft(printable(fact), 80-len(indent)), "\n") {
-			fmt.Fprintln(s.out, indent+strings.TrimRight(line, " "))
-		}
+		fmt.Fprintln(s.out, s.screen.wrap(indent+printable(fact)))
 	}
 }
 

@@ -16,11 +16,12 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
-// describeError explains an error that is no node's answer. An error of several lines has its own advice.
+// describeError explains an error that does not come from a node. An error of several lines has its own advice.
 func describeError(f *globalFlags, err error) explanation {
 	wrong, advice, complete := strings.Cut(strings.TrimPrefix(err.Error(), "client: "), "\n")
 	if complete {
@@ -34,7 +35,18 @@ func describeError(f *globalFlags, err error) explanation {
 		wrong = strings.Replace(wrong, e.Error(), fmt.Sprintf("%s: %v", e.Path, e.Err), 1)
 	}
 	_, advice = tlsTrouble(f, err)
-	return explanation{wrong: wrong, advice: cmp.Or(advice, localAdvice(f, err))}
+	return explanation{wrong: wrong, advice: cmp.Or(advice, startAdvice(err), localAdvice(f, err))}
+}
+
+// startAdvice says what to do if a node cannot get its address or directory. Otherwise it returns "".
+func startAdvice(err error) string {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return "Stop the program that uses this port, or choose another port."
+	case errors.Is(err, cluster.ErrDirInUse):
+		return "Stop the node that uses this directory, or check --data. Delete no file."
+	}
+	return ""
 }
 
 func localAdvice(f *globalFlags, err error) string {
@@ -51,7 +63,6 @@ func localAdvice(f *globalFlags, err error) string {
 		{syscall.EISDIR, "Give the path of a file."},
 		{syscall.ENOSPC, "Free some space, or write to another disk."},
 		{syscall.EROFS, "Write to another disk."},
-		{syscall.EADDRINUSE, "Stop the program that uses this port, or choose another port."},
 		{snapshot.ErrNotSnapshot, "Give a file that fencekv backup has written."},
 		{snapshot.ErrNewer, "Use a newer build of fencekv."},
 	} {

@@ -5,6 +5,8 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -30,6 +32,33 @@ func TestEveryCodeIsExplained(t *testing.T) {
 				t.Errorf("%s: there is no command %q", info.Code, named[0])
 			}
 		}
+	}
+}
+
+// If this fails, a node's advice is buried in the first line, and a vaguer one follows it.
+func TestAdviceOfNodesIsFound(t *testing.T) {
+	lastSentence := regexp.MustCompile(`(?:detail|Sprintf\(|invalid\().*"[^"\n]*\. ([A-Z][^"\n]*)"`)
+	statement := regexp.MustCompile(`^(The|This|It|Nothing|Otherwise)\b`)
+	files, _ := filepath.Glob("../../httpapi/*.go")
+	checked := 0
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, found := range lastSentence.FindAllStringSubmatch(string(source), -1) {
+			checked++
+			e := describeRefusal(&refusal{Problem: &wire.Problem{Code: wire.CodeForbidden, Detail: "no. " + found[1]}})
+			if e.wrong != "forbidden: no" && !statement.MatchString(found[1]) {
+				t.Errorf("%s: if %q is advice, add its verb to ownAdvice", file, found[1])
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("found no texts in httpapi")
 	}
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -41,13 +40,9 @@ func revokeLock(cmd *cobra.Command, a *app, name string, op client.Call) error {
 	if now.Issued != seen.Issued {
 		return exitWith(a, wire.ExitLockHeld, errors.New("nothing was revoked, because the lock has changed hands\nRun the command again to see who holds it now."))
 	}
-	answered, err := c.do(ctx, op)
+	done, err := answerTo[wire.Changed](ctx, c, op)
 	if err != nil {
 		return err
-	}
-	var done wire.Changed
-	if err := json.Unmarshal(answered.Body, &done); err != nil {
-		return fmt.Errorf("read answer: %w", err)
 	}
 	if done.Token > seen.Issued {
 		return exitWith(a, wire.ExitServer, fmt.Errorf("the lock changed hands at the last moment, and %s has lost it\nCheck that this worker takes the lock again.", printable(done.Holder)))

@@ -156,20 +156,17 @@ func transferLeadership(ctx context.Context, a *app, t wire.Transfer) error {
 	if err != nil {
 		return err
 	}
+	defer a.progress.show("waiting for the new leader")()
 	body, err := json.Marshal(t)
 	if err != nil {
 		return fmt.Errorf("encode request: %w", err)
 	}
-	answered, err := c.do(ctx, client.Call{
+	now, err := answerTo[wire.Cluster](ctx, c, client.Call{
 		Method: http.MethodPost, Path: wire.RouteTransfer, Header: http.Header{"Content-Type": {wire.TypeJSON}},
 		Body: body, AtMostOnce: true, Wait: 10 * time.Second,
 	})
 	if err != nil {
 		return err
-	}
-	var now wire.Cluster
-	if err := json.Unmarshal(answered.Body, &now); err != nil {
-		return fmt.Errorf("read answer: %w", err)
 	}
 	old := now.Node // only the leader answers a transfer
 	deadline := time.After(a.flags.timeout)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -107,13 +106,9 @@ func confirmRestore(ctx context.Context, a *app, c *caller, op client.Call) erro
 	if !a.flags.yes {
 		op.Query, op.RequestID = maps.Clone(op.Query), ""
 		op.Query.Set("dry-run", "true")
-		answered, err := c.do(ctx, op)
+		plan, err := answerTo[wire.Forecast](ctx, c, op)
 		if err != nil {
 			return err
-		}
-		var plan wire.Forecast
-		if err := json.Unmarshal(answered.Body, &plan); err != nil {
-			return fmt.Errorf("read answer: %w", err)
 		}
 		if r := plan.Restoration; r != nil {
 			effect += fmt.Sprintf("\nKeys: %d to add, %d to change, %d to remove. Locks held: %d.", r.Added, r.Changed, r.Removed, r.Locks)

@@ -72,7 +72,11 @@ func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) in
 	log.SetFlags(0)
 	log.SetOutput(logger.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}))
 	if err := serve(ctx, cfg, logger, queue, stdout); err != nil {
-		logger.Error("stopped", "error", err)
+		fields := []any{"error", err}
+		if advice := startAdvice(err); advice != "" {
+			fields = append(fields, "advice", advice)
+		}
+		logger.Error("stopped", fields...)
 		return wire.ExitServer
 	}
 	return wire.ExitOK

@@ -26,7 +26,7 @@ does not answer. With -o json there is a line for each node that does.
 With access control, you need the right "metrics" to see most of it.`,
 		Example:           "  fencekv status",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: cobra.NoFileCompletions,
+		ValidArgsFunction: byPosition(completeMembers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return showStatus(a, cmd, args)
 		},

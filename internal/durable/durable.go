@@ -26,6 +26,9 @@ type File struct{ temporary, path string }
 func NewFile(path string, mode os.FileMode, write func(*os.File) error) (*File, error) {
 	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
+		if e, ok := errors.AsType[*os.PathError](err); ok {
+			e.Path = path // the temporary name means nothing to the user
+		}
 		return nil, err
 	}
 	err = write(file)
