@@ -49,6 +49,11 @@ type Config struct {
 	// NewTransport to keep its timeouts. A Transport must not retry requests itself, because the
 	// client could then no longer tell whether a write took effect. Default: NewTransport(TLS).
 	Transport http.RoundTripper
+
+	// PlainHTTP sends each call as an HTTP request. Set it if a proxy must see every call. By default,
+	// all calls to a node share one connection, which is several times faster. Setting Transport
+	// implies PlainHTTP.
+	PlainHTTP bool
 }
 
 // Client talks to a cluster. Create it with New. Any number of goroutines may share it.
