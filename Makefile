@@ -8,7 +8,7 @@ export CGO_ENABLED ?= 0
 # go.mod names a version of Go without known vulnerabilities. Some installations don't download it unless told.
 export GOTOOLCHAIN ?= auto
 
-.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-growth bench-endurance clean
+.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-growth bench-endurance bench-restart clean
 
 build: ## the binary, static, in bin/
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
@@ -139,6 +139,9 @@ bench-growth: bench-build ## the cost of a write and a read as the store grows; 
 
 bench-endurance: bench-build ## an hour at the full rate; writes docs/performance.md
 	cd test/bench && ../../bin/fencekv-bench endurance -docs ../../docs -duration $(or $(DURATION),60m)
+
+bench-restart: bench-build ## memory with a million keys, and the restart after kill -9; writes docs/performance.md
+	cd test/bench && ../../bin/fencekv-bench restart -docs ../../docs $(BENCHFLAGS)
 
 clean:
 	rm -rf bin dist

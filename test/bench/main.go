@@ -6,6 +6,7 @@
 //	bench overload    what three times its capacity does to a node
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
+//	bench restart     the memory of a large store, and its restart after kill -9
 //
 // Each writes its part of docs/performance.md and its plots next to it.
 package main
@@ -46,9 +47,10 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "overload": overload, "growth": growth, "endurance": endurance,
+		"restart": restart,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, overload, growth, endurance?")
+		return errors.New("which of peers, protection, overload, growth, endurance, restart?")
 	}
 	var o options
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
@@ -60,7 +62,7 @@ func run(ctx context.Context, args []string) error {
 	f.DurationVar(&o.duration, "duration", 5*time.Second, "how long to measure one thing")
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
 	f.StringVar(&o.only, "only", "", "measure what holds this `text` in its name, and no failover")
-	f.BoolVar(&o.quick, "quick", false, "leave out the large state, and calibrate nothing")
+	f.BoolVar(&o.quick, "quick", false, "calibrate nothing")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}

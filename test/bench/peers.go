@@ -29,7 +29,6 @@ const warmup = time.Second
 type measured struct {
 	runs     map[string]map[string][]result
 	failover map[string][]time.Duration // kill -9 of the leader to the next acknowledged write
-	large    map[string]large
 	tuned    map[string]connecting
 }
 
@@ -47,7 +46,7 @@ func peers(ctx context.Context, o *options) error {
 	}
 	defer e.remove()
 	defer e.stop()
-	m := &measured{runs: map[string]map[string][]result{"fencekv": {}, "etcd": {}}, failover: map[string][]time.Duration{}, large: map[string]large{}}
+	m := &measured{runs: map[string]map[string][]result{"fencekv": {}, "etcd": {}}, failover: map[string][]time.Duration{}}
 	stores := []store{f, e}
 	for _, s := range stores {
 		if err := s.start(ctx); err != nil {
@@ -60,15 +59,6 @@ func peers(ctx context.Context, o *options) error {
 	m.tuned = e.tuned
 	if err := m.failovers(ctx, o, stores); err != nil {
 		return err
-	}
-	for _, s := range stores {
-		s.stop()
-		s.remove()
-	}
-	if !o.quick {
-		if err := m.largeStates(ctx, o); err != nil {
-			return err
-		}
 	}
 	return m.report(o)
 }

@@ -118,7 +118,7 @@ func (m *measured) elections(t *table) {
 	fmt.Fprintf(t, "In all these runs: %s.\n\n", strings.Join(parts, "; "))
 }
 
-// tail is failover and the large state.
+// tail is the failover.
 func (m *measured) tail(t *table) {
 	t.head("", "fencekv", "etcd")
 	spread := func(all []time.Duration) string {
@@ -126,16 +126,6 @@ func (m *measured) tail(t *table) {
 	}
 	t.row(fmt.Sprintf("kill -9 of the leader to the next acknowledged write, median of %d", len(m.failover["etcd"])),
 		spread(m.failover["fencekv"]), spread(m.failover["etcd"]))
-	f, e := m.large["fencekv"], m.large["etcd"]
-	if f.Keys > 0 {
-		both := func(what string, of func(large) string) { t.row(what, of(f), of(e)) }
-		both("cold start to the first acknowledged write", func(l large) string { return fmt.Sprintf("%.2f s", l.Cold.Seconds()) })
-		both(fmt.Sprintf("%d keys written once each, fenced, 64 clients", f.Keys), func(l large) string { return fmt.Sprintf("%.0f/s", l.Load) })
-		both("slowest of those writes", func(l large) string { return fmt.Sprintf("%.0f ms", l.Longest) })
-		both("resident memory per 100,000 keys with request records, a member", func(l large) string { return fmt.Sprintf("%.0f MB", l.PerKey/10) })
-		both("the same, after a restart", func(l large) string { return fmt.Sprintf("%.0f MB", l.AfterRestart/10) })
-		both("restart with them to the first acknowledged write", func(l large) string { return fmt.Sprintf("%.2f s", l.Restart.Seconds()) })
-	}
 	t.WriteString("\n")
 	if len(m.tuned) > 0 {
 		t.WriteString("etcd's client did best with:")
