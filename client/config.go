@@ -24,6 +24,10 @@ type Config struct {
 	// to the leader then, which is faster.
 	Endpoints []string
 
+	// OnlyEndpoints keeps the client from going to a leader that is not in Endpoints. The listed
+	// nodes forward the calls then. Set it if all calls must pass through a proxy, for example.
+	OnlyEndpoints bool
+
 	// AuthToken is the credential that the cluster's operator gave you. Leave it empty if the
 	// cluster needs none. The client sends it without TLS only to this machine, see AllowPlaintext.
 	AuthToken string
@@ -211,7 +215,12 @@ func (c *Client) learnLeader(endpoint, leader string) {
 //  1. The address is on a host that the caller has listed, with the same scheme.
 //  2. The server must prove its name with a certificate of the caller's own CA. The CAs of the
 //     system prove too little, because they give everybody a certificate.
+//
+// With Config.OnlyEndpoints, only the listed addresses are trusted.
 func (c *Client) Trusts(address *url.URL) bool {
+	if c.cfg.OnlyEndpoints {
+		return slices.Contains(c.cfg.Endpoints, address.String())
+	}
 	if address.Scheme == "https" && c.cfg.TLS.CA != "" {
 		return true
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/load"
 )
 
@@ -20,6 +19,8 @@ func checkLoad(o *load.Options) error {
 	switch {
 	case o.Clients < 1 || o.Clients > 60_000:
 		return fmt.Errorf("--clients %d must be 1 to 60000", o.Clients)
+	case o.Connections < 1 || o.Connections > o.Clients:
+		return fmt.Errorf("--connections %d must be 1 to %d, the number of clients", o.Connections, o.Clients)
 	case o.Rate < 0:
 		return fmt.Errorf("--rate %g must not be negative", o.Rate)
 	case o.Warmup < 0 || o.Duration <= 0:
@@ -49,8 +50,7 @@ func benchCommand(a *app) *cobra.Command {
 		Long: `Send many requests to the cluster, and print operations per second, how long
 they took, and errors by code. The operations are
 
-  put   write a key, with a fencing token, a request ID and a Request-Base;
-        with --plain without any of them
+  put   write a key with a fencing token; with --plain without one
   get   read a key and every write acknowledged before;
         with --stale read what one node has
   lock  take and release a lock, which counts as one operation
@@ -60,18 +60,21 @@ The keys it has written are deleted at the end, also after Ctrl-C, unless you
 give --keep. After that the store refuses writes without a token under PREFIX/,
 so give --plain another prefix.
 
-Each client has one connection, and waits for the answer before it sends its
-next operation. With --rate, operations start at that rate instead, however long
-the answers take. If one starts late, its time counts from when it should have
-started. If it would start more than a second late, it is not sent, and counts
-as missed.
+bench uses the Go client, which sends many calls over one connection. With
+--http it sends plain HTTP requests instead, as curl does. The Go client retries
+until --timeout, so an overloaded node shows as slow operations first.
+
+Each of the --clients waits for the answer before it starts its next operation.
+With --rate, operations start at that rate instead, however long the answers
+take. If one starts late, its time counts from when it should have started. If
+it would start more than a second late, it is not sent, and counts as missed.
 
 If you run bench on the same machine as a node, the two compete for the
 processor. So bench also prints how much processor time it used itself.
 
 With access control, a node accepts only so many writes per second from one
-principal, and bench counts the others as errors. To measure the cluster, first
-raise the limit "rate" of your principal.`,
+principal. To measure the cluster, first raise the limit "rate" of your
+principal.`,
 		Example:   "  fencekv bench put --clients 16 --duration 30s",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: kinds,
@@ -86,7 +89,9 @@ raise the limit "rate" of your principal.`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVar(&o.Clients, "clients", 64, "`number` of connections")
+	f.IntVar(&o.Clients, "clients", 64, "`number` of operations under way at once")
+	f.IntVar(&o.Connections, "connections", 1, "`number` of connections to each node, which the clients share")
+	f.BoolVar(&o.Config.PlainHTTP, "http", false, "send plain HTTP requests, on as many connections as they need")
 	f.Float64Var(&o.Rate, "rate", 0, "`number` of operations to start per second; 0 for as many as possible")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "how long to measure")
 	f.DurationVar(&o.Warmup, "warmup", 2*time.Second, "how long to run before measuring")
@@ -94,7 +99,7 @@ raise the limit "rate" of your principal.`,
 	f.Int64Var(&o.Keys, "keys", 1_000, "`number` of keys, chosen at random")
 	f.BoolVar(&o.Sequential, "sequential", false, "choose keys in order")
 	f.IntVar(&o.ValueSize, "value-size", 256, "`bytes` of a value")
-	f.BoolVar(&o.Plain, "plain", false, "write without token and request ID")
+	f.BoolVar(&o.Plain, "plain", false, "write without a token")
 	f.BoolVar(&o.Stale, "stale", false, "read what one node has")
 	f.StringVar(&o.To, "to", load.ToLeader, "`nodes` to ask: leader, followers or all")
 	f.StringVar(&o.Prefix, "prefix", "bench", "write under this `prefix`; bench lock takes locks under PREFIX-locks/")
@@ -102,18 +107,14 @@ raise the limit "rate" of your principal.`,
 	return cmd
 }
 
-// bench runs the load and prints the report, even if deleting the keys has failed.
+// runBench runs the load and prints the report, even if deleting the keys has failed.
 func runBench(ctx context.Context, a *app, o load.Options) error {
-	c, err := a.caller()
+	cfg, err := clientConfig(a)
 	if err != nil {
 		return err
 	}
-	o.Client, o.AuthToken, o.Timeout = c.Client, c.AuthToken(), a.flags.timeout
-	files, err := certs.Files(a.flags.tls).Load(nil)
-	if err != nil {
-		return err
-	}
-	o.TLS = files.ClientConfig()
+	cfg.PlainHTTP = cfg.PlainHTTP || o.Config.PlainHTTP
+	o.Config = cfg
 	done := a.progress.show("running the benchmark")
 	report, err := load.Run(ctx, o)
 	done()

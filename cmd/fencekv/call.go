@@ -29,11 +29,21 @@ type caller struct {
 
 // caller returns a client that follows the global flags.
 func (a *app) caller() (*caller, error) {
+	cfg, err := clientConfig(a)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.New(cfg)
+	return &caller{Client: c, progress: a.progress}, err
+}
+
+// clientConfig translates the global flags for the client.
+func clientConfig(a *app) (client.Config, error) {
 	cfg := client.Config{Endpoints: a.flags.endpoints, Timeout: a.flags.timeout, TLS: a.flags.tls, AllowPlaintext: a.env(envPlaintext) == "true"}
 	if a.flags.curl {
 		transport, err := client.NewTransport(a.flags.tls)
 		if err != nil {
-			return nil, err
+			return cfg, err
 		}
 		cfg.TLS, cfg.Transport = client.TLSFiles{}, &curlPrinter{next: transport, out: a.stderr, tls: a.flags.tls}
 	}
@@ -45,8 +55,7 @@ func (a *app) caller() (*caller, error) {
 	} else {
 		cfg.AuthToken = strings.TrimSpace(a.env(envAuthToken))
 	}
-	c, err := client.New(cfg)
-	return &caller{Client: c, progress: a.progress}, err
+	return cfg, nil
 }
 
 // refusal is a problem that a node answered with.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -48,24 +47,14 @@ type Bar struct {
 	Count int64   `json:"count"`
 }
 
-func newReport(o *Options, nodes []*url.URL, f *findings) *Report {
-	work := o.Work
-	switch {
-	case o.Plain:
-		work = "plain " + work
-	case o.Stale:
-		work = "stale " + work
-	}
+func newReport(l Loop, f *findings) *Report {
 	r := &Report{
-		Work: work, Clients: o.Clients, Rate: o.Rate, ValueSize: o.ValueSize, Keys: o.Keys,
+		Clients: l.Clients, Rate: l.Rate, Keys: l.Keys,
 		Seconds: f.elapsed.Seconds(), Operations: f.waited.TotalCount(),
 		Latency: timesOf(f.waited), Service: timesOf(f.served), Errors: f.errors, Missed: f.missed,
 		ClientCPUSeconds: f.cpu.Seconds(), Histogram: barsOf(f.waited),
 	}
 	r.PerSecond = float64(r.Operations) / r.Seconds
-	for _, n := range nodes {
-		r.Nodes = append(r.Nodes, n.String())
-	}
 	return r
 }
 
@@ -92,9 +81,9 @@ func barsOf(h *hdrhistogram.Histogram) (bars []Bar) {
 	return bars
 }
 
-// failed returns an error if any operation failed.
-func (f *findings) failed() error {
-	for code, n := range f.errors {
+// Err returns an error if any operation failed.
+func (r *Report) Err() error {
+	for code, n := range r.Errors {
 		return fmt.Errorf("%d operations failed: %s", n, code)
 	}
 	return nil

@@ -3,13 +3,11 @@ package load
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -19,26 +17,16 @@ import (
 
 // Options say what a run does, to which keys and how fast.
 type Options struct {
-	Work       string // Put, Get or Lock
-	Prefix     string // of the keys, without the slash at the end
-	Keys       int64  // how many, chosen at random
-	Sequential bool   // choose keys in order instead
-	ValueSize  int    // bytes
-	Plain      bool   // writes without token and request ID
-	Stale      bool   // reads of the node's own state
-	Keep       bool   // leave the keys for the next run
+	Loop
+	Work      string // Put, Get or Lock
+	ValueSize int    // bytes
+	Plain     bool   // writes without a token
+	Stale     bool   // reads of the node's own state
+	Keep      bool   // leave the keys for the next run
 
-	Clients  int           // connections, each with one operation under way
-	Rate     float64       // operations due a second; 0 sends the next one after each answer
-	Warmup   time.Duration // not measured
-	Duration time.Duration // measured
-	Count    int64         // stop after this many operations; 0 for the duration alone
-	To       string        // ToLeader, ToFollowers or ToAll
-
-	Client    *client.Client // for everything but the load
-	TLS       *tls.Config
-	AuthToken string        // empty for none
-	Timeout   time.Duration // of one operation
+	Config      client.Config
+	To          string // ToLeader, ToFollowers or ToAll
+	Connections int    // Go clients for each node, which the callers share
 }
 
 // Kinds of work.
@@ -58,16 +46,19 @@ const (
 // Run offers the load and reports what came of it. If it cannot delete its keys
 // afterwards, it returns both a report and an error.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	nodes, err := targets(ctx, o.Client, o.To)
+	control, err := client.New(o.Config)
 	if err != nil {
 		return nil, err
 	}
-	for _, node := range nodes {
-		if err := o.Client.CheckPrivate(node); err != nil && o.AuthToken != "" {
-			return nil, err
-		}
+	b := &bench{Options: o, control: control, value: make([]byte, o.ValueSize)}
+	defer b.close()
+	nodes, err := targets(ctx, control, o.To)
+	if err != nil {
+		return nil, err
 	}
-	b := &bench{Options: o, run: client.NewRequestID(), value: make([]byte, o.ValueSize)}
+	if err := b.connect(nodes); err != nil {
+		return nil, err
+	}
 	for i := range b.value {
 		b.value[i] = byte('a' + rand.IntN(26))
 	}
@@ -83,30 +74,27 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		}
 	}
 	if fill {
-		filling := *b
-		filling.Work, filling.Sequential = Put, true
-		err = (&load{clients: 64, duration: time.Hour, count: o.Keys, work: filling.workers(nodes)}).run(ctx).failed()
+		filling := Loop{Clients: 64, Duration: time.Hour, Count: o.Keys, Prefix: o.Prefix, Keys: o.Keys, Sequential: true}
+		err = filling.Run(ctx, b.put).Err()
 	}
-	var report *Report
-	if err == nil {
-		found := (&load{
-			clients: o.Clients, rate: o.Rate, warmup: o.Warmup, duration: o.Duration, count: o.Count, work: b.workers(nodes),
-		}).run(ctx)
-		if err = ctx.Err(); err == nil {
-			report = newReport(&o, nodes, found)
-		}
+	if err != nil {
+		return nil, errors.Join(err, finish())
+	}
+	name, operate := b.operation()
+	report := o.Run(ctx, operate)
+	report.Work, report.Nodes, report.ValueSize = name, nodes, o.ValueSize
+	if err = ctx.Err(); err != nil {
+		report = nil
 	}
 	return report, errors.Join(err, finish())
 }
 
 // targets asks the cluster for its members and returns those to send to. A
 // cluster that has just been formed may not have their addresses on record yet.
-func targets(ctx context.Context, c *client.Client, to string) ([]*url.URL, error) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+func targets(ctx context.Context, c *client.Client, to string) ([]string, error) {
 	for deadline := time.Now().Add(5 * time.Second); ; {
 		nodes, more, err := askTargets(ctx, c, to)
-		if err == nil && more && time.Now().Before(deadline) && pause(ctx, timer, time.Now().Add(20*time.Millisecond)) {
+		if err == nil && more && time.Now().Before(deadline) && pause(ctx, 20*time.Millisecond) {
 			continue
 		}
 		if err == nil && len(nodes) == 0 {
@@ -118,7 +106,7 @@ func targets(ctx context.Context, c *client.Client, to string) ([]*url.URL, erro
 
 // askTargets returns the nodes to send to that are on record; more if there are
 // others that are not.
-func askTargets(ctx context.Context, c *client.Client, to string) (nodes []*url.URL, more bool, err error) {
+func askTargets(ctx context.Context, c *client.Client, to string) (nodes []string, more bool, err error) {
 	answered, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteCluster})
 	if err != nil {
 		return nil, false, err
@@ -139,7 +127,10 @@ func askTargets(ctx context.Context, c *client.Client, to string) (nodes []*url.
 		if err != nil {
 			return nil, false, fmt.Errorf("address of %s: %w", m.Name, err)
 		}
-		nodes = append(nodes, base)
+		if err := c.CheckPrivate(base); err != nil && c.AuthToken() != "" {
+			return nil, false, err
+		}
+		nodes = append(nodes, base.String())
 	}
 	return nodes, more, nil
 }

@@ -1,13 +1,10 @@
 package load
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,120 +15,82 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// bench is one run: what is done to which keys.
+// bench is one run against fencekv.
 type bench struct {
 	Options
-	run   string // makes request IDs of this run its own
-	token uint64 // of the lock that covers the keys; 0 for plain writes
-	since uint64 // revision of the store when the lock was granted
-	value []byte
+	control *client.Client       // prepares the run and cleans up
+	clients []*client.Client     // carry the load, each to one node
+	fence   []client.WriteOption // token of the lock that covers the keys; empty for plain writes
+	value   []byte
 }
 
-// workers returns a function that makes the operator of each client. The clients share the
-// nodes in turn.
-func (b *bench) workers(nodes []*url.URL) func(id int) operator {
-	return func(id int) operator {
-		base := nodes[id%len(nodes)]
-		return &worker{
-			bench: b, id: id, seen: b.since,
-			conn:    &benchConn{base: base, trust: b.TLS, limit: b.Timeout},
-			request: requestBuilder{host: base.Host, auth: b.AuthToken},
+// connect makes the clients that carry the load.
+func (b *bench) connect(nodes []string) error {
+	for _, node := range slices.Repeat(nodes, max(1, b.Connections)) {
+		cfg := b.Config
+		cfg.Endpoints, cfg.OnlyEndpoints = []string{node}, true
+		c, err := client.New(cfg)
+		if err != nil {
+			return err
 		}
+		b.clients = append(b.clients, c)
+	}
+	return nil
+}
+
+func (b *bench) close() {
+	b.control.Close()
+	for _, c := range b.clients {
+		c.Close()
 	}
 }
 
-// worker is one client: a connection and what it remembers between operations.
-type worker struct {
-	*bench
-	conn    *benchConn
-	request requestBuilder
-	id      int
-	sent    int64
-	seen    uint64 // newest revision of the store an answer told
+// operation returns the work of the run and its name.
+func (b *bench) operation() (string, Operation) {
+	switch {
+	case b.Work == Lock:
+		return Lock, b.acquireRelease
+	case b.Stale:
+		return "stale " + Get, b.getWith(client.Stale())
+	case b.Work == Get:
+		return Get, b.getWith()
+	case b.Plain:
+		return "plain " + Put, b.put
+	}
+	return Put, b.put
 }
 
-func (w *worker) close() { w.conn.close() }
+func (b *bench) clientOf(caller int) *client.Client { return b.clients[caller%len(b.clients)] }
 
-func (w *worker) operate(ctx context.Context, r *rand.Rand, sequence int64) string {
-	number := sequence % w.Keys
-	if !w.Sequential {
-		number = r.Int64N(w.Keys)
-	}
-	var err error
-	switch w.Work {
-	case Get:
-		err = w.get(ctx, number)
-	case Lock:
-		return w.acquireRelease(ctx)
-	default:
-		err = w.put(ctx, number)
-	}
-	return w.code(err)
+func (b *bench) put(ctx context.Context, caller int, key string) string {
+	_, err := b.clientOf(caller).Put(ctx, key, b.value, b.fence...)
+	return codeOf(err)
 }
 
-// code names what became of an operation; empty for a success.
-func (w *worker) code(err error) string {
+func (b *bench) getWith(options ...client.ReadOption) Operation {
+	return func(ctx context.Context, caller int, key string) string {
+		_, err := b.clientOf(caller).Get(ctx, key, options...)
+		return codeOf(err)
+	}
+}
+
+// acquireRelease takes and releases a lock that no other caller wants. The lock is not under the
+// prefix of the keys, because another run may hold that whole prefix.
+func (b *bench) acquireRelease(ctx context.Context, caller int, _ string) string {
+	resource := b.Prefix + "-locks/" + strconv.Itoa(caller)
+	lease, err := b.clientOf(caller).Lock(ctx, resource, client.LockOptions{Holder: "bench", TTL: time.Minute})
 	if err != nil {
-		return "no_answer"
+		return codeOf(err)
 	}
-	if r := w.conn.answer.revision; r > w.seen {
-		w.seen = r
-	}
-	return w.conn.answer.code()
+	return codeOf(lease.Release(ctx))
 }
 
-func (w *worker) keyPath(number int64) string {
-	return wire.RouteKV + "/" + wire.KeyPath(w.Prefix) + "/" + strconv.FormatInt(number, 10)
-}
-
-// put writes a key: with token, request ID and Request-Base as a careful worker
-// sends them, or plain.
-func (w *worker) put(ctx context.Context, number int64) error {
-	w.request.begin(http.MethodPut, w.keyPath(number))
-	if !w.Plain {
-		w.request.header(wire.HeaderToken, wire.FormatNumber(w.token))
-		w.identify()
-		w.request.header(wire.HeaderRequestBase, wire.FormatNumber(w.seen))
+// codeOf returns the code under which err is counted, or "" for nil.
+func codeOf(err error) string {
+	if err == nil {
+		return ""
 	}
-	return w.conn.do(ctx, w.request.end(w.value))
-}
-
-func (w *worker) identify() {
-	w.sent++
-	w.request.header(wire.HeaderIdempotencyKey, w.run+"-"+strconv.Itoa(w.id)+"-"+strconv.FormatInt(w.sent, 10))
-}
-
-func (w *worker) get(ctx context.Context, number int64) error {
-	path := w.keyPath(number)
-	if w.Stale {
-		path += "?consistency=stale"
-	}
-	return w.conn.do(ctx, w.request.begin(http.MethodGet, path).end(nil))
-}
-
-// acquireRelease takes and gives up a lock that no other client wants. It is not below
-// the prefix of the keys, because a run that holds the lock of that would hold it off.
-func (w *worker) acquireRelease(ctx context.Context) string {
-	resource := wire.KeyPath(w.Prefix) + "-locks/" + strconv.Itoa(w.id)
-	if code := w.code(w.post(ctx, wire.RouteAcquire+resource, wire.Acquire{Holder: "bench", TTLMs: 60_000})); code != "" {
-		return code
-	}
-	var granted wire.Granted
-	if err := json.Unmarshal(w.conn.answer.body, &granted); err != nil {
-		return "no_answer"
-	}
-	return w.code(w.post(ctx, wire.RouteRelease+resource, wire.Release{LeaseID: granted.LeaseID}))
-}
-
-func (w *worker) post(ctx context.Context, path string, ask any) error {
-	body, err := json.Marshal(ask)
-	if err != nil {
-		return err
-	}
-	w.request.begin(http.MethodPost, path)
-	w.request.header("Content-Type", wire.TypeJSON)
-	w.identify()
-	return w.conn.do(ctx, w.request.end(body))
+	return cmp.Or(string(client.CodeOf(err)), "no_answer")
 }
 
 // missesKeys reports whether the run reads keys that are not there yet.
@@ -139,7 +98,7 @@ func (b *bench) missesKeys(ctx context.Context) (bool, error) {
 	if b.Work != Get {
 		return false, nil
 	}
-	_, err := b.Client.Get(ctx, b.Prefix+"/"+strconv.FormatInt(b.Keys-1, 10))
+	_, err := b.control.Get(ctx, b.Prefix+"/"+strconv.FormatInt(b.Keys-1, 10))
 	if _, missing := errors.AsType[*client.NotFoundError](err); missing {
 		return true, nil
 	}
@@ -156,12 +115,12 @@ func (b *bench) claimKeys(ctx context.Context, ttl time.Duration) (finish func()
 	context.AfterFunc(ctx, func() { time.AfterFunc(cleanLimit, cancel) })
 	release := func() {}
 	if !b.Plain {
-		held, err := b.Client.Lock(ctx, b.Prefix+"/", client.LockOptions{Holder: "bench", TTL: ttl})
+		held, err := b.control.Lock(ctx, b.Prefix+"/", client.LockOptions{Holder: "bench", TTL: ttl})
 		if err != nil {
 			cancel()
 			return nil, fmt.Errorf("lock %s/: %w", b.Prefix, err)
 		}
-		b.token, b.since = held.Token(), held.Granted().Revision
+		b.fence = []client.WriteOption{held.Fence()}
 		release = func() { _ = held.Release(cleaning) } // or it ends by itself
 	}
 	return func() error {
@@ -180,7 +139,7 @@ func (b *bench) claimKeys(ctx context.Context, ttl time.Duration) (finish func()
 // deleteKeys deletes the keys of the run. Other keys under the prefix are not touched.
 func (b *bench) deleteKeys(ctx context.Context) error {
 	var deletes []client.Op
-	for k, err := range b.Client.All(ctx, b.Prefix+"/", client.Limit(wire.MaxPage)) {
+	for k, err := range b.control.All(ctx, b.Prefix+"/", client.Limit(wire.MaxPage)) {
 		if err != nil {
 			return err
 		}
@@ -189,12 +148,8 @@ func (b *bench) deleteKeys(ctx context.Context) error {
 			deletes = append(deletes, client.DeleteOp(k.Key, client.Condition{}))
 		}
 	}
-	var options []client.WriteOption
-	if !b.Plain {
-		options = append(options, client.Fence(b.token))
-	}
 	for part := range slices.Chunk(deletes, fsm.MaxTxnOps) {
-		if _, err := b.Client.Txn(ctx, b.Prefix+"/", part, options...); err != nil {
+		if _, err := b.control.Txn(ctx, b.Prefix+"/", part, b.fence...); err != nil {
 			return err
 		}
 	}
