@@ -28,6 +28,18 @@ const (
 
 var errMethod = errors.New("method unknown to this build")
 
+// peerService is the node as its port sees it.
+type peerService struct{ *Node }
+
+// Expects reports whether id may speak to this node.
+func (n peerService) Expects(id raft.ServerID) bool { return n.members.expects(id) }
+
+// Expelled reports whether id is certainly no member. Only the leader can know that.
+func (n peerService) Expelled(id raft.ServerID) bool { return n.reader.expelled(id) }
+
+// AddressOf returns where the member id is reached. It is empty if id is not a member.
+func (n peerService) AddressOf(id raft.ServerID) raft.ServerAddress { return n.peers.addressOf(id) }
+
 // ServePeer answers another node.
 func (n *Node) ServePeer(ctx context.Context, from raft.ServerID, method byte, payload []byte) ([]byte, error) {
 	r := n.members.raft.Load()

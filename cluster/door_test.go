@@ -39,3 +39,6 @@ func (o *Outsider) AddressOf(id raft.ServerID) raft.ServerAddress { return o.Mem
 func (o *Outsider) ServePeer(context.Context, raft.ServerID, byte, []byte) ([]byte, error) {
 	return nil, errMethod
 }
+
+// Expelled lets the simulation ask what the port asks.
+func (n *Node) Expelled(id raft.ServerID) bool { return peerService{n}.Expelled(id) }

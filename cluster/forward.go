@@ -26,6 +26,32 @@ const (
 	maxReason   = 64          // bytes
 )
 
+// startForward is start on a follower.
+func (p *proposer) startForward(deadline time.Time, c *fsm.Command, done decided) Call {
+	err := fsm.Validate(c)
+	if err == nil {
+		err = p.members.checkBuilds(c.Op, p.store.head.Load())
+	}
+	if err != nil {
+		done(nil, err)
+		return refused{}
+	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	go func() {
+		if d, err := p.forward(ctx, time.Until(deadline), c); err != nil {
+			done(nil, err)
+		} else {
+			done(&d, nil)
+		}
+	}()
+	return forwarded(cancel)
+}
+
+type forwarded func(error)
+
+// Withdraw implements Call.
+func (f forwarded) Withdraw(reason error) { f(reason) }
+
 // forward sends a command to the leader and returns what was decided there. If the command
 // certainly never arrived, the *Error says no_leader.
 func (p *proposer) forward(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {

@@ -15,10 +15,11 @@ type lifetime struct {
 	done chan struct{}      // closed when the node has stopped
 
 	tasks sync.WaitGroup // all that run started
+	calls *deadlines     // the writes and reads that are under way
 }
 
 func newLifetime() *lifetime {
-	l := &lifetime{down: make(chan struct{}), done: make(chan struct{})}
+	l := &lifetime{down: make(chan struct{}), done: make(chan struct{}), calls: newDeadlines()}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	return l
 }
@@ -30,6 +31,15 @@ func (l *lifetime) run(task func()) {
 		defer l.tasks.Done()
 		task()
 	}()
+}
+
+// endCalls waits until Raft or the node has stopped, and then withdraws all calls.
+func (l *lifetime) endCalls() {
+	select {
+	case <-l.down:
+	case <-l.done:
+	}
+	l.calls.stop()
 }
 
 // pause waits for d and reports whether the node still runs.

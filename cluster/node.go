@@ -82,6 +82,7 @@ func newNode(cfg Config) *Node {
 		life: life, members: members, peers: peers, store: store, entries: cfg.Stores.Log,
 		proposer: n.proposer, succession: n.succession, heartbeat: heartbeat, rtt: cfg.RTT,
 	}
+	n.reader.initRounds()
 	n.waiters = &waiters{
 		members: members, store: store, proposer: n.proposer, absent: absent,
 		heartbeat: heartbeat, elapsed: cfg.Elapsed,
@@ -132,6 +133,20 @@ func newNode(cfg Config) *Node {
 // tries again by itself.
 func (n *Node) Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
 	return n.proposer.propose(ctx, patience, c)
+}
+
+// StartPropose is Propose for a caller that does not wait. It needs no goroutine and no timer.
+//
+// It calls done exactly once, at the deadline at the latest, with a decision or with an error. That
+// may happen on any goroutine, even before StartPropose returns. done must not block, because
+// other calls wait for it. It must not change the decision.
+func (n *Node) StartPropose(deadline time.Time, c *fsm.Command, done func(*fsm.Decision, error)) Call {
+	return n.proposer.start(deadline, c, done)
+}
+
+// StartRead is Read for a caller that does not wait. It calls done like StartPropose.
+func (n *Node) StartRead(deadline time.Time, done func(*fsm.State, error)) Call {
+	return n.reader.start(deadline, done)
 }
 
 // Await returns the final decision on an acquire that Propose put in a queue: the lock, or
@@ -222,12 +237,3 @@ func (n *Node) DialHTTP(ctx context.Context, name string) (net.Conn, error) {
 
 // ClusterID returns the ID of the node's cluster. It is empty until the node has one.
 func (n *Node) ClusterID() string { return n.members.clusterID() }
-
-// Expects reports whether id may speak to this node.
-func (n *Node) Expects(id raft.ServerID) bool { return n.members.expects(id) }
-
-// Expelled reports whether id is certainly no member. Only the leader can know that.
-func (n *Node) Expelled(id raft.ServerID) bool { return n.reader.expelled(id) }
-
-// AddressOf returns where the member id is reached. It is empty if id is not a member.
-func (n *Node) AddressOf(id raft.ServerID) raft.ServerAddress { return n.peers.addressOf(id) }

@@ -39,74 +39,61 @@ type proposer struct {
 	queue *proposalQueue
 }
 
-// propose does what Node.Propose promises.
-func (p *proposer) propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
+// decided is the callback of a write. The decision is nil if there is an error.
+type decided = func(*fsm.Decision, error)
+
+// start does what Node.StartPropose promises.
+func (p *proposer) start(deadline time.Time, c *fsm.Command, done decided) Call {
 	if p.members.leads() {
-		return p.commit(ctx, patience, c)
+		return p.startCommit(deadline, c, done)
 	}
-	if err := fsm.Validate(c); err != nil {
-		return fsm.Decision{}, err
-	}
-	if err := p.members.checkBuilds(c.Op, p.store.head.Load()); err != nil {
-		return fsm.Decision{}, err
-	}
-	return p.forward(ctx, patience, c)
+	return p.startForward(deadline, c, done)
 }
 
-// commit is propose on the leader. Any other node refuses.
-func (p *proposer) commit(ctx context.Context, patience time.Duration, c *fsm.Command) (d fsm.Decision, err error) {
-	defer func() {
-		if d.Code == fsm.Granted { // the caller knows of its lock now
-			p.absent.remove(fsm.Wait{Resource: d.Resource, RequestID: d.RequestID})
-		}
-	}()
+// startCommit is start on the leader. Any other node refuses.
+func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided) Call {
+	if err := p.checkCommit(c); err != nil {
+		done(nil, err)
+		return refused{}
+	}
+	waiting := &proposal{proposer: p, entry: fsm.Encode(c), began: time.Now(), done: done}
+	if err := p.queue.add(waiting, keepsLock(c.Op)); err != nil {
+		done(nil, err)
+		return refused{}
+	}
+	p.life.calls.add(&waiting.deadline, waiting, deadline)
+	return waiting
+}
+
+func (p *proposer) checkCommit(c *fsm.Command) error {
 	if err := fsm.Validate(c); err != nil {
-		return fsm.Decision{}, err
+		return err
 	}
 	if !p.members.leads() {
-		return fsm.Decision{}, p.members.noLeader()
+		return p.members.noLeader()
 	}
 	if err := p.members.checkBuilds(c.Op, p.store.head.Load()); err != nil {
-		return fsm.Decision{}, err
+		return err
 	}
-	if err := p.disk.checkGrowth(c.Op); err != nil {
-		return fsm.Decision{}, err
-	}
-	waiting := &proposal{entry: fsm.Encode(c), answer: make(chan answer, 1)}
-	if err := p.queue.add(waiting, keepsLock(c.Op)); err != nil {
-		return fsm.Decision{}, err
-	}
-	defer observeSince(p.durations, time.Now())
-	return p.await(ctx, patience, waiting)
+	return p.disk.checkGrowth(c.Op)
 }
 
-// await waits for the answer to a proposal in the queue. A caller that gives up before the
-// proposal was given to Raft knows that it is not applied.
-func (p *proposer) await(ctx context.Context, patience time.Duration, waiting *proposal) (fsm.Decision, error) {
-	limit := time.NewTimer(patience) // a context with a deadline costs several times as much
-	defer limit.Stop()
-	var reason error
-	select {
-	case a := <-waiting.answer:
-		return a.result()
-	case <-limit.C:
-		reason = context.DeadlineExceeded
-	case <-ctx.Done():
-		reason = ctx.Err()
-	case <-p.life.done:
-		reason = errStopping
-	case <-p.life.down:
-		reason = errStopping
+// propose is start for a caller that waits.
+func (p *proposer) propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
+	return awaitDecision(ctx, func(done decided) Call { return p.start(time.Now().Add(patience), c, done) })
+}
+
+// commit is startCommit for a caller that waits.
+func (p *proposer) commit(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
+	return awaitDecision(ctx, func(done decided) Call { return p.startCommit(time.Now().Add(patience), c, done) })
+}
+
+func awaitDecision(ctx context.Context, start func(decided) Call) (fsm.Decision, error) {
+	d, err := awaitCall(ctx, start)
+	if err != nil {
+		return fsm.Decision{}, err
 	}
-	if waiting.claim() {
-		return fsm.Decision{}, &Error{Reason: TimedOut, Err: reason}
-	}
-	select {
-	case a := <-waiting.answer:
-		return a.result()
-	default:
-		return fsm.Decision{}, &Error{Reason: TimedOut, Unknown: true, Err: reason}
-	}
+	return *d, nil
 }
 
 // tryCommit commits a command that the node itself needs, and reports whether it did. It only
@@ -145,7 +132,7 @@ func (p *proposer) run() {
 			if a.err == nil {
 				lead.noteCommit()
 			}
-			waiting.answer <- a
+			waiting.finish(a)
 		}
 		clear(group)
 		clear(futures)
@@ -158,7 +145,7 @@ func (p *proposer) apply(lead *leadership, waiting *proposal) raft.ApplyFuture {
 		return nil
 	}
 	if lead == nil {
-		waiting.answer <- answer{err: p.members.noLeader()}
+		waiting.finish(answer{err: p.members.noLeader()})
 		return nil
 	}
 	fsm.Restamp(waiting.entry, lead.stamp(p.wall()))
@@ -167,9 +154,29 @@ func (p *proposer) apply(lead *leadership, waiting *proposal) raft.ApplyFuture {
 
 // proposal is a command on its way into the log.
 type proposal struct {
-	entry   []byte
-	claimed atomic.Bool
-	answer  chan answer // holds one
+	deadline
+	proposer *proposer
+	entry    []byte
+	began    time.Time
+	claimed  atomic.Bool
+	done     decided
+}
+
+// Withdraw implements Call. A proposal that Raft has not got yet is not applied.
+func (p *proposal) Withdraw(reason error) {
+	p.finish(answer{err: &Error{Reason: TimedOut, Unknown: !p.claim(), Err: reason}})
+}
+
+// finish answers the caller, unless it has an answer already.
+func (p *proposal) finish(a answer) {
+	if !p.proposer.life.calls.finish(&p.deadline) {
+		return
+	}
+	observeSince(p.proposer.durations, p.began)
+	if d := a.decision; d != nil && d.Code == fsm.Granted { // the caller knows of its lock now
+		p.proposer.absent.remove(fsm.Wait{Resource: d.Resource, RequestID: d.RequestID})
+	}
+	p.done(a.decision, a.err)
 }
 
 // claim decides between the proposer and a caller that gives up. It is true for the first of
@@ -179,13 +186,6 @@ func (p *proposal) claim() bool { return p.claimed.CompareAndSwap(false, true) }
 type answer struct {
 	decision *fsm.Decision
 	err      error
-}
-
-func (a answer) result() (fsm.Decision, error) {
-	if a.err != nil {
-		return fsm.Decision{}, a.err
-	}
-	return *a.decision, nil
 }
 
 var errStopping = errors.New("node is stopping")

@@ -100,7 +100,7 @@ func TestPatience(t *testing.T) {
 func TestGivingUp(t *testing.T) {
 	ends := map[string]func(n *proposer, cancel func()){
 		"context":  func(_ *proposer, cancel func()) { cancel() },
-		"shutdown": func(n *proposer, _ func()) { close(n.life.down) },
+		"shutdown": func(n *proposer, _ func()) { close(n.life.down); n.life.endCalls() },
 	}
 	for name, end := range ends {
 		for _, taken := range []bool{false, true} {
@@ -136,8 +136,9 @@ func TestAnswerBeatsGivingUp(t *testing.T) {
 		go func() { _, err := n.propose(context.Background(), time.Minute, command("r")); done <- err }()
 		p := <-n.queue.waiting
 		p.claim()
-		p.answer <- answer{decision: &fsm.Decision{}}
+		p.finish(answer{decision: &fsm.Decision{}})
 		close(n.life.down)
+		n.life.endCalls()
 		if err := <-done; err != nil {
 			t.Fatalf("the answer was there, and the caller got %v", err)
 		}

@@ -67,7 +67,7 @@ func (q *proposalQueue) refuseAll() {
 		select {
 		case p := <-q.waiting:
 			if p.claim() {
-				p.answer <- answer{err: &Error{Reason: NotReady, Err: errStopping}}
+				p.finish(answer{err: &Error{Reason: NotReady, Err: errStopping}})
 			}
 		default:
 			return

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,15 +28,65 @@ type reader struct {
 	rtt        time.Duration
 
 	terms   rounds // of checkCurrent
+	indexes rounds // of followLeader
 	commits rounds // of commitTick, see ready.go
+
+	behind atomic.Int32 // how many checks wait for this node to apply an entry
 }
 
-// read does what Node.Read promises.
-func (r *reader) read(ctx context.Context) (*fsm.State, error) {
-	if err := r.catchUp(ctx, methodReadIndex, r.checkLeads); err != nil {
-		return nil, err
+// followLimit is how long a round of a follower may take. By then the transport gives up a
+// connection that answers nothing, so the next round gets a new one.
+const followLimit = 11 * time.Second
+
+func (r *reader) initRounds() {
+	because := func(reason Reason) func(error) error {
+		return func(err error) error { return &Error{Reason: reason, Err: err} }
 	}
-	return r.store.state(), nil
+	r.terms = rounds{calls: r.life.calls, check: r.checkCurrent, failed: because(NoLeader)}
+	r.indexes = rounds{calls: r.life.calls, check: r.followLeader, failed: r.notCaughtUp}
+	r.commits = rounds{calls: r.life.calls, check: r.commitTick, failed: because(NotReady)}
+}
+
+// start does what Node.StartRead promises.
+func (r *reader) start(deadline time.Time, done func(*fsm.State, error)) Call {
+	shared := &r.terms
+	if !r.members.leads() {
+		if _, ok := r.members.otherLeader(); !ok {
+			done(nil, r.members.noLeader())
+			return refused{}
+		}
+		shared = &r.indexes
+	}
+	return shared.start(deadline, func(err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(r.store.state(), nil)
+	})
+}
+
+// read is start for a caller that waits.
+func (r *reader) read(ctx context.Context) (*fsm.State, error) {
+	return awaitCall(ctx, func(done func(*fsm.State, error)) Call { return r.start(time.Time{}, done) })
+}
+
+// followLeader catches up once, for all readers that wait on a follower.
+func (r *reader) followLeader() error {
+	ctx, cancel := context.WithTimeout(r.life.ctx, followLimit)
+	defer cancel()
+	return r.catchUp(ctx, methodReadIndex, r.checkLeads)
+}
+
+// notCaughtUp returns the error of a read on a follower.
+func (r *reader) notCaughtUp(err error) error {
+	if _, ok := errors.AsType[*Error](err); ok {
+		return err
+	}
+	if r.behind.Load() > 0 {
+		return &Error{Reason: NotReady, Err: err}
+	}
+	return &Error{Reason: NoLeader, Err: err}
 }
 
 // catchUp returns once this node has applied every write acknowledged before the call. On the
@@ -60,6 +110,11 @@ func (r *reader) catchUp(ctx context.Context, method byte, check func(context.Co
 }
 
 func (r *reader) awaitApplied(ctx context.Context, index uint64) error {
+	if r.store.head.Load().Index >= index {
+		return nil
+	}
+	r.behind.Add(1)
+	defer r.behind.Add(-1)
 	ready, stop := r.store.applied(index)
 	defer stop()
 	select {
@@ -105,12 +160,7 @@ func (r *reader) serveIndex(ctx context.Context, check func(context.Context) err
 
 // checkLeads returns nil if a majority has confirmed, after the call, that this node leads. By then
 // the node has applied every write that was committed before the call.
-func (r *reader) checkLeads(ctx context.Context) error {
-	if err := r.terms.join(ctx, r.checkCurrent); err != nil {
-		return &Error{Reason: NoLeader, Err: err}
-	}
-	return nil
-}
+func (r *reader) checkLeads(ctx context.Context) error { return r.terms.join(ctx) }
 
 // checkCurrent is checkTerm, and then waits until this node has applied everything that was committed
 // before. Acknowledged writes are not enough: a follower can apply an entry sooner than the leader, and
@@ -167,57 +217,7 @@ func (r *reader) checkTerm() error {
 	return nil
 }
 
-// expelled does what Node.Expelled promises.
+// expelled does what peerService.Expelled promises.
 func (r *reader) expelled(id raft.ServerID) bool {
 	return r.members.leads() && !r.members.expects(id) && r.checkTerm() == nil
-}
-
-// rounds lets callers share a check. A caller joins the next round, never the current one: what a
-// check found out before the call proves nothing to the caller.
-type rounds struct {
-	mu   sync.Mutex
-	next *round // collects callers; nil when nobody waits
-	busy bool   // a round is under way
-}
-
-type round struct {
-	done chan struct{}
-	err  error // set before done closes
-}
-
-// join waits for the result of a check that begins after the call.
-func (r *rounds) join(ctx context.Context, check func() error) error {
-	r.mu.Lock()
-	if r.next == nil {
-		r.next = &round{done: make(chan struct{})}
-	}
-	mine := r.next
-	if !r.busy {
-		r.busy = true
-		go r.run(check)
-	}
-	r.mu.Unlock()
-	select {
-	case <-mine.done:
-		return mine.err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// run runs rounds until nobody waits.
-func (r *rounds) run(check func() error) {
-	for {
-		r.mu.Lock()
-		current := r.next
-		r.next = nil
-		if current == nil {
-			r.busy = false
-			r.mu.Unlock()
-			return
-		}
-		r.mu.Unlock()
-		current.err = check()
-		close(current.done)
-	}
 }

@@ -28,8 +28,8 @@ func (r *reader) ready(ctx context.Context) error {
 // checkCommits returns nil on a leader that has committed something recently, or does so now.
 func (r *reader) checkCommits(ctx context.Context) error {
 	if !r.committedRecently() {
-		if err := r.commits.join(ctx, r.commitTick); err != nil {
-			return &Error{Reason: NotReady, Err: err}
+		if err := r.commits.join(ctx); err != nil {
+			return err
 		}
 	}
 	return r.checkLeads(ctx)

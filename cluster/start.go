@@ -42,7 +42,8 @@ func Start(cfg Config) (*Node, error) {
 	}
 	n := newNode(cfg)
 	cfg.Stores.OnFault(n.fail)
-	cfg.Port.Serve(n)
+	cfg.Port.Serve(peerService{n})
+	go n.life.endCalls()
 	n.life.run(func() { n.begin(form) })
 	return n, nil
 }

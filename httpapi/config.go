@@ -20,6 +20,8 @@ import (
 // *fsm.InvalidError, a *cluster.Error or an error of package watch, and may be wrapped.
 type Node interface {
 	Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error)
+	StartPropose(deadline time.Time, c *fsm.Command, done func(*fsm.Decision, error)) cluster.Call
+	StartRead(deadline time.Time, done func(*fsm.State, error)) cluster.Call
 	Await(ctx context.Context, resource, requestID string) (fsm.Decision, error)
 	Read(ctx context.Context) (*fsm.State, error)
 	Ready(ctx context.Context) error

@@ -96,6 +96,34 @@ func (n *fakeNode) Propose(ctx context.Context, patience time.Duration, c *fsm.C
 	return fsm.Decision{}, &cluster.Error{Reason: cluster.NoLeader, RetryAfter: time.Second}
 }
 
+// fakeCall runs one of the fakeNode's blocking methods.
+type fakeCall context.CancelFunc
+
+func (c fakeCall) Withdraw(error) { c() }
+
+func startFakeCall(deadline time.Time, run func(context.Context)) cluster.Call {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	go func() {
+		defer cancel()
+		run(ctx)
+	}()
+	return fakeCall(cancel)
+}
+
+func (n *fakeNode) StartPropose(deadline time.Time, c *fsm.Command, done func(*fsm.Decision, error)) cluster.Call {
+	return startFakeCall(deadline, func(ctx context.Context) {
+		if d, err := n.Propose(ctx, time.Until(deadline), c); err != nil {
+			done(nil, err)
+		} else {
+			done(&d, nil)
+		}
+	})
+}
+
+func (n *fakeNode) StartRead(deadline time.Time, done func(*fsm.State, error)) cluster.Call {
+	return startFakeCall(deadline, func(ctx context.Context) { done(n.Read(ctx)) })
+}
+
 func (n *fakeNode) apply(c *fsm.Command) fsm.Decision {
 	n.index++
 	c.Stamp = fsm.Stamp{Term: 1, ClockMs: n.clockMs, WallMs: fakeStartMs + n.clockMs}
