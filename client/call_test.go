@@ -279,6 +279,22 @@ func TestLeadersToTrust(t *testing.T) {
 	}
 }
 
+// If this fails, calls go around a proxy that they must pass.
+func TestOnlyEndpoints(t *testing.T) {
+	for leader, want := range map[string]string{"https://n1:8710": "", "https://n2": "https://n2"} {
+		n := &network{nodes: map[string]node{"n1": func(*http.Request) (*http.Response, error) {
+			return answer(http.StatusOK, wire.Written{}, wire.HeaderRevision+": 1", wire.HeaderLeader+": "+leader), nil
+		}}}
+		c, err := client.New(client.Config{Endpoints: []string{"https://n1", "https://n2"}, OnlyEndpoints: true, Transport: n})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Put(t.Context(), "k", nil); err != nil || c.Leader() != want {
+			t.Errorf("leader %s: the client goes to %q, want %q; %v", leader, c.Leader(), want, err)
+		}
+	}
+}
+
 // If this fails, everybody on the network can read the credential.
 func TestCredentialNeedsTLS(t *testing.T) {
 	for endpoint, want := range map[string]bool{

@@ -52,6 +52,7 @@ type findings struct {
 	waited  *hdrhistogram.Histogram // µs from the moment an operation was due to its answer
 	served  *hdrhistogram.Histogram // µs from the moment it was sent
 	errors  map[string]int64        // by code
+	sent    int64                   // all operations, also outside the measured time
 	missed  int64                   // arrivals the generator was too late for
 }
 
@@ -144,12 +145,13 @@ func (r *loopRun) countDone(code string, due, sent, done time.Duration) {
 	if r.Rate > 0 {
 		at = due
 	}
-	if at < r.Warmup || at >= r.Warmup+r.Duration {
-		return
-	}
 	f := &r.found
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.sent++
+	if at < r.Warmup || at >= r.Warmup+r.Duration {
+		return
+	}
 	if code != "" {
 		f.errors[code]++
 		return

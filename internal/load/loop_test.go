@@ -51,6 +51,9 @@ func TestCounting(t *testing.T) {
 				<-time.After(time.Second / 4)
 				return map[string]string{"k/1": "refused"}[key]
 			})
+			if r.Sent != 24 {
+				t.Errorf("rate %g: %d sent, want 24", rate, r.Sent)
+			}
 			if r.PerSecond != 4 || r.Errors["refused"] != 8 || r.Err() == nil {
 				t.Errorf("rate %g: %g a second and errors %v, want 4 and 8 refused", rate, r.PerSecond, r.Errors)
 			}

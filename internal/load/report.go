@@ -21,6 +21,7 @@ type Report struct {
 	Keys             int64            `json:"keys"`
 	Seconds          float64          `json:"seconds"`
 	Operations       int64            `json:"operations"` // that succeeded
+	Sent             int64            `json:"sent"`       // including failures and the warm-up
 	PerSecond        float64          `json:"perSecond"`
 	Latency          Times            `json:"latency"`          // from the moment an operation was due
 	Service          Times            `json:"service"`          // from the moment it was sent
@@ -49,7 +50,7 @@ type Bar struct {
 
 func newReport(l Loop, f *findings) *Report {
 	r := &Report{
-		Clients: l.Clients, Rate: l.Rate, Keys: l.Keys,
+		Clients: l.Clients, Rate: l.Rate, Keys: l.Keys, Sent: f.sent,
 		Seconds: f.elapsed.Seconds(), Operations: f.waited.TotalCount(),
 		Latency: timesOf(f.waited), Service: timesOf(f.served), Errors: f.errors, Missed: f.missed,
 		ClientCPUSeconds: f.cpu.Seconds(), Histogram: barsOf(f.waited),

@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/fencekv/fencekv/internal/load"
 	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/servers"
 )
@@ -16,14 +19,9 @@ import (
 type etcd struct {
 	trio
 	endpoints []string
-	// tuned is, for a kind of work and number of clients, how its client did best.
-	tuned map[string]connecting
-}
-
-// connecting is how many client connections share the load, and where they go.
-type connecting struct {
-	Connections int
-	LeaderOnly  bool
+	config    clientv3.Config               // without Endpoints
+	clients   map[string][]*clientv3.Client // by endpoint; all runs share them
+	leases    []clientv3.LeaseID            // by caller
 }
 
 func newEtcd(binary, root string) (*etcd, error) {
@@ -36,7 +34,8 @@ func newEtcd(binary, root string) (*etcd, error) {
 		return nil, err
 	}
 	return &etcd{
-		trio: trio{label: "etcd", dir: dir, members: members}, endpoints: endpoints, tuned: map[string]connecting{},
+		trio: trio{label: "etcd", dir: dir, members: members}, endpoints: endpoints,
+		config: clientv3.Config{DialTimeout: 10 * time.Second, Logger: zap.NewNop()}, clients: map[string][]*clientv3.Client{},
 	}, nil
 }
 
@@ -44,8 +43,89 @@ func (s *etcd) start(ctx context.Context) error {
 	return s.startAll(func() error { return s.poke(ctx, []int{0, 1, 2}) })
 }
 
-func (s *etcd) connect(endpoints ...string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 10 * time.Second, Logger: zap.NewNop()})
+func (s *etcd) stop() {
+	for _, clients := range s.clients {
+		for _, c := range clients {
+			_ = c.Close()
+		}
+	}
+	clear(s.clients)
+	s.trio.stop()
+}
+
+// useTLS makes the members encrypt the traffic with clients and with each other. Call it before start.
+func (s *etcd) useTLS(c *credentials) {
+	secure := func(texts []string) {
+		for i, text := range texts {
+			texts[i] = strings.ReplaceAll(text, "http://", "https://")
+		}
+	}
+	secure(s.endpoints)
+	for _, m := range s.members {
+		secure(m.Args)
+		m.Args = append(m.Args, "--cert-file", c.node.Cert, "--key-file", c.node.Key, "--peer-auto-tls")
+	}
+	s.config.TLS = c.trust.Clone()
+}
+
+// requirePassword turns authentication on, and checks that it works.
+func (s *etcd) requirePassword(ctx context.Context, password string) error {
+	c, err := s.connect(s.endpoints[0])
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if _, err := c.UserAdd(ctx, "root", password); err != nil {
+		return err
+	}
+	if _, err := c.UserGrantRole(ctx, "root", "root"); err != nil {
+		return err
+	}
+	if _, err := c.AuthEnable(ctx); err != nil {
+		return err
+	}
+	if _, err := c.Put(ctx, "poke", "x"); err == nil {
+		return errors.New("a write without the password still succeeds")
+	}
+	s.config.Username, s.config.Password = "root", password
+	return nil
+}
+
+func (s *etcd) connect(endpoint string) (*clientv3.Client, error) {
+	config := s.config
+	config.Endpoints = []string{endpoint}
+	return clientv3.New(config)
+}
+
+// clientsTo returns n clients, each with one connection to endpoint.
+func (s *etcd) clientsTo(endpoint string, n int) ([]*clientv3.Client, error) {
+	for len(s.clients[endpoint]) < n {
+		c, err := s.connect(endpoint)
+		if err != nil {
+			return nil, err
+		}
+		s.clients[endpoint] = append(s.clients[endpoint], c)
+	}
+	return s.clients[endpoint][:n], nil
+}
+
+// clientsFor returns the clients of a route.
+func (s *etcd) clientsFor(ctx context.Context, r route) (all []*clientv3.Client, err error) {
+	leader, _, err := s.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i, m := range s.members {
+		if follows := m != leader; r.to != load.ToAll && follows != (r.to == load.ToFollowers) {
+			continue
+		}
+		clients, err := s.clientsTo(s.endpoints[i], max(1, r.connections))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, clients...)
+	}
+	return all, nil
 }
 
 func (s *etcd) leader(ctx context.Context) (found *local.Process, term uint64, err error) {
@@ -63,31 +143,13 @@ func (s *etcd) leader(ctx context.Context) (found *local.Process, term uint64, e
 }
 
 func (s *etcd) status(ctx context.Context, endpoint string) (*clientv3.StatusResponse, error) {
-	client, err := s.connect(endpoint)
+	clients, err := s.clientsTo(endpoint, 1)
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return client.Status(ctx, endpoint)
-}
-
-// leaderFirst returns the endpoints, that of the leader first.
-func (s *etcd) leaderFirst(ctx context.Context) ([]string, error) {
-	leader, _, err := s.leader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	ordered := []string{""}
-	for i, m := range s.members {
-		if m == leader {
-			ordered[0] = s.endpoints[i]
-		} else {
-			ordered = append(ordered, s.endpoints[i])
-		}
-	}
-	return ordered, nil
+	return clients[0].Status(ctx, endpoint)
 }
 
 func (s *etcd) poke(ctx context.Context, members []int) error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/internal/load"
 	"github.com/fencekv/fencekv/internal/local"
 )
 
@@ -92,29 +94,13 @@ func (s *fencekv) leader(ctx context.Context) (found *local.Process, term uint64
 }
 
 func (s *fencekv) run(ctx context.Context, w work) (result, error) {
-	args := []string{
-		"--clients", strconv.Itoa(w.clients), "--duration", w.duration.String(), "--warmup", "0s",
+	command := map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
+	return s.bench(ctx, "bench", command[w.kind],
+		"--clients", strconv.Itoa(w.clients), "--duration", w.duration.String(), "--warmup", w.warmup.String(),
 		"--count", strconv.FormatInt(w.count, 10), "--keys", strconv.FormatInt(w.keys, 10),
-		"--value-size", strconv.Itoa(w.size), "-o", "json",
-	}
-	if w.inOrder {
-		args = append(args, "--sequential")
-	}
-	switch w.kind {
-	case fencedWrite:
-		args = append([]string{"bench", "put"}, args...)
-	case followersWrites:
-		args = append([]string{"bench", "put", "--to", "followers"}, args...)
-	case plainWrite:
-		args = append([]string{"bench", "put", "--plain", "--prefix", "plain"}, args...)
-	case linearizable:
-		args = append([]string{"bench", "get"}, args...)
-	case staleRead:
-		args = append([]string{"bench", "get", "--stale"}, args...)
-	case acquireRelease:
-		args = append([]string{"bench", "lock"}, args...)
-	}
-	return s.bench(ctx, args...)
+		"--sequential="+strconv.FormatBool(w.inOrder), "--value-size", strconv.Itoa(w.size),
+		"--to", cmp.Or(w.to, load.ToLeader), "--connections", strconv.Itoa(max(1, w.connections)),
+		"--http="+strconv.FormatBool(w.http), "-o", "json")
 }
 
 // bench runs fencekv's own load tool. It leaves the keys to the next run, because some
@@ -128,29 +114,11 @@ func (s *fencekv) bench(ctx context.Context, args ...string) (result, error) {
 	if err != nil {
 		return result{}, fmt.Errorf("%v: %w: %s", cmd.Args, err, stderr.String())
 	}
-	var report struct {
-		Operations       int64
-		Seconds          float64
-		PerSecond        float64
-		Latency          struct{ P50, P99, Max float64 }
-		Service          struct{ P50, P99 float64 }
-		Missed           int64
-		Errors           map[string]int64
-		ClientCPUSeconds float64
-	}
+	var report load.Report
 	if err := json.Unmarshal(out, &report); err != nil {
 		return result{}, err
 	}
-	found := result{
-		Operations: report.Operations, Seconds: report.Seconds, PerSecond: report.PerSecond,
-		P50: report.Latency.P50, P99: report.Latency.P99, Max: report.Latency.Max,
-		ServiceP50: report.Service.P50, ServiceP99: report.Service.P99, Missed: report.Missed, Codes: report.Errors,
-		ClientCPU: (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(),
-	}
-	for _, n := range report.Errors {
-		found.Errors += n
-	}
-	return found, nil
+	return resultOf(&report), nil
 }
 
 func (s *fencekv) poke(ctx context.Context, members []int) error {

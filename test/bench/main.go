@@ -31,7 +31,9 @@ type options struct {
 	rounds   int           // of each measurement
 	duration time.Duration // of one
 	keys     int64         // of the large state
-	only     string        // part of the names of the cells to measure; empty for all
+	rows     []string      // of peers
+	callers  []int         // of peers and protection
+	partial  bool          // rows or callers were chosen
 	quick    bool
 }
 
@@ -52,17 +54,21 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
 		return errors.New("which of peers, protection, overload, growth, endurance, restart?")
 	}
-	var o options
+	o := options{rows: rowNames, callers: []int{1, 64}, duration: 5 * time.Second}
+	if args[0] == "peers" {
+		o.callers, o.duration = []int{1, 16, 64, 256}, 2*time.Second
+	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.data, "data", "../../bin/bench-data", "scratch `directory`, on the disk to measure")
 	f.StringVar(&o.docs, "docs", "", "`directory` whose performance.md takes the results; empty to print them only")
 	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
-	f.DurationVar(&o.duration, "duration", 5*time.Second, "how long to measure one thing")
+	f.DurationVar(&o.duration, "duration", o.duration, "how long to measure one thing")
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
-	f.StringVar(&o.only, "only", "", "measure what holds this `text` in its name, and no failover")
-	f.BoolVar(&o.quick, "quick", false, "calibrate nothing")
+	f.Func("rows", "`list` of the rows of peers: write, followers, read, lock, tls, failover; http adds plain HTTP to them", o.setRows)
+	f.Func("callers", "`list` of the numbers of callers for peers and protection, such as 1,64", o.setCallers)
+	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Overload offers three times what 256 clients in a closed loop got, on more
-// connections than a node lets proposals wait.
+// Overload offers three times what 256 clients in a closed loop got, from more
+// callers than a node lets proposals wait.
 const (
 	overloadFactor  = 3
 	overloadClients = 8192
@@ -47,7 +47,7 @@ func overload(ctx context.Context, o *options) error {
 	most := make(chan int)
 	go func() { most <- mostResident(watching, s) }()
 	found, err := s.bench(ctx, "bench", "put", "--clients", strconv.Itoa(overloadClients), "--rate", fmt.Sprintf("%.0f", rate),
-		"--warmup", "2s", "--duration", o.duration.String(), "-o", "json")
+		"--connections", strconv.Itoa(overloadClients/64), "--warmup", "2s", "--duration", o.duration.String(), "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func overload(ctx context.Context, o *options) error {
 		return err
 	}
 	t := &table{}
-	fmt.Fprintf(t, "%s of %.0f writes a second on %d connections. %s\n\n", o.duration, rate, overloadClients, machine())
+	fmt.Fprintf(t, "%s of %.0f writes a second from %d callers. %s\n\n", o.duration, rate, overloadClients, machine())
 	t.head("", "256 clients, closed loop", "overload", "256 clients, closed loop, after it")
 	row := func(what string, of func(r result) string) { t.row(what, of(usual), of(found), of(after)) }
 	row("acknowledged writes a second", func(r result) string { return fmt.Sprintf("%.0f", r.PerSecond) })

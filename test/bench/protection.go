@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -9,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
@@ -32,9 +32,7 @@ func protection(ctx context.Context, o *options) error {
 	if err != nil {
 		return err
 	}
-	m := &measured{runs: map[string]map[string][]result{}}
 	for _, s := range stores {
-		m.runs[s.name()] = map[string][]result{}
 		if s.members[0].Runs() {
 			continue // it is the cluster of the store before it
 		}
@@ -47,18 +45,17 @@ func protection(ctx context.Context, o *options) error {
 			}
 		}
 	}
-	works := []work{
-		{kind: fencedWrite, clients: 1, duration: o.duration, keys: 1000, size: 256},
-		{kind: fencedWrite, clients: 64, duration: o.duration, keys: 1000, size: 256},
+	var all []*series
+	for _, callers := range o.callers {
+		for _, s := range stores {
+			all = append(all, &series{store: s, work: work{kind: fencedWrite, clients: callers, duration: o.duration, keys: 1000, size: 256}})
+		}
 	}
-	works = slices.DeleteFunc(works, func(w work) bool { return !strings.Contains(w.cell(), o.only) })
-	order := slices.Clone(stores)
+	order := slices.Clone(all)
 	for range o.rounds {
-		for _, w := range works {
-			for _, s := range order {
-				if err := m.add(ctx, s, w); err != nil {
-					return fmt.Errorf("%s, %s: %w", s.name(), w.cell(), err)
-				}
+		for _, s := range order {
+			if err := s.addRun(ctx); err != nil {
+				return err
 			}
 		}
 		slices.Reverse(order)
@@ -67,16 +64,14 @@ func protection(ctx context.Context, o *options) error {
 	fmt.Fprintf(t, "Medians of %d rounds of %s; ratio is to the open cluster in the same round, the least and the most in brackets. %s\n\n",
 		o.rounds, o.duration, machine())
 	t.head("cluster", "clients", "fenced writes/s", "ratio", "p50 / p99 ms", "server CPU s/10k", "ratio", "client CPU s/10k")
-	for _, w := range works {
-		open := m.runs[stores[0].name()][w.cell()]
-		for _, s := range stores {
-			runs := m.runs[s.name()][w.cell()]
-			middle := func(of func(result) float64) float64 { return median(each(runs, of)) }
-			t.row(s.name(), fmt.Sprint(w.clients),
-				fmt.Sprintf("%.0f", middle(perSecond)), ratios(runs, open, perSecond),
-				fmt.Sprintf("%.2f / %.2f", middle(func(r result) float64 { return r.P50 }), middle(func(r result) float64 { return r.P99 })),
-				fmt.Sprintf("%.2f", middle(result.serverCPUPer10k)), ratios(runs, open, result.serverCPUPer10k),
-				fmt.Sprintf("%.2f", middle(result.clientCPUPer10k)))
+	for group := range slices.Chunk(all, len(stores)) {
+		open := group[0]
+		for _, s := range group {
+			t.row(s.store.name(), fmt.Sprint(s.work.clients),
+				fmt.Sprintf("%.0f", s.median(perSecond)), spread(s.ratiosTo(open, perSecond)),
+				fmt.Sprintf("%.2f / %.2f", s.median(p50), s.median(p99)),
+				fmt.Sprintf("%.2f", s.median(result.serverCPUPer10k)), spread(s.ratiosTo(open, result.serverCPUPer10k)),
+				fmt.Sprintf("%.2f", s.median(result.clientCPUPer10k)))
 		}
 	}
 	os.Stdout.Write(t.Bytes())
@@ -99,58 +94,76 @@ func (s *fencekv) liftRate(ctx context.Context) error {
 	return s.send(ctx, http.MethodPost, s.http[0]+wire.RouteAccess, string(change), &changed)
 }
 
-// ratios compares each run with the other one of its round.
-func ratios(runs, others []result, of func(result) float64) string {
-	var all []float64
-	for i := range runs {
-		all = append(all, of(runs[i])/of(others[i]))
-	}
-	return fmt.Sprintf("**%.2f** (%.2f–%.2f)", median(all), slices.Min(all), slices.Max(all))
-}
-
 // protectedStores lays out the clusters, the open one first. The last two stores are one cluster, to
 // which clients prove in two ways who they are. Dir gets the secret and the certificates.
 func protectedStores(o *options, dir string) (stores []*fencekv, err error) {
-	admin, secret := wire.NewSecret(), filepath.Join(dir, "admin.secret")
-	if err := os.WriteFile(secret, []byte(admin.Text), 0o600); err != nil {
-		return nil, err
-	}
-	made := exec.Command(o.fencekv, "tls", "init", dir, "--node", "n=127.0.0.1", "--client", "admin")
-	if out, err := made.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("make certificates: %w: %s", err, out)
-	}
-	node, client := filepath.Join(dir, "nodes", "n"), filepath.Join(dir, "clients", "admin")
-	ca := filepath.Join(client, "ca.pem")
-	trusted, err := certs.Files{CA: ca}.Load(nil)
+	c, err := newCredentials(o.fencekv, dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, c := range []struct {
-		label string
-		flags []string
-	}{
-		{"open", nil},
-		{"secret", []string{"--admin-secret-file", secret}},
-		{"TLS, secret", []string{
-			"--admin-secret-file", secret, "--tls-ca", ca, "--tls-client-ca", ca,
-			"--tls-cert", filepath.Join(node, "cert.pem"), "--tls-key", filepath.Join(node, "key.pem"),
-		}},
-	} {
-		s, err := newFencekv(o.fencekv, o.data, c.flags...)
+	open, err := newFencekv(o.fencekv, o.data)
+	if err != nil {
+		return nil, err
+	}
+	stores = append(stores, open)
+	for _, useTLS := range []bool{false, true} {
+		s, err := c.newFencekv(o, useTLS)
 		if err != nil {
 			return stores, err
-		}
-		s.label = c.label
-		if c.flags != nil {
-			s.secret, s.env = admin.Text, []string{"FENCEKV_AUTH_TOKEN=" + admin.Text, "FENCEKV_CACERT=" + ca}
-			s.client.Transport = &http.Transport{TLSClientConfig: trusted.ClientConfig()}
 		}
 		stores = append(stores, s)
 	}
 	certified := *stores[len(stores)-1]
-	certified.label = "TLS, certificate"
-	certified.env = []string{
-		"FENCEKV_CACERT=" + ca, "FENCEKV_CERT=" + filepath.Join(client, "cert.pem"), "FENCEKV_KEY=" + filepath.Join(client, "key.pem"),
+	certified.env = []string{"FENCEKV_CACERT=" + c.client.CA, "FENCEKV_CERT=" + c.client.Cert, "FENCEKV_KEY=" + c.client.Key}
+	stores = append(stores, &certified)
+	for i, label := range []string{"open", "secret", "TLS, secret", "TLS, certificate"} {
+		stores[i].label = label
 	}
-	return append(stores, &certified), nil
+	return stores, nil
+}
+
+// credentials are the secret and the certificates of a protected cluster.
+type credentials struct {
+	secret, secretFile string
+	node, client       certs.Files
+	trust              *tls.Config // for a client without a certificate
+}
+
+func newCredentials(binary, dir string) (*credentials, error) {
+	filesOf := func(owner string) certs.Files {
+		in := filepath.Join(dir, owner)
+		return certs.Files{CA: filepath.Join(in, "ca.pem"), Cert: filepath.Join(in, "cert.pem"), Key: filepath.Join(in, "key.pem")}
+	}
+	c := &credentials{
+		secret: wire.NewSecret().Text, secretFile: filepath.Join(dir, "admin.secret"),
+		node: filesOf("nodes/n"), client: filesOf("clients/admin"),
+	}
+	if err := os.WriteFile(c.secretFile, []byte(c.secret), 0o600); err != nil {
+		return nil, err
+	}
+	made := exec.Command(binary, "tls", "init", dir, "--node", "n=127.0.0.1", "--client", "admin")
+	if out, err := made.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("make certificates: %w: %s", err, out)
+	}
+	trusted, err := certs.Files{CA: c.client.CA}.Load(nil)
+	if err != nil {
+		return nil, err
+	}
+	c.trust = trusted.ClientConfig()
+	return c, nil
+}
+
+// newFencekv lays out a cluster that asks for the secret.
+func (c *credentials) newFencekv(o *options, useTLS bool) (*fencekv, error) {
+	flags := []string{"--admin-secret-file", c.secretFile}
+	if useTLS {
+		flags = append(flags, "--tls-ca", c.client.CA, "--tls-client-ca", c.client.CA, "--tls-cert", c.node.Cert, "--tls-key", c.node.Key)
+	}
+	s, err := newFencekv(o.fencekv, o.data, flags...)
+	if err != nil {
+		return nil, err
+	}
+	s.secret, s.env = c.secret, []string{"FENCEKV_AUTH_TOKEN=" + c.secret, "FENCEKV_CACERT=" + c.client.CA}
+	s.client.Transport = &http.Transport{TLSClientConfig: c.trust.Clone()}
+	return s, nil
 }

@@ -29,6 +29,12 @@ func each(all []result, of func(result) float64) (numbers []float64) {
 }
 
 func perSecond(r result) float64 { return r.PerSecond }
+func p50(r result) float64       { return r.P50 }
+func p99(r result) float64       { return r.P99 }
+
+// Processor time for one operation, in microseconds.
+func serverMicros(r result) float64 { return r.ServerCPU / float64(r.Operations) * 1e6 }
+func clientMicros(r result) float64 { return r.ClientCPU / float64(r.Operations) * 1e6 }
 
 // table writes Markdown.
 type table struct{ bytes.Buffer }
@@ -42,116 +48,9 @@ func (t *table) head(cells ...string) {
 	t.row(slices.Repeat([]string{"---"}, len(cells))...)
 }
 
-// report prints the table, draws the plot and, if asked, puts both in the docs.
-func (m *measured) report(o *options) error {
-	t := &table{}
-	fmt.Fprintf(t, "Medians of %d rounds of %s, the least and the most in brackets; ratio is fencekv / etcd. %s\n\n", o.rounds, o.duration, machine())
-	t.head("work", "clients", "fencekv/s", "etcd/s", "ratio", "fencekv p50 / p99 ms", "etcd p50 / p99 ms", "server CPU s/10k", "CPU ratio", "client CPU s/10k")
-	for _, cell := range cells {
-		for _, clients := range cell.clients {
-			w := work{kind: cell.kind, clients: clients}
-			m.row(t, w)
-		}
-	}
-	t.WriteString("\n")
-	m.elections(t)
-	if o.only == "" {
-		m.followersShare(t)
-		m.tail(t)
-	}
-	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
-		return nil
-	}
-	if err := m.plot(filepath.Join(o.docs, "performance")); err != nil {
-		return err
-	}
-	return splice(o.docs, "peers", t.Bytes())
-}
-
-func (m *measured) row(t *table, w work) {
-	f, e := m.runs["fencekv"][w.cell()], m.runs["etcd"][w.cell()]
-	if len(f) == 0 || len(e) == 0 {
-		return
-	}
-	speed := func(all []result) string {
-		rates := each(all, perSecond)
-		return fmt.Sprintf("%.0f (%.0f–%.0f)", median(rates), slices.Min(rates), slices.Max(rates))
-	}
-	times := func(all []result) string {
-		return fmt.Sprintf("%.2f / %.2f",
-			median(each(all, func(r result) float64 { return r.P50 })), median(each(all, func(r result) float64 { return r.P99 })))
-	}
-	server := func(all []result) float64 { return median(each(all, result.serverCPUPer10k)) }
-	client := func(all []result) float64 { return median(each(all, result.clientCPUPer10k)) }
-	t.row(w.kind, fmt.Sprint(w.clients), speed(f), speed(e),
-		fmt.Sprintf("**%.2f**", median(each(f, perSecond))/median(each(e, perSecond))),
-		times(f), times(e),
-		fmt.Sprintf("%.2f / %.2f", server(f), server(e)), fmt.Sprintf("%.2f", server(f)/server(e)),
-		fmt.Sprintf("%.2f / %.2f", client(f), client(e)))
-}
-
-func (m *measured) followersShare(t *table) {
-	var parts []string
-	for _, clients := range []int{64, 256} {
-		to := func(name, kind string) float64 {
-			return median(each(m.runs[name][work{kind: kind, clients: clients}.cell()], perSecond))
-		}
-		parts = append(parts, fmt.Sprintf("%.2f at %d clients (etcd %.2f)",
-			to("fencekv", followersWrites)/to("fencekv", fencedWrite), clients, to("etcd", followersWrites)/to("etcd", fencedWrite)))
-	}
-	fmt.Fprintf(t, "Writes sent to followers, of those sent to the leader: %s.\n\n", strings.Join(parts, ", "))
-}
-
-func (m *measured) elections(t *table) {
-	var parts []string
-	for _, name := range []string{"fencekv", "etcd"} {
-		elections, errors := uint64(0), int64(0)
-		for _, all := range m.runs[name] {
-			for _, r := range all {
-				elections += r.Elections
-				errors += r.Errors
-			}
-		}
-		parts = append(parts, fmt.Sprintf("%s %d elections, %d failed operations", name, elections, errors))
-	}
-	fmt.Fprintf(t, "In all these runs: %s.\n\n", strings.Join(parts, "; "))
-}
-
-// tail is the failover.
-func (m *measured) tail(t *table) {
-	t.head("", "fencekv", "etcd")
-	spread := func(all []time.Duration) string {
-		return fmt.Sprintf("%.2f s (%.2f–%.2f)", median(all).Seconds(), slices.Min(all).Seconds(), slices.Max(all).Seconds())
-	}
-	t.row(fmt.Sprintf("kill -9 of the leader to the next acknowledged write, median of %d", len(m.failover["etcd"])),
-		spread(m.failover["fencekv"]), spread(m.failover["etcd"]))
-	t.WriteString("\n")
-	if len(m.tuned) > 0 {
-		t.WriteString("etcd's client did best with:")
-		for _, cell := range slices.Sorted(keysOf(m.tuned)) {
-			c := m.tuned[cell]
-			where := "all members"
-			if c.LeaderOnly {
-				where = "the leader"
-			}
-			if strings.HasPrefix(cell, followersWrites) {
-				where = "the followers"
-			}
-			fmt.Fprintf(t, " %s: %d connections to %s;", cell, c.Connections, where)
-		}
-		t.WriteString(" those were used.\n")
-	}
-}
-
-func keysOf[V any](m map[string]V) func(func(string) bool) {
-	return func(yield func(string) bool) {
-		for k := range m {
-			if !yield(k) {
-				return
-			}
-		}
-	}
+// spread shows the median of values, and their range in brackets.
+func spread(values []float64) string {
+	return fmt.Sprintf("**%.2f** (%.2f–%.2f)", median(values), slices.Min(values), slices.Max(values))
 }
 
 // machine says what the numbers were measured on.

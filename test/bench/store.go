@@ -2,17 +2,17 @@ package main
 
 import (
 	"context"
+	"strconv"
 	"time"
 
+	"github.com/fencekv/fencekv/internal/load"
 	"github.com/fencekv/fencekv/internal/local"
 )
 
 // Work that both stores do.
 const (
 	fencedWrite     = "fenced write"
-	plainWrite      = "plain write"
 	linearizable    = "linearizable read"
-	staleRead       = "stale read"
 	acquireRelease  = "acquire + release"
 	followersWrites = "fenced write to followers"
 )
@@ -38,16 +38,37 @@ type store interface {
 type work struct {
 	kind     string
 	clients  int
+	warmup   time.Duration
 	duration time.Duration
 	count    int64 // stop after so many; 0 for the duration alone
 	keys     int64
 	inOrder  bool // keys one after the other, so that count of them are written once each
 	size     int  // bytes of a value
+	route
+}
+
+// cell names a kind of work with a number of clients.
+func (w work) cell() string { return w.kind + " @ " + strconv.Itoa(w.clients) }
+
+// route says how the callers reach a store. The zero value is one connection to the leader.
+type route struct {
+	to          string // load.ToLeader, load.ToFollowers or load.ToAll
+	connections int    // to each of these nodes
+	http        bool   // plain HTTP, only for fencekv
+}
+
+// describe shows the number of connections, times the number of nodes if there are several.
+func (r route) describe() string {
+	if r.http {
+		return "HTTP"
+	}
+	return strconv.Itoa(max(1, r.connections)) + map[string]string{load.ToFollowers: "×2", load.ToAll: "×3"}[r.to]
 }
 
 // result is what a run found. Latencies are milliseconds.
 type result struct {
 	Operations int64
+	Sent       int64 // including failures and the warm-up
 	Seconds    float64
 	PerSecond  float64
 	P50        float64
@@ -57,11 +78,23 @@ type result struct {
 	ServiceP50 float64 // from sending: in an open loop not from when it was due
 	ServiceP99 float64
 	Missed     int64   // due, but the generator could not send them
-	ClientCPU  float64 // of the generator, for the whole run
+	ClientCPU  float64 // of the generator
 	ServerCPU  float64 // of the three members
 	Elections  uint64  // terms that began
 
 	Codes map[string]int64 // errors by code
+}
+
+func resultOf(r *load.Report) result {
+	found := result{
+		Operations: r.Operations, Sent: r.Sent, Seconds: r.Seconds, PerSecond: r.PerSecond,
+		P50: r.Latency.P50, P99: r.Latency.P99, Max: r.Latency.Max,
+		ServiceP50: r.Service.P50, ServiceP99: r.Service.P99, Missed: r.Missed, Codes: r.Errors, ClientCPU: r.ClientCPUSeconds,
+	}
+	for _, n := range r.Errors {
+		found.Errors += n
+	}
+	return found
 }
 
 // serverCPUPer10k is the members' processor time for 10,000 operations.
@@ -91,7 +124,8 @@ func measure(ctx context.Context, s store, w work) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	found.ServerCPU = after.since(before).cpu.Seconds()
+	// Take out the share of the warm-up.
+	found.ServerCPU = after.since(before).cpu.Seconds() * float64(found.Operations+found.Errors) / float64(found.Sent)
 	found.Elections = now - term
 	return found, nil
 }
