@@ -17,6 +17,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/randomid"
 )
 
@@ -58,6 +59,10 @@ type Call struct {
 
 	// first is where to send the first try. Default: as for all others.
 	first string
+	// compact replaces Path, Query, Header and Body, see newCompact.
+	compact *link.Call
+	// deadline ends all tries. Zero means that only the time of one try is limited.
+	deadline time.Time
 }
 
 // Answer is a node's complete answer to a Call.
@@ -68,6 +73,11 @@ type Answer struct {
 	Sent   time.Time // when the try that got this answer was sent, with its monotonic reading
 
 	endpoint string // that answered
+
+	// A compact answer has these instead of Status, Header and Body.
+	call   *link.Call
+	result *link.Result
+	node   *link.Node
 }
 
 // mutates reports whether the call can change something.
@@ -78,8 +88,8 @@ func (op *Call) mutates() bool {
 // Do makes a call of any route, with the same retries and errors as the methods for single routes.
 // It returns the store's answer together with a refusal.
 func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout+op.Wait)
-	defer cancel()
+	start := time.Now()
+	op.deadline = start.Add(c.cfg.Timeout + op.Wait) // a context would need a timer
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
@@ -96,7 +106,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	if op.RetryDuringWait {
 		patience += op.Wait
 	}
-	until := time.Now().Add(patience)
+	until := start.Add(patience)
 	var noLeader error // a node's report of this explains more than the silence of the others
 	for tries := 1; ; tries++ {
 		endpoint := op.Endpoint
@@ -116,7 +126,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		if received {
 			mayHaveApplied = mayHaveApplied || op.mutates()
-			until = time.Now().Add(patience)
+			until = earlier(time.Now().Add(patience), op.deadline)
 		}
 		if retry {
 			c.switchEndpoint(endpoint)
@@ -124,10 +134,11 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		if CodeOf(err) == wire.CodeNoLeader {
 			noLeader = &UnavailableError{Endpoint: endpoint, Err: err}
 		}
+		late := ctx.Err() != nil || !time.Now().Before(op.deadline)
 		triedAll := tries%nodes == 0 // pause only after each node had its turn
-		if !retry || mayHaveApplied && op.AtMostOnce || ctx.Err() != nil ||
+		if !retry || mayHaveApplied && op.AtMostOnce || late ||
 			triedAll && !sleep(ctx, until, max(pause.NextBackOff(), retryAfter(a))) {
-			if noLeader != nil && a == nil && retry && !mayHaveApplied && ctx.Err() == nil {
+			if noLeader != nil && a == nil && retry && !mayHaveApplied && !late {
 				return nil, noLeader
 			}
 			return a, op.finalError(endpoint, err, retry, mayHaveApplied)
@@ -143,14 +154,30 @@ func (op *Call) validate() error {
 			return fmt.Errorf("request ID %q %w", op.RequestID, wire.ErrRequestID)
 		}
 	}
-	for name, values := range op.Header {
+	header := op.Header
+	if c := op.compact; c != nil && (hasControl(c.Reason) || hasControl(c.ContentType)) {
+		header = c.Header()
+	}
+	for name, values := range header {
 		for _, value := range values {
-			if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+			if hasControl(value) {
 				return fmt.Errorf("header %s has a control character", name)
 			}
 		}
 	}
 	return nil
+}
+
+func hasControl(text string) bool {
+	return strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
+}
+
+// earlier returns t, or limit if that is earlier and not zero.
+func earlier(t, limit time.Time) time.Time {
+	if !limit.IsZero() && limit.Before(t) {
+		return limit
+	}
+	return t
 }
 
 // finalError returns what the caller gets after the last try, which went to endpoint and failed
@@ -250,6 +277,10 @@ func doJSON[T any](ctx context.Context, c *Client, op Call) (*T, *Answer, error)
 
 func decodeAnswer[T any](a *Answer) (*T, error) {
 	body := new(T)
+	if a.result != nil {
+		decodeResult(a, body)
+		return body, nil
+	}
 	if err := json.Unmarshal(a.Body, body); err != nil {
 		return nil, fmt.Errorf("read answer: %w", err)
 	}

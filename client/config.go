@@ -64,6 +64,7 @@ type Config struct {
 type Client struct {
 	cfg        Config
 	http       *http.Client
+	links      *links
 	credential *credential
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
 	// suspend the machine.
@@ -73,6 +74,8 @@ type Client struct {
 
 	leader  string // endpoint of the leader; empty if it is not known
 	current int    // index in cfg.Endpoints of the one to use while leader is empty
+	// named is the leader in the last answer, and trusted is its endpoint if calls may go there.
+	named, trusted string
 	// silentSince holds the endpoints that did not answer, with the time of the last try.
 	silentSince map[string]time.Time
 	seen        seenRevision
@@ -88,7 +91,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: read the credential: %w", err)
 	}
-	return &Client{
+	c := &Client{
 		cfg:        cfg,
 		credential: credential,
 		http: &http.Client{
@@ -98,7 +101,9 @@ func New(cfg Config) (*Client, error) {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		wallTime: func(t time.Time) time.Time { return t.Round(0) }, // drops the monotonic reading
-	}, nil
+	}
+	c.links = &links{client: c, to: make(map[string]*upgrade)}
+	return c, nil
 }
 
 // AuthToken returns the credential that the client presents at the moment. Use it for requests that
@@ -115,7 +120,13 @@ func (c *Client) CheckPrivate(endpoint *url.URL) error {
 }
 
 // Close closes idle connections. It does not interrupt calls.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.links.close()
+	c.http.CloseIdleConnections()
+}
+
+// tryTimeout returns how long one try may take, apart from waiting for a lock or for changes.
+func (cfg *Config) tryTimeout() time.Duration { return max(cfg.Timeout/3, time.Second) }
 
 // normalize checks cfg and fills in the defaults.
 func (cfg *Config) normalize() error {
@@ -144,6 +155,7 @@ func (cfg *Config) normalize() error {
 	if cfg.Timeout == 0 {
 		cfg.Timeout = DefaultTimeout
 	}
+	cfg.PlainHTTP = cfg.PlainHTTP || cfg.Transport != nil
 	if cfg.Transport == nil {
 		var err error
 		cfg.Transport, err = NewTransport(cfg.TLS)
@@ -197,15 +209,20 @@ func (c *Client) markSilent(endpoint string) {
 // learnLeader remembers the leader that endpoint named in its answer, so that the next call goes
 // there directly.
 func (c *Client) learnLeader(endpoint, leader string) {
-	to, err := wire.ParseEndpoint(leader)
-	if err != nil || !c.Trusts(to) {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if leader != c.named {
+		c.named, c.trusted = leader, ""
+		if to, err := wire.ParseEndpoint(leader); err == nil && c.Trusts(to) {
+			c.trusted = to.String()
+		}
+	}
+	if c.trusted == "" {
+		return
+	}
 	delete(c.silentSince, endpoint)
-	if since, silent := c.silentSince[to.String()]; !silent || time.Since(since) > avoidSilentFor {
-		c.leader = to.String()
+	if since, silent := c.silentSince[c.trusted]; !silent || time.Since(since) > avoidSilentFor {
+		c.leader = c.trusted
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // Granted is the store's answer when it grants a lock.
@@ -169,10 +170,7 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 // The lease is over only if leaseEnded is true for the error. After any other error, for example a
 // lost answer, the renewal may have succeeded or not.
 func (l *Lease) renew(ctx context.Context) error {
-	op, err := newPost(wire.RouteRenew+wire.KeyPath(l.granted.Resource), wire.Renew{LeaseID: l.granted.LeaseID})
-	if err != nil {
-		return err
-	}
+	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
 	op.WithRequestID, op.RequestID = true, NewRequestID()
 	ctx, cancel := context.WithTimeout(ctx, max(l.ttl/6, 250*time.Millisecond))
 	defer cancel()

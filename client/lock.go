@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // Limits and defaults of LockOptions.
@@ -146,7 +147,7 @@ func (c *Client) Revoke(ctx context.Context, resource string) (*Changed, error) 
 
 // acquire sends request. An empty id means a new request ID.
 func (c *Client) acquire(ctx context.Context, resource string, request wire.Acquire, id string, base *uint64) (*Granted, *Answer, error) {
-	op, err := newPost(wire.RouteAcquire+wire.KeyPath(resource), request)
+	op, err := newAcquire(resource, request)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -162,6 +163,13 @@ func (c *Client) acquire(ctx context.Context, resource string, request wire.Acqu
 		}
 	}
 	return doJSON[Granted](ctx, c, op)
+}
+
+func newAcquire(resource string, a wire.Acquire) (Call, error) {
+	if a.WaitMs > 0 || len(a.Delegates) > 0 {
+		return newPost(wire.RouteAcquire+wire.KeyPath(resource), a)
+	}
+	return newCompact(&link.Call{Op: link.Acquire, Key: resource, Holder: a.Holder, TTLMs: a.TTLMs, Fence: a.Fence, IfToken: a.IfToken}), nil
 }
 
 // undoAcquire cleans up after an acquire with an unknown outcome. Otherwise the lock could be
@@ -189,10 +197,7 @@ func (c *Client) undoAcquire(ctx context.Context, resource string, request wire.
 }
 
 func (c *Client) release(ctx context.Context, resource, leaseID, id string) (*Answer, error) {
-	op, err := newPost(wire.RouteRelease+wire.KeyPath(resource), wire.Release{LeaseID: leaseID})
-	if err != nil {
-		return nil, err
-	}
+	op := newCompact(&link.Call{Op: link.Release, Key: resource, LeaseID: leaseID})
 	// A release needs no Request-Base. Running it twice does no harm, because the lease ID is used
 	// only once.
 	op.WithRequestID, op.RequestID = true, id

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // Entry is a key with its value, as Get returns it.
@@ -61,9 +62,12 @@ func readQuery(options []ReadOption) url.Values {
 
 // Get returns the value of key. It returns a [NotFoundError] if the key does not exist.
 func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*Entry, error) {
-	a, err := c.Do(ctx, Call{Method: http.MethodGet, Path: kvPath(key), Query: readQuery(options)})
+	a, err := c.Do(ctx, newGet(key, options))
 	if err != nil {
 		return nil, err
+	}
+	if a.result != nil {
+		return entryOfResult(a), nil
 	}
 	e := &Entry{
 		Key: key, Value: a.Body, ContentType: a.Header.Get("Content-Type"), Node: a.Header.Get(wire.HeaderNode),
@@ -86,6 +90,17 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	}
 	e.Age = time.Duration(ageMs) * time.Millisecond
 	return e, nil
+}
+
+func newGet(key string, options []ReadOption) Call {
+	if len(options) == 0 {
+		return newCompact(&link.Call{Op: link.Get, Key: key})
+	}
+	q := readQuery(options)
+	if len(q) == 1 && q.Get("consistency") == "stale" {
+		return newCompact(&link.Call{Op: link.Get, Key: key, Stale: true})
+	}
+	return Call{Method: http.MethodGet, Path: kvPath(key), Query: q}
 }
 
 // History lists the changes of a key: the latest one, which may be a delete, and the earlier ones

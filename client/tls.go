@@ -69,6 +69,27 @@ func (t *fileTransport) latest() *http.Transport {
 	return t.current
 }
 
+// currentTransport returns what a result of NewTransport uses at the moment.
+func currentTransport(t http.RoundTripper) *http.Transport {
+	if files, ok := t.(*fileTransport); ok {
+		return files.latest()
+	}
+	return t.(*http.Transport)
+}
+
+// onlyHTTP1 returns a copy of t for an Upgrade, which HTTP/2 doesn't have.
+func onlyHTTP1(t *http.Transport) *http.Transport {
+	t = t.Clone()
+	t.Protocols = new(http.Protocols)
+	t.Protocols.SetHTTP1(true)
+	t.TLSClientConfig.NextProtos = nil
+	return t
+}
+
+// idleTimeout is how long an unused connection stays open. It is shorter than the server's, so that
+// a write does not hit a connection that the server has just closed.
+const idleTimeout = time.Minute
+
 // proxyOf returns the proxy for a request. A credential that goes over http:// would be readable there.
 func proxyOf(r *http.Request) (*url.URL, error) {
 	if r.URL.Scheme == "http" && r.Header.Get("Authorization") != "" {
@@ -84,9 +105,7 @@ func newHTTPTransport(content *certs.Content) *http.Transport {
 		ForceAttemptHTTP2:   true,
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 64,
-		// Shorter than the server's, so that a write does not hit a connection that the server has
-		// just closed.
-		IdleConnTimeout: time.Minute,
+		IdleConnTimeout:     idleTimeout,
 		// An acquire that waits for a lock receives nothing for minutes. Keep-alive probes notice
 		// within 4 s that its node has vanished. That is soon enough to ask another node before the
 		// acquire loses its place in the queue: see callerGrace in package cluster.

@@ -42,34 +42,37 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 	if err := ctx.Err(); err != nil {
 		return nil, &tryError{err: err}
 	}
-	ctx, cancel := context.WithTimeout(ctx, op.Wait+max(c.cfg.Timeout/3, time.Second))
-	defer cancel()
-	// A request was certainly not sent if the transport asked for a connection and got none. If the
-	// transport does not report its connections, assume that the request was sent.
-	var wanted, connected atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { wanted.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
-	})
-	token := c.credential.current()
-	request, err := c.request(ctx, op, endpoint, token)
-	if err != nil {
-		return nil, err
+	token, sent := c.credential.current(), time.Now()
+	deadline := earlier(sent.Add(op.Wait+c.cfg.tryTimeout()), op.deadline)
+	if !sent.Before(deadline) {
+		return nil, &tryError{err: context.DeadlineExceeded}
 	}
-	a := &Answer{Sent: time.Now(), endpoint: endpoint}
-	response, err := c.http.Do(request)
+	var response *http.Response
+	call, err := c.links.send(ctx, op, endpoint, token, sent, deadline)
+	switch {
+	case err == nil && call.answer.result != nil:
+		c.learnRevision(call.result.Revision)
+		c.learnLeader(endpoint, call.answer.node.Leader)
+		call.answer.call = op.compact
+		return &call.answer, nil
+	case err == nil:
+		var done func()
+		response, done = call.response(ctx)
+		defer done()
+	case errors.Is(err, errUseHTTP):
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		response, err = c.sendHTTP(ctx, op, endpoint, token)
+	}
 	if err != nil {
-		if !errors.Is(err, context.Canceled) { // the caller may have given up early
+		// The caller may have given up early.
+		if _, silent := errors.AsType[*tryError](err); silent && !errors.Is(err, context.Canceled) {
 			c.markSilent(endpoint)
 		}
-		if u, ok := errors.AsType[*url.Error](err); ok {
-			err = u.Err // drop the method and URL, which the caller knows
-		}
-		_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-		return nil, &tryError{err: err, sent: connected.Load() || !wanted.Load(), final: untrusted}
+		return nil, err
 	}
 	defer response.Body.Close()
-	a.Status, a.Header = response.StatusCode, response.Header
+	a := &Answer{Status: response.StatusCode, Header: response.Header, Sent: sent, endpoint: endpoint}
 	if a.Status == http.StatusUnauthorized {
 		renewed, err := c.credential.renew(token)
 		switch {
@@ -78,7 +81,9 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 			return nil, &tryError{err: err, final: true}
 		case renewed:
 			response.Body.Close()
-			return c.try(ctx, op, endpoint)
+			again := *op
+			again.deadline = deadline
+			return c.try(ctx, &again, endpoint)
 		}
 	}
 	if a.Header.Get(wire.HeaderNode) == "" { // a proxy or another server answered
@@ -99,6 +104,38 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 		return nil, &tryError{err: fmt.Errorf("read answer: it is longer than %d bytes", maxAnswer), sent: true, final: true}
 	}
 	return a, c.checkAnswer(op, a, endpoint)
+}
+
+// sendHTTP sends op as a plain HTTP request.
+func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint, token string) (*http.Response, error) {
+	// A request was certainly not sent if the transport asked for a connection and got none. If the
+	// transport does not report its connections, assume that the request was sent.
+	var wanted, connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { wanted.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+	})
+	request, err := c.request(ctx, op, endpoint, token)
+	if err != nil {
+		return nil, err
+	}
+	response, err := c.http.Do(request)
+	if err != nil {
+		return nil, connectionError(err, connected.Load() || !wanted.Load())
+	}
+	return response, nil
+}
+
+// connectionError returns what an error of net/http means for a try.
+func connectionError(err error, sent bool) error {
+	if u, ok := errors.AsType[*url.Error](err); ok {
+		err = u.Err // drop the method and URL, which the caller knows
+	}
+	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(record.RecordHeader[:]) == "HTTP/" {
+		err = http.ErrSchemeMismatch
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return &tryError{err: err, sent: sent, final: untrusted}
 }
 
 // checkAnswer returns nil for a success, and otherwise the problem that the node reported. It also
@@ -127,6 +164,9 @@ func (c *Client) checkAnswer(op *Call, a *Answer, endpoint string) error {
 }
 
 func (c *Client) request(ctx context.Context, op *Call, endpoint, token string) (*http.Request, error) {
+	if op.compact != nil {
+		op.Path, op.Query, op.Header, op.Body = op.compact.HTTP()
+	}
 	request, err := http.NewRequestWithContext(ctx, op.Method, endpoint+op.Path, bytes.NewReader(op.Body))
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)

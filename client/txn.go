@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // Op is one operation of a transaction. Create it with PutOp, DeleteOp or CheckOp.
@@ -44,11 +45,11 @@ func (o Op) wire() wire.TxnOp {
 		w.Value = wire.MakeValue(o.value)
 	}
 	switch yes, no := true, false; o.condition.kind {
-	case atRevision:
+	case link.IfRevision:
 		w.IfRevision = &o.condition.revision
-	case exists:
+	case link.IfExists:
 		w.IfExists = &yes
-	case absent:
+	case link.IfAbsent:
 		w.IfExists = &no
 	}
 	return w

@@ -114,7 +114,7 @@ func TestWatchReconnects(t *testing.T) {
 	a, b := httptest.NewServer(http.HandlerFunc(node)), httptest.NewServer(http.HandlerFunc(node))
 	defer a.Close()
 	defer b.Close()
-	c, err := client.New(client.Config{Endpoints: []string{a.URL, b.URL}})
+	c, err := client.New(client.Config{Endpoints: []string{a.URL, b.URL}, PlainHTTP: true})
 	if err != nil {
 		t.Fatal(err)
 	}

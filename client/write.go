@@ -5,8 +5,10 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // Written is the store's answer to a successful Put or Delete. Replayed means that an earlier try
@@ -16,40 +18,19 @@ type Written = wire.Written
 // Condition says in which state a key must be. If it is in another state, the call returns a
 // [RevisionMismatchError]. The zero value accepts any state.
 type Condition struct {
-	kind     conditionKind
+	kind     link.Condition
 	revision uint64
 }
 
-type conditionKind int
-
-const (
-	noCondition conditionKind = iota
-	atRevision
-	exists
-	absent
-)
-
 // AtRevision requires that the key has not changed since you read it: pass [Entry.Revision]. 0
 // means that the key must not exist.
-func AtRevision(revision uint64) Condition { return Condition{atRevision, revision} }
+func AtRevision(revision uint64) Condition { return Condition{link.IfRevision, revision} }
 
 // Exists requires that the key exists.
-func Exists() Condition { return Condition{kind: exists} }
+func Exists() Condition { return Condition{kind: link.IfExists} }
 
 // Absent requires that the key does not exist.
-func Absent() Condition { return Condition{kind: absent} }
-
-// setHeader adds the header that expresses c.
-func (c Condition) setHeader(h http.Header) {
-	switch c.kind {
-	case atRevision:
-		h.Set(wire.HeaderIfMatch, wire.FormatETag(c.revision))
-	case exists:
-		h.Set(wire.HeaderIfMatch, "*")
-	case absent:
-		h.Set(wire.HeaderIfNoneMatch, "*")
-	}
-}
+func Absent() Condition { return Condition{kind: link.IfAbsent} }
 
 // WriteOption is an option of Put, Delete, Txn, Touch and ReportPoint.
 type WriteOption func(*writeOptions)
@@ -114,13 +95,13 @@ func RequestBase(revision uint64) WriteOption {
 //   - with RequestID: [RequestMismatchError], [RequestSealedError], [RequestExpiredError]
 //   - because of the value: [LimitError], [SchemaError]
 func (c *Client) Put(ctx context.Context, key string, value []byte, options ...WriteOption) (*Written, error) {
-	return write[Written](ctx, c, Call{Method: http.MethodPut, Path: kvPath(key), Body: value}, options)
+	return write[Written](ctx, c, newCompact(&link.Call{Op: link.Put, Key: key, Value: value}), options)
 }
 
 // Delete deletes key. Old tokens are still refused afterwards, and a new value continues the
 // version count. The refusals are those of Put, and [NotFoundError] if the key does not exist.
 func (c *Client) Delete(ctx context.Context, key string, options ...WriteOption) (*Written, error) {
-	return write[Written](ctx, c, Call{Method: http.MethodDelete, Path: kvPath(key)}, options)
+	return write[Written](ctx, c, newCompact(&link.Call{Op: link.Delete, Key: key}), options)
 }
 
 // Changed is the store's answer to a successful Touch or Revoke.
@@ -145,22 +126,24 @@ func (c *Client) ReportPoint(ctx context.Context, resource, point string, option
 // write makes a call with the options that apply to one key.
 func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption) (*T, error) {
 	opts := collectOptions(options)
-	op.Header = http.Header{}
+	fields := op.compact
+	if fields == nil {
+		fields = new(link.Call)
+	}
 	switch {
 	case len(opts.tokens) > 1:
 		return nil, errors.New("client: only a Txn accepts several tokens")
 	case opts.contentType != "" && op.Method != http.MethodPut:
 		return nil, errors.New("client: ContentType is only for Put")
 	case len(opts.tokens) == 1:
-		op.Header.Set(wire.HeaderToken, wire.FormatNumber(opts.tokens[0]))
+		fields.HasToken, fields.Token = true, opts.tokens[0]
 	}
-	if opts.sequence != 0 {
-		op.Header.Set(wire.HeaderSequence, wire.FormatNumber(opts.sequence))
+	fields.Sequence, fields.If, fields.Revision = opts.sequence, opts.condition.kind, opts.condition.revision
+	// HTTP drops the spaces around a header.
+	fields.ContentType, fields.Reason = strings.Trim(opts.contentType, " "), strings.Trim(opts.reason, " ")
+	if op.compact == nil {
+		op.Header = fields.Header()
 	}
-	if opts.contentType != "" {
-		op.Header.Set("Content-Type", opts.contentType)
-	}
-	opts.condition.setHeader(op.Header)
 	if err := opts.setRequestFields(&op); err != nil {
 		return nil, err
 	}
@@ -181,7 +164,7 @@ func (o *writeOptions) setRequestFields(op *Call) error {
 	if o.requestBase != nil && o.requestID == "" {
 		return errors.New("client: RequestBase needs a RequestID")
 	}
-	if o.reason != "" {
+	if o.reason != "" && op.compact == nil {
 		op.Header.Set(wire.HeaderReason, o.reason)
 	}
 	op.WithRequestID = o.sequence == 0 || o.requestID != ""

@@ -64,13 +64,13 @@ func (p *permission) expired() (expired <-chan time.Time, stop func() bool) {
 
 // require returns nil if the caller of c may do what c needs.
 func (a *access) require(c *call) error {
-	own := a.node.Access()
-	if a.check(c, own) != nil {
+	if a.allowsAtOnce(c) {
+		return nil
+	}
+	if !c.permission.granted {
 		if err := c.limits.quotas.startStranger(c); err != nil {
 			return err
 		}
-	} else if !a.missesRevocations(c, own) {
-		return nil
 	}
 	state, err := a.newest.read(c.Context())
 	if err != nil {
@@ -81,6 +81,12 @@ func (a *access) require(c *call) error {
 	}
 	c.limits.quotas.endStranger(c)
 	return nil
+}
+
+// allowsAtOnce reports whether this node's own state is enough to allow c.
+func (a *access) allowsAtOnce(c *call) bool {
+	own := a.node.Access()
+	return a.check(c, own) == nil && !a.missesRevocations(c, own)
 }
 
 // missesRevocations reports whether the credential of c may have been revoked without this node knowing,

@@ -41,6 +41,26 @@ func (a *answerer) setCommonHeaders(w http.ResponseWriter, method string) {
 	}
 }
 
+// endCall measures a call that its handler has answered. If the handler returned an error instead,
+// endCall answers with that.
+func (a *answerer) endCall(w http.ResponseWriter, c *call, method string, start time.Time, err error) {
+	if err != nil {
+		c.endBuilding() // others must not wait until the caller has read the error
+		err = a.limits.quotas.limitFailure(c.Request, err)
+		a.audit.addProblem(c, asProblem(err))
+		if isDelayed(err) {
+			c.release()
+			a.limits.endRequest()
+			a.refuseLater(w, c.Request, err)
+			a.limits.requests.Add(1)
+			return
+		}
+		a.sendProblem(w, c.Request, err)
+	}
+	a.metrics.observeRequest(c, method, c.route, start)
+	c.finish(w)
+}
+
 // refuse answers a request that reaches no endpoint.
 func (a *answerer) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	c := &call{Request: r, limits: a.limits}

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorilla/mux"
-
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -83,7 +81,7 @@ func (c *call) administers() bool {
 func (a *auditor) line(c *call, code wire.Code, key string, revision uint64) []byte {
 	line := auditLine{
 		At: time.Now().UTC(), Node: a.node, Principal: c.who.Principal, Credential: c.who.Credential, Address: addressOf(c.Request),
-		Method: c.Method, Key: key[:min(len(key), fsm.MaxKeyBytes)], Code: code, Revision: revision,
+		Method: c.Method, Route: c.route, Key: key[:min(len(key), fsm.MaxKeyBytes)], Code: code, Revision: revision,
 	}
 	for _, name := range c.names[:min(len(c.names), fsm.MaxEventNames)] {
 		line.Names = append(line.Names, truncate(name)) // a stranger may have chosen it
@@ -92,10 +90,6 @@ func (a *auditor) line(c *call, code wire.Code, key string, revision uint64) []b
 		_, text, _ := strings.Cut(c.Header.Get("Authorization"), " ")
 		secret, _ := wire.ParseSecret(text)
 		line.Credential = secret.ID
-	}
-	if route := mux.CurrentRoute(c.Request); route != nil {
-		template, _ := route.GetPathTemplate()
-		line.Route, _, _ = strings.Cut(template, "{")
 	}
 	return appendJSON(nil, &line)
 }

@@ -34,7 +34,7 @@ func checkFraming(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Connection", "close")
 	}
 	for _, name := range []string{"Content-Encoding", "Content-Range", "Upgrade"} {
-		if len(r.Header[name]) > 0 {
+		if len(r.Header[name]) > 0 && (name != "Upgrade" || r.URL.Path != wire.RouteLink) {
 			return refuse(wire.CodeUnsupportedMedia)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 // call is a request and what was read from it so far.
 type call struct {
 	*http.Request
+	route     string   // the path up to arg
 	accepted  []string // protocol headers that the endpoint accepts
 	arg       string   // the path after the route, decoded
 	query     url.Values
@@ -35,7 +36,7 @@ type call struct {
 	principal    string        // in quotas.requests; empty for none
 	stranger     netip.Prefix  // in quotas.strangers; not valid for none
 	watcher      string        // the principal in quotas.watches
-	waiting      *atomic.Int64 // limits.waiters or limits.watchers, instead of limits.requests
+	waiting      *atomic.Int64 // limits.waiters, limits.watchers or links.open, instead of limits.requests
 	bodyMemory   memoryShare
 	answerMemory memoryShare
 	endTurn      func() // ends the turn to build a long list; nil without one

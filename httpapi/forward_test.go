@@ -66,7 +66,7 @@ func newHouse(t *testing.T, name string, adjust ...func(*httpapi.Config, *http.S
 	go func() { served <- server.Serve(listener) }()
 	go func() { served <- members.Serve(memberListener{forwarded}) }()
 	t.Cleanup(func() {
-		handler.CloseIdle()
+		handler.Close()
 		server.Close()
 		members.Close()
 		<-served

@@ -110,6 +110,11 @@ func (c *call) request() (fsm.Request, error) {
 		return fsm.Request{}, err
 	}
 	reason, _ := headerValue(c.Header, wire.HeaderReason)
+	return c.newRequest(base, hasBase, reason)
+}
+
+// newRequest returns what the command of c says about its request and its caller.
+func (c *call) newRequest(base uint64, hasBase bool, reason string) (fsm.Request, error) {
 	if !utf8.ValidString(reason) || strings.ContainsFunc(reason, func(r rune) bool { return r < ' ' || r == 0x7f }) {
 		return fsm.Request{}, invalid(wire.HeaderReason, "must be UTF-8 without control characters")
 	}
@@ -148,8 +153,7 @@ func (c *call) writeConditions() (conditions writeConditions, err error) {
 	return conditions, nil
 }
 
-// precondition reads If-Match and If-None-Match. A key that doesn't exist is reported with
-// revision 0, so If-Match: "0" also means that it must not exist.
+// precondition reads If-Match and If-None-Match.
 func (c *call) precondition() (fsm.Condition, error) {
 	match, hasMatch := headerValue(c.Header, wire.HeaderIfMatch)
 	none, hasNone := headerValue(c.Header, wire.HeaderIfNoneMatch)
@@ -169,13 +173,18 @@ func (c *call) precondition() (fsm.Condition, error) {
 	if err != nil {
 		return fsm.Condition{}, invalid(wire.HeaderIfMatch, "%v, or *", err)
 	}
-	return fsm.Condition{Revision: revision, Absent: revision == 0}, nil
+	return ifRevision(revision), nil
 }
 
-// contentType returns the content type that is stored with a value. The type of a form counts as
+// ifRevision requires a revision of a key. A key that doesn't exist is reported with revision 0, so
+// that means that it must not exist.
+func ifRevision(revision uint64) fsm.Condition {
+	return fsm.Condition{Revision: revision, Absent: revision == 0}
+}
+
+// storedType returns the content type that is stored with a value. The type of a form counts as
 // none, because curl sends it unless the user names another.
-func (c *call) contentType() (string, error) {
-	text, given := headerValue(c.Header, "Content-Type")
+func storedType(text string, given bool) (string, error) {
 	if !given {
 		return "", nil
 	}

@@ -40,7 +40,7 @@ func newSite(t *testing.T, change ...func(*httpapi.Config)) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(handler.CloseIdle)
+	t.Cleanup(handler.Close)
 	t.Cleanup(handler.Drain)
 	awaitCaughtUp(handler)
 	return &site{t: t, node: node, handler: handler}

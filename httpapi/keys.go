@@ -18,7 +18,7 @@ func (h *Handler) putKey(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	contentType, err := c.contentType()
+	contentType, err := storedType(headerValue(c.Header, "Content-Type"))
 	if err != nil {
 		return err
 	}

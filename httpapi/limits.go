@@ -17,6 +17,8 @@ import (
 const (
 	// maxWatchers limits the watches and long polls.
 	maxWatchers = 16_384
+	// maxLinks limits the links. Further clients use plain HTTP.
+	maxLinks = 16_384
 	// maxBackups limits the backups that are sent at once. Each uses a core to compress,
 	// and keeps everything that is overwritten meanwhile in memory.
 	maxBackups = 2

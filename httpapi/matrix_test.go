@@ -75,6 +75,7 @@ var routes = []route{
 	{"DELETE /v1/cluster/members/n9", "", "members", forStore},
 	{"POST /v1/cluster/transfer", "{}", "members", forStore},
 	{"GET /metrics", "", "metrics", forStore},
+	{"GET /v1/link", "", "", forNobody},
 	{"GET /v1/peer", "", "", forNobody},
 	{"GET /v1/status", "", "", forNobody},
 	{"GET /healthz", "", "", forNobody},

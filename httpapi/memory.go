@@ -28,6 +28,9 @@ type memoryShare struct {
 // count until c reserves 0. A call that exceeds a limit alone is allowed, so no limit is too low for it.
 func (m *memoryLimit) reserve(c *call, share *memoryShare, bytes int64) error {
 	more := bytes - share.bytes
+	if more == 0 {
+		return nil
+	}
 	all, own := m.used.Add(more), int64(0)
 	switch {
 	case share.principal != "":

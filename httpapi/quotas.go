@@ -43,18 +43,27 @@ func newQuotas(maxFailures int64) *quotas {
 // limits, that is enough to renew the locks that it may have.
 const renewalsPerWrite = 4
 
-// startRequest counts a request until endRequest, for its principal or as a stranger's. Renewals and
-// releases don't count as writes, and may be as many again as all others. A holder that can't renew
-// loses its lock.
+// startRequest counts a request until endRequest, and delays it if its principal writes too fast.
 func (q *quotas) startRequest(c *call) error {
+	delay, err := q.countRequest(c)
+	if err != nil {
+		return err
+	}
+	return sleep(c.Context(), delay)
+}
+
+// countRequest counts a request until endRequest, for its principal or as a stranger's. Renewals and
+// releases don't count as writes, and may be as many again as all others. A holder that can't renew
+// loses its lock. It returns how long a write must be delayed.
+func (q *quotas) countRequest(c *call) (time.Duration, error) {
 	who, most := c.who.Principal, c.permission.limits
 	switch {
 	case forwardedBy(c.Request) != "": // the other node has counted it
-		return nil
+		return 0, nil
 	case c.needs == nil: // everybody may send it, so nobody has looked who did
-		return q.startStranger(c)
+		return 0, q.startStranger(c)
 	case who == "": // no access control
-		return nil
+		return 0, nil
 	}
 	holder := isFromLockHolder(c.URL.Path)
 	if holder {
@@ -62,10 +71,10 @@ func (q *quotas) startRequest(c *call) error {
 	}
 	c.principal = who
 	if q.requests.add(who, 1) > most.InFlight {
-		return q.refuse(who, "inFlight", most.InFlight, "requests at once")
+		return 0, q.refuse(who, "inFlight", most.InFlight, "requests at once")
 	}
 	if !mutates(c.Method) {
-		return nil
+		return 0, nil
 	}
 	writes, rate, what := &q.writes, most.Rate, "writes per second"
 	if holder {
@@ -73,9 +82,9 @@ func (q *quotas) startRequest(c *call) error {
 	}
 	delay := writes.delay(who, rate, time.Now())
 	if delay > maxWriteDelay {
-		return q.refuse(who, "rate", rate, what)
+		return 0, q.refuse(who, "rate", rate, what)
 	}
-	return sleep(c.Context(), delay)
+	return delay, nil
 }
 
 // sleep waits for d, or until ctx ends. Then it returns why.

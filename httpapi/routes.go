@@ -47,6 +47,7 @@ func (h *Handler) router() http.Handler {
 		endpoint{"PUT", nil, write, onKey(fsm.RightWrite), h.putKey},
 		endpoint{"DELETE", nil, write, onKey(fsm.RightWrite), h.deleteKey})
 	h.route(m, wire.RouteWatch, endpoint{"GET", []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), h.watches.watch})
+	h.route(m, wire.RouteLink, endpoint{"GET", nil, nil, nothing, h.links.upgrade})
 	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})
 
 	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, h.acquire)})
@@ -92,17 +93,18 @@ func (h *Handler) router() http.Handler {
 // methods get a 405. That includes OPTIONS, which browsers send to ask whether another site
 // may use the API.
 func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
+	route, _, _ := strings.Cut(path, "{")
 	var allow []string
 	for _, e := range endpoints {
 		if e.needs == nil {
 			panic("httpapi: " + e.method + " " + path + " does not say what its caller must be allowed to do")
 		}
+		h.links.addRoute(route, e)
 		allow = append(allow, e.method)
 		if e.method == http.MethodGet {
 			allow = append(allow, http.MethodHead)
 		}
 	}
-	route, _, _ := strings.Cut(path, "{")
 	m.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 		for i := range endpoints {
 			method := endpoints[i].method
@@ -116,9 +118,10 @@ func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
 	})
 }
 
-// serve checks what all endpoints have in common, and calls the handler of e.
+// serve checks what all endpoints have in common, and calls the handler of e. A new check
+// also belongs in linkCall.startCompact.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, route string, e *endpoint) {
-	c := &call{Request: r, accepted: e.headers, limits: h.limits}
+	c := &call{Request: r, route: route, accepted: e.headers, limits: h.limits}
 	defer c.release()
 	start := time.Now()
 	err := c.parse(w, e)
@@ -131,21 +134,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, route string, e 
 	if err == nil {
 		err = e.serve(w, c)
 	}
-	if err != nil {
-		c.endBuilding() // others must not wait until the caller has read the error
-		err = h.limits.quotas.limitFailure(r, err)
-		h.answers.audit.addProblem(c, asProblem(err))
-		if isDelayed(err) {
-			c.release()
-			h.limits.endRequest()
-			h.answers.refuseLater(w, r, err)
-			h.limits.requests.Add(1)
-			return
-		}
-		h.answers.sendProblem(w, r, err)
-	}
-	h.metrics.observeRequest(c, e.method, route, start)
-	c.finish(w)
+	h.answers.endCall(w, c, e.method, start, err)
 }
 
 // parse checks the headers and the query, reads the rest of the path, and finds out what the caller

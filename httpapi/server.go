@@ -43,6 +43,7 @@ type Handler struct {
 	answers   *answerer
 	forwarder *forwarder
 	watches   *watches
+	links     *links
 	metrics   *metrics
 
 	drain context.CancelFunc
@@ -70,6 +71,7 @@ func New(cfg Config) (*Handler, error) {
 	h.answers = &answerer{node: cfg.Node, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, limits: h.limits}
 	h.forwarder = newForwarder(cfg.Node, self.Name, h.log, h.answers)
 	h.watches = newWatches(cfg.Node, h.states, h.limits, h.metrics, draining)
+	h.links = newLinks(h)
 	h.routes = h.router()
 	go h.access.catchUp(draining)
 	return h, nil
@@ -90,12 +92,18 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.routes.ServeHTTP(w, r)
 }
 
-// Drain ends all watches and long polls, and refuses new ones. It also sends all delayed refusals. Call it
-// before the server shuts down, because the server waits for its requests.
+// Drain ends all watches and long polls, and refuses new ones. It sends all delayed refusals, and links
+// accept no more calls. Call it before the server shuts down, because the server waits for its requests.
 func (h *Handler) Drain() { h.drain() }
 
-// CloseIdle closes the idle connections to other nodes.
-func (h *Handler) CloseIdle() { h.forwarder.closeIdle() }
+// AwaitLinks waits after Drain until the calls on links are answered. http.Server.Shutdown doesn't.
+func (h *Handler) AwaitLinks(ctx context.Context) error { return h.links.await(ctx) }
+
+// Close closes all links at once, and the idle connections to other nodes.
+func (h *Handler) Close() {
+	h.links.close()
+	h.forwarder.closeIdle()
+}
 
 // NewHTTPServer returns a server for clients on addr. It speaks HTTP/1.1 and HTTP/2. Without
 // TLS it speaks HTTP/2 only on loopback addresses, so that strangers can't reach that much

@@ -34,12 +34,21 @@ func (s stateReader) read(w http.ResponseWriter, c *call) (*fsm.State, wire.Read
 			return nil, wire.Read{}, err
 		}
 	case "stale":
-		local, age := s.node.Stale()
-		ms := age.Milliseconds()
-		state, ageMs = local, &ms
+		state, ageMs = s.stale()
 	default:
 		return nil, wire.Read{}, invalid("consistency", "must be linearizable or stale")
 	}
+	return s.describe(w, c, state, ageMs)
+}
+
+// stale returns this node's own state, and how old it may be.
+func (s stateReader) stale() (state *fsm.State, ageMs *int64) {
+	state, age := s.node.Stale()
+	return state, new(age.Milliseconds())
+}
+
+// describe is the second half of read, for a caller that has the state already.
+func (s stateReader) describe(w http.ResponseWriter, c *call, state *fsm.State, ageMs *int64) (*fsm.State, wire.Read, error) {
 	if err := s.access.check(c, fsm.AccessOf(state)); err != nil {
 		return nil, wire.Read{}, err
 	}

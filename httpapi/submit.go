@@ -23,6 +23,11 @@ func (h *Handler) submit(w http.ResponseWriter, c *call, op fsm.Op) error {
 	if acquire, ok := op.(*fsm.Acquire); ok && acquire.WaitMs > 0 {
 		return h.submitWaiting(w, c, command, time.Duration(acquire.WaitMs)*time.Millisecond)
 	}
+	return h.propose(w, c, command)
+}
+
+// propose checks command against the schemas, proposes it, and answers with the decision.
+func (h *Handler) propose(w http.ResponseWriter, c *call, command *fsm.Command) error {
 	decision, err := h.schemas.Propose(c.Context(), h.node, proposeTimeout, command)
 	if err != nil {
 		return withOutcome(err)

@@ -102,6 +102,16 @@ func (c *Checker) Refusals(ctx context.Context, state *fsm.State, op *fsm.Txn) i
 	}
 }
 
+// Concerns reports whether Propose may have something to check in op. If not, op can be proposed
+// without a Checker. The store decides fsm.SchemaChanged if a schema has appeared meanwhile.
+func Concerns(node Node, op fsm.Op) bool {
+	if put, ok := op.(*fsm.Put); ok {
+		return node.HasSchemas() || strings.HasPrefix(put.Key, fsm.SchemaPrefix)
+	}
+	_, txn := op.(*fsm.Txn)
+	return txn
+}
+
 func (c *Checker) checkPut(ctx context.Context, state *fsm.State, put *fsm.Put) *Error {
 	put.Schema = 0
 	if strings.HasPrefix(put.Key, fsm.SchemaPrefix) {

@@ -31,7 +31,7 @@ func imports() map[string][]string {
 		"fsm":               {},
 		"client":            {"httpapi/wire", "internal/certs", "internal/randomid"},
 		// A server inside its users' tests. Nothing that is released imports it.
-		"client/clienttest":  {"client", "cluster", "internal/server"},
+		"client/clienttest":  {"client", "cluster", "httpapi/wire", "internal/server"},
 		"examples":           {"client", "httpapi/wire"},
 		"internal/authority": {"fsm", "internal/certs", "internal/durable"},
 		"internal/certs":     {},

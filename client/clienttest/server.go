@@ -5,7 +5,8 @@
 //	c := server.Client()
 //
 // To test how your code handles failures, let the server lose requests and answers with
-// LoseRequests and LoseAnswers.
+// LoseRequests and LoseAnswers. A client's calls share a connection, so a loss also interrupts its
+// other open calls. The client sends them again.
 //
 // Import this package only in tests, because it contains the whole server.
 package clienttest
@@ -23,6 +24,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
 )
 
@@ -131,15 +133,27 @@ func (s *Server) LoseAnswers(n int) {
 // next.
 func (s *Server) injectFaults(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch mutation := r.Method != http.MethodGet && r.Method != http.MethodHead; {
-		case s.countDown(&s.requestsToLose):
+		if r.URL.Path == wire.RouteLink {
+			next.ServeHTTP(&faultyLink{ResponseWriter: w, server: s}, r)
+			return
+		}
+		switch lost, unanswered := s.nextFault(r.Method); {
+		case lost:
 			panic(http.ErrAbortHandler) // closes the connection without an answer
-		case mutation && s.countDown(&s.answersToLose):
+		case unanswered:
 			next.ServeHTTP(httptest.NewRecorder(), r)
 			panic(http.ErrAbortHandler)
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// nextFault reports whether to lose a request with this method, or its answer.
+func (s *Server) nextFault(method string) (request, answer bool) {
+	if s.countDown(&s.requestsToLose) {
+		return true, false
+	}
+	return false, method != http.MethodGet && method != http.MethodHead && s.countDown(&s.answersToLose)
 }
 
 // countDown reports whether count was not yet zero, and subtracts one from it unless it is

@@ -9,6 +9,7 @@ import (
 const (
 	RouteKV        = "/v1/kv"
 	RouteWatch     = "/v1/watch"
+	RouteLink      = "/v1/link"
 	RouteTxn       = "/v1/txn"
 	RouteAcquire   = "/v1/acquire/"
 	RouteRenew     = "/v1/renew/"

@@ -243,7 +243,7 @@ func (s *Server) stop(limit time.Duration) error {
 	defer cancel()
 	s.Node.HandOver()
 	s.handler.Drain()
-	err := errors.Join(s.http.Shutdown(ctx), s.forwarded.Shutdown(ctx), s.admin.Shutdown(ctx))
+	err := errors.Join(s.http.Shutdown(ctx), s.forwarded.Shutdown(ctx), s.admin.Shutdown(ctx), s.handler.AwaitLinks(ctx))
 	if err != nil {
 		err = fmt.Errorf("end requests: %w", err)
 	}
@@ -253,7 +253,7 @@ func (s *Server) stop(limit time.Duration) error {
 // Close stops the node at once. Requests under way get no answer.
 func (s *Server) Close(limit time.Duration) error {
 	err := errors.Join(s.http.Close(), s.forwarded.Close(), s.admin.Close())
-	s.handler.CloseIdle()
+	s.handler.Close()
 	return errors.Join(err, s.closeNode(limit))
 }
 

@@ -1,0 +1,52 @@
+package client
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+// newCompact returns a call that has a compact form. It gets a path, headers and a body only if it
+// is sent in another form.
+func newCompact(compact *link.Call) Call {
+	method, _ := compact.Op.Route()
+	return Call{Method: method, compact: compact}
+}
+
+// decodeResult fills body with what the JSON of a compact answer would say.
+func decodeResult(a *Answer, body any) {
+	call, r := a.call, a.result
+	receipt := wire.Receipt{
+		Outcome: wire.Applied, RequestID: call.RequestID,
+		Revision: r.Revision, ClockMs: r.ClockMs, At: wire.FormatTime(r.WallMs), Node: a.node.Name,
+	}
+	switch body := body.(type) {
+	case *wire.Written:
+		*body = wire.Written{
+			Key: call.Key, Version: r.Version, Created: r.Created, Deleted: call.Op == link.Delete,
+			Token: r.Token, MaxToken: r.MaxToken, Receipt: receipt,
+		}
+	case *wire.Granted:
+		*body = wire.Granted{
+			Resource: call.Key, Holder: r.Holder, Token: r.Token, LeaseID: r.LeaseID, TTLMs: r.TTLMs, RemainingMs: r.RemainingMs,
+			Fence: r.Fence, MaxToken: r.MaxToken, Continuity: r.Continuity, Receipt: receipt,
+		}
+	case *wire.Renewed:
+		*body = wire.Renewed{
+			Resource: call.Key, Holder: r.Holder, Token: r.Token, TTLMs: r.TTLMs, RemainingMs: r.RemainingMs,
+			MaxToken: r.MaxToken, Receipt: receipt,
+		}
+	}
+}
+
+// entryOfResult returns the compact answer to a Get.
+func entryOfResult(a *Answer) *Entry {
+	r := a.result
+	return &Entry{
+		Key: a.call.Key, Value: r.Value, ContentType: cmp.Or(r.ContentType, wire.TypeBytes),
+		Revision: r.ValueRevision, Version: r.Version, Token: r.Token, MaxToken: r.MaxToken,
+		StoreRevision: r.Revision, Age: time.Duration(r.AgeMs) * time.Millisecond, Node: a.node.Name,
+	}
+}

@@ -1,0 +1,313 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+const (
+	// pingInterval is how long a node may be silent while it owes an answer. Then it gets a ping.
+	pingInterval = time.Second
+	// minSilence is the shortest silence that makes a link suspect when a call runs out of time.
+	minSilence = 200 * time.Millisecond
+	// deadlineStep is the least time between two searches for calls that are out of time.
+	deadlineStep = 10 * time.Millisecond
+)
+
+var errAborted = errors.New("the node did not finish its answer")
+
+// lane is a share of a link's limits. Calls of one sort can't take the places of the others.
+type lane struct {
+	calls, bytes int           // that are free; guarded by linkConn.mu
+	freed        chan struct{} // wakes one call that waits for a place
+}
+
+func newLane(eighthsOfCalls, eighthsOfBytes int) lane {
+	return lane{calls: link.MaxCalls / 8 * eighthsOfCalls, bytes: link.MaxBytes / 8 * eighthsOfBytes, freed: make(chan struct{}, 1)}
+}
+
+func (l *lane) wakeOne() {
+	select {
+	case l.freed <- struct{}{}:
+	default:
+	}
+}
+
+// linkConn is the client's end of a link. It matches answers with calls, and ends the calls that
+// get none.
+type linkConn struct {
+	frames   *link.Conn
+	maxQuiet int         // value of quiet at which the link counts as broken
+	retired  atomic.Bool // it accepts no more calls; changes only under mu
+
+	holders  lane // renewals and releases
+	compact  lane // other compact calls
+	waits    lane // watches, and other requests that wait for something
+	requests lane // all others
+
+	mu         sync.Mutex // guards the fields below
+	node       *link.Node
+	calls      map[uint32]*linkCall // that the node has not ended; nil after close
+	wanted     int                  // calls whose caller has not given up
+	unanswered int                  // calls whose answer has not begun
+	lastID     uint32
+	received   uint64      // number of frames
+	quiet      int         // ping intervals since the last frame, while answers are due
+	idle       int         // ping intervals without a call
+	pinger     *time.Timer // runs checkSilence
+	expirer    *time.Timer // runs expireCalls
+	expireAt   time.Time   // when expirer fires; zero if it doesn't
+}
+
+// newLinkConn waits for the node's first frame, which proves that frames get through.
+func newLinkConn(frames *link.Conn, tryTimeout time.Duration) (*linkConn, error) {
+	c := &linkConn{
+		frames: frames, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
+		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4),
+	}
+	f, err := frames.Read()
+	if err == nil && (f.Kind != link.KindNode || c.node.Parse(f.Payload) != nil) {
+		err = link.ErrProtocol
+	}
+	if err != nil {
+		frames.Close()
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pinger, c.expirer = time.AfterFunc(pingInterval, c.checkSilence), time.AfterFunc(math.MaxInt64, c.expireCalls)
+	go c.readLoop()
+	return c, nil
+}
+
+// start queues the first frame of a call. It reports whether the node has answered all earlier
+// calls. Then the connection is empty, and the caller must call Flush, which won't have to wait.
+func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, payload []byte) (alone bool, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.awaitPlace(ctx, call); err != nil {
+		return false, err
+	}
+	for c.lastID++; c.lastID == 0 || c.calls[c.lastID] != nil; {
+		c.lastID++
+	}
+	call.id, call.received, call.done = c.lastID, c.received, signals.Get().(chan struct{})
+	call.lane.calls--
+	call.lane.bytes -= call.cost
+	if kind == link.KindRequest {
+		call.stream = link.NewStream(c.frames, call.id, math.MaxInt64)
+	}
+	c.calls[call.id], c.idle = call, 0
+	c.wanted++
+	c.unanswered++
+	c.expireBy(call.deadline)
+	f := link.Frame{Kind: kind, ID: call.id, Payload: payload}
+	if c.unanswered == 1 {
+		c.frames.Queue(f)
+		return true, nil
+	}
+	c.frames.Send(f)
+	return false, nil
+}
+
+// awaitPlace waits until the lane of call has a place for it. Meanwhile it unlocks c.mu.
+func (c *linkConn) awaitPlace(ctx context.Context, call *linkCall) error {
+	for lane, waited := call.lane, false; ; waited = true {
+		switch {
+		case c.retired.Load():
+			lane.wakeOne()
+			return &tryError{err: errRetired}
+		case lane.calls > 0 && lane.bytes >= call.cost:
+			if waited {
+				lane.wakeOne()
+			}
+			return nil
+		case lane == &c.waits: // its places may be taken for hours
+			return errUseHTTP
+		}
+		c.mu.Unlock()
+		err := await(ctx, lane.freed, call.deadline)
+		c.mu.Lock()
+		if err != nil {
+			return &tryError{err: err}
+		}
+	}
+}
+
+func (c *linkConn) readLoop() {
+	for {
+		f, err := c.frames.Read()
+		c.mu.Lock()
+		if err == nil {
+			err = c.receive(f)
+		}
+		if err != nil {
+			c.close(fmt.Errorf("the connection broke: %v", err)) // not wrapped: EOF must not look like the end of a body
+			c.mu.Unlock()
+			return
+		}
+		c.mu.Unlock()
+	}
+}
+
+// retire closes the link as soon as nobody needs its calls.
+func (c *linkConn) retire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.retired.Store(true)
+	c.closeIfUnused()
+}
+
+// expireCalls ends the calls whose deadline has passed.
+func (c *linkConn) expireCalls() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	c.expireAt = time.Time{}
+	for _, call := range c.calls {
+		if !call.deadline.After(now) {
+			c.abandon(call, context.DeadlineExceeded)
+		} else if !call.over {
+			c.expireBy(call.deadline)
+		}
+	}
+}
+
+// checkSilence closes a link that is idle, or whose node doesn't answer a ping. It counts its own
+// runs instead of the time, so that a pause of this process doesn't look like a silent node.
+func (c *linkConn) checkSilence() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unanswered > 0 {
+		c.quiet++
+	}
+	if len(c.calls) == 0 {
+		c.idle++
+	}
+	if c.calls == nil || c.quiet >= c.maxQuiet || c.idle >= int(idleTimeout/pingInterval) {
+		c.close(errSilent)
+		return
+	}
+	if c.quiet == 2 { // the first interval may have been short
+		c.frames.Send(link.Frame{Kind: link.KindPing})
+	}
+	c.pinger.Reset(pingInterval)
+}
+
+// The callers of the methods below hold c.mu.
+
+func (c *linkConn) receive(f link.Frame) error {
+	c.received++
+	c.quiet = 0
+	call := c.calls[f.ID]
+	switch {
+	case f.Kind == link.KindNode:
+		c.node = new(link.Node)
+		return c.node.Parse(f.Payload)
+	case f.Kind == link.KindClosing:
+		c.retired.Store(true)
+		c.closeIfUnused()
+	case call == nil:
+		return link.ErrProtocol
+	case f.Kind == link.KindData && call.answered, f.Kind == link.KindCredit && call.stream != nil:
+		return call.stream.Receive(f)
+	case f.Kind == link.KindAbort:
+		c.end(call, errAborted)
+	case f.Kind == link.KindEnd && call.answered:
+		c.end(call, io.EOF)
+	case call.answered:
+		return link.ErrProtocol
+	default:
+		return c.beginAnswer(call, f)
+	}
+	return nil
+}
+
+func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
+	switch {
+	case f.Kind == link.KindReject:
+		call.wake(&tryError{err: errRetired})
+		c.end(call, errRetired)
+	case f.Kind == link.KindResult && call.stream == nil:
+		if err := call.result.Parse(f.Payload, call.op); err != nil {
+			return err
+		}
+		call.answer.result, call.answer.node = &call.result, c.node
+		call.wake(nil)
+		c.end(call, io.EOF)
+	case f.Kind == link.KindResponse:
+		if err := call.head.Parse(f.Payload); err != nil {
+			return err
+		}
+		if call.stream == nil {
+			call.stream = link.NewStream(c.frames, call.id, math.MaxInt64)
+		}
+		call.answered = true
+		c.unanswered--
+		call.wake(nil)
+	default:
+		return link.ErrProtocol
+	}
+	return nil
+}
+
+// end forgets a call that the node has ended.
+func (c *linkConn) end(call *linkCall, err error) {
+	delete(c.calls, call.id)
+	if !call.answered {
+		c.unanswered--
+	}
+	call.lane.calls++
+	call.lane.bytes += call.cost
+	call.lane.wakeOne()
+	call.finish(err)
+	c.closeIfUnused()
+}
+
+// abandon tells the node that nobody waits for call. It keeps its place until the node ends it.
+func (c *linkConn) abandon(call *linkCall, err error) {
+	if call.over {
+		return
+	}
+	if errors.Is(err, context.DeadlineExceeded) && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
+		c.retired.Store(true) // the next try must not vanish in the same connection
+	}
+	c.frames.Send(link.Frame{Kind: link.KindCancel, ID: call.id})
+	call.finish(err)
+	c.closeIfUnused()
+}
+
+// expireBy makes sure that expireCalls runs at the deadline or before.
+func (c *linkConn) expireBy(deadline time.Time) {
+	if c.expireAt.IsZero() || deadline.Before(c.expireAt) {
+		c.expireAt = deadline
+		c.expirer.Reset(max(time.Until(deadline), deadlineStep))
+	}
+}
+
+func (c *linkConn) closeIfUnused() {
+	if c.wanted == 0 && c.retired.Load() {
+		c.close(errRetired)
+	}
+}
+
+// close closes the connection. The outcome of its calls is unknown.
+func (c *linkConn) close(err error) {
+	c.retired.Store(true)
+	c.frames.Close()
+	c.pinger.Stop()
+	c.expirer.Stop()
+	for _, call := range c.calls {
+		call.finish(err)
+		call.lane.wakeOne()
+	}
+	c.calls = nil
+}

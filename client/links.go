@@ -1,0 +1,195 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+const (
+	// upgradeTimeout is how long a server may take to answer the Upgrade, once it is connected.
+	upgradeTimeout = 2 * time.Second
+	// After a failed Upgrade, calls use plain HTTP. The client tries again after these times.
+	retryRefusedUpgrade = time.Minute
+	retryFailedUpgrade  = time.Second // the node may only have been busy or restarting
+)
+
+var (
+	errUseHTTP = errors.New("the call can't use a link")
+	errRetired = errors.New("the connection accepts no more calls")
+)
+
+// links keeps one link to each node that the client calls.
+type links struct {
+	client *Client
+
+	mu sync.Mutex          // guards to
+	to map[string]*upgrade // by endpoint
+}
+
+// upgrade is one attempt to open a link.
+type upgrade struct {
+	token      string          // the link is for this credential
+	transport  *http.Transport // and for these certificates
+	background bool            // the last attempt failed, so calls don't wait for this one
+
+	done    chan struct{} // closed when the fields below are set
+	conn    *linkConn
+	err     error     // errUseHTTP, or why there was no connection
+	retryAt time.Time // with errUseHTTP
+}
+
+// send sends op over the link to endpoint, and waits for the beginning of the answer. It returns
+// errUseHTTP if it has sent nothing, and op must be an HTTP request instead.
+func (l *links) send(ctx context.Context, op *Call, endpoint, token string, sent, deadline time.Time) (*linkCall, error) {
+	if l.client.cfg.PlainHTTP || !op.fitsLink() {
+		return nil, errUseHTTP
+	}
+	for again := true; ; again = false {
+		conn, err := l.connect(ctx, endpoint, token, deadline)
+		if err != nil {
+			return nil, err
+		}
+		call := &linkCall{conn: conn, deadline: deadline, answer: Answer{Sent: sent, endpoint: endpoint}}
+		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
+			var request *http.Request
+			if request, err = l.client.request(ctx, op, endpoint, ""); err == nil {
+				err = call.sendRequest(request, op.Wait > 0)
+			}
+		}
+		if !again || !errors.Is(err, errRetired) {
+			return call, err
+		}
+	}
+}
+
+// fitsLink reports whether a link can carry op.
+func (op *Call) fitsLink() bool {
+	return op.compact != nil || link.Carries(op.Path) && op.Method != http.MethodHead && op.Header.Get("Authorization") == ""
+}
+
+// connect returns the link to endpoint. Calls that need a new one at the same time share it.
+func (l *links) connect(ctx context.Context, endpoint, token string, deadline time.Time) (*linkConn, error) {
+	transport := currentTransport(l.client.cfg.Transport)
+	l.mu.Lock()
+	u := l.to[endpoint]
+	if u == nil || u.token != token || u.transport != transport || u.isOver() {
+		old := u
+		u = &upgrade{token: token, transport: transport, done: make(chan struct{})}
+		if old != nil {
+			u.background = old.isDone() && errors.Is(old.err, errUseHTTP)
+			go old.retire()
+		}
+		l.to[endpoint] = u
+		go u.run(l.client, endpoint)
+	}
+	l.mu.Unlock()
+	if !u.isDone() {
+		if u.background {
+			return nil, errUseHTTP
+		}
+		if err := await(ctx, u.done, deadline); err != nil {
+			return nil, &tryError{err: err}
+		}
+	}
+	return u.conn, u.err
+}
+
+// close closes each link as soon as it has no calls.
+func (l *links) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, u := range l.to {
+		go u.retire()
+	}
+	clear(l.to)
+}
+
+func (u *upgrade) isDone() bool {
+	select {
+	case <-u.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// isOver reports whether it is time for a new attempt.
+func (u *upgrade) isOver() bool {
+	if !u.isDone() {
+		return false
+	}
+	if u.conn != nil {
+		return u.conn.retired.Load()
+	}
+	return time.Now().After(u.retryAt)
+}
+
+func (u *upgrade) retire() {
+	if <-u.done; u.conn != nil {
+		u.conn.retire()
+	}
+}
+
+// run connects to endpoint and asks for a link. It doesn't depend on any one caller's context.
+func (u *upgrade) run(c *Client, endpoint string) {
+	defer close(u.done)
+	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.tryTimeout()+upgradeTimeout)
+	defer cancel()
+	var conn net.Conn
+	var late *time.Timer
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+		conn, late = info.Conn, time.AfterFunc(upgradeTimeout, func() { _ = info.Conn.Close() })
+	}})
+	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {link.Protocol}}
+	request, err := c.request(ctx, &Call{Method: http.MethodGet, Path: wire.RouteLink, Header: header}, endpoint, u.token)
+	if err != nil {
+		u.err = err
+		return
+	}
+	transport := onlyHTTP1(u.transport)
+	defer transport.CloseIdleConnections()
+	response, err := transport.RoundTrip(request)
+	if conn == nil {
+		u.err = connectionError(err, false)
+		return
+	}
+	defer late.Stop()
+	pause := retryFailedUpgrade
+	switch {
+	case err != nil:
+	case response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") == link.Protocol:
+		if u.conn, err = newLinkConn(link.NewConn(conn, response.Body), c.cfg.tryTimeout()); err == nil {
+			return
+		}
+	default:
+		response.Body.Close()
+		err = fmt.Errorf("the Upgrade was answered with %s", response.Status)
+		if response.StatusCode < http.StatusInternalServerError && response.StatusCode != http.StatusTooManyRequests {
+			pause = retryRefusedUpgrade
+		}
+	}
+	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint, "reason", err)
+	u.err, u.retryAt = errUseHTTP, time.Now().Add(pause)
+}
+
+// await waits for ready. It uses a timer, so it is only for the rare call that can't be sent at once.
+func await(ctx context.Context, ready <-chan struct{}, deadline time.Time) error {
+	select {
+	case <-ready:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(time.Until(deadline)):
+		return context.DeadlineExceeded
+	}
+}

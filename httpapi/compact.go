@@ -1,0 +1,198 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/schema"
+)
+
+// This file is the shortcut for compact calls that succeed. It needs no goroutine, timer, header or
+// JSON. It calls the same checks as Handler.serve, but never words a refusal. A call that fails a
+// check, or has to wait, continues in the code for HTTP.
+
+// startCompact starts a call. It returns false if the call must begin again as an HTTP request.
+// Then nothing was counted for it.
+func (c *linkCall) startCompact(compact *link.Call) bool {
+	h, r, call := c.conn.h, c.conn.requests[compact.Op], &c.call
+	c.op, c.start = compact.Op, time.Now()
+	call.Request, call.route, call.arg, call.requestID, call.limits = r, r.URL.Path, compact.Key, compact.RequestID, h.limits
+	var err error
+	if call.needs, err = h.links.routes[c.op].needs(call); err != nil || !h.access.allowsAtOnce(call) {
+		return false
+	}
+	if c.op != link.Get {
+		op := c.operation(compact)
+		request, err := call.newRequest(compact.Base, compact.HasBase, compact.Reason)
+		if op == nil || err != nil {
+			return false
+		}
+		c.command = fsm.NewCommand(request, op)
+	}
+	if h.limits.startRequest(call.route) != nil {
+		return false
+	}
+	delay, err := h.limits.quotas.countRequest(call)
+	if err == nil {
+		err = h.limits.bodies.reserve(call, &call.bodyMemory, int64(len(compact.Value)))
+	}
+	switch {
+	case err != nil:
+		c.fail(err)
+	case compact.Stale:
+		c.state, c.ageMs = h.states.stale()
+		c.conn.addFinished(c)
+	case c.op == link.Get:
+		c.pending = h.node.StartRead(c.start.Add(readTimeout), c.setState)
+	case delay > 0 || schema.Concerns(h.node, c.command.Op):
+		c.proposeAfter(delay)
+	default:
+		c.pending = h.node.StartPropose(c.start.Add(proposeTimeout), c.command, c.setDecision)
+	}
+	return true
+}
+
+// operation returns what compact asks for. It returns nil for anything unusual.
+func (c *linkCall) operation(compact *link.Call) (op fsm.Op) {
+	_, err := wire.ParseRequestID(wire.FormatRequestID(compact.RequestID))
+	identified := err == nil || compact.RequestID == "" && compact.Sequence != 0
+	if !identified || compact.HasToken && compact.Token == 0 || !utf8.ValidString(compact.Holder) || !utf8.ValidString(compact.LeaseID) {
+		return nil
+	}
+	condition := fsm.Condition{Exists: compact.If == link.IfExists, Absent: compact.If == link.IfAbsent}
+	if compact.If == link.IfRevision {
+		condition = ifRevision(compact.Revision)
+	}
+	switch c.op {
+	case link.Put:
+		if int64(len(compact.Value)) > c.conn.h.node.Settings().MaxValue {
+			return nil
+		}
+		put := &fsm.Put{Key: compact.Key, Value: compact.Value, If: condition, Token: compact.Token, Sequence: compact.Sequence}
+		put.ContentType, err = storedType(compact.ContentType, compact.ContentType != "")
+		op = put
+	case link.Delete:
+		return &fsm.Delete{Key: compact.Key, If: condition, Token: compact.Token, Sequence: compact.Sequence}
+	case link.Acquire:
+		body := compact.Acquire()
+		op, err = c.conn.h.acquire(compact.Key, &body)
+	case link.Renew:
+		op, err = renew(compact.Key, &wire.Renew{LeaseID: compact.LeaseID})
+	case link.Release:
+		op, err = release(compact.Key, &wire.Release{LeaseID: compact.LeaseID})
+	}
+	if err != nil {
+		return nil
+	}
+	return op
+}
+
+func (c *linkCall) setState(state *fsm.State, err error) {
+	c.state, c.err = state, err
+	c.conn.addFinished(c)
+}
+
+func (c *linkCall) setDecision(d *fsm.Decision, err error) {
+	if c.decision = d; err != nil {
+		c.err = withOutcome(err)
+	}
+	c.conn.addFinished(c)
+}
+
+// finishCompact returns the result of a call that the cluster has finished. If there is none, the
+// call continues in the code for HTTP.
+func (c *linkCall) finishCompact() (result link.Result, ok bool) {
+	switch {
+	case c.err != nil:
+		c.fail(c.err)
+	case c.op == link.Get:
+		ok = c.readResult(&result)
+	default:
+		ok = c.changeResult(&result)
+	}
+	if ok {
+		c.conn.h.links.routes[c.op].duration.Observe(time.Since(c.start).Seconds())
+		c.release()
+	}
+	return result, ok
+}
+
+func (c *linkCall) readResult(r *link.Result) bool {
+	h, key := c.conn.h, c.call.arg
+	entry := c.state.Entry(key)
+	if h.access.check(&c.call, fsm.AccessOf(c.state)) != nil || entry == nil || entry.Now.Deleted || len(entry.Now.Data) > link.MaxValue {
+		c.continueInHTTP(func(w http.ResponseWriter, call *call) error {
+			state, read, err := h.states.describe(w, call, c.state, c.ageMs)
+			if err != nil {
+				return err
+			}
+			return call.sendKey(w, keyQuery{key: key}, state, read)
+		})
+		return false
+	}
+	v := entry.Now
+	*r = link.Result{
+		Revision: c.state.Revision(), ValueRevision: v.Revision, Version: v.Version, Token: v.Token, ContentType: v.ContentType, Value: v.Data,
+	}
+	if r.MaxToken, _ = c.state.Enforced(key); c.ageMs != nil {
+		r.AgeMs = *c.ageMs
+	}
+	return true
+}
+
+func (c *linkCall) changeResult(r *link.Result) bool {
+	answers, d := c.conn.h.answers, c.decision
+	switch {
+	case d.Code == fsm.SchemaChanged: // the first schema came after the call began
+		c.proposeAfter(0)
+		return false
+	case d.Outcome != fsm.OutcomeApplied:
+		own := *d // sendDecision changes it
+		c.continueInHTTP(func(w http.ResponseWriter, call *call) error { return answers.sendDecision(w, call, &own) })
+		return false
+	}
+	answers.audit.addDecision(&c.call, d)
+	*r = link.Result{
+		Created: d.Created, Continuity: d.Continuity, Revision: d.Revision, Version: d.Version, Token: d.Token, MaxToken: d.MaxToken,
+		ClockMs: d.ClockMs, WallMs: d.WallMs, TTLMs: d.TTLMs, RemainingMs: d.RemainingMs, Holder: d.Holder, LeaseID: d.LeaseID,
+	}
+	if c.op == link.Acquire {
+		r.Fence = d.Mode.String()
+	}
+	return true
+}
+
+// proposeAfter continues a change that must wait for its principal's rate, or for a schema.
+func (c *linkCall) proposeAfter(delay time.Duration) {
+	c.continueInHTTP(func(w http.ResponseWriter, call *call) error {
+		if err := sleep(call.Context(), delay); err != nil {
+			return err
+		}
+		return c.conn.h.propose(w, call, c.command)
+	})
+}
+
+func (c *linkCall) fail(err error) {
+	c.continueInHTTP(func(http.ResponseWriter, *call) error { return err })
+}
+
+// continueInHTTP lets serve answer a call that is counted already.
+func (c *linkCall) continueInHTTP(serve handler) {
+	c.respond(0, func(ctx context.Context, w *linkResponse) {
+		defer c.release()
+		answers, call := c.conn.h.answers, &c.call
+		call.Request = call.WithContext(ctx)
+		answers.setCommonHeaders(w, call.Method)
+		answers.endCall(w, call, call.Method, c.start, serve(w, call))
+	})
+}
+
+func (c *linkCall) release() {
+	c.call.release()
+	c.call.limits.endRequest()
+}

@@ -1,0 +1,255 @@
+package httpapi
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+// lingerTime is how long a closing link waits for its client to hang up, after the last answer. If
+// the node hung up first, calls that are on their way would have an unknown outcome.
+const lingerTime = time.Second
+
+// linkConn is the node's end of a link. One goroutine reads frames and starts calls. Another one
+// answers the compact calls that the cluster has finished. Neither ever waits for a single call.
+type linkConn struct {
+	h        *Handler
+	upgrade  *http.Request
+	frames   *link.Conn
+	requests [link.Ops]*http.Request // shared by all compact calls of an operation, for the checks
+	wake     chan struct{}           // for answerLoop
+
+	mu       sync.Mutex // guards the fields below
+	calls    map[uint32]*linkCall
+	bytes    int         // the sum of their cost
+	finished []*linkCall // for answerLoop
+	node     link.Node   // as the client knows it
+	used     bool        // a call has come since answerLoop last looked
+	closing  bool        // new calls are rejected
+	broken   bool        // nothing is read any more
+}
+
+func newLinkConn(h *Handler, upgrade *http.Request, frames *link.Conn) *linkConn {
+	l := &linkConn{h: h, upgrade: upgrade, frames: frames, wake: make(chan struct{}, 1), calls: make(map[uint32]*linkCall)}
+	for op := range link.Ops {
+		method, route := op.Route()
+		l.requests[op] = l.newRequest(method, &url.URL{Path: route}, http.Header{})
+	}
+	return l
+}
+
+// newRequest returns a request from the caller who opened the link. It claims to be HTTP/2, because
+// it needs the same care: other requests share its connection, and the caller can stop its answer.
+func (l *linkConn) newRequest(method string, target *url.URL, header http.Header) *http.Request {
+	header["Authorization"] = append(header["Authorization"], l.upgrade.Header["Authorization"]...)
+	r := http.Request{
+		Method: method, URL: target, Header: header, Body: http.NoBody, Proto: "HTTP/2.0", ProtoMajor: 2,
+		Host: l.upgrade.Host, RemoteAddr: l.upgrade.RemoteAddr, TLS: l.upgrade.TLS,
+	}
+	return r.WithContext(l.upgrade.Context())
+}
+
+// serve reads frames until the connection ends, and then cancels the open calls.
+func (l *linkConn) serve() error {
+	l.queueNode(true)
+	l.frames.Flush()
+	go l.answerLoop()
+	defer l.cancelAll()
+	defer context.AfterFunc(l.h.limits.draining, l.beginClosing)()
+	for {
+		f, err := l.frames.Read()
+		if err == nil {
+			err = l.receive(f)
+		}
+		if err != nil {
+			return err
+		}
+		l.frames.Pace() // a client that doesn't read must not make the queue grow
+	}
+}
+
+func (l *linkConn) receive(f link.Frame) error {
+	switch f.Kind {
+	case link.KindCall:
+		return l.receiveCall(f)
+	case link.KindRequest:
+		return l.receiveRequest(f)
+	case link.KindPing:
+		l.queueNode(true)
+		l.frames.Flush()
+	case link.KindCancel:
+		if c, _ := l.find(f.ID); c != nil {
+			c.cancel()
+		}
+	case link.KindData, link.KindCredit:
+		if _, stream := l.find(f.ID); stream != nil { // otherwise the call has just ended
+			return stream.Receive(f)
+		}
+	default:
+		return link.ErrProtocol
+	}
+	return nil
+}
+
+func (l *linkConn) receiveCall(f link.Frame) error {
+	var compact link.Call
+	if err := compact.Parse(f.Payload); err != nil {
+		return err
+	}
+	c, err := l.add(f, 0)
+	if c != nil && !c.startCompact(&compact) {
+		c.startExpanded(&compact)
+	}
+	return err
+}
+
+func (l *linkConn) receiveRequest(f link.Frame) error {
+	var head link.Request
+	if err := head.Parse(f.Payload); err != nil {
+		return err
+	}
+	c, err := l.add(f, head.Length)
+	if c != nil {
+		c.startRequest(head, nil)
+	}
+	return err
+}
+
+// add counts the call that f begins, until remove. It returns nil if the call must not run.
+func (l *linkConn) add(f link.Frame, body int64) (*linkCall, error) {
+	c := &linkCall{conn: l, id: f.ID, cost: link.Cost(len(f.Payload), body)}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case c.id == 0 || l.calls[c.id] != nil || len(l.calls) >= link.MaxCalls || l.bytes+c.cost > link.MaxBytes:
+		return nil, link.ErrProtocol
+	case l.closing:
+		l.frames.Send(link.Frame{Kind: link.KindReject, ID: c.id})
+		return nil, nil
+	}
+	l.calls[c.id], l.used = c, true
+	l.bytes += c.cost
+	return c, nil
+}
+
+// remove frees the place of c. Call it before the last frame, which lets the client use the place again.
+func (l *linkConn) remove(c *linkCall) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.calls, c.id)
+	l.bytes -= c.cost
+	if l.closing && len(l.calls) == 0 {
+		l.wakeAnswerLoop()
+	}
+}
+
+func (l *linkConn) find(id uint32) (*linkCall, *link.Stream) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.calls[id]; c != nil {
+		return c, c.stream
+	}
+	return nil, nil
+}
+
+// addFinished passes a compact call to answerLoop. It never waits, because the cluster calls it.
+func (l *linkConn) addFinished(c *linkCall) {
+	l.mu.Lock()
+	l.finished = append(l.finished, c)
+	l.mu.Unlock()
+	l.wakeAnswerLoop()
+}
+
+func (l *linkConn) wakeAnswerLoop() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// answerLoop answers compact calls, until the link is closing and has no calls.
+func (l *linkConn) answerLoop() {
+	idle := time.NewTicker(idleTimeout)
+	defer idle.Stop()
+	var batch []*linkCall
+	var payload []byte
+	for {
+		select {
+		case <-l.wake:
+		case <-idle.C:
+			l.closeIfIdle()
+		}
+		l.mu.Lock()
+		batch, l.finished = l.finished, batch[:0]
+		over, broken := l.closing && len(l.calls) == 0, l.broken
+		l.mu.Unlock()
+		if over {
+			if !broken {
+				time.AfterFunc(lingerTime, l.frames.Close)
+			}
+			return
+		}
+		l.queueNode(false)
+		for _, c := range batch {
+			if result, ok := c.finishCompact(); ok {
+				payload = result.Append(payload[:0], c.op)
+				l.remove(c)
+				l.frames.Queue(link.Frame{Kind: link.KindResult, ID: c.id, Payload: payload})
+				l.frames.Pace()
+			}
+		}
+		clear(batch)
+		l.frames.Flush()
+	}
+}
+
+// queueNode tells the client who leads if that has changed, or always.
+func (l *linkConn) queueNode(always bool) {
+	leader, _ := l.h.node.Leader()
+	node := link.Node{Name: l.h.name, Leader: leader.HTTPAddress}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if always || node != l.node {
+		l.node = node
+		l.frames.Queue(link.Frame{Kind: link.KindNode, Payload: node.Append(nil)})
+	}
+}
+
+func (l *linkConn) closeIfIdle() {
+	l.mu.Lock()
+	idle := !l.used && len(l.calls) == 0
+	l.used = false
+	l.mu.Unlock()
+	if idle {
+		l.beginClosing()
+	}
+}
+
+// beginClosing rejects all further calls. The open ones still get their answers.
+func (l *linkConn) beginClosing() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.closing {
+		l.closing = true
+		l.frames.Send(link.Frame{Kind: link.KindClosing})
+		l.wakeAnswerLoop()
+	}
+}
+
+func (l *linkConn) cancelAll() {
+	l.frames.Close()
+	l.mu.Lock()
+	l.closing, l.broken = true, true
+	calls := slices.Collect(maps.Values(l.calls))
+	l.mu.Unlock()
+	for _, c := range calls {
+		c.cancel()
+	}
+	l.wakeAnswerLoop()
+}

@@ -1,0 +1,90 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+// links turns connections into links, and ends them when the node stops. net/http forgets a
+// connection after its Upgrade.
+type links struct {
+	handler *Handler
+	routes  [link.Ops]compactRoute
+	open    atomic.Int64
+
+	closed context.Context // ends with Handler.Close
+	close  context.CancelFunc
+}
+
+// compactRoute is what a compact call shares with its HTTP endpoint.
+type compactRoute struct {
+	needs    needs
+	duration prometheus.Observer
+}
+
+func newLinks(h *Handler) *links {
+	l := &links{handler: h}
+	l.closed, l.close = context.WithCancel(context.Background())
+	h.metrics.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "fencekv_links", Help: "Connections over which a Go client sends many calls at once.",
+	}, func() float64 { return float64(l.open.Load()) }))
+	return l
+}
+
+// addRoute remembers e if it has a compact form.
+func (l *links) addRoute(route string, e endpoint) {
+	for op := range link.Ops {
+		if method, path := op.Route(); method == e.method && path == route {
+			l.routes[op] = compactRoute{e.needs, l.handler.metrics.requests.WithLabelValues(method, route)}
+		}
+	}
+}
+
+// upgrade serves a link until it ends. The Upgrade needs no right, because it grants none: its
+// credential is checked again for each call.
+func (l *links) upgrade(w http.ResponseWriter, c *call) error {
+	asked := c.Header.Get("Upgrade") == link.Protocol && strings.Contains(strings.ToLower(c.Header.Get("Connection")), "upgrade")
+	if !asked || c.Method != http.MethodGet || c.Proto != "HTTP/1.1" || forwardedBy(c.Request) != "" {
+		return invalid("Upgrade", "must be %s, in a GET over HTTP/1.1 with Connection: Upgrade", link.Protocol)
+	}
+	h := l.handler
+	if err := h.limits.startWaiting(c, &l.open, maxLinks, "links"); err != nil {
+		return err
+	}
+	if h.limits.draining.Err() != nil {
+		return errDraining
+	}
+	conn, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return fmt.Errorf("take over the connection: %w", err)
+	}
+	frames := link.NewConn(conn, buffered)
+	defer frames.Close()
+	defer context.AfterFunc(l.closed, frames.Close)()
+	_ = conn.SetWriteDeadline(time.Now().Add(pieceTimeout)) // if this fails, so does the write
+	fmt.Fprintf(buffered, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n\r\n", link.Protocol, wire.HeaderNode, h.name)
+	if err = buffered.Flush(); err == nil {
+		err = newLinkConn(h, c.Request, frames).serve()
+	}
+	h.log.Debug("link ended", "address", c.RemoteAddr, "reason", err)
+	return nil
+}
+
+// await waits until all links have ended.
+func (l *links) await(ctx context.Context) error {
+	for l.open.Load() > 0 {
+		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
