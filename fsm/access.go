@@ -182,6 +182,8 @@ func isInternal(op Op) bool {
 	switch op.(type) {
 	case *Tick, *Configure, *SetMember, *RemoveMember, *FoundCluster, *Audit, *Stage, *Unstage, *Withdraw, *ExpireCredentials:
 		return true
+	case *Renewals: // each of them has its own caller
+		return true
 	}
 	return false
 }

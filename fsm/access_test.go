@@ -232,7 +232,7 @@ func TestSwitch(t *testing.T) {
 func TestEveryOpNeedsARight(t *testing.T) {
 	internal := map[fsm.Kind]bool{
 		fsm.KindTick: true, fsm.KindConfigure: true, fsm.KindSetMember: true, fsm.KindRemoveMember: true, fsm.KindFoundCluster: true,
-		fsm.KindAudit: true, fsm.KindStage: true, fsm.KindUnstage: true, fsm.KindWithdraw: true, fsm.KindExpire: true,
+		fsm.KindAudit: true, fsm.KindStage: true, fsm.KindUnstage: true, fsm.KindWithdraw: true, fsm.KindExpire: true, fsm.KindRenewals: true,
 	}
 	seen := map[fsm.Kind]bool{fsm.KindCheck: true}
 	for _, op := range everyOp {

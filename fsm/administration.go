@@ -9,6 +9,11 @@ func (op *Revoke) apply(b *Batch) Decision {
 	if f == nil || f.Issued == 0 {
 		return *b.refuse(LockNotFound)
 	}
+	if op.HasToken && op.Token != f.Issued {
+		refusal := b.refuseNotHolder(f)
+		refusal.Code, refusal.Token = LockChanged, op.Token
+		return *refusal
+	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
 	}

@@ -136,6 +136,10 @@ func sorted[V any](all map[string]V) []V {
 // the name of a limit, and the like.
 func ruledFields(d fsm.Decision) fsm.Decision {
 	d.ClockMs, d.WallMs, d.Limit, d.Fingerprint = 0, 0, "", [32]byte{}
+	d.Each = slices.Clone(d.Each)
+	for i, one := range d.Each {
+		d.Each[i] = ruledFields(one)
+	}
 	if d.Key == d.Resource {
 		d.Key = ""
 	}
@@ -221,6 +225,16 @@ func show(v any) string {
 			text = ""
 			for _, one := range value {
 				text += one.Kind().String() + show(one)
+			}
+		case []fsm.Renewal:
+			text = ""
+			for _, one := range value {
+				text += show(&one.Request) + show(&one.Renew)
+			}
+		case []fsm.Decision:
+			text = ""
+			for _, one := range value {
+				text += string(one.Code) + show(&one)
 			}
 		case *fsm.Enforcement, *fsm.Applied:
 			text = show(value)

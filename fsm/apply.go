@@ -76,6 +76,15 @@ func (b *Batch) EndedWaits() []Wait { return b.ended }
 func (b *Batch) Apply(at Position, c *Command) Decision {
 	b.begin(at, c)
 	b.endDue()
+	if many, ok := c.Op.(*Renewals); ok {
+		return many.apply(b)
+	}
+	return b.run(c)
+}
+
+// run decides on one request, after the clock has moved.
+func (b *Batch) run(c *Command) Decision {
+	b.setRequest(c)
 	b.cleanUp(c.Op)
 	d := b.decide(c.Op)
 	d.Op = c.Op.Kind()
@@ -101,14 +110,18 @@ func (b *Batch) decide(op Op) Decision {
 	return op.apply(b)
 }
 
-// begin moves the clock and forgets the command before.
-func (b *Batch) begin(at Position, c *Command) {
+// setRequest makes c the command that the rules decide on.
+func (b *Batch) setRequest(c *Command) {
 	b.cmd, b.key, b.id, b.caller = c, "", "", nobody
 	if id := c.Request.ID; id != "" {
 		b.key = recordKey(Scope(c.Op), id)
 		b.id = b.key[len(b.key)-len(id):]
 	}
-	b.wallMs, b.changes, b.ended = c.Stamp.WallMs, nil, nil
+}
+
+// begin moves the clock and forgets the command before.
+func (b *Batch) begin(at Position, c *Command) {
+	b.cmd, b.wallMs, b.changes, b.ended = c, c.Stamp.WallMs, nil, nil
 	b.s.index, b.accessRevision = at.Index, b.s.accessRevision
 	if c.Stamp.Term == at.Term {
 		b.s.clockMs = max(b.s.clockMs, c.Stamp.ClockMs)

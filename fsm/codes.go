@@ -20,6 +20,7 @@ const (
 	LimitExceeded    Code = "limit_exceeded"
 	LockHeld         Code = "lock_held"
 	LockNotFound     Code = "lock_not_found"
+	LockChanged      Code = "lock_changed"
 	NotHolder        Code = "not_holder"
 	RestoreConflict  Code = "restore_conflict"
 	ImageDamaged     Code = "image_damaged"
@@ -64,7 +65,7 @@ func RefusalCodes() []Code {
 		StaleOwner, TokenRequired, TokenNotIssued, TokenRetired,
 		RequestMismatch, RequestSealed, RequestExpired,
 		SequenceGap, SequencePassed, RevisionMismatch, KeyNotFound,
-		LimitExceeded, LockHeld, LockNotFound, NotHolder,
+		LimitExceeded, LockHeld, LockNotFound, LockChanged, NotHolder,
 		RestoreConflict, ImageDamaged, SchemaChanged,
 		Unauthenticated, Forbidden, TokenNotYours,
 	}

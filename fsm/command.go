@@ -122,7 +122,11 @@ type Release struct {
 type Withdraw struct{ Resource string }
 
 // Revoke frees a resource and refuses every token issued for it so far.
-type Revoke struct{ Resource string }
+type Revoke struct {
+	Resource string
+	Token    uint64 // with HasToken: revoke only if this is the newest token issued for Resource
+	HasToken bool
+}
 
 // Require makes a resource refuse writes without a token from now on, even if it is not fenced.
 type Require struct{ Resource string }

@@ -15,7 +15,10 @@ type deadline struct {
 }
 
 func deadlineBefore(a, b deadline) bool {
-	return cmp.Or(cmp.Compare(a.atMs, b.atMs), strings.Compare(a.resource, b.resource), strings.Compare(a.request, b.request)) < 0
+	if a.atMs != b.atMs {
+		return a.atMs < b.atMs
+	}
+	return cmp.Or(strings.Compare(a.resource, b.resource), strings.Compare(a.request, b.request)) < 0
 }
 
 // treeOptions turn off the locks of btree. They would protect nothing, because a tree is only

@@ -75,6 +75,9 @@ type Decision struct {
 
 	Restored *Restoration
 
+	// Each has the decisions on Renewals, in order. It is not encoded: each caller gets only its own.
+	Each []Decision
+
 	// Who asked for it, and why. Only in the evidence log, and only if somebody asked.
 	Author string
 	Reason string

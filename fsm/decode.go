@@ -57,13 +57,16 @@ func decodeOp(d *codec.Decoder, kind Kind) (op Op, known bool) {
 	case KindAcquire:
 		return decodeAcquire(d), true
 	case KindRenew:
-		return &Renew{Resource: d.String(maxBlob), LeaseID: d.String(maxBlob), TTLMs: d.Int()}, true
+		op := decodeRenew(d)
+		return &op, true
+	case KindRenewals:
+		return decodeRenewals(d), true
 	case KindRelease:
 		return &Release{Resource: d.String(maxBlob), LeaseID: d.String(maxBlob)}, true
 	case KindWithdraw:
 		return &Withdraw{Resource: d.String(maxBlob)}, true
 	case KindRevoke:
-		return &Revoke{Resource: d.String(maxBlob)}, true
+		return &Revoke{Resource: d.String(maxBlob), Token: d.Uint(), HasToken: d.Bool()}, true
 	case KindRequire:
 		return &Require{Resource: d.String(maxBlob)}, true
 	case KindTouch:
@@ -140,6 +143,19 @@ func decodeAcquire(d *codec.Decoder) *Acquire {
 	}
 	if op.Mode > ModeWrite {
 		d.Fail(codec.ErrCanonical)
+	}
+	return op
+}
+
+func decodeRenew(d *codec.Decoder) Renew {
+	return Renew{Resource: d.String(maxBlob), LeaseID: d.String(maxBlob), TTLMs: d.Int()}
+}
+
+func decodeRenewals(d *codec.Decoder) *Renewals {
+	n := d.Count(maxBlob)
+	op := &Renewals{Each: make([]Renewal, 0, min(n, MaxRenewals))}
+	for len(op.Each) < n && d.Err() == nil {
+		op.Each = append(op.Each, Renewal{decodeRequest(d), decodeRenew(d)})
 	}
 	return op
 }

@@ -130,7 +130,17 @@ func encodeOp(e *codec.Encoder, op Op) {
 	case *Release:
 		e.String(op.Resource)
 		e.String(op.LeaseID)
-	case *Withdraw, *Revoke, *Require, *Seal:
+	case *Renewals:
+		e.Uint(uint64(len(op.Each)))
+		for i := range op.Each {
+			encodeRequest(e, op.Each[i].Request)
+			encodeOp(e, &op.Each[i].Renew)
+		}
+	case *Revoke:
+		e.String(op.Resource)
+		e.Uint(op.Token)
+		e.Bool(op.HasToken)
+	case *Withdraw, *Require, *Seal:
 		e.String(Scope(op))
 	case *Touch:
 		e.String(op.Resource)

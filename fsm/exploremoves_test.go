@@ -144,6 +144,7 @@ func (p *place) moves() (all []move) {
 			break // as for requests
 		}
 	}
+	all = append(all, p.renewTogether()...)
 	for _, token := range tokens {
 		t := p.w.tokens[token]
 		add(t.holder, fresh, &fsm.Touch{Resource: t.resource, Token: token}, nil)
@@ -271,6 +272,21 @@ func (p *place) resends(w worker) []move {
 		{op: a, request: p.requestOf(w.name, w.id, w.base)},
 		{op: &fsm.Release{Resource: a.Resource, LeaseID: a.LeaseID}, request: release},
 	}
+}
+
+// renewTogether returns one command with a renewal of each worker, if several have asked for a lock.
+func (p *place) renewTogether() []move {
+	op := &fsm.Renewals{}
+	for _, w := range p.workers {
+		if a := w.acquire; a != nil {
+			r := p.requestOf(w.name, fmt.Sprint("renew", p.clock), p.s.Revision())
+			op.Each = append(op.Each, renewalOf(r, fsm.Renew{Resource: a.Resource, LeaseID: a.LeaseID}))
+		}
+	}
+	if len(op.Each) < 2 {
+		return nil
+	}
+	return []move{{op: op}}
 }
 
 // addLocking adds what else a worker can do about its lock.

@@ -108,7 +108,7 @@ func (t *fenceTable) putFence(f *Fence) (old *Fence) {
 			}
 		}
 	}
-	if n := len(f.Tokens); n > 0 { // only the newest token can be new
+	if n := len(f.Tokens); n > 0 && (old == nil || old.Issued != f.Issued) { // only the newest token can be new
 		t.issuedFor.Set(f.Tokens[n-1].Token, f.Resource)
 	}
 	wasLocked := old != nil && old.Lock != nil

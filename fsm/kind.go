@@ -30,6 +30,7 @@ const (
 	KindAudit        Kind = 22
 	KindChangeAccess Kind = 23
 	KindExpire       Kind = 24
+	KindRenewals     Kind = 25
 )
 
 var kindNames = [...]string{
@@ -39,7 +40,7 @@ var kindNames = [...]string{
 	KindSeal: "seal", KindTick: "tick", KindConfigure: "configure",
 	KindSetMember: "set_member", KindRemoveMember: "remove_member", KindFoundCluster: "found",
 	KindStage: "stage", KindUnstage: "unstage", KindRestore: "restore", KindAudit: "audit",
-	KindChangeAccess: "change_access", KindExpire: "expire_credentials",
+	KindChangeAccess: "change_access", KindExpire: "expire_credentials", KindRenewals: "renewals",
 }
 
 // String returns the name of the kind in JSON and metrics.
@@ -67,6 +68,9 @@ func (*Acquire) Kind() Kind { return KindAcquire }
 
 // Kind returns KindRenew.
 func (*Renew) Kind() Kind { return KindRenew }
+
+// Kind returns KindRenewals.
+func (*Renewals) Kind() Kind { return KindRenewals }
 
 // Kind returns KindRelease.
 func (*Release) Kind() Kind { return KindRelease }

@@ -391,6 +391,11 @@ func (m *model) revoke(c *fsm.Command, op *fsm.Revoke) fsm.Decision {
 		if f == nil || f.Issued == 0 {
 			return m.refuse(fsm.LockNotFound)
 		}
+		if op.HasToken && op.Token != f.Issued {
+			d := m.notHolder(op.Resource)
+			d.Code, d.Token, d.Issued, d.MaxToken = fsm.LockChanged, op.Token, f.Issued, f.MaxToken
+			return d
+		}
 		if m.numbersUsedUp() {
 			return m.refuseLimit(fsm.MaxNumber)
 		}

@@ -53,6 +53,14 @@ func newModel(s *fsm.State) *model {
 }
 
 func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
+	if all := singly(c); all != nil {
+		d := fsm.Decision{Op: fsm.KindRenewals, Outcome: fsm.OutcomeApplied, Code: fsm.Renewed}
+		for _, one := range all {
+			d.Each = append(d.Each, m.apply(at, one))
+		}
+		d.Revision = m.header.Revision
+		return d
+	}
 	m.header.Index, m.wallMs, m.request, m.bare = at.Index, c.Stamp.WallMs, c.Request, false
 	if c.Stamp.Term == at.Term {
 		m.header.ClockMs = max(m.header.ClockMs, c.Stamp.ClockMs)

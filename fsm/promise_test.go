@@ -57,6 +57,17 @@ func newWitness(keys []string) *witness {
 
 // check checks the promises that are about one command, and remembers its effect.
 func (w *witness) check(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
+	if all := singly(e.c); all != nil {
+		for i, c := range all {
+			next, alone := before.Apply(e.at, c)
+			h.same("decision on a renewal", d.Each[i], alone)
+			w.check(h, entry{e.at, c}, before, next, alone)
+			before = next
+		}
+		h.same("sum after renewals", after.Sum(), before.Sum())
+		h.same("locks after renewals", slices.Collect(after.Locks("", "")), slices.Collect(before.Locks("", "")))
+		return
+	}
 	for event := range after.Events(before.Header().EventSeq) { // time may have granted a lock just before
 		w.grantsExclude(h, event.Decision)
 		w.noteEvent(event.Decision, after)

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -223,7 +224,7 @@ func (a *author) stamp(s *fsm.State, c *choices) fsm.Stamp {
 // op returns an operation, or nil for none.
 func (a *author) op(s *fsm.State, c *choices) fsm.Op {
 	resource := func() string { return pick(c, resources...) }
-	switch c.of(36) {
+	switch c.of(38) {
 	case 1, 2, 3, 4, 5:
 		return a.put(s, c)
 	case 6, 7:
@@ -231,7 +232,9 @@ func (a *author) op(s *fsm.State, c *choices) fsm.Op {
 		return &fsm.Delete{Key: key, Token: a.token(s, key, c), If: a.condition(s, key, c)}
 	case 8, 9, 10, 11, 12, 13, 14:
 		return a.acquire(s, c)
-	case 15, 16:
+	case 16, 36:
+		return a.renewals(s, c)
+	case 15, 37:
 		r := resource()
 		return &fsm.Renew{Resource: r, LeaseID: a.lease(s, r, c), TTLMs: pick(c, int64(0), 1_000, 3_000)}
 	case 17, 18, 19:
@@ -240,7 +243,11 @@ func (a *author) op(s *fsm.State, c *choices) fsm.Op {
 	case 20:
 		return &fsm.Withdraw{Resource: resource()}
 	case 21, 22:
-		return &fsm.Revoke{Resource: resource()}
+		op := &fsm.Revoke{Resource: resource(), HasToken: c.of(2) == 1}
+		if op.HasToken {
+			op.Token = a.token(s, op.Resource, c)
+		}
+		return op
 	case 23:
 		return &fsm.Require{Resource: resource()}
 	case 24:
@@ -265,6 +272,27 @@ func (a *author) op(s *fsm.State, c *choices) fsm.Op {
 		return &fsm.ExpireCredentials{ByMs: 1_700_000_000_000 + a.clock}
 	}
 	return nil
+}
+
+// renewals returns up to four renewals of different callers, mostly of locks that are held. Some are
+// resends. They need more choices than a step has, so two of its bytes seed the others.
+func (a *author) renewals(s *fsm.State, step *choices) fsm.Op {
+	more := sha256.Sum256([]byte{byte(step.of(256)), byte(step.of(256))})
+	c := choices(more[:])
+	names := []string{pick(&c, resources...)}
+	for f := range s.Locks("", "") {
+		names = append(names, f.Resource, f.Resource)
+	}
+	all := &fsm.Renewals{}
+	for range 1 + c.of(4) {
+		name, r := pick(&c, names...), fsm.Request{ID: pick(&c, requests[1:]...)}
+		op := fsm.Renew{Resource: name, LeaseID: a.lease(s, name, &c), TTLMs: pick(&c, int64(0), 1_000, 3_000)}
+		if s.AccessControl() {
+			setCaller(&r, &op, c.of(256))
+		}
+		all.Each = append(all.Each, renewalOf(r, op))
+	}
+	return all
 }
 
 func (a *author) record(c *choices) fsm.Op {

@@ -151,7 +151,11 @@ var everyOp = []fsm.Op{
 		},
 		Credentials: []fsm.Credential{{ID: "d", Principal: "q", Sum: [32]byte{1}, Expires: 1}, {ID: "e", Join: "n4"}},
 	},
-	&fsm.ExpireCredentials{ByMs: 1},
+	&fsm.ExpireCredentials{ByMs: 1}, &fsm.Revoke{Resource: "a", Token: 1, HasToken: true},
+	&fsm.Renewals{Each: []fsm.Renewal{
+		renewalOf(fsm.Request{ID: "1", Author: "a"}, fsm.Renew{Resource: "a", LeaseID: "l"}),
+		renewalOf(fsm.Request{ID: "2"}, fsm.Renew{Resource: "b", LeaseID: "m", TTLMs: 1000}),
+	}},
 }
 
 // FuzzDecode: no log entry may make Decode panic, or Apply if Validate accepts the command. And

@@ -39,6 +39,13 @@ func Validate(c *Command) error {
 			}
 		}
 		return validateLease(op.Resource, op.LeaseID)
+	case *Renewals:
+		return validateRenewals(op)
+	case *Revoke:
+		if op.Token > MaxNumber {
+			return invalid("token", "is above %d", uint64(MaxNumber))
+		}
+		return validateResource("resource", op.Resource)
 	case *Release:
 		return validateLease(op.Resource, op.LeaseID)
 	case *Touch:
@@ -55,7 +62,7 @@ func Validate(c *Command) error {
 		return validateAccess(&op.Access)
 	case *ChangeAccess:
 		return validateAccess(op)
-	case *Withdraw, *Revoke, *Require, *Seal:
+	case *Withdraw, *Require, *Seal:
 		return validateResource("resource", Scope(op))
 	case *Configure:
 		return validateSettings(op.Settings)

@@ -159,6 +159,21 @@ func TestAdministration(t *testing.T) {
 	s.do("PUT", "/v1/kv/k", "v", "Fence-Token: 1").is(409, wire.Refused).fails(wire.CodeStaleOwner)
 }
 
+// If this fails, an operator who revokes a stuck worker can hit the healthy one that took over.
+func TestRevokeWithToken(t *testing.T) {
+	s := newSite(t)
+	s.acquire("k", "A")
+	s.do("POST", "/v1/revoke/k?token=1", "", "Idempotency-Key: r").is(200, wire.Applied)
+	s.acquire("k", "B")
+	s.do("POST", "/v1/revoke/k?token=1", "", "Idempotency-Key: r").is(200, wire.Replayed)
+	for _, token := range []string{"0", "1", "3"} {
+		s.do("POST", "/v1/revoke/k?token="+token, "").is(409, wire.Refused).fails(wire.CodeLockChanged)
+	}
+	if a := s.do("POST", "/v1/revoke/k?token=2", "").is(200, wire.Applied); decode[wire.Changed](a).Holder != "B" {
+		t.Error("B had already lost the lock")
+	}
+}
+
 func TestSeal(t *testing.T) {
 	s := newSite(t)
 	s.do("GET", "/v1/requests/k?id=lost", "").is(404, "").fails(wire.CodeRequestNotFound)

@@ -69,8 +69,9 @@ func release(resource string, body *wire.Release) (fsm.Op, error) {
 	return &fsm.Release{Resource: resource, LeaseID: body.LeaseID}, nil
 }
 
-func revoke(resource string, _ *call) (fsm.Op, error) {
-	return &fsm.Revoke{Resource: resource}, nil
+func revoke(resource string, c *call) (fsm.Op, error) {
+	token, given, err := c.queryNumber("token")
+	return &fsm.Revoke{Resource: resource, Token: token, HasToken: given}, err
 }
 
 func require(resource string, _ *call) (fsm.Op, error) {

@@ -53,7 +53,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, h.acquire)})
 	h.route(m, wire.RouteRenew+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, renew)})
 	h.route(m, wire.RouteRelease+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, release)})
-	h.route(m, wire.RouteRevoke+"{arg:.*}", endpoint{"POST", nil, identified, onResource(fsm.RightAdmin), h.withoutBody(revoke)})
+	h.route(m, wire.RouteRevoke+"{arg:.*}", endpoint{"POST", []string{"token"}, identified, onResource(fsm.RightAdmin), h.withoutBody(revoke)})
 	h.route(m, wire.RouteRequire+"{arg:.*}", endpoint{"POST", nil, identified, onResource(fsm.RightAdmin), h.withoutBody(require)})
 	h.route(m, wire.RouteTouch+"{arg:.*}", endpoint{"POST", nil, fenced, onResource(fsm.RightLock), h.withoutBody(touch)})
 	h.route(m, wire.RoutePoints+"{arg:.*}", endpoint{"PUT", nil, fenced, onPoint(fsm.RightLock), h.reportPoint})

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
+	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -11,8 +11,7 @@ import (
 )
 
 // revokeLock shows who holds a lock, asks, and sends op. The lock may change hands while the user
-// thinks, so it looks again after the answer. A revoke has no condition, so the lock can still change
-// hands while op is on its way. That can only be reported.
+// thinks, so op names the token that the user has seen.
 func revokeLock(cmd *cobra.Command, a *app, name string, op client.Call) error {
 	c, err := a.caller()
 	if err != nil {
@@ -30,24 +29,10 @@ func revokeLock(cmd *cobra.Command, a *app, name string, op client.Call) error {
 	if err := confirm(ctx, a, effect, "Revoke it?"); err != nil {
 		return err
 	}
-	if a.flags.yes || !visible {
-		return a.askChange(cmd, op)
+	if visible && !a.flags.yes {
+		op.Query = url.Values{"token": {wire.FormatNumber(seen.Issued)}}
 	}
-	now, err := fetch[wire.LockDetail](ctx, c, path, nil)
-	if err != nil {
-		return err
-	}
-	if now.Issued != seen.Issued {
-		return exitWith(a, wire.ExitLockHeld, errors.New("nothing was revoked, because the lock has changed hands\nRun the command again to see who holds it now."))
-	}
-	done, err := answerTo[wire.Changed](ctx, c, op)
-	if err != nil {
-		return err
-	}
-	if done.Token > seen.Issued {
-		return exitWith(a, wire.ExitServer, fmt.Errorf("the lock changed hands at the last moment, and %s has lost it\nCheck that this worker takes the lock again.", printable(done.Holder)))
-	}
-	return a.showAs(done, func() sheet { return changedSheet(done) })
+	return a.askChange(cmd, op)
 }
 
 func revokeEffect(d wire.LockDetail) string {

@@ -20,6 +20,7 @@ const (
 	CodeLimitExceeded    Code = "limit_exceeded"
 	CodeLockHeld         Code = "lock_held"
 	CodeLockNotFound     Code = "lock_not_found"
+	CodeLockChanged      Code = "lock_changed"
 	CodeNotHolder        Code = "not_holder"
 	CodeRestoreConflict  Code = "restore_conflict"
 	CodeImageDamaged     Code = "image_damaged"

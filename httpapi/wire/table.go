@@ -102,6 +102,11 @@ var codes = []CodeInfo{
 		"Take the lock again, and write with the new token.",
 	},
 	{
+		CodeLockChanged, 409, ExitLockHeld, "Lock changed hands",
+		"The revoke named a token that is not the newest one of the lock. Nothing was revoked. Look at who holds the lock now, and decide again.",
+		"Run the command again to see who holds it now.",
+	},
+	{
 		CodeCompacted, 410, ExitNotFound, "No longer kept",
 		"The store no longer has what you asked for. For a key, GET with ?meta lists the revisions that are kept. For a watch, list the keys again and watch from the `storeRevision` of the list.",
 		"See what is kept with fencekv history, or start again from the current state.",

@@ -39,6 +39,10 @@ var bugs = []bug{
 		file: "fsm/lease.go", old: "max(lock.DeadlineMs, b.s.clockMs+lock.TTLMs)", new: "b.s.clockMs + lock.TTLMs",
 	},
 	{
+		what: "a renewal runs with the rights of another one in the same log entry",
+		file: "fsm/renewals.go", old: "op.Each[i].Request,", new: "op.Each[0].Request,",
+	},
+	{
 		what: "a worker can still write after it has released its lock",
 		file: "fsm/lease.go", old: "next.Tokens[i].Released = released", new: "next.Tokens[i].Released = false",
 	},

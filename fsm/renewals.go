@@ -1,0 +1,58 @@
+package fsm
+
+import "github.com/fencekv/fencekv/fsm/codec"
+
+// MaxRenewals is the most renewals in one log entry. All writes wait while they are applied.
+const MaxRenewals = 1_024
+
+// Renewals renews many leases with one log entry. It does exactly what its renewals would do one
+// after the other, each with the stamp of the entry. Their decisions are in Decision.Each.
+type Renewals struct{ Each []Renewal }
+
+// Renewal is one request in Renewals.
+type Renewal struct {
+	Request Request
+	Renew   Renew
+}
+
+// JoinRenewals returns the log entry of a Renewals command, without a stamp. It takes the entries
+// of 1 to MaxRenewals valid Renew commands.
+func JoinRenewals(entries [][]byte) []byte {
+	size := sizeHint(&Renewals{})
+	for _, entry := range entries {
+		size += len(entry) - headerAt
+	}
+	e := codec.Encoder{Bytes: make([]byte, headerAt, size)}
+	e.Bytes[0], e.Bytes[1] = FormatCommand, byte(KindRenewals)
+	encodeRequest(&e, Request{})
+	e.Uint(uint64(len(entries)))
+	for _, entry := range entries {
+		e.Bytes = append(e.Bytes, entry[headerAt:]...)
+	}
+	return e.Bytes
+}
+
+// apply runs all steps of a command for each renewal, including the check of its caller's rights.
+func (op *Renewals) apply(b *Batch) Decision {
+	each := make([]Decision, len(op.Each))
+	c := &Command{Stamp: b.cmd.Stamp}
+	for i := range op.Each {
+		c.Request, c.Op = op.Each[i].Request, &op.Each[i].Renew
+		each[i] = b.run(c)
+	}
+	d := b.applied(Renewed)
+	d.Op, d.Each = KindRenewals, each
+	return d
+}
+
+func validateRenewals(op *Renewals) error {
+	if len(op.Each) == 0 || len(op.Each) > MaxRenewals {
+		return invalid("renewals", "must be 1 to %d", MaxRenewals)
+	}
+	for _, one := range op.Each {
+		if err := Validate(&Command{Request: one.Request, Op: &one.Renew}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
