@@ -69,6 +69,7 @@ type Client struct {
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
 	// suspend the machine.
 	wallTime func(t time.Time) time.Time
+	renewer  renewer
 
 	mu sync.Mutex // guards the fields below
 

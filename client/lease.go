@@ -41,12 +41,13 @@ type Lease struct {
 	remaining time.Duration // how long the lease lasted from then on, according to the answer
 	renewErr  error         // of the last renewal; nil if it succeeded
 	timer     *time.Timer   // calls endIfExpired
-}
 
-// clockCheckInterval is how often a lease compares the clocks to find out whether the machine was
-// suspended. Context can end this much too late after the machine wakes up, because timers stop
-// during a suspend.
-const clockCheckInterval = 250 * time.Millisecond
+	pause *backoff.ExponentialBackOff // between renewals that fail; owned by the renewal under way
+
+	// Guarded by the mutex of the renewer.
+	due      time.Time // of the next renewal
+	position int       // in its queue; -1 while a renewal is under way
+}
 
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
 func newLease(ctx context.Context, c *Client, granted *Granted, sent time.Time, o LockOptions) *Lease {
@@ -126,36 +127,37 @@ func (l *Lease) start(ctx context.Context) error {
 		}
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.timer = time.AfterFunc(0, l.endIfExpired)
+	l.timer = time.AfterFunc(time.Until(l.contextEnd()), l.endIfExpired)
+	l.mu.Unlock()
+	l.client.renewer.add(l)
+	context.AfterFunc(l.ctx, func() {
+		l.client.renewer.remove(l)
+		l.endIfExpired()
+	})
 	return nil
 }
 
-// renewLoop renews the lease until its Context ends.
-func (l *Lease) renewLoop() {
-	pause := l.newBackoff()
-	for {
-		wait := min(time.Until(l.renewAt()), clockCheckInterval)
-		if wait <= 0 {
-			switch err := l.renew(l.ctx); {
-			case err == nil:
-				pause.Reset()
-				continue
-			case leaseEnded(err):
-				l.cancel(l.lostError(err))
-				return
-			}
-			wait = pause.NextBackOff()
-		}
-		select {
-		case <-l.ctx.Done():
-			return
-		case <-time.After(wait):
-			// If the machine was suspended, the lease may be over. Then Context must end before
-			// another renewal is tried.
-			l.endIfExpired()
-		}
+// renewInBackground sends one renewal for the renewer.
+func (l *Lease) renewInBackground() {
+	l.endIfExpired() // after a suspend, Context must end before another renewal is tried
+	err := l.ctx.Err()
+	if err == nil {
+		err = l.renew(l.ctx)
 	}
+	var pause time.Duration
+	switch {
+	case err == nil:
+		l.pause = nil
+		l.endIfExpired() // moves the timer
+	case leaseEnded(err):
+		l.cancel(l.lostError(err))
+	default:
+		if l.pause == nil {
+			l.pause = l.newBackoff()
+		}
+		pause = l.pause.NextBackOff()
+	}
+	l.client.renewer.finish(l, pause)
 }
 
 // newBackoff returns the pauses between renewals that fail. They are short compared to the lease,
@@ -230,8 +232,12 @@ func (l *Lease) contextEnd() time.Time { return l.sentAt().Add(l.remaining - l.g
 func (l *Lease) endIfExpired() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if left := time.Until(l.contextEnd()); left > 0 && l.ctx.Err() == nil {
-		l.timer.Reset(min(left, clockCheckInterval))
+	if l.ctx.Err() != nil {
+		l.timer.Stop()
+		return
+	}
+	if left := time.Until(l.contextEnd()); left > 0 {
+		l.timer.Reset(left)
 		return
 	}
 	err := errors.New("no renewal was answered")

@@ -131,7 +131,6 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 		_ = l.Release(ctx) // if this fails, the lease still ends by itself
 		return nil, err
 	}
-	go l.renewLoop()
 	return l, nil
 }
 

@@ -1,0 +1,151 @@
+package client
+
+import (
+	"container/heap"
+	"sync"
+	"time"
+)
+
+const (
+	// clockCheckInterval is how often the renewer compares the clocks to find out whether the machine
+	// was suspended. Context can end this much too late after the machine wakes up, because timers
+	// stop during a suspend.
+	clockCheckInterval = 250 * time.Millisecond
+	// clockStep is the smallest jump of the wall clock that counts as a suspend.
+	clockStep = 10 * time.Millisecond
+
+	// renewEarly is how early a renewal may be sent to travel with others. They then share system
+	// calls and a log entry.
+	renewEarly = 10 * time.Millisecond
+	// maxRenewing limits the renewals that are under way. After an election all leases are due, and
+	// would overload the new leader. Renewals that hang stop counting at the next clock check.
+	maxRenewing = 768
+)
+
+// renewer decides when the leases of a client are renewed. Between renewals a lease costs neither a
+// goroutine nor processor time. The zero value is ready for use.
+type renewer struct {
+	mu       sync.Mutex // guards the fields below, and Lease.due and Lease.position; lock it before Lease.mu
+	leases   map[*Lease]struct{}
+	queue    leaseQueue // the leases without a renewal under way
+	renewing int
+	timer    *time.Timer // calls run while there are leases
+	wakeAt   time.Time   // of timer
+
+	checked time.Time     // when the clocks were last compared
+	gained  time.Duration // by the wall clock, since the leases were last checked
+}
+
+// add renews l until its Context ends.
+func (r *renewer) add(l *Lease) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.leases) == 0 {
+		c := l.client
+		r.leases, r.checked = make(map[*Lease]struct{}), time.Now()
+		r.wakeAt = r.checked.Add(clockCheckInterval)
+		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c.wallTime) })
+	}
+	r.leases[l] = struct{}{}
+	l.endIfExpired() // later suspends are found by checkClocks
+	l.due = l.renewAt()
+	heap.Push(&r.queue, l)
+	r.wakeIfDue()
+}
+
+// remove forgets a lease whose Context has ended.
+func (r *renewer) remove(l *Lease) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.leases, l)
+	if l.position >= 0 {
+		heap.Remove(&r.queue, l.position)
+	}
+	if len(r.leases) == 0 {
+		r.timer.Stop()
+	}
+}
+
+// run starts the renewals that are due.
+func (r *renewer) run(wall func(time.Time) time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.leases) == 0 {
+		return
+	}
+	now := time.Now()
+	if now.Sub(r.checked) >= clockCheckInterval {
+		r.checkClocks(now, wall)
+		r.renewing = 0
+	}
+	if len(r.queue) > 0 && !r.queue[0].due.After(now) {
+		for len(r.queue) > 0 && r.renewing < maxRenewing && r.queue[0].due.Sub(now) < renewEarly {
+			r.renewing++
+			go heap.Pop(&r.queue).(*Lease).renewInBackground()
+		}
+	}
+	r.wakeAt = r.checked.Add(clockCheckInterval)
+	r.timer.Reset(time.Until(r.wakeAt))
+	r.wakeIfDue()
+}
+
+// finish notes that a renewal of l has ended, and when to send the next one.
+func (r *renewer) finish(l *Lease, pause time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.renewing = max(0, r.renewing-1)
+	if l.ctx.Err() == nil {
+		if l.due = l.renewAt(); pause > 0 {
+			l.due = time.Now().Add(pause)
+		}
+		heap.Push(&r.queue, l)
+	}
+	r.wakeIfDue()
+}
+
+// wakeIfDue sets the timer for the next renewal, if many can be started then.
+func (r *renewer) wakeIfDue() {
+	if len(r.queue) > 0 && r.renewing <= maxRenewing/2 && r.queue[0].due.Before(r.wakeAt) {
+		r.wakeAt = r.queue[0].due
+		r.timer.Reset(time.Until(r.wakeAt))
+	}
+}
+
+// checkClocks lets all leases count their time again if the machine was suspended.
+func (r *renewer) checkClocks(now time.Time, wall func(time.Time) time.Time) {
+	r.gained = max(0, r.gained+wall(now).Sub(wall(r.checked))-now.Sub(r.checked))
+	r.checked = now
+	if r.gained < clockStep {
+		return
+	}
+	r.gained = 0
+	for l := range r.leases {
+		l.endIfExpired()
+		l.due = l.renewAt()
+	}
+	heap.Init(&r.queue)
+}
+
+// leaseQueue is a heap of leases. The first is the next to be renewed.
+type leaseQueue []*Lease
+
+func (q leaseQueue) Len() int           { return len(q) }
+func (q leaseQueue) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
+
+func (q leaseQueue) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].position, q[j].position = i, j
+}
+
+func (q *leaseQueue) Push(x any) {
+	l := x.(*Lease)
+	l.position, *q = len(*q), append(*q, l)
+}
+
+func (q *leaseQueue) Pop() any {
+	last := len(*q) - 1
+	l := (*q)[last]
+	(*q)[last], l.position = nil, -1
+	*q = (*q)[:last]
+	return l
+}
