@@ -8,7 +8,7 @@ export CGO_ENABLED ?= 0
 # go.mod names a version of Go without known vulnerabilities. Some installations don't download it unless told.
 export GOTOOLCHAIN ?= auto
 
-.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-growth bench-endurance bench-restart clean
+.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-leases bench-growth bench-endurance bench-restart clean
 
 build: ## the binary, static, in bin/
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
@@ -133,6 +133,9 @@ bench-protection: bench-build ## what access control and TLS cost; writes docs/p
 
 bench-overload: bench-build ## a minute of three times what the cluster can do; writes docs/performance.md
 	cd test/bench && ../../bin/fencekv-bench overload -docs ../../docs -duration 60s
+
+bench-leases: bench-build ## writes beside 100,000 live leases; writes docs/performance.md
+	cd test/bench && ../../bin/fencekv-bench leases -docs ../../docs -duration 20s $(BENCHFLAGS)
 
 bench-growth: bench-build ## the cost of a write and a read as the store grows; writes docs/performance.md
 	cd test/bench && ../../bin/fencekv-bench growth -docs ../../docs

@@ -19,3 +19,6 @@ func (c *Client) Leader() string {
 	defer c.mu.Unlock()
 	return c.leader
 }
+
+// MaxRenewing is how many renewals a client has under way at most.
+const MaxRenewing = maxRenewing

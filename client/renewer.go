@@ -19,7 +19,8 @@ const (
 	renewEarly = 10 * time.Millisecond
 	// maxRenewing limits the renewals that are under way. After an election all leases are due, and
 	// would overload the new leader. Renewals that hang stop counting at the next clock check.
-	maxRenewing = 768
+	// It is as many as a principal may have by default.
+	maxRenewing = 512
 )
 
 // renewer decides when the leases of a client are renewed. Between renewals a lease costs neither a

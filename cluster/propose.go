@@ -57,7 +57,7 @@ func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided)
 		return refused{}
 	}
 	waiting := &proposal{proposer: p, entry: fsm.Encode(c), began: time.Now(), done: done}
-	if err := p.queue.add(waiting, keepsLock(c.Op)); err != nil {
+	if err := p.queue.add(waiting, c.Op.Kind()); err != nil {
 		done(nil, err)
 		return refused{}
 	}
@@ -111,28 +111,33 @@ func (p *proposer) tryCommit(patience time.Duration, c *fsm.Command) bool {
 func (p *proposer) run() {
 	group := make([]*proposal, 0, maxGroup)
 	futures := make([]raft.ApplyFuture, 0, maxGroup)
+	var renewals renewalGroup
 	for {
+		group = group[:0]
 		select {
 		case <-p.life.ctx.Done():
 			p.queue.refuseAll()
 			return
 		case first := <-p.queue.waiting:
-			group = p.queue.nextGroup(group[:0], first)
+			group = append(group, first)
+		case first := <-p.queue.renewals:
+			renewals.add(first)
 		}
+		renewals.fill(p.queue.renewals)
+		group = p.queue.fillGroup(group, maxGroup-min(1, len(renewals.claimed)))
 		lead := p.members.lead.Load()
+		renewed := p.applyRenewals(lead, &renewals)
 		futures = futures[:0]
 		for _, waiting := range group {
 			futures = append(futures, p.apply(lead, waiting))
 		}
+		if renewed != nil {
+			renewals.finish(lead.awaitAnswer(renewed))
+		}
 		for i, waiting := range group {
-			if futures[i] == nil {
-				continue
+			if futures[i] != nil {
+				waiting.finish(lead.awaitAnswer(futures[i]))
 			}
-			a := answerOf(futures[i])
-			if a.err == nil {
-				lead.noteCommit()
-			}
-			waiting.finish(a)
 		}
 		clear(group)
 		clear(futures)
@@ -190,6 +195,15 @@ type answer struct {
 
 var errStopping = errors.New("node is stopping")
 
+// awaitAnswer is answerOf, and notes a success as proof that this leader can commit.
+func (l *leadership) awaitAnswer(f raft.ApplyFuture) answer {
+	a := answerOf(f)
+	if a.err == nil {
+		l.noteCommit()
+	}
+	return a
+}
+
 // answerOf waits for Raft's answer. Three errors mean that the entry never entered the log, so
 // the command is not applied. After any other error the entry may be committed, now or later.
 func answerOf(f raft.ApplyFuture) answer {
@@ -207,15 +221,4 @@ func answerOf(f raft.ApplyFuture) answer {
 		return answer{decision: decision}
 	}
 	return answer{err: &Error{Reason: Lost, Unknown: true, Err: errBroken}}
-}
-
-// keepsLock reports whether op is for the holder of a lock. Such commands have priority, as their
-// requests have in the HTTP API: a holder that cannot renew loses its lock, and a lock that is
-// not released keeps others waiting.
-func keepsLock(op fsm.Op) bool {
-	switch op.(type) {
-	case *fsm.Renew, *fsm.Release:
-		return true
-	}
-	return false
 }

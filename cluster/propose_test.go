@@ -217,7 +217,7 @@ func TestGroupLimits(t *testing.T) {
 			n.queue.bytes.Add(int64(c.size))
 			n.queue.waiting <- &proposal{entry: entry}
 		}
-		group := n.queue.nextGroup(nil, <-n.queue.waiting)
+		group := n.queue.fillGroup([]*proposal{<-n.queue.waiting}, maxGroup)
 		if len(group) != c.want {
 			t.Errorf("%s: a group of %d, want %d", name, len(group), c.want)
 		}

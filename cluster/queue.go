@@ -3,6 +3,8 @@ package cluster
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/fencekv/fencekv/fsm"
 )
 
 // Limits of the proposals that wait for Raft.
@@ -17,16 +19,26 @@ type proposalQueue struct {
 	waiting  chan *proposal
 	bytes    atomic.Int64 // of those that wait
 	maxBytes int64
+	renewals chan *proposal // they are small, so only their number counts
 }
 
 func newProposalQueue(most int, maxBytes int64) *proposalQueue {
-	return &proposalQueue{waiting: make(chan *proposal, most), maxBytes: maxBytes}
+	return &proposalQueue{waiting: make(chan *proposal, most), maxBytes: maxBytes, renewals: make(chan *proposal, maxPendingRenewals)}
 }
 
-// add puts p into the queue, or refuses it. The last sixteenth is for the holders of locks.
-func (q *proposalQueue) add(p *proposal, holder bool) error {
+// add puts p into the queue, or refuses it. The last sixteenth is for releases, because a lock that
+// is not released keeps others waiting.
+func (q *proposalQueue) add(p *proposal, kind fsm.Kind) error {
+	if kind == fsm.KindRenew {
+		select {
+		case q.renewals <- p:
+			return nil
+		default:
+			return &Error{Reason: Overloaded, RetryAfter: time.Second}
+		}
+	}
 	most, maxBytes := cap(q.waiting), q.maxBytes
-	if !holder {
+	if kind != fsm.KindRelease {
 		most -= most / 16
 		maxBytes -= maxBytes / 16
 	}
@@ -42,13 +54,15 @@ func (q *proposalQueue) add(p *proposal, holder bool) error {
 	return &Error{Reason: Overloaded, RetryAfter: time.Second}
 }
 
-// nextGroup appends first, which the caller has received from the queue, to group, and then
-// whatever else is waiting, up to the size of a group. It does not block.
-func (q *proposalQueue) nextGroup(group []*proposal, first *proposal) []*proposal {
-	group = append(group, first)
-	size := len(first.entry)
+// fillGroup appends waiting proposals to those that the caller has received from the queue, until
+// the group has most of them. It does not block.
+func (q *proposalQueue) fillGroup(group []*proposal, most int) []*proposal {
+	size := 0
+	for _, p := range group {
+		size += len(p.entry)
+	}
 	q.bytes.Add(-int64(size))
-	for len(group) < maxGroup && size < maxGroupBytes {
+	for len(group) < most && size < maxGroupBytes {
 		select {
 		case p := <-q.waiting:
 			q.bytes.Add(-int64(len(p.entry)))
@@ -64,13 +78,15 @@ func (q *proposalQueue) nextGroup(group []*proposal, first *proposal) []*proposa
 // refuseAll answers everything that is still waiting when the node stops.
 func (q *proposalQueue) refuseAll() {
 	for {
+		var p *proposal
 		select {
-		case p := <-q.waiting:
-			if p.claim() {
-				p.finish(answer{err: &Error{Reason: NotReady, Err: errStopping}})
-			}
+		case p = <-q.waiting:
+		case p = <-q.renewals:
 		default:
 			return
+		}
+		if p.claim() {
+			p.finish(answer{err: &Error{Reason: NotReady, Err: errStopping}})
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
@@ -63,7 +64,7 @@ func (w *simWorld) lock(rng *rand.Rand, id, resource string) (*simHolder, bool) 
 func (w *simWorld) work(rng *rand.Rand, id string, h *simHolder) {
 	switch rng.IntN(12) {
 	case 0:
-		w.send(rng, id, func(string) fsm.Op { return &fsm.Renew{Resource: h.resource, LeaseID: h.leaseID} })
+		w.renewTogether(rng, id, h)
 	case 1:
 		w.send(rng, id, func(string) fsm.Op {
 			return &fsm.Report{Resource: h.resource, Point: "database", Token: h.token}
@@ -84,6 +85,23 @@ func (w *simWorld) work(rng *rand.Rand, id string, h *simHolder) {
 	default:
 		w.write(rng, id, h)
 	}
+}
+
+// renewTogether sends several renewals at once, so that they share log entries. Some have a wrong
+// lease ID.
+func (w *simWorld) renewTogether(rng *rand.Rand, id string, h *simHolder) {
+	var all sync.WaitGroup
+	seed := rng.Uint64() // the same for all, so that they choose the same nodes
+	for i, lease := range []string{h.leaseID, "wrong", h.leaseID, "wrong"} {
+		all.Go(func() {
+			id := fmt.Sprint(id, "-", i)
+			d, ok := w.send(rand.New(rand.NewPCG(seed, 0)), id, func(string) fsm.Op { return &fsm.Renew{Resource: h.resource, LeaseID: lease} })
+			if ok && (d.RequestID != id || d.Code == fsm.Renewed && (d.LeaseID != lease || d.Token != h.token)) {
+				w.t.Errorf("renewal %s of %s got %+v", id, lease, d)
+			}
+		})
+	}
+	all.Wait()
 }
 
 // administrator revokes locks and seals requests. It also tries writes that must be refused.

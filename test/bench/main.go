@@ -6,6 +6,7 @@
 //	bench overload    what three times its capacity does to a node
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
+//	bench leases      what 100,000 live leases cost the writes
 //	bench restart     the memory of a large store, and its restart after kill -9
 //
 // Each writes its part of docs/performance.md and its plots next to it.
@@ -49,10 +50,10 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "overload": overload, "growth": growth, "endurance": endurance,
-		"restart": restart,
+		"restart": restart, "leases": leases,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, overload, growth, endurance, restart?")
+		return errors.New("which of peers, protection, overload, growth, endurance, leases, restart?")
 	}
 	o := options{rows: rowNames, callers: []int{1, 64}, duration: 5 * time.Second}
 	if args[0] == "peers" {

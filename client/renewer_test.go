@@ -1,0 +1,58 @@
+package client_test
+
+import (
+	"context"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+)
+
+// If this fails, a program with many leases needs a goroutine for each, floods the node when all
+// are due, or loses leases because the renewals of others hang.
+func TestManyLeases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count = 3 * client.MaxRenewing
+		hung := make(chan struct{})
+		defer close(hung)
+		s := &lockServer{ttl: 9 * time.Second, beforeRenew: func(n int) error {
+			if n < client.MaxRenewing {
+				<-hung
+			}
+			return nil
+		}}
+		c := (&network{nodes: map[string]node{"n1": s.play}}).newClient(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		goroutines := runtime.NumGoroutine()
+		var all []*client.Lease
+		for range count {
+			l, err := c.Lock(ctx, "k", client.LockOptions{TTL: s.ttl})
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, l)
+		}
+		synctest.Wait()
+		if more := runtime.NumGoroutine() - goroutines; more >= count {
+			t.Errorf("%d goroutines for %d leases", more, count)
+		}
+		time.Sleep(3 * time.Second)
+		synctest.Wait()
+		if _, sent := s.state(); sent != client.MaxRenewing {
+			t.Errorf("%d renewals are under way, want %d", sent, client.MaxRenewing)
+		}
+		time.Sleep(s.ttl)
+		lost := 0
+		for _, l := range all {
+			if l.Context().Err() != nil {
+				lost++
+			}
+		}
+		if lost > client.MaxRenewing {
+			t.Errorf("%d leases were lost, but only %d renewals hang", lost, client.MaxRenewing)
+		}
+	})
+}

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// If this fails, renewals use up the log or crowd out writes, or a caller suffers from what another
+// one in the same entry did.
+func TestRenewalsShareEntries(t *testing.T) {
+	n := startAlone(t, raft.NewInmemStore(), func(*Config) {})
+	t.Cleanup(func() { _ = n.Close(context.Background()) })
+	await(t, "a leader", func() bool {
+		_, err := n.Propose(t.Context(), time.Minute, command("first"))
+		return err == nil
+	})
+	later := time.Now().Add(time.Hour)
+
+	// The answer to the acquire holds up the proposer until all others are in the queue.
+	held, queued := make(chan struct{}), make(chan struct{})
+	acquire := &fsm.Acquire{Resource: "job", Holder: "h", LeaseID: "good", TTLMs: fsm.MaxTTLMs}
+	go n.proposer.start(later, fsm.NewCommand(fsm.Request{ID: "lock"}, acquire), func(*fsm.Decision, error) { close(held); <-queued })
+	<-held
+	before := n.store.head.Load()
+
+	var mu sync.Mutex
+	var answers sync.WaitGroup
+	got, want := map[string]string{}, map[string]string{}
+	var written uint64
+	start := func(id string, op fsm.Op, result string) Call {
+		want[id] = result
+		answers.Add(1)
+		return n.proposer.start(later, fsm.NewCommand(fsm.Request{ID: id}, op), func(d *fsm.Decision, err error) {
+			defer answers.Done()
+			mu.Lock()
+			defer mu.Unlock()
+			if failure, ok := errors.AsType[*Error](err); ok && !failure.Unknown {
+				got[id] = string(failure.Reason)
+			} else if err == nil && d.RequestID == id {
+				got[id] = string(d.Code)
+				if d.Code == fsm.Written {
+					written = d.Revision
+				}
+			}
+		})
+	}
+	good := &fsm.Renew{Resource: "job", LeaseID: "good"}
+	start("refused", &fsm.Renew{Resource: "job", LeaseID: "bad"}, string(fsm.NotHolder))
+	impatient := start("given-up", good, string(TimedOut))
+	for i := range maxPendingRenewals - 2 {
+		start(fmt.Sprint(i), good, string(fsm.Renewed))
+	}
+	start("one-too-many", good, string(Overloaded))
+	start("write", &fsm.Put{Key: "k"}, string(fsm.Written))
+	impatient.Withdraw(context.Canceled)
+	close(queued)
+	answers.Wait()
+
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("answers (-want +got):\n%s", diff)
+	}
+	after := n.store.head.Load()
+	if changes := after.Revision - before.Revision; changes != maxPendingRenewals-1 {
+		t.Errorf("%d changes, want %d renewals and a write", changes, maxPendingRenewals-2)
+	}
+	if entries := after.Index - before.Index; entries > 30 {
+		t.Errorf("%d log entries, want 9 and the few of the node itself", entries)
+	}
+	if ahead := written - before.Revision - 1; ahead > fsm.MaxRenewals {
+		t.Errorf("the write waited for %d renewals, want at most one entry", ahead)
+	}
+}
