@@ -84,9 +84,18 @@ func (b *Batch) Apply(at Position, c *Command) Decision {
 
 // run decides on one request, after the clock has moved.
 func (b *Batch) run(c *Command) Decision {
-	b.setRequest(c)
+	b.cmd, b.key, b.id, b.caller = c, "", "", nobody
+	if id := c.Request.ID; id != "" {
+		b.key = recordKey(Scope(c.Op), id)
+		b.id = b.key[len(b.key)-len(id):]
+	}
 	b.cleanUp(c.Op)
-	d := b.decide(c.Op)
+	var d Decision
+	if refusal := b.checkAccess(c.Op); refusal != nil {
+		d = *refusal
+	} else {
+		d = c.Op.apply(b)
+	}
 	d.Op = c.Op.Kind()
 	d.Resource = Scope(c.Op)
 	d.RequestID = c.Request.ID
@@ -100,23 +109,6 @@ func (b *Batch) run(c *Command) Decision {
 	}
 	b.addToSum(&d)
 	return d
-}
-
-// decide checks access, and then the rules of the operation.
-func (b *Batch) decide(op Op) Decision {
-	if refusal := b.checkAccess(op); refusal != nil {
-		return *refusal
-	}
-	return op.apply(b)
-}
-
-// setRequest makes c the command that the rules decide on.
-func (b *Batch) setRequest(c *Command) {
-	b.cmd, b.key, b.id, b.caller = c, "", "", nobody
-	if id := c.Request.ID; id != "" {
-		b.key = recordKey(Scope(c.Op), id)
-		b.id = b.key[len(b.key)-len(id):]
-	}
 }
 
 // begin moves the clock and forgets the command before.

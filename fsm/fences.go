@@ -13,10 +13,10 @@ type fenceTable struct {
 	fences   *btree.Map[string, *Fence]   // by resource
 	required *btree.Map[string, struct{}] // resources marked by a Require
 
-	locked    *btree.Map[string, *Fence] // the fences whose resource is locked now
-	locksOf   tally                      // locks held, by principal; without access control there is none
-	issuedFor *btree.Map[uint64, string] // resource of each token in Fence.Tokens
-	idle      *btree.BTreeG[deadline]    // fences to forget, at their KeptUntilMs
+	locked    *btree.Map[string, struct{}] // resources that are locked now; a renewal need not change it
+	locksOf   tally                        // locks held, by principal; without access control there is none
+	issuedFor *btree.Map[uint64, string]   // resource of each token in Fence.Tokens
+	idle      *btree.BTreeG[deadline]      // fences to forget, at their KeptUntilMs
 
 	fenceBytes int64 // of fences and required
 }
@@ -25,7 +25,7 @@ func newFenceTable() fenceTable {
 	return fenceTable{
 		fences:    new(btree.Map[string, *Fence]),
 		required:  new(btree.Map[string, struct{}]),
-		locked:    new(btree.Map[string, *Fence]),
+		locked:    new(btree.Map[string, struct{}]),
 		locksOf:   newTally(),
 		issuedFor: new(btree.Map[uint64, string]),
 		idle:      newDeadlines(),
@@ -53,14 +53,20 @@ func (t *fenceTable) Fences(prefix, after string) iter.Seq[*Fence] {
 
 // Locks is like Fences, for resources that are locked now.
 func (t *fenceTable) Locks(prefix, after string) iter.Seq[*Fence] {
-	return withPrefix(t.locked, prefix, after)
+	return func(yield func(*Fence) bool) {
+		for resource := range resourcesIn(t.locked, prefix, after) {
+			if !yield(t.Fence(resource)) {
+				return
+			}
+		}
+	}
 }
 
 // overlappingLock returns the fence of a locked resource that overlaps resource, or nil.
 func (t *fenceTable) overlappingLock(resource string) *Fence {
 	for r := range covering(resource) {
-		if f, locked := t.locked.Get(r); locked {
-			return f
+		if _, locked := t.locked.Get(r); locked {
+			return t.Fence(r)
 		}
 	}
 	if isPrefix(resource) {
@@ -80,8 +86,12 @@ func (t *fenceTable) IsRequired(resource string) bool {
 // Required yields the resources marked by a Require, in order, that start with prefix and are
 // greater than after.
 func (t *fenceTable) Required(prefix, after string) iter.Seq[string] {
+	return resourcesIn(t.required, prefix, after)
+}
+
+func resourcesIn(set *btree.Map[string, struct{}], prefix, after string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		t.required.Ascend(max(prefix, after), func(resource string, _ struct{}) bool {
+		set.Ascend(max(prefix, after), func(resource string, _ struct{}) bool {
 			if after != "" && resource <= after {
 				return true
 			}
@@ -112,9 +122,9 @@ func (t *fenceTable) putFence(f *Fence) (old *Fence) {
 		t.issuedFor.Set(f.Tokens[n-1].Token, f.Resource)
 	}
 	wasLocked := old != nil && old.Lock != nil
-	if f.Lock != nil {
-		t.locked.Set(f.Resource, f)
-	} else if wasLocked {
+	if f.Lock != nil && !wasLocked {
+		t.locked.Set(f.Resource, struct{}{})
+	} else if f.Lock == nil && wasLocked {
 		t.locked.Delete(f.Resource)
 	}
 	if p := f.lockToken().Principal; p != "" && !wasLocked {

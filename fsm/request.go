@@ -43,8 +43,9 @@ func (b *Batch) isLockRequest() bool {
 	if b.s.locked.Len() == 0 {
 		return false
 	}
-	f, locked := b.s.locked.Get(b.key[:len(b.key)-len(b.id)-1])
-	return locked && f.Lock.RequestID == b.id
+	resource := b.key[:len(b.key)-len(b.id)-1]
+	_, locked := b.s.locked.Get(resource)
+	return locked && b.s.Fence(resource).Lock.RequestID == b.id
 }
 
 // mayBeForgotten reports whether the request may have taken effect before, with a record that was

@@ -144,7 +144,7 @@ func TestEveryField(t *testing.T) {
 	for i := range everyChange(&first) {
 		p := spacious(t)
 		c := everyChange(&p)[i]
-		if changedTogether[c.field] {
+		if changedTogether[c.field] || c.field == "Decision.Each" { // which is never stored
 			continue
 		}
 		if c.field == "Header.ClockMs" { // the clock never turns below zero

@@ -20,6 +20,9 @@ func filled[T any](from int) *T {
 }
 
 func fill(v reflect.Value, n *int) {
+	if v.Type() == reflect.TypeFor[[]fsm.Decision]() {
+		return // Decision.Each is never stored
+	}
 	*n++
 	switch v.Kind() {
 	case reflect.Bool:
