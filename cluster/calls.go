@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm/codec"
 )
 
@@ -40,21 +42,33 @@ func (n peerService) Expelled(id raft.ServerID) bool { return n.reader.expelled(
 // AddressOf returns where the member id is reached. It is empty if id is not a member.
 func (n peerService) AddressOf(id raft.ServerID) raft.ServerAddress { return n.peers.addressOf(id) }
 
-// ServePeer answers another node.
+// StartPeer serves the calls on the path of a write or a read.
+func (n peerService) StartPeer(method byte, payload []byte, answer transport.Answer) bool {
+	switch r := n.members.raft.Load(); {
+	case r == nil:
+		answer(nil, &Error{Reason: NotReady})
+	case method == methodTerm:
+		answer(encodeNumber(r.CurrentTerm()), nil)
+	case method == methodReadIndex:
+		n.reader.terms.start(time.Now().Add(followLimit), func(err error) { answer(n.reader.indexUnless(err)) })
+	case method == methodPropose:
+		n.proposer.serveForwarded(payload, answer)
+	default:
+		return false
+	}
+	return true
+}
+
+// ServePeer answers the other calls of another node.
 func (n *Node) ServePeer(ctx context.Context, from raft.ServerID, method byte, payload []byte) ([]byte, error) {
-	r := n.members.raft.Load()
-	if r == nil {
+	if n.members.raft.Load() == nil {
 		return nil, &Error{Reason: NotReady}
 	}
 	switch method {
-	case methodTerm:
-		return encodeNumber(r.CurrentTerm()), nil
 	case methodApplied:
 		return encodeNumber(n.store.head.Load().Index), nil
-	case methodReadIndex:
-		return n.reader.serveIndex(ctx, n.reader.checkLeads)
 	case methodReady:
-		return n.reader.serveIndex(ctx, n.reader.checkCommits)
+		return n.reader.indexUnless(n.reader.checkCommits(ctx))
 	case methodAnnounce:
 		return n.announcer.serveAnnounce(ctx, from, payload)
 	case methodRecord:
@@ -65,8 +79,6 @@ func (n *Node) ServePeer(ctx context.Context, from raft.ServerID, method byte, p
 		return n.disk.serve(), nil
 	case methodAudit:
 		return n.auditor.serve(), nil
-	case methodPropose:
-		return n.proposer.serveForwarded(ctx, payload)
 	}
 	return nil, fmt.Errorf("method %d: %w", method, errMethod)
 }

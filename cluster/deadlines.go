@@ -95,6 +95,17 @@ func (d *deadlines) finish(entry *deadline) bool {
 	return first
 }
 
+// all returns the calls that are under way.
+func (d *deadlines) all() []Call {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	calls := make([]Call, len(d.open))
+	for i, entry := range d.open {
+		calls[i] = entry.call
+	}
+	return calls
+}
+
 func (d *deadlines) ringBy(at time.Duration) {
 	if at >= d.rings {
 		return

@@ -42,3 +42,14 @@ func (o *Outsider) ServePeer(context.Context, raft.ServerID, byte, []byte) ([]by
 
 // Expelled lets the simulation ask what the port asks.
 func (n *Node) Expelled(id raft.ServerID) bool { return peerService{n}.Expelled(id) }
+
+func (o *Outsider) StartPeer(byte, []byte, func([]byte, error)) bool { return false }
+
+// HoldApplying keeps the node from applying entries until the returned function is called.
+func (n *Node) HoldApplying() (release func()) {
+	n.store.applying.Lock()
+	return n.store.applying.Unlock
+}
+
+// OpenCalls returns how many writes and reads are under way.
+func (n *Node) OpenCalls() int { return len(n.life.calls.all()) }

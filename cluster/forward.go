@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,96 +28,121 @@ const (
 	maxReason   = 64          // bytes
 )
 
-// startForward is start on a follower.
+// startForward is start on a follower. If the command certainly never reached the leader, the
+// *Error says no_leader.
 func (p *proposer) startForward(deadline time.Time, c *fsm.Command, done decided) Call {
-	err := fsm.Validate(c)
-	if err == nil {
-		err = p.members.checkBuilds(c.Op, p.store.head.Load())
-	}
-	if err != nil {
+	if err := p.checkForward(c); err != nil {
 		done(nil, err)
 		return refused{}
 	}
-	ctx, cancel := context.WithCancelCause(context.Background())
-	go func() {
-		if d, err := p.forward(ctx, time.Until(deadline), c); err != nil {
-			done(nil, err)
-		} else {
-			done(&d, nil)
+	if leader, known := p.members.otherLeader(); known {
+		if tenure, leads := p.succession.tenure(NameOf(leader.ID)); leads {
+			return p.forwardTo(tenure, leader, deadline, c, done)
 		}
-	}()
-	return forwarded(cancel)
+	}
+	done(nil, p.members.noLeader())
+	return refused{}
 }
 
-type forwarded func(error)
-
-// Withdraw implements Call.
-func (f forwarded) Withdraw(reason error) { f(reason) }
-
-// forward sends a command to the leader and returns what was decided there. If the command
-// certainly never arrived, the *Error says no_leader.
-func (p *proposer) forward(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
+func (p *proposer) checkForward(c *fsm.Command) error {
+	if err := fsm.Validate(c); err != nil {
+		return err
+	}
 	if op, ok := c.Op.(*fsm.Acquire); ok && op.WaitMs > 0 {
 		// The leader must notice when the caller hangs up, so the caller has to connect to it.
-		return fsm.Decision{}, p.members.noLeader()
+		return p.members.noLeader()
 	}
-	leader, known := p.members.otherLeader()
-	if !known {
-		return fsm.Decision{}, p.members.noLeader()
-	}
-	ctx, cancel := p.succession.whileLeads(ctx, NameOf(leader.ID))
-	defer cancel()
-	return p.forwardTo(ctx, patience, leader, c)
+	return p.members.checkBuilds(c.Op, p.store.head.Load())
 }
 
-func (p *proposer) forwardTo(ctx context.Context, patience time.Duration, leader raft.Server, c *fsm.Command) (fsm.Decision, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+func (p *proposer) forwardTo(tenure context.Context, leader raft.Server, deadline time.Time, c *fsm.Command, done decided) Call {
+	patience := maxPatience
+	if !deadline.IsZero() {
+		patience = max(time.Until(deadline), 0)
+	}
 	command := fsm.Encode(c)
 	e := codec.Encoder{Bytes: make([]byte, 0, 16+len(command))}
 	e.Int(patience.Milliseconds())
 	e.Blob(command)
-	reply, err := p.peers.call(ctx, leader, methodPropose, e.Bytes)
-	var notSent *transport.NotSentError
+	f := &forwarded{tenure: tenure}
+	f.pending = p.peers.start(leader, methodPropose, e.Bytes, func(reply []byte, err error) {
+		p.life.calls.finish(&f.deadline)
+		done(f.outcome(reply, err))
+	})
+	p.life.calls.add(&f.deadline, f, deadline)
+	f.withdrawIfReplaced()
+	return f
+}
+
+// forwarded is a command that waits for the leader's answer.
+type forwarded struct {
+	deadline
+	tenure    context.Context // of that leader
+	pending   transport.Pending
+	withdrawn atomic.Bool
+}
+
+// Withdraw implements Call.
+func (f *forwarded) Withdraw(reason error) {
+	f.withdrawn.Store(true)
+	f.pending.Abandon(cmp.Or(reason, context.Canceled))
+}
+
+func (f *forwarded) withdrawIfReplaced() {
+	if f.tenure.Err() != nil {
+		f.Withdraw(errReplaced)
+	}
+}
+
+func (f *forwarded) outcome(reply []byte, err error) (*fsm.Decision, error) {
+	_, notSent := errors.AsType[*transport.NotSentError](err)
 	switch {
 	case errors.Is(err, transport.ErrBusy):
-		return fsm.Decision{}, &Error{Reason: Overloaded, RetryAfter: time.Second, Err: err}
-	case errors.As(err, &notSent):
-		return fsm.Decision{}, &Error{Reason: NoLeader, RetryAfter: time.Second, Err: err}
-	case err != nil && ctx.Err() != nil:
-		return fsm.Decision{}, &Error{Reason: TimedOut, Unknown: true, Err: err}
+		return nil, &Error{Reason: Overloaded, RetryAfter: time.Second, Err: err}
+	case notSent:
+		return nil, &Error{Reason: NoLeader, RetryAfter: time.Second, Err: err}
+	case err != nil && f.withdrawn.Load():
+		return nil, &Error{Reason: TimedOut, Unknown: true, Err: err}
 	case err != nil:
-		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: err}
+		return nil, &Error{Reason: Lost, Unknown: true, Err: err}
 	}
 	return decodeReply(reply)
 }
 
 // serveForwarded commits a command that another node has checked. If this node does not lead,
 // it refuses: a command is forwarded only once.
-func (p *proposer) serveForwarded(ctx context.Context, payload []byte) ([]byte, error) {
-	d := codec.NewDecoder(payload)
-	patience := time.Duration(d.Int()) * time.Millisecond
-	entry := d.Blob(transport.MaxPayload)
-	if err := d.Close(); err != nil {
-		return nil, err
-	}
-	c, err := fsm.Decode(entry)
+func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
+	done := func(d *fsm.Decision, err error) { answer(encodeReply(d, err)) }
+	c, patience, err := decodeForwarded(payload)
 	if err != nil {
-		return nil, err
+		answer(nil, err)
+		return
 	}
 	switch c.Op.(type) {
 	case *fsm.Stage:
 		if refusal, err := p.checkUploader(&c.Request); refusal != nil || err != nil {
-			return encodeReply(refusal, err)
+			done(refusal, err)
+			return
 		}
 	case *fsm.Unstage: // must work after the uploader has lost the right
 	default:
 		if fsm.Needs(c.Op) == nil {
-			return nil, fmt.Errorf("only the leader itself may propose a %s", c.Op.Kind())
+			answer(nil, fmt.Errorf("only the leader itself may propose a %s", c.Op.Kind()))
+			return
 		}
 	}
-	decision, err := p.commit(ctx, min(patience, maxPatience), c)
-	return encodeReply(&decision, err)
+	p.startCommit(time.Now().Add(min(patience, maxPatience)), c, done)
+}
+
+func decodeForwarded(payload []byte) (*fsm.Command, time.Duration, error) {
+	d := codec.NewDecoder(payload)
+	patience := time.Duration(d.Int()) * time.Millisecond
+	entry := d.Blob(transport.MaxPayload)
+	if err := d.Close(); err != nil {
+		return nil, 0, err
+	}
+	c, err := fsm.Decode(entry)
+	return c, patience, err
 }
 
 // checkUploader refuses a forwarded part of an image unless its caller may restore.
@@ -135,12 +162,12 @@ func (p *proposer) checkUploader(r *fsm.Request) (*fsm.Decision, error) {
 // was applied is returned as it is.
 func encodeReply(decision *fsm.Decision, err error) ([]byte, error) {
 	e := codec.Encoder{Bytes: make([]byte, 0, 256)}
-	var failed *Error
+	failed, known := errors.AsType[*Error](err)
 	switch {
 	case err == nil:
 		e.Byte(replyDecision)
 		fsm.EncodeDecision(&e, decision)
-	case errors.As(err, &failed):
+	case known:
 		e.Byte(replyError)
 		e.String(string(failed.Reason))
 		e.Bool(failed.Unknown)
@@ -153,7 +180,7 @@ func encodeReply(decision *fsm.Decision, err error) ([]byte, error) {
 
 // decodeReply decodes the leader's answer. The outcome is unknown if the answer cannot be read,
 // as if there had been none.
-func decodeReply(reply []byte) (fsm.Decision, error) {
+func decodeReply(reply []byte) (*fsm.Decision, error) {
 	d := codec.NewDecoder(reply)
 	var decision *fsm.Decision
 	failed := &Error{}
@@ -167,10 +194,10 @@ func decodeReply(reply []byte) (fsm.Decision, error) {
 		d.Fail(fmt.Errorf("answer of kind %d", tag))
 	}
 	if err := d.Close(); err != nil {
-		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: err}
+		return nil, &Error{Reason: Lost, Unknown: true, Err: err}
 	}
 	if decision == nil {
-		return fsm.Decision{}, failed
+		return nil, failed
 	}
-	return *decision, nil
+	return decision, nil
 }

@@ -28,7 +28,7 @@ func TestReply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := decodeReply(good); err != nil || !reflect.DeepEqual(got, decision) {
+	if got, err := decodeReply(good); err != nil || !reflect.DeepEqual(got, &decision) {
 		t.Errorf("%+v, %v, want %+v", got, err, decision)
 	}
 	for _, failed := range []*Error{
@@ -79,7 +79,7 @@ func TestServeForwarded(t *testing.T) {
 	}
 	n := leading(1, 1<<20)
 	n.members.lead.Store(nil)
-	reply, err := n.serveForwarded(t.Context(), payload(command("r")))
+	reply, err := answerForwarded(n, payload(command("r")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestServeForwarded(t *testing.T) {
 		"half":            payload(command("r"))[:30],
 		"invalid command": payload(fsm.NewCommand(fsm.Request{ID: "r"}, &fsm.Put{Key: "//"})),
 	} {
-		if _, err := n.serveForwarded(t.Context(), bad); err == nil || len(n.queue.waiting) > 0 {
+		if _, err := answerForwarded(n, bad); err == nil || len(n.queue.waiting) > 0 {
 			t.Errorf("%s: %v, %d proposed", name, err, len(n.queue.waiting))
 		}
 	}
@@ -107,7 +107,7 @@ func TestForwardedPatience(t *testing.T) {
 	var e codec.Encoder
 	e.Int(1)
 	e.Blob(fsm.Encode(command("r")))
-	reply, err := n.serveForwarded(t.Context(), e.Bytes)
+	reply, err := answerForwarded(n, e.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,13 +133,9 @@ func TestForwardOutcomes(t *testing.T) {
 		{"remote", &transport.RemoteError{Text: "method unknown"}, false, Lost, true},
 		{"caller gone", &transport.LostError{Err: context.Canceled}, true, TimedOut, true},
 	} {
-		ctx, cancel := context.WithCancel(t.Context())
-		if c.cancel {
-			cancel()
-		}
-		n := &proposer{peers: peersBehind(nil, func(context.Context, raft.ServerID) ([]byte, error) { return nil, c.err })}
-		_, err := n.forwardTo(ctx, time.Minute, raft.Server{ID: "n1-1", Address: "x"}, command("r"))
-		cancel()
+		f := &forwarded{}
+		f.withdrawn.Store(c.cancel)
+		_, err := f.outcome(nil, c.err)
 		var failed *Error
 		if !errors.As(err, &failed) || failed.Reason != c.reason || failed.Unknown != c.unknown {
 			t.Errorf("%s: %v, want %s, unknown %v", c.name, err, c.reason, c.unknown)
@@ -181,3 +177,20 @@ func (f callerFunc) Call(ctx context.Context, id raft.ServerID, _ raft.ServerAdd
 }
 
 func (f callerFunc) Close() error { return nil }
+
+func (f callerFunc) Start(id raft.ServerID, _ raft.ServerAddress, _ byte, _ []byte, done transport.Answer) transport.Pending {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	go func() { done(f(ctx, id)) }()
+	return abandonFunc(cancel)
+}
+
+type abandonFunc func(error)
+
+func (f abandonFunc) Abandon(reason error) { f(reason) }
+
+func answerForwarded(p *proposer, payload []byte) ([]byte, error) {
+	return awaitCall(context.Background(), func(done transport.Answer) Call {
+		p.serveForwarded(payload, done)
+		return refused{}
+	})
+}

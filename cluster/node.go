@@ -68,7 +68,7 @@ func newNode(cfg Config) *Node {
 	n.metrics = newMetrics(members)
 
 	absent := &absentCallers{}
-	n.succession = &succession{members: members, rtt: cfg.RTT}
+	n.succession = &succession{members: members, calls: life.calls, rtt: cfg.RTT}
 	n.disk = &diskGuard{
 		life: life, members: members, peers: peers,
 		heartbeat: heartbeat, log: log, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
@@ -80,9 +80,9 @@ func newNode(cfg Config) *Node {
 	}
 	n.reader = &reader{
 		life: life, members: members, peers: peers, store: store, entries: cfg.Stores.Log,
-		proposer: n.proposer, succession: n.succession, heartbeat: heartbeat, rtt: cfg.RTT,
+		proposer: n.proposer, succession: n.succession, rtt: cfg.RTT,
+		poll: &termPoll{life: life, peers: peers, self: members.self, late: cfg.RTT / 5, limit: heartbeat},
 	}
-	n.reader.initRounds()
 	n.waiters = &waiters{
 		members: members, store: store, proposer: n.proposer, absent: absent,
 		heartbeat: heartbeat, elapsed: cfg.Elapsed,

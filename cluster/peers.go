@@ -78,9 +78,16 @@ func (p *peers) call(ctx context.Context, s raft.Server, method byte, payload []
 	return p.caller.Call(ctx, s.ID, p.address(s), method, payload)
 }
 
+func (p *peers) start(s raft.Server, method byte, payload []byte, done transport.Answer) transport.Pending {
+	return p.caller.Start(s.ID, p.address(s), method, payload, done)
+}
+
 // askNumber calls a member that answers with encodeNumber.
 func (p *peers) askNumber(ctx context.Context, s raft.Server, method byte) (uint64, error) {
-	reply, err := p.call(ctx, s, method, nil)
+	return decodeNumber(p.call(ctx, s, method, nil))
+}
+
+func decodeNumber(reply []byte, err error) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}

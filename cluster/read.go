@@ -24,12 +24,12 @@ type reader struct {
 	entries    raft.LogStore
 	proposer   *proposer
 	succession *succession
-	heartbeat  time.Duration
+	poll       *termPoll
 	rtt        time.Duration
 
-	terms   rounds // of checkCurrent
-	indexes rounds // of followLeader
-	commits rounds // of commitTick, see ready.go
+	terms   *rounds // of checkCurrent
+	indexes *rounds // of followLeader
+	commits *rounds // of commitTick, see ready.go
 
 	behind atomic.Int32 // how many checks wait for this node to apply an entry
 }
@@ -38,24 +38,24 @@ type reader struct {
 // connection that answers nothing, so the next round gets a new one.
 const followLimit = 11 * time.Second
 
-func (r *reader) initRounds() {
+func (r *reader) startRounds() {
 	because := func(reason Reason) func(error) error {
 		return func(err error) error { return &Error{Reason: reason, Err: err} }
 	}
-	r.terms = rounds{calls: r.life.calls, check: r.checkCurrent, failed: because(NoLeader)}
-	r.indexes = rounds{calls: r.life.calls, check: r.followLeader, failed: r.notCaughtUp}
-	r.commits = rounds{calls: r.life.calls, check: r.commitTick, failed: because(NotReady)}
+	r.terms = startRounds(r.life, r.checkCurrent, because(NoLeader))
+	r.indexes = startRounds(r.life, r.followLeader, r.notCaughtUp)
+	r.commits = startRounds(r.life, r.commitTick, because(NotReady))
 }
 
 // start does what Node.StartRead promises.
 func (r *reader) start(deadline time.Time, done func(*fsm.State, error)) Call {
-	shared := &r.terms
+	shared := r.terms
 	if !r.members.leads() {
 		if _, ok := r.members.otherLeader(); !ok {
 			done(nil, r.members.noLeader())
 			return refused{}
 		}
-		shared = &r.indexes
+		shared = r.indexes
 	}
 	return shared.start(deadline, func(err error) {
 		if err != nil {
@@ -150,9 +150,9 @@ func (r *reader) catchUpWithNext(ctx context.Context, method byte, check func(co
 	}
 }
 
-// serveIndex answers askIndex.
-func (r *reader) serveIndex(ctx context.Context, check func(context.Context) error) ([]byte, error) {
-	if err := check(ctx); err != nil {
+// indexUnless answers askIndex, after a check that ended with err.
+func (r *reader) indexUnless(err error) ([]byte, error) {
+	if err != nil {
 		return nil, err
 	}
 	return encodeNumber(r.store.head.Load().Index), nil
@@ -193,7 +193,7 @@ var (
 	errNoQuorum   = errors.New("no quorum confirmed the term")
 )
 
-// checkTerm asks every voter for its current term. It returns nil once a majority, including this
+// checkTerm asks the voters for their current terms. It returns nil once a majority, including this
 // node, has answered with the term in which this node leads.
 //
 // A voter raises its term before it grants a vote. So any later leader was elected after this
@@ -205,9 +205,7 @@ func (r *reader) checkTerm() error {
 	if lead == nil {
 		return errNotLeading
 	}
-	ctx, cancel := context.WithTimeout(r.life.ctx, r.heartbeat)
-	defer cancel()
-	_, confirmed := majority(r.members.voters(), func(v raft.Server) bool { return r.peers.termOf(ctx, v) == lead.term })
+	confirmed := r.poll.confirms(r.members.servers(), lead.term)
 	if !confirmed {
 		return errNoQuorum
 	}

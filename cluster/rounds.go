@@ -12,11 +12,28 @@ type rounds struct {
 	calls  *deadlines
 	check  func() error
 	failed func(error) error // makes the *Error of a caller whose check failed, or who gave up
+	wake   chan struct{}     // holds one
 
 	// Guarded by mu.
 	mu   sync.Mutex
 	next []*roundCall
 	busy bool // a round is under way
+}
+
+// startRounds runs checks for the callers that come, until the node has stopped.
+func startRounds(life *lifetime, check func() error, failed func(error) error) *rounds {
+	r := &rounds{calls: life.calls, check: check, failed: failed, wake: make(chan struct{}, 1)}
+	go func() {
+		for {
+			select {
+			case <-r.wake:
+				r.run()
+			case <-life.done:
+				return
+			}
+		}
+	}()
+	return r
 }
 
 // roundCall is a caller that waits for a round.
@@ -38,7 +55,7 @@ func (r *rounds) start(deadline time.Time, done func(error)) Call {
 	r.mu.Unlock()
 	r.calls.add(&c.deadline, c, deadline)
 	if idle {
-		go r.run()
+		r.wake <- struct{}{}
 	}
 	return c
 }

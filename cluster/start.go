@@ -42,6 +42,7 @@ func Start(cfg Config) (*Node, error) {
 	}
 	n := newNode(cfg)
 	cfg.Stores.OnFault(n.fail)
+	n.reader.startRounds()
 	cfg.Port.Serve(peerService{n})
 	go n.life.endCalls()
 	n.life.run(func() { n.begin(form) })

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,7 +25,7 @@ import (
 // tcpCluster is nodes with real stores and real ports in this process. Only the
 // greeting goes past HTTP: httpapi is not this package's to serve.
 type tcpCluster struct {
-	t     *testing.T
+	t     testing.TB
 	mu    sync.Mutex
 	nodes map[string]*tcpNode // under mu where nodes greet each other; only the test writes
 }
@@ -34,7 +35,7 @@ type tcpNode struct {
 	process atomic.Pointer[cluster.Node] // nil while stopped
 }
 
-func newTCPCluster(t *testing.T, names ...string) *tcpCluster {
+func newTCPCluster(t testing.TB, names ...string) *tcpCluster {
 	t.Helper()
 	c := &tcpCluster{t: t, nodes: map[string]*tcpNode{}}
 	expect := map[string]string{}
@@ -63,7 +64,7 @@ func (c *tcpCluster) add(name string, set func(*cluster.Config)) {
 	c.nodes[name] = &tcpNode{options: o}
 }
 
-func freeAddress(t *testing.T) string {
+func freeAddress(t testing.TB) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -130,6 +131,20 @@ func (c *tcpCluster) leader() *cluster.Node {
 	return found
 }
 
+// readyFollower waits for a node that follows a leader, and returns it.
+func (c *tcpCluster) readyFollower() (found *cluster.Node) {
+	c.t.Helper()
+	c.until("a follower", func() bool {
+		for _, n := range c.nodes {
+			if p := n.process.Load(); p != nil && p != c.leader() && p.Ready(c.t.Context()) == nil {
+				found = p
+			}
+		}
+		return found != nil
+	})
+	return found
+}
+
 func (c *tcpCluster) until(what string, reached func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(60 * time.Second)
@@ -184,6 +199,7 @@ func TestThreeNodes(t *testing.T) {
 	c := newTCPCluster(t, "n1", "n2", "n3")
 	first := c.put("1", "k", "a")
 	c.holds("k", "a")
+	c.checkCallsNeedNoGoroutines()
 	for _, name := range []string{"n1", "n2", "n3"} {
 		c.stop(name)
 		c.put("while-"+name, "k", name)
@@ -206,6 +222,31 @@ func TestThreeNodes(t *testing.T) {
 	}
 	if len(ids) != 1 || ids[""] {
 		t.Fatalf("cluster IDs %v", ids)
+	}
+}
+
+// checkCallsNeedNoGoroutines lets many writes and reads of a follower wait for the leader.
+func (c *tcpCluster) checkCallsNeedNoGoroutines() {
+	const calls = 500
+	leader, follower := c.leader(), c.readyFollower()
+	release := leader.HoldApplying()
+	before, deadline, ended := runtime.NumGoroutine(), time.Now().Add(time.Minute), make(chan error, 2*calls)
+	for i := range calls {
+		put := fsm.NewCommand(fsm.Request{ID: fmt.Sprint("many-", i)}, &fsm.Put{Key: "many"})
+		follower.StartPropose(deadline, put, func(_ *fsm.Decision, err error) { ended <- err })
+	}
+	c.until("the writes to reach the leader", func() bool { return leader.OpenCalls()+len(ended) >= calls })
+	for range calls {
+		follower.StartRead(deadline, func(_ *fsm.State, err error) { ended <- err })
+	}
+	if more := runtime.NumGoroutine() - before; more > calls/2 {
+		c.t.Errorf("%d writes and reads need %d goroutines", 2*calls, more)
+	}
+	release()
+	for range 2 * calls {
+		if err := <-ended; err != nil {
+			c.t.Fatal(err)
+		}
 	}
 }
 

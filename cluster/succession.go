@@ -20,6 +20,7 @@ const lastWords = 10
 // gone silent, and its callers would wait until their time is over.
 type succession struct {
 	members *membership
+	calls   *deadlines
 	rtt     time.Duration
 
 	// Guarded by mu.
@@ -37,24 +38,38 @@ func (s *succession) update(r *raft.Raft) {
 	if id == "" || NameOf(id) == s.leader {
 		return
 	}
-	if s.end != nil {
-		time.AfterFunc(lastWords*s.rtt, s.end)
+	if end := s.end; end != nil {
+		time.AfterFunc(lastWords*s.rtt, func() {
+			end()
+			for _, call := range s.calls.all() {
+				if write, ok := call.(*forwarded); ok {
+					write.withdrawIfReplaced()
+				}
+			}
+		})
 	}
 	s.leader = NameOf(id)
 	s.leads, s.end = context.WithCancel(context.Background())
 }
 
-// whileLeads does what Node.WhileLeads promises.
-func (s *succession) whileLeads(ctx context.Context, leader string) (context.Context, context.CancelFunc) {
+// tenure returns a context that ends soon after the named leader is replaced. It is false if that
+// has happened already.
+func (s *succession) tenure(leader string) (context.Context, bool) {
 	s.update(s.members.raft.Load()) // Raft's observers hear of a change a moment later
-	ctx, cancel := context.WithCancelCause(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leader != leader {
+	return s.leads, s.leader == leader
+}
+
+// whileLeads does what Node.WhileLeads promises.
+func (s *succession) whileLeads(ctx context.Context, leader string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	leads, ok := s.tenure(leader)
+	if !ok {
 		cancel(errReplaced)
 		return ctx, func() {}
 	}
-	stop := context.AfterFunc(s.leads, func() { cancel(errReplaced) })
+	stop := context.AfterFunc(leads, func() { cancel(errReplaced) })
 	return ctx, func() {
 		stop()
 		cancel(nil)

@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -51,8 +52,19 @@ type Caller interface {
 	// Call returns the answer of the node with server ID id at addr. An error is ErrBusy, a
 	// *NotSentError, a *LostError or a *RemoteError.
 	Call(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, method byte, payload []byte) ([]byte, error)
+	// Start is Call for a caller that does not wait. It keeps the payload.
+	Start(id raft.ServerID, addr raft.ServerAddress, method byte, payload []byte, done Answer) Pending
 	// Close ends every call under way.
 	Close() error
+}
+
+// Answer takes the result of a call. It is called exactly once, on any goroutine, and must not block.
+type Answer = func(payload []byte, err error)
+
+// Pending is a call that was started.
+type Pending interface {
+	// Abandon ends the call with a *NotSentError or a *LostError, unless it has ended already.
+	Abandon(reason error)
 }
 
 // ErrBusy means that the other node refused the call without doing anything, because it serves
@@ -92,12 +104,18 @@ type Peers struct {
 	cancel context.CancelFunc
 
 	mu    sync.Mutex
-	lines map[raft.ServerID]*line
+	lines map[target]*line
+}
+
+// target includes the address, because a copy of a member that has moved may still run at the old one.
+type target struct {
+	id   raft.ServerID
+	addr raft.ServerAddress
 }
 
 // NewPeers returns a caller that tries to connect for no longer than limit.
 func NewPeers(port *Port, limit time.Duration) *Peers {
-	p := &Peers{port: port, limit: limit, lines: make(map[raft.ServerID]*line)}
+	p := &Peers{port: port, limit: limit, lines: make(map[target]*line)}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -105,121 +123,148 @@ func NewPeers(port *Port, limit time.Duration) *Peers {
 // Close ends every call under way.
 func (p *Peers) Close() error {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.cancel()
-	for _, l := range p.lines {
+	lines := slices.Collect(maps.Values(p.lines))
+	p.mu.Unlock()
+	for _, l := range lines {
 		l.end(net.ErrClosed)
 	}
 	return nil
 }
 
-// Call implements Caller. Only the node with server ID id can answer, because the handshake
-// checks it.
-func (p *Peers) Call(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, method byte, payload []byte) ([]byte, error) {
-	if len(payload) > MaxPayload {
-		return nil, &NotSentError{fmt.Errorf("payload of %d bytes is larger than %d", len(payload), MaxPayload)}
-	}
+// Call implements Caller.
+func (p *Peers) Call(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, method byte, payload []byte) (reply []byte, err error) {
 	if ctx.Err() != nil {
 		return nil, &NotSentError{context.Cause(ctx)}
 	}
-	l, err := p.line(id + "@" + raft.ServerID(addr)) // a copy of a member that has moved may still run at the old address
-	if err != nil {
-		return nil, &NotSentError{err}
-	}
-	if err := l.connect(ctx, p, id, addr); err != nil {
-		return nil, &NotSentError{err}
-	}
-	reply, err := l.send(method, payload)
-	if err != nil {
-		return nil, err
-	}
+	answered := make(chan struct{})
+	call := p.Start(id, addr, method, payload, func(answer []byte, failure error) {
+		reply, err = answer, failure
+		close(answered)
+	})
 	select {
-	case r := <-reply.done:
-		return r.payload, r.err
+	case <-answered:
 	case <-ctx.Done():
-		l.abandon(reply.id)
-		return nil, &LostError{context.Cause(ctx)}
+		call.Abandon(context.Cause(ctx))
+		<-answered
 	}
+	return reply, err
 }
 
-func (p *Peers) line(id raft.ServerID) (*line, error) {
+// Start implements Caller. Only the node with server ID id can answer, because the handshake
+// checks it.
+func (p *Peers) Start(id raft.ServerID, addr raft.ServerAddress, method byte, payload []byte, done Answer) Pending {
+	call := &pendingCall{line: p.line(target{id, addr}), method: method, payload: payload, done: done}
+	if err := call.line.add(call); err != nil {
+		done(nil, &NotSentError{err})
+	}
+	return call
+}
+
+func (p *Peers) line(to target) *line {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ctx.Err() != nil {
-		return nil, net.ErrClosed
+	l := p.lines[to]
+	if l == nil {
+		l = &line{peers: p, to: to, calls: make(map[uint64]*pendingCall)}
+		p.lines[to] = l
 	}
-	if p.lines[id] == nil {
-		p.lines[id] = &line{calls: make(map[uint64]*pendingCall)}
-	}
-	return p.lines[id], nil
+	return l
 }
 
 // line is the connection to one node. If it breaks, the next call connects again.
 type line struct {
-	mu      sync.Mutex
-	attempt *attempt // to connect; nil while there is none
-	conn    net.Conn // nil while there is none
-	out     *outbox  // of conn
-	last    uint64
-	calls   map[uint64]*pendingCall
-	asked   time.Time // when the first call after the last answer was sent; zero if there was none
-}
+	peers *Peers
+	to    target
 
-// attempt is one attempt to connect. All calls that need the connection wait for it.
-type attempt struct {
-	done chan struct{}
-	err  error // set before done closes
+	// Guarded by mu. Whoever removes a call from calls answers it, after unlocking mu.
+	mu      sync.Mutex
+	dialing bool
+	conn    net.Conn                // nil while there is none
+	out     *outbox                 // of conn
+	last    uint64                  // the newest call ID
+	calls   map[uint64]*pendingCall // all were sent if there is a conn, and none otherwise
+	asked   time.Time               // when the first call after the last answer was sent; zero if there was none
+	drained bool                    // the newest call was answered, so the other node has read everything
 }
 
 type pendingCall struct {
-	id   uint64
-	done chan callResult // holds one
+	line    *line
+	id      uint64
+	method  byte
+	payload []byte // until it is sent
+	done    Answer
 }
 
-type callResult struct {
-	payload []byte
-	err     error
+// add sends a call, or keeps it until there is a connection.
+func (l *line) add(call *pendingCall) error {
+	if len(call.payload) > MaxPayload {
+		return fmt.Errorf("payload of %d bytes is larger than %d", len(call.payload), MaxPayload)
+	}
+	if l.peers.ctx.Err() != nil {
+		return net.ErrClosed
+	}
+	l.mu.Lock()
+	if l.drained && len(call.payload) == 0 && l.out.hold() {
+		// A few bytes fit into an empty connection, so this does not block. Each read waits for
+		// such a question, and to wake the writer takes longer than the write.
+		defer l.out.flush(callHead)
+	}
+	defer l.mu.Unlock()
+	l.last++
+	call.id = l.last
+	if l.conn != nil && !l.send(call) {
+		return errLineBroke
+	}
+	l.calls[call.id] = call
+	if l.conn == nil && !l.dialing {
+		l.dialing = true
+		go l.dial()
+	}
+	return nil
 }
 
-// connect waits for a connection, for no longer than ctx. The attempt continues after that.
+// send queues one request. If it returns true, nobody knows whether it reaches the other node.
+func (l *line) send(call *pendingCall) bool {
+	if !l.out.add(call.id, call.method, call.payload) {
+		return false
+	}
+	call.payload, l.drained = nil, false
+	if l.asked.IsZero() {
+		l.asked = time.Now()
+	}
+	return true
+}
+
+// dial connects, and then sends the calls that wait. It continues if their callers give up.
 // Otherwise readers would never reach a distant node, because they only wait for the nearest
 // majority.
-func (l *line) connect(ctx context.Context, p *Peers, id raft.ServerID, addr raft.ServerAddress) error {
+func (l *line) dial() {
+	p := l.peers
+	conn, err := p.port.dial(p.ctx, protocolCalls, string(l.to.addr), l.to.id, p.limit)
 	l.mu.Lock()
-	if l.conn != nil {
-		l.mu.Unlock()
-		return nil
-	}
-	if l.attempt == nil {
-		l.attempt = &attempt{done: make(chan struct{})}
-		go l.dial(p, id, addr, l.attempt)
-	}
-	a := l.attempt
-	l.mu.Unlock()
-	select {
-	case <-a.done:
-		return a.err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// dial connects, and then wakes everybody who waits for the attempt.
-func (l *line) dial(p *Peers, id raft.ServerID, addr raft.ServerAddress, a *attempt) {
-	conn, err := p.port.dial(p.ctx, protocolCalls, string(addr), id, p.limit)
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	l.dialing = false
 	if err == nil && p.ctx.Err() != nil {
 		err = errors.Join(net.ErrClosed, conn.Close())
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if err == nil {
 		l.conn, l.out, l.asked = conn, newOutbox(conn), time.Time{}
 		go l.receive(conn)
 	}
-	l.attempt, a.err = nil, err
-	close(a.done)
+	var unsent []*pendingCall
+	for _, id := range slices.Sorted(maps.Keys(l.calls)) {
+		if err != nil || !l.send(l.calls[id]) {
+			unsent = append(unsent, l.calls[id])
+			delete(l.calls, id)
+		}
+	}
+	l.mu.Unlock()
+	if err == nil {
+		err = errLineBroke
+	}
+	for _, call := range unsent {
+		call.done(nil, &NotSentError{err})
+	}
 }
 
 func (l *line) current() net.Conn {
@@ -228,37 +273,25 @@ func (l *line) current() net.Conn {
 	return l.conn
 }
 
-// send queues one request. From now on nobody knows whether it reaches the other node. If the
-// connection breaks, drop fails the call with a LostError.
-func (l *line) send(method byte, payload []byte) (*pendingCall, error) {
+// Abandon implements Pending. If the connection has not answered for a long time, Abandon closes
+// it, and the next call connects again. For example, a firewall that was restarted silently drops
+// the packets of old connections, and the kernel would take a quarter of an hour to give up.
+func (c *pendingCall) Abandon(reason error) {
+	l := c.line
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.conn == nil {
-		return nil, &NotSentError{errLineBroke}
-	}
-	l.last++
-	call := &pendingCall{id: l.last, done: make(chan callResult, 1)}
-	if !l.out.add(call.id, method, payload) {
-		return nil, &NotSentError{errLineBroke}
-	}
-	l.calls[call.id] = call
-	if l.asked.IsZero() {
-		l.asked = time.Now()
-	}
-	return call, nil
-}
-
-// abandon forgets a call whose caller gave up. If the connection has not answered for a long
-// time, abandon closes it, and the next call connects again. For example, a firewall that was
-// restarted silently drops the packets of old connections, and the kernel would take a quarter of
-// an hour to give up.
-func (l *line) abandon(id uint64) {
-	l.mu.Lock()
-	delete(l.calls, id)
-	conn, silent := l.conn, !l.asked.IsZero() && time.Since(l.asked) > answerLimit
+	open := l.calls[c.id] == c
+	delete(l.calls, c.id)
+	conn, asked := l.conn, l.asked
 	l.mu.Unlock()
-	if conn != nil && silent {
-		l.drop(conn, errSilent)
+	switch {
+	case !open:
+	case conn == nil:
+		c.done(nil, &NotSentError{reason})
+	default:
+		if !asked.IsZero() && time.Since(asked) > answerLimit {
+			l.drop(conn, errSilent)
+		}
+		c.done(nil, &LostError{reason})
 	}
 }
 
@@ -271,18 +304,22 @@ func (l *line) receive(conn net.Conn) {
 			return
 		}
 		l.mu.Lock()
+		if l.conn != conn { // dropped, with answers still in the buffer
+			l.mu.Unlock()
+			return
+		}
 		call := l.calls[id]
 		delete(l.calls, id)
-		l.asked = time.Time{}
+		l.asked, l.drained = time.Time{}, l.drained || id == l.last
 		l.mu.Unlock()
 		switch {
 		case call == nil: // abandoned
 		case status == statusAnswer:
-			call.done <- callResult{payload: payload}
+			call.done(payload, nil)
 		case status == statusBusy:
-			call.done <- callResult{err: ErrBusy}
+			call.done(nil, ErrBusy)
 		default:
-			call.done <- callResult{err: &RemoteError{string(payload)}}
+			call.done(nil, &RemoteError{string(payload)})
 		}
 	}
 }
@@ -296,68 +333,22 @@ var (
 func (l *line) drop(conn net.Conn, err error) {
 	_ = conn.Close()
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.conn != conn {
+		l.mu.Unlock()
 		return
 	}
 	l.out.end()
-	l.conn = nil
-	for id, call := range l.calls {
-		call.done <- callResult{err: &LostError{err}}
-		delete(l.calls, id)
+	lost := l.calls
+	l.conn, l.drained, l.calls = nil, false, make(map[uint64]*pendingCall)
+	l.mu.Unlock()
+	for _, call := range lost {
+		call.done(nil, &LostError{err})
 	}
 }
 
 func (l *line) end(err error) {
 	if conn := l.current(); conn != nil {
 		l.drop(conn, err)
-	}
-}
-
-// servePeer answers the calls of one connection until it breaks. held counts the bytes of
-// payloads from that node, on all its connections.
-func servePeer(conn net.Conn, from raft.ServerID, node Node, held *atomic.Int64) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var tasks sync.WaitGroup
-	defer tasks.Wait()
-	defer cancel()
-	out := newOutbox(conn)
-	defer out.end()
-	places := make(chan struct{}, maxServedCalls)
-	r := bufio.NewReaderSize(conn, 64<<10)
-	for {
-		id, method, size, err := readCallHead(r)
-		if err != nil {
-			return
-		}
-		if held.Add(size) > maxServedBytes && size > smallCall {
-			held.Add(-size)
-			if _, err := r.Discard(int(size)); err != nil || !out.add(id, statusBusy, nil) {
-				return
-			}
-			continue
-		}
-		payload, err := readSteadily(conn, r, size)
-		if err != nil {
-			held.Add(-size)
-			return
-		}
-		places <- struct{}{}
-		tasks.Go(func() {
-			defer func() {
-				held.Add(-size)
-				<-places
-			}()
-			status := statusAnswer
-			answer, err := node.ServePeer(ctx, from, method, payload)
-			if err != nil {
-				status, answer = statusError, []byte(err.Error())
-				answer = answer[:min(len(answer), maxCallError)]
-			}
-			if !out.add(id, status, answer) {
-				_ = conn.Close() // the caller must not wait for this answer
-			}
-		})
 	}
 }
 
@@ -389,25 +380,4 @@ func readCallHead(r io.Reader) (id uint64, tag byte, size int64, err error) {
 		return 0, 0, 0, fmt.Errorf("frame of %d bytes", size)
 	}
 	return binary.BigEndian.Uint64(head[4:]), head[12], size, nil
-}
-
-// readSteadily reads a payload from r, which buffers conn. It gives up if nothing arrives for
-// answerLimit: an unfinished call must not hold memory for ever.
-func readSteadily(conn net.Conn, r *bufio.Reader, size int64) ([]byte, error) {
-	payload := make([]byte, size)
-	if int64(r.Buffered()) >= size { // most calls are small
-		_, err := io.ReadFull(r, payload)
-		return payload, err
-	}
-	for rest := payload; len(rest) > 0; {
-		if err := conn.SetReadDeadline(time.Now().Add(answerLimit)); err != nil {
-			return nil, err
-		}
-		n, err := r.Read(rest)
-		if err != nil {
-			return nil, err
-		}
-		rest = rest[n:]
-	}
-	return payload, conn.SetReadDeadline(time.Time{})
 }

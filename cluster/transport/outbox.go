@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -13,6 +14,8 @@ type outbox struct {
 
 	mu      sync.Mutex
 	waiting []byte
+	spare   []byte // the buffer of the last write
+	held    bool   // somebody writes, or is about to
 	ended   bool
 	wake    chan struct{} // holds one
 }
@@ -34,7 +37,7 @@ func (o *outbox) add(id uint64, tag byte, payload []byte) bool {
 		o.mu.Unlock()
 		return false
 	}
-	first := len(o.waiting) == 0
+	first := len(o.waiting) == 0 && !o.held
 	o.waiting = appendCall(o.waiting, id, tag, payload)
 	o.mu.Unlock()
 	if first {
@@ -61,25 +64,55 @@ func (o *outbox) signal() {
 const maxSpare = 256 << 10
 
 func (o *outbox) run() {
-	var spare []byte
 	for range o.wake {
 		o.mu.Lock()
-		frames, ended := o.waiting, o.ended
-		o.waiting = spare[:0]
+		free, ended := !o.held, o.ended
+		o.held = true
 		o.mu.Unlock()
-		if len(frames) > 0 {
-			_ = o.conn.SetWriteDeadline(time.Now().Add(writeLimit))
-			if _, err := o.conn.Write(frames); err != nil {
-				o.end()
-				_ = o.conn.Close()
-				return
-			}
+		if !free {
+			continue // the holder signals again
 		}
+		o.flush(math.MaxInt)
 		if ended {
 			return
 		}
-		if spare = frames[:0]; cap(spare) > maxSpare {
-			spare = nil
+	}
+}
+
+// hold reports whether the outbox is idle. If so, it writes nothing until the caller calls flush.
+func (o *outbox) hold() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	idle := !o.held && len(o.waiting) == 0
+	o.held = o.held || idle
+	return idle
+}
+
+// flush writes the waiting frames on the caller's goroutine, and ends its hold. It leaves them to
+// run if they are more than limit bytes.
+func (o *outbox) flush(limit int) {
+	o.mu.Lock()
+	if frames := o.waiting; len(frames) > 0 && len(frames) <= limit {
+		o.waiting, o.spare = o.spare, nil
+		o.mu.Unlock()
+		o.write(frames)
+		o.mu.Lock()
+		if cap(frames) <= maxSpare {
+			o.spare = frames[:0]
 		}
+	}
+	o.held = false
+	more := len(o.waiting) > 0 || o.ended
+	o.mu.Unlock()
+	if more {
+		o.signal()
+	}
+}
+
+func (o *outbox) write(frames []byte) {
+	_ = o.conn.SetWriteDeadline(time.Now().Add(writeLimit))
+	if _, err := o.conn.Write(frames); err != nil {
+		o.end()
+		_ = o.conn.Close()
 	}
 }

@@ -53,7 +53,10 @@ type Node interface {
 	Expelled(id raft.ServerID) bool
 	// AddressOf returns where a member is, or "" if the node does not know.
 	AddressOf(id raft.ServerID) raft.ServerAddress
-	// ServePeer answers a call of another node. It may keep the payload.
+	// StartPeer begins to serve a call of another node without blocking, and may keep the payload. It
+	// returns false, and does not answer, if the call needs a goroutine.
+	StartPeer(method byte, payload []byte, answer Answer) bool
+	// ServePeer answers such a call. It may keep the payload.
 	ServePeer(ctx context.Context, from raft.ServerID, method byte, payload []byte) ([]byte, error)
 }
 

@@ -36,6 +36,7 @@ func (n *testNode) ClusterID() string                             { return n.clu
 func (n *testNode) Expects(id raft.ServerID) bool                 { return id == a && !n.removed.Load() || id == b }
 func (n *testNode) Expelled(id raft.ServerID) bool                { return id == a }
 func (n *testNode) AddressOf(id raft.ServerID) raft.ServerAddress { return n.members[id] }
+func (n *testNode) StartPeer(byte, []byte, Answer) bool           { return false }
 func (n *testNode) ServePeer(ctx context.Context, from raft.ServerID, method byte, payload []byte) ([]byte, error) {
 	return n.serve(ctx, from, method, payload)
 }
@@ -368,10 +369,7 @@ func TestCallsShareALine(t *testing.T) {
 	others.Wait()
 	close(first)
 	all.Wait()
-	line, err := peers.line(b + "@" + raft.ServerID(address))
-	if err != nil {
-		t.Fatal(err)
-	}
+	line := peers.line(target{b, raft.ServerAddress(address)})
 	line.end(errors.New("cut"))
 	big := strings.Repeat("x", MaxPayload-len("a "))
 	if answer, err := peers.Call(t.Context(), b, address, 1, []byte(big)); err != nil || string(answer) != "a "+big {
@@ -448,11 +446,11 @@ func TestForgottenConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
 		go io.Copy(io.Discard, theirs)
-		l := &line{calls: map[uint64]*pendingCall{}, conn: ours, out: newOutbox(ours)}
-		go l.receive(ours)
 		peers := NewPeers(nil, 0)
 		defer peers.Close()
-		peers.lines["b@"] = l
+		l := peers.line(target{id: "b"})
+		l.conn, l.out = ours, newOutbox(ours)
+		go l.receive(ours)
 		began := time.Now()
 		for l.current() != nil && time.Since(began) < time.Minute {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -113,8 +113,8 @@ var bugs = []bug{
 	},
 	{
 		what: "a follower says that a write was not applied if its connection to the leader broke",
-		file: "cluster/forward.go", old: "\tcase err != nil:\n\t\treturn fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: err}",
-		new: "\tcase err != nil:\n\t\treturn fsm.Decision{}, &Error{Reason: NoLeader, Err: err}",
+		file: "cluster/forward.go", old: "\tcase err != nil:\n\t\treturn nil, &Error{Reason: Lost, Unknown: true, Err: err}",
+		new: "\tcase err != nil:\n\t\treturn nil, &Error{Reason: NoLeader, Err: err}",
 	},
 	{
 		what: "a snapshot that arrives late replaces a newer state",
