@@ -19,7 +19,7 @@ func Bomb(t *testing.T) []byte {
 	t.Helper()
 	b := fsm.NewBuilder(fsm.New().Header())
 	for i := range 100 {
-		b.AddEntry(fsm.NewEntry(fmt.Sprintf("k%03d", i), 0, fsm.Value{Data: make([]byte, fsm.MaxValueBytes), Version: 1}))
+		b.AddEntry(fsm.NewEntry(fmt.Sprintf("k%03d", i), 0, fsm.Value{Attributes: &fsm.Attributes{}, Data: make([]byte, fsm.MaxValueBytes), Version: 1}))
 	}
 	large, err := b.State()
 	if err != nil {

@@ -28,6 +28,8 @@ type Batch struct {
 
 	buffer []byte // of addToSum
 	needs  []Need // of checkAccess
+
+	attributes AttributeCache
 }
 
 // Begin starts a batch on s, which stays unchanged and may be read meanwhile. If two batches come

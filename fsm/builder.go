@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"cmp"
-	"errors"
-	"slices"
-)
+import "errors"
 
 // Header is everything in a State but its collections.
 type Header struct {
@@ -42,14 +38,7 @@ func (s *State) Header() Header {
 // Builder makes a State from the parts in a snapshot. Request records must be added in order of
 // their revisions. Everything else may come in any order, but sorted is fastest.
 type Builder struct {
-	s       *State
-	records []hashedRecord
-}
-
-// hashedRecord is a record with the hash by which recordMap is sorted.
-type hashedRecord struct {
-	hash   uint64
-	record *Record
+	s *State
 }
 
 // NewBuilder returns a builder for a State with header h.
@@ -65,7 +54,12 @@ func NewBuilder(h Header) *Builder {
 
 // AddEntry adds e, which must not be changed afterwards.
 func (b *Builder) AddEntry(e *Entry) {
-	b.s.addEntry(e)
+	if e.Now.Deleted {
+		b.s.addEntry(e)
+		return
+	}
+	b.s.entries.Load(e.Key, e) // needs no search if the keys come in order
+	b.s.entryBytes += e.Size()
 }
 
 // AddFence adds f, which must not be changed afterwards. If the resource already has a fence, that
@@ -89,7 +83,7 @@ func (b *Builder) AddRequired(resource string) { b.s.markRequired(resource) }
 // AddRecord adds a copy of r, which must be newer than all records before it.
 func (b *Builder) AddRecord(r *Record) {
 	b.s.recordBytes += r.Size()
-	b.records = append(b.records, hashedRecord{b.s.byKey.hash(r.Key), b.s.byAge.push(*r)})
+	b.s.byAge.push(*r)
 }
 
 // AddWaiter adds w, which must not be changed afterwards.
@@ -115,11 +109,8 @@ var ErrRecordTwice = errors.New("one request has two records")
 
 // State returns the finished state. The builder must not be used afterwards.
 func (b *Builder) State() (*State, error) {
-	slices.SortFunc(b.records, func(x, y hashedRecord) int { return cmp.Compare(x.hash, y.hash) })
-	for _, one := range b.records {
-		b.s.byKey.setAt(one.hash, one.record)
-	}
-	if b.s.byKey.len() != len(b.records) {
+	b.s.byKey.load(b.s.byAge.all(), b.s.byAge.len())
+	if b.s.byKey.len() != b.s.byAge.len() {
 		return nil, ErrRecordTwice
 	}
 	for f := range b.s.Fences("", "") {

@@ -12,17 +12,14 @@ type Entry struct {
 
 // Value is what one write stored. It never changes, and successive entries of a key share it.
 type Value struct {
-	Data        []byte
-	ContentType string
-	Deleted     bool   // a tombstone, which has no Data
-	Version     uint64 // number of writes to this key so far, including deletes
-	Revision    uint64 // store-wide number of the change; the key's ETag
-	Token       uint64 // fencing token of the write, 0 for none
-	RequestID   string
-	Holder      string // to whom the token was issued
-	Author      string
-	Reason      string
-	WallMs      int64 // leader's wall clock in Unix milliseconds, only shown
+	*Attributes // never nil
+
+	Data      []byte
+	Version   uint64 // number of writes to this key so far, including deletes
+	Revision  uint64 // store-wide number of the change; the key's ETag
+	Token     uint64 // fencing token of the write, 0 for none
+	RequestID string
+	WallMs    int64 // leader's wall clock in Unix milliseconds, only shown
 }
 
 // At returns the value that the key had at revision, and whether it is still kept.
@@ -55,7 +52,7 @@ func (e *Entry) successor(key string, v Value, history int64) *Entry {
 	if e == nil {
 		return NewEntry(key, v.Revision, v)
 	}
-	next := &Entry{Key: e.Key, CreateRevision: e.CreateRevision, Now: &v}
+	next := &Entry{Key: e.Key, CreateRevision: e.CreateRevision, Now: new(v)}
 	if e.Now.Deleted && !v.Deleted {
 		next.CreateRevision = v.Revision
 	}

@@ -421,8 +421,8 @@ func (m *model) refuseCondition(c *fsm.Command, code fsm.Code, current uint64, k
 func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bool) {
 	revision := m.header.Revision
 	v := &fsm.Value{
-		Deleted: w.put == nil, Version: 1, Revision: revision, Token: p.token, RequestID: c.Request.ID,
-		Holder: p.holder, Author: c.Request.Author, Reason: c.Request.Reason, WallMs: m.wallMs,
+		Version: 1, Revision: revision, Token: p.token, RequestID: c.Request.ID, WallMs: m.wallMs,
+		Attributes: &fsm.Attributes{Deleted: w.put == nil, Holder: p.holder, Author: c.Request.Author, Reason: c.Request.Reason},
 	}
 	if w.put != nil {
 		v.Data, v.ContentType = slices.Clone(w.put.Value), w.put.ContentType

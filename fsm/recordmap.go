@@ -1,8 +1,12 @@
 package fsm
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"iter"
+	"math/bits"
+	"slices"
 
 	"github.com/tidwall/btree"
 )
@@ -54,6 +58,42 @@ func (m recordMap) setAt(at uint64, r *Record) {
 			return
 		}
 		m.tree.Set(at, other)
+	}
+}
+
+// load adds n records. It is much faster than set, because it fills the tree in order. Hashes are
+// spread evenly, so it sorts by their first bits into buckets that get only a few records each.
+func (m recordMap) load(records iter.Seq[*Record], n int) {
+	type hashed struct {
+		hash   uint64
+		record *Record
+	}
+	width := bits.Len(uint(n / 8))
+	hashes, next := make([]uint64, 0, n), make([]int32, 1<<width+1) // next is each bucket's next place
+	for r := range records {
+		hash := m.hash(r.Key)
+		hashes = append(hashes, hash)
+		next[hash>>(64-width)+1]++
+	}
+	for i := 1; i < len(next); i++ {
+		next[i] += next[i-1]
+	}
+	all := make([]hashed, n)
+	for r := range records {
+		bucket := hashes[0] >> (64 - width)
+		all[next[bucket]], hashes = hashed{hashes[0], r}, hashes[1:]
+		next[bucket]++
+	}
+	start := int32(0)
+	for _, end := range next {
+		slices.SortFunc(all[start:end], func(x, y hashed) int { return cmp.Compare(x.hash, y.hash) })
+		start = end
+	}
+	for _, one := range all {
+		if other, taken := m.tree.Load(one.hash, one.record); taken {
+			m.tree.Set(one.hash, other)
+			m.setAt(one.hash, one.record)
+		}
 	}
 }
 

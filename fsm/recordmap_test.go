@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -47,6 +48,9 @@ func TestRecordMap(t *testing.T) {
 				}
 				check(m, want)
 				check(before, kept)
+				loaded := newRecordMap(hash)
+				loaded.load(maps.Values(want), len(want))
+				check(loaded, want)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ type recordQueue struct {
 // and its next one. If two states continue from the same one, the first to append keeps the block,
 // and the second notices by used that it needs a copy.
 type recordBlock struct {
-	records [256]Record
+	records [255]Record // with 256, the allocator would round a block up by 4 KiB
 	used    uint64
 }
 
@@ -78,8 +78,12 @@ func (q *recordQueue) pop() {
 
 func (q recordQueue) all() iter.Seq[*Record] {
 	return func(yield func(*Record) bool) {
+		var block *recordBlock
 		for number := q.oldest; number < q.next; number++ {
-			if !yield(q.at(number)) {
+			if block == nil || number%blockLen == 0 {
+				block, _ = q.blocks.Get(number / blockLen)
+			}
+			if !yield(&block.records[number%blockLen]) {
 				return
 			}
 		}

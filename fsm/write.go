@@ -1,5 +1,7 @@
 package fsm
 
+import "strings"
+
 func (op *Put) apply(b *Batch) Decision    { return b.write(op) }
 func (op *Delete) apply(b *Batch) Decision { return b.write(op) }
 
@@ -155,21 +157,21 @@ func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 
 // nextEntry returns the entry of the key after op. It takes the next revision.
 func (b *Batch) nextEntry(op Op, owner tokenOwner) *Entry {
-	v := Value{
-		Version: 1, Revision: b.s.revision + 1, Token: owner.token, Holder: owner.holder,
-		RequestID: b.id, Author: b.cmd.Request.Author, Reason: b.cmd.Request.Reason,
-		WallMs: b.wallMs,
-	}
+	v := Value{Version: 1, Revision: b.s.revision + 1, Token: owner.token, RequestID: b.id, WallMs: b.wallMs}
 	key, _ := keyAndCondition(op)
 	old := b.s.Entry(key)
 	if old != nil {
 		v.Version = old.Now.Version + 1
+	} else if strings.HasPrefix(b.key, key) {
+		key = b.key[:len(key)] // to keep these bytes only once
 	}
+	a := Attributes{Holder: owner.holder, Author: b.cmd.Request.Author, Reason: b.cmd.Request.Reason}
 	if put, ok := op.(*Put); ok {
-		v.Data, v.ContentType = put.Value, put.ContentType
+		v.Data, a.ContentType = put.Value, put.ContentType
 	} else {
-		v.Deleted = true
+		a.Deleted = true
 	}
+	v.Attributes = b.attributes.Share(a)
 	next := old.successor(key, v, b.s.settings.History)
 	if v.Deleted {
 		next.DeletedMs = b.s.clockMs

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"encoding/binary"
 	"errors"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -27,8 +26,9 @@ type checker struct {
 	kind kind
 	key  string
 
-	lastEvent uint64 // its number
-	parts     uint64 // of the upload so far
+	lastRequest uint64 // its revision
+	lastEvent   uint64 // its number
+	parts       uint64 // of the upload so far
 
 	state  stateCounts // of the records so far
 	upload int64       // bytes of the uploaded parts so far
@@ -72,7 +72,7 @@ func (c *checker) checkRecord(k kind, record any) error {
 	case required:
 		err = c.checkOrder(k, string(record))
 	case *fsm.Record:
-		err = errors.Join(c.checkOrder(k, sortable(record.Revision)), c.checkRequest(record))
+		err = errors.Join(c.checkRequestOrder(record), c.checkRequest(record))
 	case *fsm.Waiter:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkWaiter(record))
 	case *fsm.Member:
@@ -102,8 +102,14 @@ func (c *checker) checkRecord(k kind, record any) error {
 	return err
 }
 
-// sortable returns v as text that sorts like the number.
-func sortable(v uint64) string { return string(binary.BigEndian.AppendUint64(nil, v)) }
+// checkRequestOrder is checkOrder for request records, which are in order of revision.
+func (c *checker) checkRequestOrder(r *fsm.Record) error {
+	if c.kind > kindRequest || c.kind == kindRequest && r.Revision <= c.lastRequest {
+		return errOrder
+	}
+	c.kind, c.lastRequest = kindRequest, r.Revision
+	return nil
+}
 
 // checkOrder checks that records come in order of kind and, within a kind, in order of key.
 func (c *checker) checkOrder(k kind, key string) error {

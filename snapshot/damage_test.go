@@ -201,7 +201,7 @@ func TestLimit(t *testing.T) {
 	b := fsm.NewBuilder(fsm.New().Header())
 	zeros := make([]byte, fsm.MaxValueBytes)
 	for i := range 200 {
-		b.AddEntry(fsm.NewEntry(fmt.Sprintf("k%03d", i), 0, fsm.Value{Data: zeros, Version: 1}))
+		b.AddEntry(fsm.NewEntry(fmt.Sprintf("k%03d", i), 0, fsm.Value{Attributes: &fsm.Attributes{}, Data: zeros, Version: 1}))
 	}
 	bomb, err := b.State()
 	if err != nil {

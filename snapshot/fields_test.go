@@ -69,7 +69,7 @@ func stateOf(t testing.TB, p parts) *fsm.State {
 }
 
 // neverNil has the pointers that are never nil in a state.
-var neverNil = map[string]bool{"Entry.Now": true, "Entry.Earlier[]": true, "Fence.Enforced": true, "Event.Decision": true}
+var neverNil = map[string]bool{"Entry.Now": true, "Value.Attributes": true, "Entry.Earlier[]": true, "Fence.Enforced": true, "Event.Decision": true}
 
 // change sets one field to another value.
 type change struct {

@@ -19,12 +19,13 @@ func large(tb testing.TB, n int) *fsm.State {
 	tb.Helper()
 	h := fsm.New().Header()
 	h.Revision = uint64(n)
+	text := &fsm.Attributes{ContentType: "text/plain"}
 	b := fsm.NewBuilder(h)
 	for i := range n {
 		key := fmt.Sprintf("app/config/%09d", i)
 		data := make([]byte, valueBytes)
 		copy(data, fmt.Sprintf("value %d of %d", i, n))
-		v := &fsm.Value{Data: data, ContentType: "text/plain", Version: 1, Revision: uint64(i + 1), RequestID: "r"}
+		v := &fsm.Value{Data: data, Attributes: text, Version: 1, Revision: uint64(i + 1), RequestID: "r"}
 		b.AddEntry(&fsm.Entry{Key: key, CreateRevision: v.Revision, Now: v})
 		b.AddRecord(&fsm.Record{Key: key + "\x00r", Op: fsm.KindPut, Verdict: fsm.VerdictApplied, Revision: v.Revision, Version: 1})
 	}

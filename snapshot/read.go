@@ -9,6 +9,7 @@ import (
 	"hash/maphash"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -25,7 +26,7 @@ const NoLimit = math.MaxInt64
 // of r.
 func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 	var builder *fsm.Builder
-	info, err := read(r, limit, func(h fsm.Header) { builder = fsm.NewBuilder(h) }, func(record any) {
+	info, err := read(r, limit, &interner{}, func(h fsm.Header) { builder = fsm.NewBuilder(h) }, func(record any) {
 		switch record := record.(type) {
 		case *fsm.Entry:
 			builder.AddEntry(record)
@@ -65,16 +66,15 @@ type required string
 // Verify checks everything that Read checks, without building the state. The only memory that grows
 // with the file is a hash for each request record, to find two with the same key.
 func Verify(r io.Reader, limit int64) (Info, error) {
-	seed, keys, twice := maphash.MakeSeed(), make(map[uint64]struct{}), false
-	info, err := read(r, limit, func(fsm.Header) {}, func(record any) {
+	seed := maphash.MakeSeed()
+	var keys []uint64
+	info, err := read(r, limit, &interner{discard: true}, func(fsm.Header) {}, func(record any) {
 		if record, ok := record.(*fsm.Record); ok {
-			key := maphash.String(seed, record.Key)
-			_, again := keys[key]
-			twice = twice || again
-			keys[key] = struct{}{}
+			keys = append(keys, maphash.String(seed, record.Key))
 		}
 	})
-	if err == nil && twice {
+	slices.Sort(keys)
+	if err == nil && len(slices.Compact(keys)) < len(keys) {
 		return Info{}, &CorruptError{Kind: kindRequest.String(), Err: fsm.ErrRecordTwice}
 	}
 	return info, err
@@ -82,16 +82,16 @@ func Verify(r io.Reader, limit int64) (Info, error) {
 
 // read calls begin with the header and add with each other record. It returns an error of r as it is,
 // and not as damage: a lost connection is no reason to throw a good snapshot away.
-func read(r io.Reader, limit int64, begin func(fsm.Header), add func(any)) (Info, error) {
+func read(r io.Reader, limit int64, intern *interner, begin func(fsm.Header), add func(any)) (Info, error) {
 	file := &countingReader{r: r}
-	info, err := readFile(file, limit, begin, add)
+	info, err := readFile(file, limit, intern, begin, add)
 	if file.err != nil {
 		return Info{}, fmt.Errorf("read snapshot: %w", file.err)
 	}
 	return info, err
 }
 
-func readFile(file *countingReader, limit int64, begin func(fsm.Header), add func(any)) (Info, error) {
+func readFile(file *countingReader, limit int64, intern *interner, begin func(fsm.Header), add func(any)) (Info, error) {
 	var head [headSize]byte
 	if _, err := io.ReadFull(file, head[:]); err != nil {
 		return Info{}, fmt.Errorf("%w: %w", ErrNotSnapshot, err)
@@ -107,7 +107,7 @@ func readFile(file *countingReader, limit int64, begin func(fsm.Header), add fun
 		return Info{}, fmt.Errorf("open snapshot frame: %w", err)
 	}
 	defer frame.Close()
-	in := &reader{r: bufio.NewReaderSize(frame, 256<<10), sum: crc32.Update(0, castagnoli, head[:]), begin: begin, add: add}
+	in := &reader{r: bufio.NewReaderSize(frame, 256<<10), sum: crc32.Update(0, castagnoli, head[:]), begin: begin, add: add, intern: intern}
 	in.check.limit = limit
 	for !in.done {
 		if err := in.readRecord(); errors.Is(err, ErrTooLarge) {
@@ -149,7 +149,8 @@ type reader struct {
 	r      *bufio.Reader
 	sum    uint32
 	offset int64
-	buffer []byte // reused
+	buffer []byte                          // reused
+	head   [1 + binary.MaxVarintLen64]byte // reused
 
 	// The current record.
 	kind   kind
@@ -161,7 +162,7 @@ type reader struct {
 	add    func(any)
 	counts recordCounts
 	check  checker
-	intern interner
+	intern *interner
 }
 
 func (r *reader) readRecord() error {
@@ -185,8 +186,7 @@ func (r *reader) readRecord() error {
 
 // readFields reads a record's kind and length, and returns its encoded fields.
 func (r *reader) readFields() ([]byte, error) {
-	var head [1 + binary.MaxVarintLen64]byte
-	n := 0
+	head, n := &r.head, 0
 	for {
 		b, err := r.r.ReadByte()
 		if err != nil {
@@ -252,18 +252,19 @@ func (r *reader) decode(fields []byte) error {
 		if err := errors.Join(d.Close(), r.check.checkHeader(h)); err != nil {
 			return err
 		}
+		r.intern.horizon = h.Horizon
 		r.begin(h)
 		return nil
 	case kindEntry:
-		record = decodeEntry(d, &r.intern)
+		record = decodeEntry(d, r.intern)
 	case kindFence:
-		record = decodeFence(d, &r.intern)
+		record = decodeFence(d, r.intern)
 	case kindRequired:
 		record = required(d.String(maxText))
 	case kindRequest:
-		record = decodeRequest(d, &r.intern)
+		record = decodeRequest(d, r.intern)
 	case kindWaiter:
-		record = decodeWaiter(d, &r.intern)
+		record = decodeWaiter(d, r.intern)
 	case kindMember:
 		m := fsm.DecodeMember(d)
 		record = &m
@@ -314,23 +315,4 @@ func (r *reader) checkEnd(fields []byte) error {
 	}
 	r.sum = crc32.Update(r.sum, castagnoli, sum)
 	return r.check.checkEnd()
-}
-
-// interner lets values with the same content type, holder or author share one string.
-type interner struct{ known map[string]string }
-
-// maxInterned is how many strings an interner remembers.
-const maxInterned = 1_000
-
-func (i *interner) share(s string) string {
-	if shared, ok := i.known[s]; ok {
-		return shared
-	}
-	if i.known == nil {
-		i.known = make(map[string]string)
-	}
-	if len(i.known) < maxInterned {
-		i.known[s] = s
-	}
-	return s
 }

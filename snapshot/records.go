@@ -62,11 +62,16 @@ func encodeEntry(e *codec.Encoder, entry *fsm.Entry) {
 }
 
 func decodeEntry(d *codec.Decoder, in *interner) *fsm.Entry {
-	entry := fsm.NewEntry(d.String(maxText), d.Uint(), decodeValue(d, in))
+	keyBytes, created := d.View(maxText), d.Uint()
+	now, id := decodeValue(d, in)
+	var key string
+	key, now.RequestID = in.keyAndID(now.Revision, keyBytes, id)
+	entry := in.newEntry(key, created, now)
 	if n := d.Count(maxText); n > 0 {
 		entry.Earlier = make([]*fsm.Value, 0, n)
 		for range n {
-			v := decodeValue(d, in)
+			v, id := decodeValue(d, in)
+			v.RequestID = string(id)
 			entry.Earlier = append(entry.Earlier, &v)
 		}
 	}
@@ -88,12 +93,14 @@ func encodeValue(e *codec.Encoder, v *fsm.Value) {
 	e.Int(v.WallMs)
 }
 
-func decodeValue(d *codec.Decoder, in *interner) fsm.Value {
-	return fsm.Value{
-		Data: d.Blob(maxRecord), ContentType: in.share(d.String(maxText)), Deleted: d.Bool(),
-		Version: d.Uint(), Revision: d.Uint(), Token: d.Uint(), RequestID: d.String(maxText),
-		Holder: in.share(d.String(maxText)), Author: in.share(d.String(maxText)), Reason: d.String(maxText), WallMs: d.Int(),
-	}
+// decodeValue leaves it to the caller to copy the request ID into the value.
+func decodeValue(d *codec.Decoder, in *interner) (v fsm.Value, requestID []byte) {
+	var a fsm.Attributes
+	v.Data, a.ContentType, a.Deleted = in.data(d), in.string(d), d.Bool()
+	v.Version, v.Revision, v.Token, requestID = d.Uint(), d.Uint(), d.Uint(), d.View(maxText)
+	a.Holder, a.Author, a.Reason, v.WallMs = in.string(d), in.string(d), in.string(d), d.Int()
+	v.Attributes = in.attributes.Share(a)
+	return v, requestID
 }
 
 func encodeFence(e *codec.Encoder, f *fsm.Fence) {
@@ -128,16 +135,13 @@ func decodeFence(d *codec.Decoder, in *interner) *fsm.Fence {
 		Resource: d.String(maxText), MaxToken: d.Uint(), Issued: d.Uint(),
 		IssuedUnder: d.Uint(), KeptUntilMs: d.Int(), Enforced: fsm.DecodeEnforcement(d),
 	}
-	if by := f.Enforced; by != nil {
-		by.Holder = in.share(by.Holder)
-		if by.Resource == f.Resource {
-			by.Resource = f.Resource // to keep one copy in memory
-		}
+	if by := f.Enforced; by != nil && by.Resource == f.Resource {
+		by.Resource = f.Resource // to keep one copy in memory
 	}
 	for range d.Count(fsm.MaxValidTokens) {
 		f.Tokens = append(f.Tokens, fsm.IssuedToken{
-			Token: d.Uint(), Holder: d.String(maxText), Released: d.Bool(), EndMs: d.Int(),
-			Principal: in.share(d.String(maxText)), Delegates: fsm.DecodeStrings(d, fsm.MaxDelegates),
+			Token: d.Uint(), Holder: in.string(d), Released: d.Bool(), EndMs: d.Int(),
+			Principal: in.string(d), Delegates: fsm.DecodeStrings(d, fsm.MaxDelegates),
 		})
 	}
 	for range d.Count(fsm.MaxPoints) {
@@ -227,7 +231,7 @@ func decodeWaiter(d *codec.Decoder, in *interner) *fsm.Waiter {
 		Resource: d.String(maxText), Order: d.Uint(), RequestID: d.String(maxText), Fingerprint: d.Sum(),
 		Holder: d.String(maxText), LeaseID: d.String(maxText), TTLMs: d.Int(), DeadlineMs: d.Int(),
 		Mode: fsm.Mode(d.Byte()), Node: d.String(maxText),
-		Principal: in.share(d.String(maxText)), Credential: d.String(maxText), Issued: d.Int(),
+		Principal: in.string(d), Credential: d.String(maxText), Issued: d.Int(),
 		Delegates: fsm.DecodeStrings(d, fsm.MaxDelegates),
 	}
 }
@@ -253,12 +257,15 @@ func encodeRequest(e *codec.Encoder, r *fsm.Record) {
 	}
 }
 
+// decodeRequest returns a record that is valid until the next call.
 func decodeRequest(d *codec.Decoder, in *interner) *fsm.Record {
-	r := &fsm.Record{
-		Key: d.String(maxText), Op: fsm.Kind(d.Byte()), Verdict: fsm.Verdict(d.Byte()), Created: d.Bool(),
+	r, key := &in.record, d.View(maxText)
+	*r = fsm.Record{
+		Op: fsm.Kind(d.Byte()), Verdict: fsm.Verdict(d.Byte()), Created: d.Bool(),
 		Fingerprint: d.Sum(), Revision: d.Uint(), Version: d.Uint(), Token: d.Uint(), AtMs: d.Int(),
-		Principal: in.share(d.String(maxText)),
+		Principal: in.string(d),
 	}
+	r.Key = in.recordKey(r.Revision, key)
 	if d.Bool() {
 		r.More = &fsm.RecordMore{
 			Holder: d.String(maxText), Key: d.String(maxText), Current: d.Uint(),

@@ -59,7 +59,8 @@ func (e *Encoder) String(v string) {
 // Sum appends 32 bytes.
 func (e *Encoder) Sum(v [32]byte) { e.Bytes = append(e.Bytes, v[:]...) }
 
-// Decoder reads fields from a byte slice. It copies what it returns, so the slice may be reused.
+// Decoder reads fields from a byte slice. All methods but View copy what they return, so the
+// slice may be reused.
 type Decoder struct {
 	rest []byte
 	err  error
@@ -149,7 +150,7 @@ func (d *Decoder) Bool() bool {
 
 // Blob reads length-prefixed bytes. An empty blob is nil. A length above bound is an error.
 func (d *Decoder) Blob(bound int) []byte {
-	b := d.lengthPrefixed(bound)
+	b := d.View(bound)
 	if len(b) == 0 {
 		return nil
 	}
@@ -157,9 +158,10 @@ func (d *Decoder) Blob(bound int) []byte {
 }
 
 // String reads a length-prefixed string. A length above bound is an error.
-func (d *Decoder) String(bound int) string { return string(d.lengthPrefixed(bound)) }
+func (d *Decoder) String(bound int) string { return string(d.View(bound)) }
 
-func (d *Decoder) lengthPrefixed(bound int) []byte {
+// View is like Blob, but returns a part of the input and not a copy.
+func (d *Decoder) View(bound int) []byte {
 	n := d.Uint()
 	if n > uint64(bound) {
 		d.Fail(fmt.Errorf("%w: %d > %d", ErrBound, n, bound))

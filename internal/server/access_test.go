@@ -551,7 +551,7 @@ func bomb(t *testing.T) string {
 	t.Helper()
 	b, value := fsm.NewBuilder(fsm.New().Header()), make([]byte, fsm.MaxValueBytes)
 	for i := range 100 {
-		b.AddEntry(fsm.NewEntry(fmt.Sprintf("k%03d", i), 0, fsm.Value{Data: value, Version: 1}))
+		b.AddEntry(fsm.NewEntry(fmt.Sprintf("k%03d", i), 0, fsm.Value{Attributes: &fsm.Attributes{}, Data: value, Version: 1}))
 	}
 	large, err := b.State()
 	if err != nil {

@@ -1,0 +1,43 @@
+package fsm
+
+// Attributes are the fields of a Value that are usually the same for many writes. Such values share
+// one Attributes, which never changes.
+type Attributes struct {
+	ContentType string
+	Deleted     bool   // a tombstone, which has no Data
+	Holder      string // to whom the token was issued
+	Author      string
+	Reason      string
+}
+
+// AttributeCache lets values share their Attributes. It only saves memory and decides nothing, so
+// replicas may have different ones. The zero value is an empty cache.
+type AttributeCache struct {
+	last  *Attributes
+	known map[Attributes]*Attributes
+}
+
+// maxCachedAttributes bounds an AttributeCache, because each write may have another reason.
+const maxCachedAttributes = 4096
+
+// Share returns a pointer to attributes that equal a.
+func (c *AttributeCache) Share(a Attributes) *Attributes {
+	if c.last == nil {
+		c.last = new(a) // many batches have only one write, and need no map
+	}
+	if *c.last == a {
+		return c.last
+	}
+	if c.last = c.known[a]; c.last != nil {
+		return c.last
+	}
+	if c.known == nil {
+		c.known = make(map[Attributes]*Attributes)
+	}
+	if len(c.known) == maxCachedAttributes {
+		clear(c.known)
+	}
+	c.last = new(a)
+	c.known[a] = c.last
+	return c.last
+}
