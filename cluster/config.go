@@ -57,6 +57,10 @@ type Config struct {
 	SnapshotEntries  uint64        // least number of log entries between snapshots
 	SnapshotInterval time.Duration // how often to see whether a snapshot is due
 
+	// OnReplayed is called once, when the node has built its state from its snapshot and log, or has
+	// waited for that too long. It may be nil.
+	OnReplayed func()
+
 	Build  string       // version of the binary, shown to operators
 	Logger hclog.Logger // default: none
 

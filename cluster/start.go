@@ -20,6 +20,8 @@ var ErrDirInUse = storage.ErrInUse
 const (
 	dialLimit = 2 * time.Second  // to connect to another node
 	callLimit = 10 * time.Second // for one of Raft's calls to make progress
+
+	replayLimit = 30 * time.Second // see awaitReplay
 )
 
 // Start runs a node on its data directory and port. It returns at once. A node without Raft
@@ -51,6 +53,7 @@ func Start(cfg Config) (*Node, error) {
 
 // begin makes the node part of a cluster, and then starts Raft and the node's regular duties.
 func (n *Node) begin(form func(*formation) error) {
+	stored, _ := n.cfg.Stores.Log.LastIndex() // Raft reports the error
 	err := form(n.formation)
 	if errors.Is(err, errStopping) {
 		return
@@ -63,6 +66,7 @@ func (n *Node) begin(form func(*formation) error) {
 		return
 	}
 	n.life.run(func() { n.life.untilDown(n.proposer.run) })
+	n.life.run(func() { n.awaitReplay(stored) })
 	n.life.run(n.leader.run)
 	n.life.run(n.announcer.run)
 	n.life.run(n.voterURLs.run)
@@ -74,6 +78,22 @@ func (n *Node) begin(form func(*formation) error) {
 	}
 	if n.cfg.StorageLow > 0 {
 		n.life.run(n.disk.run)
+	}
+}
+
+// awaitReplay ends the start when the node has applied its stored log, which ends at last. That may
+// never happen, for example without a leader, so it does not wait longer than replayLimit.
+func (n *Node) awaitReplay(last uint64) {
+	applied, stop := n.store.applied(last)
+	defer stop()
+	select {
+	case <-applied:
+	case <-time.After(replayLimit):
+	case <-n.life.ctx.Done():
+	}
+	n.cfg.Stores.EndReplay()
+	if n.cfg.OnReplayed != nil {
+		n.cfg.OnReplayed()
 	}
 }
 

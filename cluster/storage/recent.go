@@ -19,13 +19,17 @@ const (
 type recentLog struct {
 	raft.LogStore
 
-	mu   sync.RWMutex
-	ring [recentEntries]raft.Log // by index modulo its length; index 0 is none
+	mu     sync.RWMutex
+	ring   [recentEntries]raft.Log // by index modulo its length; index 0 is none
+	replay replayCache
 }
 
 func (l *recentLog) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
 	entry := l.ring[index%recentEntries]
+	if kept := l.replay.get(index); kept != nil {
+		entry = *kept
+	}
 	l.mu.RUnlock()
 	if entry.Index == index && index != 0 {
 		*log = entry
@@ -55,8 +59,15 @@ func (l *recentLog) StoreLogs(logs []*raft.Log) error {
 func (l *recentLog) DeleteRange(low, high uint64) error {
 	l.mu.Lock()
 	l.ring = [recentEntries]raft.Log{}
+	l.replay.forgetFrom(low)
 	l.mu.Unlock()
 	return l.LogStore.DeleteRange(low, high)
+}
+
+func (l *recentLog) endReplay() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.replay = replayCache{}
 }
 
 // IsMonotonic implements raft.MonotonicLogStore.

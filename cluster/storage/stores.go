@@ -93,8 +93,9 @@ type Stores struct {
 
 	Watch *Watchdog // over all of them; nil for stores in memory
 
-	fault *firstFault    // nil for stores in memory
-	close []func() error // steps of Close, run from the last to the first
+	recent *recentLog     // nil for stores in memory
+	fault  *firstFault    // nil for stores in memory
+	close  []func() error // steps of Close, run from the last to the first
 }
 
 // OnFault calls report once, with the first fault after which the node must not continue: damaged
@@ -104,6 +105,13 @@ type Stores struct {
 func (s *Stores) OnFault(report func(error)) {
 	if s.fault != nil {
 		s.fault.notify(report)
+	}
+}
+
+// EndReplay frees the log entries that Open has kept in memory. Call it when they are applied.
+func (s *Stores) EndReplay() {
+	if s.recent != nil {
+		s.recent.endReplay()
 	}
 }
 
@@ -171,7 +179,13 @@ func (s *Stores) open(cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("open snapshot store: %w", err)
 	}
-	if err := checkLogReaches(log, stable, snapshots); err != nil {
+	list, err := walMeta{stable}.Load(log.name)
+	if err != nil {
+		return err
+	}
+	scan := &segmentScan{maskedLog: maskedLog{wal, mask}, dir: log.name, segments: list.Segments}
+	s.recent = &recentLog{}
+	if err := checkLogReaches(&checkedLog{inner: scan, name: log.name, fault: fault}, stable, snapshots, &s.recent.replay); err != nil {
 		return err
 	}
 	for _, dir := range cfg.dirs() {
@@ -188,7 +202,8 @@ func (s *Stores) open(cfg Config) error {
 	}
 
 	watch := StartWatchdog(cfg.raftPath(), cfg.StallLimit, fault.raise)
-	s.Log = &recentLog{LogStore: watchedLog{inner: log, watch: watch}}
+	s.recent.LogStore = watchedLog{inner: log, watch: watch}
+	s.Log = s.recent
 	s.Stable = watchedStable{inner: stable, watch: watch}
 	s.Snapshots = snapshots
 	s.Watch = watch
@@ -225,12 +240,12 @@ func checkLogPresent(cfg Config, stable *checkedStable) error {
 // checkLogReaches checks that the log has no gap after the newest readable snapshot, and that it
 // still reaches to where it ended at the last clean stop. With a gap, Raft panics at its start
 // (hashicorp/raft #85). If the last entries were lost, the node would vote as if it had never
-// acknowledged them.
+// acknowledged them. It adds the entries that it reads to replay.
 //
 // A log that ends before the snapshot is deleted. It is left over when a follower is killed while
 // it installs a snapshot from the leader: it saves the snapshot first and deletes its log last.
 // The next entry comes after the snapshot, and raft-wal accepts no gaps.
-func checkLogReaches(log *checkedLog, stable *checkedStable, snapshots *sealedSnapshots) error {
+func checkLogReaches(log *checkedLog, stable *checkedStable, snapshots *sealedSnapshots, replay *replayCache) error {
 	base, err := snapshots.newestReadable()
 	if err != nil {
 		return err
@@ -268,6 +283,7 @@ func checkLogReaches(log *checkedLog, stable *checkedStable, snapshots *sealedSn
 			return fmt.Errorf("read entry %d of log %s (entries %d to %d, snapshot to %d): %w; %s",
 				index, log.name, first, last, base, err, RejoinAdvice)
 		}
+		replay.add(&entry)
 	}
 	return nil
 }

@@ -112,11 +112,11 @@ func prepareWALTail(dir string, meta walMeta) error {
 	if err != nil {
 		return fmt.Errorf("read last segment: %w", err)
 	}
-	if at, damaged := findWALDamage(data); damaged {
-		return fmt.Errorf("%s is %w behind byte %d, and committed entries follow; %s", path, ErrDamaged, at, RejoinAdvice)
-	}
 	tail := readWALTail(data)
-	next := last.BaseIndex + tail.entries
+	if tail.endsAtDamage(data) {
+		return fmt.Errorf("%s is %w behind byte %d, and committed entries follow; %s", path, ErrDamaged, tail.end, RejoinAdvice)
+	}
+	next := last.BaseIndex + uint64(len(tail.entries))
 	if end, _ := meta.stable.GetUint64([]byte(keyLogEnd)); next <= end {
 		return nil // the last batch is damaged, not incomplete. checkLogReaches says so
 	}
@@ -134,10 +134,10 @@ func prepareWALTail(dir string, meta walMeta) error {
 	return meta.CommitState(state)
 }
 
-// walTail describes the complete batches of the last segment.
+// walTail describes the complete batches of a segment.
 type walTail struct {
 	start, end int    // of the last batch
-	entries    uint64 // in all batches
+	entries    []int  // positions of their frames, in all batches
 	index      uint64 // position of the index that ends a full segment; 0 for none
 }
 
@@ -151,7 +151,7 @@ func readWALTail(data []byte) (tail walTail) {
 		for _, at := range frames {
 			switch data[at] {
 			case segment.FrameEntry:
-				tail.entries++
+				tail.entries = append(tail.entries, at)
 			case segment.FrameIndex:
 				tail.index = uint64(at + walFrameHeader)
 			}
@@ -172,21 +172,18 @@ func (t walTail) rewrite(path string, data []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// findWALDamage returns where the first unreadable batch begins, if a complete one follows it.
-func findWALDamage(data []byte) (at int, damaged bool) {
-	good, frames, whole := 0, []int(nil), true
-	for whole {
-		at = good
-		good, frames, whole = readWALBatch(data, at)
-	}
+// endsAtDamage reports whether a complete batch follows the first unreadable one.
+func (t walTail) endsAtDamage(data []byte) bool {
+	_, frames, _ := readWALBatch(data, t.end)
 	// Either the damaged frame ends this batch, and the next batch begins after it …
 	for _, frame := range frames {
 		if _, _, whole := readWALBatch(data, frame+walFrameHeader); whole {
-			return at, true
+			return true
 		}
 	}
 	// … or it still shows where the next batch begins.
-	return at, findWALBatch(data, at)
+	used := len(bytes.TrimRight(data, "\x00")) + walFrameHeader // a commit frame may end in zeros
+	return findWALBatch(data[:min(used, len(data))], t.end)
 }
 
 // readWALBatch reads the batch at start. It returns the end of the batch, the positions of its

@@ -146,3 +146,9 @@ func lastWALBatch(data []byte) (start, end int) {
 		start, end = end, next
 	}
 }
+
+// findWALDamage returns where the first unreadable batch begins, and whether that is damage.
+func findWALDamage(data []byte) (at int, damaged bool) {
+	tail := readWALTail(data)
+	return tail.end, tail.endsAtDamage(data)
+}

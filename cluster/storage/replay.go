@@ -1,0 +1,105 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// segmentScan is a view of the log for reading many entries in order, while nothing is written. It
+// reads each segment at once. raft-wal would make two system calls and copy 64 KiB for each entry.
+// If anything about a segment is wrong, it leaves that segment to raft-wal, so the errors are the
+// same.
+type segmentScan struct {
+	maskedLog
+	dir      string
+	segments []types.SegmentInfo // that were not read yet
+
+	// The current segment.
+	data    bytes.Buffer
+	base    uint64 // index of its first entry
+	entries []int  // positions of their frames in data
+}
+
+// GetLog implements raft.LogStore. The log must have the entry.
+func (s *segmentScan) GetLog(index uint64, log *raft.Log) error {
+	begun := 0
+	for begun < len(s.segments) && s.segments[begun].BaseIndex <= index {
+		begun++
+	}
+	if begun > 0 {
+		s.load(s.segments[begun-1])
+		s.segments = s.segments[begun:]
+	}
+	if index < s.base || index-s.base >= uint64(len(s.entries)) {
+		return s.maskedLog.GetLog(index, log)
+	}
+	frame := s.data.Bytes()[s.entries[index-s.base]:]
+	content := frame[walFrameHeader:][:binary.LittleEndian.Uint32(frame[4:])]
+	if err := new(wal.BinaryCodec).Decode(content, log); err != nil {
+		return err
+	}
+	s.xor(log.Data, log.Data)
+	return nil
+}
+
+// load makes a segment the current one. It has no entries if it cannot be read. A full segment also
+// has none unless its checksums are right up to its index, which raft-wal is going to use later.
+func (s *segmentScan) load(info types.SegmentInfo) {
+	s.base, s.entries = info.BaseIndex, nil
+	file, err := os.Open(filepath.Join(s.dir, segment.FileName(info)))
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	s.data.Reset()
+	s.data.Grow(int(info.SizeLimit + info.SizeLimit/8)) // the last batch and the index exceed the limit
+	if _, err := s.data.ReadFrom(file); err != nil {
+		return
+	}
+	if intact := readWALTail(s.data.Bytes()); intact.index == info.IndexStart {
+		s.entries = intact.entries
+	}
+}
+
+// maxReplayBytes limits the memory of a replayCache. Raft reads further entries from the disk.
+const maxReplayBytes = 256 << 20
+
+// replayCache has the entries after the newest snapshot, as Open has read and verified them. Raft
+// needs them twice more: to find the members, and to apply them.
+type replayCache struct {
+	entries []*raft.Log // without gaps
+	bytes   int         // of all that were offered to add
+}
+
+// add keeps the next entry, unless the cache is full.
+func (c *replayCache) add(entry *raft.Log) {
+	const overhead = 128
+	if c.bytes += overhead + len(entry.Data); c.bytes <= maxReplayBytes {
+		c.entries = append(c.entries, entry)
+	}
+}
+
+// get returns an entry, or nil.
+func (c *replayCache) get(index uint64) *raft.Log {
+	if len(c.entries) == 0 || index < c.entries[0].Index || index > c.entries[len(c.entries)-1].Index {
+		return nil
+	}
+	return c.entries[index-c.entries[0].Index]
+}
+
+// forgetFrom forgets the entry at index and all after it.
+func (c *replayCache) forgetFrom(index uint64) {
+	switch {
+	case len(c.entries) == 0 || index <= c.entries[0].Index:
+		c.entries = nil
+	case c.get(index) != nil:
+		c.entries = c.entries[:index-c.entries[0].Index]
+	}
+}
