@@ -91,8 +91,8 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 		defer stop()
 		logger.Info("profiles", "address", bound)
 	}
-	go paceCollector(ctx)
 	o := cfg.node
+	o.OnReplayed = paceCollector(ctx)
 	var err error
 	if o.HTTP, err = client.NewTransport(client.TLSFiles{CA: cfg.tlsCA}); err != nil {
 		return fmt.Errorf("--tls-ca: %w", err)
