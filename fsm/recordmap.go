@@ -63,6 +63,7 @@ func (m recordMap) setAt(at uint64, r *Record) {
 
 // load adds n records. It is much faster than set, because it fills the tree in order. Hashes are
 // spread evenly, so it sorts by their first bits into buckets that get only a few records each.
+// It goes through records twice, and needs the same order both times.
 func (m recordMap) load(records iter.Seq[*Record], n int) {
 	type hashed struct {
 		hash   uint64

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -49,7 +50,7 @@ func TestRecordMap(t *testing.T) {
 				check(m, want)
 				check(before, kept)
 				loaded := newRecordMap(hash)
-				loaded.load(maps.Values(want), len(want))
+				loaded.load(slices.Values(slices.Collect(maps.Values(want))), len(want))
 				check(loaded, want)
 			}
 		})
