@@ -174,8 +174,7 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 func (l *Lease) renew(ctx context.Context) error {
 	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
 	op.WithRequestID, op.RequestID = true, NewRequestID()
-	ctx, cancel := context.WithTimeout(ctx, max(l.ttl/6, 250*time.Millisecond))
-	defer cancel()
+	op.deadline = time.Now().Add(max(l.ttl/6, 250*time.Millisecond))
 	node := l.client.nextEndpoint()
 	a, err := l.client.try(ctx, &op, node)
 	var renewed *wire.Renewed

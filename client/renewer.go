@@ -30,6 +30,7 @@ type renewer struct {
 	leases   map[*Lease]struct{}
 	queue    leaseQueue // the leases without a renewal under way
 	renewing int
+	idle     chan *Lease // to goroutines that have finished a renewal; nil if there are none
 	timer    *time.Timer // calls run while there are leases
 	wakeAt   time.Time   // of timer
 
@@ -64,6 +65,7 @@ func (r *renewer) remove(l *Lease) {
 	}
 	if len(r.leases) == 0 {
 		r.timer.Stop()
+		r.endIdle()
 	}
 }
 
@@ -78,16 +80,43 @@ func (r *renewer) run(wall func(time.Time) time.Time) {
 	if now.Sub(r.checked) >= clockCheckInterval {
 		r.checkClocks(now, wall)
 		r.renewing = 0
+		if len(r.queue) == 0 || r.queue[0].due.Sub(now) > clockCheckInterval {
+			r.endIdle()
+		}
 	}
 	if len(r.queue) > 0 && !r.queue[0].due.After(now) {
 		for len(r.queue) > 0 && r.renewing < maxRenewing && r.queue[0].due.Sub(now) < renewEarly {
 			r.renewing++
-			go heap.Pop(&r.queue).(*Lease).renewInBackground()
+			r.start(heap.Pop(&r.queue).(*Lease))
 		}
 	}
 	r.wakeAt = r.checked.Add(clockCheckInterval)
 	r.timer.Reset(time.Until(r.wakeAt))
 	r.wakeIfDue()
+}
+
+// start renews l in another goroutine. It prefers an idle one, because a new one has to grow its
+// stack first.
+func (r *renewer) start(l *Lease) {
+	if r.idle == nil {
+		r.idle = make(chan *Lease)
+	}
+	select {
+	case r.idle <- l:
+	default:
+		go func(l *Lease, next <-chan *Lease) {
+			for ; l != nil; l = <-next {
+				l.renewInBackground()
+			}
+		}(l, r.idle)
+	}
+}
+
+func (r *renewer) endIdle() {
+	if r.idle != nil {
+		close(r.idle)
+		r.idle = nil
+	}
 }
 
 // finish notes that a renewal of l has ended, and when to send the next one.
