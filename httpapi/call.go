@@ -33,7 +33,7 @@ type call struct {
 
 	// What is counted for the call until release.
 	limits       *limits
-	principal    string        // in quotas.requests; empty for none
+	principal    string        // see quotas.countOf; empty for none
 	stranger     netip.Prefix  // in quotas.strangers; not valid for none
 	watcher      string        // the principal in quotas.watches
 	waiting      *atomic.Int64 // limits.waiters, limits.watchers or links.open, instead of limits.requests

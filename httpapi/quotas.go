@@ -21,6 +21,7 @@ type quotas struct {
 	maxFailures int64 // per second and address
 
 	requests  inUse[string] // by principal, without those that wait
+	holders   inUse[string] // the same for renewals and releases
 	watches   inUse[string] // by principal, with long polls
 	writes    writePacer
 	renewals  writePacer              // and releases
@@ -53,7 +54,7 @@ func (q *quotas) startRequest(c *call) error {
 }
 
 // countRequest counts a request until endRequest, for its principal or as a stranger's. Renewals and
-// releases don't count as writes, and may be as many again as all others. A holder that can't renew
+// releases are counted separately, and may be twice as many. A holder that can't renew
 // loses its lock. It returns how long a write must be delayed.
 func (q *quotas) countRequest(c *call) (time.Duration, error) {
 	who, most := c.who.Principal, c.permission.limits
@@ -70,7 +71,7 @@ func (q *quotas) countRequest(c *call) (time.Duration, error) {
 		most.InFlight *= 2
 	}
 	c.principal = who
-	if q.requests.add(who, 1) > most.InFlight {
+	if q.countOf(c).add(who, 1) > most.InFlight {
 		return 0, q.refuse(who, "inFlight", most.InFlight, "requests at once")
 	}
 	if !mutates(c.Method) {
@@ -85,6 +86,14 @@ func (q *quotas) countRequest(c *call) (time.Duration, error) {
 		return 0, q.refuse(who, "rate", rate, what)
 	}
 	return delay, nil
+}
+
+// countOf returns where c counts for its principal. Many renewals must not keep its writes out.
+func (q *quotas) countOf(c *call) *inUse[string] {
+	if isFromLockHolder(c.URL.Path) {
+		return &q.holders
+	}
+	return &q.requests
 }
 
 // sleep waits for d, or until ctx ends. Then it returns why.
@@ -105,7 +114,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // endRequest ends what startRequest began. It may be called again.
 func (q *quotas) endRequest(c *call) {
 	if c.principal != "" {
-		q.requests.add(c.principal, -1)
+		q.countOf(c).add(c.principal, -1)
 		c.principal = ""
 	}
 	q.endStranger(c)
@@ -118,7 +127,7 @@ func (q *quotas) resumeRequest(c *call) bool {
 		return true
 	}
 	c.principal = c.who.Principal
-	return q.requests.add(c.principal, 1) <= c.permission.limits.InFlight
+	return q.countOf(c).add(c.principal, 1) <= c.permission.limits.InFlight
 }
 
 // startWatch counts a watch or long poll of a principal until endWatch.

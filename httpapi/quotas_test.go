@@ -81,14 +81,21 @@ func TestPrincipalLimits(t *testing.T) {
 		// A body on its way is a request that the node handles.
 		body, sender := io.Pipe()
 		sent := make(chan int)
-		go func() {
-			r := httptest.NewRequest("PUT", "/v1/kv/k", body)
+		send := func(method, path string) {
+			r := httptest.NewRequest(method, path, body)
 			r.Host, r.ContentLength = "localhost", 1
 			r.Header.Set("Authorization", "Bearer "+g.secrets["bill"].Text)
 			w := httptest.NewRecorder()
 			g.handler.ServeHTTP(w, r)
 			sent <- w.Code
-		}()
+		}
+		go send("POST", "/v1/renew/l")
+		synctest.Wait()
+		g.as("bill", "GET", "/v1/kv", "").is(200, "") // renewals count separately
+		sender.Close()
+		<-sent
+		body, sender = io.Pipe()
+		go send("PUT", "/v1/kv/k")
 		synctest.Wait()
 		refused(g.as("bill", "GET", "/v1/kv/k", ""), "inFlight", 1)
 		g.as("web", "GET", "/v1/kv", "").is(200, "")
