@@ -40,13 +40,13 @@ type Lease struct {
 	lastSent  time.Time     // when the last answered request was sent; use sentAt to count from it
 	remaining time.Duration // how long the lease lasted from then on, according to the answer
 	renewErr  error         // of the last renewal; nil if it succeeded
-	timer     *time.Timer   // calls endIfExpired
+	timer     *time.Timer   // calls endIfExpired; runs from when a renewal is due until one is answered
 
 	pause *backoff.ExponentialBackOff // between renewals that fail; owned by the renewal under way
 
 	// Guarded by the mutex of the renewer.
 	due      time.Time // of the next renewal
-	position int       // in its queue; -1 while a renewal is under way
+	position int       // in its queue; -1 from when it is due until the renewal ends
 }
 
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
@@ -148,7 +148,6 @@ func (l *Lease) renewInBackground() {
 	switch {
 	case err == nil:
 		l.pause = nil
-		l.endIfExpired() // moves the timer
 	case leaseEnded(err):
 		l.cancel(l.lostError(err))
 	default:
@@ -221,6 +220,15 @@ func (l *Lease) renewAt() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.sentAt().Add(l.remaining / 3)
+}
+
+// rest stops the timer of a lease that was just granted or renewed. It returns when the renewer must
+// look at the lease again. The runtime scans all timers often, so each one costs processor time.
+func (l *Lease) rest() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.timer.Stop()
+	return l.sentAt().Add(min(l.remaining/3, l.remaining-l.grace))
 }
 
 // contextEnd returns when Context ends if no renewal succeeds. The caller must hold l.mu.

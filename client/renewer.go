@@ -16,7 +16,7 @@ const (
 
 	// renewEarly is how early a renewal may be sent to travel with others. They then share system
 	// calls and a log entry.
-	renewEarly = 10 * time.Millisecond
+	renewEarly = 20 * time.Millisecond
 	// maxRenewing limits the renewals that are under way. After an election all leases are due, and
 	// would overload the new leader. Renewals that hang stop counting at the next clock check.
 	// It is as many as a principal may have by default.
@@ -24,11 +24,12 @@ const (
 )
 
 // renewer decides when the leases of a client are renewed. Between renewals a lease costs neither a
-// goroutine nor processor time. The zero value is ready for use.
+// goroutine nor a timer. The zero value is ready for use.
 type renewer struct {
 	mu       sync.Mutex // guards the fields below, and Lease.due and Lease.position; lock it before Lease.mu
 	leases   map[*Lease]struct{}
-	queue    leaseQueue // the leases without a renewal under way
+	queue    leaseQueue // the leases that are not due
+	overdue  []*Lease   // those that wait because of maxRenewing, in order
 	renewing int
 	idle     chan *Lease // to goroutines that have finished a renewal; nil if there are none
 	timer    *time.Timer // calls run while there are leases
@@ -49,8 +50,7 @@ func (r *renewer) add(l *Lease) {
 		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c.wallTime) })
 	}
 	r.leases[l] = struct{}{}
-	l.endIfExpired() // later suspends are found by checkClocks
-	l.due = l.renewAt()
+	l.due = l.rest()
 	heap.Push(&r.queue, l)
 	r.wakeIfDue()
 }
@@ -65,6 +65,7 @@ func (r *renewer) remove(l *Lease) {
 	}
 	if len(r.leases) == 0 {
 		r.timer.Stop()
+		r.overdue = nil
 		r.endIdle()
 	}
 }
@@ -85,14 +86,24 @@ func (r *renewer) run(wall func(time.Time) time.Time) {
 		}
 	}
 	if len(r.queue) > 0 && !r.queue[0].due.After(now) {
-		for len(r.queue) > 0 && r.renewing < maxRenewing && r.queue[0].due.Sub(now) < renewEarly {
-			r.renewing++
-			r.start(heap.Pop(&r.queue).(*Lease))
+		for len(r.queue) > 0 && r.queue[0].due.Sub(now) < renewEarly {
+			l := heap.Pop(&r.queue).(*Lease)
+			l.endIfExpired() // sets its timer
+			r.overdue = append(r.overdue, l)
 		}
 	}
+	r.startOverdue()
 	r.wakeAt = r.checked.Add(clockCheckInterval)
 	r.timer.Reset(time.Until(r.wakeAt))
 	r.wakeIfDue()
+}
+
+func (r *renewer) startOverdue() {
+	for len(r.overdue) > 0 && r.renewing < maxRenewing {
+		r.renewing++
+		r.start(r.overdue[0])
+		r.overdue[0], r.overdue = nil, r.overdue[1:]
+	}
 }
 
 // start renews l in another goroutine. It prefers an idle one, because a new one has to grow its
@@ -119,23 +130,28 @@ func (r *renewer) endIdle() {
 	}
 }
 
-// finish notes that a renewal of l has ended, and when to send the next one.
+// finish notes that a renewal of l has ended. If it has failed, the next one follows after pause.
 func (r *renewer) finish(l *Lease, pause time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.renewing = max(0, r.renewing-1)
 	if l.ctx.Err() == nil {
-		if l.due = l.renewAt(); pause > 0 {
+		if pause > 0 {
 			l.due = time.Now().Add(pause)
+		} else {
+			l.due = l.rest()
 		}
 		heap.Push(&r.queue, l)
+		r.wakeIfDue()
 	}
-	r.wakeIfDue()
+	if r.renewing <= maxRenewing/2 { // many can go together
+		r.startOverdue()
+	}
 }
 
-// wakeIfDue sets the timer for the next renewal, if many can be started then.
+// wakeIfDue sets the timer for the next renewal.
 func (r *renewer) wakeIfDue() {
-	if len(r.queue) > 0 && r.renewing <= maxRenewing/2 && r.queue[0].due.Before(r.wakeAt) {
+	if len(r.queue) > 0 && r.queue[0].due.Before(r.wakeAt) {
 		r.wakeAt = r.queue[0].due
 		r.timer.Reset(time.Until(r.wakeAt))
 	}

@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"context"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -23,18 +22,8 @@ func TestManyLeases(t *testing.T) {
 			}
 			return nil
 		}}
-		c := (&network{nodes: map[string]node{"n1": s.play}}).newClient(t)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
 		goroutines := runtime.NumGoroutine()
-		var all []*client.Lease
-		for range count {
-			l, err := c.Lock(ctx, "k", client.LockOptions{TTL: s.ttl})
-			if err != nil {
-				t.Fatal(err)
-			}
-			all = append(all, l)
-		}
+		all := s.lockMany(t, count, 0)
 		synctest.Wait()
 		if more := runtime.NumGoroutine() - goroutines; more >= count {
 			t.Errorf("%d goroutines for %d leases", more, count)
@@ -55,4 +44,31 @@ func TestManyLeases(t *testing.T) {
 			t.Errorf("%d leases were lost, but only %d renewals hang", lost, client.MaxRenewing)
 		}
 	})
+}
+
+// If this fails, work continues after its lease has ended, because the renewal never had its turn.
+func TestOverdueLeasesEndInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hung := make(chan struct{})
+		defer close(hung)
+		s := &lockServer{ttl: time.Second, beforeRenew: func(int) error { <-hung; return nil }}
+		start := time.Now()
+		for _, l := range s.lockMany(t, 2*client.MaxRenewing+1, 400*time.Millisecond) {
+			lostAfter(t, l, start, 600*time.Millisecond)
+		}
+	})
+}
+
+// lockMany takes many leases with one client.
+func (s *lockServer) lockMany(t *testing.T, count int, grace time.Duration) (all []*client.Lease) {
+	t.Helper()
+	c := (&network{nodes: map[string]node{"n1": s.play}}).newClient(t)
+	for range count {
+		l, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: s.ttl, Grace: grace})
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, l)
+	}
+	return all
 }

@@ -33,7 +33,7 @@ func leases(ctx context.Context, o *options) error {
 		return err
 	}
 	writes := work{kind: fencedWrite, clients: 256, duration: o.duration, keys: 1000, size: 256}
-	alone, err := measure(ctx, s, writes)
+	before, err := measure(ctx, s, writes)
 	if err != nil {
 		return err
 	}
@@ -43,29 +43,31 @@ func leases(ctx context.Context, o *options) error {
 	if err != nil {
 		return err
 	}
-	beside, err := measure(ctx, s, writes)
-	if err != nil {
-		return err
-	}
 	t := &table{}
 	fmt.Fprintf(t, "%d Go clients hold %d leases of %s.\n%s\n\n", leaseClients, liveLeases, leaseTTL, machine())
 	t.head("", "measured")
-	t.row("fenced writes a second at 256 callers, without / with leases", fmt.Sprintf("%.0f / %.0f", alone.PerSecond, beside.PerSecond))
-	t.row("share of their rate that writes keep", fmt.Sprintf("%.2f", beside.PerSecond/alone.PerSecond))
-	t.row("p99 of the writes in ms, without / with leases", fmt.Sprintf("%.0f / %.0f", alone.P99, beside.P99))
+	with, err := measure(ctx, s, writes)
+	if err != nil {
+		return err
+	}
 	if err := measureRenewals(ctx, s, t); err != nil {
 		return err
 	}
-	lost := 0
-	for _, l := range held {
-		if l.Context().Err() != nil {
-			lost, err = lost+1, context.Cause(l.Context())
-		}
-	}
-	t.row("lost leases / failed writes / elections", fmt.Sprintf("%d / %d / %d", lost, beside.Errors, beside.Elections))
-	os.Stdout.Write(t.Bytes())
-	if err != nil || o.docs == "" {
+	// This fails if the client or the store has ended a lease.
+	if err := forEachLease(func(i int64) error { return cmp.Or(context.Cause(held[i].Context()), held[i].Release(ctx)) }); err != nil {
 		return err
+	}
+	after, err := measure(ctx, s, writes) // the store has grown since the first run
+	if err != nil {
+		return err
+	}
+	t.row("fenced writes a second at 256 callers: before / with / after the leases", fmt.Sprintf("%.0f / %.0f / %.0f", before.PerSecond, with.PerSecond, after.PerSecond))
+	t.row("their p99 in ms", fmt.Sprintf("%.0f / %.0f / %.0f", before.P99, with.P99, after.P99))
+	t.row("rate with leases, as a share of the mean without (target: 0.8)", fmt.Sprintf("%.2f", 2*with.PerSecond/(before.PerSecond+after.PerSecond)))
+	t.row("failed writes / elections with leases", fmt.Sprintf("%d / %d", with.Errors, with.Elections))
+	os.Stdout.Write(t.Bytes())
+	if o.docs == "" {
+		return nil
 	}
 	return splice(o.docs, "leases", t.Bytes())
 }
@@ -79,18 +81,26 @@ func takeLeases(ctx context.Context, endpoints []string) (held []*client.Lease, 
 		}
 	}
 	held = make([]*client.Lease, liveLeases)
+	return held, forEachLease(func(i int64) (err error) {
+		held[i], err = clients[i%leaseClients].Lock(ctx, fmt.Sprint("leases/", i), client.LockOptions{TTL: leaseTTL, Holder: "bench"})
+		return err
+	})
+}
+
+// forEachLease calls do with the number of each lease, from 256 callers.
+func forEachLease(do func(i int64) error) error {
 	failures := make([]error, 256)
 	var next atomic.Int64
 	var callers sync.WaitGroup
 	for caller := range failures {
 		callers.Go(func() {
 			for i := next.Add(1) - 1; i < liveLeases && failures[caller] == nil; i = next.Add(1) - 1 {
-				held[i], failures[caller] = clients[i%leaseClients].Lock(ctx, fmt.Sprint("leases/", i), client.LockOptions{TTL: leaseTTL})
+				failures[caller] = do(i)
 			}
 		})
 	}
 	callers.Wait()
-	return held, cmp.Or(failures...)
+	return cmp.Or(failures...)
 }
 
 // measureRenewals adds to t what it costs to renew each lease once. Nothing else may run, so that
