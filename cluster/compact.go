@@ -18,8 +18,8 @@ import (
 )
 
 // A snapshot costs as much as the store holds, and the log behind it as much as was written since.
-// So the log may grow in proportion: its entries to an eighth of the keys and request records, its
-// bytes to the size of the newest snapshot.
+// So the log may grow in proportion: its entries to an eighth of the keys, fences and request
+// records, its bytes to the size of the newest snapshot.
 const (
 	heldPerEntry     = 8
 	leastBacklogSize = 64 << 20 // bytes that are never too many

@@ -78,7 +78,7 @@ type Head struct {
 	Deadline  int64 // see State.NextDeadline; 0 if there is none
 	CleanupMs int64 // see State.NextCleanup; 0 if there is none
 	Settings  Settings
-	Held      int64 // number of keys, deleted ones included, and of request records
+	Held      int64 // number of keys, deleted ones included, of fences and of request records
 	Audit     AuditedSum
 
 	// RequestWindowMs is how long a request record written now will be kept, at the current
