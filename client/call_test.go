@@ -265,7 +265,7 @@ func TestLeadersToTrust(t *testing.T) {
 			n := &network{nodes: map[string]node{"n1": func(*http.Request) (*http.Response, error) {
 				return answer(http.StatusOK, wire.Written{}, wire.HeaderRevision+": 1", wire.HeaderLeader+": "+leader), nil
 			}}}
-			c, err := client.New(client.Config{Endpoints: []string{"https://n1", "https://n2"}, Transport: n})
+			c, err := connect(t, client.Config{Endpoints: []string{"https://n1", "https://n2"}, Transport: n})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -285,7 +285,7 @@ func TestOnlyEndpoints(t *testing.T) {
 		n := &network{nodes: map[string]node{"n1": func(*http.Request) (*http.Response, error) {
 			return answer(http.StatusOK, wire.Written{}, wire.HeaderRevision+": 1", wire.HeaderLeader+": "+leader), nil
 		}}}
-		c, err := client.New(client.Config{Endpoints: []string{"https://n1", "https://n2"}, OnlyEndpoints: true, Transport: n})
+		c, err := connect(t, client.Config{Endpoints: []string{"https://n1", "https://n2"}, OnlyEndpoints: true, Transport: n})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -304,7 +304,7 @@ func TestCredentialNeedsTLS(t *testing.T) {
 		n := &network{nodes: map[string]node{
 			"n1": script("ok"), "localhost:1": script("ok"), "127.0.0.9:1": script("ok"), "[::1]:1": script("ok"),
 		}}
-		c, err := client.New(client.Config{Endpoints: []string{endpoint}, AuthToken: "s3cret", Transport: n})
+		c, err := connect(t, client.Config{Endpoints: []string{endpoint}, AuthToken: "s3cret", Transport: n})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -318,7 +318,7 @@ func TestCredentialNeedsTLS(t *testing.T) {
 		}
 	}
 	n := &network{nodes: map[string]node{"n1": script("ok")}}
-	c, err := client.New(client.Config{Endpoints: []string{"http://n1"}, AuthToken: "s3cret", Transport: n, AllowPlaintext: true})
+	c, err := connect(t, client.Config{Endpoints: []string{"http://n1"}, AuthToken: "s3cret", Transport: n, AllowPlaintext: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -418,7 +418,7 @@ func TestMisuse(t *testing.T) {
 		"a split token":   {Endpoints: []string{"http://n1"}, AuthToken: "a b"},
 		"a negative time": {Endpoints: []string{"http://n1"}, Timeout: -1},
 	} {
-		if c, err := client.New(cfg); err == nil {
+		if c, err := connect(t, cfg); err == nil {
 			t.Errorf("%s: %v", name, c)
 		}
 	}

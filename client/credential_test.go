@@ -29,7 +29,7 @@ func TestRenewedCredential(t *testing.T) {
 		}
 		return script("ok")(r)
 	}}}
-	c, err := client.New(client.Config{Endpoints: []string{"https://n1"}, AuthTokenFile: file, Transport: n})
+	c, err := connect(t, client.Config{Endpoints: []string{"https://n1"}, AuthTokenFile: file, Transport: n})
 	if err != nil {
 		t.Fatal(err)
 	}

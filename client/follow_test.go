@@ -25,7 +25,7 @@ import (
 // holds.
 func TestFollow(t *testing.T) {
 	server := clienttest.New(t)
-	c := server.Client()
+	c := clientOf(t, server)
 	const rounds = 200
 	pair := func(round int) {
 		value := []byte(fmt.Sprint(round))
@@ -119,7 +119,7 @@ func TestFollowReportsDeadline(t *testing.T) {
 // configuration. If a later change touched that tree, the program would crash or read a mixture.
 func TestFollowedTreesNeverChange(t *testing.T) {
 	server := clienttest.New(t)
-	c := server.Client()
+	c := clientOf(t, server)
 	const rounds = 100
 	put := func(round int) {
 		if _, err := c.Put(t.Context(), fmt.Sprint("app/", round%7), []byte(fmt.Sprint(round))); err != nil {
@@ -161,7 +161,7 @@ func TestFollowedTreesNeverChange(t *testing.T) {
 // A typo in the prefix, or a new cluster, must not look like an empty configuration. Otherwise a
 // program replaces a working configuration with nothing.
 func TestFollowNoKeys(t *testing.T) {
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	var got []string
 	record := func(tree *client.Tree, err error) {
 		if missing, ok := errors.AsType[*client.NoKeysError](err); ok {
@@ -228,7 +228,7 @@ func TestFollowRestoredBackup(t *testing.T) {
 	for name, long := range map[string]bool{"short cut": false, "long cut": true} {
 		t.Run(name, func(t *testing.T) {
 			server := clienttest.New(t)
-			operator := server.Client()
+			operator := clientOf(t, server)
 			put := func(key, value string) {
 				if _, err := operator.Put(t.Context(), key, []byte(value)); err != nil {
 					t.Fatal(err)
@@ -248,7 +248,7 @@ func TestFollowRestoredBackup(t *testing.T) {
 			}
 			network := &cable{RoundTripper: transport}
 			network.plug()
-			c, err := client.New(client.Config{Endpoints: []string{server.URL}, Transport: network, Timeout: time.Second})
+			c, err := connect(t, client.Config{Endpoints: []string{server.URL}, Transport: network, Timeout: time.Second})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire/link"
@@ -35,9 +34,6 @@ type linkCall struct {
 	head   link.Response
 	stream *link.Stream
 }
-
-// signals holds empty channels for linkCall.done.
-var signals = sync.Pool{New: func() any { return make(chan struct{}, 1) }}
 
 var errNotCompact = errors.New("the call has no compact form")
 
@@ -106,7 +102,7 @@ func (call *linkCall) wait(ctx context.Context, flush bool) error {
 		call.abandon(ctx.Err())
 		<-call.done
 	}
-	signals.Put(call.done)
+	call.conn.signals.Put(call.done)
 	return call.err
 }
 

@@ -47,6 +47,7 @@ type linkConn struct {
 	frames   *link.Conn
 	maxQuiet int         // value of quiet at which the link counts as broken
 	retired  atomic.Bool // it accepts no more calls; changes only under mu
+	signals  sync.Pool   // of empty channels for linkCall.done
 
 	holders  lane // renewals and releases
 	compact  lane // other compact calls
@@ -73,6 +74,7 @@ func newLinkConn(frames *link.Conn, tryTimeout time.Duration) (*linkConn, error)
 		frames: frames, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
 		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4),
 	}
+	c.signals.New = func() any { return make(chan struct{}, 1) }
 	f, err := frames.Read()
 	if err == nil && (f.Kind != link.KindNode || c.node.Parse(f.Payload) != nil) {
 		err = link.ErrProtocol
@@ -99,7 +101,7 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 	for c.lastID++; c.lastID == 0 || c.calls[c.lastID] != nil; {
 		c.lastID++
 	}
-	call.id, call.received, call.done = c.lastID, c.received, signals.Get().(chan struct{})
+	call.id, call.received, call.done = c.lastID, c.received, c.signals.Get().(chan struct{})
 	call.lane.calls--
 	call.lane.bytes -= call.cost
 	if kind == link.KindRequest {

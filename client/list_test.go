@@ -17,7 +17,7 @@ import (
 // of a list must be from the same revision. If the store no longer keeps that revision, the caller
 // must get an error.
 func TestAllReadsOneState(t *testing.T) {
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	for i := range 6 {
 		if _, err := c.Put(t.Context(), fmt.Sprintf("app/%d", i), []byte("old")); err != nil {
 			t.Fatal(err)
@@ -100,7 +100,7 @@ func TestAllStaysAtOneNode(t *testing.T) {
 
 // If this fails, a key that is written all the time keeps programs from reading its prefix.
 func TestAllWithHotKey(t *testing.T) {
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	for _, key := range []string{"app/a", "app/b", "app/hot"} {
 		if _, err := c.Put(t.Context(), key, []byte("old")); err != nil {
 			t.Fatal(err)

@@ -81,7 +81,7 @@ func TestLockWaits(t *testing.T) {
 func TestCanceledLockLeavesQueue(t *testing.T) {
 	t.Parallel()
 	server := clienttest.New(t)
-	c := server.Client()
+	c := clientOf(t, server)
 	held, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: time.Minute, Holder: "first"})
 	if err != nil {
 		t.Fatal(err)

@@ -85,7 +85,7 @@ func (n *network) newClient(t *testing.T, hosts ...string) *client.Client {
 	for _, host := range append(hosts, "n1")[:max(1, len(hosts))] {
 		cfg.Endpoints = append(cfg.Endpoints, "http://"+host)
 	}
-	c, err := client.New(cfg)
+	c, err := connect(t, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

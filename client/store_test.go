@@ -31,7 +31,7 @@ func lockAndStall(t *testing.T, c *client.Client, resource string, o client.Lock
 // repeats a write that took effect earlier, the refusal must say that, too.
 func TestLateWorker(t *testing.T) {
 	t.Parallel()
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	a := lockAndStall(t, c, "app/report", client.LockOptions{TTL: client.MinTTL, Holder: "A"})
 	before, err := c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
 	if err != nil {
@@ -75,7 +75,7 @@ func TestLateWorker(t *testing.T) {
 func TestUnknownBecomesKnown(t *testing.T) {
 	t.Parallel()
 	server := clienttest.New(t)
-	c, err := client.New(client.Config{Endpoints: []string{server.URL}, Timeout: 300 * time.Millisecond})
+	c, err := connect(t, client.Config{Endpoints: []string{server.URL}, Timeout: 300 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func TestUnknownBecomesKnown(t *testing.T) {
 func TestLeaseIsKept(t *testing.T) {
 	t.Parallel()
 	server := clienttest.New(t)
-	c := server.Client()
+	c := clientOf(t, server)
 	lease, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: 3 * time.Second, Holder: "A"})
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestLeaseIsKept(t *testing.T) {
 // documentation says.
 func TestWrites(t *testing.T) {
 	t.Parallel()
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	w, err := c.Put(t.Context(), "a b/ü%", []byte{0xff, 0}, client.If(client.Absent()), client.ContentType("image/png"), client.Reason("why"))
 	if err != nil || !w.Created || w.Key != "a b/ü%" {
 		t.Fatalf("%+v, %v", w, err)
@@ -187,7 +187,7 @@ func TestWrites(t *testing.T) {
 func TestSequence(t *testing.T) {
 	t.Parallel()
 	server := clienttest.New(t)
-	c := server.Client()
+	c := clientOf(t, server)
 	lease, err := c.Lock(t.Context(), "k", client.LockOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -210,7 +210,7 @@ func TestSequence(t *testing.T) {
 // not stop the previous holder, or the store believes a late report of another store's token.
 func TestTouch(t *testing.T) {
 	t.Parallel()
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	a := lockAndStall(t, c, "k", client.LockOptions{TTL: client.MinTTL, Holder: "A"})
 	b, err := c.Lock(t.Context(), "k", client.LockOptions{Wait: time.Minute, Holder: "B", Fence: client.FenceWrite})
 	if err != nil {
@@ -244,7 +244,7 @@ func TestTouch(t *testing.T) {
 // was refused.
 func TestTxn(t *testing.T) {
 	t.Parallel()
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	x, errX := c.Lock(t.Context(), "x", client.LockOptions{})
 	y, errY := c.Lock(t.Context(), "y/", client.LockOptions{})
 	if errX != nil || errY != nil {
@@ -280,7 +280,7 @@ func TestTxn(t *testing.T) {
 // list, in order. The caller can stop early.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	c := clienttest.New(t).Client()
+	c := clientOf(t, clienttest.New(t))
 	var ops []client.Op
 	for i := range 7 {
 		ops = append(ops, client.PutOp(fmt.Sprintf("p/%d", i), []byte{byte(i)}, client.Condition{}))

@@ -21,7 +21,7 @@ import (
 // and works with old values.
 func TestWatch(t *testing.T) {
 	server := clienttest.New(t)
-	c := server.Client()
+	c := clientOf(t, server)
 	for i := range 3 {
 		if _, err := c.Put(t.Context(), fmt.Sprint("app/", i), []byte("old")); err != nil {
 			t.Fatal(err)
@@ -140,7 +140,7 @@ func TestWatchReconnects(t *testing.T) {
 // can never get past the change. The transaction is as large as it can be: in JSON its values
 // become twice as long.
 func TestLargestTxnArrivesAtOnce(t *testing.T) {
-	c, err := client.New(client.Config{Endpoints: []string{clienttest.New(t).URL}, Timeout: time.Minute}) // it is slow with -race
+	c, err := connect(t, client.Config{Endpoints: []string{clienttest.New(t).URL}, Timeout: time.Minute}) // it is slow with -race
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,7 @@ import (
 type guarded struct {
 	*site
 	secrets map[string]wire.Secret // by principal
+	links   map[string]*rawLink    // by principal; if not nil, try uses them
 }
 
 const everything = fsm.RightRead | fsm.RightWrite | fsm.RightLock | fsm.RightAdmin |

@@ -63,7 +63,7 @@ func (c *call) finish(w http.ResponseWriter) {
 	if !c.permission.granted && c.principal == "" && c.limits.quotas.startStranger(c) != nil {
 		panic(http.ErrAbortHandler) // resets the stream, because no answer can be sent
 	}
-	if c.waiting == &c.limits.waiters && !c.limits.quotas.resumeRequest(c) {
+	if c.waiting == &c.limits.waiters && c.permission.granted && !c.limits.quotas.resumeRequest(c) {
 		panic(http.ErrAbortHandler)
 	}
 	flushShort(w)

@@ -17,3 +17,6 @@ func (h *Handler) Routes() (paths []string) {
 
 // CaughtUp reports whether the node has had the newest state since its handler was made.
 func (h *Handler) CaughtUp() bool { return h.access.caughtUp.Load() }
+
+// Requests returns the number of requests that are being handled.
+func (h *Handler) Requests() int { return int(h.limits.requests.Load()) }

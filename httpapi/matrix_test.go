@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http/httptest"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 var (
@@ -83,6 +85,17 @@ var routes = []route{
 	{"GET /problems/", "", "", forNobody},
 }
 
+// compactCalls are the routes that have a second form on a link.
+var compactCalls = map[string]link.Call{
+	"GET /v1/kv/#":                   {Op: link.Get},
+	"GET /v1/kv/#?consistency=stale": {Op: link.Get, Stale: true},
+	"PUT /v1/kv/#":                   {Op: link.Put, Value: []byte("1")},
+	"DELETE /v1/kv/#":                {Op: link.Delete},
+	"POST /v1/acquire/#":             {Op: link.Acquire, Holder: "A", TTLMs: 1000},
+	"POST /v1/renew/#":               {Op: link.Renew, LeaseID: "x"},
+	"POST /v1/release/#":             {Op: link.Release, LeaseID: "x"},
+}
+
 // mayUse is the rule of docs/http.md, as simply as possible. It shares nothing with package fsm.
 func mayUse(grants []wire.Grant, r route, key string) bool {
 	rights := strings.Fields(r.rights)
@@ -122,8 +135,14 @@ var spellings = map[string]string{
 // If this fails, somebody can read or change what they have no right to, or can't use the rights they
 // have. It compares the answers of all routes with a second implementation of the rules.
 func TestAccessMatrix(t *testing.T) {
+	t.Run("HTTP", func(t *testing.T) { checkMatrix(t, nil) })
+	t.Run("link", func(t *testing.T) { checkMatrix(t, map[string]*rawLink{}) })
+}
+
+func checkMatrix(t *testing.T, links map[string]*rawLink) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGuarded(t)
+		g.links = links
 		g.change(&fsm.ChangeAccess{Principals: []fsm.Principal{
 			{Name: "anonymous", Grants: []fsm.Grant{{Prefix: "app/web/", Rights: fsm.RightRead}}},
 			{Name: "web", Grants: []fsm.Grant{{Prefix: "app/web/", Rights: fsm.RightRead | fsm.RightAdmin}, {Prefix: "app/bill", Rights: fsm.RightLock}}},
@@ -204,10 +223,25 @@ func (g *guarded) try(who string, r route, spelling, key string) refusal {
 	if who == "anonymous" {
 		headers = nil
 	}
-	if strings.Contains(path, "/touch/") || strings.Contains(path, "/points/") {
-		headers = append(headers, "Fence-Token: 1")
+	if g.links != nil && g.links[who] == nil {
+		g.links[who], _ = g.upgrade(headers...)
 	}
-	a := g.do(method, path, strings.ReplaceAll(r.body, "#", key), headers...)
+	var token []string
+	if strings.Contains(path, "/touch/") || strings.Contains(path, "/points/") {
+		token = []string{"Fence-Token: 1"}
+	}
+	var a *answer
+	l, body := g.links[who], strings.ReplaceAll(r.body, "#", key)
+	switch call, compact := compactCalls[r.request]; {
+	case l == nil || !link.Carries(strings.Split(path, "?")[0]):
+		a = g.do(method, path, body, append(headers, token...)...)
+	case compact && l.lastID%4 != 0:
+		call.Key, _ = url.PathUnescape(spelling)
+		call.RequestID = fmt.Sprint(who, l.lastID)
+		a = l.answer(l.call(call))
+	default:
+		a = l.answer(l.request(method, path, body, token...))
+	}
 	if a.status < 400 {
 		return refusal{}
 	}

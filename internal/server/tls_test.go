@@ -151,11 +151,11 @@ func TestNewCertificateWithoutRestart(t *testing.T) {
 	}
 }
 
-func must(content *certs.Content, err error) *certs.Content {
+func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
 	}
-	return content
+	return value
 }
 
 // If this fails, a node stops answering while somebody copies its certificate and then its key, or

@@ -1,0 +1,234 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/clienttest"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+// scriptedLinks returns a client whose frames go to play, with the number of their link, from 1.
+func scriptedLinks(t *testing.T, play func(number int64, f link.Frame, frames *link.Conn)) *client.Client {
+	c := (&network{}).newClient(t)
+	var links atomic.Int64
+	c.DialLinks(func(string) (net.Conn, error) {
+		number := links.Add(1)
+		return acceptLink(t, func(_ *http.Request, frames *link.Conn) {
+			for f, err := frames.Read(); err == nil; f, err = frames.Read() {
+				play(number, f, frames)
+			}
+		}), nil
+	})
+	return c
+}
+
+func succeed(f link.Frame, frames *link.Conn) {
+	frames.Send(link.Frame{Kind: link.KindResult, ID: f.ID, Payload: (&link.Result{Revision: 7}).Append(nil, link.Op(f.Payload[0]))})
+}
+
+// If this fails, a write waits for a connection that is gone, or takes effect twice.
+func TestLinkIsReplaced(t *testing.T) {
+	for name, test := range map[string]struct {
+		fault  func(link.Frame, *link.Conn)
+		within time.Duration
+	}{
+		"broken": {func(_ link.Frame, frames *link.Conn) { frames.Close() }, 200 * time.Millisecond},
+		"silent": {func(link.Frame, *link.Conn) {}, 3600 * time.Millisecond},
+		"closing": {func(f link.Frame, frames *link.Conn) {
+			frames.Send(link.Frame{Kind: link.KindClosing})
+			frames.Send(link.Frame{Kind: link.KindReject, ID: f.ID})
+		}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			puts := make(chan string, 10)
+			c := scriptedLinks(t, func(number int64, f link.Frame, frames *link.Conn) {
+				if f.Kind != link.KindCall {
+					return
+				}
+				if link.Op(f.Payload[0]) == link.Put {
+					if puts <- string(f.Payload); number == 1 {
+						test.fault(f, frames)
+						return
+					}
+				}
+				succeed(f, frames)
+			})
+			c.Get(t.Context(), "k") // for the Request-Base
+			start := time.Now()
+			written, err := c.Put(t.Context(), "k", nil)
+			if took := time.Since(start); err != nil || took > test.within || len(puts) != 2 {
+				t.Fatalf("%s: %v after %s and %d tries", name, err, took, len(puts))
+			}
+			if first, second := <-puts, <-puts; first != second || !strings.Contains(first, written.RequestID) {
+				t.Errorf("%s: sent %q, and then %q", name, first, second)
+			}
+		})
+	}
+}
+
+// If this fails, a caller waits for an hour at a node that has stopped, or leaves one that is well.
+func TestLinkPings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stops := time.Now().Add(10 * time.Minute)
+		c := scriptedLinks(t, func(_ int64, f link.Frame, frames *link.Conn) {
+			if f.Kind == link.KindPing && time.Now().Before(stops) {
+				frames.Send(hello)
+			}
+		})
+		_, err := c.Do(t.Context(), client.Call{Method: "POST", Path: wire.RouteAcquire + "k", Wait: time.Hour, AtMostOnce: true})
+		if late := time.Since(stops); !is[*client.UnknownError](err) || late < 0 || late > 6*time.Second {
+			t.Errorf("%v, %s after the node stopped", err, late)
+		}
+	})
+}
+
+// If this fails, a busy program loses its connection, its calls never end, or they keep out others.
+func TestFullLink(t *testing.T) {
+	for _, size := range []int{1, link.MaxValue} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls, cost atomic.Int64
+			c := scriptedLinks(t, func(_ int64, f link.Frame, frames *link.Conn) {
+				switch f.Kind {
+				case link.KindPing:
+					frames.Send(hello)
+				case link.KindCall:
+					if link.Op(f.Payload[0]) != link.Put {
+						frames.Send(link.Frame{Kind: link.KindResult, ID: f.ID, Payload: (&link.Result{TTLMs: 15_000, RemainingMs: 15_000}).Append(nil, link.Op(f.Payload[0]))})
+						return
+					}
+					calls.Add(1)
+					cost.Add(int64(len(f.Payload)))
+				}
+			})
+			c.Get(t.Context(), "k")
+			lease, err := c.Lock(t.Context(), "k", client.LockOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var all sync.WaitGroup
+			var unknown atomic.Int64
+			start, value := time.Now(), make([]byte, size)
+			for range min(link.MaxCalls, link.MaxBytes/size) + 1 {
+				all.Go(func() {
+					if _, err := c.Put(context.Background(), "k", value); is[*client.UnknownError](err) {
+						unknown.Add(1)
+					}
+				})
+			}
+			synctest.Wait()
+			if err := lease.Release(t.Context()); err != nil || time.Since(start) > 0 {
+				t.Errorf("release: %v after %s", err, time.Since(start))
+			}
+			all.Wait()
+			if took := time.Since(start); took > client.DefaultTimeout {
+				t.Errorf("the calls took %s", took)
+			}
+			if calls.Load() > link.MaxCalls || cost.Load() > link.MaxBytes || unknown.Load() != calls.Load() {
+				t.Errorf("%d calls with %d bytes were sent, and %d have an unknown outcome", calls.Load(), cost.Load(), unknown.Load())
+			}
+		})
+	}
+}
+
+// If this fails, a renewal can wait until a large value is uploaded.
+func TestSmallCallPassesUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var uploaded atomic.Int64
+		c := scriptedLinks(t, func(_ int64, f link.Frame, frames *link.Conn) {
+			if f.Kind == link.KindCall {
+				succeed(f, frames)
+			} else if f.Kind == link.KindData {
+				uploaded.Add(int64(len(f.Payload)))
+			}
+		})
+		go c.Put(t.Context(), "large", make([]byte, 1<<20), client.RequestID("x"))
+		synctest.Wait()
+		if _, err := c.Get(t.Context(), "small"); err != nil || uploaded.Load() != link.Window {
+			t.Errorf("%v after %d bytes of the upload", err, uploaded.Load())
+		}
+	})
+}
+
+// If this fails, programs can't work behind a proxy, nobody learns why they are slow, or a custom
+// transport misses calls.
+func TestProxies(t *testing.T) {
+	target, _ := url.Parse(clienttest.New(t).URL)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	defer log.SetOutput(log.Writer())
+	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelDebug))
+	for name, test := range map[string]struct {
+		upgrade       http.HandlerFunc
+		transport     http.RoundTripper
+		plain, logged bool
+	}{
+		"passes":  {upgrade: proxy.ServeHTTP},
+		"refuses": {upgrade: http.NotFound, plain: true, logged: true},
+		"strips": {upgrade: func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Del("Connection")
+			proxy.ServeHTTP(w, r)
+		}, plain: true, logged: true},
+		"hangs up":         {upgrade: func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, plain: true, logged: true},
+		"custom transport": {upgrade: proxy.ServeHTTP, transport: http.DefaultTransport, plain: true},
+	} {
+		var debug bytes.Buffer
+		var requests atomic.Int64
+		log.SetOutput(&debug)
+		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1); r.URL.Path == wire.RouteLink {
+				test.upgrade(w, r)
+			} else {
+				proxy.ServeHTTP(w, r)
+			}
+		}))
+		defer front.Close()
+		c, err := connect(t, client.Config{Endpoints: []string{front.URL}, OnlyEndpoints: true, Transport: test.transport})
+		if err == nil {
+			err = useEveryCall(t.Context(), c)
+		}
+		log.SetOutput(t.Output())
+		if err != nil || requests.Load() > 1 != test.plain || strings.Contains(debug.String(), "plain HTTP") != test.logged {
+			t.Errorf("%s: %v, with %d HTTP requests and the log %q", name, err, requests.Load(), &debug)
+		}
+	}
+}
+
+func useEveryCall(ctx context.Context, c *client.Client) error {
+	lease, err := c.Lock(ctx, "k", client.LockOptions{Wait: time.Minute})
+	if err != nil {
+		return err
+	}
+	written, err := c.Put(ctx, "k", make([]byte, 100_000), lease.Fence())
+	if err != nil {
+		return err
+	}
+	check := func(_ any, failed error) { err = errors.Join(err, failed) }
+	check(c.Get(ctx, "k"))
+	check(c.List(ctx, ""))
+	check(c.Touch(ctx, "k", lease.Fence()))
+	check(c.Txn(ctx, "k", []client.Op{client.CheckOp("k", client.Exists())}, lease.Fence()))
+	check(c.RequestFate(ctx, "k", written.RequestID))
+	check(c.Seal(ctx, "k", "other", nil))
+	check(c.Delete(ctx, "k", lease.Fence()))
+	for event, failed := range c.Watch(ctx, "", written.Revision) {
+		check(event, failed)
+		break
+	}
+	return errors.Join(err, lease.Release(ctx))
+}
