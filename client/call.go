@@ -72,12 +72,8 @@ type Answer struct {
 	Body   []byte
 	Sent   time.Time // when the try that got this answer was sent, with its monotonic reading
 
-	endpoint string // that answered
-
-	// A compact answer has these instead of Status, Header and Body.
-	call   *link.Call
-	result *link.Result
-	node   *link.Node
+	endpoint string    // that answered
+	compact  *linkCall // has a result, which replaces Status, Header and Body; may be nil
 }
 
 // mutates reports whether the call can change something.
@@ -277,7 +273,7 @@ func doJSON[T any](ctx context.Context, c *Client, op Call) (*T, *Answer, error)
 
 func decodeAnswer[T any](a *Answer) (*T, error) {
 	body := new(T)
-	if a.result != nil {
+	if a.compact != nil {
 		decodeResult(a, body)
 		return body, nil
 	}

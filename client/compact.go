@@ -15,12 +15,19 @@ func newCompact(compact *link.Call) Call {
 	return Call{Method: method, compact: compact}
 }
 
+// recycle lets a later call use the memory of a compact answer. Nobody may use a afterwards.
+func (a *Answer) recycle() {
+	if a != nil && a.compact != nil {
+		a.compact.conn.spare.Put(a.compact)
+	}
+}
+
 // decodeResult fills body with what the JSON of a compact answer would say.
 func decodeResult(a *Answer, body any) {
-	call, r := a.call, a.result
+	call, r := a.compact.request, &a.compact.result
 	receipt := wire.Receipt{
 		Outcome: wire.Applied, RequestID: call.RequestID,
-		Revision: r.Revision, ClockMs: r.ClockMs, At: wire.FormatTime(r.WallMs), Node: a.node.Name,
+		Revision: r.Revision, ClockMs: r.ClockMs, At: wire.FormatTime(r.WallMs), Node: a.compact.node.Name,
 	}
 	switch body := body.(type) {
 	case *wire.Written:
@@ -43,10 +50,10 @@ func decodeResult(a *Answer, body any) {
 
 // entryOfResult returns the compact answer to a Get.
 func entryOfResult(a *Answer) *Entry {
-	r := a.result
+	r := &a.compact.result
 	return &Entry{
-		Key: a.call.Key, Value: r.Value, ContentType: cmp.Or(r.ContentType, wire.TypeBytes),
+		Key: a.compact.request.Key, Value: r.Value, ContentType: cmp.Or(r.ContentType, wire.TypeBytes),
 		Revision: r.ValueRevision, Version: r.Version, Token: r.Token, MaxToken: r.MaxToken,
-		StoreRevision: r.Revision, Age: time.Duration(r.AgeMs) * time.Millisecond, Node: a.node.Name,
+		StoreRevision: r.Revision, Age: time.Duration(r.AgeMs) * time.Millisecond, Node: a.compact.node.Name,
 	}
 }

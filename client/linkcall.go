@@ -15,11 +15,12 @@ import (
 type linkCall struct {
 	conn     *linkConn
 	deadline time.Time
-	op       link.Op // of a compact call
+	op       link.Op    // of a compact call
+	request  *link.Call // belongs to the caller
 	lane     *lane
 	cost     int
 	id       uint32
-	done     chan struct{} // gets one value, from wake
+	done     chan struct{} // gets one value, when the caller may continue
 
 	// Guarded by conn.mu.
 	received uint64 // conn.received when the call was sent
@@ -31,6 +32,7 @@ type linkCall struct {
 	err    error
 	answer Answer
 	result link.Result
+	node   *link.Node // that sent result
 	head   link.Response
 	stream *link.Stream
 }
@@ -50,6 +52,7 @@ func (call *linkCall) sendCompact(ctx context.Context, op *Call) error {
 	if len(payload) > link.MaxPayload {
 		return errUseHTTP
 	}
+	call.request = compact
 	call.op, call.lane, call.cost = compact.Op, &call.conn.compact, link.Cost(len(payload), 0)
 	if call.op == link.Renew || call.op == link.Release {
 		call.lane = &call.conn.holders
@@ -102,7 +105,6 @@ func (call *linkCall) wait(ctx context.Context, flush bool) error {
 		call.abandon(ctx.Err())
 		<-call.done
 	}
-	call.conn.signals.Put(call.done)
 	return call.err
 }
 

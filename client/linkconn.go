@@ -47,7 +47,7 @@ type linkConn struct {
 	frames   *link.Conn
 	maxQuiet int         // value of quiet at which the link counts as broken
 	retired  atomic.Bool // it accepts no more calls; changes only under mu
-	signals  sync.Pool   // of empty channels for linkCall.done
+	spare    sync.Pool   // of *linkCall, see Answer.recycle
 
 	holders  lane // renewals and releases
 	compact  lane // other compact calls
@@ -74,7 +74,7 @@ func newLinkConn(frames *link.Conn, tryTimeout time.Duration) (*linkConn, error)
 		frames: frames, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
 		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4),
 	}
-	c.signals.New = func() any { return make(chan struct{}, 1) }
+	c.spare.New = func() any { return &linkCall{done: make(chan struct{}, 1)} }
 	f, err := frames.Read()
 	if err == nil && (f.Kind != link.KindNode || c.node.Parse(f.Payload) != nil) {
 		err = link.ErrProtocol
@@ -101,7 +101,7 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 	for c.lastID++; c.lastID == 0 || c.calls[c.lastID] != nil; {
 		c.lastID++
 	}
-	call.id, call.received, call.done = c.lastID, c.received, c.signals.Get().(chan struct{})
+	call.id, call.received = c.lastID, c.received
 	call.lane.calls--
 	call.lane.bytes -= call.cost
 	if kind == link.KindRequest {
@@ -242,9 +242,9 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 		if err := call.result.Parse(f.Payload, call.op); err != nil {
 			return err
 		}
-		call.answer.result, call.answer.node = &call.result, c.node
-		call.wake(nil)
+		call.answer.compact, call.node, call.woken = call, c.node, true
 		c.end(call, io.EOF)
+		call.done <- struct{}{} // last, because the caller may recycle call at once
 	case f.Kind == link.KindResponse:
 		if err := call.head.Parse(f.Payload); err != nil {
 			return err

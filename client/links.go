@@ -59,7 +59,8 @@ func (l *links) send(ctx context.Context, op *Call, endpoint, token string, sent
 		if err != nil {
 			return nil, err
 		}
-		call := &linkCall{conn: conn, deadline: deadline, answer: Answer{Sent: sent, endpoint: endpoint}}
+		call := conn.spare.Get().(*linkCall)
+		*call = linkCall{conn: conn, done: call.done, deadline: deadline, answer: Answer{Sent: sent, endpoint: endpoint}}
 		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
 			var request *http.Request
 			if request, err = l.client.request(ctx, op, endpoint, ""); err == nil {

@@ -66,7 +66,8 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	if err != nil {
 		return nil, err
 	}
-	if a.result != nil {
+	if a.compact != nil {
+		defer a.recycle()
 		return entryOfResult(a), nil
 	}
 	e := &Entry{

@@ -50,10 +50,9 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 	var response *http.Response
 	call, err := c.links.send(ctx, op, endpoint, token, sent, deadline)
 	switch {
-	case err == nil && call.answer.result != nil:
+	case err == nil && call.answer.compact != nil:
 		c.learnRevision(call.result.Revision)
-		c.learnLeader(endpoint, call.answer.node.Leader)
-		call.answer.call = op.compact
+		c.learnLeader(endpoint, call.node.Leader)
 		return &call.answer, nil
 	case err == nil:
 		var done func()

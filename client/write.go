@@ -147,7 +147,8 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 	if err := opts.setRequestFields(&op); err != nil {
 		return nil, err
 	}
-	done, _, err := doJSON[T](ctx, c, op)
+	done, a, err := doJSON[T](ctx, c, op)
+	a.recycle()
 	return done, err
 }
 

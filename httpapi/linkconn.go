@@ -24,6 +24,9 @@ type linkConn struct {
 	frames   *link.Conn
 	requests [link.Ops]*http.Request // shared by all compact calls of an operation, for the checks
 	wake     chan struct{}           // for answerLoop
+	// spare holds calls that ended with a result. Only the goroutine that reads frames uses them
+	// again, because it may be about to cancel one.
+	spare sync.Pool
 
 	mu       sync.Mutex // guards the fields below
 	calls    map[uint32]*linkCall
@@ -37,6 +40,7 @@ type linkConn struct {
 
 func newLinkConn(h *Handler, upgrade *http.Request, frames *link.Conn) *linkConn {
 	l := &linkConn{h: h, upgrade: upgrade, frames: frames, wake: make(chan struct{}, 1), calls: make(map[uint32]*linkCall)}
+	l.spare.New = func() any { return new(linkCall) }
 	for op := range link.Ops {
 		method, route := op.Route()
 		l.requests[op] = l.newRequest(method, &url.URL{Path: route}, http.Header{})
@@ -123,7 +127,8 @@ func (l *linkConn) receiveRequest(f link.Frame) error {
 
 // add counts the call that f begins, until remove. It returns nil if the call must not run.
 func (l *linkConn) add(f link.Frame, body int64) (*linkCall, error) {
-	c := &linkCall{conn: l, id: f.ID, cost: link.Cost(len(f.Payload), body)}
+	c := l.spare.Get().(*linkCall)
+	*c = linkCall{conn: l, id: f.ID, cost: link.Cost(len(f.Payload), body)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -201,6 +206,7 @@ func (l *linkConn) answerLoop() {
 				payload = result.Append(payload[:0], c.op)
 				l.remove(c)
 				l.frames.Queue(link.Frame{Kind: link.KindResult, ID: c.id, Payload: payload})
+				l.spare.Put(c)
 				l.frames.Pace()
 			}
 		}
