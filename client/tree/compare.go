@@ -1,8 +1,8 @@
 package tree
 
 import (
-	"maps"
 	"slices"
+	"strings"
 )
 
 // Kind says what a Change does to its key.
@@ -27,30 +27,37 @@ type Change struct {
 // last. If prune is false, there are none: keys that are only in have stay.
 func Compare(have, want Tree, prune bool) []Change {
 	var changes []Change
-	for _, key := range want.Keys() {
+	for key, v := range want {
 		switch before, exists := have[key]; {
 		case !exists:
-			changes = append(changes, Change{key, Add, Value{}, want[key]})
-		case !before.Equal(want[key]):
-			changes = append(changes, Change{key, Update, before, want[key]})
+			changes = append(changes, Change{key, Add, Value{}, v})
+		case !before.Equal(v):
+			changes = append(changes, Change{key, Update, before, v})
 		}
 	}
+	sortByKey(changes)
 	if !prune {
 		return changes
 	}
-	for _, key := range slices.Sorted(maps.Keys(have)) {
+	writes := len(changes)
+	for key := range have {
 		if _, wanted := want[key]; !wanted {
 			changes = append(changes, Change{key, Delete, have[key], Value{}})
 		}
 	}
+	sortByKey(changes[writes:])
 	return changes
+}
+
+func sortByKey(changes []Change) {
+	slices.SortFunc(changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
 }
 
 // FillContentTypes returns t with the content types from have for the keys that have none. Use it
 // before Compare if t comes from a directory or a .env file, because those cannot express content
 // types.
 func (t Tree) FillContentTypes(have Tree) Tree {
-	filled := Tree{}
+	filled := make(Tree, len(t))
 	for key, v := range t {
 		if v.ContentType == "" {
 			v.ContentType = have[key].ContentType

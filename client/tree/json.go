@@ -12,7 +12,13 @@ import (
 func (p *parser) parseJSON(text []byte) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	line := func() int { return 1 + bytes.Count(text[:min(int(d.InputOffset()), len(text))], []byte("\n")) }
+	current, counted := 1, 0 // counting from the start for each key would take quadratic time
+	line := func() int {
+		if offset := min(int(d.InputOffset()), len(text)); offset > counted {
+			current, counted = current+bytes.Count(text[counted:offset], []byte("\n")), offset
+		}
+		return current
+	}
 	first, err := d.Token()
 	switch {
 	case errors.Is(err, io.EOF):

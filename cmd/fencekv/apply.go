@@ -90,10 +90,12 @@ func (a *app) apply(cmd *cobra.Command, args []string, f *treeFlags) error {
 	return asRefusal(a.withToken(cmd.Context(), c, prefix, f.wait, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
-		if !asks {
+		if !asks && !p.have.isCurrent(ctx, c.Client) {
 			if p, err = want.plan(ctx, c.Client, prefix, f.prune); err != nil {
 				return err
 			}
+		}
+		if !asks {
 			if err := cmp.Or(p.show(a, f.revisions), checkPlanSize(path, p.have, p.changes)); err != nil || len(p.changes) == 0 {
 				return err
 			}

@@ -3,9 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -31,13 +34,36 @@ func readTree(ctx context.Context, c *client.Client, prefix string) (*keyTree, e
 	if err != nil {
 		return nil, asRefusal(err)
 	}
-	t := &keyTree{prefix, tree.Tree{}, map[string]uint64{}, now.Revision}
+	t := &keyTree{prefix, make(tree.Tree, len(now.Keys)), make(map[string]uint64, len(now.Keys)), now.Revision}
 	for key, k := range now.Keys {
 		key = strings.TrimPrefix(key, prefix)
 		t.values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: versionName(k.Version)}
 		t.revisions[key] = k.Revision
 	}
 	return t, nil
+}
+
+// isCurrent reports whether it is certain that no key under the prefix has changed since t was read.
+// It asks with a watch, which begins with a bookmark if there are no changes. That is much cheaper
+// than reading many pages again. For one page it is not, so isCurrent doesn't ask.
+func (t *keyTree) isCurrent(ctx context.Context, c *client.Client) bool {
+	if len(t.values) <= wire.MaxPage {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the node may have no room for a watch
+	defer cancel()
+	var first wire.WatchEvent
+	answer, err := c.Do(ctx, client.Call{
+		Method: http.MethodGet, Path: wire.RouteWatch,
+		Query:  url.Values{"prefix": {t.prefix}, "after": {wire.FormatNumber(t.revision)}},
+		Header: http.Header{"Accept": {wire.TypeLines}},
+		Sink:   func(events io.Reader) error { return json.NewDecoder(events).Decode(&first) },
+	})
+	if err != nil {
+		return false
+	}
+	now, err := wire.ParseNumber(answer.Header.Get(wire.HeaderRevision))
+	return err == nil && first.Type == wire.WatchBookmark && first.Revision >= now
 }
 
 // parsePrefix checks that prefix is valid and ends in a slash.
