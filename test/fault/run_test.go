@@ -21,6 +21,7 @@ const (
 	retention  = 2 * time.Minute // of requests in long runs; longer than any history
 
 	endedByItself = "node that ended by itself"
+	compactAnswer = "compact answer"
 )
 
 // run is one run of workers and faults on a cluster.
@@ -31,7 +32,8 @@ type run struct {
 	cluster *harness.Cluster
 	faults  []fault
 	disks   map[*harness.Node]*harness.Disk // nil without root
-	store   store
+	http    overHTTP
+	links   overLinks
 	begun   time.Time
 	ended   atomic.Bool
 
@@ -101,6 +103,8 @@ func needed() map[string]int {
 		"put": 50, "delete": 20, "txn": 20, "get": 50, "acquire": 20, "renew": 5, "release": 10, "touch": 3, "seal": 3, "look up": 1,
 		"unknown": 3, "replayed": 1, "sealed": 1, "stale_owner": 3, "token_required": 3, "revision_mismatch": 3,
 		"list": 10, "list locks": 3, "revoke": 1, "require": 1, "paused worker": 1, "killed worker": 1,
+		"applied over HTTP": 100, "refused over HTTP": 10, "unknown over HTTP": 1,
+		"applied over a link": 100, "refused over a link": 10, "unknown over a link": 1, compactAnswer: 50,
 	}
 }
 
@@ -158,14 +162,15 @@ func newRun(t *testing.T, c *harness.Cluster, name string) *run {
 		*seed = rand.Uint64()
 	}
 	t.Logf("to choose the same faults again: -args -seed %d -duration %s", *seed, *duration)
-	var clients overHTTP
-	for _, n := range c.Nodes {
-		clients = append(clients, n.Proxy.Client)
-	}
-	return &run{
-		t: t, name: name, teams: 6, cluster: c, store: clients, begun: time.Now(), counts: map[string]int{},
+	r := &run{
+		t: t, name: name, teams: 6, cluster: c, begun: time.Now(), counts: map[string]int{},
 		random: rand.New(rand.NewPCG(*seed, 0)),
 	}
+	for _, n := range c.Nodes {
+		r.http = append(r.http, n.Proxy.Client)
+		r.links = append(r.links, &nodeLink{run: r, address: n.Proxy.Client})
+	}
+	return r
 }
 
 // do lets teams work while the cluster fails, and checks all histories.

@@ -21,6 +21,8 @@ import (
 type store interface {
 	// do sends a call once, to one of the nodes, and returns its answer.
 	do(ctx context.Context, node int, c *call) answer
+	// name says which kind of connection it uses.
+	name() string
 }
 
 // operation is what a call asks for.
@@ -106,6 +108,8 @@ const (
 
 // overHTTP is a store that is reached over HTTP. Each node has one client.
 type overHTTP []harness.Client
+
+func (overHTTP) name() string { return "HTTP" }
 
 func (s overHTTP) do(ctx context.Context, node int, c *call) answer {
 	method, path, header, body := request(c)

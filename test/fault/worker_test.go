@@ -153,7 +153,7 @@ func (w *worker) stop(d time.Duration) {
 	<-time.After(d)
 }
 
-// die ends the worker in the middle of a write, as SIGKILL would: its connection closes, and it neither
+// die ends the worker in the middle of a write, as SIGKILL would: the call is cut off, and it neither
 // resends the write nor releases its lock. A worker that remembers nothing takes its place.
 func (w *worker) die() {
 	w.run.count("killed worker")
@@ -297,9 +297,14 @@ func (w *worker) send(c call) answer {
 	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(w.diesIn, callLimit+time.Duration(c.WaitMs)*time.Millisecond))
 	defer cancel()
 	e := &event{Client: w.client, Begin: w.run.now(), Call: c}
-	e.Answer = w.run.store.do(ctx, w.node, &c)
+	var over store = w.run.http
+	if w.client%2 == 1 && c.fitsLink() { // so each history has both kinds of connection
+		over = w.run.links
+	}
+	e.Answer = over.do(ctx, w.node, &c)
 	e.End = w.run.now()
 	w.run.countCall(e)
+	w.run.count(string(e.Answer.Fate) + " over " + over.name())
 	if e.Answer.Fate == unsent || e.Answer.Fate == unknown {
 		w.node++
 		w.pause = min(max(2*w.pause, 10*time.Millisecond), time.Second/2)

@@ -5,6 +5,7 @@ package system
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,61 +14,64 @@ import (
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-// TestClientOverFaults runs a worker with the Go client while leaders are killed and stopped. The
-// worker must keep its lock, and each of its writes must take effect exactly once.
+// TestClientOverFaults runs a worker on each kind of connection while leaders are killed and stopped.
+// Each must keep its lock, and each of its writes must take effect exactly once.
 func TestClientOverFaults(t *testing.T) {
 	c := harness.Start(t, 3, "--raft-rtt", "4ms")
-	cfg := client.Config{Timeout: 15 * time.Second}
-	for _, n := range c.Nodes {
-		cfg.Endpoints = append(cfg.Endpoints, n.URL)
+	var workers []*clientWork
+	var working sync.WaitGroup
+	for i, worker := range dialBoth(t, c, client.Config{Endpoints: endpoints(c), Timeout: 15 * time.Second}) {
+		prefix := []string{"http/", "link/"}[i]
+		lease, err := worker.Lock(t.Context(), prefix, client.LockOptions{TTL: 30 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := &clientWork{client: worker, lease: lease, key: prefix + "n"}
+		workers = append(workers, w)
+		working.Go(func() { w.run(t) })
 	}
-	worker, err := client.New(cfg)
-	if err != nil {
-		t.Fatal(err)
+	progress := func() {
+		for _, w := range workers {
+			w.progress(t)
+		}
 	}
-	defer worker.Close()
-	lease, err := worker.Lock(t.Context(), "app/", client.LockOptions{TTL: 30 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &clientWork{client: worker, lease: lease}
-	working := make(chan struct{})
-	go func() {
-		defer close(working)
-		w.run(t)
-	}()
 	for range 2 {
-		w.progress(t)
+		progress()
 		old := c.Leader()
 		old.Kill()
-		w.progress(t)
+		progress()
 		old.Start()
 		c.AwaitReady()
 		old = c.Leader()
 		old.Pause()
-		w.progress(t)
+		progress()
 		old.Resume()
 		c.AwaitReady()
 	}
-	w.stop.Store(true)
-	<-working
-	if lease.Context().Err() != nil {
-		t.Errorf("the lease: %v", context.Cause(lease.Context()))
+	for _, w := range workers {
+		w.stop.Store(true)
 	}
-	e, err := worker.Get(t.Context(), "app/n")
-	if err != nil || e.Version != w.done.Load() || string(e.Value) != fmt.Sprint(e.Version) {
-		t.Fatalf("after %d writes: %+v, %v", w.done.Load(), e, err)
+	working.Wait()
+	for _, w := range workers {
+		if w.lease.Context().Err() != nil {
+			t.Errorf("the lease for %s: %v", w.key, context.Cause(w.lease.Context()))
+		}
+		e, err := w.client.Get(t.Context(), w.key)
+		if err != nil || e.Version != w.done.Load() || string(e.Value) != fmt.Sprint(e.Version) {
+			t.Fatalf("%s after %d writes: %+v, %v", w.key, w.done.Load(), e, err)
+		}
+		if err := w.lease.Release(t.Context()); err != nil {
+			t.Errorf("release for %s: %v", w.key, err)
+		}
+		t.Logf("%s: %d writes, %d of them answered by a resend", w.key, e.Version, w.replays)
 	}
-	if err := lease.Release(t.Context()); err != nil {
-		t.Errorf("release: %v", err)
-	}
-	t.Logf("%d writes, %d of them answered by a resend", e.Version, w.replays)
 }
 
 // clientWork writes one key under a lease, one write after the other.
 type clientWork struct {
 	client  *client.Client
 	lease   *client.Lease
+	key     string
 	done    atomic.Uint64
 	replays int
 	stop    atomic.Bool
@@ -76,9 +80,9 @@ type clientWork struct {
 // run writes until stop. It still waits for the answer to its last write.
 func (w *clientWork) run(t *testing.T) {
 	for i := uint64(1); !w.stop.Load(); i++ {
-		written, err := w.client.Put(w.lease.Context(), "app/n", fmt.Append(nil, i), w.lease.Fence())
+		written, err := w.client.Put(w.lease.Context(), w.key, fmt.Append(nil, i), w.lease.Fence())
 		if err != nil || written.Version != i {
-			t.Errorf("write %d: %+v, %v", i, written, err)
+			t.Errorf("write %d of %s: %+v, %v", i, w.key, written, err)
 			return
 		}
 		if written.Replayed {

@@ -104,8 +104,9 @@ func loseLeader(t *testing.T, leader *harness.Node, healthy []*harness.Node) tim
 	return took
 }
 
-// TestWaiterOutlivesSilentLeader lets the leader's host vanish while a worker waits for a lock. If
-// this fails, the worker notices too late, and a worker that came later gets the lock first.
+// TestWaiterOutlivesSilentLeader lets the leader's host vanish while two workers wait for a lock,
+// one over plain HTTP and one over a link. If this fails, they notice too late, and a worker that came
+// later gets the lock first.
 func TestWaiterOutlivesSilentLeader(t *testing.T) {
 	c := harness.StartApart(t, 3)
 	leader := settled(t, c)
@@ -128,19 +129,26 @@ func TestWaiterOutlivesSilentLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	early, late := make(chan uint64, 1), make(chan uint64, 1)
-	go func() {
-		defer close(early)
+	early, linked, late := make(chan uint64, 1), make(chan uint64, 1), make(chan uint64, 1)
+	wait := func(store *client.Client, token chan<- uint64) {
+		defer close(token)
 		lease, err := store.Lock(t.Context(), "k", client.LockOptions{Wait: 10 * time.Minute})
 		if err != nil {
 			t.Error(err)
 			return
 		}
-		early <- lease.Token()
+		token <- lease.Token()
 		_ = lease.Release(t.Context())
-	}()
+	}
+	go wait(store, early)
 	<-tries
 	waiters(leader, 1)
+	go wait(dialWith(t, client.Config{Endpoints: endpoints}), linked)
+	waiters(leader, 2)
+	links := func(nodes ...*harness.Node) float64 { return metricSums(t, nodes...)["links"] }
+	if links(leader) != 1 {
+		t.Fatal("the second worker has no link to the leader")
+	}
 
 	c.Silence(leader)
 	leader.Proxy.Vanish(t)
@@ -154,14 +162,15 @@ func TestWaiterOutlivesSilentLeader(t *testing.T) {
 		}
 		late <- harness.Decode[wire.Granted](t, a).Token
 	}()
-	waiters(next, 2)
-	<-tries // it has noticed
-	waiters(next, 2)
+	waiters(next, 3)
+	<-tries // the first worker has noticed
+	harness.Await(t, "the second worker to notice", func() bool { return links(c.Others(leader)...) > 0 })
+	waiters(next, 3)
 	if a, err := next.Try("POST", wire.RouteRelease+"k", nil, wire.Release{LeaseID: held.LeaseID}); err != nil || a.Outcome() != wire.Applied {
 		t.Fatalf("release: %s, %v", a, err)
 	}
-	if first, second := <-early, <-late; first > second {
-		t.Errorf("the worker that waited first got token %d, after the later one with token %d", first, second)
+	if first, second, third := <-early, <-linked, <-late; first > second || second > third {
+		t.Errorf("in the order in which they came, the workers got the tokens %d, %d and %d", first, second, third)
 	}
 }
 
@@ -219,24 +228,25 @@ func TestLeaderOutOfReach(t *testing.T) {
 	c := harness.StartApart(t, 3)
 	leader := settled(t, c)
 	leader.Proxy.Hold(harness.Requests)
-	store, err := client.New(client.Config{Endpoints: []string{c.Others(leader)[0].URL}})
-	if err != nil {
-		t.Fatal(err)
+	var writing sync.WaitGroup
+	for i, store := range dialBoth(t, c, client.Config{Endpoints: []string{c.Others(leader)[0].URL}}) {
+		writing.Go(func() {
+			slow := 0
+			for range 6 {
+				began := time.Now()
+				if _, err := store.Put(t.Context(), "k", nil); err != nil {
+					t.Errorf("client %d: %v", i, err)
+				}
+				if time.Since(began) > 2*time.Second {
+					slow++
+				}
+			}
+			if slow > 1 {
+				t.Errorf("client %d: %d of 6 writes were slow", i, slow)
+			}
+		})
 	}
-	defer store.Close()
-	slow := 0
-	for range 6 {
-		began := time.Now()
-		if _, err := store.Put(t.Context(), "k", nil); err != nil {
-			t.Fatal(err)
-		}
-		if time.Since(began) > 2*time.Second {
-			slow++
-		}
-	}
-	if slow > 1 {
-		t.Errorf("%d of 6 writes were slow", slow)
-	}
+	writing.Wait()
 	// Nodes forward requests over another port, which they can reach.
 	began := time.Now()
 	a := c.Others(leader)[0].Acquire(t, "lock", nil, wire.Acquire{Holder: "worker", TTLMs: 10_000, WaitMs: 60_000})

@@ -20,7 +20,11 @@ import (
 // In the end it must have exactly the contents of the store.
 func TestWatchOverFaults(t *testing.T) {
 	c := harness.Start(t, 3, "--raft-rtt", "4ms")
-	open := func() *client.Client { return dial(t, endpoints(c)...) }
+	both, opened := dialBoth(t, c, client.Config{Endpoints: endpoints(c), Timeout: harness.Patience}), 0
+	open := func() *client.Client { // readers and writers use the two kinds of connection in turn
+		opened++
+		return both[opened%2]
+	}
 	reading, stopReading := context.WithCancel(t.Context())
 	defer stopReading()
 	var readers, writers sync.WaitGroup
