@@ -138,7 +138,7 @@ func rest(t *testing.T, c *harness.Cluster) {
 	}
 	for _, n := range c.Nodes {
 		n.Proxy.Reset() // closes the connections of workers
-		n.Close()
+		n.CloseIdle()
 	}
 	for _, n := range c.Nodes {
 		harness.Await(t, n.Name+" to be idle", func() bool {

@@ -191,7 +191,7 @@ func (c *Cluster) end() {
 		if n.Peers != nil {
 			n.Peers.Close()
 		}
-		n.Close()
+		n.CloseIdle()
 		if c.t.Failed() {
 			c.t.Logf("end of the log of %s:\n%s", n.Name, n.LogEnd())
 		}

@@ -53,7 +53,7 @@ func (c *Cluster) Drop(n *Node) {
 		n.Crash()
 	}
 	n.Proxy.Close()
-	n.Close()
+	n.CloseIdle()
 }
 
 // place gives a node new addresses. Other nodes reach it at host.
@@ -65,7 +65,7 @@ func (n *Node) place(host string) {
 	}
 	if n.Proxy != nil {
 		n.Proxy.Close()
-		n.Close()
+		n.CloseIdle()
 	}
 	n.SetFlag("--http", addresses[0])
 	n.SetFlag("--raft", atHost(host, addresses[1]))

@@ -153,7 +153,7 @@ func (p *Proxy) Close() {
 	p.mu.Unlock()
 	p.listener.Close()
 	p.Reset()
-	p.Close()
+	p.CloseIdle()
 }
 
 // drop resets a link. Callers hold p.mu.
