@@ -55,7 +55,7 @@ func TestWatchOverFaults(t *testing.T) {
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for fault := range 6 {
-		followed[0].await(uint64(30 * (fault + 1)))
+		followed[0].await(c.Leader().Status(t).Revision + 30)
 		n := c.Leader()
 		if fault%3 == 2 {
 			n = c.Nodes[rng.IntN(3)]
