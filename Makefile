@@ -128,19 +128,19 @@ bench-build: build bin/etcd
 bench-peers: bench-build ## fencekv against etcd, three processes each; writes docs/performance.md
 	cd test/bench && ../../bin/fencekv-bench peers -docs ../../docs $(BENCHFLAGS)
 
-bench-protection: bench-build ## what access control and TLS cost; writes docs/performance.md
+bench-protection: bench-build ## what access control and TLS cost; writes docs/performance-details.md
 	cd test/bench && ../../bin/fencekv-bench protection -docs ../../docs $(BENCHFLAGS)
 
-bench-overload: bench-build ## a minute of three times what the cluster can do; writes docs/performance.md
+bench-overload: bench-build ## a minute of three times what the cluster can do; writes docs/performance-details.md
 	cd test/bench && ../../bin/fencekv-bench overload -docs ../../docs -duration 60s
 
 bench-leases: bench-build ## writes beside 100,000 live leases; writes docs/performance.md
 	cd test/bench && ../../bin/fencekv-bench leases -docs ../../docs -duration 15s $(BENCHFLAGS)
 
-bench-growth: bench-build ## the cost of a write and a read as the store grows; writes docs/performance.md
+bench-growth: bench-build ## the cost of a write and a read as the store grows; writes docs/performance-details.md
 	cd test/bench && ../../bin/fencekv-bench growth -docs ../../docs
 
-bench-endurance: bench-build ## an hour at the full rate; writes docs/performance.md
+bench-endurance: bench-build ## an hour at the full rate; writes docs/performance-details.md
 	cd test/bench && ../../bin/fencekv-bench endurance -docs ../../docs -duration $(or $(DURATION),60m)
 
 bench-restart: bench-build ## memory with a million keys, and the restart after kill -9; writes docs/performance.md

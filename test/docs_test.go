@@ -88,9 +88,6 @@ func TestLinks(t *testing.T) {
 func TestWidth(t *testing.T) {
 	const width = 100
 	for page, text := range pages(t) {
-		if page == "docs/performance.md" {
-			continue // written by the benchmarks
-		}
 		example := false
 		for i, line := range strings.Split(text, "\n") {
 			if strings.HasPrefix(strings.TrimSpace(line), "```") {

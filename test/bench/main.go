@@ -9,7 +9,7 @@
 //	bench leases      what 100,000 live leases cost the writes
 //	bench restart     the memory of a large store, and its restart after kill -9
 //
-// Each writes its part of docs/performance.md and its plots next to it.
+// Each writes its part of docs/performance.md or docs/performance-details.md, and its plots.
 package main
 
 import (

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -71,9 +72,12 @@ func machine() string {
 		time.Now().UTC().Format(time.DateOnly), runtime.NumCPU(), model, memory, kernel, runtime.Version())
 }
 
-// splice puts text between the marks of a part of performance.md.
+// splice puts text between the marks of a part of the docs.
 func splice(docs, part string, text []byte) error {
 	path := filepath.Join(docs, "performance.md")
+	if slices.Contains([]string{"protection", "overload", "growth", "endurance"}, part) {
+		path = filepath.Join(docs, "performance-details.md")
+	}
 	page, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -84,5 +88,19 @@ func splice(docs, part string, text []byte) error {
 		return fmt.Errorf("%s has no marks of %q", path, part)
 	}
 	i += len(begin)
-	return os.WriteFile(path, slices.Concat(page[:i], text, page[j:]), 0o644)
+	return os.WriteFile(path, slices.Concat(page[:i], wrap(text), page[j:]), 0o644)
+}
+
+// firstLine matches as many words as fit into a line of the docs.
+var firstLine = regexp.MustCompile(`(.{1,100})[ \n]`)
+
+// wrap breaks long lines, except in tables.
+func wrap(text []byte) (wrapped []byte) {
+	for line := range bytes.Lines(text) {
+		if line[0] != '|' {
+			line = firstLine.ReplaceAll(line, []byte("$1\n"))
+		}
+		wrapped = append(wrapped, line...)
+	}
+	return wrapped
 }
