@@ -128,6 +128,7 @@ func (p *proposer) run() {
 		lead := p.members.lead.Load()
 		renewed := p.applyRenewals(lead, &renewals)
 		futures = futures[:0]
+		began, writers := time.Now(), 0
 		for _, waiting := range group {
 			futures = append(futures, p.apply(lead, waiting))
 		}
@@ -136,11 +137,16 @@ func (p *proposer) run() {
 		}
 		for i, waiting := range group {
 			if futures[i] != nil {
-				waiting.finish(lead.awaitAnswer(futures[i]))
+				a := lead.awaitAnswer(futures[i])
+				if writers == 0 { // before the first of them can come back
+					writers = len(group) + len(p.queue.waiting)
+				}
+				waiting.finish(a)
 			}
 		}
 		clear(group)
 		clear(futures)
+		p.queue.gatherer.await(p.queue.waiting, writers, time.Since(began))
 	}
 }
 
@@ -154,7 +160,8 @@ func (p *proposer) apply(lead *leadership, waiting *proposal) raft.ApplyFuture {
 		return nil
 	}
 	fsm.Restamp(waiting.entry, lead.stamp(p.wall()))
-	return p.members.raft.Load().Apply(waiting.entry, enqueueLimit)
+	// A limit would cost a timer. Raft has space for a whole group, and the caller has its deadline.
+	return p.members.raft.Load().Apply(waiting.entry, 0)
 }
 
 // proposal is a command on its way into the log.

@@ -19,11 +19,14 @@ type proposalQueue struct {
 	waiting  chan *proposal
 	bytes    atomic.Int64 // of those that wait
 	maxBytes int64
+	gatherer gatherer
 	renewals chan *proposal // they are small, so only their number counts
 }
 
 func newProposalQueue(most int, maxBytes int64) *proposalQueue {
-	return &proposalQueue{waiting: make(chan *proposal, most), maxBytes: maxBytes, renewals: make(chan *proposal, maxPendingRenewals)}
+	q := &proposalQueue{waiting: make(chan *proposal, most), maxBytes: maxBytes, renewals: make(chan *proposal, maxPendingRenewals)}
+	q.gatherer.complete = make(chan struct{}, 1)
+	return q
 }
 
 // add puts p into the queue, or refuses it. The last sixteenth is for releases, because a lock that
@@ -46,6 +49,7 @@ func (q *proposalQueue) add(p *proposal, kind fsm.Kind) error {
 	if q.bytes.Add(size) <= maxBytes && len(q.waiting) < most {
 		select {
 		case q.waiting <- p:
+			q.gatherer.noteLength(len(q.waiting))
 			return nil
 		default:
 		}

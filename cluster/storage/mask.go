@@ -5,6 +5,8 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -47,14 +49,31 @@ func (m maskedLog) StoreLog(log *raft.Log) error { return m.StoreLogs([]*raft.Lo
 
 // StoreLogs implements raft.LogStore. It masks copies, because Raft still uses the entries.
 func (m maskedLog) StoreLogs(logs []*raft.Log) error {
-	copies, masked := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
-	for i, log := range logs {
-		copies[i], masked[i] = *log, &copies[i]
-		copies[i].Data = make([]byte, len(log.Data))
-		m.xor(copies[i].Data, log.Data)
+	c := maskedCopies.Get().(*entryCopies)
+	size := 0
+	for _, log := range logs {
+		size += len(log.Data)
 	}
-	return m.WAL.StoreLogs(masked)
+	c.data, c.entries, c.pointers = slices.Grow(c.data[:0], size), slices.Grow(c.entries[:0], len(logs)), c.pointers[:0]
+	free := c.data[:size]
+	for i, log := range logs {
+		c.entries = append(c.entries, *log)
+		c.pointers = append(c.pointers, &c.entries[i])
+		c.entries[i].Data, free = free[:len(log.Data)], free[len(log.Data):]
+		m.xor(c.entries[i].Data, log.Data)
+	}
+	defer maskedCopies.Put(c)
+	return m.WAL.StoreLogs(c.pointers)
 }
+
+// entryCopies is the memory for one call of StoreLogs. raft-wal keeps none of it.
+type entryCopies struct {
+	data     []byte
+	entries  []raft.Log
+	pointers []*raft.Log
+}
+
+var maskedCopies = sync.Pool{New: func() any { return new(entryCopies) }}
 
 // xor adds the mask, or removes it.
 func (m maskedLog) xor(to, from []byte) {
