@@ -114,6 +114,7 @@ func (p *proposer) run() {
 	var renewals renewalGroup
 	for {
 		group = group[:0]
+		p.store.unasked.Store(true)
 		select {
 		case <-p.life.ctx.Done():
 			p.queue.refuseAll()
@@ -123,6 +124,7 @@ func (p *proposer) run() {
 		case first := <-p.queue.renewals:
 			renewals.add(first)
 		}
+		p.store.unasked.Store(false)
 		renewals.fill(p.queue.renewals)
 		group = p.queue.fillGroup(group, maxGroup-min(1, len(renewals.claimed)))
 		lead := p.members.lead.Load()

@@ -31,7 +31,8 @@ type store struct {
 	earlier chan struct{} // holds a value if the next deadline may be earlier than before
 	fail    func(error)   // ends the node
 	backlog backlog
-	broken  bool // an entry could not be applied; owned by the goroutine in which Raft applies entries
+	unasked atomic.Bool // the proposer waits for no decision, as on a follower
+	broken  bool        // an entry could not be applied; owned by the goroutine in which Raft applies entries
 
 	// Who waits for a future state. Guarded by mu, except for the counter: while it is 0,
 	// applying entries need not lock mu.
@@ -76,7 +77,10 @@ func (s *store) Apply(entry *raft.Log) any { return s.ApplyBatch([]*raft.Log{ent
 // an entry, the node stops: without the entry, this replica would differ from the others.
 func (s *store) ApplyBatch(entries []*raft.Log) []any {
 	answers := make([]any, len(entries))
-	decisions := make([]fsm.Decision, len(entries))
+	var decisions []fsm.Decision
+	if !s.unasked.Load() { // they are large
+		decisions = make([]fsm.Decision, len(entries))
+	}
 	var events batchEvents
 	var ended []fsm.Wait
 	s.applying.Lock()
@@ -90,11 +94,13 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 				err = s.attach(command)
 			}
 			if err == nil {
-				decisions[i] = s.batch.Apply(fsm.Position{Index: entry.Index, Term: entry.Term}, command)
-				answers[i] = &decisions[i]
-				events.add(&decisions[i], s.batch.Changes())
+				decision := s.batch.Apply(fsm.Position{Index: entry.Index, Term: entry.Term}, command)
+				if decisions != nil {
+					decisions[i], answers[i] = decision, &decisions[i]
+				}
+				events.add(&decision, s.batch.Changes())
 				ended = append(ended, s.batch.EndedWaits()...)
-				if decisions[i].Code != fsm.Differs {
+				if decision.Code != fsm.Differs {
 					continue
 				}
 				last := s.batch.Head().Audit

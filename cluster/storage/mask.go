@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 
@@ -18,7 +20,15 @@ import (
 // looks like a batch of the log would count as damage, and the node would not start. See findWALBatch.
 type maskedLog struct {
 	*wal.WAL
-	mask []byte
+	mask    []byte
+	scratch *scratch
+}
+
+func newMaskedLog(log *wal.WAL, mask []byte) maskedLog {
+	m := maskedLog{log, mask, &scratch{}}
+	// wal.Open accepts a codec only for a new format, but this one writes raft-wal's own.
+	wal.WithCodec(m.scratch)(log)
+	return m
 }
 
 // loadMask returns the mask of a data directory. It makes one at the first start.
@@ -49,35 +59,54 @@ func (m maskedLog) StoreLog(log *raft.Log) error { return m.StoreLogs([]*raft.Lo
 
 // StoreLogs implements raft.LogStore. It masks copies, because Raft still uses the entries.
 func (m maskedLog) StoreLogs(logs []*raft.Log) error {
-	c := maskedCopies.Get().(*entryCopies)
-	size := 0
-	for _, log := range logs {
-		size += len(log.Data)
-	}
-	c.data, c.entries, c.pointers = slices.Grow(c.data[:0], size), slices.Grow(c.entries[:0], len(logs)), c.pointers[:0]
-	free := c.data[:size]
+	s := m.scratch
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.used = 0
+	s.entries, s.pointers = slices.Grow(s.entries[:0], len(logs)), s.pointers[:0]
 	for i, log := range logs {
-		c.entries = append(c.entries, *log)
-		c.pointers = append(c.pointers, &c.entries[i])
-		c.entries[i].Data, free = free[:len(log.Data)], free[len(log.Data):]
-		m.xor(c.entries[i].Data, log.Data)
+		s.entries = append(s.entries, *log)
+		s.pointers = append(s.pointers, &s.entries[i])
+		s.entries[i].Data = s.reserve(len(log.Data))
+		m.xor(s.entries[i].Data, log.Data)
 	}
-	defer maskedCopies.Put(c)
-	return m.WAL.StoreLogs(c.pointers)
+	defer clear(s.entries)
+	return m.WAL.StoreLogs(s.pointers)
 }
-
-// entryCopies is the memory for one call of StoreLogs. raft-wal keeps none of it.
-type entryCopies struct {
-	data     []byte
-	entries  []raft.Log
-	pointers []*raft.Log
-}
-
-var maskedCopies = sync.Pool{New: func() any { return new(entryCopies) }}
 
 // xor adds the mask, or removes it.
 func (m maskedLog) xor(to, from []byte) {
 	for at := 0; at < len(from); at += len(m.mask) {
 		subtle.XORBytes(to[at:], from[at:], m.mask)
 	}
+}
+
+// scratch is the memory that each call of StoreLogs uses again. raft-wal keeps none of it. Without
+// it, the copies of entries are a quarter of a node's garbage.
+type scratch struct {
+	wal.BinaryCodec
+
+	// Guarded by mu, which StoreLogs holds.
+	mu       sync.Mutex
+	entries  []raft.Log
+	pointers []*raft.Log
+	used     int // of data
+	data     [512 << 10]byte
+}
+
+func (s *scratch) reserve(size int) []byte {
+	if size > len(s.data)-s.used {
+		return make([]byte, size)
+	}
+	s.used += size
+	return s.data[s.used-size : s.used : s.used]
+}
+
+// Encode implements wal.Codec. raft-wal passes an empty buffer for each entry, which would grow in steps.
+func (s *scratch) Encode(log *raft.Log, w io.Writer) error {
+	const otherFields = 64 // bytes
+	if buffer, ok := w.(*bytes.Buffer); ok && buffer.Len() == 0 {
+		*buffer = *bytes.NewBuffer(s.reserve(len(log.Data) + otherFields)[:0])
+	}
+	return s.BinaryCodec.Encode(log, w)
 }

@@ -174,7 +174,8 @@ func (s *Stores) open(cfg Config) error {
 		return fmt.Errorf("open log store: %w", err)
 	}
 	s.close = append(s.close, wal.Close)
-	log := &checkedLog{inner: maskedLog{wal, mask}, name: cfg.raftPath("wal"), fault: fault}
+	masked := newMaskedLog(wal, mask)
+	log := &checkedLog{inner: masked, name: cfg.raftPath("wal"), fault: fault}
 	snapshots, err := openSnapshots(cfg.raftPath(), cfg.Retain, cfg.Logger.Named("snapshots"))
 	if err != nil {
 		return fmt.Errorf("open snapshot store: %w", err)
@@ -183,7 +184,7 @@ func (s *Stores) open(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	scan := &segmentScan{maskedLog: maskedLog{wal, mask}, dir: log.name, segments: list.Segments}
+	scan := &segmentScan{maskedLog: masked, dir: log.name, segments: list.Segments}
 	s.recent = &recentLog{}
 	if err := checkLogReaches(&checkedLog{inner: scan, name: log.name, fault: fault}, stable, snapshots, &s.recent.replay); err != nil {
 		return err
