@@ -25,7 +25,7 @@ func imports() map[string][]string {
 		"httpapi/wire":      {},
 		"cluster":           {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/durable", "internal/randomid"},
 		"cluster/storage":   {"internal/durable"},
-		"cluster/transport": {"internal/certs"},
+		"cluster/transport": {"internal/certs", "internal/socket"},
 		"schema":            {"fsm"},
 		"snapshot":          {"fsm"},
 		"fsm":               {},
@@ -42,7 +42,8 @@ func imports() map[string][]string {
 		"internal/local":     {},
 		"internal/randomid":  {},
 		"internal/rawclient": {"httpapi/wire"},
-		"internal/server":    {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable"},
+		"internal/server":    {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket"},
+		"internal/socket":    {},
 		"test":               {"fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/authority", "internal/durable", "internal/local", "internal/rawclient"},
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/socket"
 )
 
 // Config says where a Port listens.
@@ -257,7 +258,7 @@ func (p *Port) deliver(conn net.Conn, to chan<- net.Conn, ended <-chan struct{})
 // acceptHandshake does the acceptor's part of the handshake. The first byte and the rest have time
 // limits. The error says why the dialer may not speak to this node.
 func (p *Port) acceptHandshake(conn net.Conn) (*memberConn, error) {
-	begun, err := readFirstByte(conn)
+	begun, err := readFirstByte(socket.Direct(conn))
 	if err != nil {
 		return nil, err
 	}
@@ -340,7 +341,7 @@ func (p *Port) dialHandshake(conn net.Conn, protocol string, want raft.ServerID)
 		}
 		return err
 	}
-	secure := tls.Client(conn, cfg)
+	secure := tls.Client(socket.Direct(conn), cfg)
 	if err := secure.Handshake(); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi"
+	"github.com/fencekv/fencekv/internal/socket"
 )
 
 // boundedListener closes new connections at once while too many are open. A process without
@@ -70,7 +71,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
 		from := httpapi.NetworkOf(remote.Addr().Unmap())
 		if c := l.enter(from); c != nil {
-			return &countedConn{Conn: conn, begin: sync.OnceValue(c.awaitTurn), leave: sync.OnceFunc(func() { l.leave(from) })}, nil
+			return &countedConn{Conn: socket.Direct(conn), begin: sync.OnceValue(c.awaitTurn), leave: sync.OnceFunc(func() { l.leave(from) })}, nil
 		}
 		_ = conn.Close()
 	}
