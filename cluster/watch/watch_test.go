@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -145,11 +146,13 @@ func TestEveryChangeOnce(t *testing.T) {
 	const steps, readers = 3_000, 24
 	s := newTestStore(t, 64)
 	var writer, reading sync.WaitGroup
+	var served atomic.Int64 // readers that have received a change
 	done := make(chan struct{})
 	writer.Go(func() {
 		defer close(done)
 		rng := rand.New(rand.NewPCG(1, 1))
-		for range steps {
+		// On a busy machine, the writer can finish its steps before a reader has run.
+		for step := 0; step < steps || step < 20*steps && served.Load() < readers; step++ {
 			s.apply(randomOps(rng)...)
 		}
 	})
@@ -165,6 +168,9 @@ func TestEveryChangeOnce(t *testing.T) {
 				default:
 				}
 				n, complete := s.readSome(rng, []string{"", "app/", "app/1", "app/2/1"}[r%4])
+				if received[r] == 0 && n > 0 {
+					served.Add(1)
+				}
 				received[r] += n
 				if !complete {
 					compacted[r]++
