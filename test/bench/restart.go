@@ -40,7 +40,7 @@ func restart(ctx context.Context, o *options) error {
 	fmt.Fprintf(os.Stderr, "filled at %.0f writes a second, %s for each key\n", filled.PerSecond, perKey(full.resident))
 
 	var times []float64
-	most := 0
+	most, peak := 0, 0
 	for _, after := range killAfter {
 		loaded, err := killUnderLoad(ctx, s, after)
 		if err != nil {
@@ -51,6 +51,11 @@ func restart(ctx context.Context, o *options) error {
 			return err
 		}
 		took := time.Since(begin).Seconds()
+		started, err := usageOf(s.processes())
+		if err != nil {
+			return err
+		}
+		peak = max(peak, started.resident)
 		times, most = append(times, took), max(most, loaded.resident)
 		fmt.Fprintf(os.Stderr, "killed after %s with %s for each key, restarted in %.2f s\n", after, perKey(loaded.resident), took)
 	}
@@ -60,8 +65,9 @@ func restart(ctx context.Context, o *options) error {
 	t.head(fmt.Sprintf("%d keys of 256 bytes and their request records", o.keys), "")
 	t.row("writing each key once, fenced, 256 callers", fmt.Sprintf("%.0f a second", filled.PerSecond))
 	t.row("slowest of those writes", fmt.Sprintf("%.0f ms", filled.Max))
-	t.row("resident memory of a node for each key, after that", perKey(full.resident))
+	t.row("resident memory for each key after that, mean of the nodes", perKey(full.resident))
 	t.row("the same under further load, the most at any kill", perKey(most))
+	t.row("the same at the end of a restart, before the first collection", perKey(peak))
 	t.row(fmt.Sprintf("restart to the first acknowledged write, median of %d", len(times)), fmt.Sprintf("%.2f s", median(times)))
 	t.row("slowest of those restarts", fmt.Sprintf("%.2f s", slices.Max(times)))
 	os.Stdout.Write(t.Bytes())
