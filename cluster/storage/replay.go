@@ -53,6 +53,9 @@ func (s *segmentScan) GetLog(index uint64, log *raft.Log) error {
 // has none unless its checksums are right up to its index, which raft-wal is going to use later.
 func (s *segmentScan) load(info types.SegmentInfo) {
 	s.base, s.entries = info.BaseIndex, nil
+	if last, _ := s.LastIndex(); last-info.BaseIndex < uint64(info.SizeLimit)/(8<<10) {
+		return // the file has its full size from the beginning, so reading a few entries is cheaper
+	}
 	file, err := os.Open(filepath.Join(s.dir, segment.FileName(info)))
 	if err != nil {
 		return
