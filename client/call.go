@@ -85,7 +85,7 @@ func (op *Call) mutates() bool {
 // It returns the store's answer together with a refusal.
 func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	start := time.Now()
-	op.deadline = start.Add(c.cfg.Timeout + op.Wait) // a context would need a timer
+	op.deadline = earlier(start.Add(c.cfg.Timeout+op.Wait), op.deadline) // a context would need a timer
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
@@ -102,7 +102,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	if op.RetryDuringWait {
 		patience += op.Wait
 	}
-	until := start.Add(patience)
+	until := earlier(start.Add(patience), op.deadline)
 	var noLeader error // a node's report of this explains more than the silence of the others
 	for tries := 1; ; tries++ {
 		endpoint := op.Endpoint

@@ -80,6 +80,7 @@ type Client struct {
 	// silentSince holds the endpoints that did not answer, with the time of the last try.
 	silentSince map[string]time.Time
 	seen        seenRevision
+	asking      chan struct{} // closed when the call that asks for the revision ends; nil without one
 }
 
 // New returns a client for the cluster that cfg describes. It does not connect yet, so it also
@@ -261,6 +262,8 @@ type seenRevision struct {
 // request whose base is older than its request records, which it keeps for minutes.
 const maxBaseAge = 5 * time.Second
 
+func (s seenRevision) isFresh() bool { return s.known && time.Since(s.at) <= maxBaseAge }
+
 // learnRevision remembers revision if it is the newest so far.
 func (c *Client) learnRevision(revision uint64) {
 	c.mu.Lock()
@@ -274,13 +277,28 @@ func (c *Client) learnRevision(revision uint64) {
 // revision if the client has seen none lately.
 func (c *Client) newRequestBase(ctx context.Context, op *Call) (uint64, error) {
 	c.mu.Lock()
+	switch asking := c.asking; {
+	case c.seen.isFresh():
+	case asking == nil:
+		c.asking = make(chan struct{})
+		defer func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			close(c.asking)
+			c.asking = nil
+		}()
+	default: // a node refuses hundreds of these questions at once
+		c.mu.Unlock()
+		_ = await(ctx, asking, time.Now().Add(c.cfg.Timeout/3)) // without an answer, this call asks too
+		c.mu.Lock()
+	}
 	seen := c.seen
 	c.mu.Unlock()
-	if seen.known && time.Since(seen.at) <= maxBaseAge {
+	if seen.isFresh() {
 		return seen.revision, nil
 	}
 	status, _, err := doJSON[wire.Status](ctx, c, Call{
-		Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait,
+		Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait, deadline: op.deadline,
 	})
 	if err != nil {
 		return 0, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -99,5 +100,22 @@ func BenchmarkLink(b *testing.B) {
 				}
 			})
 		})
+	}
+}
+
+// If this fails, a program that begins with many writes at once is refused like a flood of
+// strangers. It needs the status before its first write, and everybody may ask for that.
+func TestManyFirstWrites(t *testing.T) {
+	s, _ := startWithClient(t)
+	c := must(fencekv.New(fencekv.Config{Endpoints: []string{s.URL}, Timeout: time.Minute}))
+	defer c.Close()
+	var all sync.WaitGroup
+	for range 200 {
+		all.Go(func() { must(c.Put(t.Context(), "k", nil)) })
+	}
+	all.Wait()
+	metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics}))
+	if !strings.Contains(string(metrics.Body), `_count{method="GET",route="/v1/status"} 1`+"\n") {
+		t.Error("the client did not ask for the status exactly once")
 	}
 }
