@@ -140,7 +140,10 @@ func newGuard(node string) *guard {
 		panic(err) // local made it
 	}
 	proxy := &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(to)
+			r.Out.Header.Del("Upgrade") // or it could not check each call
+		},
 		ModifyResponse: func(r *http.Response) error {
 			r.Header.Del(wire.HeaderLeader) // or clients would go past the proxy
 			return nil
