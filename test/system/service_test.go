@@ -99,7 +99,10 @@ func (f *fleet) addProxy(node string) {
 		f.t.Fatal(err)
 	}
 	forward := &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(to)
+			r.Out.Header.Del("Upgrade") // or it could not refuse each call
+		},
 		ModifyResponse: func(r *http.Response) error {
 			r.Header.Del(wire.HeaderLeader) // or clients would go past the proxy
 			return nil
