@@ -13,7 +13,7 @@ import (
 )
 
 // volatile matches the parts of the output that differ with each run.
-var volatile = regexp.MustCompile(`"(leaseId|requestId|at|node)":"[^"]*"|"(clockMs|remainingMs|index|seq)":\d+`)
+var volatile = regexp.MustCompile(`"(leaseId|requestId|at|node)":"[^"]*"|"(clockMs|remainingMs|index|seq|newest)":\d+`)
 
 // TestReadme runs the commands in the README. Each must print what the README shows.
 func TestReadme(t *testing.T) {
