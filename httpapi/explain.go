@@ -73,7 +73,7 @@ func refusalReason(d *fsm.Decision) string {
 		}
 		return fmt.Sprintf("%s holds the lock %q. The lease ends in %d ms, unless it is renewed", holderName(d.Holder), subject, d.RemainingMs)
 	case fsm.LockChanged:
-		return fmt.Sprintf("nothing was revoked, because the lock %q has changed hands. Its newest token is %d, not %d", subject, d.Issued, d.Token)
+		return fmt.Sprintf("nothing was revoked, because the lock %q has changed hands. The newest token is %d, not %d", subject, d.Issued, d.Token)
 	case fsm.NotHolder:
 		return fmt.Sprintf("the lease on %q has ended, or belongs to somebody else. The lock is held by %s", subject, holderName(d.Holder))
 	case fsm.LimitExceeded:
