@@ -238,6 +238,8 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 	case f.Kind == link.KindReject:
 		call.wake(&tryError{err: errRetired})
 		c.end(call, errRetired)
+	case f.Kind == link.KindResult && call.over: // too late; call.done has had its one value
+		c.end(call, io.EOF)
 	case f.Kind == link.KindResult && call.stream == nil:
 		if err := call.result.Parse(f.Payload, call.op); err != nil {
 			return err
