@@ -35,7 +35,7 @@ func TestOverLink(t *testing.T) {
 	runAgain(t,
 		TestWriteOutcomes, TestEveryCode, TestContextEndsCall, TestReadIsNeverUnknown, TestFailover, TestSilentLeaderAddress,
 		TestLeadersToTrust, TestOnlyEndpoints, TestCredentialNeedsTLS, TestRenewedCredential,
-		TestRequestBase, TestStreamedBodies, TestMisuse, TestRefusedButUnknown, TestNoLeaderIsReported,
+		TestRequestBase, TestWriteBeforeFirstElection, TestStreamedBodies, TestMisuse, TestRefusedButUnknown, TestNoLeaderIsReported,
 		TestFollowReportsDeadline, TestFollowReportsOutage, TestSlowCallerKeepsWatch, TestFollowSkipsToNewestKeys,
 		TestLeaseEndsInTime, TestLeaseEndsAfterSuspend, TestShortSuspendOnlyRenews, TestLostRenewalAnswer, TestRevokedLease,
 		TestLeaseAfterWait, TestLeaseEndsWithItsHolder, TestContextEndsBeforeHandOver, TestLockWaitsPastExpiredRequest,

@@ -89,6 +89,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
+	newID := op.WithRequestID && op.RequestID == ""
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err
 	}
@@ -115,6 +116,13 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		a, err := c.try(ctx, &op, endpoint)
 		if err == nil {
 			return a, nil
+		}
+		if expired, ok := errors.AsType[*RequestExpiredError](err); ok && newID && !mayHaveApplied && *op.RequestBase == 0 {
+			// The base came from a node that had applied nothing yet. No try has taken effect, so
+			// begin again as a new request.
+			base := max(expired.Horizon, expired.Revision)
+			op.RequestID, op.RequestBase, newID = NewRequestID(), &base, false
+			continue
 		}
 		retry, received := shouldRetry(err, nodes > 1)
 		if a != nil && a.Status/100 == 2 && !retry {

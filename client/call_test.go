@@ -364,6 +364,38 @@ func TestRequestBase(t *testing.T) {
 	})
 }
 
+// If this fails, a program that starts together with its cluster loses its first write, or a write
+// that the store has forgotten runs twice.
+func TestWriteBeforeFirstElection(t *testing.T) {
+	for name, test := range map[string]struct {
+		first    string
+		options  []client.WriteOption
+		succeeds bool
+	}{
+		"not applied": {first: "no_leader", succeeds: true},
+		"unknown":     {first: "cut"},
+		"own ID":      {first: "no_leader", options: []client.WriteOption{client.RequestID("mine"), client.RequestBase(0)}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &network{nodes: map[string]node{}}
+			n.set("n1", func(r *http.Request) (*http.Response, error) {
+				switch {
+				case r.Method == http.MethodGet:
+					return answer(http.StatusOK, wire.Status{}), nil
+				case len(n.mutationsTo(wire.RouteKV)) == 1:
+					return script(test.first)(r)
+				case r.Header.Get(wire.HeaderRequestBase) != "1000":
+					return problem(wire.CodeRequestExpired, wire.Facts{Horizon: 1000}), nil
+				}
+				return script("ok")(r)
+			})
+			if _, err := n.newClient(t).Put(t.Context(), "k", nil, test.options...); (err == nil) != test.succeeds {
+				t.Errorf("%s: got the error %v", name, err)
+			}
+		})
+	}
+}
+
 // If this fails, a backup or restore that is repeated after a broken connection sends or saves half
 // a file. Each try must start with a new body, and go to the node that the caller chose.
 func TestStreamedBodies(t *testing.T) {
