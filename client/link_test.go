@@ -83,6 +83,28 @@ func TestLinkIsReplaced(t *testing.T) {
 	}
 }
 
+// If this fails, a program behind a load balancer stays with a node that is cut off from the others.
+func TestLinkLeavesNodeWithoutLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cutOff := &network{nodes: map[string]node{"n1": script("no_leader")}}
+		well := &network{nodes: map[string]node{"n1": script("ok")}}
+		c := (&network{}).newClient(t)
+		var links atomic.Int64
+		c.DialLinks(func(string) (net.Conn, error) {
+			if links.Add(1) == 1 {
+				return acceptLink(t, cutOff.serveLink), nil
+			}
+			return acceptLink(t, well.serveLink), nil
+		})
+		if _, err := c.Put(t.Context(), "k", nil); err != nil {
+			t.Error(err)
+		}
+		if len(cutOff.mutationsTo(wire.RouteKV)) < 2 {
+			t.Error("a new link was replaced at its first refusal")
+		}
+	})
+}
+
 // If this fails, a caller waits for an hour at a node that has stopped, or leaves one that is well.
 func TestLinkPings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

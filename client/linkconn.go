@@ -18,6 +18,9 @@ const (
 	pingInterval = time.Second
 	// minSilence is the shortest silence that makes a link suspect when a call runs out of time.
 	minSilence = 200 * time.Millisecond
+	// minLinkAge is how long a link stays in use although its node has no leader. Without it, each
+	// call would open a connection during an election.
+	minLinkAge = time.Second
 	// deadlineStep is the least time between two searches for calls that are out of time.
 	deadlineStep = 10 * time.Millisecond
 )
@@ -45,6 +48,7 @@ func (l *lane) wakeOne() {
 // get none.
 type linkConn struct {
 	frames   *link.Conn
+	opened   time.Time
 	maxQuiet int         // value of quiet at which the link counts as broken
 	retired  atomic.Bool // it accepts no more calls; changes only under mu
 	spare    sync.Pool   // of *linkCall, see Answer.recycle
@@ -72,7 +76,7 @@ type linkConn struct {
 func newLinkConn(frames *link.Conn, tryTimeout time.Duration) (*linkConn, error) {
 	c := &linkConn{
 		frames: frames, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
-		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4),
+		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4), opened: time.Now(),
 	}
 	c.spare.New = func() any { return &linkCall{done: make(chan struct{}, 1)} }
 	f, err := frames.Read()

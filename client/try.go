@@ -102,7 +102,17 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 	case len(a.Body) > maxAnswer:
 		return nil, &tryError{err: fmt.Errorf("read answer: it is longer than %d bytes", maxAnswer), sent: true, final: true}
 	}
-	return a, c.checkAnswer(op, a, endpoint)
+	err = c.checkAnswer(op, a, endpoint)
+	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge {
+		call.conn.retire() // a load balancer can choose another node only for a new link
+	}
+	return a, err
+}
+
+// isCutOff reports whether err says that the node has no contact with a leader.
+func isCutOff(err error) bool {
+	code := CodeOf(err)
+	return code == wire.CodeNoLeader || code == wire.CodeNotReady || code == wire.CodeRemovedFromCluster
 }
 
 // sendHTTP sends op as a plain HTTP request.
