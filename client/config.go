@@ -121,7 +121,7 @@ func (c *Client) CheckPrivate(endpoint *url.URL) error {
 	return fmt.Errorf("your credential would cross the network unencrypted on its way to %s\nUse an https:// address. For a node on this machine, use localhost. If a service mesh encrypts the traffic, allow it with FENCEKV_INSECURE_ALLOW_PLAINTEXT=true or Config.AllowPlaintext", endpoint.Host)
 }
 
-// Close closes idle connections. It does not interrupt calls.
+// Close closes idle connections. It does not interrupt calls, and leases are still renewed.
 func (c *Client) Close() {
 	c.links.close()
 	c.http.CloseIdleConnections()
