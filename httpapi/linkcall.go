@@ -108,18 +108,21 @@ func (c *linkCall) respond(length int64, serve func(context.Context, *linkRespon
 			l.frames.Send(link.Frame{Kind: last, ID: c.id})
 		}()
 		serve(ctx, w)
-		if w.WriteHeader(http.StatusOK); w.isComplete() {
+		if w.FlushError() == nil && w.isComplete() {
 			last = link.KindEnd
 		}
 	}()
 }
 
-// linkResponse is the http.ResponseWriter of a call on a link.
+// linkResponse is the http.ResponseWriter of a call on a link. Like net/http, it keeps a short answer
+// until it is flushed. So a stranger who doesn't read can't block a handler before call.finish counts it.
 type linkResponse struct {
 	call    *linkCall
 	stream  *link.Stream
 	header  http.Header
 	begun   bool
+	head    []byte // the payload of the Response, until it is sent
+	short   []byte // the part of the body that waits with head
 	written int
 	err     error
 }
@@ -135,11 +138,15 @@ func (w *linkResponse) WriteHeader(status int) {
 		w.call.conn.beginClosing()
 	}
 	head := link.Response{Status: status, Header: w.header}
-	w.call.conn.frames.Send(link.Frame{Kind: link.KindResponse, ID: w.call.id, Payload: head.Append(make([]byte, 0, 512))})
+	w.head = head.Append(make([]byte, 0, 512))
 }
 
 func (w *linkResponse) Write(p []byte) (n int, err error) {
-	if w.WriteHeader(http.StatusOK); w.err == nil {
+	if w.WriteHeader(http.StatusOK); w.head != nil && len(w.short)+len(p) <= bufferedByServer {
+		w.short = append(w.short, p...)
+		return len(p), nil
+	}
+	if w.FlushError() == nil {
 		n, w.err = w.stream.Write(p)
 		w.written += n
 	}
@@ -149,13 +156,17 @@ func (w *linkResponse) Write(p []byte) (n int, err error) {
 // isComplete reports whether the whole body was sent. A part of a value must not look like a value.
 func (w *linkResponse) isComplete() bool {
 	length := w.header.Get("Content-Length")
-	return w.err == nil && (length == "" || length == strconv.Itoa(w.written))
+	return length == "" || length == strconv.Itoa(w.written)
 }
 
 // The methods below are for http.ResponseController.
 
 func (w *linkResponse) FlushError() error {
-	w.WriteHeader(http.StatusOK)
+	if w.WriteHeader(http.StatusOK); w.head != nil {
+		w.call.conn.frames.Send(link.Frame{Kind: link.KindResponse, ID: w.call.id, Payload: w.head})
+		w.written, w.err = w.stream.Write(w.short)
+		w.head, w.short = nil, nil
+	}
 	return w.err
 }
 
