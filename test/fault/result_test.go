@@ -24,13 +24,23 @@ var (
 	hiddenCause = regexp.MustCompile(`rotate error|failed to (open|restore) snapshot.*input/output error`)
 )
 
+// saveLogs copies the logs of the nodes to the results.
+func (r *run) saveLogs() {
+	for _, n := range r.cluster.Nodes {
+		log, err := os.ReadFile(n.Log)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(*results, n.Name+".log"), log, 0o600)
+		}
+		if err != nil {
+			r.t.Error(err)
+		}
+	}
+}
+
 // checkLogs fails the run if a node has ended without an excuse. The restart would hide that.
 func (r *run) checkLogs() {
 	for _, n := range r.cluster.Nodes {
 		log, err := os.ReadFile(n.Log)
-		if err == nil && *results != "" {
-			err = os.WriteFile(filepath.Join(*results, n.Name+".log"), log, 0o600)
-		}
 		if err != nil {
 			r.t.Error(err)
 		}

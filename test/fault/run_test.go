@@ -166,6 +166,9 @@ func newRun(t *testing.T, c *harness.Cluster, name string) *run {
 		t: t, name: name, teams: 6, cluster: c, begun: time.Now(), counts: map[string]int{},
 		random: rand.New(rand.NewPCG(*seed, 0)),
 	}
+	if *results != "" {
+		t.Cleanup(r.saveLogs) // also if the run ends early
+	}
 	for _, n := range c.Nodes {
 		r.http = append(r.http, n.Proxy.Client)
 		r.links = append(r.links, &nodeLink{run: r, address: n.Proxy.Client})
