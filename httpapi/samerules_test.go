@@ -18,7 +18,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi"
 )
 
-// If this fails, the kind of connection changes what a program is told, what is stored, or what the
+// If this fails, the kind of connection changes the answers, what is stored, or what the
 // operator sees. The same random calls go to two stores.
 func TestSameOverBothConnections(t *testing.T) {
 	plain, linked := randomSession(t, true), randomSession(t, false)

@@ -108,7 +108,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// start starts the temporary cluster, and makes it the one that the workers talk to.
+// start starts the temporary cluster for the workers.
 func (d *demo) start(ctx context.Context, cluster *local.Cluster) error {
 	d.story.tell(green, "No cluster is running, so the demo starts a temporary one", "%s", strings.Join(cluster.Endpoints(), " "))
 	starting, cancel := context.WithTimeout(ctx, time.Minute)

@@ -117,7 +117,7 @@ func confirmRestore(ctx context.Context, a *app, c *caller, op client.Call) erro
 	return confirm(ctx, a, effect, "Restore the backup?")
 }
 
-// openUnchanged opens a file and returns its size, unless it is no longer the one that was checked.
+// openUnchanged opens a file and returns its size. It fails if the file has changed since the check.
 // A backup job may replace it while the user reads the question.
 func openUnchanged(path string, checked os.FileInfo) (io.ReadCloser, int64, error) {
 	f, err := os.Open(path)

@@ -59,7 +59,7 @@ func startWithClient(t testing.TB) (*Server, *fencekv.Client) {
 	return s, c
 }
 
-// If this fails, a node that is told to stop cuts off the calls on its links.
+// If this fails, a node that shuts down cuts off the calls on its links.
 func TestStopAnswersLinks(t *testing.T) {
 	s, c := startWithClient(t)
 	body, upload := io.Pipe()
