@@ -84,7 +84,7 @@ func (a *announcer) saveReplaced(address string) error {
 
 // run announces this node once to every other member. It does so again while the committed record
 // of this node is out of date. It also does while this node hears no leader, because the others
-// may know it at another address.
+// may know it at another address, or have a leader that it does not know yet.
 func (a *announcer) run() {
 	defer func() { a.peers.updateFromState(a.store.head.Load()) }() // members may move while this node is down
 	told := map[raft.ServerID]bool{}
@@ -129,6 +129,8 @@ func (a *announcer) announceTo(servers []raft.Server, record []byte) (told []raf
 type announceReply struct {
 	Elsewhere string      // address of the process that has replaced the caller; empty if there is none
 	Places    addressBook // addresses of the other members; the caller may have missed changes
+
+	Introduction introduction
 }
 
 func (a *announcer) announceToOne(ctx context.Context, s raft.Server, record []byte) error {
@@ -147,6 +149,7 @@ func (a *announcer) announceToOne(ctx context.Context, s raft.Server, record []b
 	case reply.Elsewhere != "":
 		a.fail(copiedTo(reply.Elsewhere)) // without a proof, this node may try again
 	}
+	a.members.rememberIntroduction(s.ID, reply.Introduction)
 	for id, at := range reply.Places {
 		a.peers.update(false, &fsm.Member{ServerID: string(id), RaftAddress: string(at.Address), Moves: at.Moves})
 	}
@@ -177,7 +180,7 @@ func (a *announcer) serveAnnounce(ctx context.Context, from raft.ServerID, paylo
 		}
 	}
 	if known == announced.RaftAddress {
-		return json.Marshal(announceReply{Places: *a.peers.others.Load()})
+		return json.Marshal(announceReply{Places: *a.peers.others.Load(), Introduction: a.members.introduce()})
 	}
 	// A follower may be the last to know, so it only trusts what is committed.
 	if leads || m != nil && m.ServerID == string(from) && m.RaftAddress == known && m.Moves >= announced.Moves {

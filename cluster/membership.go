@@ -21,12 +21,15 @@ type membership struct {
 
 	// The members when this node formed or joined the cluster, as server IDs. Set by formation.
 	first atomic.Pointer[[]string]
+
+	introductions introductions // set by announcer
 }
 
 func newMembership(self raft.ServerID, clusterID string) *membership {
 	m := &membership{self: self}
 	m.cluster.Store(&clusterID)
 	m.first.Store(&[]string{})
+	m.introductions.from = map[raft.ServerID]introduction{}
 	return m
 }
 
@@ -56,12 +59,15 @@ func (m *membership) voters() []raft.Server {
 func (m *membership) has(id raft.ServerID) bool { return lists(m.servers(), id) }
 
 // expects reports whether id may speak to this node. Only members may, and nobody before Raft has
-// read who they are. A new node has not received the entry yet that makes it a member. Until then
-// it expects those that were members when it formed or joined the cluster.
+// read who they are.
 func (m *membership) expects(id raft.ServerID) bool {
-	if m.raft.Load() == nil {
-		return false
-	}
+	return m.raft.Load() != nil && (m.knows(id) || m.introduced(id))
+}
+
+// knows reports whether id is a member according to this node's own disk. A new node has not
+// received the entry yet that makes it a member. Until then it knows those that were members when
+// it formed or joined the cluster.
+func (m *membership) knows(id raft.ServerID) bool {
 	servers := m.servers()
 	if !lists(servers, m.self) {
 		return slices.Contains(*m.first.Load(), string(id))

@@ -31,3 +31,39 @@ func TestWhoMaySpeakToNewNode(t *testing.T) {
 	}
 	expects("as a member", later)
 }
+
+// If this fails, a member that has missed a removal lets the removed node in again. Or a removed
+// member leaves an accomplice behind.
+func TestWhoseIntroductionCounts(t *testing.T) {
+	r := startRaft(t, "a")
+	servers := []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}
+	if err := r.BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct { // our log ends with entry 1 of term 1
+		from        raft.ServerID
+		end         logEnd
+		leads, want bool
+	}{
+		"a longer log":                    {from: "b", end: logEnd{1, 2}, want: true},
+		"a newer term":                    {from: "b", end: logEnd{2, 1}, want: true},
+		"the same log":                    {from: "b", end: logEnd{1, 1}},
+		"a longer log of an older term":   {from: "b", end: logEnd{0, 9}},
+		"a member that was removed since": {from: "removed", end: logEnd{9, 9}},
+		"the new node itself":             {from: "new", end: logEnd{9, 9}},
+		"this node leads":                 {from: "b", end: logEnd{9, 9}, leads: true},
+	} {
+		members := newMembership("a", "c1")
+		members.raft.Store(r)
+		if c.leads {
+			members.lead.Store(&leadership{})
+		}
+		members.introductions.from[c.from] = introduction{c.end, []string{"new"}}
+		if got := members.expects("new"); got != c.want {
+			t.Errorf("%s: the new node may speak: %v", name, got)
+		}
+		if members.expects("stranger") {
+			t.Errorf("%s: a stranger may speak", name)
+		}
+	}
+}

@@ -168,3 +168,21 @@ func TestRemovedWhileDown(t *testing.T) {
 		l.end(t, c, book, count)
 	}
 }
+
+// If this fails, a member that was down while a node joined never follows that node as its leader.
+// The cluster then survives one failure less than its operator thinks.
+func TestLeaderJoinedWhileDown(t *testing.T) {
+	c := harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+	old := c.Leader()
+	away := c.Others(old)[1] // not the first node, which transfer asks
+	away.Kill()
+	joined := c.Add("n4", old, "--raft-rtt", "4ms")
+	old.AwaitVoter(t, joined.Name)
+	joined.AwaitReady()
+	// The fifth node keeps the majority without the old leader, which might still send its log.
+	old.AwaitVoter(t, c.Add("n5", old, "--raft-rtt", "4ms").Name)
+	transfer(t, c, joined)
+	old.Kill()
+	away.Start()
+	away.AwaitReady()
+}
