@@ -132,11 +132,28 @@ func (r *reader) awaitApplied(ctx context.Context, index uint64) error {
 func (r *reader) askIndex(ctx context.Context, leader raft.Server, method byte) (uint64, error) {
 	ctx, cancel := r.succession.whileLeads(ctx, NameOf(leader.ID))
 	defer cancel()
-	index, err := r.peers.askNumber(ctx, leader, method)
+	index, err := r.askUntilAnswered(ctx, leader, method)
 	if err != nil && context.Cause(ctx) == errReplaced {
 		return 0, errReplaced
 	}
 	return index, err
+}
+
+// askAgainAfter is how long the first question to the leader may take, in units of the RTT.
+const askAgainAfter = 50
+
+// askUntilAnswered repeats a question that gets no answer, because only sending reveals that a
+// connection is dead. Each question may take twice as long, so that a slow leader can still answer.
+func (r *reader) askUntilAnswered(ctx context.Context, leader raft.Server, method byte) (uint64, error) {
+	for patience := askAgainAfter * r.rtt; ; patience *= 2 {
+		question, cancel := context.WithTimeout(ctx, patience)
+		index, err := r.peers.askNumber(question, leader, method)
+		late := question.Err() != nil
+		cancel()
+		if err == nil || !late || ctx.Err() != nil {
+			return index, err
+		}
+	}
 }
 
 // catchUpWithNext is catchUp after an election. The new leader refuses reads until it has applied

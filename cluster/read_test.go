@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -36,4 +37,24 @@ func TestReadIncludesCommitted(t *testing.T) {
 	if state, err := n.Read(t.Context()); err != nil || state.Index() <= before {
 		t.Errorf("a later read does not show the entry: %v", err)
 	}
+}
+
+// If this fails, one lost question stops all reads of a follower, or a slow leader is never heard.
+func TestFollowerAsksAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), followLimit/2)
+		defer cancel()
+		next := time.Hour
+		r := &reader{rtt: 10 * time.Millisecond, peers: peersBehind(nil, func(ctx context.Context, _ raft.ServerID) ([]byte, error) {
+			select {
+			case <-ctx.Done():
+			case <-time.After(next):
+			}
+			next = 1500 * time.Millisecond
+			return encodeNumber(7), ctx.Err()
+		})}
+		if index, err := r.askUntilAnswered(ctx, raft.Server{}, methodReadIndex); index != 7 {
+			t.Errorf("index %d, %v, want 7", index, err)
+		}
+	})
 }
