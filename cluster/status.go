@@ -104,8 +104,8 @@ func (n *Node) BackupStatus() *BackupStatus {
 // Stale: a state that somebody has seen makes the next write copy what it changes.
 func (n *Node) Access() *fsm.Access { return n.store.head.Load().Access }
 
-// HasSchemas reports whether the store has any schema, as far as this node has applied it.
-func (n *Node) HasSchemas() bool { return n.store.head.Load().Schemas }
+// HasSchema reports whether key has a schema, as far as this node has applied the log.
+func (n *Node) HasSchema(key string) bool { return n.store.head.Load().HasSchema(key) }
 
 // Settings returns the current settings, as far as this node has applied them.
 func (n *Node) Settings() fsm.Settings { return n.store.head.Load().Settings }

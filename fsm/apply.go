@@ -55,7 +55,7 @@ func (b *Batch) Head() Head {
 		Index: b.s.index, Revision: b.s.revision, ClockMs: b.s.clockMs, Deadline: deadline, CleanupMs: cleanup,
 		Settings: b.s.settings, Held: int64(b.s.entries.Len() + b.s.deleted.Len() + b.s.fences.Len() + b.s.byAge.len()),
 		RequestWindowMs: b.s.requestWindow(b.s.clockMs, &b.s.settings),
-		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, Schemas: b.s.hasSchemas(), members: b.s.members.Copy(),
+		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, schemas: b.s.schemas.copy(), members: b.s.members.Copy(),
 		Activity: b.activity,
 	}
 }

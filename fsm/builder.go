@@ -58,6 +58,7 @@ func (b *Builder) AddEntry(e *Entry) {
 		b.s.addEntry(e)
 		return
 	}
+	b.s.schemas.update(e)
 	b.s.entries.Load(e.Key, e) // needs no search if the keys come in order
 	b.s.entryBytes += e.Size()
 }

@@ -12,7 +12,8 @@ type keyTable struct {
 	entries   *btree.Map[string, *Entry] // keys that exist
 	deleted   *btree.Map[string, *Entry] // keys that were deleted lately, with their history
 	deletions *btree.BTreeG[deadline]    // the deleted keys, by time of deletion
-	compacted uint64                     // revision of the newest deletion that was forgotten
+	schemas   schemaIndex
+	compacted uint64 // revision of the newest deletion that was forgotten
 
 	entryBytes   int64 // of entries
 	deletedBytes int64 // of deleted
@@ -23,12 +24,14 @@ func newKeyTable() keyTable {
 		entries:   new(btree.Map[string, *Entry]),
 		deleted:   new(btree.Map[string, *Entry]),
 		deletions: newDeadlines(),
+		schemas:   schemaIndex{new(btree.Map[string, *Entry])},
 	}
 }
 
 func (t *keyTable) copy() keyTable {
 	next := *t
 	next.entries, next.deleted, next.deletions = t.entries.Copy(), t.deleted.Copy(), t.deletions.Copy()
+	next.schemas = t.schemas.copy()
 	return next
 }
 
@@ -87,6 +90,7 @@ func (c *cursor) move(found bool) { c.found = found && strings.HasPrefix(c.at.Ke
 
 // addEntry adds the entry of a key that has none.
 func (t *keyTable) addEntry(e *Entry) {
+	t.schemas.update(e)
 	if !e.Now.Deleted {
 		t.entries.Set(e.Key, e)
 		t.entryBytes += e.Size()

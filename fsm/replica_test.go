@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -78,12 +79,11 @@ func agreeWithHead(t *rapid.T, s *fsm.State, head fsm.Head) {
 	if c := s.Counts(); head.Held != c.Keys+c.Tombstones+c.Fences+c.Requests {
 		t.Fatalf("head counts %d things for a snapshot, and the state has %+v", head.Held, c)
 	}
-	schemas := false
-	for e := range s.Entries(fsm.SchemaPrefix, "") {
-		schemas = schemas || !e.Now.Deleted
-	}
-	if head.Schemas != schemas {
-		t.Fatalf("head says that there are schemas: %t", head.Schemas)
+	for e := range s.Entries("", "") {
+		key := strings.TrimPrefix(e.Key, fsm.SchemaPrefix)
+		if want := s.Schema(key) != nil; head.HasSchema(key) != want {
+			t.Fatalf("head says that %s has a schema: %t", key, !want)
+		}
 	}
 	for m := range s.Members() {
 		if head.Member(m.Name) != m {

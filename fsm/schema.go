@@ -1,6 +1,10 @@
 package fsm
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/tidwall/btree"
+)
 
 // SchemaPrefix begins the keys of schemas: _schema/P is the schema of the key P and of all keys
 // under P/. The state machine cannot read a schema. It only makes sure that a value is written
@@ -9,12 +13,36 @@ const SchemaPrefix = "_schema/"
 
 // Schema returns the entry of the schema in force for key, or nil. If several apply, the one
 // with the longest path wins. Keys that begin with an underscore have none.
-func (t *keyTable) Schema(key string) *Entry {
-	if strings.HasPrefix(key, "_") || !t.hasSchemas() {
+func (t *keyTable) Schema(key string) *Entry { return t.schemas.find(key) }
+
+// HasSchema reports whether a schema is in force for key.
+func (h *Head) HasSchema(key string) bool { return h.schemas.find(key) != nil }
+
+// schemaIndex finds the entries of schemas. It rarely changes, so a Head can share it without
+// making later writes copy anything.
+type schemaIndex struct {
+	byPath *btree.Map[string, *Entry] // without SchemaPrefix
+}
+
+func (s schemaIndex) copy() schemaIndex { return schemaIndex{s.byPath.Copy()} }
+
+// update notes the newest entry of a key.
+func (s schemaIndex) update(e *Entry) {
+	switch path, isSchema := strings.CutPrefix(e.Key, SchemaPrefix); {
+	case !isSchema:
+	case e.Now.Deleted:
+		s.byPath.Delete(path)
+	default:
+		s.byPath.Set(path, e)
+	}
+}
+
+func (s schemaIndex) find(key string) *Entry {
+	if strings.HasPrefix(key, "_") || s.byPath.Len() == 0 {
 		return nil
 	}
 	for path := key; ; {
-		if e, exists := t.entries.Get(SchemaPrefix + path); exists {
+		if e, exists := s.byPath.Get(path); exists {
 			return e
 		}
 		slash := strings.LastIndexByte(path, '/')
@@ -23,14 +51,6 @@ func (t *keyTable) Schema(key string) *Entry {
 		}
 		path = path[:slash]
 	}
-}
-
-// hasSchemas keeps Schema cheap in stores without schemas.
-func (t *keyTable) hasSchemas() bool {
-	for range withPrefix(t.entries, SchemaPrefix, "") {
-		return true
-	}
-	return false
 }
 
 // checkSchema refuses a value that was not checked against the schema in force. The refusal is

@@ -87,10 +87,10 @@ type Head struct {
 
 	ClusterID string
 	Access    *Access // see AccessOf
-	Schemas   bool    // whether the store has any schema
 	Activity  Activity
 
 	members *btree.Map[string, *Member]
+	schemas schemaIndex
 }
 
 // Member returns a member by name, or nil.

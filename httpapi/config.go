@@ -28,7 +28,7 @@ type Node interface {
 	Stale() (*fsm.State, time.Duration)
 	Age() time.Duration
 	Access() *fsm.Access
-	HasSchemas() bool
+	HasSchema(key string) bool
 	Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error)
 	Settings() fsm.Settings
 	RequestWindow() time.Duration

@@ -206,12 +206,9 @@ func (n *fakeNode) own() (*fsm.State, time.Duration) {
 	return n.state, n.age
 }
 
-func (n *fakeNode) HasSchemas() bool {
+func (n *fakeNode) HasSchema(key string) bool {
 	state, _ := n.own()
-	for range state.Entries(fsm.SchemaPrefix, "") {
-		return true
-	}
-	return false
+	return state.Schema(key) != nil
 }
 
 func (n *fakeNode) Access() *fsm.Access {

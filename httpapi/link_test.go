@@ -335,6 +335,8 @@ func TestLinkQuotasAndNewSchema(t *testing.T) {
 		time.Sleep(time.Second)
 		g.node.beforeNext(func() { g.as("ops", "PUT", "/v1/kv/_schema/n", `{"type":"integer"}`) })
 		l.answer(l.call(link.Call{Op: link.Put, Key: "n", Value: []byte("x"), RequestID: "n"})).fails(wire.CodeSchemaViolation)
+		time.Sleep(time.Second)
+		l.gets(link.KindResult, link.Call{Op: link.Put, Key: "without-schema", RequestID: "w"})
 		g.node.away = true
 		l.call(link.Call{Key: "k"})
 		equal(t, "limit", "inFlight", l.answer(l.call(link.Call{Key: "k"})).fails(wire.CodeTooManyRequests).Limit)

@@ -105,11 +105,17 @@ func (c *Checker) Refusals(ctx context.Context, state *fsm.State, op *fsm.Txn) i
 // Concerns reports whether Propose may have something to check in op. If not, op can be proposed
 // without a Checker. The store decides fsm.SchemaChanged if a schema has appeared meanwhile.
 func Concerns(node Node, op fsm.Op) bool {
-	if put, ok := op.(*fsm.Put); ok {
-		return node.HasSchemas() || strings.HasPrefix(put.Key, fsm.SchemaPrefix)
+	switch op := op.(type) {
+	case *fsm.Put:
+		return node.HasSchema(op.Key) || strings.HasPrefix(op.Key, fsm.SchemaPrefix)
+	case *fsm.Txn:
+		for _, one := range op.Ops {
+			if Concerns(node, one) {
+				return true
+			}
+		}
 	}
-	_, txn := op.(*fsm.Txn)
-	return txn
+	return false
 }
 
 func (c *Checker) checkPut(ctx context.Context, state *fsm.State, put *fsm.Put) *Error {

@@ -23,15 +23,15 @@ const maxAttempts = 5
 // Node proposes writes and knows the schemas. A *cluster.Node is one.
 type Node interface {
 	Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error)
-	// HasSchemas reports whether the state of Stale has any schema.
-	HasSchemas() bool
+	// HasSchema reports whether key has a schema in the state of Stale.
+	HasSchema(key string) bool
 	// Stale returns the state this node has, which may be old.
 	Stale() (*fsm.State, time.Duration)
 	// Read returns a state that has every acknowledged write.
 	Read(ctx context.Context) (*fsm.State, error)
 }
 
-// withoutSchemas replaces the state of a node that has no schemas. To take the node's own state for
+// withoutSchemas replaces the state for a write that has no schema. To take the node's own state for
 // every write would be slow, because the next write has to copy what it changes in it.
 var withoutSchemas = fsm.New()
 
@@ -44,7 +44,7 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 		return node.Read(ctx)
 	}
 	state := withoutSchemas
-	if node.HasSchemas() {
+	if Concerns(node, command.Op) {
 		state, _ = node.Stale()
 	}
 	for attempt := 1; ; attempt++ {

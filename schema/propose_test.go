@@ -11,7 +11,7 @@ import (
 // follower is a node that has not applied the latest changes yet.
 type follower struct{ own, latest *fsm.State }
 
-func (f *follower) HasSchemas() bool                         { return f.own.Schema("app") != nil }
+func (f *follower) HasSchema(key string) bool                { return f.own.Schema(key) != nil }
 func (f *follower) Stale() (*fsm.State, time.Duration)       { return f.own, time.Second }
 func (f *follower) Read(context.Context) (*fsm.State, error) { return f.latest, nil }
 
