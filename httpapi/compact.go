@@ -37,6 +37,7 @@ func (c *linkCall) startCompact(compact *link.Call) bool {
 	if h.limits.startRequest(call.route) != nil {
 		return false
 	}
+	c.counted.Store(true)
 	delay, err := h.limits.quotas.countRequest(call)
 	if err == nil {
 		err = h.limits.bodies.reserve(call, &call.bodyMemory, int64(len(compact.Value)))
@@ -107,6 +108,7 @@ func (c *linkCall) setDecision(d *fsm.Decision, err error) {
 // finishCompact returns the result of a call that the cluster has finished. If there is none, the
 // call continues in the code for HTTP.
 func (c *linkCall) finishCompact() (result link.Result, ok bool) {
+	defer c.containPanic()
 	switch {
 	case c.err != nil:
 		c.fail(c.err)
@@ -148,7 +150,7 @@ func (c *linkCall) readResult(r *link.Result) bool {
 func (c *linkCall) changeResult(r *link.Result) bool {
 	answers, d := c.conn.h.answers, c.decision
 	switch {
-	case d.Code == fsm.SchemaChanged: // the first schema came after the call began
+	case d.Code == fsm.SchemaChanged: // the key got a schema after the call began
 		c.proposeAfter(0)
 		return false
 	case d.Outcome != fsm.OutcomeApplied:
@@ -193,6 +195,19 @@ func (c *linkCall) continueInHTTP(serve handler) {
 }
 
 func (c *linkCall) release() {
-	c.call.release()
-	c.call.limits.endRequest()
+	if c.counted.Swap(false) {
+		c.call.release()
+		c.call.limits.endRequest()
+	}
+}
+
+// containPanic keeps a panic on the shortcut from ending the node or using up its places. It closes
+// the link, because nobody knows whether the call will still be answered. Call it with defer.
+func (c *linkCall) containPanic() {
+	if p := recover(); p != nil {
+		c.logPanic(p)
+		c.conn.frames.Close()
+		c.release()
+		c.conn.remove(c)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"runtime/debug"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
@@ -34,6 +35,7 @@ type linkCall struct {
 	// Only for the shortcut. They pass from goroutine to goroutine with the call.
 	op       link.Op
 	call     call
+	counted  atomic.Bool // in the limits of the node, until release
 	start    time.Time
 	command  *fsm.Command
 	decision *fsm.Decision
@@ -78,6 +80,7 @@ func (c *linkCall) startRequest(head link.Request, body []byte) {
 			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 		}
 		if err != nil || !link.Carries(target.EscapedPath()) {
+			c.conn.noise.Add(1)
 			h.answers.setCommonHeaders(w, r.Method)
 			h.answers.refuse(w, r, &problem{code: wire.CodeRouteNotFound, detail: "a link does not carry this route. Use plain HTTP"})
 			return
@@ -101,7 +104,7 @@ func (c *linkCall) respond(length int64, serve func(context.Context, *linkRespon
 		last := link.KindAbort
 		defer func() {
 			if p := recover(); p != nil && p != http.ErrAbortHandler {
-				l.h.log.Error("panic in a call", "panic", p, "stack", string(debug.Stack()))
+				c.logPanic(p)
 			}
 			stop()
 			l.remove(c)
@@ -112,6 +115,10 @@ func (c *linkCall) respond(length int64, serve func(context.Context, *linkRespon
 			last = link.KindEnd
 		}
 	}()
+}
+
+func (c *linkCall) logPanic(p any) {
+	c.conn.h.log.Error("panic in a call", "panic", p, "stack", string(debug.Stack()))
 }
 
 // linkResponse is the http.ResponseWriter of a call on a link. Like net/http, it keeps a short answer
@@ -134,6 +141,10 @@ func (w *linkResponse) WriteHeader(status int) {
 		return
 	}
 	w.begun = true
+	switch status {
+	case http.StatusBadRequest, http.StatusForbidden, http.StatusMethodNotAllowed, http.StatusRequestEntityTooLarge:
+		w.call.conn.noise.Add(1)
+	}
 	if w.header.Get("Connection") == "close" {
 		w.call.conn.beginClosing()
 	}

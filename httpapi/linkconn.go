@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire/link"
@@ -15,6 +16,13 @@ import (
 // lingerTime is how long a closing link waits for its client to hang up, after the last answer. If
 // the node hung up first, calls that are on their way would have an unknown outcome.
 const lingerTime = time.Second
+
+// A link may bring maxNoise pings and invalid calls in each noiseInterval. They cost the sender a few
+// bytes, and count for no principal.
+const (
+	maxNoise      = 100
+	noiseInterval = 100 * time.Millisecond
+)
 
 // linkConn is the node's end of a link. One goroutine reads frames and starts calls. Another one
 // answers the compact calls that the cluster has finished. Neither ever waits for a single call.
@@ -27,6 +35,9 @@ type linkConn struct {
 	// spare holds calls that ended with a result. Only the goroutine that reads frames uses them
 	// again, because it may be about to cancel one.
 	spare sync.Pool
+
+	noise     atomic.Int64 // pings and invalid calls that paceNoise has not waited for
+	nextNoise time.Time    // owned by the goroutine that reads frames
 
 	mu       sync.Mutex // guards the fields below
 	calls    map[uint32]*linkCall
@@ -75,6 +86,16 @@ func (l *linkConn) serve() error {
 			return err
 		}
 		l.frames.Pace() // a client that doesn't read must not make the queue grow
+		l.paceNoise()
+	}
+}
+
+// paceNoise stops reading for a moment if the client sends too many pings and invalid calls.
+func (l *linkConn) paceNoise() {
+	if l.noise.Load() >= maxNoise {
+		l.noise.Add(-maxNoise)
+		_ = sleep(l.h.links.closed, time.Until(l.nextNoise)) // if this fails, so does the next read
+		l.nextNoise = time.Now().Add(noiseInterval)
 	}
 }
 
@@ -85,6 +106,7 @@ func (l *linkConn) receive(f link.Frame) error {
 	case link.KindRequest:
 		return l.receiveRequest(f)
 	case link.KindPing:
+		l.noise.Add(1)
 		l.queueNode(true)
 		l.frames.Flush()
 	case link.KindCancel:
@@ -107,10 +129,14 @@ func (l *linkConn) receiveCall(f link.Frame) error {
 		return err
 	}
 	c, err := l.add(f, 0)
-	if c != nil && !c.startCompact(&compact) {
+	if c == nil {
+		return err
+	}
+	defer c.containPanic()
+	if !c.startCompact(&compact) {
 		c.startExpanded(&compact)
 	}
-	return err
+	return nil
 }
 
 func (l *linkConn) receiveRequest(f link.Frame) error {
@@ -202,6 +228,9 @@ func (l *linkConn) answerLoop() {
 		}
 		l.queueNode(false)
 		for _, c := range batch {
+			if time.Since(c.start) > answerTimeout {
+				l.frames.Close() // the client reads too slowly, and its calls keep others out
+			}
 			if result, ok := c.finishCompact(); ok {
 				payload = result.Append(payload[:0], c.op)
 				l.remove(c)

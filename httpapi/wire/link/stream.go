@@ -102,16 +102,27 @@ func (s *Stream) Read(p []byte) (int, error) {
 func (s *Stream) Write(p []byte) (sent int, err error) {
 	for sent < len(p) {
 		n, err := s.useCredit(min(len(p)-sent, MaxPayload))
+		if err == nil {
+			err = s.sendPiece(p[sent : sent+n])
+		}
 		if err != nil {
 			return sent, err
 		}
-		s.conn.pieces.Lock()
-		s.conn.Pace()
-		s.conn.Send(Frame{Kind: KindData, ID: s.id, Payload: p[sent : sent+n]})
-		s.conn.pieces.Unlock()
 		sent += n
 	}
 	return sent, nil
+}
+
+// sendPiece queues a piece when its turn comes, unless that is after the deadline.
+func (s *Stream) sendPiece(piece []byte) error {
+	s.conn.pieces.Lock()
+	defer s.conn.pieces.Unlock()
+	s.conn.Pace()
+	if !s.WriteDeadline.IsZero() && time.Now().After(s.WriteDeadline) {
+		return os.ErrDeadlineExceeded
+	}
+	s.conn.Send(Frame{Kind: KindData, ID: s.id, Payload: piece})
+	return nil
 }
 
 // useCredit waits until some bytes may be sent, and returns how many.
