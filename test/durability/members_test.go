@@ -172,15 +172,15 @@ func TestRemovedWhileDown(t *testing.T) {
 // If this fails, a member that was down while a node joined never follows that node as its leader.
 // The cluster then survives one failure less than its operator thinks.
 func TestLeaderJoinedWhileDown(t *testing.T) {
-	c := harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+	c := harness.StartProtected(t, 3)
 	old := c.Leader()
 	away := c.Others(old)[1] // not the first node, which transfer asks
 	away.Kill()
-	joined := c.Add("n4", old, "--raft-rtt", "4ms")
+	joined := c.Add("n4", old)
 	old.AwaitVoter(t, joined.Name)
 	joined.AwaitReady()
 	// The fifth node keeps the majority without the old leader, which might still send its log.
-	old.AwaitVoter(t, c.Add("n5", old, "--raft-rtt", "4ms").Name)
+	old.AwaitVoter(t, c.Add("n5", old).Name)
 	transfer(t, c, joined)
 	old.Kill()
 	away.Start()
