@@ -84,6 +84,7 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 	var events batchEvents
 	var ended []fsm.Wait
 	s.applying.Lock()
+	s.batch.OmitEach = decisions == nil
 	for i, entry := range entries {
 		if entry.Type != raft.LogCommand {
 			continue

@@ -159,7 +159,7 @@ func (d *draft) grantLock(w *Waiter, continuity bool) Decision {
 	for r := range covering(w.Resource) {
 		// If this fence were forgotten before that of a covering prefix, an older token of the
 		// prefix could write here again.
-		if f := d.s.Fence(r); f != nil {
+		if f := d.s.storedFence(r); f != nil {
 			next.KeptUntilMs = max(next.KeptUntilMs, f.KeptUntilMs)
 		}
 	}
@@ -222,7 +222,7 @@ func (d *draft) enforceOnGrant(f *Fence, mode Mode, revision uint64) {
 // noteIssuedUnder notes a new token at the fences of all prefixes of its resource.
 func (d *draft) noteIssuedUnder(resource string, token uint64) {
 	for r := range covering(resource) {
-		if f := d.s.Fence(r); f != nil && r != resource {
+		if f := d.s.storedFence(r); f != nil && r != resource {
 			next := *f
 			next.IssuedUnder = token
 			d.setFence(&next)

@@ -17,6 +17,9 @@ func (s *State) Apply(at Position, c *Command) (*State, Decision) {
 type Batch struct {
 	draft
 
+	// OmitEach leaves Decision.Each empty. That saves much garbage where nobody waits for an answer.
+	OmitEach bool
+
 	// The command being applied. key and id identify its request and are empty without an ID.
 	// id is a part of key, so that the store keeps these bytes only once.
 	cmd    *Command
@@ -56,7 +59,7 @@ func (b *Batch) Head() Head {
 		Settings: b.s.settings, Held: int64(b.s.entries.Len() + b.s.deleted.Len() + b.s.fences.Len() + b.s.byAge.len()),
 		RequestWindowMs: b.s.requestWindow(b.s.clockMs, &b.s.settings),
 		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, schemas: b.s.schemas.copy(), members: b.s.members.Copy(),
-		Activity: b.activity,
+		Locks: int64(b.s.locked.Len()), Activity: b.activity,
 	}
 }
 
@@ -75,19 +78,24 @@ func (b *Batch) Changes() []Change { return b.changes }
 func (b *Batch) EndedWaits() []Wait { return b.ended }
 
 // Apply applies the next command. DESIGN.md explains the order of the steps.
-func (b *Batch) Apply(at Position, c *Command) Decision {
+func (b *Batch) Apply(at Position, c *Command) (d Decision) {
 	b.begin(at, c)
 	b.endDue()
 	if many, ok := c.Op.(*Renewals); ok {
-		return many.apply(b)
+		d = many.apply(b)
+	} else {
+		d = b.run(c)
 	}
-	return b.run(c)
+	b.s.leases.reindex()
+	return d
 }
 
 // run decides on one request, after the clock has moved.
 func (b *Batch) run(c *Command) Decision {
 	b.cmd, b.key, b.id, b.caller = c, "", "", nobody
-	if id := c.Request.ID; id != "" {
+	if _, renews := c.Op.(*Renew); renews { // it has no record
+		b.id = c.Request.ID
+	} else if id := c.Request.ID; id != "" {
 		b.key = recordKey(Scope(c.Op), id)
 		b.id = b.key[len(b.key)-len(id):]
 	}

@@ -73,9 +73,6 @@ func (b *Builder) AddFence(f *Fence) {
 	for _, issued := range f.Tokens {
 		b.s.issuedFor.Set(issued.Token, f.Resource)
 	}
-	if f.Lock != nil {
-		b.s.deadlines.Set(deadline{atMs: f.Lock.DeadlineMs, resource: f.Resource})
-	}
 }
 
 // AddRequired adds a resource that was marked by a Require.
@@ -114,7 +111,7 @@ func (b *Builder) State() (*State, error) {
 	if b.s.byKey.len() != b.s.byAge.len() {
 		return nil, ErrRecordTwice
 	}
-	for f := range b.s.Fences("", "") {
+	for f := range withPrefix(b.s.fences, "", "") {
 		if !b.s.fenceInUse(f) {
 			b.s.idle.Set(deadline{atMs: f.KeptUntilMs, resource: f.Resource})
 		}

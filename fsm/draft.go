@@ -74,14 +74,6 @@ func (d *draft) setFence(f *Fence) {
 	if f.MaxToken > 0 && (old == nil || old.MaxToken < f.MaxToken) {
 		d.activity.TokensEnforced++
 	}
-	if was, is := old.leaseEnd(), f.leaseEnd(); was != is {
-		if was != 0 {
-			d.s.deadlines.Delete(deadline{atMs: was, resource: f.Resource})
-		}
-		if is != 0 {
-			d.s.deadlines.Set(deadline{atMs: is, resource: f.Resource})
-		}
-	}
 	if old != nil && old.KeptUntilMs != f.KeptUntilMs {
 		d.s.idle.Delete(deadline{atMs: old.KeptUntilMs, resource: f.Resource})
 	}
@@ -94,7 +86,7 @@ func (d *draft) setFence(f *Fence) {
 // whenever a key or fence at resource begins or ceases to exist.
 func (d *draft) updateIdleFences(resource string) {
 	for r := range covering(resource) {
-		f := d.s.Fence(r)
+		f := d.s.storedFence(r)
 		if f == nil {
 			continue
 		}

@@ -66,6 +66,8 @@ func sizeHint(op Op) int {
 	switch op := op.(type) {
 	case *Put:
 		return overhead + len(op.Key) + len(op.Value)
+	case *Renew:
+		return overhead/2 + len(op.Resource)
 	case *Stage:
 		return overhead + len(op.Data)
 	case *Txn:

@@ -6,7 +6,7 @@ func (d *draft) endDue() {
 		d.s.staged = nil
 	}
 	for {
-		due, ok := d.s.deadlines.Min()
+		due, ok := firstDeadline(d.s)
 		if !ok || due.atMs > d.s.clockMs {
 			return
 		}
@@ -16,6 +16,15 @@ func (d *draft) endDue() {
 			d.waitIsOver(d.s.Waiter(due.resource, due.request))
 		}
 	}
+}
+
+// firstDeadline returns the lease or wait that ends first, and whether there is one.
+func firstDeadline(s *State) (deadline, bool) {
+	end, locked := s.leases.first()
+	if wait, waits := s.deadlines.Min(); waits && (!locked || deadlineBefore(wait, end)) {
+		return wait, true
+	}
+	return end, locked
 }
 
 // cleanUp forgets request records, fences and deleted keys whose time is over. op is the

@@ -176,11 +176,3 @@ type Waiter struct {
 	Issued     int64
 	Delegates  []string
 }
-
-// leaseEnd returns the deadline of the lock, or 0 if there is none. f may be nil.
-func (f *Fence) leaseEnd() int64 {
-	if f == nil || f.Lock == nil {
-		return 0
-	}
-	return f.Lock.DeadlineMs
-}

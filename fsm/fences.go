@@ -10,13 +10,14 @@ import (
 
 // fenceTable holds the fences, and the resources that always need a token.
 type fenceTable struct {
-	fences   *btree.Map[string, *Fence]   // by resource
+	fences   *btree.Map[string, *Fence]   // by resource; see storedFence
 	required *btree.Map[string, struct{}] // resources marked by a Require
 
-	locked    *btree.Map[string, struct{}] // resources that are locked now; a renewal need not change it
-	locksOf   tally                        // locks held, by principal; without access control there is none
-	issuedFor *btree.Map[uint64, string]   // resource of each token in Fence.Tokens
-	idle      *btree.BTreeG[deadline]      // fences to forget, at their KeptUntilMs
+	leases    leaseTree                  // all that a renewal changes
+	locked    *btree.Map[string, int]    // slot in leases of each resource that is locked now
+	locksOf   tally                      // locks held, by principal; without access control there is none
+	issuedFor *btree.Map[uint64, string] // resource of each token in Fence.Tokens
+	idle      *btree.BTreeG[deadline]    // fences to forget, at their KeptUntilMs
 
 	fenceBytes int64 // of fences and required
 }
@@ -25,7 +26,7 @@ func newFenceTable() fenceTable {
 	return fenceTable{
 		fences:    new(btree.Map[string, *Fence]),
 		required:  new(btree.Map[string, struct{}]),
-		locked:    new(btree.Map[string, struct{}]),
+		locked:    new(btree.Map[string, int]),
 		locksOf:   newTally(),
 		issuedFor: new(btree.Map[uint64, string]),
 		idle:      newDeadlines(),
@@ -36,26 +37,53 @@ func (t *fenceTable) copy() fenceTable {
 	next := *t
 	next.fences, next.required, next.locked = t.fences.Copy(), t.required.Copy(), t.locked.Copy()
 	next.locksOf, next.issuedFor, next.idle = t.locksOf.copy(), t.issuedFor.Copy(), t.idle.Copy()
+	next.leases = t.leases.copy()
 	return next
 }
 
 // Fence returns the fence of exactly this resource, or nil.
-func (t *fenceTable) Fence(resource string) *Fence {
+func (t *fenceTable) Fence(resource string) *Fence { return t.withLease(t.storedFence(resource), nil) }
+
+// storedFence is a cheaper Fence. Its lock may lack renewals, so don't read the times in it.
+func (t *fenceTable) storedFence(resource string) *Fence {
 	f, _ := t.fences.Get(resource)
 	return f
+}
+
+// withLease brings the lock of a stored fence up to date, see lease.view. f may be nil.
+func (t *fenceTable) withLease(f *Fence, v *fenceView) *Fence {
+	if f == nil || f.Lock == nil {
+		return f
+	}
+	slot, _ := t.locked.Get(f.Resource)
+	return t.leases.get(slot).view(v)
 }
 
 // Fences yields the fences, in order of resource, whose resource starts with prefix and is
 // greater than after.
 func (t *fenceTable) Fences(prefix, after string) iter.Seq[*Fence] {
-	return withPrefix(t.fences, prefix, after)
+	return t.viewFences(prefix, after, nil)
+}
+
+// ScanFences yields all fences in order of resource. It makes no garbage, because each is only
+// valid until the next.
+func (t *fenceTable) ScanFences() iter.Seq[*Fence] { return t.viewFences("", "", new(fenceView)) }
+
+func (t *fenceTable) viewFences(prefix, after string, v *fenceView) iter.Seq[*Fence] {
+	return func(yield func(*Fence) bool) {
+		for f := range withPrefix(t.fences, prefix, after) {
+			if !yield(t.withLease(f, v)) {
+				return
+			}
+		}
+	}
 }
 
 // Locks is like Fences, for resources that are locked now.
 func (t *fenceTable) Locks(prefix, after string) iter.Seq[*Fence] {
 	return func(yield func(*Fence) bool) {
-		for resource := range resourcesIn(t.locked, prefix, after) {
-			if !yield(t.Fence(resource)) {
+		for slot := range withPrefix(t.locked, prefix, after) {
+			if !yield(t.leases.get(slot).view(nil)) {
 				return
 			}
 		}
@@ -86,12 +114,8 @@ func (t *fenceTable) IsRequired(resource string) bool {
 // Required yields the resources marked by a Require, in order, that start with prefix and are
 // greater than after.
 func (t *fenceTable) Required(prefix, after string) iter.Seq[string] {
-	return resourcesIn(t.required, prefix, after)
-}
-
-func resourcesIn(set *btree.Map[string, struct{}], prefix, after string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		set.Ascend(max(prefix, after), func(resource string, _ struct{}) bool {
+		t.required.Ascend(max(prefix, after), func(resource string, _ struct{}) bool {
 			if after != "" && resource <= after {
 				return true
 			}
@@ -122,11 +146,7 @@ func (t *fenceTable) putFence(f *Fence) (old *Fence) {
 		t.issuedFor.Set(f.Tokens[n-1].Token, f.Resource)
 	}
 	wasLocked := old != nil && old.Lock != nil
-	if f.Lock != nil && !wasLocked {
-		t.locked.Set(f.Resource, struct{}{})
-	} else if f.Lock == nil && wasLocked {
-		t.locked.Delete(f.Resource)
-	}
+	t.putLease(old, f)
 	if p := f.lockToken().Principal; p != "" && !wasLocked {
 		t.locksOf.add(p, 1)
 	}
@@ -134,6 +154,22 @@ func (t *fenceTable) putFence(f *Fence) (old *Fence) {
 		t.locksOf.add(old.lockToken().Principal, -1)
 	}
 	return old
+}
+
+// putLease begins or ends the lease of f, which has replaced old. A lock that stays keeps its lease,
+// whatever times f has.
+func (t *fenceTable) putLease(old, f *Fence) {
+	switch wasLocked := old != nil && old.Lock != nil; {
+	case wasLocked && f.Lock != nil:
+		slot, _ := t.locked.Get(f.Resource)
+		t.leases.edit(slot).fence = f
+	case wasLocked:
+		slot, _ := t.locked.Delete(f.Resource)
+		*t.leases.edit(slot) = lease{}
+	case f.Lock != nil:
+		t.locked.Set(f.Resource, t.leases.add(leaseOf(f)))
+	}
+	t.leases.reindex()
 }
 
 func (t *fenceTable) removeFence(resource string) {

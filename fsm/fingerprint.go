@@ -12,7 +12,7 @@ import (
 // The token is left out, because a new holder may finish the request of the old one. Also left out
 // are the sequence number, the time that an acquire may wait, and what the node adds.
 func fingerprint(principal string, op Op) [32]byte {
-	var e codec.Encoder
+	e := codec.Encoder{Bytes: make([]byte, 0, 64)}
 	if principal == "" {
 		e.Byte(1) // form of the fingerprint
 	} else {

@@ -5,39 +5,37 @@ import "slices"
 // apply moves a lease's deadline, but never back: a late copy of an old renewal must not shorten
 // what a newer one was promised.
 func (op *Renew) apply(b *Batch) Decision {
-	f := b.s.Fence(op.Resource)
-	if f == nil || f.Lock == nil || f.Lock.LeaseID != op.LeaseID {
-		return *b.refuseNotHolder(f)
+	slot, locked := b.s.locked.Get(op.Resource)
+	if !locked || b.s.leases.get(slot).fence.Lock.LeaseID != op.LeaseID {
+		return *b.refuseNotHolder(b.s.Fence(op.Resource))
 	}
-	if refusal := b.checkLeaseOwner(f); refusal != nil {
+	l := b.s.leases.get(slot)
+	if refusal := b.checkLeaseOwner(l.fence); refusal != nil {
 		return *refusal
 	}
-	if b.id == f.Lock.RenewID {
-		return b.renewalDecision(f, OutcomeReplayed)
+	if b.id == l.renewID {
+		return b.renewalDecision(l, OutcomeReplayed)
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
 	}
-	lock := *f.Lock
+	l = b.s.leases.edit(slot) // Apply calls reindex, once for the whole entry
 	if op.TTLMs != 0 {
-		lock.TTLMs = op.TTLMs
+		l.ttlMs = op.TTLMs
 	}
-	lock.DeadlineMs = max(lock.DeadlineMs, b.s.clockMs+lock.TTLMs)
-	lock.RenewID, lock.RenewTTLMs, lock.RenewDeadlineMs = b.id, lock.TTLMs, lock.DeadlineMs
-	next := *f
-	next.Lock = &lock
+	l.deadlineMs = max(l.deadlineMs, b.s.clockMs+l.ttlMs)
+	l.renewID, l.renewTTLMs, l.renewDeadlineMs = b.id, l.ttlMs, l.deadlineMs
 	b.nextRevision()
-	b.setFence(&next)
-	return b.renewalDecision(&next, OutcomeApplied)
+	return b.renewalDecision(l, OutcomeApplied)
 }
 
-// renewalDecision returns the decision on the newest renewal of the lock of f.
-func (d *draft) renewalDecision(f *Fence, outcome Outcome) Decision {
-	l := f.Lock
+// renewalDecision returns the decision on the newest renewal of l.
+func (d *draft) renewalDecision(l *lease, outcome Outcome) Decision {
+	f, lock := l.fence, l.fence.Lock
 	return Decision{
 		Outcome: outcome, Code: Renewed, Revision: d.s.revision,
-		Token: l.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: l.Holder, LeaseID: l.LeaseID, TTLMs: l.RenewTTLMs,
-		DeadlineMs: l.RenewDeadlineMs, RemainingMs: l.RenewDeadlineMs - d.s.clockMs, Mode: l.Mode,
+		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, LeaseID: lock.LeaseID, TTLMs: l.renewTTLMs,
+		DeadlineMs: l.renewDeadlineMs, RemainingMs: l.renewDeadlineMs - d.s.clockMs, Mode: lock.Mode,
 	}
 }
 
@@ -57,11 +55,14 @@ func (d *draft) refuseNotHolder(f *Fence) *Decision {
 
 // checkLeaseOwner refuses to renew or release the lock of somebody else, even with the lease ID.
 func (b *Batch) checkLeaseOwner(f *Fence) *Decision {
+	if !b.s.accessOn { // saves loading the token
+		return nil
+	}
 	code := b.checkTokenOwner(f.lockToken(), f.Resource)
 	if code == "" {
 		return nil
 	}
-	refusal := b.refuseNotHolder(f)
+	refusal := b.refuseNotHolder(b.s.Fence(f.Resource))
 	refusal.Code, refusal.Token = code, f.Lock.Token
 	return refusal
 }

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 
@@ -348,7 +349,7 @@ func refusalsChangeNothing(h *history, before, after *fsm.State, d fsm.Decision)
 		return
 	}
 	for f := range after.Fences("", "") {
-		if before.Fence(f.Resource) != f {
+		if !reflect.DeepEqual(before.Fence(f.Resource), f) {
 			h.fatalf("a refused command changed the fence of %s", f.Resource)
 		}
 	}

@@ -34,11 +34,16 @@ func JoinRenewals(entries [][]byte) []byte {
 
 // apply runs all steps of a command for each renewal, including the check of its caller's rights.
 func (op *Renewals) apply(b *Batch) Decision {
-	each := make([]Decision, len(op.Each))
+	var each []Decision
+	if !b.OmitEach {
+		each = make([]Decision, len(op.Each))
+	}
 	c := &Command{Stamp: b.cmd.Stamp}
 	for i := range op.Each {
 		c.Request, c.Op = op.Each[i].Request, &op.Each[i].Renew
-		each[i] = b.run(c)
+		if d := b.run(c); each != nil {
+			each[i] = d
+		}
 	}
 	d := b.applied(Renewed)
 	d.Op, d.Each = KindRenewals, each

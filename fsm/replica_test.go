@@ -76,7 +76,7 @@ func agreeWithHead(t *rapid.T, s *fsm.State, head fsm.Head) {
 	if head.Access.AccessRevision() != s.AccessRevision() || head.Access.LimitsOf("") != fsm.AccessOf(s).LimitsOf("") {
 		t.Fatal("head has other rules of access than the state")
 	}
-	if c := s.Counts(); head.Held != c.Keys+c.Tombstones+c.Fences+c.Requests {
+	if c := s.Counts(); head.Held != c.Keys+c.Tombstones+c.Fences+c.Requests || head.Locks != c.Locks {
 		t.Fatalf("head counts %d things for a snapshot, and the state has %+v", head.Held, c)
 	}
 	for e := range s.Entries("", "") {

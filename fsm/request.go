@@ -45,7 +45,7 @@ func (b *Batch) isLockRequest() bool {
 	}
 	resource := b.key[:len(b.key)-len(b.id)-1]
 	_, locked := b.s.locked.Get(resource)
-	return locked && b.s.Fence(resource).Lock.RequestID == b.id
+	return locked && b.s.storedFence(resource).Lock.RequestID == b.id
 }
 
 // mayBeForgotten reports whether the request may have taken effect before, with a record that was
@@ -87,7 +87,7 @@ func (b *Batch) answerFromRecord() *Decision {
 		return refusal
 	}
 	d := record.replay()
-	if f := b.s.Fence(record.Scope()); f != nil {
+	if f := b.s.storedFence(record.Scope()); f != nil {
 		d.MaxToken, d.Issued = f.MaxToken, f.Issued
 	}
 	return &d

@@ -10,7 +10,7 @@ func (b *Batch) checkSequence(owner tokenOwner, number uint64) (*Sequence, *Deci
 		return nil, nil
 	}
 	expected := uint64(1)
-	last := b.s.Fence(owner.resource).Sequence
+	last := b.s.storedFence(owner.resource).Sequence
 	if last != nil && last.Token != owner.token {
 		last = nil
 	}
@@ -53,14 +53,14 @@ func (q *Sequence) replay(op Kind) Decision {
 // sequenceGrowth returns how many bytes setSequence will add. Only the first numbered write of a
 // resource adds any.
 func (b *Batch) sequenceGrowth(owner tokenOwner, key string, number uint64) int64 {
-	if number == 0 || b.s.Fence(owner.resource).Sequence != nil {
+	if number == 0 || b.s.storedFence(owner.resource).Sequence != nil {
 		return 0
 	}
 	return (&Sequence{Key: key}).size()
 }
 
 func (b *Batch) setSequence(owner tokenOwner, q Sequence) {
-	next := *b.s.Fence(owner.resource)
+	next := *b.s.storedFence(owner.resource)
 	q.Fingerprint = b.cmd.Request.Fingerprint
 	next.Sequence = &q
 	b.setFence(&next)

@@ -21,7 +21,7 @@ func (s *State) size() int64 { return s.entryBytes + s.fenceBytes + s.waiterByte
 // lockSizeLimit returns how large the store may get with a lock on resource.
 func (s *State) lockSizeLimit(resource string) int64 {
 	limit := s.settings.MaxSize + s.settings.MaxSize/8
-	if s.Fence(resource) != nil {
+	if s.storedFence(resource) != nil {
 		limit += s.settings.MaxSize
 	}
 	return limit

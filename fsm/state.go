@@ -17,7 +17,7 @@ type State struct {
 	members   *btree.Map[string, *Member] // by name
 
 	clockMs   int64
-	deadlines *btree.BTreeG[deadline] // of leases and waiters
+	deadlines *btree.BTreeG[deadline] // of waiters
 
 	revision uint64 // of the newest change
 	token    uint64 // newest token issued for any resource
@@ -79,6 +79,7 @@ type Head struct {
 	CleanupMs int64 // see State.NextCleanup; 0 if there is none
 	Settings  Settings
 	Held      int64 // number of keys, deleted ones included, of fences and of request records
+	Locks     int64 // number of locks that are held
 	Audit     AuditedSum
 
 	// RequestWindowMs is how long a request record written now will be kept, at the current
@@ -180,7 +181,7 @@ func (s *State) Record(scope, id string) *Record {
 // NextDeadline returns the time on the cluster clock at which the next lease, wait or upload
 // ends, and whether there is one.
 func (s *State) NextDeadline() (int64, bool) {
-	d, ok := s.deadlines.Min()
+	d, ok := firstDeadline(s)
 	if upload := s.uploadDeadline(); upload != 0 && (!ok || upload < d.atMs) {
 		return upload, true
 	}

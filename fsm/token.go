@@ -20,7 +20,7 @@ func (s *State) tokenRules(resource string) tokenRules {
 	var buffer [8]*Fence
 	rules.fences = buffer[:0]
 	for r := range covering(resource) {
-		if f := s.Fence(r); f != nil {
+		if f := s.storedFence(r); f != nil {
 			rules.add(f)
 		}
 	}
@@ -47,7 +47,7 @@ func (k *keyRules) of(key string) tokenRules {
 	}
 	rules := k.shared
 	rules.resource, rules.required = key, rules.required || k.s.IsRequired(key)
-	if f := k.s.Fence(key); f != nil {
+	if f := k.s.storedFence(key); f != nil {
 		rules.fences = slices.Clip(rules.fences) // the next key shares them
 		rules.add(f)
 	}
@@ -85,7 +85,7 @@ func (b *Batch) findToken(token uint64) knownToken {
 	if !found {
 		return known
 	}
-	f := b.s.Fence(resource)
+	f := b.s.storedFence(resource)
 	issued := f.Tokens[slices.IndexFunc(f.Tokens, func(i IssuedToken) bool { return i.Token == token })]
 	known.owner.resource, known.owner.holder = resource, issued.Holder
 	if known.refusal = TokenRetired; issued.valid(b.s.clockMs) {
@@ -182,7 +182,7 @@ func (b *Batch) enforceToken(owner tokenOwner, revision uint64) {
 	if !b.raisesMaxToken(owner) {
 		return
 	}
-	next := *b.s.Fence(owner.resource)
+	next := *b.s.storedFence(owner.resource)
 	e := b.newEnforcement(owner.resource, owner.token, owner.holder, CauseWrite, revision)
 	e.RequestID = b.id
 	next.enforce(&e)
@@ -191,7 +191,7 @@ func (b *Batch) enforceToken(owner tokenOwner, revision uint64) {
 
 // raisesMaxToken reports whether enforceToken would change anything.
 func (d *draft) raisesMaxToken(owner tokenOwner) bool {
-	return owner.token > 0 && d.s.Fence(owner.resource).MaxToken < owner.token
+	return owner.token > 0 && d.s.storedFence(owner.resource).MaxToken < owner.token
 }
 
 func (d *draft) newEnforcement(resource string, token uint64, holder string, cause Cause, revision uint64) Enforcement {

@@ -78,7 +78,7 @@ func (w *writer) writeState(s *fsm.State) {
 		encodeEntry(&w.record, e)
 		w.writeRecord(kindEntry, e)
 	}
-	for f := range s.Fences("", "") {
+	for f := range s.ScanFences() {
 		if w.backup && f.Lock != nil {
 			unlocked := *f
 			unlocked.Lock = nil

@@ -36,7 +36,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a late copy of an old renewal shortens the lease",
-		file: "fsm/lease.go", old: "max(lock.DeadlineMs, b.s.clockMs+lock.TTLMs)", new: "b.s.clockMs + lock.TTLMs",
+		file: "fsm/lease.go", old: "max(l.deadlineMs, b.s.clockMs+l.ttlMs)", new: "b.s.clockMs + l.ttlMs",
 	},
 	{
 		what: "a renewal runs with the rights of another one in the same log entry",
