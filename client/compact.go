@@ -40,11 +40,6 @@ func decodeResult(a *Answer, body any) {
 			Resource: call.Key, Holder: r.Holder, Token: r.Token, LeaseID: r.LeaseID, TTLMs: r.TTLMs, RemainingMs: r.RemainingMs,
 			Fence: r.Fence, MaxToken: r.MaxToken, Continuity: r.Continuity, Receipt: receipt,
 		}
-	case *wire.Renewed:
-		*body = wire.Renewed{
-			Resource: call.Key, Holder: r.Holder, Token: r.Token, TTLMs: r.TTLMs, RemainingMs: r.RemainingMs,
-			MaxToken: r.MaxToken, Receipt: receipt,
-		}
 	}
 }
 

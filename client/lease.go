@@ -40,13 +40,9 @@ type Lease struct {
 	lastSent  time.Time     // when the last answered request was sent; use sentAt to count from it
 	remaining time.Duration // how long the lease lasted from then on, according to the answer
 	renewErr  error         // of the last renewal; nil if it succeeded
-	timer     *time.Timer   // calls endIfExpired; runs from when a renewal is due until one is answered
+	timer     *time.Timer   // calls endIfExpired; nil while the renewer or renewTogether watches the time
 
 	pause *backoff.ExponentialBackOff // between renewals that fail; owned by the renewal under way
-
-	// Guarded by the mutex of the renewer.
-	due      time.Time // of the next renewal
-	position int       // in its queue; -1 from when it is due until the renewal ends
 }
 
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
@@ -126,9 +122,6 @@ func (l *Lease) start(ctx context.Context) error {
 			return l.lostError(err)
 		}
 	}
-	l.mu.Lock()
-	l.timer = time.AfterFunc(time.Until(l.contextEnd()), l.endIfExpired)
-	l.mu.Unlock()
 	l.client.renewer.add(l)
 	context.AfterFunc(l.ctx, func() {
 		l.client.renewer.remove(l)
@@ -137,13 +130,15 @@ func (l *Lease) start(ctx context.Context) error {
 	return nil
 }
 
-// renewInBackground sends one renewal for the renewer.
-func (l *Lease) renewInBackground() {
-	l.endIfExpired() // after a suspend, Context must end before another renewal is tried
-	err := l.ctx.Err()
-	if err == nil {
-		err = l.renew(l.ctx)
+func (l *Lease) renewUnlessEnded() error {
+	if err := l.ctx.Err(); err != nil {
+		return err
 	}
+	return l.renew(l.ctx)
+}
+
+// scheduleRenewal gives the lease back to the renewer, after a renewal that ended with err.
+func (l *Lease) scheduleRenewal(err error) {
 	var pause time.Duration
 	switch {
 	case err == nil:
@@ -173,12 +168,20 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 func (l *Lease) renew(ctx context.Context) error {
 	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
 	op.WithRequestID, op.RequestID = true, NewRequestID()
-	op.deadline = time.Now().Add(max(l.ttl/6, 250*time.Millisecond))
+	op.deadline = time.Now().Add(l.renewTimeout())
 	node := l.client.nextEndpoint()
 	a, err := l.client.try(ctx, &op, node)
-	var renewed *wire.Renewed
+	return l.noteRenewal(node, a, err)
+}
+
+func (l *Lease) renewTimeout() time.Duration { return max(l.ttl/6, 250*time.Millisecond) }
+
+// noteRenewal notes how a renewal that was sent to node has ended, and recycles a.
+func (l *Lease) noteRenewal(node string, a *Answer, err error) error {
+	defer a.recycle()
+	var remainingMs int64
 	if err == nil {
-		renewed, err = decodeAnswer[wire.Renewed](a)
+		remainingMs, err = decodeRemainingMs(a)
 	}
 	if err != nil && !leaseEnded(err) {
 		l.client.switchEndpoint(node)
@@ -187,9 +190,20 @@ func (l *Lease) renew(ctx context.Context) error {
 	defer l.mu.Unlock()
 	l.renewErr = err
 	if err == nil {
-		l.lastSent, l.remaining = a.Sent, time.Duration(renewed.RemainingMs)*time.Millisecond
+		l.lastSent, l.remaining = a.Sent, time.Duration(remainingMs)*time.Millisecond
 	}
 	return err
+}
+
+func decodeRemainingMs(a *Answer) (int64, error) {
+	if a.compact != nil {
+		return a.compact.result.RemainingMs, nil
+	}
+	renewed, err := decodeAnswer[wire.Renewed](a)
+	if err != nil {
+		return 0, err
+	}
+	return renewed.RemainingMs, nil
 }
 
 // leaseEnded reports whether err is the store's answer that the lease is over, or that the caller may not
@@ -211,8 +225,20 @@ func leaseEnded(err error) bool {
 // Context, although the lock may still be held. Asking the store first would be wrong, because the
 // work would continue until the answer arrives. Setting the wall clock back changes nothing.
 func (l *Lease) sentAt() time.Time {
-	now, wall := time.Now(), l.client.wallTime
-	return now.Add(-max(now.Sub(l.lastSent), wall(now).Sub(wall(l.lastSent))))
+	now := time.Now()
+	return now.Add(-l.elapsed(now))
+}
+
+func (l *Lease) elapsed(now time.Time) time.Duration {
+	wall := l.client.wallTime
+	return max(now.Sub(l.lastSent), wall(now).Sub(wall(l.lastSent)))
+}
+
+// endsWithin reports whether Context ends at most d after now, if no renewal succeeds.
+func (l *Lease) endsWithin(now time.Time, d time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.elapsed(now)+d >= l.remaining-l.grace
 }
 
 // renewAt returns when to send the next renewal.
@@ -227,8 +253,15 @@ func (l *Lease) renewAt() time.Time {
 func (l *Lease) rest() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.timer.Stop()
+	l.stopTimer()
 	return l.sentAt().Add(min(l.remaining/3, l.remaining-l.grace))
+}
+
+func (l *Lease) stopTimer() {
+	if l.timer != nil {
+		l.timer.Stop()
+		l.timer = nil
+	}
 }
 
 // contextEnd returns when Context ends if no renewal succeeds. The caller must hold l.mu.
@@ -239,12 +272,12 @@ func (l *Lease) contextEnd() time.Time { return l.sentAt().Add(l.remaining - l.g
 func (l *Lease) endIfExpired() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.stopTimer()
 	if l.ctx.Err() != nil {
-		l.timer.Stop()
 		return
 	}
 	if left := time.Until(l.contextEnd()); left > 0 {
-		l.timer.Reset(left)
+		l.timer = time.AfterFunc(left, l.endIfExpired)
 		return
 	}
 	err := errors.New("no renewal was answered")

@@ -37,6 +37,8 @@ func newLane(eighthsOfCalls, eighthsOfBytes int) lane {
 	return lane{calls: link.MaxCalls / 8 * eighthsOfCalls, bytes: link.MaxBytes / 8 * eighthsOfBytes, freed: make(chan struct{}, 1)}
 }
 
+func (l *lane) fits(call *linkCall) bool { return l.calls > 0 && l.bytes >= call.cost }
+
 func (l *lane) wakeOne() {
 	select {
 	case l.freed <- struct{}{}:
@@ -102,6 +104,26 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 	if err := c.awaitPlace(ctx, call); err != nil {
 		return false, err
 	}
+	c.queue(call, kind, payload)
+	if c.unanswered > 1 {
+		c.frames.FlushSoon()
+	}
+	return c.unanswered == 1, nil
+}
+
+// tryQueue queues a compact call if it has a place at once. The caller must flush it.
+func (c *linkConn) tryQueue(call *linkCall, payload []byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.retired.Load() || !call.lane.fits(call) {
+		return false
+	}
+	c.queue(call, link.KindCall, payload)
+	return true
+}
+
+// queue gives call its place and its ID, and queues its first frame. It needs c.mu.
+func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
 	for c.lastID++; c.lastID == 0 || c.calls[c.lastID] != nil; {
 		c.lastID++
 	}
@@ -115,13 +137,7 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 	c.wanted++
 	c.unanswered++
 	c.expireBy(call.deadline)
-	f := link.Frame{Kind: kind, ID: call.id, Payload: payload}
-	if c.unanswered == 1 {
-		c.frames.Queue(f)
-		return true, nil
-	}
-	c.frames.Send(f)
-	return false, nil
+	c.frames.Queue(link.Frame{Kind: kind, ID: call.id, Payload: payload})
 }
 
 // awaitPlace waits until the lane of call has a place for it. Meanwhile it unlocks c.mu.
@@ -131,7 +147,7 @@ func (c *linkConn) awaitPlace(ctx context.Context, call *linkCall) error {
 		case c.retired.Load():
 			lane.wakeOne()
 			return &tryError{err: errRetired}
-		case lane.calls > 0 && lane.bytes >= call.cost:
+		case lane.fits(call):
 			if waited {
 				lane.wakeOne()
 			}

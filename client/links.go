@@ -105,6 +105,20 @@ func (l *links) connect(ctx context.Context, endpoint, token string, deadline ti
 	return u.conn, u.err
 }
 
+// current returns the link to endpoint, or nil if connect would have to open one.
+func (l *links) current(endpoint, token string) *linkConn {
+	if l.client.cfg.PlainHTTP {
+		return nil
+	}
+	transport := currentTransport(l.client.cfg.Transport)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if u := l.to[endpoint]; u != nil && u.token == token && u.transport == transport && u.isDone() && !u.isOver() {
+		return u.conn
+	}
+	return nil
+}
+
 // close closes each link as soon as it has no calls.
 func (l *links) close() {
 	l.mu.Lock()

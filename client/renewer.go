@@ -2,6 +2,7 @@ package client
 
 import (
 	"container/heap"
+	"slices"
 	"sync"
 	"time"
 )
@@ -16,7 +17,7 @@ const (
 
 	// renewEarly is how early a renewal may be sent to travel with others. They then share system
 	// calls and a log entry.
-	renewEarly = 20 * time.Millisecond
+	renewEarly = 50 * time.Millisecond
 	// maxRenewing limits the renewals that are under way. After an election all leases are due, and
 	// would overload the new leader. Renewals that hang stop counting at the next clock check.
 	// It is as many as a principal may have by default.
@@ -26,12 +27,11 @@ const (
 // renewer decides when the leases of a client are renewed. Between renewals a lease costs neither a
 // goroutine nor a timer. The zero value is ready for use.
 type renewer struct {
-	mu       sync.Mutex // guards the fields below, and Lease.due and Lease.position; lock it before Lease.mu
+	mu       sync.Mutex // guards the fields below; lock it before Lease.mu
 	leases   map[*Lease]struct{}
-	queue    leaseQueue // the leases that are not due
+	queue    leaseQueue // the leases that are not due, and some that have ended
 	overdue  []*Lease   // those that wait because of maxRenewing, in order
 	renewing int
-	idle     chan *Lease // to goroutines that have finished a renewal; nil if there are none
 	timer    *time.Timer // calls run while there are leases
 	wakeAt   time.Time   // of timer
 
@@ -50,8 +50,7 @@ func (r *renewer) add(l *Lease) {
 		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c.wallTime) })
 	}
 	r.leases[l] = struct{}{}
-	l.due = l.rest()
-	heap.Push(&r.queue, l)
+	r.queue.add(l, l.rest())
 	r.wakeIfDue()
 }
 
@@ -60,13 +59,13 @@ func (r *renewer) remove(l *Lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.leases, l)
-	if l.position >= 0 {
-		heap.Remove(&r.queue, l.position)
+	if len(r.queue) > 2*len(r.leases) {
+		r.queue = slices.DeleteFunc(r.queue, func(q queuedLease) bool { return q.lease.ctx.Err() != nil })
+		heap.Init(&r.queue)
 	}
 	if len(r.leases) == 0 {
 		r.timer.Stop()
 		r.overdue = nil
-		r.endIdle()
 	}
 }
 
@@ -81,14 +80,13 @@ func (r *renewer) run(wall func(time.Time) time.Time) {
 	if now.Sub(r.checked) >= clockCheckInterval {
 		r.checkClocks(now, wall)
 		r.renewing = 0
-		if len(r.queue) == 0 || r.queue[0].due.Sub(now) > clockCheckInterval {
-			r.endIdle()
-		}
 	}
 	if len(r.queue) > 0 && !r.queue[0].due.After(now) {
 		for len(r.queue) > 0 && r.queue[0].due.Sub(now) < renewEarly {
 			l := heap.Pop(&r.queue).(*Lease)
-			l.endIfExpired() // sets its timer
+			if r.renewing+len(r.overdue) >= maxRenewing { // it has to wait
+				l.endIfExpired() // sets its timer
+			}
 			r.overdue = append(r.overdue, l)
 		}
 	}
@@ -99,34 +97,10 @@ func (r *renewer) run(wall func(time.Time) time.Time) {
 }
 
 func (r *renewer) startOverdue() {
-	for len(r.overdue) > 0 && r.renewing < maxRenewing {
-		r.renewing++
-		r.start(r.overdue[0])
-		r.overdue[0], r.overdue = nil, r.overdue[1:]
-	}
-}
-
-// start renews l in another goroutine. It prefers an idle one, because a new one has to grow its
-// stack first.
-func (r *renewer) start(l *Lease) {
-	if r.idle == nil {
-		r.idle = make(chan *Lease)
-	}
-	select {
-	case r.idle <- l:
-	default:
-		go func(l *Lease, next <-chan *Lease) {
-			for ; l != nil; l = <-next {
-				l.renewInBackground()
-			}
-		}(l, r.idle)
-	}
-}
-
-func (r *renewer) endIdle() {
-	if r.idle != nil {
-		close(r.idle)
-		r.idle = nil
+	if n := min(len(r.overdue), maxRenewing-r.renewing); n > 0 {
+		r.renewing += n
+		go renewTogether(r.overdue[0].client, r.overdue[:n])
+		r.overdue = r.overdue[n:]
 	}
 }
 
@@ -137,11 +111,10 @@ func (r *renewer) finish(l *Lease, pause time.Duration) {
 	r.renewing = max(0, r.renewing-1)
 	if l.ctx.Err() == nil {
 		if pause > 0 {
-			l.due = time.Now().Add(pause)
+			r.queue.add(l, time.Now().Add(pause))
 		} else {
-			l.due = l.rest()
+			r.queue.add(l, l.rest())
 		}
-		heap.Push(&r.queue, l)
 		r.wakeIfDue()
 	}
 	if r.renewing <= maxRenewing/2 { // many can go together
@@ -167,31 +140,36 @@ func (r *renewer) checkClocks(now time.Time, wall func(time.Time) time.Time) {
 	r.gained = 0
 	for l := range r.leases {
 		l.endIfExpired()
-		l.due = l.renewAt()
+	}
+	for i, q := range r.queue {
+		r.queue[i].due = q.lease.renewAt()
 	}
 	heap.Init(&r.queue)
 }
 
 // leaseQueue is a heap of leases. The first is the next to be renewed.
-type leaseQueue []*Lease
+// It never reads the leases themselves, because they are scattered in memory.
+type leaseQueue []queuedLease
+
+type queuedLease struct {
+	due   time.Time
+	lease *Lease
+}
+
+// add is heap.Push without an allocation.
+func (q *leaseQueue) add(l *Lease, due time.Time) {
+	*q = append(*q, queuedLease{due, l})
+	heap.Fix(q, len(*q)-1)
+}
 
 func (q leaseQueue) Len() int           { return len(q) }
 func (q leaseQueue) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
-
-func (q leaseQueue) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].position, q[j].position = i, j
-}
-
-func (q *leaseQueue) Push(x any) {
-	l := x.(*Lease)
-	l.position, *q = len(*q), append(*q, l)
-}
+func (q leaseQueue) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
+func (q *leaseQueue) Push(x any)        { *q = append(*q, x.(queuedLease)) }
 
 func (q *leaseQueue) Pop() any {
 	last := len(*q) - 1
-	l := (*q)[last]
-	(*q)[last], l.position = nil, -1
-	*q = (*q)[:last]
+	l := (*q)[last].lease
+	(*q)[last], *q = queuedLease{}, (*q)[:last]
 	return l
 }

@@ -2,11 +2,14 @@ package client_test
 
 import (
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // If this fails, a program with many leases needs a goroutine for each, floods the node when all
@@ -71,4 +74,50 @@ func (s *lockServer) lockMany(t *testing.T, count int, grace time.Duration) (all
 		all = append(all, l)
 	}
 	return all
+}
+
+// If this fails, a lease is lost because of another renewal that was sent with its own, or the client
+// counts a lease from a late answer.
+func TestRenewalsOnOneLinkAreIndependent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 9 * time.Second
+		var rejected atomic.Bool
+		var ids sync.Map
+		c := scriptedLinks(t, func(_ int64, f link.Frame, frames *link.Conn) {
+			var call link.Call
+			if f.Kind != link.KindCall || call.Parse(f.Payload) != nil {
+				return
+			}
+			if _, used := ids.Swap(call.RequestID, true); used {
+				t.Errorf("request ID %q is used twice", call.RequestID)
+			}
+			result := link.Result{Revision: 7, Token: uint64(f.ID), LeaseID: "id", TTLMs: ttl.Milliseconds(), RemainingMs: ttl.Milliseconds()}
+			send := func() { frames.Send(link.Frame{Kind: link.KindResult, ID: f.ID, Payload: result.Append(nil, call.Op)}) }
+			switch renews := call.Op == link.Renew; {
+			case renews && call.Key == "hung":
+			case renews && call.Key == "slow":
+				time.AfterFunc(280*time.Millisecond, send)
+			case renews && call.Key == "rejected" && !rejected.Swap(true):
+				frames.Send(link.Frame{Kind: link.KindReject, ID: f.ID})
+			default:
+				send()
+			}
+		})
+		c.Get(t.Context(), "k") // for the Request-Base
+		start := time.Now()
+		var all []*client.Lease
+		for _, key := range []string{"hung", "slow", "rejected", "prompt"} {
+			l, err := c.Lock(t.Context(), key, client.LockOptions{TTL: ttl, Grace: time.Second})
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, l)
+		}
+		time.Sleep(ttl/3 + 300*time.Millisecond)
+		for i, want := range []time.Duration{ttl, ttl + ttl/3, ttl + ttl/3 + 250*time.Millisecond, ttl + ttl/3} {
+			if got := all[i].Deadline().Sub(start); got != want {
+				t.Errorf("%s lasts for %s, want %s", all[i].Resource(), got, want)
+			}
+		}
+	})
 }

@@ -47,8 +47,13 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 	if !sent.Before(deadline) {
 		return nil, &tryError{err: context.DeadlineExceeded}
 	}
-	var response *http.Response
 	call, err := c.links.send(ctx, op, endpoint, token, sent, deadline)
+	return c.finishTry(ctx, op, endpoint, token, sent, deadline, call, err)
+}
+
+// finishTry continues a try with what the link has returned.
+func (c *Client) finishTry(ctx context.Context, op *Call, endpoint, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
+	var response *http.Response
 	switch {
 	case err == nil && call.answer.compact != nil:
 		c.learnRevision(call.result.Revision)

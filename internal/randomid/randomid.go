@@ -12,3 +12,14 @@ func New() string {
 	rand.Read(bits[:]) // never fails: it ends the process instead
 	return hex.EncodeToString(bits[:])
 }
+
+// Many returns n IDs like those of New, at a lower cost. They share their memory.
+func Many(n int) []string {
+	bits := make([]byte, 16*n)
+	rand.Read(bits)
+	digits, ids := hex.EncodeToString(bits), make([]string, n)
+	for i := range ids {
+		ids[i] = digits[32*i:][:32]
+	}
+	return ids
+}

@@ -67,8 +67,11 @@ func (c *Conn) Read() (Frame, error) {
 // Send queues a copy of f, and lets another goroutine write it. It never waits.
 func (c *Conn) Send(f Frame) {
 	c.Queue(f)
-	signal(c.wake)
+	c.FlushSoon()
 }
+
+// FlushSoon lets another goroutine write the queued frames. It never waits.
+func (c *Conn) FlushSoon() { signal(c.wake) }
 
 // Queue queues a copy of f. Call Flush afterwards.
 func (c *Conn) Queue(f Frame) {
