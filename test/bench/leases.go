@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -32,7 +33,15 @@ func leases(ctx context.Context, o *options) error {
 	if err := s.start(ctx); err != nil {
 		return err
 	}
-	writes := work{kind: fencedWrite, clients: 256, duration: o.duration, keys: 1000, size: 256}
+	// Writes get slower until the store has as many request records as it keeps.
+	writes := work{kind: fencedWrite, clients: 256, duration: time.Hour, count: fsm.DefaultSettings().MaxRequests, keys: 1000, size: 256}
+	if _, err := s.run(ctx, writes); err != nil {
+		return err
+	}
+	writes.duration, writes.count = o.duration, 0
+	t := &table{}
+	fmt.Fprintf(t, "%d Go clients hold %d leases of %s.\n%s\n\n", leaseClients, liveLeases, leaseTTL, machine())
+	t.head("", "measured")
 	before, err := measure(ctx, s, writes)
 	if err != nil {
 		return err
@@ -43,21 +52,18 @@ func leases(ctx context.Context, o *options) error {
 	if err != nil {
 		return err
 	}
-	t := &table{}
-	fmt.Fprintf(t, "%d Go clients hold %d leases of %s.\n%s\n\n", leaseClients, liveLeases, leaseTTL, machine())
-	t.head("", "measured")
-	with, err := measure(ctx, s, writes)
-	if err != nil {
+	if err := measureRenewals(ctx, s, t); err != nil {
 		return err
 	}
-	if err := measureRenewals(ctx, s, t); err != nil {
+	with, err := measure(ctx, s, writes)
+	if err != nil {
 		return err
 	}
 	// This fails if the client or the store has ended a lease.
 	if err := forEachLease(func(i int64) error { return cmp.Or(context.Cause(held[i].Context()), held[i].Release(ctx)) }); err != nil {
 		return err
 	}
-	after, err := measure(ctx, s, writes) // the store has grown since the first run
+	after, err := measure(ctx, s, writes)
 	if err != nil {
 		return err
 	}
