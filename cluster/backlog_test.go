@@ -43,3 +43,14 @@ func TestSnapshotIsDueInProportionToWhatTheStoreHolds(t *testing.T) {
 		})
 	}
 }
+
+// If this fails, a node with many leases spends its time on snapshots, because of their renewals.
+func TestLocksAllowLongerLog(t *testing.T) {
+	var b backlog
+	b.written.Store(leastBacklogSize + 1_000*backlogPerLock)
+	for locks, want := range map[int64]bool{1_000: true, 1_001: false} {
+		if got := b.due(&fsm.Head{Locks: locks}, 1_000, 1); got != want {
+			t.Errorf("%d locks: due %t, want %t", locks, got, want)
+		}
+	}
+}

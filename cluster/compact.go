@@ -25,6 +25,10 @@ const (
 	leastBacklogSize = 64 << 20 // bytes that are never too many
 	markEvery        = 4 << 20  // bytes between two marks of a backlog
 
+	// backlogPerLock is how many more bytes the log may have for each lock that is held. That is
+	// about four renewals, which take as long to apply as a lock takes in a snapshot.
+	backlogPerLock = 512
+
 	snapshotMaxAge = time.Hour // after which there is a new snapshot if anything changed
 )
 
@@ -173,7 +177,7 @@ func (b *backlog) trailing(head uint64) uint64 {
 func (b *backlog) due(head *fsm.Head, least uint64, stretch float64) bool {
 	entries := float64(max(least, uint64(head.Held)/heldPerEntry))
 	return float64(head.Index) >= float64(b.index.Load())+entries*stretch ||
-		float64(b.written.Load()-b.before.Load()) >= float64(b.maxBytes())*stretch
+		float64(b.written.Load()-b.before.Load()) >= float64(b.maxBytes()+head.Locks*backlogPerLock)*stretch
 }
 
 // frozen is a state on its way into a snapshot file.

@@ -126,7 +126,7 @@ func (p *proposer) run() {
 		}
 		p.store.unasked.Store(false)
 		renewals.fill(p.queue.renewals)
-		group = p.queue.fillGroup(group, maxGroup-min(1, len(renewals.claimed)))
+		group = p.queue.fillGroup(group, maxGroup-min(1, len(renewals.claimed)), maxGroupBytes-renewals.size())
 		lead := p.members.lead.Load()
 		renewed := p.applyRenewals(lead, &renewals)
 		futures = futures[:0]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -203,6 +204,14 @@ func TestQueueHasRoomForHolders(t *testing.T) {
 	})
 }
 
+// If this fails, the proposals of one follower can fill its connection. Its reads then wait behind
+// them, and it never hears that the leader is overloaded.
+func TestConnectionHoldsAllProposals(t *testing.T) {
+	if most := maxPending + maxGroup + maxPendingRenewals + fsm.MaxRenewals; most >= transport.MaxServedCalls {
+		t.Errorf("%d proposals can be under way, but only %d calls", most, transport.MaxServedCalls)
+	}
+}
+
 // TestGroupLimits: a group fits into one AppendEntries, and is small enough not to delay
 // heartbeats.
 func TestGroupLimits(t *testing.T) {
@@ -217,7 +226,7 @@ func TestGroupLimits(t *testing.T) {
 			n.queue.bytes.Add(int64(c.size))
 			n.queue.waiting <- &proposal{entry: entry}
 		}
-		group := n.queue.fillGroup([]*proposal{<-n.queue.waiting}, maxGroup)
+		group := n.queue.fillGroup([]*proposal{<-n.queue.waiting}, maxGroup, maxGroupBytes)
 		if len(group) != c.want {
 			t.Errorf("%s: a group of %d, want %d", name, len(group), c.want)
 		}

@@ -59,14 +59,14 @@ func (q *proposalQueue) add(p *proposal, kind fsm.Kind) error {
 }
 
 // fillGroup appends waiting proposals to those that the caller has received from the queue, until
-// the group has most of them. It does not block.
-func (q *proposalQueue) fillGroup(group []*proposal, most int) []*proposal {
+// the group has most of them, or mostBytes. It does not block.
+func (q *proposalQueue) fillGroup(group []*proposal, most, mostBytes int) []*proposal {
 	size := 0
 	for _, p := range group {
 		size += len(p.entry)
 	}
 	q.bytes.Add(-int64(size))
-	for len(group) < most && size < maxGroupBytes {
+	for len(group) < most && size < mostBytes {
 		select {
 		case p := <-q.waiting:
 			q.bytes.Add(-int64(len(p.entry)))

@@ -30,6 +30,14 @@ func (g *renewalGroup) fill(queue <-chan *proposal) {
 	}
 }
 
+// size returns at least the bytes of the entry.
+func (g *renewalGroup) size() (bytes int) {
+	for _, entry := range g.entries {
+		bytes += len(entry)
+	}
+	return bytes
+}
+
 // finish gives each caller its own part of the answer, and empties the group.
 func (g *renewalGroup) finish(all answer) {
 	for i, p := range g.claimed {

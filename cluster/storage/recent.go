@@ -6,11 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Limits of the entries kept in memory, which take at most 16 MiB. Larger entries are read from
-// the disk.
+// Limits of the entries kept in memory. Older entries are read from the disk.
 const (
-	recentEntries    = 512
-	recentEntryBytes = 32 << 10
+	recentEntries = 512
+	recentBytes   = 16 << 20
 )
 
 // recentLog is a raft.LogStore that keeps the newest entries in memory. A leader reads each entry
@@ -21,6 +20,7 @@ type recentLog struct {
 
 	mu     sync.RWMutex
 	ring   [recentEntries]raft.Log // by index modulo its length; index 0 is none
+	bytes  int                     // of the data in ring
 	replay replayCache
 }
 
@@ -48,17 +48,23 @@ func (l *recentLog) StoreLogs(logs []*raft.Log) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, log := range logs {
-		slot := &l.ring[log.Index%recentEntries]
-		if *slot = (raft.Log{}); len(log.Data) <= recentEntryBytes {
-			*slot = *log
+		l.setSlot(log.Index, *log)
+		for oldest := log.Index + 1; l.bytes > recentBytes; oldest++ {
+			l.setSlot(oldest, raft.Log{})
 		}
 	}
 	return nil
 }
 
+func (l *recentLog) setSlot(index uint64, log raft.Log) {
+	slot := &l.ring[index%recentEntries]
+	l.bytes += len(log.Data) - len(slot.Data)
+	*slot = log
+}
+
 func (l *recentLog) DeleteRange(low, high uint64) error {
 	l.mu.Lock()
-	l.ring = [recentEntries]raft.Log{}
+	l.ring, l.bytes = [recentEntries]raft.Log{}, 0
 	l.replay.forgetFrom(low)
 	l.mu.Unlock()
 	return l.LogStore.DeleteRange(low, high)

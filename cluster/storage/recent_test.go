@@ -45,7 +45,7 @@ func TestRecentLog(t *testing.T) {
 		if !errors.Is(gotErr, wantErr) {
 			t.Fatalf("%s: entry %d: %v, want %v", step, index, gotErr, wantErr)
 		}
-		if d := cmp.Diff(want, got); d != "" {
+		if d := cmp.Diff(want, got, cmp.Comparer(bytes.Equal)); d != "" {
 			t.Fatalf("%s: entry %d: %s", step, index, d)
 		}
 		if n := inner.reads - before; n != reads {
@@ -67,9 +67,10 @@ func TestRecentLog(t *testing.T) {
 	agree("oldest kept", 11, 0)
 	agree("too old", 10, 1)
 
-	store(entry(recentEntries+11, 1, recentEntryBytes+1))
-	agree("too large", recentEntries+11, 1)
-	agree("what the large one took the place of", 11, 1)
+	store(entry(recentEntries+11, 1, recentBytes-10))
+	agree("large", recentEntries+11, 0)
+	agree("fits beside it", recentEntries+10, 0)
+	agree("pushed out by its bytes", recentEntries+9, 1)
 
 	if err := log.DeleteRange(recentEntries+5, recentEntries+11); err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ const (
 	// Limits of what is served at the same time. If there are more calls on one connection, they
 	// wait. If there are more bytes from one node, on all its connections, large calls are refused. Small calls never are:
 	// reads, elections and the holders of locks depend on them.
-	maxServedCalls = 4096
+	MaxServedCalls = 16_384
 	maxServedBytes = 64 << 20 // of payloads
 	smallCall      = 4 << 10  // bytes of a payload; enough to renew a lock
 

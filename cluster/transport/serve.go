@@ -21,7 +21,7 @@ func servePeer(conn net.Conn, from raft.ServerID, node Node, held *atomic.Int64)
 	defer cancel()
 	out := newOutbox(conn)
 	defer out.end()
-	places := make(chan struct{}, maxServedCalls)
+	places := make(chan struct{}, MaxServedCalls)
 	r := bufio.NewReaderSize(conn, 64<<10)
 	for {
 		id, method, size, err := readCallHead(r)
