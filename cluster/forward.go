@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -60,12 +61,8 @@ func (p *proposer) forwardTo(tenure context.Context, leader raft.Server, deadlin
 	if !deadline.IsZero() {
 		patience = max(time.Until(deadline), 0)
 	}
-	command := fsm.Encode(c)
-	e := codec.Encoder{Bytes: make([]byte, 0, 16+len(command))}
-	e.Int(patience.Milliseconds())
-	e.Blob(command)
 	f := &forwarded{tenure: tenure}
-	f.pending = p.peers.start(leader, methodPropose, e.Bytes, func(reply []byte, err error) {
+	f.pending = p.peers.start(leader, methodPropose, encodeForwarded(c, patience), func(reply []byte, err error) {
 		p.life.calls.finish(&f.deadline)
 		done(f.outcome(reply, err))
 	})
@@ -113,7 +110,7 @@ func (f *forwarded) outcome(reply []byte, err error) (*fsm.Decision, error) {
 // it refuses: a command is forwarded only once.
 func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
 	done := func(d *fsm.Decision, err error) { answer(encodeReply(d, err)) }
-	c, patience, err := decodeForwarded(payload)
+	c, entry, patience, err := decodeForwarded(payload)
 	if err != nil {
 		answer(nil, err)
 		return
@@ -131,18 +128,30 @@ func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
 			return
 		}
 	}
-	p.startCommit(time.Now().Add(min(patience, maxPatience)), c, done)
+	if err := p.checkCommit(c); err != nil {
+		done(nil, err)
+		return
+	}
+	p.enqueue(time.Now().Add(min(patience, maxPatience)), c.Op.Kind(), entry, done)
 }
 
-func decodeForwarded(payload []byte) (*fsm.Command, time.Duration, error) {
+func encodeForwarded(c *fsm.Command, patience time.Duration) []byte {
+	entry := fsm.Encode(c)
+	head := codec.Encoder{Bytes: make([]byte, 0, 16)}
+	head.Int(patience.Milliseconds())
+	head.Uint(uint64(len(entry)))
+	return slices.Insert(entry, 0, head.Bytes...) // entry usually has the capacity
+}
+
+// decodeForwarded also returns the log entry of the command, which is a part of payload.
+func decodeForwarded(payload []byte) (c *fsm.Command, entry []byte, patience time.Duration, err error) {
 	d := codec.NewDecoder(payload)
-	patience := time.Duration(d.Int()) * time.Millisecond
-	entry := d.Blob(transport.MaxPayload)
-	if err := d.Close(); err != nil {
-		return nil, 0, err
+	patience = time.Duration(d.Int()) * time.Millisecond
+	entry = d.View(transport.MaxPayload)
+	if err = d.Close(); err == nil {
+		c, err = fsm.Decode(entry)
 	}
-	c, err := fsm.Decode(entry)
-	return c, patience, err
+	return c, entry, patience, err
 }
 
 // checkUploader refuses a forwarded part of an image unless its caller may restore.

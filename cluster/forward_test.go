@@ -71,12 +71,7 @@ func TestReplyOfNextBuild(t *testing.T) {
 // TestServeForwarded: a node that does not lead must not forward a command again. It must refuse
 // commands that it cannot read, and those that it would refuse from a client.
 func TestServeForwarded(t *testing.T) {
-	payload := func(c *fsm.Command) []byte {
-		var e codec.Encoder
-		e.Int(60_000)
-		e.Blob(fsm.Encode(c))
-		return e.Bytes
-	}
+	payload := func(c *fsm.Command) []byte { return encodeForwarded(c, time.Minute) }
 	n := leading(1, 1<<20)
 	n.members.lead.Store(nil)
 	reply, err := answerForwarded(n, payload(command("r")))

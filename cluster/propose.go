@@ -56,8 +56,13 @@ func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided)
 		done(nil, err)
 		return refused{}
 	}
-	waiting := &proposal{proposer: p, entry: fsm.Encode(c), began: time.Now(), done: done}
-	if err := p.queue.add(waiting, c.Op.Kind()); err != nil {
+	return p.enqueue(deadline, c.Op.Kind(), fsm.Encode(c), done)
+}
+
+// enqueue proposes the log entry of a command that has passed checkCommit. It keeps entry.
+func (p *proposer) enqueue(deadline time.Time, kind fsm.Kind, entry []byte, done decided) Call {
+	waiting := &proposal{proposer: p, entry: entry, began: time.Now(), done: done}
+	if err := p.queue.add(waiting, kind); err != nil {
 		done(nil, err)
 		return refused{}
 	}
