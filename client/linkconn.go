@@ -65,6 +65,7 @@ type linkConn struct {
 	calls      map[uint32]*linkCall // that the node has not ended; nil after close
 	wanted     int                  // calls whose caller has not given up
 	unanswered int                  // calls whose answer has not begun
+	crowded    bool                 // the newest call began while another had no answer
 	lastID     uint32
 	received   uint64      // number of frames
 	quiet      int         // ping intervals since the last frame, while answers are due
@@ -96,8 +97,8 @@ func newLinkConn(frames *link.Conn, tryTimeout time.Duration) (*linkConn, error)
 	return c, nil
 }
 
-// start queues the first frame of a call. It reports whether the node has answered all earlier
-// calls. Then the connection is empty, and the caller must call Flush, which won't have to wait.
+// start queues the first frame of a call. It reports whether the call is alone on the link.
+// Then the connection is empty, and the caller must call Flush, which won't have to wait.
 func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, payload []byte) (alone bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,10 +106,13 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 		return false, err
 	}
 	c.queue(call, kind, payload)
-	if c.unanswered > 1 {
+	// Callers that were answered together come back together, so the first of them is not alone.
+	alone = c.unanswered == 1 && !c.crowded
+	c.crowded = c.unanswered > 1
+	if !alone {
 		c.frames.FlushSoon()
 	}
-	return c.unanswered == 1, nil
+	return alone, nil
 }
 
 // tryQueue queues a compact call if it has a place at once. The caller must flush it.
