@@ -20,7 +20,8 @@ import (
 // and wakes those who wait for it. It decides nothing.
 type store struct {
 	applying sync.Mutex
-	batch    *fsm.Batch // guarded by applying
+	batch    *fsm.Batch  // guarded by applying
+	decoder  fsm.Decoder // guarded by applying
 
 	// What readers see of batch. A State is only made when somebody asks for one, and then kept
 	// until the next entry, because later entries must copy whatever they change in it.
@@ -81,7 +82,7 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 	if !s.unasked.Load() { // they are large
 		decisions = make([]fsm.Decision, len(entries))
 	}
-	var events batchEvents
+	events := batchEvents{list: make([]*watch.Event, 0, len(entries))}
 	var ended []fsm.Wait
 	s.applying.Lock()
 	s.batch.OmitEach = decisions == nil
@@ -90,7 +91,7 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 			continue
 		}
 		if !s.broken {
-			command, err := fsm.Decode(entry.Data)
+			command, err := s.decoder.Decode(entry.Data)
 			if err == nil {
 				err = s.attach(command)
 			}

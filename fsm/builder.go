@@ -55,7 +55,7 @@ func NewBuilder(h Header) *Builder {
 // AddEntry adds e, which must not be changed afterwards.
 func (b *Builder) AddEntry(e *Entry) {
 	if e.Now.Deleted {
-		b.s.addEntry(e)
+		b.s.addDeleted(e)
 		return
 	}
 	b.s.schemas.update(e)
@@ -107,8 +107,7 @@ var ErrRecordTwice = errors.New("one request has two records")
 
 // State returns the finished state. The builder must not be used afterwards.
 func (b *Builder) State() (*State, error) {
-	b.s.byKey.load(b.s.byAge.all(), b.s.byAge.len())
-	if b.s.byKey.len() != b.s.byAge.len() {
+	if !b.s.byKey.load(&b.s.byAge) {
 		return nil, ErrRecordTwice
 	}
 	for f := range withPrefix(b.s.fences, "", "") {

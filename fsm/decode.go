@@ -9,7 +9,17 @@ import (
 // Decode returns the command in a log entry, and copies all of its data. Errors wrap
 // ErrUnknownFormat or ErrMalformed. In both cases the node must stop, because a replica that skips
 // a committed entry differs from the others.
-func Decode(entry []byte) (*Command, error) {
+func Decode(entry []byte) (*Command, error) { return new(Decoder).Decode(entry) }
+
+// Decoder decodes many log entries with less garbage than Decode. The zero value is ready to use.
+type Decoder struct {
+	command Command
+	put     Put
+}
+
+// Decode is like the function Decode, but the next call overwrites the command and its operation.
+// Their strings and slices stay valid, and Apply keeps nothing else.
+func (r *Decoder) Decode(entry []byte) (*Command, error) {
 	if len(entry) < headerAt {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(entry))
 	}
@@ -18,9 +28,10 @@ func Decode(entry []byte) (*Command, error) {
 	}
 	d := codec.NewDecoder(entry[1:])
 	kind := Kind(d.Byte())
-	c := &Command{Stamp: Stamp{Term: d.Fixed(), ClockMs: int64(d.Fixed()), WallMs: int64(d.Fixed())}}
+	c := &r.command
+	*c = Command{Stamp: Stamp{Term: d.Fixed(), ClockMs: int64(d.Fixed()), WallMs: int64(d.Fixed())}}
 	c.Request = decodeRequest(d)
-	op, known := decodeOp(d, kind)
+	op, known := r.decodeOp(d, kind)
 	if !known {
 		return nil, fmt.Errorf("%w (kind %d)", ErrUnknownFormat, kind)
 	}
@@ -48,9 +59,12 @@ func decodeCondition(d *codec.Decoder) Condition {
 	return Condition{Revision: d.Uint(), Absent: d.Bool(), Exists: d.Bool()}
 }
 
-func decodeOp(d *codec.Decoder, kind Kind) (op Op, known bool) {
+func (r *Decoder) decodeOp(d *codec.Decoder, kind Kind) (op Op, known bool) {
 	switch kind {
-	case KindPut, KindDelete, KindCheck:
+	case KindPut:
+		r.put = decodePut(d)
+		return &r.put, true
+	case KindDelete, KindCheck:
 		return decodeWrite(d, kind), true
 	case KindTxn:
 		return decodeTxn(d), true
@@ -103,17 +117,21 @@ func decodeOp(d *codec.Decoder, kind Kind) (op Op, known bool) {
 }
 
 func decodeWrite(d *codec.Decoder, kind Kind) Op {
+	if kind == KindPut {
+		return new(decodePut(d))
+	}
 	key, cond := d.String(maxBlob), decodeCondition(d)
-	switch kind {
-	case KindPut:
-		return &Put{
-			Key: key, If: cond, Token: d.Uint(), Sequence: d.Uint(),
-			ContentType: d.String(maxBlob), Value: d.Blob(maxBlob), Schema: d.Uint(),
-		}
-	case KindDelete:
+	if kind == KindDelete {
 		return &Delete{Key: key, If: cond, Token: d.Uint(), Sequence: d.Uint()}
 	}
 	return &Check{Key: key, If: cond}
+}
+
+func decodePut(d *codec.Decoder) Put {
+	return Put{
+		Key: d.String(maxBlob), If: decodeCondition(d), Token: d.Uint(), Sequence: d.Uint(),
+		ContentType: d.String(maxBlob), Value: d.Blob(maxBlob), Schema: d.Uint(),
+	}
 }
 
 func decodeTxn(d *codec.Decoder) *Txn {

@@ -88,14 +88,8 @@ func seek(tree *btree.Map[string, *Entry], prefix, after string) *cursor {
 
 func (c *cursor) move(found bool) { c.found = found && strings.HasPrefix(c.at.Key(), c.prefix) }
 
-// addEntry adds the entry of a key that has none.
-func (t *keyTable) addEntry(e *Entry) {
-	t.schemas.update(e)
-	if !e.Now.Deleted {
-		t.entries.Set(e.Key, e)
-		t.entryBytes += e.Size()
-		return
-	}
+// addDeleted adds the entry of a deleted key that has none.
+func (t *keyTable) addDeleted(e *Entry) {
 	t.deleted.Set(e.Key, e)
 	t.deletions.Set(deadline{atMs: e.DeletedMs, resource: e.Key})
 	t.deletedBytes += e.Size()
@@ -104,17 +98,23 @@ func (t *keyTable) addEntry(e *Entry) {
 // setEntry adds the entry of a key, or replaces it. It reports whether the key was created or
 // deleted by that.
 func (t *keyTable) setEntry(e *Entry) bool {
-	old, existed := t.entries.Get(e.Key)
-	switch {
-	case existed && !e.Now.Deleted:
+	t.schemas.update(e)
+	var old *Entry
+	if e.Now.Deleted {
+		old, _ = t.entries.Delete(e.Key)
+	} else {
+		old, _ = t.entries.Set(e.Key, e)
+		t.entryBytes += e.Size()
+	}
+	existed := old != nil
+	if existed {
 		t.entryBytes -= old.Size()
-	case existed:
-		t.entries.Delete(e.Key)
-		t.entryBytes -= old.Size()
-	default:
+	} else {
 		t.removeDeleted(e.Key)
 	}
-	t.addEntry(e)
+	if e.Now.Deleted {
+		t.addDeleted(e)
+	}
 	return existed == e.Now.Deleted
 }
 

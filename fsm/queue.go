@@ -173,7 +173,7 @@ func overlapsAny(others *btree.Map[string, struct{}], resource string) bool {
 // WaitResult returns the final decision on an acquire that has stopped waiting: the lock if it
 // still holds it, or else why it has none.
 func (s *State) WaitResult(w Wait) Decision {
-	f, record := s.Fence(w.Resource), s.byKey.get(recordKey(w.Resource, w.RequestID))
+	f, record := s.Fence(w.Resource), s.findRecord(recordKey(w.Resource, w.RequestID))
 	var d Decision
 	if f != nil && f.Lock != nil && f.Lock.RequestID == w.RequestID {
 		d = grantDecision(f, OutcomeApplied, s.clockMs)

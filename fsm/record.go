@@ -142,7 +142,7 @@ type recordTable struct {
 }
 
 func newRecordTable() recordTable {
-	return recordTable{byAge: newRecordQueue(), byKey: newRecordMap(hashRecordKey)}
+	return recordTable{byAge: newRecordQueue(), byKey: recordMap{hash: hashRecordKey}}
 }
 
 func (t *recordTable) copy() recordTable {
@@ -158,10 +158,14 @@ func (t *recordTable) Horizon() uint64 { return t.horizon }
 // Records yields the request records, the oldest first.
 func (t *recordTable) Records() iter.Seq[*Record] { return t.byAge.all() }
 
+// findRecord returns the record with a Record.Key, or nil.
+func (t *recordTable) findRecord(key string) *Record { return t.byKey.get(key, &t.byAge) }
+
 // addRecord adds r, which must be newer than all others.
 func (t *recordTable) addRecord(r Record) {
 	t.recordBytes += r.Size()
-	t.byKey.set(t.byAge.push(r))
+	t.byKey.add(r.Key, t.byAge.next)
+	t.byAge.push(r)
 }
 
 // dropRecord drops the oldest record if its time is over or there are too many. It reports
@@ -176,7 +180,7 @@ func (t *recordTable) dropRecord(clockMs int64, limits *Settings) bool {
 		return false
 	}
 	t.byAge.pop()
-	t.byKey.remove(oldest.Key)
+	t.byKey.removeOldest(oldest.Key)
 	t.recordBytes -= oldest.Size()
 	t.horizon = max(t.horizon, oldest.Revision)
 	return true

@@ -1,124 +1,150 @@
 package fsm
 
 import (
-	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
-	"iter"
-	"math/bits"
+	"hash/maphash"
 	"slices"
-
-	"github.com/tidwall/btree"
 )
 
-// recordMap finds request records by Record.Key. Each write searches among a million of them, so
-// speed matters. The tree is sorted by a hash of the key, because its nodes contain the hashes,
-// while comparing keys would fetch each one from memory. A record whose hash is taken gets the
-// next free number.
-//
-// Clients choose the keys. The hash is a cryptographic one, so that nobody can find many keys
-// that collide.
+// recordMap finds request records by Record.Key. Each write searches among a million of them, adds
+// one and drops one, so speed matters. It is a hash table with 32,768 buckets, which are the leaves
+// of a tree with three levels. A copy shares the tree, and copies the path to a bucket before it
+// changes that. Buckets have no pointers, so the garbage collector does not look into them.
 type recordMap struct {
-	tree *btree.Map[uint64, *Record]
-	hash func(key string) uint64
+	root     *branch[*branch[*branch[bucket]]]
+	ownsRoot bool
+	hash     func(key string) uint64
 }
 
-func newRecordMap(hash func(string) uint64) recordMap {
-	return recordMap{tree: new(btree.Map[uint64, *Record]), hash: hash}
+const fanOut = 32
+
+type branch[Child any] struct {
+	owned    uint32 // a bit for each child that no earlier copy of the map uses
+	children [fanOut]Child
 }
 
-func hashRecordKey(key string) uint64 {
-	var buffer [128]byte // most keys fit, which saves an allocation
-	sum := sha256.Sum256(append(buffer[:0], key...))
-	return binary.BigEndian.Uint64(sum[:])
+// bucket has its records in order of age, the oldest first.
+type bucket []recordRef
+
+// recordRef refers to a record in a recordQueue.
+type recordRef struct {
+	hash   uint32 // the upper half; the lower one chooses the bucket
+	number uint32 // the lower half, which is enough because a queue is much shorter than that
 }
 
-func (m recordMap) copy() recordMap { return recordMap{tree: m.tree.Copy(), hash: m.hash} }
+// recordSeed is secret, because clients choose the keys and must not be able to fill one bucket. It
+// differs between replicas. That changes no decision, because a search compares the whole key.
+var recordSeed = maphash.MakeSeed()
 
-func (m recordMap) len() int { return m.tree.Len() }
+func hashRecordKey(key string) uint64 { return maphash.String(recordSeed, key) }
 
-func (m recordMap) get(key string) *Record {
-	for at := m.hash(key); ; at++ {
-		r, found := m.tree.Get(at)
-		if !found || r.Key == key {
-			return r
+// copy returns a map that may be changed. m must not be changed afterwards.
+func (m *recordMap) copy() recordMap { return recordMap{root: m.root, hash: m.hash} }
+
+// get returns the record of key, or nil.
+func (m *recordMap) get(key string, records *recordQueue) *Record {
+	hash := m.hash(key)
+	top, middle, low := bucketPath(hash)
+	return m.root.child(top).child(middle).child(low).find(uint32(hash>>32), key, records)
+}
+
+func (b bucket) find(hash uint32, key string, records *recordQueue) *Record {
+	for _, ref := range b {
+		if ref.hash == hash && ref.in(records).Key == key {
+			return ref.in(records)
 		}
 	}
+	return nil
 }
 
-// set adds r. Like remove, it changes the tree first and checks for a collision afterwards,
-// because usually there is none and one search is enough.
-func (m recordMap) set(r *Record) { m.setAt(m.hash(r.Key), r) }
+func (r recordRef) in(records *recordQueue) *Record {
+	return records.at(records.oldest + uint64(r.number-uint32(records.oldest)))
+}
 
-// setAt is set for a record whose hash is known.
-func (m recordMap) setAt(at uint64, r *Record) {
-	for ; ; at++ {
-		other, found := m.tree.Set(at, r)
-		if !found || other.Key == r.Key {
-			return
+// load fills an empty map, and reports whether all keys differ. Each step has its own loop, because
+// the processor can then wait for several places in memory at once.
+func (m *recordMap) load(records *recordQueue) bool {
+	hashes := make([]uint64, 0, records.len())
+	for r := range records.all() {
+		hashes = append(hashes, m.hash(r.Key))
+	}
+	var used []*bucket
+	for i, hash := range hashes {
+		b := m.ownBucket(hash)
+		if len(*b) == 0 {
+			*b, used = slices.Grow(*b, len(hashes)/(fanOut*fanOut*fanOut)*3/2), append(used, b)
 		}
-		m.tree.Set(at, other)
+		*b = append(*b, recordRef{uint32(hash >> 32), uint32(records.oldest) + uint32(i)})
+	}
+	return !slices.ContainsFunc(used, func(b *bucket) bool { return b.hasKeyTwice(records) })
+}
+
+func (b bucket) hasKeyTwice(records *recordQueue) bool {
+	const bits = 1 << 14
+	var seen [bits / 64]uint64 // by hash; saves most searches
+	for i, ref := range b {
+		word, bit := &seen[ref.hash%bits/64], uint64(1)<<(ref.hash%64)
+		if *word&bit != 0 && b[:i].find(ref.hash, ref.in(records).Key, records) != nil {
+			return true
+		}
+		*word |= bit
+	}
+	return false
+}
+
+// add adds the record with a number. Its key must not be in the map.
+func (m *recordMap) add(key string, number uint64) {
+	hash := m.hash(key)
+	b := m.ownBucket(hash)
+	if len(*b) == cap(*b) {
+		*b = cloneBucket(*b) // append would double it
+	}
+	*b = append(*b, recordRef{uint32(hash >> 32), uint32(number)})
+}
+
+// removeOldest removes the oldest record of all, which has this key.
+func (m *recordMap) removeOldest(key string) {
+	b := m.ownBucket(m.hash(key))
+	if *b = (*b)[1:]; len(*b) == 0 {
+		*b = nil
 	}
 }
 
-// load adds n records. It is much faster than set, because it fills the tree in order. Hashes are
-// spread evenly, so it sorts by their first bits into buckets that get only a few records each.
-// It goes through records twice, and needs the same order both times.
-func (m recordMap) load(records iter.Seq[*Record], n int) {
-	type hashed struct {
-		hash   uint64
-		record *Record
+// ownBucket returns the bucket of a hash, ready to be changed.
+func (m *recordMap) ownBucket(hash uint64) *bucket {
+	if !m.ownsRoot {
+		m.root, m.ownsRoot = cloneBranch(m.root), true
 	}
-	width := bits.Len(uint(n / 8))
-	hashes, next := make([]uint64, 0, n), make([]int32, 1<<width+1) // next is each bucket's next place
-	for r := range records {
-		hash := m.hash(r.Key)
-		hashes = append(hashes, hash)
-		next[hash>>(64-width)+1]++
-	}
-	for i := 1; i < len(next); i++ {
-		next[i] += next[i-1]
-	}
-	all := make([]hashed, n)
-	for r := range records {
-		bucket := hashes[0] >> (64 - width)
-		all[next[bucket]], hashes = hashed{hashes[0], r}, hashes[1:]
-		next[bucket]++
-	}
-	start := int32(0)
-	for _, end := range next {
-		slices.SortFunc(all[start:end], func(x, y hashed) int { return cmp.Compare(x.hash, y.hash) })
-		start = end
-	}
-	for _, one := range all {
-		if other, taken := m.tree.Load(one.hash, one.record); taken {
-			m.tree.Set(one.hash, other)
-			m.setAt(one.hash, one.record)
-		}
-	}
+	top, middle, low := bucketPath(hash)
+	second := *m.root.ownChild(top, cloneBranch)
+	third := *second.ownChild(middle, cloneBranch)
+	return third.ownChild(low, cloneBucket)
 }
 
-// remove removes the record of key. It also moves up the records after it, because get stops
-// searching at the first gap.
-func (m recordMap) remove(key string) {
-	at := m.hash(key)
-	for {
-		other, found := m.tree.Delete(at)
-		if !found {
-			return
-		}
-		if other.Key == key {
-			break
-		}
-		m.tree.Set(at, other)
-		at++
-	}
-	for {
-		at++
-		r, found := m.tree.Delete(at)
-		if !found {
-			return
-		}
-		m.set(r)
-	}
+func bucketPath(hash uint64) (top, middle, low uint64) {
+	return hash / fanOut / fanOut % fanOut, hash / fanOut % fanOut, hash % fanOut
 }
+
+func (b *branch[Child]) child(i uint64) (child Child) {
+	if b != nil {
+		child = b.children[i]
+	}
+	return child
+}
+
+func (b *branch[Child]) ownChild(i uint64, clone func(Child) Child) *Child {
+	if b.owned&(1<<i) == 0 {
+		b.owned |= 1 << i
+		b.children[i] = clone(b.children[i])
+	}
+	return &b.children[i]
+}
+
+func cloneBranch[Child any](b *branch[Child]) *branch[Child] {
+	if b == nil {
+		return new(branch[Child])
+	}
+	return &branch[Child]{children: b.children}
+}
+
+// cloneBucket leaves some space for new records.
+func cloneBucket(b bucket) bucket { return append(make(bucket, 0, len(b)+len(b)/2+1), b...) }

@@ -2,56 +2,61 @@ package fsm
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"testing"
 )
 
-// TestRecordMap: each record is found under its own key even if hashes collide, and a copy of the
-// map does not change with the original.
+// TestRecordMap: each record is found under its own key even if hashes collide, and a map does not
+// change with its copies. Otherwise a resend would take effect twice, or get another's answer.
 func TestRecordMap(t *testing.T) {
 	hashes := map[string]func(string) uint64{
-		"sound":   hashRecordKey,
-		"weak":    func(key string) uint64 { return hashRecordKey(key) % 5 },
-		"at end":  func(key string) uint64 { return math.MaxUint64 - hashRecordKey(key)%2 },
-		"useless": func(string) uint64 { return 7 },
+		"sound":       hashRecordKey,
+		"few buckets": func(key string) uint64 { return hashRecordKey(key) & (3<<32 | 1<<10 | 1<<5 | 1) },
+		"useless":     func(string) uint64 { return 7 },
 	}
 	for name, hash := range hashes {
 		t.Run(name, func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(1, 2))
-			m, want := newRecordMap(hash), map[string]*Record{}
-			check := func(m recordMap, want map[string]*Record) {
+			check := func(table recordTable) {
 				t.Helper()
-				if m.len() != len(want) {
-					t.Fatalf("%d records, want %d", m.len(), len(want))
+				want := map[string]*Record{}
+				for r := range table.Records() {
+					want[r.Key] = r
 				}
 				for i := range 40 {
-					if key := fmt.Sprint(i); m.get(key) != want[key] {
-						t.Fatalf("under %q stands %v, want %v", key, m.get(key), want[key])
+					if key := fmt.Sprint(i); table.findRecord(key) != want[key] {
+						t.Fatalf("key %q has %v, want %v", key, table.findRecord(key), want[key])
 					}
 				}
 			}
-			for range 2_000 {
-				key := fmt.Sprint(rng.IntN(40))
-				before, kept := m.copy(), map[string]*Record{}
-				for k, r := range want {
-					kept[k] = r
+			rng, table := rand.New(rand.NewPCG(1, 2)), newRecordTable()
+			table.byKey.hash = hash
+			table.byAge.oldest, table.byAge.next = math.MaxUint32-500, math.MaxUint32-500 // a recordRef overflows
+			for range 1_000 {
+				before := table
+				table = before.copy()
+				for range rng.IntN(8) {
+					if key := fmt.Sprint(rng.IntN(40)); table.findRecord(key) == nil {
+						table.addRecord(Record{Key: key})
+					} else {
+						table.dropRecord(0, &Settings{})
+					}
 				}
-				if rng.IntN(2) == 0 {
-					r := &Record{Key: key}
-					m.set(r)
-					want[key] = r
-				} else {
-					m.remove(key)
-					delete(want, key)
+				check(table)
+				check(before)
+
+				loaded := recordTable{byAge: table.byAge.copy(), byKey: recordMap{hash: hash}}
+				if !loaded.byKey.load(&loaded.byAge) {
+					t.Fatal("load found a key twice")
 				}
-				check(m, want)
-				check(before, kept)
-				loaded := newRecordMap(hash)
-				loaded.load(slices.Values(slices.Collect(maps.Values(want))), len(want))
-				check(loaded, want)
+				loaded.dropRecord(0, &Settings{})
+				check(loaded)
+				if first := loaded.byAge.first(); first != nil {
+					loaded.byAge.push(*first)
+					if (&recordMap{hash: hash}).load(&loaded.byAge) {
+						t.Fatalf("load accepted key %q twice", first.Key)
+					}
+				}
 			}
 		})
 	}

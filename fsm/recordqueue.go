@@ -50,8 +50,8 @@ func (q recordQueue) first() *Record {
 	return q.at(q.oldest)
 }
 
-// push adds r and returns a pointer to it in the queue.
-func (q *recordQueue) push(r Record) *Record {
+// push adds r.
+func (q *recordQueue) push(r Record) {
 	slot := q.next % blockLen
 	block, _ := q.blocks.Get(q.next / blockLen)
 	if block == nil || block.used != slot {
@@ -65,7 +65,6 @@ func (q *recordQueue) push(r Record) *Record {
 	block.records[slot] = r
 	block.used = slot + 1
 	q.next++
-	return &block.records[slot]
 }
 
 // pop drops the oldest record. There must be one.

@@ -33,7 +33,8 @@ func TestRecordQueue(t *testing.T) {
 		b := branch{branches[at].queue.copy(), slices.Clone(branches[at].want)}
 		for i := range uint64(rng.IntN(200)) {
 			r := Record{Revision: revision, Version: i}
-			if kept := b.queue.push(r); *kept != r {
+			b.queue.push(r)
+			if kept := b.queue.at(b.queue.next - 1); *kept != r {
 				t.Fatalf("pushed %v, stored %v", r, *kept)
 			}
 			b.want = append(b.want, r)

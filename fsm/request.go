@@ -6,7 +6,7 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 	if b.id == "" {
 		return nil, nil
 	}
-	record := b.s.byKey.get(b.key)
+	record := b.s.findRecord(b.key)
 	switch {
 	case record == nil && b.isLockRequest():
 		return nil, b.refuse(RequestMismatch)
@@ -68,7 +68,7 @@ func (b *Batch) findOutcome(refusal *Decision) {
 		b.findOutcomeBySequence(refusal)
 		return
 	}
-	switch r := b.s.byKey.get(b.key); {
+	switch r := b.s.findRecord(b.key); {
 	case r != nil && r.Verdict == VerdictApplied && b.isResend(r.Fingerprint):
 		refusal.Applied = &Applied{Revision: r.Revision, Version: r.Version, Token: r.Token}
 	case r != nil:

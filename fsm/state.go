@@ -169,7 +169,7 @@ func (s *State) Counts() Counts {
 // Record returns the record of a request, or nil. An acquire that holds its lock has one even
 // after the stored record was dropped.
 func (s *State) Record(scope, id string) *Record {
-	if r := s.byKey.get(recordKey(scope, id)); r != nil {
+	if r := s.findRecord(recordKey(scope, id)); r != nil {
 		return r
 	}
 	if f := s.Fence(scope); f != nil && f.Lock != nil && f.Lock.RequestID == id {

@@ -17,8 +17,6 @@ type tokenRules struct {
 // tokenRules returns the rules for a key, or for the resource of a lock.
 func (s *State) tokenRules(resource string) tokenRules {
 	rules := tokenRules{resource: resource, enforced: s.floor, enforcedBy: s.floorSet}
-	var buffer [8]*Fence
-	rules.fences = buffer[:0]
 	for r := range covering(resource) {
 		if f := s.storedFence(r); f != nil {
 			rules.add(f)

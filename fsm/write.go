@@ -139,6 +139,11 @@ func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 		if !e.Now.Deleted {
 			growth += e.Size()
 		}
+	}
+	if d.s.size()+growth <= d.s.settings.MaxSize {
+		return nil // no need to look up the entries that are replaced
+	}
+	for _, e := range entries {
 		if old, exists := d.s.entries.Get(e.Key); exists {
 			growth -= old.Size()
 		}

@@ -70,6 +70,9 @@ func Verify(r io.Reader, limit int64) (Info, error) {
 	var keys []uint64
 	info, err := read(r, limit, &interner{discard: true}, func(fsm.Header) {}, func(record any) {
 		if record, ok := record.(*fsm.Record); ok {
+			if len(keys) == cap(keys) {
+				keys = slices.Grow(keys, 2*len(keys)) // append grows in small steps, with much garbage
+			}
 			keys = append(keys, maphash.String(seed, record.Key))
 		}
 	})

@@ -1,14 +1,16 @@
 package snapshot
 
 import (
+	"unsafe"
+
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
 )
 
 // interner lets the records of a file share memory, as they did in the state that was written.
 type interner struct {
-	// discard says that nobody keeps the records. An entry is then only valid until the next record
-	// is read.
+	// discard says that nobody keeps the records. Entries and request records are then only valid
+	// until the next record is read, including their strings.
 	discard bool
 
 	known      map[string]string
@@ -22,6 +24,7 @@ type interner struct {
 
 	// Reused for each record.
 	text   []byte
+	before []byte // text of the entry before, whose key the checker still needs
 	entry  fsm.Entry
 	value  fsm.Value
 	record fsm.Record
@@ -68,8 +71,9 @@ func (in *interner) newEntry(key string, createRevision uint64, now fsm.Value) *
 
 // keyAndID copies the key and request ID of the write at revision into one string, and returns both.
 func (in *interner) keyAndID(revision uint64, key, id []byte) (string, string) {
+	in.text, in.before = in.before, in.text
 	in.text = append(append(append(in.text[:0], key...), 0), id...)
-	both := string(in.text)
+	both := in.keep(in.text)
 	if !in.discard && revision > in.horizon {
 		page := &in.recordKeys[revision/recordKeyPage%uint64(len(in.recordKeys))]
 		if *page == nil {
@@ -86,5 +90,14 @@ func (in *interner) recordKey(revision uint64, key []byte) string {
 	if page != nil && page[revision%recordKeyPage] == string(key) {
 		return page[revision%recordKeyPage]
 	}
-	return string(key)
+	return in.keep(key)
+}
+
+// keep returns text as a string. It makes no copy if nobody keeps the records. A node verifies each
+// snapshot while it serves writes, and two million copies would cost it half a garbage collection.
+func (in *interner) keep(text []byte) string {
+	if in.discard {
+		return unsafe.String(unsafe.SliceData(text), len(text))
+	}
+	return string(text)
 }

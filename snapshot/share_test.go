@@ -57,12 +57,13 @@ func TestMemoryOfAKey(t *testing.T) {
 			t.Errorf("%s: %.1f for each key, want at most %.1f", what, got, most)
 		}
 	}
+	const buckets = 0.8 // that find the request records; there are never more than 32,768
 	h := fsm.New().Header()
 	h.Settings.History, h.Settings.MaxRequests = 0, measuredKeys
 	empty := stateOf(t, parts{Header: h})
 	written, c := costOf(func() *fsm.State { return putKeys(t, empty, valueBytes, func(int) bool { return true }) })
 	atMost("bytes after writing", c.bytes, 690)
-	atMost("objects after writing", c.objects, 3.3)
+	atMost("objects after writing", c.objects, 3.2+buckets)
 
 	var file bytes.Buffer
 	if _, err := snapshot.Write(&file, written); err != nil {
@@ -77,7 +78,7 @@ func TestMemoryOfAKey(t *testing.T) {
 	}
 	_, c = costOf(read)
 	atMost("bytes after reading a snapshot", c.bytes, 690)
-	atMost("allocations to read it", c.allocations, 3.5)
+	atMost("allocations to read it", c.allocations, 3.4+buckets)
 
 	// A few old values must not keep the memory of their neighbours.
 	_, c = costOf(func() *fsm.State { return putKeys(t, read(), 0, func(i int) bool { return i%50 != 0 }) })
@@ -89,5 +90,5 @@ func TestMemoryOfAKey(t *testing.T) {
 		}
 		return nil
 	})
-	atMost("allocations to verify it", c.allocations, 2.2)
+	atMost("allocations to verify it", c.allocations, 0.1)
 }

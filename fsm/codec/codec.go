@@ -102,6 +102,11 @@ func (d *Decoder) next(n int) []byte {
 
 // Uint reads a varint.
 func (d *Decoder) Uint() uint64 {
+	if len(d.rest) > 0 && d.rest[0] < 0x80 { // most numbers are small
+		v := d.rest[0]
+		d.rest = d.rest[1:]
+		return uint64(v)
+	}
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 {
 		d.Fail(ErrShort)
