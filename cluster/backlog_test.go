@@ -30,7 +30,8 @@ func TestSnapshotIsDueInProportionToWhatTheStoreHolds(t *testing.T) {
 		{"one byte less", 10, leastBacklogSize - 1, 0, 0, 1, false},
 		{"stretched", 1_499, leastBacklogSize, 0, 0, 1.5, false},
 		{"as far as it goes", 1_500, 1, 0, 0, 1.5, true},
-		{"as many bytes for a store of larger values still", 10, leastBacklogSize, 0, leastBacklogSize + 1, 1, false},
+		{"as many bytes for a store of larger values still", 10, leastBacklogSize, 0, leastBacklogSize * 14 / 10, 1, false},
+		{"three quarters of the snapshot", 10, leastBacklogSize, 0, leastBacklogSize * 4 / 3, 1, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var b backlog

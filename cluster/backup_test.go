@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -126,4 +127,36 @@ func TestBackupCountsWhenCopied(t *testing.T) {
 			t.Fatalf("%s (-want +got):\n%s", step.name, diff)
 		}
 	}
+}
+
+// If this fails, reading the newest backup makes each restart of a large store seconds longer.
+func TestBackupsWaitForReplay(t *testing.T) {
+	data := t.TempDir()
+	onDisk := func(cfg *Config) { cfg.Dir, cfg.Identity, cfg.Stores = data, nil, nil }
+	n := startAlone(t, nil, onDisk)
+	await(t, "the cluster", func() bool { return n.IsLeader() && n.ClusterID() != "" })
+	if err := n.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "fencekv-n1-20000101T000000.000Z-r1.fksnap"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var replayed, read atomic.Bool
+	n = startAlone(t, nil, func(cfg *Config) {
+		onDisk(cfg)
+		cfg.Backups.Dir = dir
+		cfg.OnReplayed = func() { replayed.Store(true) }
+		cfg.Logger = hclog.New(&hclog.LoggerOptions{Exclude: func(_ hclog.Level, message string, _ ...any) bool {
+			if strings.Contains(message, "the newest backup can't be read") {
+				if !replayed.Load() {
+					t.Error("the backup was read before the log was applied")
+				}
+				read.Store(true)
+			}
+			return true
+		}})
+	})
+	defer n.Close(t.Context())
+	await(t, "the backup to be read", read.Load)
 }

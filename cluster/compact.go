@@ -19,7 +19,7 @@ import (
 
 // A snapshot costs as much as the store holds, and the log behind it as much as was written since.
 // So the log may grow in proportion: its entries to an eighth of the keys, fences and request
-// records, its bytes to the size of the newest snapshot.
+// records, its bytes to three quarters of the newest snapshot.
 const (
 	heldPerEntry     = 8
 	leastBacklogSize = 64 << 20 // bytes that are never too many
@@ -156,7 +156,7 @@ func (b *backlog) noteSnapshot(info snapshot.Info, written int64) {
 
 // maxBytes returns how many bytes of entries are worth keeping. With more, it is faster to read the
 // snapshot.
-func (b *backlog) maxBytes() int64 { return max(leastBacklogSize, b.size.Load()) }
+func (b *backlog) maxBytes() int64 { return max(leastBacklogSize, b.size.Load()/4*3) }
 
 // trailing returns how many entries up to head may stay in the log behind a snapshot for slow
 // followers. Raft itself only limits their number, and 10,000 large ones are gigabytes.

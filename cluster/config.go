@@ -86,7 +86,7 @@ type Parts struct {
 // DefaultConfig returns the defaults of a node's settings.
 func DefaultConfig() Config {
 	return Config{
-		RTT: 10 * time.Millisecond, SnapshotEntries: 262_144, SnapshotInterval: 3 * time.Second,
+		RTT: 10 * time.Millisecond, SnapshotEntries: 262_144, SnapshotInterval: time.Second,
 		Backups: BackupPlan{Interval: time.Hour, Keep: 24},
 		Parts:   Parts{TrailingEntries: 10_240},
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
@@ -53,11 +54,12 @@ func Start(cfg Config) (*Node, error) {
 
 // begin makes the node part of a cluster, and then starts Raft and the node's regular duties.
 func (n *Node) begin(form func(*formation) error) {
-	stored, _ := n.cfg.Stores.Log.LastIndex() // Raft reports the error
+	stored := lastCommand(n.cfg.Stores.Log)
 	err := form(n.formation)
 	if errors.Is(err, errStopping) {
 		return
 	}
+	began := time.Now()
 	if err == nil {
 		err = n.startRaft()
 	}
@@ -66,19 +68,57 @@ func (n *Node) begin(form func(*formation) error) {
 		return
 	}
 	n.life.run(func() { n.life.untilDown(n.proposer.run) })
-	n.life.run(func() { n.awaitReplay(stored) })
 	n.life.run(n.leader.run)
 	n.life.run(n.announcer.run)
 	n.life.run(n.voterURLs.run)
 	n.life.run(func() { n.clock.run(n.life) })
-	n.life.run(n.compactor.run)
 	n.life.run(n.compactor.watchLog)
-	if n.backups != nil {
-		n.life.run(func() { n.backups.run(n.life.ctx) })
-	}
+	n.life.run(func() {
+		if time.Since(began) >= n.cfg.heartbeat() {
+			n.hastenElection()
+		}
+		n.awaitReplay(stored)
+		if n.life.ctx.Err() != nil {
+			return
+		}
+		// Any earlier, backups and snapshots would slow the start down, and save an old state.
+		if n.backups != nil {
+			n.life.run(func() { n.backups.run(n.life.ctx) })
+		}
+		n.compactor.run()
+	})
 	if n.cfg.StorageLow > 0 {
 		n.life.run(n.disk.run)
 	}
+}
+
+// hastenElection is for a node that has spent a whole heartbeat timeout reading its snapshot. A
+// leader would have called meanwhile, so the node does not wait that long a second time. If there is
+// a leader after all, the others refuse the pre-vote and nothing changes.
+func (n *Node) hastenElection() {
+	if !n.life.pause(2*n.cfg.RTT + rand.N(10*n.cfg.RTT)) { // by chance, so that votes are rarely split
+		return
+	}
+	// When its timeout gets shorter, a follower checks at once whether it has heard from a leader.
+	r := n.members.raft.Load()
+	usual := r.ReloadableConfig()
+	shorter := usual
+	shorter.HeartbeatTimeout--
+	if err := errors.Join(r.ReloadConfig(shorter), r.ReloadConfig(usual)); err != nil {
+		n.log.Warn("hasten the election", "error", err)
+	}
+}
+
+// lastCommand returns the index of the newest command in log, or 0. Raft's own entries don't count,
+// because they don't move the index of the state. Raft reports the errors.
+func lastCommand(log raft.LogStore) uint64 {
+	var entry raft.Log
+	for index, _ := log.LastIndex(); index > 0 && log.GetLog(index, &entry) == nil; index-- {
+		if entry.Type == raft.LogCommand {
+			return index
+		}
+	}
+	return 0
 }
 
 // awaitReplay ends the start when the node has applied its stored log, which ends at last. That may

@@ -273,6 +273,7 @@ func bubbled() map[string]string {
 		"cluster/simclients_test.go":  "clients of the simulation",
 		"cluster/simaccess_test.go":   "principals of the simulation",
 		"cluster/simsnapshot_test.go": "a story told in bubbles",
+		"cluster/simstart_test.go":    "a story told in bubbles",
 		"cluster/simchecks_test.go":   "checks of the simulation",
 		"cluster/simfaults_test.go":   "faults of the simulation",
 		"cluster/simcallers_test.go":  "stories told in bubbles",

@@ -104,21 +104,22 @@ func isMonotonic(store raft.LogStore) bool {
 
 func (c *checkedLog) raiseUnlessExpected(err error) error { return c.fault.raiseUnlessExpected(err) }
 
-// read reads and verifies an entry without raising a fault. If the entry is damaged, *log stays
+// read reads and verifies an entry without raising a fault. If the entry is damaged, *entry stays
 // as it is.
-func (c *checkedLog) read(index uint64, log *raft.Log) (err error) {
+func (c *checkedLog) read(index uint64, entry *raft.Log) (err error) {
 	defer containDamage(c.name, &err)
-	var entry raft.Log
-	if err := c.inner.GetLog(index, &entry); err != nil {
+	result := *entry
+	defer func() { *entry = result }() // reading into another variable would allocate it
+	if err := c.inner.GetLog(index, entry); err != nil {
 		return err
 	}
 	if entry.Index != index {
 		return fmt.Errorf("found entry %d in its place: %w", entry.Index, ErrDamaged)
 	}
-	if err := verifySum(&entry); err != nil {
+	if err := verifySum(entry); err != nil {
 		return fmt.Errorf("stored %w", err)
 	}
-	*log = entry
+	result = *entry
 	return nil
 }
 

@@ -77,15 +77,22 @@ const maxReplayBytes = 256 << 20
 // replayCache has the entries after the newest snapshot, as Open has read and verified them. Raft
 // needs them twice more: to find the members, and to apply them.
 type replayCache struct {
-	entries []*raft.Log // without gaps
-	bytes   int         // of all that were offered to add
+	entries []raft.Log // without gaps
+	bytes   int        // of all that were offered to add
+}
+
+// replayOverhead is about how many bytes an entry takes besides its data.
+const replayOverhead = 128
+
+// reserve makes space for n entries.
+func (c *replayCache) reserve(n uint64) {
+	c.entries = make([]raft.Log, 0, min(n, maxReplayBytes/replayOverhead/4))
 }
 
 // add keeps the next entry, unless the cache is full.
 func (c *replayCache) add(entry *raft.Log) {
-	const overhead = 128
-	if c.bytes += overhead + len(entry.Data); c.bytes <= maxReplayBytes {
-		c.entries = append(c.entries, entry)
+	if c.bytes += replayOverhead + len(entry.Data); c.bytes <= maxReplayBytes {
+		c.entries = append(c.entries, *entry)
 	}
 }
 
@@ -94,7 +101,7 @@ func (c *replayCache) get(index uint64) *raft.Log {
 	if len(c.entries) == 0 || index < c.entries[0].Index || index > c.entries[len(c.entries)-1].Index {
 		return nil
 	}
-	return c.entries[index-c.entries[0].Index]
+	return &c.entries[index-c.entries[0].Index]
 }
 
 // forgetFrom forgets the entry at index and all after it.

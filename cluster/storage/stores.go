@@ -277,9 +277,10 @@ func checkLogReaches(log *checkedLog, stable *checkedStable, snapshots *sealedSn
 		return fmt.Errorf("log %s begins at entry %d and the newest readable snapshot ends at %d, the entries between are gone: %w; %s",
 			log.name, first, base, ErrDamaged, RejoinAdvice)
 	}
+	replay.reserve(last - base)
+	var entry raft.Log
 	// Raft reads the last entry even if the snapshot covers it.
 	for index := min(base+1, last); index <= last; index++ {
-		var entry raft.Log
 		if err := log.read(index, &entry); err != nil {
 			return fmt.Errorf("read entry %d of log %s (entries %d to %d, snapshot to %d): %w; %s",
 				index, log.name, first, last, base, err, RejoinAdvice)

@@ -138,7 +138,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a flipped bit in the log is applied",
-		file: "cluster/storage/log.go", old: "if err := verifySum(&entry); err != nil {", new: "if err := verifySum(&entry); err != nil && index == 0 {",
+		file: "cluster/storage/log.go", old: "if err := verifySum(entry); err != nil {", new: "if err := verifySum(entry); err != nil && index == 0 {",
 	},
 
 	{

@@ -1,0 +1,60 @@
+package cluster_test
+
+import (
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// slowSnapshots take as long to read as those of a large store.
+type slowSnapshots struct{ raft.SnapshotStore }
+
+const slowRead = 2 * time.Second
+
+func (s slowSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	time.Sleep(slowRead)
+	return s.SnapshotStore.Open(id)
+}
+
+// If this fails, a large cluster is idle for half a second of each restart, or a follower that
+// starts again deposes the leader.
+func TestElectionAfterLongStart(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader := w.awaitLeader("")
+		for i := range 2 * simSnapshotEntries {
+			if _, err := w.put(leader, fmt.Sprint(i)); err != nil {
+				return false
+			}
+		}
+		time.Sleep(2 * simSnapshotInterval)
+		for name, sim := range net.nodes {
+			net.crash(name)
+			sim.stores.Snapshots = slowSnapshots{sim.stores.Snapshots}
+		}
+		for _, name := range net.names {
+			net.start(name)
+		}
+		time.Sleep(slowRead + 450*time.Millisecond) // less than a heartbeat timeout
+		if leader = w.leader(); !net.node(leader).IsLeader() {
+			return false // the votes were split
+		}
+
+		term := func() uint64 {
+			term, _ := net.nodes[leader].stores.Stable.GetUint64([]byte("CurrentTerm"))
+			return term
+		}
+		before := term()
+		follower, _ := w.followers(leader)
+		net.crash(follower)
+		net.setLink(leader, follower, simLink{lost: true})
+		net.start(follower)
+		time.Sleep(2 * slowRead)
+		if term() != before {
+			w.t.Errorf("the start of a follower raised the term from %d to %d", before, term())
+		}
+		return true
+	})
+}
