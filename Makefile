@@ -135,7 +135,7 @@ bench-overload: bench-build ## a minute of three times what the cluster can do; 
 	cd test/bench && ../../bin/fencekv-bench overload -docs ../../docs -duration 60s
 
 bench-leases: bench-build ## writes beside 100,000 live leases; writes docs/performance.md
-	cd test/bench && ../../bin/fencekv-bench leases -docs ../../docs -duration 15s $(BENCHFLAGS)
+	cd test/bench && ../../bin/fencekv-bench leases -docs ../../docs -duration 30s $(BENCHFLAGS)
 
 bench-growth: bench-build ## the cost of a write and a read as the store grows; writes docs/performance-details.md
 	cd test/bench && ../../bin/fencekv-bench growth -docs ../../docs

@@ -2,7 +2,7 @@ package fsm
 
 // Fence is what the store remembers about the tokens of one resource: a key, or a prefix ending
 // in "/". It outlives the locks on the resource. A Fence in a State never changes, it is
-// replaced.
+// replaced. Don't compare pointers, because a fence with a renewed lock is returned as a copy.
 type Fence struct {
 	Resource string
 	MaxToken uint64 // highest token enforced here: a write with a lower one is refused
