@@ -13,12 +13,13 @@ func Decode(entry []byte) (*Command, error) { return new(Decoder).Decode(entry) 
 
 // Decoder decodes many log entries with less garbage than Decode. The zero value is ready to use.
 type Decoder struct {
-	command Command
-	put     Put
+	command  Command
+	put      Put
+	renewals Renewals
 }
 
 // Decode is like the function Decode, but the next call overwrites the command and its operation.
-// Their strings and slices stay valid, and Apply keeps nothing else.
+// Their strings and values stay valid, and Apply keeps nothing else.
 func (r *Decoder) Decode(entry []byte) (*Command, error) {
 	if len(entry) < headerAt {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(entry))
@@ -74,7 +75,7 @@ func (r *Decoder) decodeOp(d *codec.Decoder, kind Kind) (op Op, known bool) {
 		op := decodeRenew(d)
 		return &op, true
 	case KindRenewals:
-		return decodeRenewals(d), true
+		return r.decodeRenewals(d), true
 	case KindRelease:
 		return &Release{Resource: d.String(maxBlob), LeaseID: d.String(maxBlob)}, true
 	case KindWithdraw:
@@ -169,9 +170,10 @@ func decodeRenew(d *codec.Decoder) Renew {
 	return Renew{Resource: d.String(maxBlob), LeaseID: d.String(maxBlob), TTLMs: d.Int()}
 }
 
-func decodeRenewals(d *codec.Decoder) *Renewals {
+func (r *Decoder) decodeRenewals(d *codec.Decoder) *Renewals {
 	n := d.Count(maxBlob)
-	op := &Renewals{Each: make([]Renewal, 0, min(n, MaxRenewals))}
+	op := &r.renewals
+	op.Each = op.Each[:0]
 	for len(op.Each) < n && d.Err() == nil {
 		op.Each = append(op.Each, Renewal{decodeRequest(d), decodeRenew(d)})
 	}
