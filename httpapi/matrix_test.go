@@ -82,6 +82,8 @@ var routes = []route{
 	{"GET /v1/status", "", "", forNobody},
 	{"GET /healthz", "", "", forNobody},
 	{"GET /readyz", "", "", forNobody},
+	{"GET /ui/", "", "", forNobody},
+	{"GET /ui", "", "", forNobody},
 	{"GET /problems/", "", "", forNobody},
 }
 

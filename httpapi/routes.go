@@ -83,6 +83,8 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteHealth, endpoint{"GET", nil, nil, nothing, getHealth})
 	h.route(m, wire.RouteReady, endpoint{"GET", []string{"verbose"}, nil, nothing, h.getReady})
 	h.route(m, wire.RouteProblems+"{arg:[^/]*}", endpoint{"GET", nil, nil, nothing, problemPage})
+	h.route(m, routeConsole+"{arg:.*}", endpoint{"GET", nil, nil, nothing, getConsoleFile})
+	h.route(m, "/ui", endpoint{"GET", nil, nil, nothing, redirectToConsole})
 	m.NotFoundHandler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.answers.refuse(w, r, refuse(wire.CodeRouteNotFound))
 	})

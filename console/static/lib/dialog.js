@@ -1,0 +1,48 @@
+import { h, render } from "./dom.js";
+import { errorNotice, field } from "./ui.js";
+
+/**
+ * Asks before a change, and then runs `action(reason)`. If that throws, the dialog stays open and
+ * shows why. `reason` is "required", "optional" or absent. Resolves to whether the action worked.
+ */
+export function confirmDialog({ title, body, confirm, danger, reason, action }) {
+  const required = reason === "required";
+  const input = h("input", { name: "reason", required, pattern: ".*\\S.*", maxlength: 256 });
+  const failure = h("div");
+  const cancel = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
+  const submit = h("button", { type: "submit", class: danger ? "danger" : "primary" }, confirm);
+  const dialog = h("dialog", { "aria-labelledby": "dialog-title", oncancel },
+    h("form", { class: "stack", autocomplete: "off", onsubmit },
+      h("h2", { id: "dialog-title" }, title),
+      h("div", { class: "stack" }, body),
+      reason && field(required ? "Reason" : "Reason (optional)", input),
+      failure,
+      h("div", { class: "row end" }, cancel, submit)));
+
+  function oncancel(event) {
+    if (cancel.disabled) event.preventDefault(); // the change is already on its way
+  }
+
+  async function onsubmit(event) {
+    event.preventDefault();
+    submit.disabled = cancel.disabled = true;
+    try {
+      await action(input.value.trim());
+      dialog.close("done");
+    } catch (error) {
+      render(failure, errorNotice(error));
+      submit.disabled = error.outcome === "unknown"; // another click could apply it twice
+      cancel.disabled = false;
+      cancel.focus();
+    }
+  }
+
+  document.body.append(dialog);
+  dialog.showModal();
+  return new Promise((resolve) => {
+    dialog.onclose = () => {
+      dialog.remove();
+      resolve(dialog.returnValue === "done");
+    };
+  });
+}

@@ -1,0 +1,85 @@
+// Builds and updates elements. Strings always become text, so stored data can't become markup.
+
+const handlers = new WeakMap(); // element -> names of its on… properties
+
+/**
+ * Returns an element: h("a", { class: "mono", href, onclick }, "text", child, [more]).
+ * Attributes are optional, and `style` is an object. Null, undefined and false are left out.
+ */
+export function h(tag, ...content) {
+  return fill(document.createElement(tag), content);
+}
+
+/** Is h for SVG. */
+export function svg(tag, ...content) {
+  return fill(document.createElementNS("http://www.w3.org/2000/svg", tag), content);
+}
+
+/**
+ * Gives `parent` these children, but changes only what differs, so that focus, selection and
+ * scrolling survive. Give rows a `data-key`. Old elements are kept in place of the new ones, so
+ * handlers must use event.currentTarget, and elements that you keep belong outside of `parent`.
+ */
+export function render(parent, ...children) {
+  const unused = Map.groupBy(parent.childNodes, identity);
+  const pairs = nodesOf(children).map((next) => [unused.get(identity(next))?.shift(), next]);
+  for (const node of [...unused.values()].flat()) node.remove();
+  let position = parent.firstChild;
+  for (const [old, next] of pairs) {
+    if (old && old !== next) update(old, next);
+    if (old === position) position = old.nextSibling;
+    else parent.insertBefore(old ?? next, position);
+  }
+}
+
+function identity(node) {
+  return `${node.nodeName} ${node.dataset?.key ?? ""}`;
+}
+
+function update(old, next) {
+  if (old.nodeType === Node.TEXT_NODE) {
+    if (old.data !== next.data) old.data = next.data;
+    return;
+  }
+  for (const name of old.getAttributeNames()) {
+    if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name);
+  }
+  for (const { name, value } of next.attributes) {
+    if (old.getAttribute(name) === value) continue;
+    if (name === "style") old.style.cssText = value; // the policy forbids setting the attribute
+    else old.setAttribute(name, value);
+  }
+  for (const name of handlerNames(old, next)) old[name] = next[name];
+  handlers.set(old, handlers.get(next));
+  render(old, [...next.childNodes]);
+}
+
+function handlerNames(...elements) {
+  return elements.flatMap((element) => handlers.get(element) ?? []);
+}
+
+function fill(element, content) {
+  const attributes = content[0]?.constructor === Object ? content.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value === undefined || value === null) continue;
+    if (name.startsWith("on")) {
+      element[name] = value;
+      handlers.set(element, [...handlerNames(element), name]);
+    } else if (name === "style") {
+      for (const entry of Object.entries(value)) element.style.setProperty(...entry);
+    } else if (typeof value === "boolean" && !name.startsWith("aria-")) {
+      element.toggleAttribute(name, value);
+    } else {
+      element.setAttribute(name, value);
+    }
+  }
+  for (const node of nodesOf(content)) element.append(node);
+  return element;
+}
+
+function nodesOf(children) {
+  return children
+    .flat(Infinity)
+    .filter((child) => ![undefined, null, false, ""].includes(child))
+    .map((child) => (child instanceof Node ? child : document.createTextNode(child)));
+}

@@ -1,0 +1,38 @@
+// The parts around a page: who is signed in, and whether the node answers.
+
+import { h } from "./dom.js";
+import { time } from "./format.js";
+import { badge, errorNotice } from "./ui.js";
+
+export function account(session) {
+  const { caller, rights, status, failure } = session;
+  if (!caller) return null;
+  const node = status && h("span", { class: `node-state ${failure ? "danger" : "ok"}` },
+    h("span", { class: "visually-hidden" }, failure ? "Disconnected from " : "Connected to "),
+    status.name);
+  if (!caller.accessControl) return [node, badge("Access control off")];
+  return [
+    node,
+    h("span", { class: "principal", title: caller.name }, caller.name),
+    rights.readOnly && badge("Read-only"),
+    h("button", { class: "quiet", onclick: () => session.signOut() },
+      session.hasSecret ? "Sign out" : "Sign in"),
+  ];
+}
+
+export function connectionNotice({ failure, status, answeredAt }) {
+  if (!failure) return null;
+  if (!failure.temporary) return errorNotice(failure);
+  // Members choose their own addresses, so these are not trusted to be web addresses.
+  const links = (status?.members ?? [])
+    .filter((member) => member.name !== status.name && /^https?:\/\//.test(member.httpAddress))
+    .map(({ name, httpAddress }) =>
+      h("a", { class: "button", href: `${httpAddress}/ui/${location.hash}` }, `Open ${name}`));
+  const node = status ? `Node ${status.name}` : "The node";
+  const silent = failure.code === "unreachable";
+  return h("div", { class: "notice warn row spread", role: "alert" },
+    h("div",
+      h("strong", silent ? `${node} does not answer` : failure.message),
+      h("p", answeredAt && `What you see is from ${time(answeredAt)}. `, "Trying again…")),
+    h("div", { class: "row" }, links));
+}

@@ -1,0 +1,35 @@
+/** Says what to offer a user. The node checks every request, whatever this says. */
+export class Rights {
+  #caller;
+
+  /** `caller` is the answer to whoami. */
+  constructor(caller) {
+    this.#caller = caller;
+    this.name = caller.name;
+  }
+
+  /** Reports whether the user has a right on a key, a tree ("app/") or the whole store. */
+  can(right, resource = "") {
+    if (resource.startsWith("_schema/")) {
+      const tree = `${resource.slice("_schema/".length)}/`;
+      return this.can(right === "read" ? "read" : "admin", tree);
+    }
+    return this.scopes(right).some((scope) => covers(scope, resource));
+  }
+
+  /** Returns where the user has a right, without overlaps: "", trees ("app/") or single keys. */
+  scopes(right = "read") {
+    if (!this.#caller.accessControl) return [""];
+    const grants = (this.#caller.grants ?? []).filter((grant) => grant.rights.includes(right));
+    const scopes = [...new Set(grants.map((grant) => grant.prefix))].sort();
+    return scopes.filter((inner) => !scopes.some((s) => s !== inner && covers(s, inner)));
+  }
+
+  get readOnly() {
+    return ["write", "lock", "admin"].every((right) => this.scopes(right).length === 0);
+  }
+}
+
+function covers(scope, resource) {
+  return scope === "" || scope === resource || (scope.endsWith("/") && resource.startsWith(scope));
+}

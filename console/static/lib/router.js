@@ -1,0 +1,21 @@
+// Addresses look like #/locks?resource=app/report.
+
+/** Returns the address of a page: href("keys", { key }). Empty parameters are left out. */
+export function href(page, params = {}) {
+  const query = new URLSearchParams(Object.entries(params).filter(([, value]) => value));
+  return `#/${page}${query.size ? "?" : ""}${String(query).replaceAll("%2F", "/")}`;
+}
+
+export function navigate(page, params) {
+  location.hash = href(page, params);
+}
+
+/** Records a page's state in the address, without mounting the page again. */
+export function replaceParams(params) {
+  history.replaceState(null, "", href(currentRoute().name, params));
+}
+
+export function currentRoute() {
+  const [, name, query] = location.hash.match(/^#?\/?([^?]*)(.*)$/);
+  return { name: name || "timeline", params: new URLSearchParams(query) };
+}

@@ -1,0 +1,81 @@
+import { Client } from "../fencekv.js";
+import { poll } from "./poll.js";
+import { Rights } from "./rights.js";
+
+const SECRET = "fencekv.secret";
+
+/**
+ * Knows who the user is and whether the node answers. It fires "user" when the user or their
+ * rights change, and "connection" after each check.
+ */
+export class Session extends EventTarget {
+  client = new Client(location.origin, { secret: sessionStorage.getItem(SECRET) ?? "" });
+  caller; // the answer to whoami, or null if the user must sign in
+  rights;
+  expired = false; // the node has stopped accepting the user's secret
+  status; // the latest of the node
+  failure; // why the latest check failed
+  answeredAt;
+
+  /** Checks now, and not only at the next interval. */
+  check = poll(() => this.#check(), { everyMs: 2000 });
+
+  get hasSecret() {
+    return sessionStorage.getItem(SECRET) !== null;
+  }
+
+  async signIn(secret) {
+    const client = new Client(location.origin, { secret });
+    const caller = await whoami(client);
+    sessionStorage.setItem(SECRET, secret);
+    this.client = client;
+    this.expired = false;
+    this.#setCaller(caller);
+    this.check();
+  }
+
+  signOut() {
+    sessionStorage.removeItem(SECRET);
+    this.client = new Client(location.origin);
+    this.status = undefined;
+    this.#setCaller(null);
+  }
+
+  async #check() {
+    if (this.caller === null) return; // each failed attempt would end up in the node's log
+    const { client } = this;
+    try {
+      const caller = await whoami(client);
+      const status = await client.status();
+      if (client !== this.client) return;
+      this.status = status;
+      this.failure = undefined;
+      this.answeredAt = Date.now();
+      if (identity(caller) !== identity(this.caller)) this.#setCaller(caller);
+    } catch (error) {
+      if (client !== this.client) return;
+      this.failure = error;
+      if (error.code === "unauthenticated") {
+        this.expired = this.hasSecret;
+        this.signOut();
+      }
+    }
+    this.dispatchEvent(new Event("connection"));
+  }
+
+  #setCaller(caller) {
+    this.caller = caller;
+    this.rights = caller && new Rights(caller);
+    this.failure = undefined;
+    this.dispatchEvent(new Event("user"));
+  }
+}
+
+// A stale read works without a leader, which is when an operator needs the console most.
+function whoami(client) {
+  return client.whoami({ consistency: "stale" });
+}
+
+function identity(caller) {
+  return JSON.stringify([caller?.name, caller?.accessControl, caller?.grants]);
+}

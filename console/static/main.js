@@ -1,0 +1,70 @@
+// Starts the console, and shows the page that fits the address and the user.
+
+import { h, render } from "./lib/dom.js";
+import { account, connectionNotice } from "./lib/frame.js";
+import { Page } from "./lib/page.js";
+import { currentRoute, href } from "./lib/router.js";
+import { Session } from "./lib/session.js";
+import { emptyState, pageHeader } from "./lib/ui.js";
+import { signInPage } from "./pages/signin.js";
+
+const pages = new Map([
+  ["timeline", { title: "Timeline", mount: load("timeline") }],
+  ["locks", { title: "Locks", mount: load("locks") }],
+  ["keys", { title: "Keys", mount: load("keys") }],
+  ["refusals", { title: "Refusals", mount: load("refusals") }],
+  ["cluster", { title: "Cluster", mount: load("cluster") }],
+]);
+
+const main = document.querySelector("main");
+const session = new Session();
+let page;
+
+session.addEventListener("user", showPage);
+session.addEventListener("connection", showFrame);
+document.getElementById("skip").onclick = () => main.focus();
+addEventListener("hashchange", () => {
+  const { name, params } = currentRoute();
+  if (session.caller === undefined || (page?.name === name && page.update(params))) return;
+  scrollTo(0, 0);
+  main.focus({ preventScroll: true });
+  showPage();
+});
+
+// A new user or new rights always get a new page, so no data of the old one stays on screen.
+function showPage() {
+  page?.close();
+  page = undefined;
+  render(document.getElementById("announcements"));
+  showFrame();
+  if (!session.caller) {
+    document.title = "Sign in · fencekv";
+    main.replaceChildren(signInPage(session));
+    main.querySelector("input")?.focus();
+    return;
+  }
+  const { name, params } = currentRoute();
+  const { title, mount } = pages.get(name) ?? { title: "Not found", mount: notFound };
+  document.title = `${title} · fencekv`;
+  page = new Page(pages.has(name) ? name : "unknown", session);
+  page.open(main, mount, params);
+}
+
+function showFrame() {
+  const current = currentRoute().name;
+  const links = [...pages].map(([name, { title }]) =>
+    h("a", { href: href(name), "aria-current": name === current ? "page" : null }, title));
+  render(document.getElementById("pages"), session.caller && links);
+  render(document.getElementById("account"), account(session));
+  render(document.getElementById("connection"), connectionNotice(session));
+  document.body.classList.toggle("offline", Boolean(session.failure));
+}
+
+function notFound(root) {
+  const home = h("a", { class: "button", href: href("timeline") }, "Open the timeline");
+  root.append(pageHeader("Not found"), emptyState("No such page", "Check the address.", home));
+}
+
+function load(name) {
+  return async (root, context) => (await import(`./pages/${name}.js`)).mount(root, context);
+}
