@@ -21,7 +21,7 @@ type Batch struct {
 	OmitEach bool
 
 	// The command being applied. key and id identify its request and are empty without an ID.
-	// id is a part of key, so that the store keeps these bytes only once.
+	// id is a part of key, so that the store keeps these bytes only once. A renewal has no key.
 	cmd    *Command
 	key    string // Record.Key
 	id     string

@@ -3,9 +3,9 @@
 //
 //	next, decision := state.Apply(at, command)
 //
-// The package does no I/O, reads no clock, starts no goroutine and draws no random number. A
-// decision depends only on the state and the command. So replicas that apply the same commands in
-// the same order have the same contents and give the same answers.
+// The package does no I/O, reads no clock and starts no goroutine. A decision depends only on the
+// state and the command. So replicas that apply the same commands in the same order have the same
+// contents and give the same answers.
 //
 // DESIGN.md explains the rules. In the code:
 //

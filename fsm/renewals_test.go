@@ -69,6 +69,23 @@ func TestRenewalsReportEndedWaits(t *testing.T) {
 	}
 }
 
+// If this fails, the refusal of a renewal calls a request ID forgotten that the store still knows.
+func TestForbiddenRenewalFindsRecord(t *testing.T) {
+	b := fsm.NewBuilder(fsm.Header{AccessControl: true, Settings: fsm.DefaultSettings(), Revision: 9, Horizon: 5})
+	b.AddRecord(&fsm.Record{Key: "k\x00sealed", Op: fsm.KindSeal, Verdict: fsm.VerdictSealed, Revision: 9})
+	w := newWorld(t)
+	var err error
+	if w.s, err = b.State(); err != nil {
+		t.Fatal(err)
+	}
+	for id, horizon := range map[string]uint64{"sealed": 0, "forgotten": 5} {
+		d := w.send(fsm.NewCommand(fsm.Request{ID: id, HasBase: true, Base: 1}, &fsm.Renew{Resource: "k", LeaseID: "l"}))
+		if d.Outcome != fsm.OutcomeRefused || d.Horizon != horizon {
+			t.Errorf("%s renewal: %s with horizon %d, want a refusal with %d", id, d.Code, d.Horizon, horizon)
+		}
+	}
+}
+
 // BenchmarkRenewal measures what each replica spends on a renewal of one of 100,000 leases.
 func BenchmarkRenewal(b *testing.B) {
 	const leases, together = 100_000, 250

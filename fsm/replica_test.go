@@ -49,14 +49,20 @@ func TestReplicasAgree(t *testing.T) {
 		}
 		snapshotAt := rapid.IntRange(0, len(log)).Draw(t, "snapshot before")
 		state := first
+		var decoder fsm.Decoder // overwrites each command with the next
 		for i := 0; i < len(log); {
 			if i <= snapshotAt {
 				state = reread(t, state)
 			}
 			size := min(rapid.IntRange(1, 8).Draw(t, "group"), len(log)-i)
 			group := state.Begin()
+			group.OmitEach = rapid.Bool().Draw(t, "omit each")
 			for _, e := range log[i : i+size] {
-				same(t, "follower", i, group.Apply(e.at, decoded(t, e.c)), decisions[i])
+				decision := decisions[i]
+				if group.OmitEach {
+					decision.Each = nil
+				}
+				same(t, "follower", i, group.Apply(e.at, decoded(t, &decoder, e.c)), decision)
 				i++
 			}
 			state = group.State()
@@ -116,9 +122,9 @@ func reread(t failer, s *fsm.State) *fsm.State {
 	return next
 }
 
-func decoded(t *rapid.T, c *fsm.Command) *fsm.Command {
+func decoded(t *rapid.T, decoder *fsm.Decoder, c *fsm.Command) *fsm.Command {
 	t.Helper()
-	d, err := fsm.Decode(fsm.Encode(c))
+	d, err := decoder.Decode(fsm.Encode(c))
 	if err != nil {
 		t.Fatalf("decode %T: %v", c.Op, err)
 	}

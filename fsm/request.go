@@ -68,7 +68,11 @@ func (b *Batch) findOutcome(refusal *Decision) {
 		b.findOutcomeBySequence(refusal)
 		return
 	}
-	switch r := b.s.findRecord(b.key); {
+	key := b.key
+	if key == "" { // a renewal; a seal may have recorded its ID
+		key = recordKey(Scope(b.cmd.Op), b.id)
+	}
+	switch r := b.s.findRecord(key); {
 	case r != nil && r.Verdict == VerdictApplied && b.isResend(r.Fingerprint):
 		refusal.Applied = &Applied{Revision: r.Revision, Version: r.Version, Token: r.Token}
 	case r != nil:
