@@ -8,7 +8,7 @@ export CGO_ENABLED ?= 0
 # go.mod names a version of Go without known vulnerabilities. Some installations don't download it unless told.
 export GOTOOLCHAIN ?= auto
 
-.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-leases bench-growth bench-endurance bench-restart clean
+.PHONY: build cluster test check histories explore planted-bugs simulations access-checks test-durability test-deploy test-sql test-ui test-yaml test-conformance conformance lock-experiment watchers attacks fleet chaos soak fuzz bench bench-build bench-peers bench-protection bench-overload bench-leases bench-growth bench-endurance bench-restart clean
 
 build: ## the binary, static, in bin/
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
@@ -35,6 +35,7 @@ check: ## format, vet, static analysis, module file, other platforms, known vuln
 	cd test/bench && $(GO) vet ./...
 	cd test/deploy && $(GO) vet ./...
 	cd test/sql && $(GO) vet ./...
+	cd test/ui && $(GO) vet ./...
 	cd test/yaml && $(GO) vet ./...
 	cd conformance && $(GO) vet ./...
 	cd examples/postgres && $(GO) vet ./...
@@ -82,6 +83,9 @@ test-deploy: ## installs and runs everything in deploy/, and says what it had to
 
 test-sql: ## fencesql on SQLite, and on PostgreSQL and MariaDB where they are installed
 	cd test/sql && $(GO) test -count=1 ./...
+
+test-ui: ## the console in Chromium; SCREENSHOTS=dir saves pictures in three sizes and both themes
+	cd test/ui && $(GO) test -count=1 . $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')
 
 test-yaml: ## 10,000 random YAML files, read by fencekv and by two other parsers
 	cd test/yaml && $(GO) test -count=1 . -rapid.checks=10000

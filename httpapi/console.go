@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strconv"
 
 	"github.com/fencekv/fencekv/console"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -20,7 +21,8 @@ func getConsoleFile(w http.ResponseWriter, c *call) error {
 	w.Header().Set("Content-Security-Policy", console.Policy)
 	// A site that opens the console must not keep a handle on its window.
 	w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
-	_, _ = w.Write(contents) // an error means that the browser has left
+	w.Header().Set("Content-Length", strconv.Itoa(len(contents)))
+	sendBody(w, contents)
 	return nil
 }
 

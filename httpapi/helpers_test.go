@@ -116,7 +116,7 @@ func (a *answer) check(method, target string) {
 	if mutation == (outcome == "") {
 		a.t.Errorf("%s: outcome %q", a.what, outcome)
 	}
-	if a.status/100 == 3 && (mutation || a.status != http.StatusNotModified) {
+	if a.status/100 == 3 && (mutation || a.status != http.StatusNotModified && target != "/ui") {
 		a.t.Errorf("%s: answered %d", a.what, a.status)
 	}
 	for name, values := range a.header {

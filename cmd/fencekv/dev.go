@@ -77,7 +77,8 @@ func announceDev(c *local.Cluster, dir string, temporary bool, took time.Duratio
 	}
 	first := c.Nodes[0].Endpoint()
 	fmt.Fprintf(stdout, "\n  data %s (%s)\n", dir, kept)
-	fmt.Fprint(stdout, "  tokens and revisions begin at 1; those of fencekv serve have 14 digits\n\ntry:\n\n")
+	fmt.Fprint(stdout, "  tokens and revisions begin at 1; those of fencekv serve have 14 digits\n\n")
+	fmt.Fprintf(stdout, "see fencing at work in the console:\n\n  %s/ui/\n\ntry:\n\n", first)
 	fmt.Fprintf(stdout, "  curl -i -X PUT %s/v1/kv/hello -d world\n", first)
 	fmt.Fprintf(stdout, "  curl -s %s/v1/kv/hello\n", c.Nodes[len(c.Nodes)-1].Endpoint())
 	fmt.Fprintf(stdout, "  export FENCEKV_ADDR=%s\n  fencekv demo\n\nCtrl-C stops all.\n", strings.ReplaceAll(strings.Join(c.Endpoints(), ","), "http://", ""))

@@ -1,0 +1,16 @@
+module github.com/fencekv/fencekv/test/ui
+
+go 1.26.0
+
+require (
+	github.com/chromedp/chromedp v0.23.1
+	github.com/fencekv/fencekv v0.0.0
+)
+
+require (
+	github.com/chromedp/cdproto v0.160.1 // indirect
+	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+	golang.org/x/sys v0.50.0 // indirect
+)
+
+replace github.com/fencekv/fencekv => ../..
