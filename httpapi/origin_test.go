@@ -1,8 +1,10 @@
 package httpapi_test
 
 import (
+	"crypto/tls"
 	"testing"
 
+	"github.com/fencekv/fencekv/console"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -16,5 +18,47 @@ func TestHostsOfMembers(t *testing.T) {
 	}
 	if a := s.do("GET", "/v1/cluster", "", "Host: voter.example:8700"); a.status != 200 {
 		t.Errorf("under the name of a voter: %d", a.status)
+	}
+}
+
+// Only the node's own pages may write. If this fails, either the console can't, or another site can
+// write with the client certificate that the browser adds.
+func TestOrigins(t *testing.T) {
+	s := newSite(t)
+	s.do("PUT", "/v1/kv/k", "v").is(201, "applied")
+	for _, c := range []struct {
+		origin     string
+		plain, tls int
+	}{
+		{"https://127.0.0.1:8700", 200, 200},
+		{"http://127.0.0.1:8700", 200, 403},
+		{"https://127.0.0.1:8710", 403, 403},
+		{"https://127.0.0.1", 403, 403},
+		{"https://127.0.0.1:8700.evil.example", 403, 403},
+		{"null", 403, 403},
+		{"", 403, 403},
+	} {
+		for state, want := range map[*tls.ConnectionState]int{nil: c.plain, {}: c.tls} {
+			s.tls = state
+			if a := s.do("PUT", "/v1/kv/k", "v", "Origin: "+c.origin); a.status != want {
+				t.Errorf("origin %q, TLS %t: status %d, want %d", c.origin, state != nil, a.status, want)
+			}
+		}
+	}
+}
+
+// Any site may link to the console, but none may frame it, and no stored value may run in it.
+func TestConsoleFiles(t *testing.T) {
+	s := newSite(t)
+	link := []string{"Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: navigate", "Sec-Fetch-Dest: document"}
+	s.do("GET", "/ui", "", link...).is(302, "").has("Location", "/ui/")
+	s.do("GET", "/ui/", "", link...).is(200, "").has("Content-Security-Policy", console.Policy)
+	s.do("GET", "/ui/", "", link[0], link[1], "Sec-Fetch-Dest: iframe").is(403, "")
+	for _, name := range []string{"lib", "lib/", "../console.go", "..%2Fv1/kv/k", "nothing.js"} {
+		s.do("GET", "/ui/"+name, "").is(404, "")
+	}
+	s.do("GET", "/ui/fencekv.js", "", "Sec-Fetch-Dest: script").is(200, "")
+	for _, use := range []string{"script", "style", "serviceworker"} {
+		s.do("GET", "/v1/kv/k", "", "Sec-Fetch-Dest: "+use).is(403, "")
 	}
 }

@@ -37,8 +37,10 @@ func open(t *testing.T, url string) *tab {
 			if err != nil {
 				return
 			}
-			// The browser logs each refused request, but refusals are part of the API.
-			if (m.Type == "error" || m.Type == "exception") && !strings.Contains(m.Text, "Failed to load resource") {
+			// The browser logs each refused request, but refusals are part of the API. It also says
+			// that the policy for openers needs TLS.
+			expected := strings.Contains(m.Text, "Failed to load resource") || strings.Contains(m.Text, "Opener-Policy")
+			if (m.Type == "error" || m.Type == "exception") && !expected {
 				t.Errorf("the browser reports: %v", m)
 			}
 		}

@@ -27,7 +27,8 @@ export function render(parent, ...children) {
   let position = parent.firstChild;
   for (const [old, next] of pairs) {
     if (old && old !== next) update(old, next);
-    if (old === position) position = old.nextSibling;
+    // Moving an element takes its focus away, so the others move around it.
+    if (old === position || old?.contains(document.activeElement)) position = old.nextSibling;
     else parent.insertBefore(old ?? next, position);
   }
 }

@@ -10,10 +10,8 @@ export class Rights {
 
   /** Reports whether the user has a right on a key, a tree ("app/") or the whole store. */
   can(right, resource = "") {
-    if (resource.startsWith("_schema/")) {
-      const tree = `${resource.slice("_schema/".length)}/`;
-      return this.can(right === "read" ? "read" : "admin", tree);
-    }
+    const schema = resource.match(/^_schema\/(.+?)\/?$/); // belongs to the tree that it is for
+    if (schema) return this.can(right === "read" ? "read" : "admin", `${schema[1]}/`);
     return this.scopes(right).some((scope) => covers(scope, resource));
   }
 

@@ -1,0 +1,57 @@
+//go:build linux
+
+package ui
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// If this fails, a write from JavaScript is applied twice, or its caller gets the wrong outcome.
+func TestJavaScriptClient(t *testing.T) {
+	n := harness.Start(t, 1, "--allow-hosts", "node.test").Nodes[0]
+	address := n.Proxy.Address()
+	p := open(t, "http://node.test"+address[strings.LastIndex(address, ":"):]+"/ui/#/nothing")
+	expect := func(want, code string) {
+		t.Helper()
+		got := eval[string](p, "(async () => {"+code+"})().then((v) => String(v ?? ''), (e) => [e.name, e.code, e.outcome].join())")
+		if got != want {
+			t.Fatalf("%s\ngot %q, want %q", code, got, want)
+		}
+	}
+	expect("false", `({Client} = await import("/ui/fencekv.js")); kv = new Client(location.origin); return isSecureContext`)
+
+	const invalid = "FencekvError,invalid_request,not_applied"
+	expect(invalid, `new Client(location.origin, {secret: "fkv_x"})`)
+	expect(invalid, `await kv.put("a/../b", "v")`)
+	expect(invalid, `await kv.put("a", "v", {reason: "two\nlines"})`)
+	expect("ü,größer ✓", `const key = "a/?#% ü"; await kv.put(key, "ü", {reason: "größer ✓"});
+		return [(await kv.get(key)).text, (await kv.meta(key)).reason]`)
+	expect("FencekvError,revision_mismatch,not_applied", `await kv.put("b", "1"); await kv.put("b", "2", {ifRevision: 0})`)
+	expect("LockLostError,stale_owner,not_applied", `const {token} = await kv.acquire("job", {holder: "kim", ttlMs: 60000});
+		await kv.revoke("job", {token}); await kv.put("job", "late", {token})`)
+
+	// A watch continues where its connection broke.
+	expect("bookmark", `events = kv.watch({prefix: "w/"}); return (await events.next()).value.type`)
+	n.Proxy.Reset()
+	n.Put(t, "w/1", "v", nil)
+	expect("w/1", `for await (const event of events) if (event.changes) return event.changes[0].key`)
+
+	// The node applies these writes, but their first answers get lost.
+	expect("", `const send = fetch;
+		loseAnswer = (then) => fetch = async (url, request) => {
+			const answer = await send(url, request);
+			if (request.method != "PUT") return answer;
+			fetch = send;
+			await then?.();
+			throw new TypeError("lost");
+		}`)
+	expect("1,true", `loseAnswer(); const a = await kv.put("once", "v"); return [a.version, a.replayed]`)
+	expect("OutcomeUnknownError,applied", `const stop = new AbortController(); loseAnswer(() => stop.abort());
+		const error = await kv.put("doubt", "v", {signal: stop.signal}).catch((e) => e);
+		return [error.name, (await kv.seal("doubt", error.requestId, error)).state]`)
+	expect("LockLostError,stale_owner,unknown", `const {token} = await kv.acquire("job", {holder: "lee", ttlMs: 60000});
+		loseAnswer(() => kv.revoke("job")); await kv.put("job", "v", {token})`)
+}
