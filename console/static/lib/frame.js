@@ -29,10 +29,14 @@ export function connectionNotice({ failure, status, answeredAt }) {
     .map(({ name, httpAddress }) =>
       h("a", { class: "button", href: `${httpAddress}/ui/${location.hash}` }, `Open ${name}`));
   const node = status ? `Node ${status.name}` : "The node";
-  const silent = failure.code === "unreachable";
+  const trouble = {
+    unreachable: "does not answer",
+    no_leader: "can't reach a leader",
+    not_ready: "is not ready",
+  };
   return h("div", { class: "notice warn row spread", role: "alert" },
     h("div",
-      h("strong", silent ? `${node} does not answer` : failure.message),
+      h("strong", `${node} ${trouble[failure.code] ?? "is busy"}`),
       h("p", answeredAt && `What you see is from ${time(answeredAt)}. `, "Trying again…")),
     h("div", { class: "row" }, links));
 }

@@ -45,10 +45,11 @@ export class Session extends EventTarget {
     if (this.caller === null) return; // each failed attempt would end up in the node's log
     const { client } = this;
     try {
-      const caller = await whoami(client);
+      // The status comes first, because even a node that is cut off can name the other members.
       const status = await client.status();
+      if (client === this.client) this.status = status;
+      const caller = await whoami(client);
       if (client !== this.client) return;
-      this.status = status;
       this.failure = undefined;
       this.answeredAt = Date.now();
       if (identity(caller) !== identity(this.caller)) this.#setCaller(caller);
@@ -71,7 +72,7 @@ export class Session extends EventTarget {
   }
 }
 
-// A stale read works without a leader, which is when an operator needs the console most.
+// A stale read also works during an election.
 function whoami(client) {
   return client.whoami({ consistency: "stale" });
 }
