@@ -310,7 +310,7 @@ func TestDelegates(t *testing.T) {
 // If this fails, a stranger can remove members, or read what only operators may see, at a node that has just
 // started and does not know yet that access control is on.
 func TestStrangerAfterStart(t *testing.T) {
-	for _, target := range []string{"DELETE /v1/cluster/members/n3", "POST /v1/cluster/transfer", "GET /metrics", "GET /v1/cluster", "GET /v1/kv"} {
+	for _, target := range []string{"DELETE /v1/cluster/members/n3", "POST /v1/cluster/transfer", "GET /metrics", "GET /v1/cluster", "GET /v1/cluster/health", "GET /v1/kv"} {
 		g := newStarted(t)
 		method, path, _ := strings.Cut(target, " ")
 		a := g.do(method, path, "")
@@ -325,7 +325,7 @@ func TestStrangerAfterStart(t *testing.T) {
 // If this fails, a node that was down when access control was switched on shows everything to strangers.
 func TestStaleNodeAfterStart(t *testing.T) {
 	s := newSite(t, func(c *httpapi.Config) { c.Node.(*fakeNode).failWith(io.ErrUnexpectedEOF) })
-	for _, target := range []string{"/v1/kv/k?consistency=stale", "/v1/cluster", "/metrics", "/v1/backup?consistency=stale", "/readyz"} {
+	for _, target := range []string{"/v1/kv/k?consistency=stale", "/v1/cluster", "/v1/cluster/health", "/metrics", "/v1/backup?consistency=stale", "/readyz"} {
 		if a := s.do("GET", target, ""); a.status < 500 {
 			t.Errorf("%s: %d %s", target, a.status, a.body)
 		}

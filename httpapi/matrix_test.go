@@ -73,6 +73,7 @@ var routes = []route{
 	{"GET /v1/access", "", "access", forStore},
 	{"POST /v1/access", "{}", "access", forStore},
 	{"GET /v1/cluster", "", "members metrics", forStore},
+	{"GET /v1/cluster/health", "", "metrics", forStore},
 	{"POST /v1/cluster/members", "{}", "members", forStore},
 	{"DELETE /v1/cluster/members/n9", "", "members", forStore},
 	{"POST /v1/cluster/transfer", "{}", "members", forStore},

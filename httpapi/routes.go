@@ -74,6 +74,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteWhoami, endpoint{"GET", []string{consistency}, nil, authenticated, h.whoami})
 
 	h.route(m, wire.RouteCluster, endpoint{"GET", nil, nil, onStore(fsm.RightMembers | fsm.RightMetrics), h.getCluster})
+	h.route(m, wire.RouteClusterHealth, endpoint{"GET", nil, nil, nothing, healthReader{h}.get}) // checks the right itself
 	h.route(m, wire.RouteMembers, endpoint{"POST", nil, nil, nothing, h.joinMember})
 	h.route(m, wire.RouteMembers+"/{arg:[^/]*}", endpoint{"DELETE", nil, nil, onStore(fsm.RightMembers), h.removeMember})
 	h.route(m, wire.RouteTransfer, endpoint{"POST", nil, nil, onStore(fsm.RightMembers), h.transferLeadership})

@@ -24,19 +24,24 @@ func limitsOf(state *fsm.State) wire.Limits {
 // getStatus returns what this node knows without asking the others. Clients need the revision before
 // their first write, so everybody gets that.
 func (h *Handler) getStatus(w http.ResponseWriter, c *call) error {
-	s := h.node.Status()
 	state, _ := h.node.Stale()
 	if !h.access.mayDiagnose(c, fsm.AccessOf(state)) {
-		sendOK(w, &wire.ShortStatus{Name: s.Name, Revision: state.Revision(), ClockMs: state.ClockMs(), Limits: limitsOf(state)})
+		sendOK(w, &wire.ShortStatus{Name: h.name, Revision: state.Revision(), ClockMs: state.ClockMs(), Limits: limitsOf(state)})
 		return nil
 	}
+	sendOK(w, fullStatus(h, state))
+	return nil
+}
+
+func fullStatus(h *Handler, state *fsm.State) *wire.Status {
+	s := h.node.Status()
 	counts, settings := state.Counts(), state.Settings()
 	floor, _ := state.Floor()
 	ends := make(map[string]int64)
 	for port, end := range h.certificates {
 		ends[port] = end().UnixMilli()
 	}
-	sendOK(w, &wire.Status{
+	return &wire.Status{
 		Name: s.Name, ServerID: s.ServerID, ClusterID: s.ClusterID, Role: s.Role, Build: s.Build,
 		Term: s.Term, AppliedIndex: s.AppliedIndex, CommitIndex: s.CommitIndex,
 		LastContactMs: s.LastContact.Milliseconds(), LeaderName: s.Leader.Name, LeaderAddress: s.Leader.HTTPAddress,
@@ -59,8 +64,7 @@ func (h *Handler) getStatus(w http.ResponseWriter, c *call) error {
 			NowMs: time.Now().UnixMilli(), Steps: s.ClockSteps.Count,
 			LastStepMs: s.ClockSteps.Last.Milliseconds(), LastStepAgoMs: s.ClockSteps.Ago.Milliseconds(),
 		},
-	})
-	return nil
+	}
 }
 
 func backupOf(s *cluster.BackupStatus) *wire.Backup {
