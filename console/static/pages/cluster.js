@@ -1,0 +1,95 @@
+// The Cluster page: how the members are doing, and how much work they do.
+
+import { h, render } from "../lib/dom.js";
+import { bytes, count } from "../lib/format.js";
+import { emptyState, pageHeader } from "../lib/ui.js";
+import { leaderOf, newestStatus, verdictOf } from "./cluster/health.js";
+import { nodeCard } from "./cluster/nodes.js";
+import { plot } from "./cluster/plot.js";
+import { Traffic } from "./cluster/traffic.js";
+
+const PLOTS = [
+  rate("Requests", ["reads", "Reads", "ok dashed"], ["writes", "Writes", "accent"]),
+  rate("Locks", ["grants", "Granted", "accent"]),
+  rate("Refusals", ["refusals", "Refused changes", "danger"]),
+  latency("Write latency", "writes"),
+  latency("Read latency", "reads"),
+  latency("Disk latency", "logWrites"),
+];
+
+const UNKNOWN = {
+  tone: "",
+  title: "Health unknown",
+  text: "The figures below are from this node's last answer.",
+  problems: [],
+};
+
+export function mount(root, { client, rights, signal, poll }) {
+  root.append(pageHeader("Cluster", "The health of every node, and the work that they do."));
+  if (!rights.can("metrics")) {
+    root.append(h("div", { class: "card" }, emptyState("You may not see the cluster",
+      "This page needs the right “metrics”. Ask an administrator for it.")));
+    return;
+  }
+  const view = h("div", { class: "stack" }, h("p", { class: "muted" }, "Asking the nodes…"));
+  root.append(view);
+  const traffic = new Traffic();
+  let health;
+
+  poll(async () => {
+    let verdict = UNKNOWN;
+    try {
+      health = await client.read("/v1/cluster/health", { signal });
+      traffic.add(health.members, Date.now());
+      verdict = verdictOf(health);
+    } finally {
+      render(view, health && overview(health, verdict, traffic.points));
+    }
+  }, 1000);
+}
+
+function overview(health, verdict, points) {
+  const silent = health.members.filter((member) => !member.traffic).map(({ name }) => name);
+  return [
+    summary(health.members, verdict),
+    h("h2", "Nodes"),
+    h("div", { class: "cluster-nodes" }, health.members.map((m) => nodeCard(m, health))),
+    h("header",
+      h("h2", "Traffic"),
+      h("p", { class: "muted" },
+        silent.length > 0 ? `All nodes except ${silent.join(", ")}` : "All nodes together",
+        ", measured while this page is open. Latencies are estimates.")),
+    h("div", { class: "cluster-plots" }, PLOTS.map((each) => plot(each, points, Date.now()))),
+  ];
+}
+
+function summary(members, { tone, title, text, problems }) {
+  const store = newestStatus(members);
+  const figures = store && [
+    ["Leader", leaderOf(members)?.name ?? "None"],
+    ["Term", store.term],
+    ["Revision", store.revision],
+    ["Keys", count(store.counts.keys)],
+    ["Locks held", count(store.counts.locks)],
+    [`Used of ${bytes(store.settings.maxSize)}`, bytes(store.counts.bytes)],
+  ];
+  return h("section", { class: "card" },
+    h("div", { class: `cluster-verdict padded ${tone}`, role: "status" },
+      h("h2", title),
+      h("p", { class: "muted" }, text),
+      problems.length > 0 && [
+        h("ul", problems.map((problem) => h("li", problem))),
+        h("p", { class: "muted" }, "Run ", h("code", "fencekv doctor"), " to see what to do."),
+      ]),
+    h("dl", { class: "cluster-figures padded" },
+      figures?.map(([name, value]) => h("div", h("dt", name), h("dd", value)))));
+}
+
+function rate(title, ...lines) {
+  return { title, unit: "per second", lines };
+}
+
+function latency(title, name) {
+  const median = [`${name}Median`, "Median", "accent"];
+  return { title, unit: "ms", lines: [median, [`${name}Slow`, "99th percentile", "warn dashed"]] };
+}

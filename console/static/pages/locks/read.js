@@ -1,0 +1,61 @@
+// Reads the locks that a user may see.
+
+const PAGE = 50;
+
+/** Runs `read(options)`. Without a leader it takes what this node has. That answer has `ageMs`. */
+export async function currentOrStale(read, signal) {
+  try {
+    return await read({ signal });
+  } catch (error) {
+    if (![503, 504].includes(error.status)) throw error;
+    return read({ signal, consistency: "stale" });
+  }
+}
+
+/** Returns null if the store knows no such lock. */
+export async function readLock(client, resource, options) {
+  try {
+    return await client.getLock(resource, options);
+  } catch (error) {
+    if (error.code !== "lock_not_found") throw error;
+    return null;
+  }
+}
+
+/** Returns one page of locks. A list must stay within one grant, so it reads scope after scope. */
+export async function readPage(client, scopes, filter, options) {
+  const first = scopes.findIndex((scope) => covers(scope, filter.after));
+  const locks = [];
+  let ageMs;
+  for (const scope of scopes.slice(Math.max(first, 0))) {
+    const part = await readScope(client, scope, filter, options);
+    locks.push(...part.locks);
+    ageMs ??= part.ageMs;
+    if (locks.length > PAGE) break;
+  }
+  const next = locks.length > PAGE && locks[PAGE - 1].resource;
+  return { locks: locks.slice(0, PAGE), next, ageMs };
+}
+
+async function readScope(client, scope, { prefix, all, after }, options) {
+  if (!scope.startsWith(prefix) && !covers(scope, prefix)) return { locks: [] };
+  if (isTree(scope)) {
+    return client.listLocks({
+      ...options,
+      prefix: covers(scope, prefix) ? prefix : scope,
+      after: covers(scope, after) && after,
+      limit: PAGE + 1,
+      all,
+    });
+  }
+  const lock = scope === after ? null : await readLock(client, scope, options);
+  return { locks: lock && (lock.held || all) ? [lock] : [], ageMs: lock?.ageMs };
+}
+
+function covers(scope, resource) {
+  return isTree(scope) ? resource.startsWith(scope) : resource === scope;
+}
+
+function isTree(scope) {
+  return scope === "" || scope.endsWith("/");
+}

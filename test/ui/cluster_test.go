@@ -1,0 +1,70 @@
+//go:build linux
+
+package ui
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// If this fails, an operator who opens the console at a follower does not see an outage coming,
+// or sees nothing once it is there.
+func TestClusterPage(t *testing.T) {
+	t.Parallel()
+	c := harness.StartProtected(t, 3)
+	leader := c.Leader()
+	here, other := c.Others(leader)[0], c.Others(leader)[1]
+	leader.Acquire(t, "jobs/report", nil, wire.Acquire{Holder: "worker-1", TTLMs: 600_000})
+	p := open(t, here.URL+"/ui/#/cluster")
+	p.signIn(addPrincipal(t, leader, "ops", "", "metrics", "read"))
+	seeOnCard := func(n *harness.Node, pattern string) {
+		t.Helper()
+		p.await(fmt.Sprintf(`/%s/s.test(document.querySelector('[data-key=%q]').innerText)`, pattern, n.Name))
+	}
+	p.see("Healthy", "3 of 3 voters are ready")
+	seeOnCard(c.Leader(), "Leader.*Ready")
+
+	round := 0
+	harness.Await(t, "the traffic of another node in all plots", func() bool {
+		round++
+		other.Put(t, "config", "v", nil)
+		other.Get(t, "config")
+		other.Put(t, "jobs/report", "without a token", nil)
+		other.Acquire(t, fmt.Sprint("shards/", round), nil, wire.Acquire{Holder: "indexer", TTLMs: 1000})
+		return eval[bool](p, `[...document.querySelectorAll(".plot dd")].filter((e) => parseFloat(e.innerText) > 0).length == 10 &&
+			document.querySelectorAll(".plot path[d*=L]").length == 10`)
+	})
+	p.checkLooks("cluster")
+	checkTrafficFigures(p)
+
+	other.Pause() // a node that hangs must not hang the page
+	p.see("Needs attention", "cannot lose any")
+	seeOnCard(other, `No answer.*Lag\s+[\d,]+ entr`)
+	other.Kill()
+	leader.Kill()
+	p.see("No leader", "reaches 1 of 3 voters")
+	seeOnCard(here, "Not ready")
+	p.checkLooks("cluster-outage")
+
+	p.visit("#/locks")
+	p.see("This may be out of date", "worker-1")
+}
+
+// checkTrafficFigures checks the arithmetic of the plots. Two nodes each do 200 writes in two
+// seconds. Then they restart, and then the page misses a minute. Both must leave a gap.
+func checkTrafficFigures(p *tab) {
+	got := eval[string](p, `import("./pages/cluster/traffic.js").then(({Traffic}) => {
+		const history = new Traffic();
+		for (const [nowMs, writes] of [[0, [9, 9, 9]], [2000, [109, 209, 209]], [3000, [1, 1, 1]], [63000, [5, 5, 5]]]) {
+			const traffic = {writes, reads: writes, logWrites: writes, grants: 0, refusals: 0, boundsMs: [50, 100]};
+			history.add(["a", "b"].map((serverId) => ({serverId, traffic, status: {wallClock: {nowMs}}})), nowMs);
+		}
+		return history.points.map((p) => [p.writes, p.writesMedian, p.writesSlow]).join(" ");
+	})`)
+	if want := "200,50,99 ,, ,,"; got != want {
+		p.t.Errorf("rate, median and 99th percentile are %q, want %q", got, want)
+	}
+}
