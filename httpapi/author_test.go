@@ -37,3 +37,21 @@ func TestAuthorAndReason(t *testing.T) {
 		t.Errorf("watch: %s", got)
 	}
 }
+
+// If this fails, a request ID does not lead to its sender and its refusals, or callers can guess
+// the IDs of requests that they may not read.
+func TestLookUpRequest(t *testing.T) {
+	g := newGuarded(t)
+	g.as("bill", "PUT", "/v1/kv/app/bill/k", "v", "Idempotency-Key: good").is(201, wire.Applied)
+	equal(t, "author", "bill", decode[wire.Fate](g.as("ops", "GET", "/v1/requests/app/bill/k?id=good", "")).Author)
+
+	g.as("bill", "PUT", "/v1/kv/app/bill/k", "v", "Idempotency-Key: own", "If-None-Match: *").is(412, wire.Refused)
+	txn := `{"resource":"ops/","ops":[{"op":"check","key":"app/bill/k","ifRevision":0}]}`
+	g.as("ops", "POST", "/v1/txn", txn, "Idempotency-Key: hidden", "Content-Type: application/json").is(412, wire.Refused)
+	count := func(who, id string) int {
+		return len(decode[wire.Decisions](g.as(who, "GET", "/v1/decisions?resource=app/bill/&request="+id, "").is(200, "")).Decisions)
+	}
+	equal(t, "own request", 1, count("bill", "own"))
+	equal(t, "hidden request", 0, count("bill", "hidden"))
+	equal(t, "hidden request, for its sender", 1, count("ops", "hidden"))
+}

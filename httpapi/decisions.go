@@ -36,12 +36,12 @@ func (h *Handler) listDecisions(w http.ResponseWriter, c *call) error {
 	if paged {
 		top = min(top, max(before, 1)-1)
 	}
-	list := jsonList{call: c}
+	list, request := jsonList{call: c}, c.query.Get("request")
 	for e := range state.EventsDownFrom(top) {
 		if e.Seq <= after {
 			break
 		}
-		if wanted(e.Decision) {
+		if wanted(e.Decision) && (request == "" || showsRequest(e.Decision, request, state, c.who)) {
 			if list.items == limit {
 				page.Next, after = e.Seq+1, e.Seq
 				break
@@ -85,6 +85,12 @@ func decisionFilter(c *call) (func(*fsm.Decision) bool, error) {
 			(resource == "" || isAbout(d, resource)) &&
 			(since == 0 || d.WallMs >= earliest)
 	}, nil
+}
+
+// showsRequest reports whether d has this request ID, and who may see that. Otherwise callers could
+// guess the IDs that decisionOf hides.
+func showsRequest(d *fsm.Decision, id string, state *fsm.State, who fsm.Who) bool {
+	return d.RequestID == id && state.Allows(who, fsm.RightRead, d.Resource)
 }
 
 // isAbout reports whether d is about resource or something under it.

@@ -12,8 +12,8 @@ import (
 const maxListBytes = 4 << 20
 
 const (
-	// maxSkipped is how many keys a page passes over, because they are deleted or newer than its revision.
-	// Then the page ends, even if it is empty.
+	// maxSkipped is how many keys a page passes over, because they are deleted, newer than its revision
+	// or not searched for. Then the page ends, even if it is empty.
 	maxSkipped = 10_000
 	// freeSkipped is how many of them a page passes over before it must wait for its turn.
 	freeSkipped = 500
@@ -23,6 +23,10 @@ const (
 // all pages from the same revision, callers send that of the first page with the others.
 func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	prefix, after, limit, err := c.queryPage()
+	if err != nil {
+		return err
+	}
+	walk, err := newKeyWalk(c, prefix, after)
 	if err != nil {
 		return err
 	}
@@ -48,7 +52,7 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	page := wire.List{Keys: []wire.ListedKey{}, Read: read}
 	var found []keyAt
 	last, bytes, skipped := "", 0, 0
-	for e := range source.Entries(prefix, after) {
+	for e := range walk.entries(source) {
 		if err := c.Context().Err(); err != nil {
 			return err // the caller has hung up
 		}
@@ -56,7 +60,7 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 		if err != nil {
 			return err
 		}
-		if v == nil {
+		if v == nil || !walk.matches(e.Key) {
 			last = e.Key
 			if skipped++; skipped == maxSkipped {
 				page.Next = last
@@ -74,7 +78,7 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 			break
 		}
 		found = append(found, keyAt{e, v})
-		last, bytes = e.Key, bytes+len(v.Data)
+		last, bytes = walk.markListed(e.Key), bytes+len(v.Data)
 	}
 	list, err := encodeKeys(c, found, values)
 	if err != nil {

@@ -26,6 +26,9 @@ func (h *Handler) getRequest(w http.ResponseWriter, c *call) error {
 		decision := record.Decision()
 		fate := fateOf(&decision, state, c.who, read)
 		fate.RemainingMs = max(0, record.AtMs+state.Settings().RequestRetentionMs-state.ClockMs())
+		if scope != fsm.AccessScope || state.Allows(c.who, fsm.RightAccess, "") {
+			fate.Author = record.Principal
+		}
 		sendOK(w, fate)
 		return nil
 	}

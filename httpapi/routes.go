@@ -41,7 +41,7 @@ func (h *Handler) router() http.Handler {
 	consistency := "consistency"
 	locks := lockReader{h.states}
 
-	h.route(m, wire.RouteKV, endpoint{"GET", []string{"prefix", "limit", "after", "values", "revision", consistency}, nil, onPrefix(fsm.RightRead), h.listKeys})
+	h.route(m, wire.RouteKV, endpoint{"GET", []string{"prefix", "limit", "after", "contains", "shallow", "values", "revision", consistency}, nil, onPrefix(fsm.RightRead), h.listKeys})
 	h.route(m, wire.RouteKV+"/{arg:.*}",
 		endpoint{"GET", []string{"revision", "meta", "wait", consistency}, []string{wire.HeaderIfNoneMatch}, onKey(fsm.RightRead), h.getKey},
 		endpoint{"PUT", nil, write, onKey(fsm.RightWrite), h.putKey},
@@ -63,7 +63,7 @@ func (h *Handler) router() http.Handler {
 
 	h.route(m, wire.RouteRequests+"{arg:.*}", endpoint{"GET", []string{"id", consistency}, nil, onResource(fsm.RightRead), h.getRequest})
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.sealRequest})
-	h.route(m, wire.RouteDecisions, endpoint{"GET", []string{"resource", "code", "outcome", "since", "before", "after", "limit", consistency}, nil, onDecisions, h.listDecisions})
+	h.route(m, wire.RouteDecisions, endpoint{"GET", []string{"resource", "request", "code", "outcome", "since", "before", "after", "limit", consistency}, nil, onDecisions, h.listDecisions})
 
 	h.route(m, wire.RouteBackup, endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightBackup), h.backup})
 	h.route(m, wire.RouteRestore, endpoint{"POST", []string{"dry-run", "min-epoch", "access"}, identified, onRestore, h.restore})

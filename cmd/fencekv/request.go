@@ -66,6 +66,7 @@ func (a *app) askFate(cmd *cobra.Command, method, route string, args []string, b
 			{"version", number(f.Version)},
 			{"token", number(f.Token)},
 			{"holder", f.Holder},
+			{"author", f.Author},
 			{"key", f.Key},
 			{"remaining", duration(f.RemainingMs)},
 		}}
