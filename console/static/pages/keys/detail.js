@@ -1,0 +1,161 @@
+// One key: its value, the changes between two versions, and its history.
+
+import { h, render } from "../../lib/dom.js";
+import { bytes, time } from "../../lib/format.js";
+import { href } from "../../lib/router.js";
+import { badge, emptyState } from "../../lib/ui.js";
+import { senderName } from "../refusals/wording.js";
+import { offerRollback } from "./rollback-dialog.js";
+import { reveal } from "./text.js";
+import { diffView, readVersion, valueView } from "./value.js";
+
+export class KeyDetail {
+  element = h("section", { class: "stack key-detail", tabindex: -1, "aria-label": "Selected key" });
+  #context;
+  #refresh;
+  // What the user asked for: {key, shown, base}. Without `shown`, the page follows the newest
+  // version. With `base`, it compares the two.
+  #choice = {};
+  #drawn = {}; // {choice, revision}
+  #values = []; // the versions on screen, which stay even if the store forgets them
+
+  constructor(context) {
+    this.#context = context;
+    this.#refresh = context.poll(() => this.#read(), 1500);
+  }
+
+  select(key) {
+    this.#values = [];
+    this.#choose({ key, shown: undefined, base: undefined });
+    if (!key) this.#say("Select a key", "See its value, compare versions, or roll it back.");
+    else if (this.#context.rights.can("read", key)) this.#say(reveal(key), "Loading…");
+    else this.#say("You may not read this key", "Ask an administrator for access.");
+  }
+
+  #choose(change) {
+    this.#choice = { ...this.#choice, ...change };
+    this.#refresh();
+  }
+
+  async #read() {
+    const { client, rights } = this.#context;
+    const choice = this.#choice;
+    if (!choice.key || !rights.can("read", choice.key)) return;
+    const withValue = (version) =>
+      this.#values.find((value) => value?.revision === version.revision) ??
+      readVersion(client, choice.key, version);
+    try {
+      const entry = await client.meta(choice.key);
+      if (this.#drawn.choice === choice && this.#drawn.revision === entry.revision) return;
+      const shown = await withValue(choice.shown ?? entry);
+      const base = choice.base && (await withValue(choice.base));
+      if (choice !== this.#choice) return;
+      this.#values = [shown, base];
+      this.#drawn = { choice, revision: entry.revision };
+      render(this.element, backLink(), heading(entry),
+        this.#valueCard(entry, shown, base), this.#historyCard(entry, shown));
+    } catch (error) {
+      if (choice !== this.#choice) return;
+      if (["key_not_found", "invalid_request"].includes(error.code)) {
+        this.#say("No such key", `The store has no value or history of ${reveal(choice.key)}.`);
+        return;
+      }
+      if (error.code === "compacted") this.#choice = { key: choice.key };
+      throw error;
+    }
+  }
+
+  #say(title, text) {
+    this.#drawn = {};
+    render(this.element, backLink(), h("div", { class: "card" }, emptyState(title, text)));
+  }
+
+  #valueCard(entry, shown, base) {
+    const others = [entry, ...entry.history].filter((v) => v.revision !== shown.revision);
+    if (base && !others.some((v) => v.revision === base.revision)) others.push(base);
+    const onchange = ({ currentTarget }) => {
+      const chosen = others.find((v) => String(v.revision) === currentTarget.value);
+      const follows = !chosen && shown.revision === entry.revision;
+      this.#choose({ shown: follows ? undefined : shown, base: chosen });
+    };
+    // An option ignores its attribute once the user has chosen it, so the chosen one is replaced.
+    const option = (value, label) => {
+      const selected = value === (base?.revision ?? 0);
+      return h("option", { value, selected, "data-key": `${value} ${selected}` }, label);
+    };
+    const [from, to] = base?.revision < shown.revision ? [base, shown] : [shown, base];
+    const title = base
+      ? `Changes from v${from.version} to v${to.version}`
+      : `Value of v${shown.version}`;
+    const facts = [shown.contentType, bytes(shown.size)].filter(Boolean).join(" · ");
+    return h("div", { class: "card key-value", "data-key": "value" },
+      h("div", { class: "card-header" },
+        h("div", { class: "row" },
+          h("h3", { "aria-live": "polite" }, title),
+          !base && shown.revision !== entry.revision && badge("Not current", "warn"),
+          !base && !shown.deleted && h("span", { class: "muted small" }, facts)),
+        others.length > 0 && h("select", { "aria-label": "Compare with", onchange },
+          option(0, base ? "Don't compare" : "Compare with…"),
+          others.map((v) => option(v.revision, `Compare with v${v.version}`)))),
+      base ? diffView(from, to) : valueView(shown));
+  }
+
+  #historyCard(entry, shown) {
+    const versions = [entry, ...entry.history];
+    const isShown = (version) => version.revision === shown.revision;
+    const oldest = versions.at(-1).version;
+    return h("div", { class: "card key-history", "data-key": "history" },
+      h("div", { class: "card-header" },
+        h("h3", "History"),
+        oldest > 1 && h("span", { class: "muted small" }, `Nothing before v${oldest} is kept`)),
+      h("ol", versions.map((version, i) =>
+        h("li", { "data-key": version.revision, "aria-current": isShown(version) },
+          h("strong", `v${version.version}`),
+          versionSummary(version, version === entry),
+          h("div", { class: "row" }, this.#actions(entry, version, versions[i + 1]))))));
+  }
+
+  #actions(entry, version, previous) {
+    const button = (text, verb, onclick) =>
+      h("button", { "data-key": text, "aria-label": `${verb} v${version.version}`, onclick }, text);
+    const show = (shown, base) => () => {
+      this.#choose({ shown, base });
+      this.element.querySelector(".key-value").scrollIntoView({ block: "nearest" });
+    };
+    const rollBack = () => offerRollback(this.#context, entry, version).finally(this.#refresh);
+    const current = version === entry;
+    const mayWrite = this.#context.rights.can("write", entry.key);
+    return [
+      mayWrite && !current && !version.deleted && button("Roll back", "Roll back to", rollBack),
+      previous && button("Changes", "Changes in", show(version, previous)),
+      button("View", "View", show(current ? undefined : version)),
+    ];
+  }
+}
+
+function backLink() {
+  return h("a", { class: "keys-back", href: href("keys") }, "← All keys");
+}
+
+function heading({ key, deleted, maxToken }) {
+  const link = (page, text) => h("a", { href: href(page, { resource: key }) }, text);
+  return h("header", { class: "row spread" },
+    h("div", { class: "row" }, h("h2", reveal(key)), deleted && badge("Deleted", "danger")),
+    h("div", { class: "row spread" },
+      link("timeline", "Timeline"),
+      maxToken && link("locks", "Lock"),
+      link("refusals", "Refusals")));
+}
+
+function versionSummary(version, current) {
+  const { reason, deleted, at, revision, token } = version;
+  return h("div",
+    h("p",
+      reason ? reveal(reason) : h("span", { class: "muted" }, "No reason given"), " ",
+      deleted ? badge("Deleted", "danger") : current && badge("Current", "ok")),
+    h("p", { class: "muted small" },
+      reveal(senderName(version) || "anonymous"),
+      at && [" · ", h("time", { datetime: at, title: at }, time(at))],
+      ` · revision ${revision}`,
+      token && ` · token ${token}`));
+}

@@ -1,0 +1,70 @@
+// Reads and shows the value of a version, and the difference between two.
+
+import { h } from "../../lib/dom.js";
+import { count } from "../../lib/format.js";
+import { diffLines, foldUnchanged } from "./diff.js";
+import { hexOf, reveal } from "./text.js";
+
+const MAX_ROWS = 2000;
+const MAX_CHARACTERS = 100_000;
+const SIGNS = { added: "+", removed: "−" };
+
+/** Returns a version from the history of a key, with its `bytes` and `text`. */
+export async function readVersion(client, key, version) {
+  if (version.deleted) return { ...version, bytes: new Uint8Array(), text: "" };
+  const { bytes, text } = await client.get(key, { revision: version.revision });
+  return { ...version, bytes, text: bytes.includes(0) ? null : text };
+}
+
+export function valueView({ deleted, bytes, text }) {
+  if (deleted) return note("This version is a delete, so it has no value.");
+  if (bytes.length === 0) return note("The value is empty.");
+  const whole = text ?? hexOf(bytes);
+  return [
+    text === null && note("The value is binary. These are its bytes in hexadecimal."),
+    scroller("Value", h("pre", reveal(whole.slice(0, MAX_CHARACTERS)))),
+    whole.length > MAX_CHARACTERS && note("This is only the beginning. Use fencekv get for all."),
+  ];
+}
+
+export function diffView(from, to) {
+  const binary = from.text === null || to.text === null;
+  const [before, after] = [from, to].map(({ bytes, text }) => (binary ? hexOf(bytes) : text));
+  const rows = foldUnchanged(diffLines(before, after));
+  const deletes = [from, to].filter((version) => version.deleted);
+  const [oldType, newType] = [from, to].map((version) => version.contentType ?? "none");
+  const marksEnd = before !== "" && after !== "" && before.endsWith("\n") !== after.endsWith("\n");
+  const lines = rows.slice(0, MAX_ROWS).map((row) => diffRow(row, marksEnd));
+  return [
+    deletes.map(({ version }) => note(`v${version} is a delete, so it has no value.`)),
+    deletes.length === 0 && [
+      oldType !== newType && note(`The content type changes from ${oldType} to ${newType}.`),
+      before === after && note("The values are the same."),
+    ],
+    binary && note("A value is binary, so this compares bytes in hexadecimal."),
+    before !== after && scroller(`Changes from v${from.version} to v${to.version}`, lines),
+    rows.length > MAX_ROWS && note("These are only the first changes. Use fencekv diff for all."),
+  ];
+}
+
+function diffRow(row, marksEnd) {
+  if (row.kind === "folded") {
+    const lines = row.count === 1 ? "line" : "lines";
+    return h("div", { class: "diff-folded" }, `${count(row.count)} unchanged ${lines}`);
+  }
+  return h("div", { class: `diff-line mono ${row.kind}` },
+    h("span", { "aria-hidden": true }, row.before),
+    h("span", { "aria-hidden": true }, row.after),
+    h("span", SIGNS[row.kind]),
+    h("div",
+      reveal(row.text.replace(/\n$/, "")),
+      marksEnd && !row.text.endsWith("\n") && h("i", { class: "muted" }, " (no line break)")));
+}
+
+function scroller(label, content) {
+  return h("div", { class: "key-text", tabindex: 0, role: "group", "aria-label": label }, content);
+}
+
+function note(text) {
+  return h("p", { class: "keys-note" }, text);
+}
