@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
 )
@@ -46,11 +48,28 @@ func TestClusterPage(t *testing.T) {
 	other.Kill()
 	leader.Kill()
 	p.see("No leader", "reaches 1 of 3 voters")
-	seeOnCard(here, "Not ready")
+	seeOnCard(here, `Not ready.*Lag\s+Unknown`)
 	p.checkLooks("cluster-outage")
 
 	p.visit("#/locks")
 	p.see("This may be out of date", "worker-1")
+}
+
+// If this fails, an operator who comes late to an outage can't open the console.
+func TestClusterPageInLongOutage(t *testing.T) {
+	t.Parallel()
+	c := harness.StartProtected(t, 3, "--revocation-limit=1s")
+	here := c.Leader()
+	secret := addPrincipal(t, here, "ops", "", "metrics")
+	for _, n := range c.Others(here) {
+		n.Kill()
+	}
+	harness.Await(t, "the end of the revocation limit", func() bool { return here.Status(t).LastContactMs > 1000 })
+	p := open(t, here.URL+"/ui/#/cluster")
+	p.signIn(secret)
+	p.see("reaches 1 of 3 voters")
+	p.do(chromedp.Reload())
+	p.see("reaches 1 of 3 voters")
 }
 
 // checkTrafficFigures checks the arithmetic of the plots. Two nodes each do 200 writes in two

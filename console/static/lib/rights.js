@@ -28,6 +28,6 @@ export class Rights {
   }
 }
 
-function covers(scope, resource) {
+export function covers(scope, resource) {
   return scope === "" || scope === resource || (scope.endsWith("/") && resource.startsWith(scope));
 }

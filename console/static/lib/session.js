@@ -26,7 +26,11 @@ export class Session extends EventTarget {
 
   async signIn(secret) {
     const client = new Client(location.origin, { secret });
-    const caller = await whoami(client);
+    const caller = await whoami(client).catch(async (error) => {
+      const operator = error.status === 503 && callerInOutage(await client.status());
+      if (!operator) throw error;
+      return operator;
+    });
     sessionStorage.setItem(SECRET, secret);
     this.client = client;
     this.expired = false;
@@ -42,7 +46,8 @@ export class Session extends EventTarget {
   }
 
   async #check() {
-    if (this.caller === null) return; // each failed attempt would end up in the node's log
+    // Each refused attempt would end up in the node's log.
+    if (this.caller === null && !this.failure) return;
     const { client } = this;
     try {
       // The status comes first, because even a node that is cut off can name the other members.
@@ -55,6 +60,9 @@ export class Session extends EventTarget {
       if (identity(caller) !== identity(this.caller)) this.#setCaller(caller);
     } catch (error) {
       if (client !== this.client) return;
+      if (error.status === 503 && this.caller === undefined) {
+        this.#setCaller(callerInOutage(this.status));
+      }
       this.failure = error;
       if (error.code === "unauthenticated") {
         this.expired = this.hasSecret;
@@ -75,6 +83,14 @@ export class Session extends EventTarget {
 // A stale read also works during an election.
 function whoami(client) {
   return client.whoami({ consistency: "stale" });
+}
+
+// Without a leader, a node may be unable to say who the caller is. But a full status proves the
+// right "metrics", which is enough for the Cluster page.
+function callerInOutage(status) {
+  if (!status?.members) return null;
+  const grants = [{ prefix: "", rights: ["metrics"] }];
+  return { name: "", accessControl: status.accessControl, grants };
 }
 
 function identity(caller) {

@@ -25,7 +25,7 @@ const UNKNOWN = {
 };
 
 export function mount(root, { client, rights, signal, poll }) {
-  root.append(pageHeader("Cluster", "The health of every node, and the work that they do."));
+  root.append(pageHeader("Cluster", "The health and the traffic of all nodes."));
   if (!rights.can("metrics")) {
     root.append(h("div", { class: "card" }, emptyState("You may not see the cluster",
       "This page needs the right “metrics”. Ask an administrator for it.")));

@@ -42,7 +42,9 @@ export function lagOf(member, members) {
   const reported = leader?.lag?.[member.name];
   if (typeof reported === "number") return reported;
   if (!member.status) return undefined;
-  return newestStatus(members).appliedIndex - member.status.appliedIndex;
+  const lag = newestStatus(members).appliedIndex - member.status.appliedIndex;
+  const silentMayBeAhead = members.some((m) => !m.status);
+  return lag === 0 && silentMayBeAhead ? undefined : lag;
 }
 
 // verdictOf sums up the whole cluster, as far as the node that asked can see it.
@@ -65,8 +67,8 @@ export function verdictOf({ members, node }) {
 
   const ready = voters.filter((m) => m.health === "ready").length;
   const spare = ready - majority;
-  const margin = spare > 0 ? `The cluster can lose ${spare}.` : "The cluster cannot lose any.";
-  const text = `${ready} of ${voters.length} voters are ready. ${margin}`;
+  const margin = spare > 0 ? `can lose ${spare} of them` : "cannot lose any";
+  const text = `${ready} of ${voters.length} voters are ready. The cluster ${margin}.`;
   if (problems.length > 0) return { tone: "warn", title: "Needs attention", text, problems };
   return { tone: "ok", title: "Healthy", text, problems };
 }

@@ -74,13 +74,13 @@ function lease(lock) {
   return card("Lease", badge("Held", "ok"),
     pair(["Holder", lock.holder], ["Time left", timeLeft(lock)]),
     note(`Granted at ${time(lock.grantedAt)}. `,
-      `The lease lasts ${duration(lock.ttlMs)}, and ends unless the holder renews it.`));
+      `The lease lasts ${duration(lock.ttlMs)} from each renewal.`));
 }
 
 function tokens(lock) {
   const { issued, maxToken, enforcedBy: by } = lock;
-  const older = lock.tokens
-    .filter((each) => !each.retired && each.token >= maxToken && each.token < issued)
+  const late = lock.tokens
+    .filter((each) => !each.retired && each.token >= maxToken && each.token !== lock.token)
     .map((each) => `${each.holder} (token ${each.token})`);
   return card("Tokens", enforcementBadge(lock),
     pair(["Issued", token(issued)], ["Enforced", token(maxToken)]),
@@ -91,7 +91,7 @@ function tokens(lock) {
         [" on ", h("a", { href: href("locks", { resource: by.resource }) }, by.resource)],
       ".",
       lock.held && maxToken < issued && " The issued token is enforced from its first use.",
-      older.length > 0 && [" ", h("strong", `${older.join(", ")} can still write.`)]));
+      late.length > 0 && h("strong", `${late.join(", ")} can still write.`)));
 }
 
 function queue({ waiters, waiting }) {

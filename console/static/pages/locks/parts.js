@@ -12,8 +12,13 @@ export function timeLeft({ remainingMs = 0, ttlMs }) {
     h("span", { class: "lock-bar", style: { "--share": `${Math.round(100 * share)}%` } }));
 }
 
+/** Long tokens mostly differ in their last digits, so the others are fainter. */
 export function token(number) {
-  return h("span", { class: "lock-token" }, number || "–");
+  const digits = String(number || "–");
+  const faint = digits.length > 8 ? digits.slice(0, -4) : "";
+  return h("span", { class: "lock-token" },
+    h("span", { class: "muted" }, faint),
+    digits.slice(faint.length));
 }
 
 /** Points out why the enforced token differs from the issued one. */

@@ -1,5 +1,7 @@
 // Reads the locks that a user may see.
 
+import { covers } from "../../lib/rights.js";
+
 const PAGE = 50;
 
 /** Runs `read(options)`. Without a leader it takes what this node has. That answer has `ageMs`. */
@@ -7,7 +9,7 @@ export async function currentOrStale(read, signal) {
   try {
     return await read({ signal });
   } catch (error) {
-    if (![503, 504].includes(error.status)) throw error;
+    if (!error.temporary) throw error;
     return read({ signal, consistency: "stale" });
   }
 }
@@ -50,10 +52,6 @@ async function readScope(client, scope, { prefix, all, after }, options) {
   }
   const lock = scope === after ? null : await readLock(client, scope, options);
   return { locks: lock && (lock.held || all) ? [lock] : [], ageMs: lock?.ageMs };
-}
-
-function covers(scope, resource) {
-  return isTree(scope) ? resource.startsWith(scope) : resource === scope;
 }
 
 function isTree(scope) {

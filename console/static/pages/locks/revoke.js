@@ -17,7 +17,7 @@ export async function revoke(client, lock, show) {
   await confirmDialog({
     title: `Revoke ${lock.resource}?`,
     body: effects(lock),
-    confirm: `Revoke token ${lock.issued}`,
+    confirm: "Revoke token",
     danger: true,
     reason: "optional",
     action: (reason) => (sent = send(reason)),
