@@ -64,6 +64,7 @@ func TestKeys(t *testing.T) {
 	p.await(`document.querySelector(".removed > div").textContent == "replicas: 4"`)
 	p.await(`document.querySelector(".added > div").textContent == "replicas: 5"`)
 	p.await(`document.querySelector(".key-value select").selectedOptions[0].text == "Compare with v2"`)
+	p.await(`document.querySelector(".added mark").textContent == "5"`)
 	p.checkLooks("keys")
 
 	// A new version takes away neither the comparison nor the focus.

@@ -48,6 +48,10 @@ func TestRefusals(t *testing.T) {
 	lookUp("report-41", "jobs/", "Unknown")
 	lookUp("report-42", "jobs/report", fmt.Sprintf("Applied at revision %d, by worker-2", written.Revision))
 	p.checkLooks("refusals")
+	n.Put(t, "reused", "one", harness.Header{"Idempotency-Key": "twice"})
+	n.Put(t, "reused", "two", harness.Header{"Idempotency-Key": "twice"})
+	lookUp("twice", "reused", "Applied")
+	p.see("A different request with the same ID was refused")
 	p.press("stale_owner")
 
 	// Without a record, nothing proves that a request was not applied.

@@ -23,6 +23,8 @@ func TestRollback(t *testing.T) {
 	n := harness.Start(t, 1).Nodes[0]
 	network := newRollbackNetwork(t, n)
 	p := open(t, network.URL+"/ui/#/keys")
+	// A faster clock shortens the pauses between polls and between resends.
+	eval[bool](p, `((real) => !!(window.setTimeout = (f, ms) => real(f, ms / 5)))(setTimeout)`)
 	const first = "\xff\x00first"
 	create := func(key string) {
 		n.Put(t, key, first, harness.Header{"Content-Type": "image/png"})
@@ -86,8 +88,6 @@ func TestRollback(t *testing.T) {
 	ask("deleted")
 	confirm("deleted", 6, "rollback was applied")
 
-	// A faster clock shortens the pauses between the resends.
-	eval[bool](p, `((real) => !!(window.setTimeout = (f, ms) => real(f, ms / 10)))(setTimeout)`)
 	create("lost-answer")
 	ask("lost-answer")
 	p.press("Roll back")

@@ -73,7 +73,7 @@ export function mount(root, context) {
     if (asked !== wanted || isPaused()) return;
     drawn = asked;
     render(list,
-      page.decisions.map((d, i) => refusalRow(d, names[i], lookup.run)),
+      page.decisions.map((d, i) => refusalRow(d, names[i], { rights, lookUp: lookup.run })),
       page.decisions.length === 0 && nothingFound(asked.filter),
       pager(asked.cursors, page.next));
     drawState();

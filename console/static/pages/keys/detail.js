@@ -116,8 +116,12 @@ export class KeyDetail {
   }
 
   #actions(entry, version, previous) {
-    const button = (text, verb, onclick) =>
-      h("button", { "data-key": text, "aria-label": `${verb} v${version.version}`, onclick }, text);
+    const button = (text, verb, onclick) => h("button", {
+      "data-key": text,
+      "aria-label": `${verb} v${version.version}`,
+      disabled: !onclick,
+      onclick,
+    }, text);
     const show = (shown, base) => () => {
       this.#choose({ shown, base });
       this.element.querySelector(".key-value").scrollIntoView({ block: "nearest" });
@@ -127,7 +131,7 @@ export class KeyDetail {
     const mayWrite = this.#context.rights.can("write", entry.key);
     return [
       mayWrite && !current && !version.deleted && button("Roll back", "Roll back to", rollBack),
-      previous && button("Changes", "Changes in", show(version, previous)),
+      button("Changes", "Changes in", previous && show(version, previous)),
       button("View", "View", show(current ? undefined : version)),
     ];
   }

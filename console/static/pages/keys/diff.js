@@ -12,12 +12,7 @@ const CONTEXT = 3;
 export function diffLines(oldText, newText) {
   const a = splitLines(oldText);
   const b = splitLines(newText);
-  const shorter = Math.min(a.length, b.length);
-  let head = 0;
-  while (head < shorter && a[head] === b[head]) head++;
-  let tail = 0;
-  while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
-
+  const { head, tail } = commonEnds(a, b);
   const kinds = [
     ...repeat("same", head),
     ...editsBetween(a.slice(head, a.length - tail), b.slice(head, b.length - tail)),
@@ -45,7 +40,24 @@ export function foldUnchanged(rows) {
   return folded;
 }
 
-// editsBetween keeps the longest sequence of lines that a and b have in common.
+/** Splits a line into three parts. The middle one has the words that differ from `other`. */
+export function splitAtChange(line, other) {
+  const [words, otherWords] = [line, other].map((text) => text.split(/\b/));
+  const { head, tail } = commonEnds(words, otherWords);
+  const end = words.length - tail;
+  return [words.slice(0, head), words.slice(head, end), words.slice(end)].map((w) => w.join(""));
+}
+
+function commonEnds(a, b) {
+  const shorter = Math.min(a.length, b.length);
+  let head = 0;
+  while (head < shorter && a[head] === b[head]) head++;
+  let tail = 0;
+  while (head + tail < shorter && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
+  return { head, tail };
+}
+
+// Keeps the longest sequence of lines that a and b have in common.
 function editsBetween(a, b) {
   const width = b.length + 1;
   const cells = (a.length + 1) * width;

@@ -39,17 +39,17 @@ export async function rollBack(client, plan) {
 
 /** Seals a request whose answer was lost. Then it has either taken effect, or never will. */
 export async function findOut(client, request) {
-  const { key, requestId, requestBase } = request;
+  const { key, seen, requestId, requestBase } = request;
   try {
     const fate = await client.seal(key, requestId, { requestBase });
-    if (fate.state === "applied") return applied(fate);
+    if (fate.state === "applied") return applied(fate, seen);
     if (fate.state === "refused") return notApplied({ message: CHANGED });
     if (fate.state === "sealed") {
       return notApplied({ message: "The write did not take effect, and now it never will." });
     }
     const entry = await client.meta(key);
     const version = [entry, ...entry.history].find((v) => v.requestId === requestId);
-    if (version) return applied(version);
+    if (version) return applied(version, seen);
     return unknown(request, "The store no longer remembers. Check the value of the key.");
   } catch (error) {
     return unknown(request, error.message);
@@ -64,14 +64,14 @@ async function write(client, { seen, target, reason }, token) {
     await checkUnchanged(client, seen);
     const ifRevision = seen.deleted ? 0 : seen.revision;
     const { bytes, contentType } = target;
-    return applied(await client.put(key, bytes, { contentType, ifRevision, reason, token }));
+    return applied(await client.put(key, bytes, { contentType, ifRevision, reason, token }), seen);
   } catch (error) {
-    if (error.problem?.applied) return applied(error.problem.applied);
+    if (error.problem?.applied) return applied(error.problem.applied, seen);
     // Browsers resend a request when its connection breaks, without telling the page. So a node
     // that is unavailable may be answering the second copy.
     const { requestId, requestBase } = error;
     const inDoubt = error.outcome === "unknown" || (requestId && error.temporary);
-    return inDoubt ? findOut(client, { key, requestId, requestBase }) : notApplied(error);
+    return inDoubt ? findOut(client, { key, seen, requestId, requestBase }) : notApplied(error);
   }
 }
 
@@ -79,8 +79,12 @@ async function checkUnchanged(client, { key, revision }) {
   if ((await client.meta(key)).revision !== revision) throw new Error(CHANGED);
 }
 
-function applied({ version, revision }) {
-  return { outcome: "applied", detail: `It was written as v${version}, at revision ${revision}.` };
+function applied({ version, revision }, seen) {
+  let detail = `It was written as v${version}, at revision ${revision}.`;
+  if (version > seen.version + 1) {
+    detail += " Somebody created and deleted the key just before. Check its history.";
+  }
+  return { outcome: "applied", detail };
 }
 
 function notApplied({ code, message, problem }) {

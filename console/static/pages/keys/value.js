@@ -2,7 +2,7 @@
 
 import { h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
-import { diffLines, foldUnchanged } from "./diff.js";
+import { diffLines, foldUnchanged, splitAtChange } from "./diff.js";
 import { hexOf, reveal } from "./text.js";
 
 const MAX_ROWS = 2000;
@@ -34,7 +34,7 @@ export function diffView(from, to) {
   const deletes = [from, to].filter((version) => version.deleted);
   const [oldType, newType] = [from, to].map((version) => version.contentType ?? "none");
   const marksEnd = before !== "" && after !== "" && before.endsWith("\n") !== after.endsWith("\n");
-  const lines = rows.slice(0, MAX_ROWS).map((row) => diffRow(row, marksEnd));
+  const lines = rows.slice(0, MAX_ROWS).map((row, i) => diffRow(row, partnerOf(rows, i), marksEnd));
   return [
     deletes.map(({ version }) => note(`v${version} is a delete, so it has no value.`)),
     deletes.length === 0 && [
@@ -47,17 +47,28 @@ export function diffView(from, to) {
   ];
 }
 
-function diffRow(row, marksEnd) {
+// If exactly one line replaces one other, each is the partner of the other.
+function partnerOf(rows, i) {
+  const first = rows[i].kind === "added" ? i - 1 : i;
+  const [above, old, next, below] = [-1, 0, 1, 2].map((offset) => rows[first + offset]?.kind);
+  const single = old === "removed" && next === "added" && above !== old && below !== next;
+  return single ? rows[first === i ? i + 1 : first] : undefined;
+}
+
+function diffRow(row, partner, marksEnd) {
   if (row.kind === "folded") {
     const lines = row.count === 1 ? "line" : "lines";
     return h("div", { class: "diff-folded" }, `${count(row.count)} unchanged ${lines}`);
   }
+  const visible = ({ text }) => reveal(text.replace(/\n$/, ""));
+  const line = visible(row);
+  const [head, changed, tail] = partner ? splitAtChange(line, visible(partner)) : [line];
   return h("div", { class: `diff-line mono ${row.kind}` },
     h("span", { "aria-hidden": true }, row.before),
     h("span", { "aria-hidden": true }, row.after),
     h("span", SIGNS[row.kind]),
     h("div",
-      reveal(row.text.replace(/\n$/, "")),
+      head, changed && h("mark", changed), tail,
       marksEnd && !row.text.endsWith("\n") && h("i", { class: "muted" }, " (no line break)")));
 }
 

@@ -8,10 +8,11 @@ import { reveal } from "../keys/text.js";
 import { carriesToken } from "./record.js";
 import { LATE_CODES, senderName, whyRefused } from "./wording.js";
 
-export function refusalRow(d, holder, lookUp) {
+export function refusalRow(d, holder, { rights, lookUp }) {
   const resource = d.key ?? d.resource ?? "";
   const sender = senderName({ holder, author: d.author }) || "anonymous";
-  const forgotten = carriesToken(d) && !holder && ` · token ${d.token}, holder not on record`;
+  const why = rights.can("read") ? "no longer recorded" : "not in the record that you may read";
+  const forgotten = carriesToken(d) && !holder && ` · token ${d.token}, holder ${why}`;
   const link = (text, address) => h("a", { class: "button", href: address }, text);
   const onclick = () => lookUp(d.requestId, d.resource);
   return h("details", { class: "refusal", "data-key": d.seq },
@@ -37,7 +38,7 @@ function evidence(d) {
   return [
     [d.code === "lock_held" ? "Holder's token" : "Token", d.token],
     ["Enforced token", d.maxToken],
-    ["Enforced since", fence && `revision ${fence.revision} (${fence.cause})`],
+    ["Enforced since", fence && `revision ${fence.revision}`],
     ["Enforced on", fence?.resource],
     ["Newest token", d.issued],
     ["Token is for", d.issuedFor],

@@ -70,7 +70,11 @@ export function senderName({ holder, author }) {
  */
 export function describeRequest({ record, version, decisions }) {
   if (record?.state === "applied") {
-    return applied({ ...(version?.revision === record.revision && version), ...record });
+    const result = applied({ ...(version?.revision === record.revision && version), ...record });
+    if (decisions.some((d) => d.code === "request_mismatch")) {
+      result.detail += " A different request with the same ID was refused.";
+    }
+    return result;
   }
   const proof =
     version ??
