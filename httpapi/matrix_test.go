@@ -64,6 +64,7 @@ var routes = []route{
 	{"PUT /v1/points/#/db", "", "lock", forResource},
 	{"GET /v1/locks?prefix=#", "", "read", forPrefix},
 	{"GET /v1/locks/#", "", "read", forResource},
+	{"GET /v1/timeline/#", "", "read", forResource},
 	{"GET /v1/fenced/#", "", "write", forKey},
 	{"GET /v1/requests/#?id=x", "", "read", forResource},
 	{"POST /v1/seal/#?id=x", "", "write lock admin", forResource},

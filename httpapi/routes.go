@@ -60,6 +60,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteLocks, endpoint{"GET", []string{"prefix", "limit", "after", "all", consistency}, nil, onPrefix(fsm.RightRead), locks.listLocks})
 	h.route(m, wire.RouteLocks+"/{arg:.*}", endpoint{"GET", []string{consistency}, nil, onResource(fsm.RightRead), locks.getLock})
 	h.route(m, wire.RouteFenced+"{arg:.*}", endpoint{"GET", []string{consistency}, nil, onKey(fsm.RightWrite), locks.getFenced})
+	h.route(m, wire.RouteTimeline+"{arg:.*}", endpoint{"GET", []string{"before", "until", "limit", consistency}, nil, onResource(fsm.RightRead), locks.getTimeline})
 
 	h.route(m, wire.RouteRequests+"{arg:.*}", endpoint{"GET", []string{"id", consistency}, nil, onResource(fsm.RightRead), h.getRequest})
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.sealRequest})
