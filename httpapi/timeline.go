@@ -85,6 +85,9 @@ func (r lockReader) getTimeline(w http.ResponseWriter, c *call) error {
 	if end > limit {
 		page.Next = shown[0].String()
 	}
+	if page.Later > limit {
+		page.Previous = t.moments[end+limit].String()
+	}
 	list, tokens := jsonList{call: c}, map[uint64]bool{}
 	for _, m := range shown {
 		event := t.eventOf(m)

@@ -57,6 +57,7 @@ func TestTimeline(t *testing.T) {
 		paged = append(eventLines(page), paged...)
 	}
 	equal(t, "pages", want, paged)
+	equal(t, "forward again", want[1:2], eventLines(s.timeline("app/k?limit=1&before="+page.Previous)))
 	s.do("GET", "/v1/timeline/app/k?before=7", "").fails(wire.CodeInvalidRequest)
 }
 

@@ -139,6 +139,11 @@ export class Client {
     return this.read("/v1/decisions", options);
   }
 
+  /** Returns one page of the locks, writes and refusals of a resource, oldest first. */
+  async timeline(resource, options) {
+    return this.read(pathOf("timeline", resource), options);
+  }
+
   /** Says what became of a request, if the store remembers it. */
   async request(scope, id, options) {
     return this.read(pathOf("requests", scope), { ...options, id });

@@ -2,11 +2,12 @@ package wire
 
 // Timeline is a page of the history of a resource. It answers GET /v1/timeline.
 type Timeline struct {
-	Events []TimelineEvent `json:"events"`         // oldest first
-	Leases []TimelineLease `json:"leases"`         // of the tokens in Events, and others held meanwhile
-	Next   string          `json:"next,omitempty"` // send it as `before` to get earlier events
-	Later  int             `json:"later"`          // number of events after this page
-	Reach  Reach           `json:"reach"`
+	Events   []TimelineEvent `json:"events"`             // oldest first
+	Leases   []TimelineLease `json:"leases"`             // of the tokens in Events, and others held meanwhile
+	Next     string          `json:"next,omitempty"`     // send it as `before` to get earlier events
+	Previous string          `json:"previous,omitempty"` // the same for later events, unless the newest page has them
+	Later    int             `json:"later"`              // number of events after this page
+	Reach    Reach           `json:"reach"`
 	Read
 }
 

@@ -1,0 +1,147 @@
+// Turns a page of GET /v1/timeline into lanes. It knows neither pixels nor the DOM.
+//
+// Spans run from one event to another, by index. -1 is "before this page", and the number of
+// events is "after this page".
+
+const LEASE_ENDS = ["released", "expired", "revoked"];
+const WRITE_OPS = ["put", "delete", "txn", "touch"];
+const LATE_CODES = ["stale_owner", "token_retired"];
+// With these codes, the token says nothing about who sent the request.
+const FOREIGN_CODES = ["token_not_issued", "token_not_yours", "forbidden", "unauthenticated"];
+
+export function covers(outer, inner) {
+  return outer === inner || (outer.endsWith("/") && inner.startsWith(outer));
+}
+
+export function buildModel(resource, page) {
+  const leases = new Map(page.leases.map((lease) => [lease.token, { ...lease }]));
+  const events = page.events.map((event, index) => readEvent(event, index, leases));
+  const lanes = new Map();
+  for (const lease of leases.values()) {
+    const lane = laneFor(lanes, lease.holder, lease.resource);
+    lease.lane = lane;
+    const span = leaseSpan(lease, events, page.later === 0);
+    if (span) lane.leases.push({ ...lease, ...span });
+    // A holder of a larger lock may have written keys that this page doesn't show.
+    const seesAllWrites = covers(resource, lease.resource) && !page.reach.lastKey;
+    const silence = seesAllWrites && silenceOf(lease, events, page.reach);
+    if (silence) lane.silences.push(silence);
+  }
+  for (const event of events) {
+    event.lane = event.lease?.lane ?? laneWithoutLease(lanes, event);
+  }
+  const used = (lane) => lane.leases.length > 0 || events.some((event) => event.lane === lane);
+  return {
+    resource,
+    events,
+    lanes: [...lanes.values()].filter(used),
+    fences: fenceSpans(resource, events),
+    forgotten: forgottenSpan(events, page.reach),
+    live: page.later === 0,
+  };
+}
+
+export function isLateWrite(event) {
+  return WRITE_OPS.includes(event.op) && LATE_CODES.includes(event.code);
+}
+
+function kindOf(event) {
+  if (event.outcome === "refused") return isLateWrite(event) ? "late" : "refused";
+  return event.code === "deleted" ? "written" : event.code;
+}
+
+function readEvent(event, index, leases) {
+  const refused = event.outcome === "refused";
+  const target = event.key ?? event.resource ?? "";
+  const ownsToken = Boolean(event.token) &&
+    (!refused || (WRITE_OPS.includes(event.op) && !FOREIGN_CODES.includes(event.code)));
+  const found = ownsToken && leases.get(event.token);
+  const lease = found && covers(found.resource, target) ? found : undefined;
+  // The holder in a refusal is the one who has the lock, not the one who was refused.
+  const holder = lease?.holder ?? (refused ? undefined : event.holder);
+  const ms = Date.parse(event.at);
+  return { ...event, index, kind: kindOf(event), ms, target, ownsToken, lease, holder };
+}
+
+function laneFor(lanes, name, note) {
+  const id = JSON.stringify([name, note]);
+  if (!lanes.has(id)) lanes.set(id, { name, note, leases: [], silences: [] });
+  return lanes.get(id);
+}
+
+// Returns nothing for what an administrator did. That belongs in the lane of the store.
+function laneWithoutLease(lanes, event) {
+  if (["revoked", "required", "restored"].includes(event.kind)) return undefined;
+  if (event.holder) return laneFor(lanes, event.holder, "grant not on record");
+  if (event.ownsToken) return laneFor(lanes, `token ${event.token}`, "holder not on record");
+  return laneFor(lanes, "Other callers", "");
+}
+
+function leaseSpan(lease, events, live) {
+  const own = events.filter((event) => event.lease === lease);
+  const grant = own.find((event) => event.kind === "granted");
+  const end = own.find((event) => LEASE_ENDS.includes(event.kind)) ??
+    events.find((event) => event.kind === "restored" && event.at === lease.endedAt);
+  if (!lease.grantedAt || !lease.state) return undefined; // one of its ends is forgotten
+  if (!grant && !end && lease.endedAt <= events[0]?.at) return undefined;
+  if (!grant && !live && lease.grantedAt > events.at(-1)?.at) return undefined;
+  return {
+    from: grant?.index ?? indexAt(events, Date.parse(lease.grantedAt)),
+    to: end?.index ?? events.length,
+  };
+}
+
+// Returns the time before a late write in which the holder is known not to have written or
+// renewed. Renewals aren't recorded, but a lease only runs out after a whole length without one.
+function silenceOf(lease, events, reach) {
+  const own = events.filter((event) => event.lease === lease);
+  const expiry = own.find((event) => event.kind === "expired");
+  const late = own.find((event) => event.kind === "late");
+  if (!expiry || !late || late.index < expiry.index) return undefined;
+  const last = own.findLast((event) => event.index < late.index && event !== expiry) ?? events[0];
+  const known = [last.lastAt ?? last.at, reach.writes, reach.refusals].filter(Boolean);
+  const since = Math.max(expiry.ms - expiry.ttlMs, ...known.map(Date.parse));
+  if (since >= late.ms) return undefined;
+  late.silentMs = late.ms - since;
+  return { from: Math.max(last.index, indexAt(events, since)), to: late.index, ms: late.silentMs };
+}
+
+// Returns the place of a time among the events, as an index with a fraction.
+function indexAt(events, ms) {
+  const next = events.findIndex((event) => event.ms >= ms);
+  if (next < 0) return events.length - 0.5;
+  if (events[next].ms === ms) return next;
+  if (next === 0) return -1;
+  return next - (events[next].ms - ms) / (events[next].ms - events[next - 1].ms);
+}
+
+// Returns the lowest token that the whole resource accepted, step by step.
+function fenceSpans(resource, events) {
+  const spans = [];
+  for (const event of events) {
+    const token = fenceShownBy(event, resource);
+    const last = spans.at(-1);
+    if (token > (last?.token ?? 0)) {
+      if (last) last.to = event.index;
+      spans.push({ token, from: event.index, to: events.length });
+    }
+  }
+  return spans;
+}
+
+function fenceShownBy(event, resource) {
+  if (event.kind === "restored") return event.maxToken;
+  if (event.kind === "written") {
+    return covers(event.lease?.resource ?? event.target, resource) ? event.token : 0;
+  }
+  return covers(event.enforcedBy?.resource ?? event.target, resource) ? event.maxToken : 0;
+}
+
+// Returns the part of the page in which events may be missing.
+function forgottenSpan(events, reach) {
+  const records = ["writes", "locks", "refusals", "administration"]
+    .filter((record) => reach[record] > events[0]?.at);
+  if (records.length === 0) return undefined;
+  const until = Math.max(...records.map((record) => Date.parse(reach[record])));
+  return { records, from: -1, to: indexAt(events, until) };
+}

@@ -1,0 +1,64 @@
+// Lists the resources with recent lock events, and first those with late writes.
+
+import { h, render } from "../../lib/dom.js";
+import { time } from "../../lib/format.js";
+import { href } from "../../lib/router.js";
+import { badge, emptyState } from "../../lib/ui.js";
+import { isLateWrite } from "./model.js";
+
+const MAX_SCOPES = 8;
+const MAX_ROWS = 12;
+
+export class Overview {
+  resource = "";
+
+  constructor(root, context) {
+    Object.assign(this, { root, context });
+  }
+
+  async load() {
+    const late = await this.#newest("stale_owner,token_retired");
+    const locks = await this.#newest("granted,released,expired,revoked");
+    return { late: late.filter(isLateWrite), locks };
+  }
+
+  async #newest(code) {
+    const { client, rights, signal } = this.context;
+    const found = [];
+    for (const resource of rights.scopes().slice(0, MAX_SCOPES)) {
+      const page = await client.decisions({ resource, code, consistency: "stale", signal });
+      found.push(...page.decisions);
+    }
+    return found.sort((a, b) => b.seq - a.seq);
+  }
+
+  show({ late, locks }) {
+    const nothing = emptyState("No locks on record yet",
+      "When a worker takes a lock, its timeline appears here. " +
+      "The late-worker story makes one in ten seconds, with real requests on a scratch key.");
+    render(this.root,
+      late.length > 0 && list("Recent late writes", late),
+      locks.length > 0 ? list("Recent locks", locks) : h("div", { class: "card" }, nothing));
+  }
+}
+
+function list(title, decisions) {
+  const byResource = Map.groupBy(decisions, (decision) => decision.key ?? decision.resource);
+  const headings = ["Resource", "Latest", "Time"].map((text) => h("th", text));
+  return h("section", { class: "card tl-overview", "data-key": title },
+    h("div", { class: "card-header" }, h("h2", title)),
+    h("table",
+      h("thead", h("tr", headings)),
+      h("tbody", [...byResource].slice(0, MAX_ROWS).map(row))));
+}
+
+function row([resource, [latest]]) {
+  const refused = latest.outcome === "refused";
+  const until = refused && Date.parse(latest.at); // a busy lock has long moved on
+  return h("tr", { "data-key": resource },
+    h("td", h("a", { class: "mono", href: href("timeline", { resource, until }) }, resource)),
+    h("td", refused
+      ? [badge("refused", "danger"), ` token ${latest.token}`]
+      : [badge(latest.code), " ", latest.holder]),
+    h("td", { class: "muted" }, time(latest.at)));
+}

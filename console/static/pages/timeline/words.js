@@ -1,0 +1,120 @@
+// Says in words what the chart draws.
+
+export const RECORDS = {
+  writes: "writes",
+  locks: "lock events",
+  refusals: "refusals",
+  administration: "revokes and restores",
+};
+
+const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000]];
+
+// Rounds down, so that "at least" stays true.
+export function span(ms) {
+  const [unit, size] = UNITS.find(([, size]) => Math.abs(ms) >= size) ?? ["ms", 1];
+  const steps = ms < 10 * size ? 10 : 1;
+  return `${Math.trunc((ms * steps) / size) / steps} ${unit}`;
+}
+
+export function clock(at) {
+  const date = new Date(at);
+  return `${date.toTimeString().slice(0, 8)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
+}
+
+export function day(at) {
+  return new Date(at).toLocaleDateString("en", { month: "short", day: "numeric" });
+}
+
+export function moment(at) {
+  return `${day(at)}, ${clock(at)}`;
+}
+
+// Tokens have up to 15 digits, and neighbours differ only in the last ones.
+export function shortToken(token) {
+  return token < 1e6 ? String(token) : `…${String(token).slice(-4)}`;
+}
+
+// Returns the few words beside the mark of an event.
+export function caption(event) {
+  const times = event.count > 1 ? ` ×${event.count}` : "";
+  switch (event.kind) {
+    case "granted": return `gets token ${shortToken(event.token)}`;
+    case "written": return (event.code === "deleted" && !times ? "deletes" : "writes") + times;
+    case "released": return "releases";
+    case "expired": return "lease runs out";
+    case "late": return `writes with token ${shortToken(event.token)}${times}`;
+    case "refused": return event.code + times;
+    default: return event.kind;
+  }
+}
+
+export function sentence(event) {
+  const { target, token, count } = event;
+  const author = event.author === "anonymous" ? undefined : event.author;
+  const who = event.holder ?? author ?? "Somebody";
+  const administrator = author ?? "An administrator";
+  const times = count > 1 ? ` ${count} times` : "";
+  switch (event.kind) {
+    case "granted":
+      return `${who} got the lock on ${target} with token ${token}.`;
+    case "written":
+      return `${who} ${change(event)} ${token ? `with token ${token}` : "without a token"}.`;
+    case "released":
+      return `${who} released the lock on ${target}.`;
+    case "expired":
+      return `The lease of ${who} ran out after ${span(event.ttlMs)} without a renewal.`;
+    case "revoked":
+      return `${administrator} revoked the lock ${token ? `of ${who} ` : ""}on ${target}.`;
+    case "required":
+      return `${administrator} made ${target} require a token.`;
+    case "restored":
+      return `${administrator} restored a backup. All earlier tokens became stale.`;
+    case "late":
+      return `A late write ${event.holder ? `of ${who} ` : ""}with token ${token} ` +
+        `was refused${times}, because ${whyLate(event)}.`;
+    default:
+      return `A request (${event.op}) for ${target} was refused${times}: ${event.code}.`;
+  }
+}
+
+function change({ code, count, target }) {
+  if (count > 1) return `changed ${target} and ${count - 1} more in one transaction`;
+  return `${code === "deleted" ? "deleted" : "wrote"} ${target}`;
+}
+
+function whyLate({ code, enforcedBy }) {
+  if (code === "token_retired") return "its lock was released or had ended long ago";
+  switch (enforcedBy?.cause) {
+    case "issue":
+    case "write":
+      return `${enforcedBy.holder ?? "somebody"} had taken over with token ${enforcedBy.token}`;
+    case "revoke": return "the lock had been revoked";
+    case "restore": return "the store had been restored";
+    case "displace": return "the lock had been granted again";
+    default: return "the token was stale";
+  }
+}
+
+// Returns the recorded facts of an event, as pairs of a name and a text.
+export function evidence(event) {
+  const { lease, enforcedBy: fence } = event;
+  const refused = event.outcome === "refused";
+  return [
+    ["Time", moment(event.at)],
+    ["Last repeat", event.lastAt && moment(event.lastAt)],
+    ["Resource", event.target],
+    ["Answer", refused && event.code],
+    ["Token", event.token],
+    ["Fence at token", event.maxToken],
+    ["Fence raised", fence?.at && `${span(event.ms - Date.parse(fence.at))} earlier`],
+    ["Lease", event.ttlMs && span(event.ttlMs)],
+    ["Lease ended", refused && lease?.endedAt && `${moment(lease.endedAt)} (${lease.state})`],
+    ["Silent for", event.silentMs && `at least ${span(event.silentMs)}`],
+    ["Took effect earlier", event.applied && `at revision ${event.applied.revision}`],
+    ["Version", event.version],
+    ["Revision", event.revision],
+    ["Sent by", event.author],
+    ["Reason", event.reason],
+    ["Request ID", event.requestId],
+  ].filter(([, value]) => value).map(([name, value]) => [name, String(value)]);
+}
