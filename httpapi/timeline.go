@@ -139,13 +139,14 @@ func newTimeline(state *fsm.State, who fsm.Who, resource string) *timeline {
 type ringCount struct {
 	events   int
 	oldestMs int64
+	gapMs    int64 // of the latest restore that replaced the log with that of another cluster
 }
 
 func (r ringCount) completeSince() string {
 	if r.events < fsm.MaxEvents {
-		return ""
+		return wire.FormatTime(r.gapMs)
 	}
-	return wire.FormatTime(r.oldestMs)
+	return wire.FormatTime(max(r.oldestMs, r.gapMs))
 }
 
 func (t *timeline) addEvents() {
@@ -161,6 +162,9 @@ func (t *timeline) addEvents() {
 		}
 		if ring.events++; ring.events == 1 {
 			ring.oldestMs = d.WallMs
+		}
+		if d.Restored != nil && d.Restored.ImageCluster != t.state.ClusterID() {
+			locks.gapMs, refusals.gapMs, administration.gapMs = d.WallMs, d.WallMs, d.WallMs
 		}
 		revision = max(revision, d.Revision) // a repeated refusal can have the revision of the first
 		if t.shows(d) {

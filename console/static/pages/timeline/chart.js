@@ -40,7 +40,7 @@ class Chart {
 
   constructor(model, available) {
     const { width, x } = buildScale(model.events, available);
-    Object.assign(this, { model, width, x, height: AXIS + LANE * (model.lanes.length + 1) + 24 });
+    Object.assign(this, { model, width, x, height: AXIS + LANE * (model.lanes.length + 1) + 28 });
     this.root = svg("svg", { width, height: this.height, "aria-hidden": true });
     this.storeY = this.y(undefined);
   }
@@ -70,7 +70,7 @@ class Chart {
     this.add("rect", { class: "tl-forgotten", fill: "url(#tl-hatch)", y: AXIS, width, height: "100%" });
     const records = forgotten.records.map((record) => RECORDS[record]).join(", ");
     const text = `← ${records} may be missing`;
-    this.label(text, width - (text.length * LETTER) / 2, this.height - 12, "tl-faint");
+    this.label(text, width - (text.length * LETTER) / 2, this.height - 10, "tl-faint");
   }
 
   drawAxis() {
@@ -78,14 +78,15 @@ class Chart {
     if (live) this.label("now", this.width - 24, 21, "tl-faint");
     events.forEach((event, i) => {
       const before = events[i - 1];
-      const newDay = before && day(before.at) !== day(event.at);
+      const newDay = day(before?.at ?? Date.now()) !== day(event.at);
       const text = (newDay ? `${day(event.at)}, ` : "") + clock(event.at);
       if (this.label(text, this.x(i), 21, "tl-faint")) {
         this.add("path", { class: "tl-tick", d: `M${this.x(i)} ${AXIS - 6}v6` });
       }
       if (before && event.ms - before.ms >= 60_000) {
         this.add("path", { class: "tl-tick", d: `M${this.x(i - 0.5)} ${AXIS - 5}l-4 10m5 0l4-10` });
-        this.label(`${span(event.ms - before.ms)} later`, this.x(i - 0.5), this.height - 12, "tl-faint");
+        const gap = `${span(event.ms - before.ms)} later`;
+        this.label(gap, this.x(i - 0.5), this.height - 10, "tl-faint");
       }
     });
   }
@@ -107,10 +108,14 @@ class Chart {
 
   drawStore() {
     this.rule(this.storeY);
+    if (this.model.fences.length === 0 && this.model.resource.endsWith("/")) {
+      this.label("open a single lock to see its fence", this.width, this.storeY + 4, "tl-faint");
+    }
     for (const fence of this.model.fences) {
       const width = this.bar(fence, this.storeY, "tl-fence");
       const token = shortToken(fence.token);
-      const text = [`fence at token ${token}`, token].find((t) => t.length * LETTER + 18 < width);
+      const text = [`refuses tokens below ${token}`, `fence at ${token}`, token]
+        .find((choice) => choice.length * LETTER + 18 < width);
       if (text) this.add("text", { x: this.x(fence.from) + 13, y: this.storeY + 4 }, text);
     }
   }
@@ -137,7 +142,7 @@ class Chart {
       ...symbol(event.kind));
     this.label(caption(event), x, y - 18, tone);
     const verdict = { written: "accepted", late: "refused", refused: "refused" }[event.kind];
-    if (verdict) this.label(verdict, x, this.height - 20, tone);
+    if (verdict) this.label(verdict, x, this.storeY + 28, tone);
   }
 
   // Returns the middle of the bars in a lane. Without a lane it is that of the store.
@@ -152,7 +157,8 @@ class Chart {
 
   bar({ from, to }, y, name) {
     const x = this.x(from);
-    const width = Math.max(0, this.x(to) - x - 2);
+    const open = to === this.model.events.length; // then it runs off the edge
+    const width = Math.max(0, this.x(to) - x + (open ? 6 : -2));
     this.add("rect", { class: name, x, y: y - BAR / 2, width, height: BAR, rx: 5 });
     return width;
   }

@@ -1,12 +1,13 @@
 // Shows a page of a resource's history: the chart, the same events as a list, and their evidence.
 
+import { confirmDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
 import { href, navigate } from "../../lib/router.js";
-import { announce, badge, emptyState } from "../../lib/ui.js";
+import { announce, badge, emptyState, field } from "../../lib/ui.js";
 import { drawChart, icon } from "./chart.js";
 import { buildModel } from "./model.js";
 import { eventList, evidencePanel, reachPanel } from "./panels.js";
-import { sentence, span } from "./words.js";
+import { sentence, shorten, span } from "./words.js";
 
 const PAGE_SIZE = 30;
 const OUTDATED_MS = 3000;
@@ -107,9 +108,10 @@ export class HistoryView {
 
   #chart(selected) {
     const width = this.#root.clientWidth - 2;
-    const namesWidth = width < 600 ? 88 : 160;
+    const [namesWidth, letters] = width < 600 ? [88, 9] : [168, 16];
     const name = ({ name, note }) => h("div", { title: `${name} ${note}` },
-      h("strong", name), note !== this.resource && h("span", { class: "muted small" }, note));
+      h("strong", shorten(name, letters)),
+      note !== this.resource && h("span", { class: "muted small" }, shorten(note, letters + 4)));
     const scroller = {
       class: "tl-scroll",
       tabindex: 0,
@@ -134,19 +136,23 @@ export class HistoryView {
       h("button", { id, "aria-disabled": !enabled, onclick: () => enabled && action() }, text);
     const toggle = () => {
       this.#paused = live;
-      go({});
+      if (!live) go({});
       this.#draw();
     };
-    const jump = ({ currentTarget: { value } }) => go({ until: Date.parse(value) + 999 });
     return h("div", { class: "card-header" },
       h("div", { class: "row" },
         h("h2", { class: "mono" }, this.#breadcrumbs()),
-        live ? badge("Live", "ok") : badge(this.#paused ? "Paused" : "Past")),
+        this.#badge()),
       h("div", { class: "row" },
         button("earlier", "Earlier", next, () => go({ before: next })),
         button("later", "Later", this.#page.later > 0, () => go({ before: this.#page.previous })),
-        button("live", live ? "Pause" : "Go live", true, toggle),
-        h("input", { type: "datetime-local", step: 1, "aria-label": "Go to time", onchange: jump })));
+        button("jump", "Go to…", true, () => askForTime((until) => go({ until }))),
+        button("live", live ? "Pause" : "Go live", true, toggle)));
+  }
+
+  #badge() {
+    if (!this.#isLive()) return badge(this.#paused ? "Paused" : "Past");
+    return this.#isOutdated() ? badge("No leader", "warn") : badge("Live", "ok");
   }
 
   #breadcrumbs() {
@@ -156,4 +162,16 @@ export class HistoryView {
       return linked ? h("a", { href: href("timeline", { resource }) }, part) : part;
     });
   }
+}
+
+function askForTime(show) {
+  const localNow = new Date(Date.now() - new Date().getTimezoneOffset() * 60_000);
+  const value = localNow.toISOString().slice(0, 19);
+  const input = h("input", { type: "datetime-local", step: 1, required: true, value });
+  confirmDialog({
+    title: "Go back in time",
+    body: field("Show the events up to", input),
+    confirm: "Show",
+    action: () => show(Date.parse(input.value) + 999), // including that second
+  });
 }

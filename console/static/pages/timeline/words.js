@@ -29,6 +29,14 @@ export function moment(at) {
   return `${day(at)}, ${clock(at)}`;
 }
 
+// Keeps both ends of a name, because those of workers often differ only at the end.
+export function shorten(name, most) {
+  const letters = [...name];
+  if (letters.length <= most) return name;
+  const half = Math.floor(most / 2);
+  return [...letters.slice(0, half), "…", ...letters.slice(half + 1 - most)].join("");
+}
+
 // Tokens have up to 15 digits, and neighbours differ only in the last ones.
 export function shortToken(token) {
   return token < 1e6 ? String(token) : `…${String(token).slice(-4)}`;
@@ -71,7 +79,8 @@ export function sentence(event) {
       return `${administrator} restored a backup. All earlier tokens became stale.`;
     case "late":
       return `A late write ${event.holder ? `of ${who} ` : ""}with token ${token} ` +
-        `was refused${times}, because ${whyLate(event)}.`;
+        `was refused${times}, because ${whyLate(event)}.` +
+        (event.applied ? " An earlier copy of the same request had taken effect." : "");
     default:
       return `A request (${event.op}) for ${target} was refused${times}: ${event.code}.`;
   }
