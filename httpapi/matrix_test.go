@@ -283,7 +283,7 @@ func (g *guarded) allowedMethods(path string) string {
 
 // masks hide what the two stores of TestNonInterference may differ in: numbers that the whole store
 // shares, and random IDs.
-var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|token|maxToken|issued|seq|index|newest|missed|horizon|leaseId|at|grantedAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
+var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|missed|horizon|leaseId|at|grantedAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
 
 func masked(a *answer) string {
 	var header strings.Builder
