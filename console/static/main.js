@@ -6,14 +6,19 @@ import { Page } from "./lib/page.js";
 import { currentRoute, href } from "./lib/router.js";
 import { Session } from "./lib/session.js";
 import { emptyState, pageHeader } from "./lib/ui.js";
+import * as cluster from "./pages/cluster.js";
+import * as keys from "./pages/keys.js";
+import * as locks from "./pages/locks.js";
+import * as refusals from "./pages/refusals.js";
 import { signInPage } from "./pages/signin.js";
+import * as timeline from "./pages/timeline.js";
 
 const pages = new Map([
-  ["timeline", { title: "Timeline", mount: load("timeline") }],
-  ["locks", { title: "Locks", mount: load("locks") }],
-  ["keys", { title: "Keys", mount: load("keys") }],
-  ["refusals", { title: "Refusals", mount: load("refusals") }],
-  ["cluster", { title: "Cluster", mount: load("cluster") }],
+  ["timeline", { title: "Timeline", mount: timeline.mount }],
+  ["locks", { title: "Locks", mount: locks.mount }],
+  ["keys", { title: "Keys", mount: keys.mount }],
+  ["refusals", { title: "Refusals", mount: refusals.mount }],
+  ["cluster", { title: "Cluster", mount: cluster.mount }],
 ]);
 
 const main = document.querySelector("main");
@@ -63,8 +68,4 @@ function showFrame() {
 function notFound(root) {
   const home = h("a", { class: "button", href: href("timeline") }, "Open the timeline");
   root.append(pageHeader("Not found"), emptyState("No such page", "Check the address.", home));
-}
-
-function load(name) {
-  return async (root, context) => (await import(`./pages/${name}.js`)).mount(root, context);
 }

@@ -66,9 +66,12 @@ func TestSession(t *testing.T) {
 			}
 		}
 		p.visit("#/keys?key=vault/classified")
-		p.see("Forbidden")
+		p.see("You may not read this key")
 		p.seeNo("second of")
-		p.checkLooks("forbidden")
+
+		p.visit("#/keys?key=app//report")
+		p.see("Invalid request", "What to do")
+		p.checkLooks("error")
 
 		p.visit("#/keys?key=app/report")
 		p.see("second of worker-1")
