@@ -283,7 +283,7 @@ func (g *guarded) allowedMethods(path string) string {
 
 // masks hide what the two stores of TestNonInterference may differ in: numbers that the whole store
 // shares, and random IDs.
-var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|missed|horizon|leaseId|at|grantedAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
+var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|missed|horizon|leaseId|at|grantedAt|endedAt|lastAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
 
 func masked(a *answer) string {
 	var header strings.Builder
@@ -327,7 +327,7 @@ func TestNonInterference(t *testing.T) {
 					resource := sendShared(r, i, one, two)
 					for _, target := range []string{
 						fmt.Sprintf("requests/%s?id=shared-%d", resource, i), "decisions?resource=app/bill/&limit=1000",
-						"locks/app/bill/x", "kv/app/bill/x?meta",
+						"locks/app/bill/x", "kv/app/bill/x?meta", "timeline/app/bill/?limit=1000",
 					} {
 						compare("GET /v1/"+target, "")
 					}
