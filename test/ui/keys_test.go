@@ -23,6 +23,7 @@ upstream:
 
 // If this fails, users can't find a key, or can't see who changed what and why.
 func TestKeys(t *testing.T) {
+	t.Parallel()
 	n := harness.StartProtected(t, 1).Nodes[0]
 	kim := n.Client
 	kim.Secret = addPrincipal(t, n, "kim", "app/", "write")

@@ -12,6 +12,7 @@ import (
 
 // If this fails, users can't find out why a request was refused, or repeat one that took effect.
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	n := harness.StartProtected(t, 1).Nodes[0]
 	worker := n.Client
 	worker.Secret = addPrincipal(t, n, "reports", "jobs/", "read", "write", "lock")

@@ -20,6 +20,7 @@ import (
 
 // If this fails, a rollback overwrites what the user has not seen, or reports the wrong outcome.
 func TestRollback(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t, 1).Nodes[0]
 	network := newRollbackNetwork(t, n)
 	p := open(t, network.URL+"/ui/#/keys")
