@@ -32,6 +32,8 @@ func run(m *testing.M) int {
 	// To the browser, names in .test are other machines.
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP *.test 127.0.0.1"))
+	// Otherwise each window renders an address bar that nobody sees.
+	options = append(options, chromedp.Flag("disable-features", "Translate,InitialWebUI,WebUIReloadButton,WebUIOmniboxPopup,WebUIOmniboxAimPopup"))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	defer stop()
 	browser, stop = chromedp.NewContext(allocator)

@@ -18,6 +18,7 @@ import (
 
 // If this fails, users can't sign in, or see what they may not read.
 func TestSession(t *testing.T) {
+	t.Parallel()
 	n := harness.StartProtected(t, 1, "--allow-hosts", "node.test").Nodes[0]
 	for key, name := range map[string]string{"app/report": "worker-1", "vault/classified": "classified"} {
 		n.Put(t, key, "first of "+name, nil)
@@ -69,7 +70,7 @@ func TestSession(t *testing.T) {
 		p.see("You may not read this key")
 		p.seeNo("second of")
 
-		p.visit("#/keys?key=app//report")
+		p.visit("#/locks?resource=app//report")
 		p.see("Invalid request", "What to do")
 		p.checkLooks("error")
 
@@ -104,6 +105,7 @@ func TestSession(t *testing.T) {
 
 // If this fails, an operator takes old data for current, or has to reload during an outage.
 func TestNodeDies(t *testing.T) {
+	t.Parallel()
 	c := harness.Start(t, 3)
 	leader := c.Leader()
 	n := c.Others(leader)[0]
@@ -129,6 +131,7 @@ func TestNodeDies(t *testing.T) {
 
 // If this fails, the console needs a mouse, or others can act in the name of its user.
 func TestFrame(t *testing.T) {
+	t.Parallel()
 	n := harness.Start(t, 1, "--allow-hosts", "node.test").Nodes[0]
 
 	t.Run("keyboard and themes", func(t *testing.T) {
