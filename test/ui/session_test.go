@@ -72,6 +72,7 @@ func TestSession(t *testing.T) {
 
 		p.visit("#/locks?resource=app//report")
 		p.see("Invalid request", "What to do")
+		p.seeNo("Loading")
 		p.checkLooks("error")
 
 		p.visit("#/keys?key=app/report")

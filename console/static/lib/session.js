@@ -52,6 +52,10 @@ export class Session extends EventTarget {
     try {
       // The status comes first, because even a node that is cut off can name the other members.
       const status = await client.status();
+      // A node that has just started names none, so the known ones are kept.
+      if (!status.members?.length && this.rights?.can("metrics")) {
+        status.members = this.status?.members;
+      }
       if (client === this.client) this.status = status;
       const caller = await whoami(client);
       if (client !== this.client) return;

@@ -26,7 +26,7 @@ export function mount(root, context) {
   });
   const state = h("span", { class: "refusals-state" });
   const list = h("div", { class: "refusals-list" },
-    h("p", { class: "padded muted" }, "Loading…"));
+    h("p", { class: "padded muted loading" }, "Loading…"));
   let wanted = { filter: filters.values(), cursors: [] }; // the last cursor begins the page
   let drawn;
 

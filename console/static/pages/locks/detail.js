@@ -30,7 +30,7 @@ export function mountDetail(root, { client, rights, signal, poll }, resource) {
     return;
   }
 
-  view.append(h("p", { class: "muted" }, "Loading…"));
+  view.append(h("p", { class: "muted loading" }, "Loading…"));
   const refresh = poll(async () => {
     const lock = await currentOrStale((options) => readLock(client, resource, options), signal);
     showHeader(lock);

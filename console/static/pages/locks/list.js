@@ -23,7 +23,7 @@ export function mountList(root, { client, rights, params, signal, poll }) {
     all: params.has("all"),
     after: params.get("after") ?? "",
   };
-  const view = h("div", { class: "stack" }, h("p", { class: "muted" }, "Loading…"));
+  const view = h("div", { class: "stack" }, h("p", { class: "muted loading" }, "Loading…"));
   const refresh = poll(async () => {
     const asked = filter;
     const read = (options) => readPage(client, scopes, asked, options);
