@@ -18,26 +18,28 @@ type Event struct {
 // Each kind of event has a ring of MaxEvents. With a single ring, ten thousand refused writes
 // would push out the revoke that explains them.
 const (
-	ringRefusals       = iota // refused and sealed requests
-	ringLocks                 // what happened to locks
-	ringAdministration        // revoke, require, restore, and changes of access and members
+	RingRefusals       = iota // refused and sealed requests
+	RingLocks                 // what happened to locks
+	RingAdministration        // revoke, require, restore, and changes of access and members
 	rings
 )
 
 // MaxEventsKept is the length of all rings together.
 const MaxEventsKept = rings * MaxEvents
 
-func ringOf(d *Decision) int {
+// Ring returns the ring that keeps the event.
+func (e *Event) Ring() int {
+	d := e.Decision
 	if d.Outcome == OutcomeRefused {
-		return ringRefusals
+		return RingRefusals
 	}
 	switch d.Code {
 	case Revoked, Required, Restored, AccessChanged, BreakGlass, Recorded:
-		return ringAdministration
+		return RingAdministration
 	case Granted, Released, Expired, WaitOver, Withdrawn:
-		return ringLocks
+		return RingLocks
 	}
-	return ringRefusals
+	return RingRefusals
 }
 
 // eventTable holds the evidence log.
@@ -111,7 +113,7 @@ func (t *eventTable) EventsDownFrom(seq uint64) iter.Seq[*Event] {
 
 // putEvent adds e to its ring. A full ring drops its oldest event.
 func (t *eventTable) putEvent(e *Event) {
-	ring := t.events[ringOf(e.Decision)]
+	ring := t.events[e.Ring()]
 	ring.Set(e.Seq, e)
 	if ring.Len() > MaxEvents {
 		ring.PopMin()

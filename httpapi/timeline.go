@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	maxTimelineKeys = 2000 // whose history or lock one request reads
-	maxIdleLeases   = 8    // on a page that has no event of theirs
+	maxTimelineKeys = 2000 // one request reads the history of this many keys, and as many locks
+	maxIdleLeases   = 8    // a page shows this many leases that have no event on it
 )
 
 // timeline joins the evidence log, the history of keys and the held locks of one state. Separate
@@ -151,15 +151,10 @@ func (r ringCount) completeSince() string {
 
 func (t *timeline) addEvents() {
 	var locks, refusals, administration ringCount
+	rings := [...]*ringCount{fsm.RingLocks: &locks, fsm.RingRefusals: &refusals, fsm.RingAdministration: &administration}
 	var revision uint64
 	for e := range t.state.Events(0) {
-		d, ring := e.Decision, &refusals
-		switch d.Code {
-		case fsm.Granted, fsm.Released, fsm.Expired, fsm.WaitOver, fsm.Withdrawn:
-			ring = &locks
-		case fsm.Revoked, fsm.Required, fsm.Restored, fsm.AccessChanged, fsm.BreakGlass, fsm.Recorded:
-			ring = &administration
-		}
+		d, ring := e.Decision, rings[e.Ring()]
 		if ring.events++; ring.events == 1 {
 			ring.oldestMs = d.WallMs
 		}
