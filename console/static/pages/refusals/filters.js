@@ -1,8 +1,8 @@
 // The filters of the list. They have the same names in the address and in the API.
 
+import { LATE_CODES } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { field } from "../../lib/ui.js";
-import { LATE_CODES } from "./wording.js";
 
 const KINDS = {
   "": "All refusals",

@@ -1,5 +1,8 @@
 // Reads the log of decisions, as far as the user may see it.
 
+import { carriesToken } from "../../lib/decisions.js";
+import { covers } from "../../lib/rights.js";
+
 const MAX_REMEMBERED = 1000;
 
 /** Returns one page of the decisions about several resources, newest first. */
@@ -52,14 +55,4 @@ export class Holders {
     }
     for (const token of missing) this.#grants.set(token, null);
   }
-}
-
-/** Reports whether the token was the sender's. Refused lock operations have that of the holder. */
-export function carriesToken({ op, code, token }) {
-  const foreign = code === "token_not_yours" || code === "token_not_issued";
-  return Boolean(token) && !foreign && ["put", "delete", "txn", "touch"].includes(op);
-}
-
-function covers(resource, key) {
-  return resource === key || (resource.endsWith("/") && key.startsWith(resource));
 }

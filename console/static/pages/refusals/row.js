@@ -1,12 +1,12 @@
 // One refusal. It opens to show the evidence.
 
+import { carriesToken, LATE_CODES } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 import { reveal } from "../keys/text.js";
-import { carriesToken } from "./record.js";
-import { LATE_CODES, senderName, whyRefused } from "./wording.js";
+import { senderName, whyRefused } from "./wording.js";
 
 export function refusalRow(d, holder, { rights, lookUp }) {
   const resource = d.key ?? d.resource ?? "";

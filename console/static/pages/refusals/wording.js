@@ -1,6 +1,5 @@
 // Says in words why the store refused a request, and what became of one.
 
-export const LATE_CODES = ["stale_owner", "token_retired"];
 export const TONES = { applied: "ok", not_applied: "danger", unknown: "warn" };
 
 const REASONS = {

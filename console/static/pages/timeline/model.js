@@ -3,15 +3,10 @@
 // Spans run from one event to another, by index. -1 is "before this page", and the number of
 // events is "after this page".
 
-const LEASE_ENDS = ["released", "expired", "revoked"];
-const WRITE_OPS = ["put", "delete", "txn", "touch"];
-const LATE_CODES = ["stale_owner", "token_retired"];
-// With these codes, the token says nothing about who sent the request.
-const FOREIGN_CODES = ["token_not_issued", "token_not_yours", "forbidden", "unauthenticated"];
+import { carriesToken, isLateWrite } from "../../lib/decisions.js";
+import { covers } from "../../lib/rights.js";
 
-export function covers(outer, inner) {
-  return outer === inner || (outer.endsWith("/") && inner.startsWith(outer));
-}
+const LEASE_ENDS = ["released", "expired", "revoked"];
 
 export function buildModel(resource, page) {
   const leases = new Map(page.leases.map((lease) => [lease.token, { ...lease }]));
@@ -41,10 +36,6 @@ export function buildModel(resource, page) {
   };
 }
 
-export function isLateWrite(event) {
-  return WRITE_OPS.includes(event.op) && LATE_CODES.includes(event.code);
-}
-
 function kindOf(event) {
   if (event.outcome === "refused") return isLateWrite(event) ? "late" : "refused";
   return event.code === "deleted" ? "written" : event.code;
@@ -53,8 +44,7 @@ function kindOf(event) {
 function readEvent(event, index, leases) {
   const refused = event.outcome === "refused";
   const target = event.key ?? event.resource ?? "";
-  const ownsToken = Boolean(event.token) &&
-    (!refused || (WRITE_OPS.includes(event.op) && !FOREIGN_CODES.includes(event.code)));
+  const ownsToken = refused ? carriesToken(event) : Boolean(event.token);
   const found = ownsToken && leases.get(event.token);
   const lease = found && covers(found.resource, target) ? found : undefined;
   // The holder in a refusal is the one who has the lock, not the one who was refused.

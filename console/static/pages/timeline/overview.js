@@ -1,10 +1,10 @@
 // Lists the resources with recent lock events, and first those with late writes.
 
+import { isLateWrite, LATE_CODES } from "../../lib/decisions.js";
 import { h, render } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { badge, emptyState } from "../../lib/ui.js";
-import { isLateWrite } from "./model.js";
 
 const MAX_SCOPES = 8;
 const MAX_ROWS = 12;
@@ -17,7 +17,7 @@ export class Overview {
   }
 
   async load() {
-    const late = await this.#newest("stale_owner,token_retired");
+    const late = await this.#newest(LATE_CODES.join());
     const locks = await this.#newest("granted,released,expired,revoked");
     return { late: late.filter(isLateWrite), locks };
   }

@@ -1,0 +1,15 @@
+// Reads the store's decisions in the same way on every page.
+
+export const LATE_CODES = ["stale_owner", "token_retired"];
+const WRITE_OPS = ["put", "delete", "txn", "touch"];
+// With these codes, the token says nothing about who sent the request.
+const FOREIGN_CODES = ["token_not_issued", "token_not_yours", "forbidden", "unauthenticated"];
+
+export function isLateWrite({ op, code }) {
+  return WRITE_OPS.includes(op) && LATE_CODES.includes(code);
+}
+
+/** Reports whether the token was the sender's. Refused lock operations have that of the holder. */
+export function carriesToken({ op, code, token }) {
+  return Boolean(token) && WRITE_OPS.includes(op) && !FOREIGN_CODES.includes(code);
+}
