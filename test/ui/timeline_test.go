@@ -10,7 +10,7 @@ import (
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-// If this fails, a newcomer does not get to see a refused late write.
+// If this fails, the story ignores the rights of its user, or the chart leaves a part of it out.
 func TestTimelineStory(t *testing.T) {
 	t.Parallel()
 	n := harness.StartProtected(t, 1).Leader()
@@ -20,6 +20,9 @@ func TestTimelineStory(t *testing.T) {
 	p.click("#story")
 	p.see("team/demo/report-", "A late write of worker A", "worker B had taken over", "silent for at least", "worker B deleted", "worker B released")
 	p.await(`document.activeElement.id == "story" && document.querySelector(".tl-silence")`)
+	p.await(`[...document.querySelectorAll(".tl-names strong")].map((e) => e.innerText).join() == "worker A,worker B,The store"`)
+	p.await(`["granted", "written", "expired", "late"].every((kind) => document.querySelector(".tl-mark.tl-" + kind))`)
+	p.await(`/stale_owner.*Fence at token\d+.*Sent byteam/.test(document.querySelector("[data-key=Evidence]").textContent)`)
 	p.checkLooks("timeline-story")
 
 	p.press("Sign out")
