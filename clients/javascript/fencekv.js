@@ -249,6 +249,7 @@ export class Client {
         const error = this.#failure(method, cause);
         if (error.outcome === "unknown") outcome = "unknown";
         if (!error.temporary || signal?.aborted || attempt === RESEND_DELAYS_MS.length) {
+          if (mayHideEarlierCopy(error)) outcome = "unknown";
           const final = errorOf({ ...error.problem, outcome, requestId }, { cause });
           throw Object.assign(final, { requestBase });
         }
@@ -320,6 +321,12 @@ export function isConfidential(endpoint) {
 export function newRequestId() {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+// Browsers resend a request when its connection breaks, without telling the page. So even the first
+// answer can be about a second copy. The store notices that, but a node that is unavailable can't.
+function mayHideEarlierCopy({ temporary, problem }) {
+  return temporary || Boolean(problem.applied || problem.horizon);
 }
 
 function errorOf(problem, options) {

@@ -3,7 +3,13 @@
 package ui
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/fencekv/fencekv/test/harness"
@@ -55,4 +61,48 @@ func TestJavaScriptClient(t *testing.T) {
 		return [error.name, (await kv.seal("doubt", error.requestId, error)).state]`)
 	expect("LockLostError,stale_owner,unknown", `const {token} = await kv.acquire("job", {holder: "lee", ttlMs: 60000});
 		loseAnswer(() => kv.revoke("job")); await kv.put("job", "v", {token})`)
+}
+
+// A browser resends a request when its connection breaks, and the page only sees the second answer.
+// If this fails, a write that took effect is reported as not applied.
+func TestHiddenResend(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Leader()
+	target, err := url.Parse(n.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := httputil.NewSingleHostReverseProxy(target)
+	var applied atomic.Bool
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method == "PUT" && !applied.Swap(true):
+			node.ServeHTTP(httptest.NewRecorder(), r)
+			if _, err := n.Try("POST", "/v1/revoke/job", nil, nil); err != nil {
+				t.Error(err)
+			}
+			panic(http.ErrAbortHandler)
+		case r.URL.Path == "/v1/kv/outage":
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = io.WriteString(w, `{"status":503,"code":"no_leader","outcome":"not_applied"}`)
+		default:
+			node.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(proxy.Close)
+	p := open(t, proxy.URL+"/ui/#/nothing")
+	for _, c := range []struct{ write, want string }{
+		{`kv.put("job", "v", {token: (await kv.acquire("job", {holder: "kim", ttlMs: 60000})).token})`, "stale_owner,unknown"},
+		{`kv.put("outage", "v")`, "no_leader,unknown"},
+	} {
+		applied.Store(false)
+		got := eval[string](p, `import("/ui/fencekv.js").then(async ({Client}) => {
+			const kv = new Client(location.origin);
+			await `+c.write+`;
+			return "applied";
+		}).catch((e) => [e.code, e.outcome].join())`)
+		if got != c.want {
+			t.Errorf("%s\ngot %q, want %q", c.write, got, c.want)
+		}
+	}
 }

@@ -67,11 +67,9 @@ async function write(client, { seen, target, reason }, token) {
     return applied(await client.put(key, bytes, { contentType, ifRevision, reason, token }), seen);
   } catch (error) {
     if (error.problem?.applied) return applied(error.problem.applied, seen);
-    // Browsers resend a request when its connection breaks, without telling the page. So a node
-    // that is unavailable may be answering the second copy.
+    if (error.outcome !== "unknown") return notApplied(error);
     const { requestId, requestBase } = error;
-    const inDoubt = error.outcome === "unknown" || (requestId && error.temporary);
-    return inDoubt ? findOut(client, { key, seen, requestId, requestBase }) : notApplied(error);
+    return findOut(client, { key, seen, requestId, requestBase });
   }
 }
 
