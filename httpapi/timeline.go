@@ -278,6 +278,9 @@ func (m moment) repeats(first moment) bool {
 		return m.position == first.position
 	}
 	a, b := m.event.Decision, first.event.Decision
+	if (a.Applied == nil) != (b.Applied == nil) || a.Applied != nil && *a.Applied != *b.Applied {
+		return false // the event would say of both requests what is true of one
+	}
 	return a.Outcome == fsm.OutcomeRefused && a.Code == b.Code && a.Op == b.Op && a.Author == b.Author &&
 		a.Resource == b.Resource && a.Key == b.Key && m.token == first.token && a.MaxToken == b.MaxToken
 }

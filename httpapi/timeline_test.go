@@ -61,6 +61,19 @@ func TestTimeline(t *testing.T) {
 	s.do("GET", "/v1/timeline/app/k?before=7", "").fails(wire.CodeInvalidRequest)
 }
 
+// If this fails, a write that never happened is reported to have taken effect, or the reverse.
+func TestTimelineKeepsResendsApart(t *testing.T) {
+	s := newSite(t)
+	s.acquire("k", "A")
+	s.do("PUT", "/v1/kv/k", "", "Fence-Token: 1", "Idempotency-Key: first").is(201, wire.Applied)
+	s.do("POST", "/v1/revoke/k", "").is(200, wire.Applied)
+	for _, id := range []string{"first", "first", "second", "third", "first"} {
+		s.do("PUT", "/v1/kv/k", "", "Fence-Token: 1", "Idempotency-Key: "+id)
+	}
+	want := []string{"stale_owner 1 x2", "stale_owner 1 x2", "stale_owner 1 x1"}
+	equal(t, "refusals", want, eventLines(s.timeline("k"))[3:])
+}
+
 // If this fails, forgotten history looks like a time in which nothing happened.
 func TestTimelineSaysWhatIsForgotten(t *testing.T) {
 	s := newSite(t)

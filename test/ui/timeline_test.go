@@ -47,7 +47,7 @@ func TestTimelineIncident(t *testing.T) {
 			n.Put(t, key, "x", harness.Header{"Fence-Token": fmt.Sprint(lease.Token)})
 		}
 	}
-	migration := lock("billing/", "<b>migration</b>")
+	migration := lock("billing/", "<b>migration</b>\u202e")
 	write("billing/eu", migration, 1)
 	n.Send(t, "POST", "/v1/revoke/billing/", harness.Header{"Change-Reason": "it hangs"}, nil)
 	eu, us := lock("billing/eu", "invoicer-7d9f8b6c5-x2kqp"), lock("billing/us", "invoicer-7d9f8b6c5-m4wzt")
@@ -55,7 +55,7 @@ func TestTimelineIncident(t *testing.T) {
 	write("billing/eu", migration, 3)
 
 	p := open(t, n.URL+"/ui/#/timeline?resource=billing/")
-	p.see("A late write of <b>migration</b>", "refused 3 times", "complete since")
+	p.see("A late write of <b>migration</b>‹U+202E›", "refused 3 times", "complete since")
 	p.await(`document.querySelector(".tl-forgotten") && !document.querySelector(".tl-silence")`)
 	p.click(".tl-mark.tl-revoked")
 	p.see("it hangs")
@@ -109,6 +109,8 @@ func checkTimelineModel(t *testing.T, p *tab) {
 	for _, c := range []struct{ name, change, want string }{
 		{"it may have renewed until one lease before the end", ``, "A [20]"},
 		{"a write ends the silence", `page.events.splice(2, 0, {resource: "a/k", token: 1, at: at(62), code: "written"})`, "A [8]"},
+		{"so does a refused renewal", `page.events.splice(2, 0, {resource: "a/k", at: at(63), code: "not_holder", op: "renew", outcome: "refused"})`, "A [7]"},
+		{"it took the lock again", `page.leases.push({resource: "a/k", holder: "A", token: 2, grantedAt: at(61), state: "held"})`, "A []"},
 		{"forgotten writes are not silence", `page.reach.writes = at(65)`, "A [5]"},
 		{"nor are forgotten refusals", `page.reach.refusals = at(70)`, "A []"},
 		{"it may have written other keys", `lease.resource = "a/"`, "A []"},

@@ -19,7 +19,7 @@ export function buildModel(resource, page) {
     if (span) lane.leases.push({ ...lease, ...span });
     // A holder of a larger lock may have written keys that this page doesn't show.
     const seesAllWrites = covers(resource, lease.resource) && !page.reach.lastKey;
-    const silence = seesAllWrites && silenceOf(lease, events, page.reach);
+    const silence = seesAllWrites && silenceOf(lease, events, page);
     if (silence) lane.silences.push(silence);
   }
   for (const event of events) {
@@ -83,15 +83,21 @@ function leaseSpan(lease, events, live) {
 
 // Returns the time before a late write in which the holder is known not to have written or
 // renewed. Renewals aren't recorded, but a lease only runs out after a whole length without one.
-function silenceOf(lease, events, reach) {
+function silenceOf(lease, events, { leases, reach }) {
   const own = events.filter((event) => event.lease === lease);
   const expiry = own.find((event) => event.kind === "expired");
   const late = own.find((event) => event.kind === "late");
   if (!expiry || !late || late.index < expiry.index) return undefined;
-  const last = own.findLast((event) => event.index < late.index && event !== expiry) ?? events[0];
+  // A refused renewal or release does not say whose lease it was about.
+  const mayBeOwn = (event) => (event.lease === lease && event !== expiry) ||
+    (event.code === "not_holder" && event.target === lease.resource);
+  const last = events.slice(0, late.index).findLast(mayBeOwn) ?? events[0];
   const known = [last.lastAt ?? last.at, reach.writes, reach.refusals].filter(Boolean);
   const since = Math.max(expiry.ms - expiry.ttlMs, ...known.map(Date.parse));
-  if (since >= late.ms) return undefined;
+  const heldAnother = leases.some(({ holder, token, grantedAt, endedAt }) =>
+    holder === lease.holder && token !== lease.token &&
+    !(Date.parse(grantedAt) > late.ms || Date.parse(endedAt) < since));
+  if (since >= late.ms || heldAnother) return undefined;
   late.silentMs = late.ms - since;
   return { from: Math.max(last.index, indexAt(events, since)), to: late.index, ms: late.silentMs };
 }

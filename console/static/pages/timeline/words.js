@@ -1,5 +1,7 @@
 // Says in words what the chart draws.
 
+import { reveal } from "../keys/text.js";
+
 export const RECORDS = {
   writes: "writes",
   locks: "lock events",
@@ -56,7 +58,12 @@ export function caption(event) {
   }
 }
 
+// A holder chooses its name, and could reverse the rest of the sentence with it.
 export function sentence(event) {
+  return reveal(describe(event));
+}
+
+function describe(event) {
   const { target, token, count } = event;
   const author = event.author === "anonymous" ? undefined : event.author;
   const who = event.holder ?? author ?? "Somebody";
@@ -125,5 +132,5 @@ export function evidence(event) {
     ["Sent by", event.author],
     ["Reason", event.reason],
     ["Request ID", event.requestId],
-  ].filter(([, value]) => value).map(([name, value]) => [name, String(value)]);
+  ].filter(([, value]) => value).map(([name, value]) => [name, reveal(String(value))]);
 }
