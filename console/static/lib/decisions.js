@@ -5,8 +5,9 @@ const WRITE_OPS = ["put", "delete", "txn", "touch"];
 // With these codes, the token says nothing about who sent the request.
 const FOREIGN_CODES = ["token_not_issued", "token_not_yours", "forbidden", "unauthenticated"];
 
-export function isLateWrite({ op, code }) {
-  return WRITE_OPS.includes(op) && LATE_CODES.includes(code);
+// The token is hidden if a transaction failed on a key that the user may not read.
+export function isLateWrite({ op, code, token }) {
+  return Boolean(token) && WRITE_OPS.includes(op) && LATE_CODES.includes(code);
 }
 
 /** Reports whether the token was the sender's. Refused lock operations have that of the holder. */
