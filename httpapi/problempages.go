@@ -4,11 +4,27 @@ import (
 	"fmt"
 	"html"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
+
+// pageLayout takes a title and a body. It uses the styles of the console, which links to these pages.
+const pageLayout = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>%[1]s · fencekv</title>
+<link rel="stylesheet" href="/ui/base.css">
+<main class="problem-page">
+<h1>%[1]s</h1>
+%[2]s</main>
+</html>
+`
+
+var backquoted = regexp.MustCompile("`([^`]+)`")
 
 // problemPage is the web page about a code, or the list of all codes. The type of each problem
 // is the path of its page.
@@ -21,9 +37,10 @@ func problemPage(w http.ResponseWriter, c *call) error {
 	if !known {
 		return refuse(wire.CodeRouteNotFound)
 	}
+	text := backquoted.ReplaceAllString(html.EscapeString(info.Text), "<code>$1</code>")
 	writePage(w, info.Title, fmt.Sprintf(
 		"<p><code>%s</code> · HTTP status %d · exit code %d</p>\n<p>%s</p>\n<p><a href=%q>All problems</a></p>\n",
-		info.Code, info.Status, info.Exit, html.EscapeString(info.Text), wire.RouteProblems))
+		info.Code, info.Status, info.Exit, text, wire.RouteProblems))
 	return nil
 }
 
@@ -40,9 +57,8 @@ func problemIndex() string {
 
 func writePage(w http.ResponseWriter, title, body string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'")
-	page := fmt.Sprintf("<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<title>%[1]s · fencekv</title>\n<h1>%[1]s</h1>\n%[2]s</html>\n",
-		html.EscapeString(title), body)
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'self'")
+	page := fmt.Sprintf(pageLayout, html.EscapeString(title), body)
 	w.Header().Set("Content-Length", strconv.Itoa(len(page)))
 	sendBody(w, []byte(page))
 }

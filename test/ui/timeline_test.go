@@ -22,7 +22,7 @@ func TestTimelineStory(t *testing.T) {
 	p.await(`document.activeElement.id == "story" && document.querySelector(".tl-silence")`)
 	p.await(`[...document.querySelectorAll(".tl-names strong")].map((e) => e.innerText).join() == "worker A,worker B,The store"`)
 	p.await(`["granted", "written", "expired", "late"].every((kind) => document.querySelector(".tl-mark.tl-" + kind))`)
-	p.await(`/stale_owner.*Fence at token\d+.*Sent byteam/.test(document.querySelector("[data-key=Evidence]").textContent)`)
+	p.await(`/stale_owner.*Enforced token\d+.*Sent byteam/.test(document.querySelector("[data-key=Evidence]").textContent)`)
 	p.checkLooks("timeline-story")
 
 	p.press("Sign out")
@@ -33,6 +33,16 @@ func TestTimelineStory(t *testing.T) {
 	p.checkLooks("timeline-overview")
 	p.press("team/demo/report-")
 	p.see("A late write of worker A")
+
+	// "What to do" leads to this page, which shares the console's styles.
+	help := open(t, n.URL+"/problems/stale_owner")
+	help.await(`getComputedStyle(document.documentElement).colorScheme == "light dark"`)
+	help.see("enforcedBy says")
+
+	p.press("Go live")
+	p.see("Live")
+	n.Kill()
+	p.seeNo("Live")
 }
 
 // If this fails, an operator draws wrong conclusions about an incident, or can't get back to it.
@@ -54,7 +64,8 @@ func TestTimelineIncident(t *testing.T) {
 	write("billing/us", us, 12)
 	write("billing/eu", migration, 3)
 
-	p := open(t, n.URL+"/ui/#/timeline?resource=billing/")
+	p := open(t, n.URL+"/ui/#/timeline?resource=billing")
+	p.press("Try the prefix billing/")
 	p.see("A late write of <b>migration</b>‹U+202E›", "refused 3 times", "complete since")
 	p.await(`document.querySelector(".tl-forgotten") && !document.querySelector(".tl-silence")`)
 	p.click(".tl-mark.tl-revoked")

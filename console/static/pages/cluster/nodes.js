@@ -12,7 +12,7 @@ export function nodeCard(member, { members, node }) {
   const role = leads ? "leader" : status?.role.replace("leader", "former leader");
   const facts = [
     ["Lag", lagText(lagOf(member, members))],
-    ["Heard a leader", status && !leads && `${duration(status.lastContactMs)} ago`],
+    ["Leader contact", status && !leads && `${duration(status.lastContactMs)} ago`],
     ["Free disk space", status?.freeSpace && bytes(status.freeSpace)],
     ["Version", status?.build ?? member.build],
   ];

@@ -11,7 +11,7 @@ import { senderName, whyRefused } from "./wording.js";
 export function refusalRow(d, holder, { rights, lookUp }) {
   const resource = d.key ?? d.resource ?? "";
   const sender = senderName({ holder, author: d.author }) || "anonymous";
-  const why = rights.can("read") ? "no longer recorded" : "not in the record that you may read";
+  const why = rights.can("read") ? "not on record" : "not in the record that you may read";
   const forgotten = carriesToken(d) && !holder && ` · token ${d.token}, holder ${why}`;
   const link = (text, address) => h("a", { class: "button", href: address }, text);
   const onclick = () => lookUp(d.requestId, d.resource);
@@ -40,7 +40,7 @@ function evidence(d) {
     ["Enforced token", d.maxToken],
     ["Enforced since", fence && `revision ${fence.revision}`],
     ["Enforced on", fence?.resource],
-    ["Newest token", d.issued],
+    ["Issued token", d.issued],
     ["Token is for", d.issuedFor],
     ["Next sequence", d.expectedSequence],
     ["Limit", d.bound],

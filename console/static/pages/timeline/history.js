@@ -97,13 +97,20 @@ export class HistoryView {
         "Newer events may be missing."),
       h("section", { class: "card tl-card" },
         this.#toolbar(),
-        !empty ? this.#chart(selected) : emptyState("Nothing on record",
-          "The store has no events for this name and time. A prefix ends in a slash.")),
+        !empty ? this.#chart(selected) : this.#nothing()),
       h("div", { class: "tl-panels" },
         !empty && eventList(this.#model, selected, (position) => this.#choose(position)),
         h("div", { class: "stack" },
           selected && evidencePanel(selected),
           reachPanel(this.#page.reach))));
+  }
+
+  // People often leave out the slash of a prefix.
+  #nothing() {
+    const resource = `${this.resource}/`;
+    const suggest = !this.resource.endsWith("/") && this.#context.rights.can("read", resource);
+    return emptyState("Nothing on record", "The store has no events for this name and time.",
+      suggest && h("a", { href: href("timeline", { resource }) }, `Try the prefix ${resource}`));
   }
 
   #chart(selected) {

@@ -55,7 +55,7 @@ export class Story {
       await client.release(b);
     }
     await this.#tell("The lock could not stop A's late write. The fencing token did. " +
-      "Then B deleted the scratch key.", "ok");
+      "To clean up, B deleted the scratch key.", "ok");
   }
 
   #tell(text, tone = "accent") {

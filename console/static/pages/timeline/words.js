@@ -121,7 +121,7 @@ export function evidence(event) {
     ["Resource", event.target],
     ["Answer", refused && event.code],
     ["Token", event.token],
-    ["Fence at token", event.maxToken],
+    ["Enforced token", event.maxToken],
     ["Fence raised", fence?.at && `${span(event.ms - Date.parse(fence.at))} earlier`],
     ["Lease", event.ttlMs && span(event.ttlMs)],
     ["Lease ended", refused && lease?.endedAt && `${moment(lease.endedAt)} (${lease.state})`],
@@ -129,7 +129,7 @@ export function evidence(event) {
     ["Took effect earlier", event.applied && `at revision ${event.applied.revision}`],
     ["Version", event.version],
     ["Revision", event.revision],
-    ["Sent by", event.author],
+    ["Sent by", event.author !== "anonymous" && event.author],
     ["Reason", event.reason],
     ["Request ID", event.requestId],
   ].filter(([, value]) => value).map(([name, value]) => [name, reveal(String(value))]);
