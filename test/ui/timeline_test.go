@@ -67,6 +67,7 @@ func TestTimelineIncident(t *testing.T) {
 	p := open(t, n.URL+"/ui/#/timeline?resource=billing")
 	p.press("Try the prefix billing/")
 	p.see("A late write of <b>migration</b>‹U+202E›", "refused 3 times", "complete since")
+	p.seeNo("\u202e")
 	p.await(`document.querySelector(".tl-forgotten") && !document.querySelector(".tl-silence")`)
 	p.click(".tl-mark.tl-revoked")
 	p.see("it hangs")

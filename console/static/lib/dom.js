@@ -82,5 +82,15 @@ function nodesOf(children) {
   return children
     .flat(Infinity)
     .filter((child) => ![undefined, null, false, ""].includes(child))
-    .map((child) => (child instanceof Node ? child : document.createTextNode(child)));
+    .map((child) => (child instanceof Node ? child : new Text(reveal(String(child)))));
+}
+
+/**
+ * Spells out the characters that are invisible or that reorder their neighbours. With them,
+ * a name or value could look like another one.
+ */
+function reveal(text) {
+  return text.replace(/(?![\n\t])[\p{Cc}\p{Cf}]/gu, (c) =>
+    c === "\r" ? "␍" : `‹U+${c.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}›`,
+  );
 }

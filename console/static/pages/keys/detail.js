@@ -6,7 +6,6 @@ import { href } from "../../lib/router.js";
 import { badge, emptyState } from "../../lib/ui.js";
 import { senderName } from "../refusals/wording.js";
 import { offerRollback } from "./rollback-dialog.js";
-import { reveal } from "./text.js";
 import { diffView, readVersion, valueView } from "./value.js";
 
 export class KeyDetail {
@@ -28,7 +27,7 @@ export class KeyDetail {
     this.#values = [];
     this.#choose({ key, shown: undefined, base: undefined });
     if (!key) this.#say("Select a key", "See its value, compare versions, or roll it back.");
-    else if (this.#context.rights.can("read", key)) this.#say(reveal(key), "Loading…");
+    else if (this.#context.rights.can("read", key)) this.#say(key, "Loading…");
     else this.#say("You may not read this key", "Ask an administrator for access.");
   }
 
@@ -57,7 +56,7 @@ export class KeyDetail {
     } catch (error) {
       if (choice !== this.#choice) return;
       if (["key_not_found", "invalid_request"].includes(error.code)) {
-        this.#say("No such key", `The store has no value or history of ${reveal(choice.key)}.`);
+        this.#say("No such key", `The store has no value or history of ${choice.key}.`);
         return;
       }
       if (error.code === "compacted") this.#choice = { key: choice.key };
@@ -144,7 +143,7 @@ function backLink() {
 function heading({ key, deleted, maxToken }) {
   const link = (page, text) => h("a", { href: href(page, { resource: key }) }, text);
   return h("header", { class: "row spread" },
-    h("div", { class: "row" }, h("h2", reveal(key)), deleted && badge("Deleted", "danger")),
+    h("div", { class: "row" }, h("h2", key), deleted && badge("Deleted", "danger")),
     h("div", { class: "row spread" },
       link("timeline", "Timeline"),
       maxToken && link("locks", "Lock"),
@@ -155,10 +154,10 @@ function versionSummary(version, current) {
   const { reason, deleted, at, revision, token } = version;
   return h("div",
     h("p",
-      reason ? reveal(reason) : h("span", { class: "muted" }, "No reason given"), " ",
+      reason || h("span", { class: "muted" }, "No reason given"), " ",
       deleted ? badge("Deleted", "danger") : current && badge("Current", "ok")),
     h("p", { class: "muted small" },
-      reveal(senderName(version) || "anonymous"),
+      senderName(version) || "anonymous",
       at && [" · ", h("time", { datetime: at, title: at }, time(at))],
       ` · revision ${revision}`,
       token && ` · token ${token}`));

@@ -5,7 +5,6 @@ import { h, render } from "../../lib/dom.js";
 import { href } from "../../lib/router.js";
 import { TONES } from "../refusals/wording.js";
 import { findOut, rollBack } from "./rollback.js";
-import { reveal } from "./text.js";
 import { diffView, readVersion } from "./value.js";
 
 const MAX_REASON_BYTES = 256;
@@ -35,7 +34,7 @@ export async function offerRollback({ client, signal, showError }, seen, version
   await confirmDialog({
     title: `Roll back to v${target.version}?`,
     body: [
-      h("p", `This writes the value of v${target.version} to `, h("code", reveal(seen.key)),
+      h("p", `This writes the value of v${target.version} to `, h("code", seen.key),
         ` as a new version, if the key is still at v${seen.version}.`,
         fenced && " The key is fenced, so the console takes its lock for the write."),
       h("div", { class: "card key-value" }, diffView(current, target)),
@@ -70,7 +69,7 @@ function showResult(client, first) {
     const lookup = request && href("refusals", { scope: request.key, request: request.requestId });
     render(content,
       h("h2", { id: "rollback-outcome" }, HEADLINES[outcome]),
-      h("p", { class: `notice ${TONES[outcome]}`, role: "alert" }, reveal(detail), " ", warning),
+      h("p", { class: `notice ${TONES[outcome]}`, role: "alert" }, detail, " ", warning),
       request && h("p",
         "Finding out stops the write if it has not happened yet. Its request ID is ",
         h("a", { class: "mono", href: lookup }, request.requestId), "."),

@@ -9,13 +9,3 @@ export function hexOf(bytes) {
   }
   return text;
 }
-
-/**
- * Spells out the characters that are invisible or that reorder their neighbours. With them,
- * a value could look like another one.
- */
-export function reveal(text) {
-  return text.replace(/(?![\n\t])[\p{Cc}\p{Cf}]/gu, (c) =>
-    c === "\r" ? "␍" : `‹U+${c.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}›`,
-  );
-}

@@ -2,7 +2,6 @@
 
 import { h, render } from "../../lib/dom.js";
 import { href } from "../../lib/router.js";
-import { reveal } from "./text.js";
 
 const PAGE = 100;
 const FOLDERS_PER_POLL = 8;
@@ -90,14 +89,14 @@ export class KeyTree {
     if (!isFolder(path)) return keyItem(path, label, this.#selected);
     const open = this.#open.has(path);
     return h("li", { "data-key": path },
-      h("button", { "aria-expanded": open, onclick: () => this.#toggle(path) }, reveal(label)),
+      h("button", { "aria-expanded": open, onclick: () => this.#toggle(path) }, label),
       open && this.#contents(path));
   }
 }
 
 export function keyItem(key, label, selected) {
   return h("li", { "data-key": key },
-    h("a", { href: href("keys", { key }), "aria-current": key === selected }, reveal(label)));
+    h("a", { href: href("keys", { key }), "aria-current": key === selected }, label));
 }
 
 export function isFolder(path) {

@@ -3,7 +3,7 @@
 import { h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { diffLines, foldUnchanged, splitAtChange } from "./diff.js";
-import { hexOf, reveal } from "./text.js";
+import { hexOf } from "./text.js";
 
 const MAX_ROWS = 2000;
 const MAX_CHARACTERS = 100_000;
@@ -22,7 +22,7 @@ export function valueView({ deleted, bytes, text }) {
   const whole = text ?? hexOf(bytes);
   return [
     text === null && note("The value is binary. These are its bytes in hexadecimal."),
-    scroller("Value", h("pre", reveal(whole.slice(0, MAX_CHARACTERS)))),
+    scroller("Value", h("pre", whole.slice(0, MAX_CHARACTERS))),
     whole.length > MAX_CHARACTERS && note("This is only the beginning. Use fencekv get for all."),
   ];
 }
@@ -60,7 +60,7 @@ function diffRow(row, partner, marksEnd) {
     const lines = row.count === 1 ? "line" : "lines";
     return h("div", { class: "diff-folded" }, `${count(row.count)} unchanged ${lines}`);
   }
-  const visible = ({ text }) => reveal(text.replace(/\n$/, ""));
+  const visible = ({ text }) => text.replace(/\n$/, "");
   const line = visible(row);
   const [head, changed, tail] = partner ? splitAtChange(line, visible(partner)) : [line];
   return h("div", { class: `diff-line mono ${row.kind}` },

@@ -2,7 +2,6 @@
 
 import { confirmDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
-import { reveal } from "../keys/text.js";
 
 /** A token can still write after its lease has run out, so that can be revoked, too. */
 export function isRevocable(lock) {
@@ -16,7 +15,7 @@ export function isRevocable(lock) {
 export async function revoke(client, lock, show) {
   let sent;
   await confirmDialog({
-    title: `Revoke ${reveal(lock.resource)}?`,
+    title: `Revoke ${lock.resource}?`,
     body: effects(lock),
     confirm: "Revoke token",
     danger: true,

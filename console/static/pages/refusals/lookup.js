@@ -3,7 +3,6 @@
 import { h, render } from "../../lib/dom.js";
 import { href } from "../../lib/router.js";
 import { errorNotice, field } from "../../lib/ui.js";
-import { reveal } from "../keys/text.js";
 import { describeRequest, TONES } from "./wording.js";
 
 export function requestLookup(context, holders) {
@@ -69,8 +68,8 @@ async function gather({ client }, holders, id, scope) {
 
 function verdict({ outcome, headline, detail }, resource) {
   return h("div", { class: `notice ${TONES[outcome]}` },
-    h("strong", reveal(headline)),
-    h("p", reveal(detail)),
+    h("strong", headline),
+    h("p", detail),
     h("a", { href: href("timeline", { resource }) }, "Open the timeline"));
 }
 

@@ -5,7 +5,6 @@ import { h } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
-import { reveal } from "../keys/text.js";
 import { senderName, whyRefused } from "./wording.js";
 
 export function refusalRow(d, holder, { rights, lookUp }) {
@@ -18,14 +17,14 @@ export function refusalRow(d, holder, { rights, lookUp }) {
   return h("details", { class: "refusal", "data-key": d.seq },
     h("summary",
       h("span", { class: "row" },
-        h("strong", { class: "mono" }, reveal(resource || "The store")),
+        h("strong", { class: "mono" }, resource || "The store"),
         badge(d.code, LATE_CODES.includes(d.code) ? "danger" : "")),
-      h("span", reveal(whyRefused(d))),
+      h("span", whyRefused(d)),
       h("span", { class: "muted small" },
         d.at && [h("time", { datetime: d.at }, time(d.at)), " · "],
-        `${d.op} by ${reveal(sender)}`, forgotten)),
+        `${d.op} by ${sender}`, forgotten)),
     h("div", { class: "stack" },
-      h("dl", evidence(d).map(([name, value]) => [h("dt", name), h("dd", reveal(`${value}`))])),
+      h("dl", evidence(d).map(([name, value]) => [h("dt", name), h("dd", `${value}`)])),
       h("div", { class: "row" },
         resource && link("Timeline", href("timeline", { resource })),
         resource && link("Key", href("keys", { key: resource })),

@@ -1,6 +1,5 @@
 // Says in words what the chart draws.
 
-import { reveal } from "../keys/text.js";
 
 export const RECORDS = {
   writes: "writes",
@@ -58,12 +57,7 @@ export function caption(event) {
   }
 }
 
-// A holder chooses its name, and could reverse the rest of the sentence with it.
 export function sentence(event) {
-  return reveal(describe(event));
-}
-
-function describe(event) {
   const { target, token, count } = event;
   const author = event.author === "anonymous" ? undefined : event.author;
   const who = event.holder ?? author ?? "Somebody";
@@ -132,5 +126,5 @@ export function evidence(event) {
     ["Sent by", event.author !== "anonymous" && event.author],
     ["Reason", event.reason],
     ["Request ID", event.requestId],
-  ].filter(([, value]) => value).map(([name, value]) => [name, reveal(String(value))]);
+  ].filter(([, value]) => value);
 }
