@@ -271,10 +271,12 @@ func (m *model) waitingDecision(w *fsm.Waiter) fsm.Decision {
 // continueWait answers the resend of an acquire that waits.
 func (m *model) continueWait(c *fsm.Command, op *fsm.Acquire, w *fsm.Waiter) fsm.Decision {
 	if op.WaitMs == 0 {
+		refusal := m.lockHeld(op.Resource) // first, because those behind w may get locks when it leaves
 		m.header.Revision++
 		m.endWait(w, fsm.Withdrawn)
 		m.serveQueues()
-		return m.lockHeld(op.Resource)
+		refusal.Revision = m.header.Revision
+		return refusal
 	}
 	w.DeadlineMs = m.header.ClockMs + op.WaitMs
 	m.setCaller(c, w)
