@@ -84,7 +84,7 @@ func (l *links) connect(ctx context.Context, endpoint, token string, deadline ti
 	transport := currentTransport(l.client.cfg.Transport)
 	l.mu.Lock()
 	u := l.to[endpoint]
-	if u == nil || u.token != token || u.transport != transport || u.isOver() {
+	if !u.isReusable(token, transport) {
 		old := u
 		u = &upgrade{token: token, transport: transport, done: make(chan struct{})}
 		if old != nil {
@@ -114,7 +114,7 @@ func (l *links) current(endpoint, token string) *linkConn {
 	transport := currentTransport(l.client.cfg.Transport)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if u := l.to[endpoint]; u != nil && u.token == token && u.transport == transport && u.isDone() && !u.isOver() {
+	if u := l.to[endpoint]; u.isReusable(token, transport) && u.isDone() {
 		return u.conn
 	}
 	return nil
@@ -148,6 +148,11 @@ func (u *upgrade) isOver() bool {
 		return u.conn.retired.Load()
 	}
 	return time.Now().After(u.retryAt)
+}
+
+// isReusable reports whether a call with this credential and transport may use u, which may be nil.
+func (u *upgrade) isReusable(token string, transport *http.Transport) bool {
+	return u != nil && u.token == token && u.transport == transport && !u.isOver()
 }
 
 func (u *upgrade) retire() {
