@@ -265,7 +265,7 @@ func (a *access) identify(r *http.Request, rules *fsm.Access, now time.Time) (wh
 // secretOf returns the credential whose secret is in an Authorization header.
 func secretOf(header string, rules *fsm.Access) (*fsm.Credential, error) {
 	scheme, text, _ := strings.Cut(header, " ")
-	if !strings.EqualFold(scheme, "Bearer") {
+	if !strings.EqualFold(scheme, "Bearer") && !strings.EqualFold(scheme, "Token") { // Telegraf sends Token
 		return nil, invalid("Authorization", "must be Bearer and a secret")
 	}
 	secret, err := wire.ParseSecret(text)

@@ -187,6 +187,8 @@ func TestWhoCalls(t *testing.T) {
 		whoami().is(401, "")
 		g.tls = nil
 
+		is("ops", whoami("Authorization: Token "+g.secrets["ops"].Text))
+		whoami("Authorization: Token fkv_unknown").is(401, "")
 		for _, headers := range [][]string{
 			{"Authorization: Basic " + wrong}, {"Authorization: " + wrong}, {g.bearer("ops"), g.bearer("ops")},
 		} {

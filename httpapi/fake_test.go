@@ -28,25 +28,26 @@ type fakeNode struct {
 	name string
 	url  string // advertised
 
-	mu      sync.Mutex
-	changed chan struct{} // closed with each change
-	state   *fsm.State
-	hub     *watch.Hub
-	index   uint64
-	clockMs int64
-	written int64        // bytes of all commands
-	taken   atomic.Int64 // calls of Stale
-	leader  cluster.Peer // zero: unknown
-	through *fakeNode    // the leader, where commands can be carried to it
-	reach   string       // host:port at which the leader accepts forwarded requests
-	err     error        // returned by Propose, Read, restores and changes of members
-	away    bool         // Read waits for the leader
-	lag     *fsm.State   // what Stale returns until Read has caught up; nil if it has
-	age     time.Duration
-	backups *cluster.BackupStatus
-	asked   []string      // changes of members
-	hold    chan struct{} // if not nil, changes of members wait until it is closed
-	pending []func()      // see beforeNext
+	mu         sync.Mutex
+	changed    chan struct{} // closed with each change
+	state      *fsm.State
+	hub        *watch.Hub
+	index      uint64
+	clockMs    int64
+	wallOffset time.Duration // by which the wall clock is wrong
+	written    int64         // bytes of all commands
+	taken      atomic.Int64  // calls of Stale
+	leader     cluster.Peer  // zero: unknown
+	through    *fakeNode     // the leader, where commands can be carried to it
+	reach      string        // host:port at which the leader accepts forwarded requests
+	err        error         // returned by Propose, Read, restores and changes of members
+	away       bool          // Read waits for the leader
+	lag        *fsm.State    // what Stale returns until Read has caught up; nil if it has
+	age        time.Duration
+	backups    *cluster.BackupStatus
+	asked      []string      // changes of members
+	hold       chan struct{} // if not nil, changes of members wait until it is closed
+	pending    []func()      // see beforeNext
 }
 
 // beforeNext runs act right before the next command is applied. Each further call is for the
@@ -126,7 +127,7 @@ func (n *fakeNode) StartRead(deadline time.Time, done func(*fsm.State, error)) c
 
 func (n *fakeNode) apply(c *fsm.Command) fsm.Decision {
 	n.index++
-	c.Stamp = fsm.Stamp{Term: 1, ClockMs: n.clockMs, WallMs: fakeStartMs + n.clockMs}
+	c.Stamp = fsm.Stamp{Term: 1, ClockMs: n.clockMs, WallMs: fakeStartMs + n.clockMs + n.wallOffset.Milliseconds()}
 	n.written += int64(len(fsm.Encode(c)))
 	b := n.state.Begin()
 	d := b.Apply(fsm.Position{Index: n.index, Term: 1}, c)

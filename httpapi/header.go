@@ -16,6 +16,7 @@ import (
 var protocolHeaders = []string{
 	wire.HeaderToken, wire.HeaderIdempotencyKey, wire.HeaderRequestID, wire.HeaderRequestBase,
 	wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch, wire.HeaderReason, wire.HeaderLastEventID,
+	"If-Unmodified-Since", // no endpoint accepts it, because two values can have the same date
 }
 
 // singleHeaders may appear only once in any request.

@@ -135,6 +135,7 @@ func (c *call) sendKey(w http.ResponseWriter, q keyQuery, state *fsm.State, read
 	case q.meta:
 		sendOK(w, entryOf(entry, maxToken, by, read))
 	default:
+		c.answerHeaders.set(w.Header(), "Last-Modified", lastModified(state, value, time.Now()))
 		c.sendValue(w, value)
 	}
 	return nil
@@ -152,7 +153,11 @@ func (c *call) sendValue(w http.ResponseWriter, v *fsm.Value) {
 	header := w.Header()
 	c.answerHeaders.set(header, "Content-Type", contentType)
 	header["Content-Security-Policy"] = sandbox
-	c.answerHeaders.setNumber(header, "Content-Length", uint64(len(v.Data)))
+	// Leave the length to net/http where it knows it. A 15th header makes the map grow, and the
+	// read a twentieth slower.
+	if c.ProtoMajor != 1 || c.Method == http.MethodHead || len(v.Data) > bufferedByServer {
+		c.answerHeaders.setNumber(header, "Content-Length", uint64(len(v.Data)))
+	}
 	w.WriteHeader(http.StatusOK)
 	sendBody(w, v.Data)
 }

@@ -95,7 +95,7 @@ func TestReadsOfOneKey(t *testing.T) {
 	s := newSite(t)
 	s.do("PUT", "/v1/kv/a%20b/%C3%BC", "eins", "Change-Reason: first", "Content-Type: text/html").is(201, wire.Applied)
 	s.do("PUT", "/v1/kv/a%20b%2Fü", "zwei").is(200, wire.Applied)
-	get := s.do("GET", "/v1/kv/a%20b/%C3%BC", "").is(200, "").has("Content-Type", wire.TypeBytes).has("Content-Length", "4").
+	get := s.do("GET", "/v1/kv/a%20b/%C3%BC", "").is(200, "").has("Content-Type", wire.TypeBytes).
 		has("X-Content-Type-Options", "nosniff").has("Content-Security-Policy", "default-src 'none'; sandbox")
 	if get.body != "zwei" {
 		t.Errorf("value %q", get.body)
@@ -270,5 +270,14 @@ func TestTxnDryRun(t *testing.T) {
 	equal(t, "a token that nobody has", []string{"token_not_issued 0 app/name"}, check(fmt.Sprintf(good, lock.Token+1)))
 	if after, _ := s.node.Stale(); after != before {
 		t.Error("the dry run changed the store")
+	}
+}
+
+// If this fails, a caller can't tell the size of a value before it has read it.
+func TestLengthOfValues(t *testing.T) {
+	s := newSite(t)
+	for _, size := range []int{0, 1, 2048, 2049} {
+		s.do("PUT", "/v1/kv/k", strings.Repeat("x", size))
+		equal(t, "Content-Length", int64(size), s.connect(t.Context(), "/v1/kv/k").ContentLength)
 	}
 }
