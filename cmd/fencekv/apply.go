@@ -34,8 +34,13 @@ refused, because it would delete everything.
 All changes are one transaction, so readers see all of them or none. It can
 have 4,000 changes and 4 MiB. If the store would refuse the changes, apply says
 why and writes nothing. Otherwise it takes the lock of the prefix, or uses the
-token you give.`,
-		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'",
+token you give.
+
+FILE can also be the output of consul kv export, or of etcdctl get --prefix
+-w json. Its keys keep their names, without a leading slash, and must be under
+PREFIX/ unless you give --from. The plan lists what is left out: locks, keys
+with a lease, folders and flags. A large export needs --in-parts.`,
+		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: byPosition(completeFiles, completeKeys(a)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.apply(cmd, args, &f) },
@@ -64,7 +69,7 @@ func (a *app) apply(cmd *cobra.Command, args []string, f *treeFlags) error {
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
-	want, err := a.loadTree(path, f.format, prefix)
+	want, err := a.loadTree(path, prefix, f)
 	if err != nil {
 		return err
 	}
@@ -96,36 +101,77 @@ func (a *app) apply(cmd *cobra.Command, args []string, f *treeFlags) error {
 			}
 		}
 		if !asks {
-			if err := cmp.Or(p.show(a, f.revisions), checkPlanSize(path, p.have, p.changes)); err != nil || len(p.changes) == 0 {
+			if err := cmp.Or(p.show(a, f.revisions), checkPlanSize(path, p, f)); err != nil || len(p.changes) == 0 {
 				return err
 			}
 		}
-		done, err := c.Txn(ctx, prefix, opsOf(p.have, p.changes), client.Fence(token), client.Reason(f.reason))
-		if err != nil {
-			return a.explainFailure(err, p.changes)
-		}
-		fmt.Fprintf(a.stderr, "%s applied%s\n", countOf(len(p.changes), "change"), atRevision(f.revisions, done.Revision))
-		return nil
+		return a.commitPlan(ctx, c.Client, p, token, f)
 	}))
+}
+
+// commitPlan writes the changes. Only a plan with --in-parts can have several transactions.
+func (a *app) commitPlan(ctx context.Context, c *client.Client, p *changePlan, token uint64, f *treeFlags) error {
+	applied, revision := 0, uint64(0)
+	for _, changes := range p.transactions() {
+		done, err := c.Txn(ctx, p.have.prefix, opsOf(p.have, changes), client.Fence(token), client.Reason(f.reason))
+		if err != nil {
+			if applied > 0 {
+				notef(a, "fencekv: %d of %d changes were applied, then a part failed\nRun the command again for the rest. The error below is only about that part.\n", applied, len(p.changes))
+			}
+			return a.explainFailure(err, changes)
+		}
+		applied, revision = applied+len(changes), done.Revision
+	}
+	fmt.Fprintf(a.stderr, "%s applied%s\n", countOf(applied, "change"), atRevision(f.revisions, revision))
+	return nil
+}
+
+// transactions splits the changes into parts that each fit into a transaction. Deletes stay last.
+func (p *changePlan) transactions() (parts [][]tree.Change) {
+	start, bytes := 0, 0
+	for i, c := range p.changes {
+		if bytes += p.sizeOf(c); i-start == fsm.MaxTxnOps || bytes > fsm.MaxTxnBytes {
+			parts = append(parts, p.changes[start:i])
+			start, bytes = i, p.sizeOf(c)
+		}
+	}
+	return append(parts, p.changes[start:])
+}
+
+// sizeOf returns the bytes that a change adds to a transaction.
+func (p *changePlan) sizeOf(c tree.Change) int {
+	return len(p.have.prefix) + len(c.Key) + len(c.Want.ContentType) + len(c.Want.Data)
 }
 
 // checkPlan returns an error if the store would refuse the changes for any other reason than the
 // lock. It says where in the files the reasons are.
-func checkPlan(ctx context.Context, c *client.Client, path string, t *keyTree, changes []tree.Change, options ...client.WriteOption) error {
+func checkPlan(ctx context.Context, c *client.Client, path string, p *changePlan, f *treeFlags) error {
+	t, changes := p.have, p.changes
 	if len(changes) == 0 {
 		return nil
 	}
 	if deletesAll(t, changes) {
 		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete", path, len(changes), t.prefix)
 	}
-	if err := checkPlanSize(path, t, changes); err != nil {
+	if err := checkPlanSize(path, p, f); err != nil {
 		return err
 	}
-	refusals, err := c.CheckTxn(ctx, t.prefix, opsOf(t, changes), options...)
-	if err != nil {
-		return asRefusal(err)
-	}
 	var found mistakes
+	for _, part := range p.transactions() {
+		refusals, err := c.CheckTxn(ctx, t.prefix, opsOf(t, part), client.Reason(f.reason))
+		if err != nil {
+			return asRefusal(err)
+		}
+		found = append(found, locateRefusals(path, part, refusals)...)
+	}
+	if found == nil {
+		return nil
+	}
+	return found
+}
+
+// locateRefusals turns the refusals of a transaction into mistakes in the files.
+func locateRefusals(path string, changes []tree.Change, refusals []client.Problem) (found mistakes) {
 	for _, p := range refusals {
 		switch {
 		case p.Code == wire.CodeRevisionMismatch || p.Code == wire.CodeKeyNotFound:
@@ -140,19 +186,20 @@ func checkPlan(ctx context.Context, c *client.Client, path string, t *keyTree, c
 			}
 		}
 	}
-	if found == nil {
-		return nil
-	}
 	return found
 }
 
-// checkPlanSize returns an error if the changes do not fit into one transaction.
-func checkPlanSize(path string, t *keyTree, changes []tree.Change) error {
+// checkPlanSize returns an error if the changes must fit into one transaction, and do not.
+func checkPlanSize(path string, p *changePlan, f *treeFlags) error {
+	if f.inParts {
+		return nil
+	}
+	t, changes := p.have, p.changes
 	bytes, deletes := 0, 0
 	parts := map[string]int{} // number of changes by the first segment of the key
 	largest := ""
 	for _, c := range changes {
-		bytes += len(t.prefix) + len(c.Key) + len(c.Want.ContentType) + len(c.Want.Data)
+		bytes += p.sizeOf(c)
 		if c.Kind == tree.Delete {
 			deletes++
 		}
@@ -170,7 +217,9 @@ func checkPlanSize(path string, t *keyTree, changes []tree.Change) error {
 		}
 	}
 	advice := "Apply a part of it first, without --prune, and then all of it"
-	if deletes > fsm.MaxTxnOps {
+	if p.want.imported {
+		advice = "Add --in-parts, and start the readers when it has finished. Nothing was changed"
+	} else if deletes > fsm.MaxTxnOps {
 		advice = fmt.Sprintf("Delete some of the keys first: write all to a file with fencekv export %s FILE, remove up to %d of them from it, and run fencekv apply FILE %s --prune",
 			t.prefix, fsm.MaxTxnOps, t.prefix)
 	} else if info, err := os.Stat(path); err == nil && info.IsDir() && largest != "" {

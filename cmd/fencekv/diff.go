@@ -67,7 +67,7 @@ func diffFile(ctx context.Context, a *app, c *client.Client, path, prefix string
 	if err := parsePrefix(prefix); err != nil {
 		return nil, err
 	}
-	want, err := a.loadTree(path, f.format, prefix)
+	want, err := a.loadTree(path, prefix, f)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,39 +84,30 @@ type wantedTree struct {
 	tree.Tree
 	untyped  bool     // it comes from a format without content types
 	mistakes mistakes // the keys that they concern are not in Tree
+
+	// These are for exports of Consul and etcd.
+	imported bool
+	leftOut  map[string]bool // keys of the export that are neither written nor pruned
+	notes    []string        // tell the user what was left out
 }
 
 // loadTree reads the wanted keys under prefix from a file or directory, or from standard input if
 // path is -. Mistakes in the files are part of the result, so that the store can check the rest.
-func (a *app) loadTree(path, format, prefix string) (t wantedTree, err error) {
+func (a *app) loadTree(path, prefix string, f *treeFlags) (t wantedTree, err error) {
 	if path != "-" { // the user may be typing
 		defer a.progress.show("reading " + path)()
 	}
-	switch {
-	case path == "-" || format != "":
-		f := tree.Format(format)
-		if f == "" {
-			f = tree.YAML
-		}
-		t.untyped = f == tree.Env
-		var text []byte
-		if path == "-" {
-			path = "standard input"
-			text, err = io.ReadAll(a.stdin)
-		} else {
-			text, err = os.ReadFile(path)
-		}
-		if err == nil {
-			t.Tree, err = tree.Parse(path, f, text)
-		}
-	default:
-		info, failed := os.Stat(path)
-		f, _ := tree.FormatOf(path)
-		t.untyped = f == tree.Env || failed == nil && info.IsDir()
+	if info, failed := os.Stat(path); path != "-" && f.format == "" && failed == nil && info.IsDir() {
+		t.untyped = true
 		t.Tree, err = tree.Load(path)
+	} else {
+		t, err = a.loadFile(path, prefix, f)
 	}
-	if t.mistakes = mistakesIn(err); err != nil && t.mistakes == nil {
+	if t.mistakes = append(t.mistakes, mistakesIn(err)...); err != nil && t.mistakes == nil {
 		return t, err
+	}
+	if !t.imported && (f.from != "" || f.inParts) {
+		return t, errors.New("--from and --in-parts need an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
 	for _, key := range t.Keys() {
 		v, before := t.Tree[key], len(t.mistakes)
@@ -134,9 +127,40 @@ func (a *app) loadTree(path, format, prefix string) (t wantedTree, err error) {
 	return t, nil
 }
 
+// loadFile reads a file of configuration or an export. It reads only once, so path can be a pipe.
+func (a *app) loadFile(path, prefix string, f *treeFlags) (t wantedTree, err error) {
+	format := tree.Format(f.format)
+	var text []byte
+	if path == "-" {
+		path, format = "standard input", cmp.Or(format, tree.YAML)
+		text, err = io.ReadAll(a.stdin)
+	} else {
+		text, err = os.ReadFile(path)
+	}
+	if err != nil {
+		return t, err
+	}
+	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	switch format = cmp.Or(detectExport(text), format); format {
+	case formatConsul, formatEtcd:
+		return importTree(path, format, text, f.from, prefix)
+	case "":
+		if format, err = tree.FormatOf(path); err != nil {
+			return t, err
+		}
+	}
+	t.untyped = format == tree.Env
+	if t.Tree, err = tree.Parse(path, format, text); errors.Is(err, tree.ErrFormat) {
+		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
+	}
+	return t, err
+}
+
 // treeFlags are the flags of diff and apply.
 type treeFlags struct {
 	format    string
+	from      string
+	inParts   bool
 	prune     bool
 	revisions bool
 
@@ -147,7 +171,9 @@ type treeFlags struct {
 }
 
 func (f *treeFlags) define(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json or env (default: from the name of FILE)")
+	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, env, consul or etcd (default: from FILE)")
+	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
+	cmd.Flags().BoolVar(&f.inParts, "in-parts", false, "allow several transactions for a large export")
 	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")
 	cmd.Flags().BoolVar(&f.revisions, "revisions", false, "also show the store's revisions")
 }
@@ -155,6 +181,7 @@ func (f *treeFlags) define(cmd *cobra.Command) {
 // changePlan has the changes that turn the keys in the store into those of a file.
 type changePlan struct {
 	have    *keyTree
+	want    wantedTree
 	changes []tree.Change
 	refused error // why the store would refuse the changes; only review sets it
 }
@@ -169,7 +196,10 @@ func (w wantedTree) plan(ctx context.Context, c *client.Client, prefix string, p
 	if w.untyped {
 		want = want.FillContentTypes(have.values)
 	}
-	return &changePlan{have: have, changes: tree.Compare(have.values, want, prune)}, nil
+	changes := slices.DeleteFunc(tree.Compare(have.values, want, prune), func(c tree.Change) bool {
+		return c.Kind == tree.Delete && w.leftOut[c.Key]
+	})
+	return &changePlan{have: have, want: w, changes: changes}, nil
 }
 
 // review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,
@@ -181,7 +211,7 @@ func (w wantedTree) review(ctx context.Context, c *client.Client, path, prefix s
 	p, err := w.plan(ctx, c, prefix, f.prune && w.mistakes == nil)
 	var found mistakes
 	if err == nil {
-		p.refused = checkPlan(ctx, c, path, p.have, p.changes, client.Reason(f.reason))
+		p.refused = checkPlan(ctx, c, path, p, f)
 		found, _ = errors.AsType[mistakes](p.refused)
 	}
 	if w.mistakes != nil {
@@ -212,7 +242,11 @@ func (p *changePlan) show(a *app, revisions bool) error {
 	} else {
 		d.line("", "", fmt.Sprintf("plan%s: %d to add, %d to update, %d to delete", at, p.count(tree.Add), p.count(tree.Update), p.count(tree.Delete)))
 	}
-	return showChanges(a, p.have.prefix, p.changes, d)
+	err := showChanges(a, p.have.prefix, p.changes, d)
+	for _, note := range p.want.notes { // last, so that a long plan doesn't hide them
+		notef(a, "%s\n", note)
+	}
+	return err
 }
 
 // shownChange is a change in the output of -o json.
