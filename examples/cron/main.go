@@ -9,12 +9,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -29,13 +31,13 @@ func main() {
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("cron", flag.ContinueOnError)
-	addr := flags.String("addr", "http://127.0.0.1:8700", "endpoint of the store")
-	due := flags.String("due", time.Now().Truncate(time.Minute).Format("2006-01-02T15:04"), "which run this is")
+	addr := flags.String("addr", cmp.Or(os.Getenv("FENCEKV_ADDR"), "http://127.0.0.1:8700"), "the nodes, separated by commas")
+	due := flags.String("due", time.Now().UTC().Truncate(time.Minute).Format("2006-01-02T15:04"), "which run this is")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	c, err := client.New(client.Config{
-		Endpoints: []string{*addr},
+		Endpoints: strings.Split(*addr, ","),
 		AuthToken: os.Getenv("FENCEKV_AUTH_TOKEN"), TLS: client.TLSFiles{CA: os.Getenv("FENCEKV_CACERT")},
 	})
 	if err != nil {

@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -16,13 +17,15 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil && !errors.Is(err, context.Canceled) {
 		fmt.Fprintln(os.Stderr, "elected:", err)
@@ -32,15 +35,16 @@ func main() {
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("elected", flag.ContinueOnError)
-	addr := flags.String("addr", "http://127.0.0.1:8700", "endpoint of the store")
+	addr := flags.String("addr", cmp.Or(os.Getenv("FENCEKV_ADDR"), "http://127.0.0.1:8700"), "the nodes, separated by commas")
 	name := flags.String("name", "", "name of this worker")
 	every := flags.Duration("every", time.Second, "pause between two counts")
 	ttl := flags.Duration("ttl", 5*time.Second, "how long the lock stays held when its holder is gone")
+	wait := flags.Duration("wait", time.Hour, "how long each request waits for the lock")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	c, err := client.New(client.Config{
-		Endpoints: []string{*addr},
+		Endpoints: strings.Split(*addr, ","),
 		AuthToken: os.Getenv("FENCEKV_AUTH_TOKEN"), TLS: client.TLSFiles{CA: os.Getenv("FENCEKV_CACERT")},
 	})
 	if err != nil {
@@ -48,7 +52,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	defer c.Close()
 	for {
-		lease, err := c.Lock(ctx, "elected/", client.LockOptions{Holder: *name, TTL: *ttl, Wait: time.Hour})
+		lease, err := c.Lock(ctx, "elected/", client.LockOptions{Holder: *name, TTL: *ttl, Wait: *wait})
+		if _, held := errors.AsType[*client.LockHeldError](err); held {
+			continue // the leader is alive, so keep waiting
+		}
 		if err != nil {
 			return err
 		}

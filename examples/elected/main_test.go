@@ -54,7 +54,7 @@ func TestTakeover(t *testing.T) {
 		defer stop()
 		stops[name] = stop
 		workers.Go(func() {
-			err := run(ctx, []string{"-addr", server.URL, "-name", name, "-every", "5ms", "-ttl", "1s"}, said)
+			err := run(ctx, []string{"-addr", server.URL, "-name", name, "-every", "5ms", "-ttl", "1s", "-wait", "10ms"}, said)
 			if ctx.Err() == nil {
 				t.Errorf("%s ends: %v", name, err)
 			}
