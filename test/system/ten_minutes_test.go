@@ -25,50 +25,57 @@ var (
 	varying = regexp.MustCompile(`[0-9a-f-]{32,}|\d{4}-\d\d-\d\d|\S+:\d\d+\S*|(?m:^\d+  )|\bn\d\b`)
 )
 
-// If TestTenMinutes fails, a newcomer gets stuck on the first page. It runs the sh blocks of each page
-// in one shell. A command must fail if and only if it ends in "# fails". A block without a language
-// must match the output. A text block is only an example, because it depends on the election.
+// If TestTenMinutes fails, a newcomer gets stuck on the first page.
 func TestTenMinutes(t *testing.T) {
 	for _, name := range []string{"workers", "configuration", "cluster"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			file, err := os.ReadFile("../../docs/ten-minutes/" + name + ".md")
-			if err != nil {
-				t.Fatal(err)
-			}
-			page, dir := string(file), t.TempDir()
-			var script string
-			if strings.Contains(page, "\n    fencekv dev\n") {
-				script = "export FENCEKV_ADDR=" + harness.Start(t, 1, "--small-numbers").Nodes[0].URL + "\n"
-			} else {
-				page = withFreePorts(t, page)
-			}
-			shown := map[string]string{} // by the file that gets the real output
-			for i, block := range pageBlock.FindAllStringSubmatch(page, -1) {
-				switch saveAs, language, text := block[1], block[2], block[3]; {
-				case saveAs != "":
-					script += fmt.Sprintf("cat >%s <<'END'\n%sEND\n", saveAs, text)
-				case language == "sh":
-					script += fmt.Sprintf("{\n%s} >%02d.out 2>&1\n", strings.ReplaceAll(text, "# fails", "&& exit 1"), i)
-				case language == "":
-					shown[fmt.Sprintf("%02d.out", i-1)] = text
-				}
-			}
-			if len(shown) == 0 {
-				t.Fatal("found no output on the page")
-			}
-			runPage(t, dir, script)
-			for file, want := range shown {
-				got, err := os.ReadFile(filepath.Join(dir, file))
-				if err != nil {
-					t.Fatal(err)
-				}
-				if stableWords(string(got)) != stableWords(want) {
-					t.Errorf("the page shows\n%s\nand its commands print\n%s", want, got)
-				}
-			}
+			followPage(t, "ten-minutes/"+name, "")
 		})
 	}
+}
+
+// followPage runs setup and the sh blocks of a page in one shell. A command must fail if and only if it
+// ends in "# fails". A block without a language must match the output. A text block is only an example.
+func followPage(t *testing.T, name, setup string) {
+	page, dir, script := readPage(t, name), t.TempDir(), setup
+	if strings.Contains(page, "\n    fencekv dev\n") {
+		script += "export FENCEKV_ADDR=" + harness.Start(t, 1, "--small-numbers").Nodes[0].URL + "\n"
+	} else {
+		page = withFreePorts(t, page)
+	}
+	shown := map[string]string{} // by the file that gets the real output
+	for i, block := range pageBlock.FindAllStringSubmatch(page, -1) {
+		switch saveAs, language, text := block[1], block[2], block[3]; {
+		case saveAs != "":
+			script += fmt.Sprintf("cat >%s <<'END'\n%sEND\n", saveAs, text)
+		case language == "sh":
+			script += fmt.Sprintf("{\n%s} >%02d.out 2>&1\n", strings.ReplaceAll(text, "# fails", "&& exit 1"), i)
+		case language == "":
+			shown[fmt.Sprintf("%02d.out", i-1)] = text
+		}
+	}
+	if len(shown) == 0 {
+		t.Fatal("found no output on the page")
+	}
+	runPage(t, dir, script)
+	for file, want := range shown {
+		got, err := os.ReadFile(filepath.Join(dir, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if stableWords(string(got)) != stableWords(want) {
+			t.Errorf("the page shows\n%s\nand its commands print\n%s", want, got)
+		}
+	}
+}
+
+func readPage(t *testing.T, name string) string {
+	page, err := os.ReadFile("../../docs/" + name + ".md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
 }
 
 func withFreePorts(t *testing.T, page string) string {
@@ -113,8 +120,8 @@ go work init "$2"
 }
 
 // stableWords returns the part of an output that is the same in every run. It drops the shell's notice
-// about a killed node.
+// about a killed process, and the notice about a long wait.
 func stableWords(output string) string {
-	output = regexp.MustCompile(`bash: .* Killed .*`).ReplaceAllString(output, "")
+	output = regexp.MustCompile(`(bash|environment): .* Killed .*|fencekv: waiting for the lock .*`).ReplaceAllString(output, "")
 	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "…")), " ")
 }

@@ -1,0 +1,89 @@
+//go:build linux
+
+package system
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/servers"
+)
+
+// If TestMigrate fails, people lose writes while they move to fencekv. etcd and Redis are real.
+func TestMigrate(t *testing.T) {
+	t.Run("consul", func(t *testing.T) {
+		t.Parallel()
+		followPage(t, "migrate/consul", "")
+	})
+	t.Run("etcd", func(t *testing.T) {
+		t.Parallel()
+		followPage(t, "migrate/etcd", startEtcd(t))
+	})
+	t.Run("redlock", func(t *testing.T) {
+		t.Parallel()
+		needTools(t, "redis-server", "redis-cli")
+		redis, err := servers.Redis(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(redis.Stop)
+		script := pageBlock.FindStringSubmatch(readPage(t, "other-stores"))[3]
+		followPage(t, "migrate/redlock", fmt.Sprintf("REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
+	})
+}
+
+// If TestEtcdImport fails, apply damages or drops something that the real etcdctl exports.
+func TestEtcdImport(t *testing.T) {
+	needTools(t, "jq")
+	runPage(t, t.TempDir(), startEtcd(t)+"export FENCEKV_ADDR="+harness.Start(t, 1).Nodes[0].URL+`
+exec >all.out 2>&1
+set -x
+dump() { etcdctl get -w json --prefix "$@"; }
+refused() {
+	fencekv apply - app/ --prune --yes >/dev/null 2>error && exit 1
+	cat error
+	grep -qF "$1" error
+}
+
+printf '\0\377\n' >binary
+etcdctl put /app/größe <binary
+etcdctl put /app/empty ''
+etcdctl put /app/folder/ ''
+etcdctl lock /app/lock -- etcdctl get -w json --prefix /app/ >app.json
+fencekv apply app.json app/ 2>notes
+grep '^left out "/app/lock/.*lease' notes
+grep '^2 changes applied' notes
+fencekv get app/größe -o raw | cmp - binary
+
+dump /app/ --limit 1 | refused 'only 1 of 3 keys'
+dump /app/ --keys-only | refused 'no values'
+dump app/ | refused 'no keys to import'
+head -c 200 app.json | refused 'unexpected end'
+dump /app/empty | jq '.kvs[].value //= ""' | fencekv diff - app/ --exit-code
+etcdctl put app/empty twin
+dump '' | refused 'would both become'
+etcdctl put $'/app/\xff' x
+dump /app/ | refused 'not valid UTF-8'
+head -c 300000 /dev/zero | etcdctl put /app/huge
+dump /app/huge | refused 'app/huge'
+fencekv diff app.json app/ --prune --exit-code
+
+for i in $(seq 17); do head -c 256K /dev/urandom | etcdctl put /app/big/$i; done
+dump /app/big/ >big.json
+refused 'Add --in-parts' <big.json
+fencekv apply big.json app/ --in-parts --prune --yes
+fencekv diff big.json app/ --prune --exit-code
+`)
+}
+
+// startEtcd starts etcd, and returns a line of shell that points etcdctl at it.
+func startEtcd(t *testing.T) string {
+	needTools(t, "etcd", "etcdctl")
+	etcd, err := servers.Etcd(t.TempDir(), "etcd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(etcd.Kill)
+	return "export ETCDCTL_ENDPOINTS=" + etcd.Address + " ETCDCTL_DIAL_TIMEOUT=1m ETCDCTL_COMMAND_TIMEOUT=1m\n"
+}
