@@ -54,10 +54,7 @@ func newHouse(t *testing.T, name string, adjust ...func(*httpapi.Config, *http.S
 	for _, f := range adjust {
 		f(&cfg, server)
 	}
-	handler, err := httpapi.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	handler := newHandler(t, cfg)
 	t.Cleanup(handler.Drain)
 	awaitCaughtUp(handler)
 	server.Handler = handler
@@ -213,7 +210,8 @@ func silentLeader(t *testing.T, answers int32) (address string, requests *atomic
 			name, text, _ := strings.Cut(line, ": ")
 			w.Header().Set(name, text)
 		}
-		io.WriteString(w, "{}")
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		io.WriteString(w, `{"clusterId":"c1","term":1,"members":[],"node":"n1"}`)
 	}))
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })

@@ -18,13 +18,14 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/apicheck"
 )
 
 // site is a handler on a fake node.
 type site struct {
 	t       *testing.T
 	node    *fakeNode
-	handler *httpapi.Handler
+	handler checkedHandler
 	caller  context.Context // of the requests of do; nil for one that stays
 	tls     *tls.ConnectionState
 }
@@ -36,18 +37,34 @@ func newSite(t *testing.T, change ...func(*httpapi.Config)) *site {
 	for _, one := range change {
 		one(&cfg)
 	}
-	handler, err := httpapi.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	handler := newHandler(t, cfg)
 	t.Cleanup(handler.Close)
 	t.Cleanup(handler.Drain)
 	awaitCaughtUp(handler)
 	return &site{t: t, node: node, handler: handler}
 }
 
+// checkedHandler compares each of its answers with the OpenAPI description.
+type checkedHandler struct {
+	*httpapi.Handler
+	checker *apicheck.Checker
+}
+
+func newHandler(t *testing.T, cfg httpapi.Config) checkedHandler {
+	t.Helper()
+	handler, err := httpapi.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return checkedHandler{handler, apicheck.New(t)}
+}
+
+func (h checkedHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.checker.Serve(h.Handler, w, r)
+}
+
 // awaitCaughtUp waits until a node that can read has done so.
-func awaitCaughtUp(h *httpapi.Handler) {
+func awaitCaughtUp(h checkedHandler) {
 	for deadline := time.Now().Add(100 * time.Millisecond); !h.CaughtUp() && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 	}
 }

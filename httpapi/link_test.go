@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/test/apicheck"
 )
 
 // rawLink is a link without the good manners of package client.
@@ -57,6 +58,7 @@ func (s *site) upgrade(headers ...string) (*rawLink, int) {
 		conn.Close()
 		return nil, response.StatusCode
 	}
+	s.handler.checker.Check(r, apicheck.Answer{Status: response.StatusCode, Header: response.Header})
 	l := &rawLink{t: s.t, conn: conn, frames: link.NewConn(conn, in), closed: make(chan struct{})}
 	s.t.Cleanup(l.frames.Close)
 	go l.read()

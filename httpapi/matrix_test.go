@@ -82,6 +82,7 @@ var routes = []route{
 	{"GET /v1/link", "", "", forNobody},
 	{"GET /v1/peer", "", "", forNobody},
 	{"GET /v1/status", "", "", forNobody},
+	{"GET /v1/openapi.yaml", "", "", forNobody},
 	{"GET /healthz", "", "", forNobody},
 	{"GET /readyz", "", "", forNobody},
 	{"GET /ui/", "", "", forNobody},

@@ -27,7 +27,7 @@ type endpoint struct {
 // handler answers a request, or returns why it can't.
 type handler = func(w http.ResponseWriter, c *call) error
 
-// router returns all routes.
+// router returns all routes. Describe a new one in openapi/openapi.yaml, too.
 //
 // Paths are matched as they were sent. If mux cleaned them, it would answer PUT /v1/kv/a//b
 // with a redirect, and clients lose the write when they follow it (gorilla/mux #142). The
@@ -84,6 +84,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteMetrics, endpoint{"GET", nil, nil, onStore(fsm.RightMetrics), h.getMetrics})
 	h.route(m, wire.RouteHealth, endpoint{"GET", nil, nil, nothing, getHealth})
 	h.route(m, wire.RouteReady, endpoint{"GET", []string{"verbose"}, nil, nothing, h.getReady})
+	h.route(m, wire.RouteOpenAPI, endpoint{"GET", nil, nil, nothing, getDescription})
 	h.route(m, wire.RouteProblems+"{arg:[^/]*}", endpoint{"GET", nil, nil, nothing, problemPage})
 	h.route(m, routeConsole+"{arg:.*}", endpoint{"GET", nil, nil, nothing, getConsoleFile})
 	h.route(m, "/ui", endpoint{"GET", nil, nil, nothing, redirectToConsole})
@@ -109,7 +110,7 @@ func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
 			allow = append(allow, http.MethodHead)
 		}
 	}
-	m.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+	m.Handle(path, pathHandler{endpoints, func(w http.ResponseWriter, r *http.Request) {
 		for i := range endpoints {
 			method := endpoints[i].method
 			if r.Method == method || r.Method == http.MethodHead && method == http.MethodGet {
@@ -119,7 +120,13 @@ func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
 		}
 		w.Header().Set("Allow", strings.Join(allow, ", "))
 		h.answers.refuse(w, r, refuse(wire.CodeMethodNotAllowed))
-	})
+	}})
+}
+
+// pathHandler serves one path. It keeps its endpoints, so that tests can compare them with the description.
+type pathHandler struct {
+	endpoints []endpoint
+	http.HandlerFunc
 }
 
 // serve checks what all endpoints have in common, and calls the handler of e. A new check

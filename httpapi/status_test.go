@@ -104,7 +104,6 @@ func TestErrorsOfTheNode(t *testing.T) {
 		{&cluster.Error{Reason: cluster.StorageLow, RetryAfter: 5 * time.Second, Err: errors.New("n1 has 1 MiB free")}, 507, wire.CodeStorageLow, wire.NotApplied, "5"},
 		{&cluster.Error{Reason: cluster.TimedOut}, 503, wire.CodeNotReady, wire.NotApplied, "1"},
 		{&cluster.Error{Reason: cluster.Removed}, 410, wire.CodeRemovedFromCluster, wire.NotApplied, ""},
-		{&cluster.Error{Reason: cluster.NoSuchMember}, 404, wire.CodeMemberNotFound, wire.NotApplied, ""},
 		{&cluster.Error{Reason: cluster.Conflict, Err: errors.New("taken")}, 409, wire.CodeClusterConflict, wire.NotApplied, ""},
 		{&cluster.Error{Reason: cluster.Lost, Unknown: true}, 504, wire.CodeOutcomeUnknown, wire.Unknown, ""},
 		{fmt.Errorf("propose: %w", &cluster.Error{Reason: cluster.TimedOut, Unknown: true}), 504, wire.CodeOutcomeUnknown, wire.Unknown, ""},
@@ -124,6 +123,8 @@ func TestErrorsOfTheNode(t *testing.T) {
 			t.Errorf("%v: the answer does not name the request", row.err)
 		}
 	}
+	s.node.failWith(&cluster.Error{Reason: cluster.NoSuchMember})
+	s.do("DELETE", "/v1/cluster/members/x", "").is(404, wire.NotApplied).has("Retry-After", "").fails(wire.CodeMemberNotFound)
 }
 
 func TestInvalidConfig(t *testing.T) {
@@ -169,10 +170,7 @@ func TestHoldersComeFirst(t *testing.T) {
 func TestBodyMemory(t *testing.T) {
 	s := newSite(t)
 	const bound = 12<<20 + 1 // what one transaction may need
-	var err error
-	if s.handler, err = httpapi.New(httpapi.Config{Node: s.node, MaxBodies: bound}); err != nil {
-		t.Fatal(err)
-	}
+	s.handler = newHandler(t, httpapi.Config{Node: s.node, MaxBodies: bound})
 	held := s.acquire("lock", "A")
 	value := strings.Repeat("x", 256<<10)
 	for range 2 * bound / len(value) {

@@ -69,8 +69,9 @@ func pages(t *testing.T) map[string]string {
 
 // TestLinks follows the links between the pages.
 func TestLinks(t *testing.T) {
+	code := regexp.MustCompile("(?s)```.*?```") // a generic function looks like a link
 	for page, text := range pages(t) {
-		for _, part := range strings.Split(text, "](")[1:] {
+		for _, part := range strings.Split(code.ReplaceAllString(text, ""), "](")[1:] {
 			target, _, _ := strings.Cut(part, ")")
 			file, _, _ := strings.Cut(target, "#")
 			if strings.Contains(file, "://") || file == "" {

@@ -25,6 +25,8 @@ const (
 	module      = "github.com/fencekv/fencekv"
 	mainPackage = "./cmd/fencekv"
 	repository  = "../.."
+
+	descriptionFile = "httpapi/openapi/openapi.yaml"
 )
 
 func main() {
@@ -65,7 +67,11 @@ func buildRelease(version, apache, out string, platforms []platform) error {
 	if r.manPages, err = writeManuals(r.manualDir); err != nil {
 		return err
 	}
-	files := map[string][]byte{}
+	description, err := os.ReadFile(descriptionFile)
+	if err != nil {
+		return err
+	}
+	files := map[string][]byte{"fencekv_" + r.version + "_openapi.yaml": description}
 	for _, p := range platforms {
 		fmt.Printf("building %s for %s/%s\n", r.version, p.os, p.arch)
 		if err := r.build(p, files); err != nil {

@@ -29,6 +29,7 @@ func contents(p platform, stage string) files.Contents {
 		file(filepath.Join(stage, noticesFile), docDir+noticesFile, 0o644),
 		file("CHANGELOG.md", docDir+"CHANGELOG.md", 0o644),
 		file("docs/install.md", docDir+"install.md", 0o644),
+		file(descriptionFile, shareDir+"openapi.yaml", 0o644),
 		file("deploy/prometheus/prometheus.yaml", shareDir+"prometheus.yaml", 0o644),
 		file("deploy/prometheus/alerts.yaml", shareDir+"alerts.yaml", 0o644),
 		file("deploy/grafana/dashboard.json", shareDir+"dashboard.json", 0o644),

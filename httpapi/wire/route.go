@@ -34,6 +34,7 @@ const (
 	RouteTransfer      = "/v1/cluster/transfer"
 	RoutePeer          = "/v1/peer"
 	RouteStatus        = "/v1/status"
+	RouteOpenAPI       = "/v1/openapi.yaml"
 	RouteMetrics       = "/metrics"
 	RouteHealth        = "/healthz"
 	RouteReady         = "/readyz"

@@ -33,6 +33,8 @@ type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
+
+	Request *http.Request // that it answers
 }
 
 // Outcome returns what the answer says about the effect of a write.
@@ -105,7 +107,7 @@ func (c Client) Do(ctx context.Context, method, path string, header Header, body
 	if err != nil {
 		return Answer{}, fmt.Errorf("read the answer: %w", err)
 	}
-	return Answer{Status: answer.StatusCode, Header: answer.Header, Body: content}, nil
+	return Answer{Status: answer.StatusCode, Header: answer.Header, Body: content, Request: r}, nil
 }
 
 // once is a body that net/http cannot rewind. Otherwise net/http would send a request with an

@@ -41,7 +41,7 @@ func TestRelease(t *testing.T) {
 
 	t.Run("checksums", func(t *testing.T) {
 		got := machine.Run(t, "env", "-C", dist, "LC_ALL=C", "sha256sum", "--check", "SHA256SUMS")
-		want := ".cdx.json: OK\n.deb: OK\n.rpm: OK\n.tar.gz: OK"
+		want := ".cdx.json: OK\n.deb: OK\n.rpm: OK\n.tar.gz: OK\nfencekv_1.2.3_openapi.yaml: OK"
 		if diff := cmp.Diff(want, strings.ReplaceAll(got, filepath.Base(files), "")); diff != "" {
 			t.Error(diff)
 		}
@@ -62,6 +62,12 @@ func TestRelease(t *testing.T) {
 		for _, share := range []string{unpacked + "/share/", installed + "/usr/share/"} {
 			machine.Run(t, "zgrep", "fencekv release NAME LEASE", share+"man/man1/fencekv-release.1.gz")
 			machine.Run(t, "grep", "__complete", share+"bash-completion/completions/fencekv")
+		}
+	})
+
+	t.Run("OpenAPI description", func(t *testing.T) {
+		for _, file := range []string{dist + "/fencekv_1.2.3_openapi.yaml", unpacked + "/openapi.yaml"} {
+			machine.Run(t, "cmp", source+"/httpapi/openapi/openapi.yaml", file)
 		}
 	})
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/rawclient"
+	"github.com/fencekv/fencekv/test/apicheck"
 )
 
 // Header is the headers of one request. Tests spell out the names, which are part of what they
@@ -38,9 +39,23 @@ func Decode[T any](t testing.TB, a Answer) T {
 }
 
 // Client sends requests to one address: that of a node, or that of its proxy.
-type Client struct{ rawclient.Client }
+type Client struct {
+	rawclient.Client
+	checker *apicheck.Checker
+}
 
-func newClient(base string) Client { return Client{rawclient.New(base, Patience)} }
+func newClient(t testing.TB, base string) Client {
+	return Client{rawclient.New(base, Patience), apicheck.New(t)}
+}
+
+// Do is rawclient.Client.Do. An answer that differs from the OpenAPI description fails the test.
+func (c Client) Do(ctx context.Context, method, path string, header Header, body any) (Answer, error) {
+	a, err := c.Client.Do(ctx, method, path, header, body)
+	if err == nil {
+		c.checker.Check(a.Request, apicheck.Answer{Status: a.Status, Header: a.Header, Body: a.Body})
+	}
+	return a, err
+}
 
 // Try is Do with Patience as its timeout.
 func (c Client) Try(method, path string, header Header, body any) (Answer, error) {

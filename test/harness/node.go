@@ -36,7 +36,7 @@ type Node struct {
 // connect makes the client and the proxy for the address that the node listens on.
 func (n *Node) connect() {
 	n.t.Helper()
-	n.Client, n.Proxy = newClient(n.Endpoint()), newProxy(n.t, n.Flag("--http"))
+	n.Client, n.Proxy = newClient(n.t, n.Endpoint()), newProxy(n.t, n.Flag("--http"))
 	if n.admin != nil {
 		n.Client.Secret, n.Proxy.Secret = n.admin.secret.Text, n.admin.secret.Text
 	}

@@ -57,7 +57,7 @@ func newProxy(t *testing.T, target string) *Proxy {
 		t.Fatal(err)
 	}
 	p := &Proxy{
-		Client: newClient("http://" + listener.Addr().String()),
+		Client: newClient(t, "http://"+listener.Addr().String()),
 		target: target, listener: listener, links: map[*link]bool{},
 	}
 	p.change = sync.NewCond(&p.mu)

@@ -1,0 +1,2361 @@
+# This file is written by hand, and tests compare it with the code. docs/openapi.md says how to
+# generate a client from it, and what the fields that begin with x- mean.
+openapi: 3.1.0
+info:
+  title: fencekv
+  version: '1'
+  summary: A replicated key-value store that refuses the writes of workers that have lost their lock
+  license: {name: Apache-2.0, identifier: Apache-2.0}
+  description: |
+    Acquire a lock, and send its token as `Fence-Token` with each write. If somebody else gets the
+    lock after you, your writes are refused with `stale_owner`.
+
+    - Every node takes every request.
+    - Keys contain slashes. `/v1/kv/app/report` and `/v1/kv/app%2Freport` are the same key.
+    - Give each write an `Idempotency-Key`. If no answer comes, send it again with the same one.
+    - Errors have the schema `Problem`. Programs should look at its `code` and `outcome`. Only a
+      429 from a node that is flooded over HTTP/2 can come without a body.
+    - Nodes refuse parameters and fields that they don't know. Clients must ignore fields that they
+      don't know, because later versions add some.
+    - Tokens and revisions have up to 15 digits, so they need 64 bits.
+    - `HEAD` is answered like `GET`, without the body.
+externalDocs:
+  url: https://github.com/fencekv/fencekv/blob/main/docs/http.md
+servers:
+  - {url: 'http://localhost:8700', description: The first node of `fencekv dev`}
+security:
+  - secret: []
+  - {} # with a client certificate, or while access control is off
+tags:
+  - {name: keys, description: 'Values, transactions and watches'}
+  - {name: locks, description: Leases and their fencing tokens}
+  - {name: evidence, description: What became of requests}
+  - {name: backups, description: The whole store as a file}
+  - {name: access, description: Who may do what}
+  - {name: cluster, description: Members and their health}
+  - {name: pages, description: Documents and the console}
+  - {name: internal, description: For nodes and the Go client}
+
+paths:
+  /v1/kv:
+    get:
+      operationId: listKeys
+      tags: [keys]
+      summary: List keys in order
+      description: >-
+        Needs the right `read` on all keys with the prefix. Get all pages from the same node.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/After'
+        - name: contains
+          in: query
+          description: Only keys that contain this text, in upper or lower case.
+          schema: {type: string}
+        - name: shallow
+          in: query
+          description: Only the first key of each folder under the prefix.
+          schema: {type: boolean}
+        - name: values
+          in: query
+          description: Include the values.
+          schema: {type: boolean}
+        - name: revision
+          in: query
+          description: "`storeRevision` of the first page, so that all pages show the same state."
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of keys. It can be empty and still have a `next`.
+          headers: &readHeaders
+            Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+            Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/List'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [compacted]
+
+  /v1/kv/{key}:
+    get:
+      operationId: getKey
+      tags: [keys]
+      summary: Read a value or its history
+      description: Needs the right `read`.
+      parameters:
+        - $ref: '#/components/parameters/Key'
+        - name: meta
+          in: query
+          description: Return an `Entry` in JSON instead of the value.
+          schema: {type: boolean}
+        - name: revision
+          in: query
+          description: Return the value that the key had at this revision of the store.
+          schema: {type: integer, format: int64}
+        - name: wait
+          in: query
+          description: >-
+            With `If-None-Match`, wait this long for a change, such as `30s`. At most `10m`.
+          schema: {type: string}
+        - name: If-None-Match
+          in: header
+          description: The `ETag` that you have, with its quotes.
+          schema: {type: string}
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: >-
+            The value, with the content type that it was written with. With `meta`, decode the bytes
+            as an `Entry`.
+          headers: &keyHeaders
+            ETag: {$ref: '#/components/headers/ETag'}
+            Last-Modified: {$ref: '#/components/headers/Last-Modified'}
+            Fence-Version: {$ref: '#/components/headers/Fence-Version'}
+            Fence-Token: {$ref: '#/components/headers/Fence-Token'}
+            Fence-Max-Token: {$ref: '#/components/headers/Fence-Max-Token'}
+            Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+            Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            '*/*':
+              schema: {type: string, format: binary}
+              x-meta-schema: {$ref: '#/components/schemas/Entry'}
+        '304':
+          description: The key has not changed.
+          headers: *keyHeaders
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [key_not_found, compacted]
+    put:
+      operationId: putKey
+      tags: [keys]
+      summary: Write a value
+      description: >-
+        Stores the body and its `Content-Type`, which can be any. Needs the right `write`.
+      parameters:
+        - $ref: '#/components/parameters/Key'
+        - $ref: '#/components/parameters/FenceToken'
+        - $ref: '#/components/parameters/FenceSequence'
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatch'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        '200':
+          description: The value was replaced.
+          headers: &writeHeaders
+            Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
+            Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+            Fence-Version: {$ref: '#/components/headers/Fence-Version'}
+            Fence-Token: {$ref: '#/components/headers/Fence-Token'}
+            Fence-Max-Token: {$ref: '#/components/headers/Fence-Max-Token'}
+            ETag: {$ref: '#/components/headers/ETag'}
+            Idempotency-Key: {$ref: '#/components/headers/Idempotency-Key'}
+            Idempotency-Replayed: {$ref: '#/components/headers/Idempotency-Replayed'}
+            Fence-Request-Window-Ms: {$ref: '#/components/headers/Fence-Request-Window-Ms'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Written'}
+        '201':
+          description: The key was created.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Written'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes:
+        [stale_owner, token_retired, token_not_issued, token_not_yours, token_required,
+         revision_mismatch, sequence_gap, sequence_passed, schema_violation, schema_invalid,
+         schema_changed]
+    delete:
+      operationId: deleteKey
+      tags: [keys]
+      summary: Delete a key
+      description: Needs the right `write`.
+      parameters:
+        - $ref: '#/components/parameters/Key'
+        - $ref: '#/components/parameters/FenceToken'
+        - $ref: '#/components/parameters/FenceSequence'
+        - $ref: '#/components/parameters/IfMatch'
+        - $ref: '#/components/parameters/IfNoneMatch'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: The key was deleted.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Written'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes:
+        [stale_owner, token_retired, token_not_issued, token_not_yours, token_required,
+         revision_mismatch, sequence_gap, sequence_passed, key_not_found]
+
+  /v1/txn:
+    post:
+      operationId: commitTxn
+      tags: [keys]
+      summary: Change several keys, all or none
+      description: >-
+        Needs the right `write` on the resource and on changed keys, and `read` on checked keys.
+      parameters:
+        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Txn'}
+      responses:
+        '200':
+          description: All operations were applied, or this was a dry run.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TxnResult'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes:
+        [stale_owner, token_retired, token_not_issued, token_not_yours, token_required,
+         revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
+
+  /v1/watch:
+    get:
+      operationId: watchKeys
+      tags: [keys]
+      summary: Follow the changes under a prefix
+      description: >-
+        The answer does not end, so read it as a stream. `Accept` chooses the format. Needs the
+        right `read` on all keys with the prefix.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - name: after
+          in: query
+          description: Send the changes after this revision. Without it, begin with the next change.
+          schema: {type: integer, format: int64}
+        - name: Last-Event-Id
+          in: header
+          description: Overrides `after`. Browsers send it when they connect again.
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: A `WatchEvent` in each server-sent event, or on each line.
+          headers: *readHeaders
+          content:
+            text/event-stream:
+              schema: {type: string}
+              x-event-schema: {$ref: '#/components/schemas/WatchEvent'}
+            application/x-ndjson:
+              schema: {type: string}
+              x-event-schema: {$ref: '#/components/schemas/WatchEvent'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [compacted]
+
+  /v1/acquire/{resource}:
+    post:
+      operationId: acquireLock
+      tags: [locks]
+      summary: Take a lock, and get its token
+      description: >-
+        If you send it again with the same request ID, you keep your lock or your place in the
+        queue. Needs the right `lock`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Acquire'}
+      responses:
+        '201':
+          description: You have the lock.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Granted'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [lock_held, not_holder, stale_owner]
+
+  /v1/renew/{resource}:
+    post:
+      operationId: renewLock
+      tags: [locks]
+      summary: Extend a lease
+      description: Needs the right `lock`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Renew'}
+      responses:
+        '200':
+          description: The lease was extended.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Renewed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [not_holder]
+
+  /v1/release/{resource}:
+    post:
+      operationId: releaseLock
+      tags: [locks]
+      summary: Free your lock
+      description: Its token is refused from then on. Needs the right `lock`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Release'}
+      responses:
+        '200':
+          description: The lock was released.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [not_holder]
+
+  /v1/revoke/{resource}:
+    post:
+      operationId: revokeLock
+      tags: [locks]
+      summary: Free a lock without its lease ID
+      description: All earlier tokens become stale. Needs the right `admin`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - name: token
+          in: query
+          description: Only if this is the newest token of the lock.
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: The lock was revoked.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [lock_not_found, lock_changed]
+
+  /v1/require/{resource}:
+    post:
+      operationId: requireToken
+      tags: [locks]
+      summary: Refuse writes without a token forever
+      description: Needs the right `admin`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: Writes need a token from now on.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
+  /v1/touch/{resource}:
+    post:
+      operationId: touchLock
+      tags: [locks]
+      summary: Make earlier tokens stale without writing a value
+      description: >-
+        Use it before you work under a lock whose `fence` is `write`. Needs the right `lock`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/RequiredToken'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: Earlier tokens are refused from now on.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [stale_owner, token_retired, token_not_issued, token_not_yours]
+
+  /v1/points/{resource}/{name}:
+    put:
+      operationId: reportPoint
+      tags: [locks]
+      summary: Report the highest token that another store has seen
+      description: Needs the right `lock`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - name: name
+          in: path
+          required: true
+          description: The name of the enforcement point, without slashes.
+          schema: {type: string}
+        - $ref: '#/components/parameters/RequiredToken'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: The report was recorded.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        '201':
+          description: The first report of this point was recorded.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [stale_owner, token_not_issued]
+
+  /v1/locks:
+    get:
+      operationId: listLocks
+      tags: [locks]
+      summary: List the locks that are held
+      description: Needs the right `read` on all keys with the prefix.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/After'
+        - name: all
+          in: query
+          description: Add the other resources that refuse writes without a token.
+          schema: {type: boolean}
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of locks.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Locks'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/locks/{resource}:
+    get:
+      operationId: getLock
+      tags: [locks]
+      summary: Show the holder, tokens and queue of a lock
+      description: Needs the right `read`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The lock.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LockDetail'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [lock_not_found]
+
+  /v1/fenced/{key}:
+    get:
+      operationId: getFenced
+      tags: [locks]
+      summary: Ask whether a write needs a token
+      description: Needs the right `write`.
+      parameters:
+        - $ref: '#/components/parameters/Key'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: Whether it does.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fenced'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/requests/{scope}:
+    get:
+      operationId: getRequest
+      tags: [evidence]
+      summary: Ask what became of a request
+      description: >-
+        `request_not_found` does not prove that it had no effect. Seal it to be sure. Needs the
+        right `read`.
+      parameters:
+        - $ref: '#/components/parameters/Scope'
+        - $ref: '#/components/parameters/Id'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The record of the request.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fate'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [request_not_found]
+
+  /v1/seal/{scope}:
+    post:
+      operationId: sealRequest
+      tags: [evidence]
+      summary: Prevent a request from taking effect, unless it already has
+      description: >-
+        Send the `Request-Base` of that request. Needs the right `write`, `lock` or `admin`.
+      parameters:
+        - $ref: '#/components/parameters/Scope'
+        - $ref: '#/components/parameters/Id'
+        - $ref: '#/components/parameters/RequestBase'
+      responses:
+        '200':
+          description: What became of the request.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fate'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
+  /v1/decisions:
+    get:
+      operationId: listDecisions
+      tags: [evidence]
+      summary: List refusals, lock events and changes by administrators
+      description: Needs the right `read` on the resource.
+      parameters:
+        - name: resource
+          in: query
+          description: Only this key or lock. `app/` includes everything under it.
+          schema: {type: string}
+        - name: request
+          in: query
+          description: Only this request ID.
+          schema: {type: string}
+        - name: code
+          in: query
+          description: Only these codes, separated by commas.
+          schema: {type: string}
+        - name: outcome
+          in: query
+          description: Only this outcome.
+          schema: {type: string, enum: [applied, refused]}
+        - name: since
+          in: query
+          description: Only the recent past, such as `10m`.
+          schema: {type: string}
+        - name: before
+          in: query
+          description: Only entries with a lower `seq`.
+          schema: {type: integer, format: int64}
+        - name: after
+          in: query
+          description: Only entries with a higher `seq`.
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of decisions.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Decisions'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/timeline/{resource}:
+    get:
+      operationId: getTimeline
+      tags: [evidence]
+      summary: Show the locks, writes and refusals of a resource in order
+      description: Needs the right `read`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - name: before
+          in: query
+          description: "`next` or `previous` of another page."
+          schema: {type: string}
+        - name: until
+          in: query
+          description: Only events up to this time, in Unix milliseconds.
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of events.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Timeline'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/backup:
+    get:
+      operationId: getBackup
+      tags: [backups]
+      summary: Download the whole store
+      description: >-
+        The download may break off, so check it with `fencekv verify`. Needs the right `backup`.
+      parameters:
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The backup.
+          headers:
+            Content-Disposition: {$ref: '#/components/headers/Content-Disposition'}
+            Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+            Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/restore:
+    post:
+      operationId: restoreBackup
+      tags: [backups]
+      summary: Replace the store's contents with a backup
+      description: All locks end, and all tokens become stale. Needs the right `restore`.
+      parameters:
+        - $ref: '#/components/parameters/DryRun'
+        - name: min-epoch
+          in: query
+          description: Keep all new revisions and tokens above those of this epoch.
+          schema: {type: integer, format: int64}
+        - name: access
+          in: query
+          description: Add missing principals and credentials. Needs the right `access`, too.
+          schema: {type: boolean}
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        '200':
+          description: The store was restored, or this was a dry run.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RestoreResult'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [restore_conflict, image_damaged, image_newer]
+
+  /v1/access:
+    get:
+      operationId: getAccess
+      tags: [access]
+      summary: List principals and credentials
+      description: Needs the right `access`.
+      parameters:
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: All of them, without the secrets.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Access'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+    post:
+      operationId: changeAccess
+      tags: [access]
+      summary: Change principals and credentials
+      description: Needs the right `access`.
+      parameters:
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AccessChange'}
+      responses:
+        '200':
+          description: The change is in effect.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/AccessChanged'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [revision_mismatch]
+
+  /v1/access/whoami:
+    get:
+      operationId: whoami
+      tags: [access]
+      summary: Show your principal and its grants
+      parameters:
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The caller.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Caller'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/cluster:
+    get:
+      operationId: getCluster
+      tags: [cluster]
+      summary: List the members
+      description: Needs the right `members` or `metrics`.
+      responses:
+        '200':
+          description: The members that this node knows.
+          headers: &nodeHeaders
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cluster'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/cluster/health:
+    get:
+      operationId: getClusterHealth
+      tags: [cluster]
+      summary: Ask all members how they are doing
+      description: Works without a leader. Needs the right `metrics`.
+      responses:
+        '200':
+          description: What the members said within three seconds.
+          headers: *nodeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterHealth'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/cluster/members:
+    post:
+      operationId: joinCluster
+      tags: [internal]
+      summary: Add a node
+      description: The new node sends this itself, with its join secret.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Joiner'}
+      responses:
+        '200':
+          description: The node is a member.
+          headers: &memberHeaders
+            Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Joined'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
+  /v1/cluster/members/{name}:
+    delete:
+      operationId: removeMember
+      tags: [cluster]
+      summary: Remove a node
+      description: Its process ends. Needs the right `members`.
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The name of the node.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The node was removed.
+          headers: *memberHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cluster'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [member_not_found]
+
+  /v1/cluster/transfer:
+    post:
+      operationId: transferLeadership
+      tags: [cluster]
+      summary: Let another node lead
+      description: Needs the right `members`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Transfer'}
+      responses:
+        '200':
+          description: The leadership was transferred.
+          headers: *memberHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cluster'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [member_not_found]
+
+  /v1/status:
+    get:
+      operationId: getStatus
+      tags: [cluster]
+      summary: Show what this node knows without asking the others
+      responses:
+        '200':
+          description: The status of the node.
+          headers: *nodeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StatusResult'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [cluster]
+      summary: Get the metrics for Prometheus
+      description: Needs the right `metrics`.
+      responses:
+        '200':
+          description: The metrics of this node.
+          headers: *nodeHeaders
+          content:
+            text/plain:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /healthz:
+    get:
+      operationId: getHealth
+      tags: [cluster]
+      summary: Check that the process answers
+      security: []
+      responses:
+        '200':
+          description: It does, but it may have no leader.
+          headers: *nodeHeaders
+          content:
+            text/plain:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /readyz:
+    get:
+      operationId: getReady
+      tags: [cluster]
+      summary: Check that the node can serve reads and writes
+      parameters:
+        - name: verbose
+          in: query
+          description: Add a line for each check, if the caller has the right `metrics`.
+          schema: {type: boolean}
+      responses:
+        '200':
+          description: The node is ready.
+          headers: *nodeHeaders
+          content:
+            text/plain:
+              schema: {type: string}
+        '503':
+          description: The node is not ready. The body is text if it lists the checks.
+          headers:
+            Retry-After: {$ref: '#/components/headers/Retry-After'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            text/plain:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/openapi.yaml:
+    get:
+      operationId: getDescription
+      tags: [pages]
+      summary: Get this description
+      security: []
+      responses:
+        '200':
+          description: The description of the version that the node runs.
+          headers: *nodeHeaders
+          content:
+            application/yaml: {}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /problems/:
+    get:
+      operationId: listProblemPages
+      tags: [pages]
+      summary: List all error codes
+      security: []
+      responses:
+        '200':
+          description: A web page.
+          headers: *nodeHeaders
+          content:
+            text/html:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /problems/{code}:
+    get:
+      operationId: getProblemPage
+      tags: [pages]
+      summary: Explain an error code
+      security: []
+      parameters:
+        - name: code
+          in: path
+          required: true
+          description: The `code` of a problem.
+          schema: {type: string}
+      responses:
+        '200':
+          description: A web page.
+          headers: *nodeHeaders
+          content:
+            text/html:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [route_not_found]
+
+  /ui:
+    get:
+      operationId: redirectToConsole
+      tags: [pages]
+      summary: Redirect to the console
+      security: []
+      responses:
+        '302':
+          description: The console is at `/ui/`.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            text/html:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /ui/:
+    get:
+      operationId: getConsole
+      tags: [pages]
+      summary: Open the console
+      security: []
+      responses:
+        '200':
+          description: A web page.
+          headers: *nodeHeaders
+          content:
+            text/html:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /ui/{file}:
+    get:
+      operationId: getConsoleFile
+      tags: [pages]
+      summary: Get a file of the console
+      security: []
+      parameters:
+        - name: file
+          in: path
+          required: true
+          description: The path of the file.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The file.
+          headers: *nodeHeaders
+          content:
+            '*/*':
+              schema: {type: string, format: binary}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [route_not_found]
+
+  /v1/link:
+    get:
+      operationId: openLink
+      tags: [internal]
+      summary: Switch to the protocol of the Go client
+      description: Needs HTTP/1.1 and the headers `Connection` and `Upgrade`. See docs/link.md.
+      responses:
+        '101':
+          description: The connection is a link now.
+          headers: *nodeHeaders
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/peer:
+    get:
+      operationId: getPeer
+      tags: [internal]
+      summary: Tell another node who this one is
+      security: []
+      parameters:
+        - name: server
+          in: query
+          description: The server ID of the node that asks.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The node.
+          headers: *nodeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Hello'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+components:
+  securitySchemes:
+    secret:
+      type: http
+      scheme: bearer
+      description: A secret that begins with `fkv_`. Callers with a client certificate need none.
+
+  parameters:
+    Key:
+      name: key
+      in: path
+      required: true
+      description: >-
+        UTF-8 of 1 to 512 bytes, such as `app/report`. It has no control characters, and no segments
+        that are empty, `.` or `..`.
+      schema: {type: string}
+    Resource:
+      name: resource
+      in: path
+      required: true
+      description: A key, or a prefix that ends in a slash and covers all keys under it.
+      schema: {type: string}
+    Scope:
+      name: scope
+      in: path
+      required: true
+      description: The key of the request, or the resource of its lock or transaction.
+      schema: {type: string}
+    Id:
+      name: id
+      in: query
+      required: true
+      description: The request ID.
+      schema: {type: string}
+    Prefix:
+      name: prefix
+      in: query
+      description: Only names that begin with this.
+      schema: {type: string}
+    Limit:
+      name: limit
+      in: query
+      description: The size of a page.
+      schema: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 100}
+    After:
+      name: after
+      in: query
+      description: "`next` of the previous page."
+      schema: {type: string}
+    Consistency:
+      name: consistency
+      in: query
+      description: With `stale`, the node answers with what it has, and does not ask the leader.
+      schema: {type: string, enum: [linearizable, stale], default: linearizable}
+    DryRun:
+      name: dry-run
+      in: query
+      description: Change nothing, and say what would happen.
+      schema: {type: boolean}
+    FenceToken:
+      name: Fence-Token
+      in: header
+      description: The token of a lock that covers the key.
+      schema: {type: integer, format: int64, minimum: 1}
+    RequiredToken:
+      name: Fence-Token
+      in: header
+      required: true
+      description: A token of the lock.
+      schema: {type: integer, format: int64, minimum: 1}
+    FenceSequence:
+      name: Fence-Sequence
+      in: header
+      description: Numbers the writes with one token, from 1. Each is applied once and in order.
+      schema: {type: integer, format: int64, minimum: 1}
+    IfMatch:
+      name: If-Match
+      in: header
+      description: >-
+        Only if the key is at this revision, which is in quotes as in `"41"`. `*` means any
+        revision, and `"0"` that the key must not exist.
+      schema: {type: string}
+    IfNoneMatch:
+      name: If-None-Match
+      in: header
+      description: With `*`, only if the key does not exist.
+      schema: {type: string}
+    IdempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: >-
+        The request ID, of 1 to 128 visible ASCII characters. A request that is sent again with the
+        same ID takes effect only once.
+      schema: {type: string}
+    RequestId:
+      name: Request-Id
+      in: header
+      description: Another name for `Idempotency-Key`. Never send both.
+      schema: {type: string}
+    RequestBase:
+      name: Request-Base
+      in: header
+      description: >-
+        The `Fence-Revision` of any answer from before you first sent this request. If the store has
+        forgotten the request, a resend then gets `request_expired` instead of a second write.
+      schema: {type: integer, format: int64}
+    ChangeReason:
+      name: Change-Reason
+      in: header
+      description: A note for the history, of at most 256 bytes.
+      schema: {type: string}
+
+  headers:
+    Fence-Outcome:
+      description: |
+        What became of the request:
+
+        - `applied`: it took effect.
+        - `replayed`: it took effect earlier, and this is the answer from then.
+        - `refused`: the store refused it, and nothing changed.
+        - `not_applied`: it did not reach the store, and nothing changed.
+        - `unknown`: it may have taken effect, or still may.
+      schema: {type: string, x-extensible-enum: [applied, replayed, refused, not_applied, unknown]}
+    Fence-Revision:
+      description: The revision of the write. On a read, the revision of the store.
+      schema: {type: integer, format: int64}
+    Fence-Version:
+      description: How often the key was written.
+      schema: {type: integer, format: int64}
+    Fence-Token:
+      description: The token of the lock, or of the key's last write.
+      schema: {type: integer, format: int64}
+    Fence-Max-Token:
+      description: Tokens below this one are refused.
+      schema: {type: integer, format: int64}
+    Fence-Age-Ms:
+      description: On a stale read, the time since the node last heard from the leader.
+      schema: {type: integer, format: int64}
+    Fence-Request-Window-Ms:
+      description: How long the store remembers the request at the current rate of writes.
+      schema: {type: integer, format: int64}
+    ETag:
+      description: The revision of the key, in quotes.
+      schema: {type: string}
+    Last-Modified:
+      description: >-
+        When the value was written or restored, for tools that can't compare ETags. It is not a
+        condition, so `If-Modified-Since` always gets the value.
+      schema: {type: string}
+    Idempotency-Key:
+      description: The request ID. The node generates one if you send none.
+      schema: {type: string}
+    Idempotency-Replayed:
+      description: Whether this is the answer from an earlier send.
+      schema: {type: boolean}
+    Fencekv-Node:
+      description: The name of the node that answered.
+      schema: {type: string}
+    Fencekv-Leader:
+      description: The URL of the leader, if the node knows one.
+      schema: {type: string}
+    Retry-After:
+      description: How many seconds to wait before you try again.
+      schema: {type: integer, format: int64}
+    WWW-Authenticate:
+      description: With status 401, the kind of credential to send.
+      schema: {type: string}
+    Allow:
+      description: With status 405, the methods of this path.
+      schema: {type: string}
+    Content-Disposition:
+      description: A name for the file.
+      schema: {type: string}
+    Location:
+      description: The path to go to.
+      schema: {type: string}
+
+  responses:
+    ReadProblem:
+      description: The read failed.
+      headers:
+        Retry-After: {$ref: '#/components/headers/Retry-After'}
+        WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
+        Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+        Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+        Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+        Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+      x-codes:
+        [invalid_request, unauthenticated, forbidden, removed_from_cluster, wrong_host,
+         too_many_requests, internal, no_leader, not_ready, overloaded]
+    WriteProblem:
+      description: The request failed. Nothing changed, unless `outcome` is `unknown`.
+      headers:
+        Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
+        Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+        Fence-Max-Token: {$ref: '#/components/headers/Fence-Max-Token'}
+        Idempotency-Key: {$ref: '#/components/headers/Idempotency-Key'}
+        Fence-Request-Window-Ms: {$ref: '#/components/headers/Fence-Request-Window-Ms'}
+        Retry-After: {$ref: '#/components/headers/Retry-After'}
+        WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
+        Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+        Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+      x-codes:
+        [invalid_request, unauthenticated, forbidden, removed_from_cluster, wrong_host,
+         too_many_requests, internal, no_leader, not_ready, overloaded, outcome_unknown,
+         cluster_conflict, too_large, unsupported_media, limit_exceeded, storage_low,
+         request_mismatch, request_sealed, request_expired]
+    NoOperation:
+      description: The answer to a path or method that is not described here.
+      headers:
+        Allow: {$ref: '#/components/headers/Allow'}
+        Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
+        Retry-After: {$ref: '#/components/headers/Retry-After'}
+        Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+        Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+      x-codes: [route_not_found, method_not_allowed, wrong_host, overloaded]
+
+  schemas:
+    Receipt:
+      description: Part of every answer to an operation that took effect.
+      type: object
+      required: [outcome, replayed, revision, clockMs, node]
+      properties:
+        outcome: {type: string, x-extensible-enum: [applied]}
+        replayed: {type: boolean, description: This is the answer from an earlier send.}
+        requestId: {type: string, description: Absent for a write with only a sequence number.}
+        revision: {type: integer, format: int64}
+        clockMs: {type: integer, format: int64, description: The cluster's own clock.}
+        at: {type: string, format: date-time}
+        node: {type: string, description: The node that answered.}
+
+    Read:
+      description: Part of every answer to a read.
+      type: object
+      required: [storeRevision, clockMs, node]
+      properties:
+        storeRevision: {type: integer, format: int64, description: The revision that was read.}
+        clockMs: {type: integer, format: int64, description: The cluster's own clock.}
+        ageMs:
+          type: integer
+          format: int64
+          description: On a stale read, the time since the node last heard from the leader.
+        node: {type: string, description: The node that answered.}
+
+    Written:
+      description: The answer to a put or delete.
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+        - type: object
+          required: [key, version, created]
+          properties:
+            key: {type: string}
+            version: {type: integer, format: int64, description: How often the key was written.}
+            created: {type: boolean}
+            deleted: {type: boolean}
+            token: {type: integer, format: int64}
+            maxToken:
+              type: integer
+              format: int64
+              description: Tokens below this one are refused.
+
+    Value:
+      description: A value in JSON. At most one of the fields is set, and readers must handle both.
+      type: object
+      properties:
+        value: {type: string, description: The value as UTF-8 text.}
+        valueBase64: {type: string, format: byte, description: Any bytes.}
+
+    ValueMeta:
+      description: One version of a key.
+      type: object
+      required: [revision, version, size]
+      properties:
+        revision: {type: integer, format: int64}
+        version: {type: integer, format: int64, description: How often the key was written.}
+        deleted: {type: boolean, description: This version is a delete.}
+        contentType: {type: string}
+        size: {type: integer, format: int64, description: In bytes.}
+        token: {type: integer, format: int64, description: The token of the write.}
+        holder: {type: string, description: Who had that token.}
+        requestId: {type: string}
+        author: {type: string, description: The principal that sent the request.}
+        reason: {type: string, description: The `Change-Reason` of the request.}
+        at: {type: string, format: date-time}
+
+    Entry:
+      description: The latest version of a key, and the earlier ones that are kept.
+      allOf:
+        - $ref: '#/components/schemas/ValueMeta'
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [key, createRevision, history]
+          properties:
+            key: {type: string}
+            createRevision: {type: integer, format: int64}
+            maxToken:
+              type: integer
+              format: int64
+              description: Tokens below this one are refused.
+            enforcedBy: {$ref: '#/components/schemas/Enforcement'}
+            history:
+              type: array
+              items: {$ref: '#/components/schemas/ValueMeta'}
+              description: Newest first.
+
+    List:
+      description: A page of keys in order.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [keys]
+          properties:
+            keys: {type: array, items: {$ref: '#/components/schemas/ListedKey'}}
+            next:
+              type: string
+              description: Send it as `after` to get the next page. The last page has none.
+
+    ListedKey:
+      description: A key in a list. It has a value only if `values` was set.
+      allOf:
+        - $ref: '#/components/schemas/ValueMeta'
+        - $ref: '#/components/schemas/Value'
+        - type: object
+          required: [key, createRevision]
+          properties:
+            key: {type: string}
+            createRevision:
+              type: integer
+              format: int64
+              description: 0 if the key was created again after the revision of the list.
+
+    Txn:
+      description: Operations on different keys. All of them take effect, or none.
+      type: object
+      required: [resource, ops]
+      properties:
+        resource: {type: string, description: The scope of the request ID.}
+        tokens:
+          type: array
+          items: {type: integer, format: int64}
+          description: The tokens of your locks. Each must be valid for one of the keys.
+        ops: {type: array, items: {$ref: '#/components/schemas/TxnOp'}, minItems: 1, maxItems: 4000}
+
+    TxnOp:
+      description: >-
+        An operation with at most one condition. A put needs a value, and a check needs a condition.
+      allOf:
+        - $ref: '#/components/schemas/Value'
+        - type: object
+          required: [op, key]
+          properties:
+            op: {type: string, enum: [put, delete, check]}
+            key: {type: string}
+            ifRevision:
+              type: integer
+              format: int64
+              description: The key must be at this revision. 0 means that it must not exist.
+            ifExists: {type: boolean, description: Whether the key must exist.}
+            contentType: {type: string}
+
+    TxnResult:
+      description: "`Refusals` with `dry-run`, otherwise `Committed`."
+      oneOf:
+        - $ref: '#/components/schemas/Committed'
+        - $ref: '#/components/schemas/Refusals'
+
+    Committed:
+      description: The answer to a transaction. All its writes have the same revision.
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+        - type: object
+          required: [resource, versions]
+          properties:
+            resource: {type: string}
+            versions:
+              type: array
+              items: {type: integer, format: int64}
+              description: One for each operation, and 0 for a check.
+
+    Refusals:
+      description: Why a transaction would be refused now.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [dryRun, refusals]
+          properties:
+            dryRun: {type: boolean}
+            refusals:
+              type: array
+              items: {$ref: '#/components/schemas/Problem'}
+              description: At most 100. If there are none, it would be applied.
+
+    WatchEvent:
+      description: One event of a watch.
+      type: object
+      required: [type, revision]
+      properties:
+        type: {type: string, x-extensible-enum: [change, bookmark, end]}
+        revision:
+          type: integer
+          format: int64
+          description: You have all changes up to here. Send it as `after` to continue at any node.
+        changes: {type: array, items: {$ref: '#/components/schemas/WatchedKey'}}
+        code: {$ref: '#/components/schemas/Code', description: Why the watch ended.}
+        detail: {type: string}
+
+    WatchedKey:
+      description: A key that was written or deleted. A deleted key has no value.
+      allOf:
+        - $ref: '#/components/schemas/ValueMeta'
+        - $ref: '#/components/schemas/Value'
+        - type: object
+          required: [key]
+          properties:
+            key: {type: string}
+
+    Acquire:
+      description: A request for a lock.
+      type: object
+      required: [holder, ttlMs]
+      properties:
+        holder: {type: string, description: "A name for people, of 1 to 256 bytes."}
+        ttlMs:
+          type: integer
+          format: int64
+          minimum: 1000
+          maximum: 86400000
+          description: The length of the lease.
+        waitMs:
+          type: integer
+          format: int64
+          maximum: 86400000
+          description: How long to wait if the lock is held.
+        fence:
+          type: string
+          enum: [issue, write]
+          description: >-
+            What makes earlier tokens stale. With `issue`, the default, the new lock does. With
+            `write`, the first write with the new token does.
+        ifToken:
+          type: integer
+          format: int64
+          description: Only if nobody else has had the lock since this token. Not with `waitMs`.
+        delegates:
+          type: array
+          items: {type: string}
+          description: Up to eight other principals who may use the token and the lease.
+
+    Granted:
+      description: The answer to an acquire.
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+        - type: object
+          required: [resource, holder, token, leaseId, ttlMs, remainingMs, fence, maxToken]
+          properties:
+            resource: {type: string}
+            holder: {type: string}
+            token:
+              type: integer
+              format: int64
+              description: Send it as `Fence-Token` with each write.
+            leaseId:
+              type: string
+              description: Renews and releases the lock. No other answer has it.
+            ttlMs: {type: integer, format: int64, description: The length of the lease.}
+            remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
+            fence: {type: string, x-extensible-enum: [issue, write]}
+            maxToken:
+              type: integer
+              format: int64
+              description: Tokens below this one are refused.
+            continuity: {type: boolean, description: The lock was taken with `ifToken`.}
+
+    Renew:
+      description: A request to extend a lease.
+      type: object
+      required: [leaseId]
+      properties:
+        leaseId: {type: string}
+        ttlMs:
+          type: integer
+          format: int64
+          description: Without it, the lease keeps its length.
+
+    Renewed:
+      description: The answer to a renewal.
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+        - type: object
+          required: [resource, token, ttlMs, remainingMs]
+          properties:
+            resource: {type: string}
+            holder: {type: string}
+            token: {type: integer, format: int64}
+            ttlMs: {type: integer, format: int64, description: The length of the lease.}
+            remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
+            maxToken:
+              type: integer
+              format: int64
+              description: Tokens below this one are refused.
+
+    Release:
+      description: A request to end a lease.
+      type: object
+      required: [leaseId]
+      properties:
+        leaseId: {type: string}
+
+    Changed:
+      description: The answer to the other operations on a lock.
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+        - type: object
+          required: [resource, code]
+          properties:
+            resource: {type: string}
+            code:
+              type: string
+              x-extensible-enum: [released, revoked, required, touched, reported]
+            holder: {type: string}
+            token: {type: integer, format: int64}
+            maxToken:
+              type: integer
+              format: int64
+              description: Tokens below this one are refused.
+
+    Locks:
+      description: A page of locks in order of resource.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [locks]
+          properties:
+            locks: {type: array, items: {$ref: '#/components/schemas/Lock'}}
+            next:
+              type: string
+              description: Send it as `after` to get the next page. The last page has none.
+
+    Lock:
+      description: The lock of a resource.
+      type: object
+      required: [resource, held, issued, maxToken, waiting]
+      properties:
+        resource: {type: string}
+        held: {type: boolean}
+        holder: {type: string}
+        token: {type: integer, format: int64}
+        fence: {type: string, x-extensible-enum: [issue, write]}
+        ttlMs: {type: integer, format: int64, description: The length of the lease.}
+        remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
+        grantedAt: {type: string, format: date-time}
+        issued: {type: integer, format: int64, description: The newest token of the resource.}
+        maxToken: {type: integer, format: int64, description: Tokens below this one are refused.}
+        enforcedBy: {$ref: '#/components/schemas/Enforcement'}
+        required: {type: boolean, description: Writes need a token even if nobody locks it.}
+        waiting: {type: integer, format: int64, description: The length of the queue.}
+
+    LockDetail:
+      description: A lock with its tokens, queue and refusals.
+      allOf:
+        - $ref: '#/components/schemas/Lock'
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [tokens, points, waiters, refusals]
+          properties:
+            tokens:
+              type: array
+              items: {$ref: '#/components/schemas/IssuedToken'}
+              description: Those that are not below `maxToken`.
+            points: {type: array, items: {$ref: '#/components/schemas/Point'}}
+            waiters:
+              type: array
+              items: {$ref: '#/components/schemas/Waiter'}
+              description: The next one first, at most 1,000.
+            refusals:
+              type: array
+              items: {$ref: '#/components/schemas/Decision'}
+              description: Newest first, at most 20.
+
+    IssuedToken:
+      description: A token that the store still knows.
+      type: object
+      required: [token]
+      properties:
+        token: {type: integer, format: int64}
+        holder: {type: string}
+        retired: {type: boolean, description: "It is refused, because its lock was released."}
+
+    Point:
+      description: Another store that compares the tokens itself.
+      type: object
+      required: [point, token, revision, at]
+      properties:
+        point: {type: string}
+        token: {type: integer, format: int64, description: The highest that it has reported.}
+        revision: {type: integer, format: int64}
+        at: {type: string, format: date-time}
+
+    Waiter:
+      description: An acquire in the queue of a lock.
+      type: object
+      required: [holder, ttlMs, remainingMs, fence]
+      properties:
+        holder: {type: string}
+        ttlMs: {type: integer, format: int64, description: The length of the lease.}
+        remainingMs: {type: integer, format: int64, description: The time until the wait is over.}
+        fence: {type: string, x-extensible-enum: [issue, write]}
+        node: {type: string, description: The node that the caller is connected to.}
+
+    Fenced:
+      description: Whether a write to a key needs a token.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [fenced]
+          properties:
+            fenced: {type: boolean}
+
+    Problem:
+      description: An error, as in RFC 9457.
+      allOf:
+        - $ref: '#/components/schemas/Facts'
+        - type: object
+          required: [type, title, status, detail, code, outcome, node]
+          properties:
+            type: {type: string, description: "The path of a page about the code, on every node."}
+            title: {type: string}
+            status: {type: integer, format: int64}
+            detail: {type: string, description: An explanation for people.}
+            code: {$ref: '#/components/schemas/Code'}
+            outcome:
+              type: string
+              x-extensible-enum: [not_applied, unknown]
+              description: With `unknown`, the request may have taken effect, or still may.
+            field: {type: string, description: The part of the request that is wrong.}
+            node: {type: string, description: The node that answered.}
+
+    Code:
+      description: What went wrong. Each node explains a code at `/problems/{code}`.
+      type: string
+      x-extensible-enum:
+        [invalid_request, unauthenticated, forbidden, token_not_yours, key_not_found,
+         lock_not_found, member_not_found, request_not_found, route_not_found, method_not_allowed,
+         cluster_conflict, limit_exceeded, not_holder, request_sealed, restore_conflict,
+         sequence_gap, sequence_passed, stale_owner, token_retired, lock_changed, compacted,
+         removed_from_cluster, request_expired, revision_mismatch, too_large, unsupported_media,
+         wrong_host, image_damaged, image_newer, request_mismatch, schema_invalid, schema_violation,
+         token_not_issued, lock_held, token_required, too_many_requests, internal, no_leader,
+         not_ready, overloaded, schema_changed, slow_reader, outcome_unknown, storage_low]
+
+    Facts:
+      description: The reasons for a decision. Each is absent if it doesn't apply.
+      type: object
+      properties:
+        resource:
+          type: string
+          description: The key, or the resource of the lock or transaction.
+        key: {type: string, description: "The key or lock concerned, if it is not `resource`."}
+        token:
+          type: integer
+          format: int64
+          description: The token of the request or the new lock.
+        maxToken: {type: integer, format: int64, description: Tokens below this one are refused.}
+        enforcedBy: {$ref: '#/components/schemas/Enforcement'}
+        issued: {type: integer, format: int64, description: The newest token of the resource.}
+        issuedFor:
+          type: string
+          description: The resource of the token, if it does not cover the key.
+        requestId: {type: string}
+        applied: {$ref: '#/components/schemas/AppliedAt'}
+        failedOp:
+          type: integer
+          format: int64
+          description: The index of the operation that made the transaction fail.
+        holder: {type: string}
+        fence: {type: string, x-extensible-enum: [issue, write]}
+        ttlMs: {type: integer, format: int64, description: The length of the lease.}
+        remainingMs:
+          type: integer
+          format: int64
+          description: The time until the lease or the wait ends.
+        ahead: {type: integer, format: int64, description: How many callers wait before this one.}
+        continuity: {type: boolean, description: The lock was taken with `ifToken`.}
+        currentRevision:
+          type: integer
+          format: int64
+          description: The revision of the key at the refusal, or 0 if it did not exist.
+        expectedSequence: {type: integer, format: int64, description: The next sequence number.}
+        horizon:
+          type: integer
+          format: int64
+          description: Requests from before this revision may be forgotten.
+        limit: {type: string, description: The name of the limit that was reached.}
+        bound: {type: integer, format: int64, description: The value of that limit.}
+        schema: {type: string, description: The key of the JSON Schema.}
+        schemaRevision: {type: integer, format: int64}
+        violations: {type: array, items: {$ref: '#/components/schemas/Violation'}}
+        restored: {$ref: '#/components/schemas/Restoration'}
+        version: {type: integer, format: int64, description: How often the key was written.}
+        revision:
+          type: integer
+          format: int64
+          description: The revision of the change. For a refusal, that of the store.
+        clockMs: {type: integer, format: int64, description: The cluster's own clock.}
+        at: {type: string, format: date-time}
+
+    Enforcement:
+      description: Why tokens below `maxToken` are refused.
+      type: object
+      required: [resource, token, revision, cause]
+      properties:
+        resource: {type: string, description: "The lock, which may cover the key."}
+        holder: {type: string}
+        token: {type: integer, format: int64}
+        at: {type: string, format: date-time}
+        revision: {type: integer, format: int64}
+        cause: {type: string, x-extensible-enum: [issue, write, revoke, displace, restore]}
+
+    AppliedAt:
+      description: When an earlier send of a refused request took effect.
+      type: object
+      required: [revision]
+      properties:
+        revision: {type: integer, format: int64}
+        version: {type: integer, format: int64, description: How often the key was written.}
+        token: {type: integer, format: int64}
+
+    Violation:
+      description: A rule of a JSON Schema that a value breaks.
+      type: object
+      required: [at, rule, message]
+      properties:
+        at: {type: string, description: A JSON pointer into the value.}
+        rule: {type: string, description: A JSON pointer into the schema.}
+        message: {type: string}
+
+    Fate:
+      description: What became of a request.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [scope, requestId, state]
+          properties:
+            scope: {type: string}
+            requestId: {type: string}
+            state:
+              type: string
+              x-extensible-enum: [applied, refused, sealed, unknown, waiting]
+              description: >-
+                A `sealed` request never takes effect. An `unknown` one is sealed, but may have
+                taken effect earlier.
+            op: {type: string}
+            code: {$ref: '#/components/schemas/Code', description: Why it was refused.}
+            revision: {type: integer, format: int64}
+            version: {type: integer, format: int64, description: How often the key was written.}
+            created: {type: boolean}
+            token: {type: integer, format: int64}
+            holder: {type: string}
+            author: {type: string, description: The principal that sent the request.}
+            key: {type: string}
+            currentRevision:
+              type: integer
+              format: int64
+              description: The revision of the key at the refusal, or 0 if it did not exist.
+            remainingMs:
+              type: integer
+              format: int64
+              description: The time until the record may be dropped, or the wait is over.
+
+    Decisions:
+      description: A page of the evidence log, newest first.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [decisions, newest]
+          properties:
+            decisions: {type: array, items: {$ref: '#/components/schemas/Decision'}}
+            next:
+              type: integer
+              format: int64
+              description: Send it as `before` to get the next page. The last page has none.
+            newest:
+              type: integer
+              format: int64
+              description: The highest `seq` of the log. Send it as `after` to poll.
+            missed:
+              type: integer
+              format: int64
+              description: >-
+                With `after`, how many entries in the range of this page are no longer kept.
+
+    Decision:
+      description: A refusal, an event of a lock, or a change by an administrator.
+      allOf:
+        - $ref: '#/components/schemas/Facts'
+        - type: object
+          required: [seq, index, op, code, outcome]
+          properties:
+            seq:
+              type: integer
+              format: int64
+              description: Rises by one with each entry, and jumps at a restore.
+            index: {type: integer, format: int64, description: The position in the Raft log.}
+            op: {type: string}
+            code: {type: string, description: "An error code, or an event such as `granted`."}
+            outcome: {type: string, x-extensible-enum: [applied, refused]}
+            author: {type: string, description: The principal that sent the request.}
+            reason: {type: string, description: The `Change-Reason` of the request.}
+            names:
+              type: array
+              items: {type: string}
+              description: The principals, credentials or members that changed.
+
+    Timeline:
+      description: A page of the history of a resource.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [events, leases, later, reach]
+          properties:
+            events:
+              type: array
+              items: {$ref: '#/components/schemas/TimelineEvent'}
+              description: Oldest first.
+            leases: {type: array, items: {$ref: '#/components/schemas/TimelineLease'}}
+            next: {type: string, description: Send it as `before` to get earlier events.}
+            previous: {type: string, description: Send it as `before` to get later events.}
+            later:
+              type: integer
+              format: int64
+              description: The number of events after this page.
+            reach: {$ref: '#/components/schemas/Reach'}
+
+    TimelineEvent:
+      description: A decision or a write. Writes have the code `written` or `deleted`, and `seq` 0.
+      allOf:
+        - $ref: '#/components/schemas/Decision'
+        - type: object
+          required: [position, count]
+          properties:
+            position: {type: string}
+            count:
+              type: integer
+              format: int64
+              description: The number of keys of a transaction, or of equal refusals in a row.
+            lastAt: {type: string, format: date-time}
+
+    TimelineLease:
+      description: The life of one token. Fields are absent if the store has forgotten them.
+      type: object
+      required: [resource, holder, token]
+      properties:
+        resource: {type: string}
+        holder: {type: string}
+        token: {type: integer, format: int64}
+        grantedAt: {type: string, format: date-time}
+        endedAt: {type: string, format: date-time}
+        state: {type: string, x-extensible-enum: [held, released, expired, revoked, restored]}
+
+    Reach:
+      description: Since when each record is complete. A time is absent if nothing was forgotten.
+      type: object
+      properties:
+        locks: {type: string, format: date-time}
+        refusals: {type: string, format: date-time}
+        administration: {type: string, format: date-time}
+        writes: {type: string, format: date-time}
+        lastKey: {type: string, description: Writes to keys after this one are left out.}
+
+    RestoreResult:
+      description: "`Forecast` with `dry-run`, otherwise `Restored`."
+      oneOf:
+        - $ref: '#/components/schemas/Restored'
+        - $ref: '#/components/schemas/Forecast'
+
+    Restored:
+      description: The answer to a restore.
+      allOf:
+        - $ref: '#/components/schemas/Restoration'
+        - $ref: '#/components/schemas/Receipt'
+
+    Forecast:
+      description: What a restore would change.
+      allOf:
+        - $ref: '#/components/schemas/Restoration'
+        - type: object
+          required: [dryRun, node]
+          properties:
+            dryRun: {type: boolean}
+            node: {type: string, description: The node that answered.}
+
+    Restoration:
+      description: >-
+        What a restore changes. The fields that begin with `image` describe the backup. A replay has
+        none of the fields if the store has forgotten them.
+      type: object
+      properties:
+        imageClusterId: {type: string}
+        imageEpoch: {type: integer, format: int64}
+        imageRevision: {type: integer, format: int64}
+        imageToken: {type: integer, format: int64}
+        epoch: {type: integer, format: int64}
+        epochBefore: {type: integer, format: int64}
+        above:
+          type: integer
+          format: int64
+          description: All new revisions and tokens are above this number.
+        revisionBefore: {type: integer, format: int64}
+        tokenBefore: {type: integer, format: int64}
+        floor:
+          type: integer
+          format: int64
+          description: Tokens below this one are stale everywhere.
+        floorBefore: {type: integer, format: int64}
+        keysAdded: {type: integer, format: int64}
+        keysChanged: {type: integer, format: int64}
+        keysRemoved: {type: integer, format: int64}
+        locksEnded: {type: integer, format: int64}
+        waitersEnded: {type: integer, format: int64}
+        principalsAdded: {type: integer, format: int64}
+        credentialsAdded: {type: integer, format: int64}
+
+    Access:
+      description: Who may do what.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [principals, credentials, accessControl, accessRevision]
+          properties:
+            principals: {type: array, items: {$ref: '#/components/schemas/Principal'}}
+            credentials: {type: array, items: {$ref: '#/components/schemas/Credential'}}
+            accessControl: {type: boolean, description: Whether access control is on.}
+            accessRevision:
+              type: integer
+              format: int64
+              description: The revision of the newest change to any of this.
+
+    AccessChange:
+      description: Changes in one step. Removals come first.
+      type: object
+      properties:
+        ifRevision:
+          type: integer
+          format: int64
+          description: Only if `accessRevision` is still this.
+        accessControl:
+          type: boolean
+          description: Switches it on. Only the admin socket can switch it off.
+        removePrincipals:
+          type: array
+          items: {type: string}
+          description: Names. Their credentials are removed, too.
+        removeCredentials: {type: array, items: {type: string}, description: IDs.}
+        principals:
+          type: array
+          items: {$ref: '#/components/schemas/Principal'}
+          description: Each replaces the one with the same name.
+        credentials:
+          type: array
+          items: {$ref: '#/components/schemas/Credential'}
+          description: Each replaces the one with the same ID.
+
+    AccessChanged:
+      description: The answer to a change of access. Its revision is the new `accessRevision`.
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+
+    Principal:
+      description: A service, job or person that sends requests.
+      type: object
+      required: [name, grants]
+      properties:
+        name: {type: string}
+        grants: {type: array, items: {$ref: '#/components/schemas/Grant'}}
+        subjects:
+          type: array
+          items: {type: string}
+          description: URIs in certificates that stand for it.
+        disabled: {type: boolean}
+        since:
+          type: string
+          format: date-time
+          description: Certificates that were issued earlier are void.
+        limits: {$ref: '#/components/schemas/PrincipalLimits'}
+
+    Grant:
+      description: Rights on everything that a prefix covers.
+      type: object
+      required: [prefix, rights]
+      properties:
+        prefix:
+          type: string
+          description: Empty for everything, `app/` for a tree, `app/x` for one key.
+        rights:
+          type: array
+          items: {type: string}
+          description: >-
+            Any of `read`, `write`, `lock` and `admin`. On the empty prefix also `backup`,
+            `restore`, `members`, `access` and `metrics`.
+
+    PrincipalLimits:
+      description: What one principal can use up. 0 stands for the default.
+      type: object
+      properties:
+        locks: {type: integer, format: int64}
+        waiters: {type: integer, format: int64}
+        inFlight: {type: integer, format: int64, description: Requests at once to one node.}
+        watches: {type: integer, format: int64}
+        rate: {type: integer, format: int64, description: Writes per second to one node.}
+
+    Credential:
+      description: What the store knows about a secret.
+      type: object
+      required: [id]
+      properties:
+        id: {type: string}
+        principal: {type: string}
+        expires: {type: string, format: date-time}
+        join:
+          type: string
+          description: The name of a new node. The secret then only lets it join.
+        sum:
+          type: string
+          format: byte
+          description: The SHA-256 of the secret's random part. Only in requests.
+
+    Caller:
+      description: The principal of a request.
+      allOf:
+        - $ref: '#/components/schemas/Principal'
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [accessControl]
+          properties:
+            credential:
+              type: string
+              description: The ID of the secret, or the subject of the certificate.
+            expires: {type: string, format: date-time}
+            accessControl: {type: boolean, description: Whether access control is on.}
+
+    Cluster:
+      description: The members of a cluster.
+      type: object
+      required: [clusterId, term, members, node]
+      properties:
+        clusterId: {type: string}
+        leader: {type: string, description: "Its name, if there is one."}
+        term: {type: integer, format: int64}
+        members: {type: array, items: {$ref: '#/components/schemas/Member'}}
+        node: {type: string, description: The node that answered.}
+
+    Member:
+      description: One node of a cluster.
+      type: object
+      required: [name, serverId, httpAddress, raftAddress, voter, leader]
+      properties:
+        name: {type: string}
+        serverId: {type: string}
+        httpAddress: {type: string}
+        raftAddress: {type: string}
+        build: {type: string}
+        voter: {type: boolean}
+        leader: {type: boolean}
+
+    Transfer:
+      description: A request for another leader.
+      type: object
+      properties:
+        to: {type: string, description: "The name of a voter. Without it, any voter."}
+
+    ClusterHealth:
+      description: How all members are doing.
+      type: object
+      required: [members, node]
+      properties:
+        members: {type: array, items: {$ref: '#/components/schemas/MemberHealth'}}
+        node: {type: string, description: The node that answered.}
+
+    MemberHealth:
+      description: What a member says about itself.
+      allOf:
+        - $ref: '#/components/schemas/Member'
+        - type: object
+          required: [health]
+          properties:
+            health: {type: string, x-extensible-enum: [ready, not_ready, unknown, unreachable]}
+            status: {$ref: '#/components/schemas/Status'}
+            traffic: {$ref: '#/components/schemas/Traffic'}
+            lag:
+              type: object
+              additionalProperties: {type: integer, format: int64}
+              description: From the leader, how many committed entries each other member lacks.
+
+    Traffic:
+      description: What a node has done since its start.
+      type: object
+      required: [reads, writes, logWrites, grants, refusals, boundsMs]
+      properties:
+        reads: {$ref: '#/components/schemas/Histogram'}
+        writes: {$ref: '#/components/schemas/Histogram'}
+        logWrites: {$ref: '#/components/schemas/Histogram'}
+        grants: {type: integer, format: int64}
+        refusals: {type: integer, format: int64}
+        boundsMs:
+          type: array
+          items: {type: number, format: double}
+          description: The bounds of the histograms.
+
+    Histogram:
+      description: How many took at most each of `boundsMs`. One more number at the end counts all.
+      type: array
+      items: {type: integer, format: int64}
+
+    StatusResult:
+      description: "`Status` for callers with the right `metrics`, otherwise `ShortStatus`."
+      anyOf:
+        - $ref: '#/components/schemas/Status'
+        - $ref: '#/components/schemas/ShortStatus'
+
+    Status:
+      description: What a node knows without asking the others.
+      type: object
+      required:
+        [name, serverId, clusterId, role, build, term, appliedIndex, commitIndex, lastContactMs,
+         revision, token, floor, epoch, horizon, requestWindowMs, clockMs, counts, settings, limits,
+         freeSpace, storageLow, storageMark, accessControl, insecure, members, logWrites, wallClock]
+      properties:
+        name: {type: string}
+        serverId: {type: string}
+        clusterId: {type: string}
+        role: {type: string, description: Such as `leader` or `follower`.}
+        build: {type: string}
+        term: {type: integer, format: int64}
+        appliedIndex: {type: integer, format: int64}
+        commitIndex: {type: integer, format: int64}
+        lastContactMs: {type: integer, format: int64}
+        leaderName: {type: string}
+        leaderAddress: {type: string}
+        revision: {type: integer, format: int64}
+        token: {type: integer, format: int64, description: The newest token of any resource.}
+        floor:
+          type: integer
+          format: int64
+          description: Tokens below this one are stale everywhere.
+        epoch: {type: integer, format: int64}
+        horizon:
+          type: integer
+          format: int64
+          description: Requests from before this revision may be forgotten.
+        requestWindowMs:
+          type: integer
+          format: int64
+          description: How long a request is remembered at the current rate of writes.
+        clockMs: {type: integer, format: int64, description: The cluster's own clock.}
+        counts: {$ref: '#/components/schemas/Counts'}
+        settings: {$ref: '#/components/schemas/Settings'}
+        limits: {$ref: '#/components/schemas/Limits'}
+        freeSpace:
+          type: integer
+          format: int64
+          description: In bytes, or 0 if the node does not check.
+        storageLow: {type: boolean, description: Whether `freeSpace` is below `storageMark`.}
+        storageMark: {type: integer, format: int64}
+        accessControl: {type: boolean, description: Whether access control is on.}
+        insecure: {type: boolean, description: The node serves a network without TLS.}
+        backup: {$ref: '#/components/schemas/Backup'}
+        members: {type: array, items: {$ref: '#/components/schemas/Member'}}
+        logWrites: {$ref: '#/components/schemas/LogWrites'}
+        wallClock: {$ref: '#/components/schemas/WallClock'}
+        certificateEndsMs:
+          type: object
+          additionalProperties: {type: integer, format: int64}
+          description: Unix times, for the ports `http` and `raft`.
+
+    ShortStatus:
+      description: The part of the status that everybody may see.
+      type: object
+      required: [name, revision, clockMs, limits]
+      properties:
+        name: {type: string}
+        revision: {type: integer, format: int64}
+        clockMs: {type: integer, format: int64, description: The cluster's own clock.}
+        limits: {$ref: '#/components/schemas/Limits'}
+
+    Counts:
+      description: How much is in the store.
+      type: object
+      required: [keys, tombstones, fences, locks, waiters, requests, events, bytes, requestBytes]
+      properties:
+        keys: {type: integer, format: int64}
+        tombstones: {type: integer, format: int64}
+        fences: {type: integer, format: int64}
+        locks: {type: integer, format: int64}
+        waiters: {type: integer, format: int64}
+        requests: {type: integer, format: int64}
+        events: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        requestBytes: {type: integer, format: int64}
+
+    Settings:
+      description: The limits that the operator chose for the cluster. Sizes are in bytes.
+      type: object
+      required: [requestRetentionMs, maxRequests, history, maxValue, maxSize]
+      properties:
+        requestRetentionMs: {type: integer, format: int64}
+        maxRequests: {type: integer, format: int64}
+        history: {type: integer, format: int64}
+        maxValue: {type: integer, format: int64}
+        maxSize: {type: integer, format: int64}
+
+    Limits:
+      description: The limits for requests.
+      type: object
+      required:
+        [maxKeyBytes, maxValueBytes, maxTxnOps, maxTxnBytes, maxReasonBytes, maxPastBytes,
+         maxHolderBytes, minTtlMs, maxTtlMs, maxWaitMs, maxPage, maxWatchers]
+      properties:
+        maxKeyBytes: {type: integer, format: int64}
+        maxValueBytes: {type: integer, format: int64}
+        maxTxnOps: {type: integer, format: int64}
+        maxTxnBytes: {type: integer, format: int64}
+        maxReasonBytes: {type: integer, format: int64}
+        maxPastBytes:
+          type: integer
+          format: int64
+          description: For all earlier values of a key together.
+        maxHolderBytes: {type: integer, format: int64}
+        minTtlMs: {type: integer, format: int64}
+        maxTtlMs: {type: integer, format: int64}
+        maxWaitMs: {type: integer, format: int64}
+        maxPage: {type: integer, format: int64}
+        maxWatchers: {type: integer, format: int64}
+
+    Backup:
+      description: The backups that a node makes by itself.
+      type: object
+      required: [intervalMs, failures]
+      properties:
+        intervalMs: {type: integer, format: int64}
+        lastAt: {type: string, format: date-time}
+        revision: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        failures: {type: integer, format: int64}
+        failed: {type: string, description: Why the latest attempt failed.}
+
+    LogWrites:
+      description: How long the node's log writes took in the last 30 seconds.
+      type: object
+      required: [count, typicalUs, slowestUs]
+      properties:
+        count: {type: integer, format: int64}
+        typicalUs: {type: integer, format: int64}
+        slowestUs: {type: integer, format: int64}
+
+    WallClock:
+      description: The clock of the node's machine.
+      type: object
+      required: [nowMs, steps]
+      properties:
+        nowMs: {type: integer, format: int64, description: Unix time.}
+        steps:
+          type: integer
+          format: int64
+          description: How often it has jumped since the node started.
+        lastStepMs: {type: integer, format: int64, description: Negative if it was set back.}
+        lastStepAgoMs: {type: integer, format: int64}
+
+    Joiner:
+      description: A node that asks to become a member.
+      type: object
+      required: [name, serverId, raftAddress]
+      properties:
+        name: {type: string}
+        serverId: {type: string}
+        raftAddress: {type: string}
+
+    Joined:
+      description: The answer to a join.
+      type: object
+      required: [clusterId, servers]
+      properties:
+        clusterId: {type: string}
+        servers: {type: array, items: {type: string}, description: The server IDs of the members.}
+
+    Hello:
+      description: Who a node is. A member tells strangers only its name.
+      type: object
+      required: [name, fresh]
+      properties:
+        name: {type: string}
+        serverId: {type: string}
+        clusterId: {type: string}
+        raftAddress: {type: string}
+        servers: {type: array, items: {type: string}, description: The server IDs of the members.}
+        fresh: {type: boolean, description: It belongs to no cluster yet.}
+        unlisted: {type: boolean, description: "It belongs to a cluster, and the asker does not."}

@@ -1,0 +1,83 @@
+package apicheck
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"testing"
+)
+
+// maxReports limits how many wrong answers a Checker shows.
+const maxReports = 3
+
+// Checker fails a test that got an answer that differs from the description. It reports when the test
+// ends, so that goroutines that outlive the test can use it.
+type Checker struct {
+	mu      sync.Mutex
+	reports []string
+}
+
+// New returns a Checker for t.
+func New(t testing.TB) *Checker {
+	Load() // now, so that the first request does not wait for it
+	c := new(Checker)
+	t.Cleanup(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for _, report := range c.reports {
+			t.Errorf("%s\nCorrect the answer, or describe it in httpapi/openapi/openapi.yaml.", report)
+		}
+	})
+	return c
+}
+
+// Check checks the answer to r.
+func (c *Checker) Check(r *http.Request, a Answer) {
+	err := check(r, a)
+	if err == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.reports) < maxReports {
+		c.reports = append(c.reports, fmt.Sprintf("%s %.100s answered %d: %.1000s", r.Method, r.URL, a.Status, err))
+	}
+}
+
+// Serve lets handler answer r, and checks the answer. It can't see one on a hijacked connection.
+func (c *Checker) Serve(handler http.Handler, w http.ResponseWriter, r *http.Request) {
+	copied := &recorder{ResponseWriter: w}
+	handler.ServeHTTP(copied, r)
+	if a := copied.answer; a.Status != 0 {
+		length, _ := strconv.Atoi(a.Header.Get("Content-Length"))
+		a.Cut = a.Cut || len(a.Body) < length
+		c.Check(r, a)
+	}
+}
+
+// recorder keeps a copy of an answer.
+type recorder struct {
+	http.ResponseWriter
+	answer Answer
+}
+
+// WriteHeader implements http.ResponseWriter.
+func (r *recorder) WriteHeader(status int) {
+	r.answer.Status, r.answer.Header = status, r.Header().Clone()
+	r.ResponseWriter.WriteHeader(status)
+}
+
+// Write implements http.ResponseWriter.
+func (r *recorder) Write(b []byte) (int, error) {
+	if r.answer.Status == 0 {
+		r.answer.Status, r.answer.Header = http.StatusOK, r.Header().Clone()
+	}
+	n, err := r.ResponseWriter.Write(b)
+	r.answer.Body = append(r.answer.Body, b[:n]...)
+	r.answer.Cut = r.answer.Cut || err != nil
+	return n, err
+}
+
+// Unwrap lets an http.ResponseController reach the connection.
+func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
