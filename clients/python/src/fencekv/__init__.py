@@ -1,0 +1,63 @@
+"""Work under a lock, and let the store refuse your writes if somebody else has taken over.
+
+    kv = fencekv.Client("http://127.0.0.1:8700")
+    with kv.lock("app/report", wait=60) as lease:
+        lease.put("app/report", make_report())
+
+A call that fails raises RefusedError or UnavailableError if it was not applied, and
+UnknownOutcomeError if it may have been. All times are in seconds.
+"""
+
+from ._client import Client
+from ._errors import (
+    AccessError,
+    CompactedError,
+    Error,
+    LeaseLostError,
+    LimitError,
+    LockHeldError,
+    NotFoundError,
+    NotHolderError,
+    RefusedError,
+    RequestError,
+    RevisionMismatchError,
+    SchemaError,
+    StaleOwnerError,
+    TokenError,
+    UnavailableError,
+    UnknownOutcomeError,
+)
+from ._lease import Lease
+from ._types import Check, Delete, Entry, Event, Fate, Put, Receipt, Request, Tree
+from ._watch import Watch
+
+__all__ = [
+    "AccessError",
+    "Check",
+    "Client",
+    "CompactedError",
+    "Delete",
+    "Entry",
+    "Error",
+    "Event",
+    "Fate",
+    "Lease",
+    "LeaseLostError",
+    "LimitError",
+    "LockHeldError",
+    "NotFoundError",
+    "NotHolderError",
+    "Put",
+    "Receipt",
+    "RefusedError",
+    "Request",
+    "RequestError",
+    "RevisionMismatchError",
+    "SchemaError",
+    "StaleOwnerError",
+    "TokenError",
+    "Tree",
+    "UnavailableError",
+    "UnknownOutcomeError",
+    "Watch",
+]

@@ -1,0 +1,113 @@
+"""A call with all its tries, and whether it was applied. See client/DESIGN.md for the reasons."""
+
+from __future__ import annotations
+
+import random
+import secrets
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+
+from ._errors import Error, UnavailableError, UnknownOutcomeError
+from ._nodes import Answer, Call, Failure, Moment, Nodes
+from ._transport import Endpoint
+from ._types import Fate, Request
+
+_MAX_BASE_AGE = 5  # the store keeps its records of requests for minutes
+
+# These refusals also settle the earlier tries of a request. Any other one is only about its own
+# try, and an earlier copy may still be on its way.
+_COVER_EARLIER_TRIES = {
+    "key_not_found",
+    "not_holder",
+    "request_mismatch",
+    "request_sealed",
+    "revision_mismatch",
+    "stale_owner",
+}
+
+
+class Caller:
+    """Repeats a call until a node decides on it, or its time is over."""
+
+    def __init__(self, nodes: Nodes, timeout: float) -> None:
+        self.nodes = nodes
+        self._timeout = timeout
+        self.try_timeout = max(timeout / 3, 1)
+
+    def run(self, call: Call, first: Endpoint | None = None) -> Answer:
+        """Make a call. If it is a write without a request, set call.request to a new one."""
+        return self._repeat(call, time.monotonic() + self._timeout + call.wait(), first)
+
+    def seal(self, scope: str, request: Request) -> Fate:
+        return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))
+
+    def _repeat(self, call: Call, deadline: float, first: Endpoint | None = None) -> Answer:
+        writes, early_base = call.method != "GET", False
+        if writes and call.request is None:
+            call.request = new_request(self._recent_revision(deadline))
+            early_base = call.request.base == 0
+        may_have_applied = call.request is not None and call.request.sent
+        endpoint, tries, pauses = first or self.nodes.current, 0, backoff(0.1, 2)
+        no_leader = None
+        while True:
+            try:
+                limit = time.monotonic() + self.try_timeout + call.wait()
+                return self.nodes.send(call, endpoint, min(limit, deadline))
+            except Failure as error:
+                failure = error
+            expired = failure.refusal if failure.code == "request_expired" else None
+            if expired and early_base and not may_have_applied:
+                # The base came from a node before its first election. Begin again, once.
+                base = max(expired.problem.get(name, 0) for name in ("horizon", "revision"))
+                call.request, early_base = new_request(base), False
+                continue
+            may_have_applied |= writes and failure.received
+            if not failure.retry:
+                break
+            if failure.code == "no_leader":
+                no_leader = failure
+            endpoint, tries, pause = self.nodes.switch_from(endpoint), tries + 1, 0.0
+            if tries % len(self.nodes.endpoints) == 0:  # each node has had its turn
+                pause = max(next(pauses), failure.pause)
+            if time.monotonic() + pause >= deadline:
+                if no_leader and not failure.code:
+                    failure = no_leader  # explains more than the silence of the other nodes
+                break
+            time.sleep(pause)
+        raise final_error(failure, call.request if may_have_applied else None)
+
+    def _recent_revision(self, deadline: float) -> int:
+        seen = self.nodes.seen
+        if not seen or seen[1].elapsed() > _MAX_BASE_AGE:
+            status = self._repeat(Call("GET", "/v1/status"), deadline)
+            seen = self.nodes.seen = int(status.json()["revision"]), Moment.now()
+            self.nodes.current = status.endpoint  # it answers, and the leader's address may not
+        return seen[0]
+
+
+def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
+    """Return the exception for the user. in_doubt is set if any try may have taken effect."""
+    error: Error
+    if in_doubt and (last.received or last.code not in _COVER_EARLIER_TRIES):
+        error = UnknownOutcomeError(str(last), replace(in_doubt, sent=True), last.refusal)
+    else:
+        error = last.refusal or UnavailableError(str(last))
+    error.__cause__ = last.__cause__
+    return error
+
+
+def new_request(base: int | None = None) -> Request:
+    return Request(secrets.token_hex(16), base)
+
+
+def parse_fate(answer: Answer) -> Fate:
+    fate = answer.json()
+    return Fate(fate["state"], fate.get("revision", 0), fate.get("code", ""))
+
+
+def backoff(pause: float, most: float) -> Iterator[float]:
+    """Yield random pauses that grow. They neither use nor disturb the program's random.seed."""
+    while True:
+        yield pause * random.SystemRandom().uniform(0.5, 1.5)
+        pause = min(pause * 1.6, most)

@@ -1,0 +1,195 @@
+"""The client: its settings, its reads, and the way to locks and watches."""
+
+from __future__ import annotations
+
+import os
+import socket
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any, Literal
+
+from ._caller import Caller, parse_fate
+from ._errors import CompactedError
+from ._lease import Lease, acquire
+from ._nodes import Call, Credential, Nodes
+from ._transport import Certificates, Endpoint, File, Pool
+from ._types import Entry, Fate, Request, Tree, parse_entry
+from ._watch import Watch
+from ._writer import Writer
+
+_DAY = 86400
+_TREE_TRIES = 5
+
+
+class Client(Writer):
+    """Talks to a cluster. It connects at the first call, and threads may share it.
+
+    An argument that is None comes from the environment variable of the command line.
+
+    Args:
+        endpoints: The URLs of all nodes, as a list or with commas. FENCEKV_ADDR
+        auth_token: Your secret. FENCEKV_AUTH_TOKEN
+        auth_token_file: A file with your secret. It is read again when the secret is refused.
+        cacert: A file with the CAs to trust instead of the system's. FENCEKV_CACERT
+        cert: A file with your client certificate. FENCEKV_CERT
+        key: A file with its private key. FENCEKV_KEY
+        allow_plaintext: Send the secret over http:// to other machines, too.
+            FENCEKV_INSECURE_ALLOW_PLAINTEXT
+        timeout: The seconds that a call may take with all its tries, apart from waiting for a lock.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Iterable[str] | None = None,
+        *,
+        auth_token: str | None = None,
+        auth_token_file: File = None,
+        cacert: File = None,
+        cert: File = None,
+        key: File = None,
+        allow_plaintext: bool | None = None,
+        timeout: float = 10,
+    ) -> None:
+        if auth_token and auth_token_file:
+            raise ValueError("there are two credentials\nPass auth_token or auth_token_file.")
+        _check_seconds("timeout", timeout, 0.001, _DAY)
+        secret = _setting(auth_token, "AUTH_TOKEN")
+        cacert, cert, key = _setting(cacert, "CACERT"), _setting(cert, "CERT"), _setting(key, "KEY")
+        if key and not cert:
+            raise ValueError("there is a key, but no certificate\nPass cert as well.")
+        listed = _parse_endpoints(
+            _setting(endpoints, "ADDR"), "https" if cacert or cert else "http"
+        )
+        plaintext = _setting(allow_plaintext, "INSECURE_ALLOW_PLAINTEXT") in (True, "true")
+        for endpoint in listed:
+            if (secret or auth_token_file) and not plaintext and not endpoint.is_private():
+                raise ValueError(
+                    f"your credential would cross the network unencrypted to {endpoint.url}\n"
+                    "Use https://. If a service mesh encrypts the traffic, pass allow_plaintext."
+                )
+        tls = any(endpoint.tls for endpoint in listed)
+        self._pool = Pool(listed, Certificates(cacert, cert, key) if tls else None)
+        nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file))
+        super().__init__(Caller(nodes, timeout))
+
+    def lock(
+        self,
+        resource: str,
+        *,
+        ttl: float = 15,
+        wait: float = 0,
+        grace: float | None = None,
+        holder: str | None = None,
+        fence: Literal["issue", "write"] = "issue",
+    ) -> Lease:
+        """Take a lock, or raise LockHeldError. Use the result in a with statement.
+
+        If no node answers or the wait is interrupted, this leaves the queue, and gives the lock
+        back in case it was granted. UnknownOutcomeError means that even that failed. The lock may
+        then stay held for one ttl.
+
+        Args:
+            resource: A key, or a prefix that ends in a slash.
+            ttl: The seconds that the lock stays held if your program dies.
+            wait: The seconds to wait if somebody else has the lock.
+            grace: The seconds that your work needs to stop. The lease counts as lost this long
+                before its deadline. By default a tenth of ttl.
+            holder: The name that others see. By default host:pid.
+            fence: What makes the previous token stale: the grant, or your first write or touch.
+        """
+        grace = ttl / 10 if grace is None else grace
+        _check_seconds("ttl", ttl, 1, _DAY)
+        _check_seconds("wait", wait, 0, _DAY)
+        _check_seconds("grace", grace, 0, ttl / 2)
+        holder = holder or f"{socket.gethostname()}:{os.getpid()}"
+        body = {"holder": holder, "ttlMs": round(ttl * 1000), "fence": fence}
+        until = time.monotonic() + wait if wait else None
+        call = Call("POST", "/v1/acquire/" + resource, body=body, wait_until=until)
+        return acquire(self._caller, resource, call, grace)
+
+    def get(self, key: str, *, revision: int | None = None, stale: bool = False) -> Entry:
+        """Read a key, or raise NotFoundError.
+
+        Args:
+            revision: Read the value that the key had at this revision of the store.
+            stale: Let a node answer from its own copy. That works without a leader, but may be old.
+        """
+        query = {"revision": revision, "consistency": "stale" if stale else None}
+        answer = self._caller.run(Call("GET", "/v1/kv/" + key, query))
+        return Entry(
+            key=key,
+            value=answer.body,
+            content_type=answer.headers["Content-Type"],
+            revision=int(answer.headers["ETag"].strip('"')),
+            version=int(answer.headers["Fence-Version"]),
+            token=int(answer.headers.get("Fence-Token", 0)),
+        )
+
+    def tree(self, prefix: str) -> Tree:
+        """Read all keys that begin with prefix, as they are at one moment."""
+        for _ in range(_TREE_TRIES - 1):
+            with suppress(CompactedError):  # the store dropped the revision between two pages
+                return self._read_tree(prefix)
+        return self._read_tree(prefix)
+
+    def watch(self, prefix: str, *, after: int | None = None) -> Watch:
+        """Watch the keys that begin with prefix, from now on or after a revision."""
+        if after is None:
+            page = self._caller.run(Call("GET", "/v1/kv", {"prefix": prefix or None, "limit": 1}))
+            after = int(page.json()["storeRevision"])
+        return Watch(self._caller, prefix, after)
+
+    def fate(self, scope: str, request: Request) -> Fate:
+        """Look up what became of a request. Its scope is its key, or that of its transaction.
+
+        After NotFoundError the request may still be on its way. Only seal rules that out.
+        """
+        call = Call("GET", "/v1/requests/" + scope, request=Request(request.id))
+        return parse_fate(self._caller.run(call))
+
+    def seal(self, scope: str, request: Request) -> Fate:
+        """Make sure that a request doesn't take effect from now on, and return what became of it.
+
+        The state "sealed" means that it never took effect. The scope is the same as for fate.
+        """
+        return self._caller.seal(scope, request)
+
+    def close(self) -> None:
+        """Close the idle connections. This doesn't end leases or watches."""
+        self._pool.close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _read_tree(self, prefix: str) -> Tree:
+        query = {"prefix": prefix or None, "values": "true", "limit": 1000}
+        entries: dict[str, Entry] = {}
+        endpoint = None  # only the node of the first page keeps its revision for us
+        while True:
+            answer = self._caller.run(Call("GET", "/v1/kv", query), first=endpoint)
+            page, endpoint = answer.json(), answer.endpoint
+            entries.update((item["key"], parse_entry(item)) for item in page["keys"])
+            if not page.get("next"):
+                return Tree(entries, page["storeRevision"])
+            query.update(after=page["next"], revision=page["storeRevision"])
+
+
+def _setting(argument: object, variable: str) -> Any:
+    return os.environ.get("FENCEKV_" + variable, "") if argument is None else argument
+
+
+def _parse_endpoints(urls: str | Iterable[str], scheme: str) -> list[Endpoint]:
+    texts = map(str.strip, urls.split(",") if isinstance(urls, str) else urls)
+    endpoints = dict.fromkeys(Endpoint.parse(text, scheme) for text in texts if text)
+    if not endpoints:
+        raise ValueError("there are no endpoints\nPass the URLs of the nodes, or set FENCEKV_ADDR.")
+    return list(endpoints)
+
+
+def _check_seconds(name: str, value: float, least: float, most: float) -> None:
+    if not least <= value <= most:
+        raise ValueError(f"{name}={value} is out of range\nUse {least:g} to {most:g} seconds.")

@@ -1,0 +1,243 @@
+"""Taking a lock, and keeping its lease."""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+
+from ._caller import Caller, backoff, new_request
+from ._errors import (
+    AccessError,
+    Error,
+    LeaseLostError,
+    NotHolderError,
+    RefusedError,
+    UnavailableError,
+    UnknownOutcomeError,
+)
+from ._nodes import Answer, Call, Failure
+from ._types import Receipt
+from ._writer import Writer
+
+_log = logging.getLogger("fencekv")
+
+_TICK = 0.25  # the longest sleep, because timers don't count the time of a suspend
+_UNDO_TIMEOUT = 2  # for each call that gives back a lock that nobody will use
+
+
+class Lease(Writer):
+    """A lock that you hold. A thread renews it, and its writes carry its fencing token.
+
+    The end of a with block releases the lock. If the lease was lost before, it raises
+    LeaseLostError, unless the block has raised something else.
+
+    Attributes:
+        resource: The key or prefix that the lock covers.
+        token: The fencing token, for writes to other stores.
+    """
+
+    def __init__(self, caller: Caller, answer: Answer, grace: float) -> None:
+        granted = answer.json()
+        super().__init__(caller, granted["token"])
+        self.resource: str = granted["resource"]
+        self.token: int = granted["token"]
+        self._id: str = granted["leaseId"]
+        self._ttl: float = granted["ttlMs"] / 1000
+        self._grace = grace
+        self._pid = os.getpid()
+        self._release = _release_call(answer)
+        self._released = False
+        self._lost = ""  # why; once it is set, it stays set
+
+        # Only renewals change these. The term is when the last answered request was sent, and how
+        # long the lease lasted from then on. The store counts from its decision, which is later.
+        self._term = answer.sent, float(granted["remainingMs"] / 1000)
+        self._last_failure = ""
+
+    @property
+    def deadline(self) -> float:
+        """The time.monotonic() before which nobody else gets the lock, unless it is revoked."""
+        return time.monotonic() + self._time_left()
+
+    @property
+    def remaining(self) -> float:
+        """The seconds until the deadline, or 0."""
+        return max(self._time_left(), 0)
+
+    @property
+    def held(self) -> bool:
+        """Whether the work may continue. Once it is False, it stays False."""
+        # Read the clocks here, because the renewing thread may hang or not have had its turn.
+        if not self._lost and not self._released and self._time_left() <= self._grace:
+            self._lost = self._lost or "no renewal was answered in time; " + (
+                self._last_failure or "the process may have been paused, or the clock set forward"
+            )
+        return not self._lost and not self._released
+
+    def check(self) -> None:
+        """Raise LeaseLostError unless the lease is held. This sends no request."""
+        if not self.held:
+            raise LeaseLostError(self.resource, self.token, self._lost or "it was released")
+
+    def sleep(self, seconds: float = math.inf) -> None:
+        """Sleep like time.sleep, but raise LeaseLostError when the lease is no longer held."""
+        end = time.monotonic() + seconds
+        while self.held and (left := end - time.monotonic()) > 0:
+            time.sleep(max(0, min(left, _TICK, self._time_left() - self._grace)))
+        self.check()
+
+    def touch(self) -> Receipt:
+        """Make the store refuse older tokens from now on. Only fence="write" needs this."""
+        headers = {"Fence-Token": self.token}
+        return self._write(Call("POST", "/v1/touch/" + self.resource, headers=headers))
+
+    def release(self) -> None:
+        """Give the lock back, or raise NotHolderError if the lease had already ended.
+
+        After any other error you can call it again. Otherwise the lock is free after its ttl.
+        """
+        self._released = True
+        try:
+            self._caller.run(self._release)
+        except UnknownOutcomeError as error:
+            self._release.request = error.request
+            raise
+
+    def __enter__(self) -> Lease:
+        return self
+
+    def __exit__(self, raised: type[BaseException] | None, *_: object) -> None:
+        if self._released or os.getpid() != self._pid:  # a forked child must not free the lock
+            return
+        held = self.held
+        try:
+            self.release()
+        except (NotHolderError, AccessError) as error:
+            held, self._lost = False, self._lost or error.problem["detail"]
+        except Error as error:  # the work is done, so don't make it look like a failure
+            why = str(error).splitlines()[0]
+            _log.warning("%r may stay locked until its lease ends: %s", self.resource, why)
+        if not held and not raised:
+            self.check()
+
+    def __repr__(self) -> str:
+        return f"<Lease of {self.resource!r} with token {self.token}>"
+
+    def _start(self) -> None:
+        # After a wait, the lock was granted long after the acquire was sent. By our count the
+        # lease may be over already, so a renewal has to give it a known end.
+        end, pauses = time.monotonic() + self._ttl, self._backoff()
+        while self._time_to_renewal() <= 0:
+            if answer := self._renew():
+                self._extend(answer)
+                break
+            if self._lost or time.monotonic() > end:
+                raise LeaseLostError(self.resource, self.token, self._lost or self._last_failure)
+            time.sleep(next(pauses))
+        threading.Thread(target=self._keep_renewing, name=repr(self), daemon=True).start()
+
+    def _keep_renewing(self) -> None:
+        pauses = self._backoff()
+        while self.held:
+            if (wait := self._time_to_renewal()) > 0:
+                time.sleep(min(wait, _TICK))
+            elif (answer := self._renew()) and self.held:
+                self._extend(answer)
+                pauses = self._backoff()
+            else:
+                time.sleep(next(pauses))
+
+    def _renew(self) -> Answer | None:
+        # Each try is a new request, because a replayed answer would name the old end.
+        body = {"leaseId": self._id}
+        call = Call("POST", "/v1/renew/" + self.resource, body=body, request=new_request())
+        nodes, timeout = self._caller.nodes, min(max(self._ttl / 6, 0.25), self._caller.try_timeout)
+        endpoint = nodes.current
+        try:
+            return nodes.send(call, endpoint, time.monotonic() + timeout)
+        except Failure as failure:
+            if not isinstance(failure.refusal, (NotHolderError, AccessError)):
+                self._last_failure = str(failure)
+                nodes.switch_from(endpoint)
+            elif not self._released:
+                self._lost = self._lost or str(failure)
+                self._term = self._term[0], 0
+            return None
+
+    def _extend(self, answer: Answer) -> None:
+        self._term, self._last_failure = (answer.sent, answer.json()["remainingMs"] / 1000), ""
+
+    def _time_left(self) -> float:
+        sent, length = self._term
+        return (0 if self._released else length) - sent.elapsed()
+
+    def _time_to_renewal(self) -> float:
+        return self._time_left() - self._ttl * 2 / 3
+
+    def _backoff(self) -> Iterator[float]:
+        return backoff(min(self._ttl / 50, 0.1), min(self._ttl / 20, 1))
+
+
+def acquire(caller: Caller, resource: str, call: Call, grace: float) -> Lease:
+    """Take a lock. If that fails, make sure that it isn't granted to a caller that has left."""
+    lease = None
+    try:
+        lease = Lease(caller, _await_grant(caller, call), grace)
+        lease._start()
+        return lease
+    except (RefusedError, UnavailableError):
+        raise
+    except UnknownOutcomeError as error:
+        if not _undo(caller, resource, call):
+            raise
+        raise error.refusal or UnavailableError(error.args[0]) from error.__cause__
+    except BaseException:  # above all KeyboardInterrupt
+        if lease:
+            lease._released = True
+        _undo(caller, resource, call)
+        raise
+
+
+def _await_grant(caller: Caller, call: Call) -> Answer:
+    pauses = backoff(0.1, 2)
+    while True:
+        try:
+            return caller.run(call)
+        except (RefusedError, UnknownOutcomeError) as error:
+            refusal = error if isinstance(error, RefusedError) else error.refusal
+            outdated = refusal and refusal.code in ("not_holder", "request_expired")
+            if not outdated or (pause := next(pauses)) > call.wait():
+                raise
+        # No answer arrived for so long that the request has lost its place in the queue, or its
+        # lease has ended unused. Continue to wait with a new request.
+        call.request = None
+        time.sleep(pause)
+
+
+def _undo(caller: Caller, resource: str, call: Call) -> bool:
+    """Report whether an acquire has been made to hold no lock, now and later."""
+    if call.request is None:
+        return True  # it was never sent
+    caller = Caller(caller.nodes, _UNDO_TIMEOUT)
+    try:
+        state = caller.seal(resource, call.request).state
+        if state == "applied":
+            with suppress(NotHolderError):
+                granted = caller.run(replace(call, wait_until=None))  # replays the lease ID
+                caller.run(_release_call(granted))
+    except Error:
+        return False
+    return state != "unknown"
+
+
+def _release_call(answer: Answer) -> Call:
+    # A release needs no base, because a lease can end only once.
+    granted = answer.json()
+    body = {"leaseId": granted["leaseId"]}
+    return Call("POST", "/v1/release/" + granted["resource"], body=body, request=new_request())

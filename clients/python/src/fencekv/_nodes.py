@@ -1,0 +1,257 @@
+"""One try of a call: which node gets it, with which credential, and what its failure means."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import re
+import ssl
+import time
+from dataclasses import dataclass, field
+from http.client import HTTPMessage, HTTPResponse
+from typing import Any, NamedTuple
+from urllib.parse import quote, urlencode
+
+from ._errors import describe, typed_refusal
+from ._transport import NETWORK_ERRORS, Connection, Endpoint, File, Pool
+from ._types import Request
+
+_MAX_ANSWER = 64 << 20  # far more than any node sends
+_MAX_CREDENTIAL = 8 << 10
+_AVOID_SILENT_FOR = 300  # meanwhile the other nodes forward calls to that leader
+
+
+class Moment(NamedTuple):
+    """A reading of both clocks. The monotonic one stops while the machine is suspended."""
+
+    monotonic: float
+    wall: float
+
+    @staticmethod
+    def now() -> Moment:
+        return Moment(time.monotonic(), time.time())
+
+    def elapsed(self) -> float:
+        return max(time.monotonic() - self.monotonic, time.time() - self.wall)
+
+
+@dataclass
+class Call:
+    """A call of the HTTP API. Parameters, headers and fields that are None are left out."""
+
+    method: str
+    path: str
+    query: dict[str, Any] = field(default_factory=dict)
+    headers: dict[str, Any] = field(default_factory=dict)
+    body: bytes | dict[str, Any] | None = None
+    request: Request | None = None
+    wait_until: float | None = None  # for an acquire; each try asks for the rest of the wait
+
+    def wait(self) -> float:
+        return 0 if self.wait_until is None else max(self.wait_until - time.monotonic(), 0.001)
+
+    def encode(self, secret: str) -> tuple[str, str, dict[str, bytes], bytes | None]:
+        query, headers, body = without_none(self.query), dict(self.headers), self.body
+        if self.request:
+            headers["Request-Base"] = self.request.base
+            if self.path.startswith(("/v1/seal/", "/v1/requests/")):  # calls about a request
+                query["id"] = _format_id(self.request.id)
+            else:
+                headers["Request-Id"] = _format_id(self.request.id)
+        if secret:
+            headers["Authorization"] = "Bearer " + secret
+        if isinstance(body, dict):
+            headers["Content-Type"] = "application/json"
+            fields = without_none({**body, "waitMs": int(self.wait() * 1000) or None})
+            body = json.dumps(fields, ensure_ascii=False).encode()
+        encoded = {name: str(value).encode() for name, value in without_none(headers).items()}
+        for name, value in encoded.items():
+            if re.search(rb"[\x00-\x1f\x7f]", value):
+                raise ValueError(f"the header {name} has a control character\nUse one line.")
+        target = quote(self.path) + ("?" + urlencode(query) if query else "")
+        return self.method, target, encoded, body
+
+
+class Answer(NamedTuple):
+    headers: HTTPMessage
+    body: bytes
+    endpoint: Endpoint
+    sent: Moment  # of the try that got this answer
+
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+
+class Failure(Exception):
+    """Why one try failed. Users never see this exception."""
+
+    def __init__(
+        self,
+        endpoint: Endpoint,
+        why: object,
+        *,
+        retry: bool,
+        received: bool,
+        problem: dict[str, Any] | None = None,
+        pause: float = 0,
+    ) -> None:
+        super().__init__(f"{endpoint.url}: {why}")
+        self.retry = retry  # another try is useful
+        self.received = received  # this one may have taken effect
+        self.code: str = problem["code"] if problem else ""
+        self.refusal = typed_refusal(problem) if problem and not retry else None
+        self.pause = pause  # that the node has asked for
+
+
+class Credential:
+    """A secret. If it comes from a file, it can change."""
+
+    def __init__(self, secret: str, file: File) -> None:
+        self._file = file and os.path.abspath(file)
+        self.secret = secret
+        self.reload()
+
+    def reload(self) -> None:
+        secret = self.secret
+        if self._file:
+            with open(self._file, encoding="latin-1") as file:
+                secret = file.read(_MAX_CREDENTIAL)
+        if not re.fullmatch("[!-~]*", secret.strip()):
+            raise ValueError("the credential is not one word of visible ASCII\nPass only a secret.")
+        self.secret = secret.strip()
+
+
+class Nodes:
+    """Sends single tries, and remembers what the answers say about the cluster.
+
+    Threads share the fields without a mutex, which a fork or a signal handler could find locked.
+    Each field is replaced as a whole, and an outdated value costs at most another request.
+    """
+
+    def __init__(self, endpoints: list[Endpoint], pool: Pool, credential: Credential) -> None:
+        self.endpoints = endpoints
+        self.current = endpoints[0]  # gets the next try
+        self.seen: tuple[int, Moment] | None = None  # a recent revision of the store
+        self._pool = pool
+        self._credential = credential
+        self._avoid_until = dict.fromkeys(endpoints, -math.inf)
+
+    def switch_from(self, failed: Endpoint) -> Endpoint:
+        """Return the node after failed. Later calls go there, unless they have already moved."""
+        following = self.endpoints[(self.endpoints.index(failed) + 1) % len(self.endpoints)]
+        if self.current == failed:
+            self.current = following
+        return following
+
+    def send(self, call: Call, endpoint: Endpoint, deadline: float) -> Answer:
+        """Return the complete answer to a successful try, or raise Failure."""
+        sent = Moment.now()
+        connection, response = self.open(call, endpoint, deadline)
+        answer = Answer(response.headers, self._read(connection, response), endpoint, sent)
+        if call.method != "GET":
+            try:
+                answer.json()  # a proxy may have cut it short
+            except ValueError as error:
+                raise Failure(endpoint, "damaged answer", retry=True, received=True) from error
+        return answer
+
+    def open(
+        self, call: Call, endpoint: Endpoint, deadline: float
+    ) -> tuple[Connection, HTTPResponse]:
+        """Like send, but the caller reads the body and closes the connection."""
+        secret = self._credential.secret
+        connection, response = self._exchange(call, secret, endpoint, deadline)
+        if "Fencekv-Node" in response.headers:
+            self._learn(endpoint, response)
+            if response.status // 100 == 2:
+                return connection, response
+        failure = self._explain(endpoint, response, self._read(connection, response))
+        if response.status == 401:
+            try:
+                self._credential.reload()
+            except (OSError, ValueError) as error:
+                why = f"the credential was refused, and can't be read again: {error}"
+                raise Failure(endpoint, why, retry=False, received=False) from error
+            if self._credential.secret != secret:
+                return self.open(call, endpoint, deadline)
+        raise failure
+
+    def _exchange(
+        self, call: Call, secret: str, endpoint: Endpoint, deadline: float
+    ) -> tuple[Connection, HTTPResponse]:
+        request, connection = call.encode(secret), None
+        try:
+            connection = self._pool.connect(endpoint, deadline)
+            connection.set_deadline(deadline)
+            return connection, connection.send(*request)
+        except BaseException as error:
+            if connection:
+                connection.close()
+            if not isinstance(error, NETWORK_ERRORS):
+                raise
+            self._avoid_until[endpoint] = time.monotonic() + _AVOID_SILENT_FOR
+            retry = not isinstance(error, ssl.SSLCertVerificationError)
+            raise Failure(endpoint, error, retry=retry, received=bool(connection)) from error
+
+    def _read(self, connection: Connection, response: HTTPResponse) -> bytes:
+        try:
+            body = response.read(_MAX_ANSWER)
+            # With a limit, read doesn't complain if the body ends early.
+            if response.length or not response.isclosed() and response.read(1):
+                raise OSError("the answer is incomplete or too long")
+        except (*NETWORK_ERRORS, ValueError) as error:
+            connection.close()
+            raise Failure(connection.endpoint, error, retry=True, received=True) from error
+        self._pool.put_back(connection)
+        return body
+
+    def _learn(self, endpoint: Endpoint, response: HTTPResponse) -> None:
+        revision = response.headers.get("Fence-Revision", "")
+        if revision.isdecimal() and response.headers["Idempotency-Replayed"] != "true":
+            if not self.seen or int(revision) >= self.seen[0]:
+                self.seen = int(revision), Moment.now()
+        if response.status >= 500:
+            return  # this node may be wrong about the leader, too
+        self._avoid_until[endpoint] = -math.inf
+        # An answer can name any address, so secrets and data go only to the listed ones.
+        for listed, avoid_until in self._avoid_until.items():
+            if listed.url == response.headers["Fencekv-Leader"] and time.monotonic() > avoid_until:
+                self.current = listed
+
+    def _explain(self, endpoint: Endpoint, response: HTTPResponse, body: bytes) -> Failure:
+        status, problem = response.status, _parse_problem(response, body)
+        if problem is None:
+            why = f"got {status} {response.reason} from a server that is not a fencekv node"
+            if b"HTTP request to an HTTPS server" in body:
+                why = "the server speaks only HTTPS, so its address must begin with https://"
+            return Failure(endpoint, why, retry=status >= 500, received=not 300 <= status < 500)
+        received = problem.get("outcome") == "unknown"
+        removed = problem["code"] == "removed_from_cluster" and len(self.endpoints) > 1
+        pause = response.headers.get("Retry-After", "")
+        return Failure(
+            endpoint,
+            describe(problem),
+            retry=status in (429, 503) or (received and status >= 500) or removed,
+            received=received,
+            problem=problem,
+            pause=min(int(pause), 60) if pause.isdecimal() else 0,
+        )
+
+
+def without_none(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def _format_id(request_id: str) -> str:
+    if not re.fullmatch("[!-~]{1,128}", request_id):
+        raise ValueError(f"{request_id!r} is no request ID\nUse 1 to 128 visible ASCII characters.")
+    return json.dumps(request_id) if request_id.startswith('"') else request_id
+
+
+def _parse_problem(response: HTTPResponse, body: bytes) -> dict[str, Any] | None:
+    try:
+        problem = json.loads(body) if "Fencekv-Node" in response.headers else None
+    except ValueError:
+        return None
+    return problem if isinstance(problem, dict) and "code" in problem else None

@@ -1,0 +1,209 @@
+"""Connections with deadlines, their pool, and TLS. Nothing here sends a request twice."""
+
+from __future__ import annotations
+
+import http.client
+import io
+import ipaddress
+import os
+import socket
+import ssl
+import time
+from collections import deque
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, NamedTuple, Optional, Union, cast
+from urllib.parse import urlsplit
+
+File = Optional[Union[str, "os.PathLike[str]"]]
+
+NETWORK_ERRORS = (OSError, http.client.HTTPException)
+
+_CONNECT_TIMEOUT = 3
+_MAX_IDLE = 64  # connections to one node
+_IDLE_TIMEOUT = 60  # below the node's, so that a write doesn't meet a connection as it closes
+_REREAD_AFTER = 1  # seconds between two looks at the files for TLS
+
+
+class Endpoint(NamedTuple):
+    url: str
+    host: str
+    port: int
+    tls: bool
+
+    @staticmethod
+    def parse(text: str, scheme: str) -> Endpoint:
+        url = (text if "://" in text else f"{scheme}://{text}").removesuffix("/")
+        parts = urlsplit(url)
+        if "@" in url:  # don't show the password
+            raise ValueError("an endpoint contains a user name\nPass the secret as auth_token.")
+        if not parts.hostname or url not in (f"http://{parts.netloc}", f"https://{parts.netloc}"):
+            raise ValueError(f"{text!r} is no endpoint\nUse a URL like http://127.0.0.1:8700.")
+        tls = parts.scheme == "https"
+        host = parts.hostname.encode("idna").decode()  # fails now, and not between two tries
+        return Endpoint(url, host, parts.port or (443 if tls else 80), tls)
+
+    def is_private(self) -> bool:
+        """Report whether nobody on the network can read what is sent here."""
+        try:
+            return self.tls or ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return self.host == "localhost"
+
+
+class _TimedSocket(io.RawIOBase):
+    """The socket as http.client sees it.
+
+    The timeout of a socket starts again with each packet, so an answer that trickles in would
+    never time out. Here all reads and writes share one deadline.
+    """
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock = sock
+        self.deadline = 0.0
+
+    def sendall(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            self._sock.settimeout(_time_until(self.deadline))
+            rest = rest[self._sock.send(rest) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        self._sock.settimeout(_time_until(self.deadline))
+        return self._sock.recv_into(buffer)
+
+    def close(self) -> None:
+        """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
+
+
+class Connection:
+    """An open connection to a node. One thread uses it at a time."""
+
+    def __init__(self, endpoint: Endpoint, sock: socket.socket, tls: ssl.SSLContext | None) -> None:
+        self._sock = sock
+        self.endpoint = endpoint
+        self._tls = tls
+        self._pid = os.getpid()
+        self._used = time.monotonic()
+        self._timed = _TimedSocket(sock)
+        self._http = http.client.HTTPConnection(endpoint.host, endpoint.port)
+        self._http.sock = cast(socket.socket, self._timed)
+
+    def set_deadline(self, deadline: float) -> None:
+        self._timed.deadline = deadline
+
+    def send(
+        self, method: str, target: str, headers: dict[str, Any], body: bytes | None
+    ) -> http.client.HTTPResponse:
+        self._used = time.monotonic()
+        # A node can refuse a large body and hang up before all of it is sent. Read its answer.
+        with suppress(ConnectionError, ssl.SSLError):
+            self._http.request(method, target, body, headers)
+        return self._http.getresponse()
+
+    def is_reusable(self, tls: ssl.SSLContext | None) -> bool:
+        if self._pid != os.getpid():  # after a fork, the connection is the parent's
+            return False
+        if self._http.sock is None or self._tls is not tls:
+            return False
+        self._sock.setblocking(False)
+        try:
+            self._sock.recv(1)  # succeeds if the node has hung up
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return time.monotonic() - self._used < _IDLE_TIMEOUT
+        except OSError:
+            pass
+        return False
+
+    def interrupt(self) -> None:
+        """Break the connection, and so wake the thread that uses it."""
+        if self._pid == os.getpid():
+            with suppress(OSError):
+                # SSLSocket.shutdown would switch the encryption off while the thread still writes.
+                socket.socket.shutdown(self._sock, socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        self._sock.close()
+
+    __del__ = close
+
+
+class Certificates:
+    """The files for TLS, which may be replaced while the program runs."""
+
+    def __init__(self, cacert: File, cert: File, key: File) -> None:
+        self._files = [Path(f).absolute() if f else None for f in (cacert, cert, key)]
+        self._contents: list[bytes] | None = None
+        self._load()
+
+    def context(self) -> ssl.SSLContext:
+        if time.monotonic() - self._read >= _REREAD_AFTER:
+            with suppress(OSError):  # keep what works: somebody may be replacing the files now
+                self._load()
+        return self._context
+
+    def _load(self) -> None:
+        self._read = time.monotonic()
+        contents = [file.read_bytes() for file in self._files if file]
+        if contents == self._contents:
+            return
+        cacert, cert, key = self._files
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # checks certificates and names
+        context.minimum_version = ssl.TLSVersion.TLSv1_2
+        if cacert:
+            context.load_verify_locations(cacert)
+        else:
+            context.load_default_certs()
+        if cert:
+            context.load_cert_chain(cert, key, password="")  # never ask at the terminal
+        self._context, self._contents = context, contents
+
+
+class Pool:
+    """Opens connections, and keeps idle ones for later."""
+
+    def __init__(self, endpoints: list[Endpoint], certificates: Certificates | None) -> None:
+        self._certificates = certificates
+        self._idle = {endpoint: deque[Connection](maxlen=_MAX_IDLE) for endpoint in endpoints}
+
+    def connect(self, endpoint: Endpoint, deadline: float) -> Connection:
+        tls = self._certificates.context() if self._certificates and endpoint.tls else None
+        with suppress(IndexError):
+            while not (connection := self._idle[endpoint].pop()).is_reusable(tls):
+                connection.close()
+            return connection
+        timeout = min(_time_until(deadline), _CONNECT_TIMEOUT)
+        sock = socket.create_connection((endpoint.host, endpoint.port), timeout)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        # A caller that waits for a lock hears nothing for minutes. Probes notice within 4 s that
+        # its node has vanished, which is before the caller loses its place in the queue.
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        probes = {"TCP_KEEPIDLE": 1, "TCP_KEEPALIVE": 1, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
+        for name, value in probes.items():
+            with suppress(AttributeError, OSError):  # no system has all of them
+                sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+        if tls:
+            sock = tls.wrap_socket(sock, server_hostname=endpoint.host)
+        return Connection(endpoint, sock, tls)
+
+    def put_back(self, connection: Connection) -> None:
+        self._idle[connection.endpoint].append(connection)
+
+    def close(self) -> None:
+        for idle in self._idle.values():
+            with suppress(IndexError):
+                while True:
+                    idle.pop().close()
+
+
+def _time_until(deadline: float) -> float:
+    left = deadline - time.monotonic()
+    if left <= 0:
+        raise socket.timeout("timed out")
+    return left

@@ -1,0 +1,127 @@
+"""The values that calls take and return."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A key with its value."""
+
+    key: str
+    value: bytes = field(repr=False)  # may be a secret, so it stays out of logs
+    content_type: str
+    revision: int  # when the value was written; pass it as if_revision
+    version: int  # how often the key was written
+    token: int  # the fencing token of the write, or 0
+    deleted: bool = False  # only in the events of a watch
+
+    @property
+    def text(self) -> str:
+        """The value, decoded as UTF-8."""
+        return self.value.decode()
+
+    def json(self) -> Any:
+        """Parse the value as JSON."""
+        return json.loads(self.value)
+
+
+def parse_entry(item: dict[str, Any]) -> Entry:
+    """Return the entry for a key of a list or a watch."""
+    return Entry(
+        key=item["key"],
+        value=item.get("value", "").encode() or base64.b64decode(item.get("valueBase64", "")),
+        content_type=item.get("contentType", "application/octet-stream"),
+        revision=item["revision"],
+        version=item["version"],
+        token=item.get("token", 0),
+        deleted=item.get("deleted", False),
+    )
+
+
+class Tree(Mapping[str, Entry]):
+    """The keys under a prefix, in order, as they were at one revision of the store."""
+
+    def __init__(self, entries: dict[str, Entry], revision: int) -> None:
+        self._entries = entries
+        self.revision = revision
+
+    def __getitem__(self, key: str) -> Entry:
+        return self._entries[key]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._entries)
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    def __repr__(self) -> str:
+        return f"<Tree of {len(self)} keys at revision {self.revision}>"
+
+
+@dataclass(frozen=True)
+class Event:
+    """What changed at one revision: one key, or the keys of a transaction."""
+
+    revision: int
+    changes: tuple[Entry, ...]
+
+
+@dataclass(frozen=True)
+class Receipt:
+    """The store's confirmation of a write."""
+
+    revision: int  # the new revision of the written keys
+    replayed: bool  # an earlier send of the same request took effect
+
+
+@dataclass(frozen=True)
+class Request:
+    """The identity of a write. The store applies it once, however often it is sent."""
+
+    id: str
+    # A revision of the store from before the first send. With it, the store doesn't apply the
+    # request again even after it has forgotten the ID.
+    base: int | None = None
+    # Whether an earlier call may have taken effect. If so, a failed resend is still unknown.
+    sent: bool = False
+
+
+@dataclass(frozen=True)
+class Fate:
+    """What became of a request."""
+
+    state: Literal["applied", "refused", "sealed", "waiting", "unknown"]
+    revision: int  # of the decision
+    code: str  # why it was refused, or empty
+
+
+@dataclass(frozen=True)
+class Put:
+    """Writes a key in a transaction."""
+
+    key: str
+    value: bytes | str = field(repr=False)
+    if_revision: int | None = None
+    content_type: str | None = None
+
+
+@dataclass(frozen=True)
+class Delete:
+    """Deletes a key in a transaction."""
+
+    key: str
+    if_revision: int | None = None
+
+
+@dataclass(frozen=True)
+class Check:
+    """Makes a transaction depend on a key that it doesn't change."""
+
+    key: str
+    if_revision: int

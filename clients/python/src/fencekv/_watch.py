@@ -1,0 +1,106 @@
+"""The changes under a prefix, read from one stream after the other."""
+
+from __future__ import annotations
+
+import json
+import logging
+import time
+from http.client import HTTPResponse
+from typing import Any
+
+from ._caller import Caller, backoff, final_error
+from ._errors import describe
+from ._nodes import Call, Failure
+from ._transport import NETWORK_ERRORS, Connection
+from ._types import Event, parse_entry
+
+_log = logging.getLogger("fencekv")
+
+_MAX_SILENCE = 30  # a node sends a bookmark every ten seconds
+_MAX_EVENT = 16 << 20  # enough for the largest transaction
+
+
+class Watch:
+    """An iterator over changes. It neither misses nor repeats one when connections break.
+
+    Attributes:
+        revision: All changes up to here were returned. Pass it as `after` to continue later.
+    """
+
+    def __init__(self, caller: Caller, prefix: str, after: int) -> None:
+        self.revision = after
+        self._caller = caller
+        self._prefix = prefix
+        self._endpoint = caller.nodes.current
+        self._stream: tuple[Connection, HTTPResponse] | None = None
+        self._closed = False
+
+    def __iter__(self) -> Watch:
+        return self
+
+    def __next__(self) -> Event:
+        pauses, failures = backoff(0.05, 2), 0
+        while not self._closed:
+            try:
+                event = self._read_event()
+            except Failure as failure:
+                if self._closed:
+                    break
+                if not failure.retry:
+                    raise final_error(failure) from failure.__cause__
+                if (failures := failures + 1) == len(self._caller.nodes.endpoints) + 1:
+                    _log.warning(
+                        "the watch of %r is cut off and retries: %s", self._prefix, failure
+                    )
+                self._endpoint = self._caller.nodes.switch_from(self._endpoint)
+                time.sleep(next(pauses))
+                continue
+            pauses, failures = backoff(0.05, 2), 0
+            if event.get("revision", 0) > self.revision:
+                changes = tuple(map(parse_entry, event.get("changes", ())))
+                self.revision = event["revision"]
+                if changes:
+                    return Event(self.revision, changes)
+        self._stream = None
+        raise StopIteration
+
+    def close(self) -> None:
+        """End the iteration. Another thread or a signal handler may call this."""
+        self._closed = True
+        if stream := self._stream:
+            stream[0].interrupt()
+
+    def __enter__(self) -> Watch:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _read_event(self) -> Any:
+        connection, lines = self._stream = self._stream or self._open()
+        try:
+            if self._closed:  # while the stream was being opened
+                connection.interrupt()
+            connection.set_deadline(time.monotonic() + _MAX_SILENCE)
+            line = lines.readline(_MAX_EVENT)
+            if not line.endswith(b"\n"):
+                raise OSError("the stream broke off")
+            event = json.loads(line)
+            if event["type"] == "end":
+                retry, why = event["code"] not in ("compacted", "forbidden"), describe(event)
+                if retry:
+                    self.revision = max(self.revision, event.get("revision", 0))
+                raise Failure(self._endpoint, why, retry=retry, received=False, problem=event)
+            return event
+        except BaseException as error:  # also after Ctrl-C, which may have swallowed a line
+            self._stream = None
+            connection.close()
+            if isinstance(error, (*NETWORK_ERRORS, ValueError)):
+                raise Failure(self._endpoint, error, retry=True, received=False) from error
+            raise
+
+    def _open(self) -> tuple[Connection, HTTPResponse]:
+        query = {"prefix": self._prefix, "after": self.revision}
+        call = Call("GET", "/v1/watch", query, {"Accept": "application/x-ndjson"})
+        deadline = time.monotonic() + self._caller.try_timeout
+        return self._caller.nodes.open(call, self._endpoint, deadline)

@@ -1,0 +1,107 @@
+"""The writes, which a client and a lease have in common."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterable
+from typing import Any
+
+from ._caller import Caller
+from ._nodes import Call, without_none
+from ._types import Check, Delete, Put, Receipt, Request
+
+
+class Writer:
+    def __init__(self, caller: Caller, token: int | None = None) -> None:
+        self._caller = caller
+        self._token = token
+
+    def put(
+        self,
+        key: str,
+        value: bytes | str,
+        *,
+        if_revision: int | None = None,
+        content_type: str | None = None,
+        reason: str | None = None,
+        token: int | None = None,
+        request: Request | None = None,
+    ) -> Receipt:
+        """Write a value. A str is stored as UTF-8.
+
+        Args:
+            if_revision: Write only if the key is at this revision. 0 means that it must not exist.
+            content_type: Is stored with the value.
+            reason: Is shown in the history of the key.
+            token: The fencing token of a lock that another process holds. A lease sends its own.
+            request: Makes this call a resend of an earlier one. By default it is a new request.
+        """
+        headers = {**self._conditions(token, if_revision), "Content-Type": content_type}
+        call = Call("PUT", "/v1/kv/" + key, headers=headers, body=_to_bytes(value), request=request)
+        return self._write(call, reason)
+
+    def delete(
+        self,
+        key: str,
+        *,
+        if_revision: int | None = None,
+        reason: str | None = None,
+        token: int | None = None,
+        request: Request | None = None,
+    ) -> Receipt:
+        """Delete a key, or raise NotFoundError. The options are those of put."""
+        headers = self._conditions(token, if_revision)
+        return self._write(
+            Call("DELETE", "/v1/kv/" + key, headers=headers, request=request), reason
+        )
+
+    def txn(
+        self,
+        scope: str,
+        ops: Iterable[Put | Delete | Check],
+        *,
+        reason: str | None = None,
+        tokens: Iterable[int] = (),
+        request: Request | None = None,
+    ) -> Receipt:
+        """Apply all operations or none.
+
+        Args:
+            scope: A key, or a prefix that ends in a slash. The request is recorded under it.
+            tokens: The fencing tokens of the locks that cover the keys. A lease adds its own.
+        """
+        body = {
+            "resource": scope,
+            "tokens": [t for t in dict.fromkeys((self._token, *tokens)) if t is not None] or None,
+            "ops": [_encode_op(op) for op in ops],
+        }
+        return self._write(Call("POST", "/v1/txn", body=body, request=request), reason)
+
+    def _conditions(self, token: int | None, if_revision: int | None) -> dict[str, Any]:
+        return {
+            "Fence-Token": self._token if token is None else token,
+            "If-Match": None if if_revision is None else f'"{if_revision}"',
+        }
+
+    def _write(self, call: Call, reason: str | None = None) -> Receipt:
+        call.headers["Change-Reason"] = reason or None
+        receipt = self._caller.run(call).json()
+        return Receipt(receipt["revision"], receipt["replayed"])
+
+
+def _encode_op(op: Put | Delete | Check) -> dict[str, Any]:
+    fields = {"op": "check", "key": op.key, "ifRevision": op.if_revision}
+    if isinstance(op, Put):
+        value = base64.b64encode(_to_bytes(op.value)).decode()
+        fields.update(op="put", valueBase64=value, contentType=op.content_type)
+    elif isinstance(op, Delete):
+        fields.update(op="delete")
+    return without_none(fields)
+
+
+def _to_bytes(value: bytes | str) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    raise TypeError(f"a value can't be of type {type(value).__name__}\nPass bytes or a str.")

@@ -1,0 +1,80 @@
+//go:build linux
+
+package clients
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+var python = flag.String("python", "python3", "the Python that runs the stories of its client")
+
+// If TestPython fails, the package that Python users install breaks a promise of the Go client. The
+// stories run against the wheel, in an environment that has nothing else.
+func TestPython(t *testing.T) {
+	const source = "../../clients/python"
+	tools, dir := pythonWithTools(t), t.TempDir()
+	if err := os.CopyFS(dir+"/source", os.DirFS(source)); err != nil { // a build leaves files behind
+		t.Fatal(err)
+	}
+	run := func(t *testing.T, program string, args ...string) string {
+		t.Helper()
+		cmd := exec.Command(program, args...)
+		cmd.Dir = dir
+		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { // the settings of whoever runs the test
+			return strings.HasPrefix(v, "PYTHON") || strings.HasPrefix(v, "FENCEKV_") && !strings.HasPrefix(v, harness.BinaryVariable)
+		})
+		return drive(t, cmd)
+	}
+	installed := dir + "/venv/bin/python"
+	run(t, *python, "-m", "venv", "--without-pip", "venv")
+	run(t, tools, "-m", "build", "--wheel", "--no-isolation", "--outdir", "wheels", "source")
+	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-compile", "--find-links", "wheels", "fencekv", "--target",
+		strings.TrimSpace(run(t, installed, "-c", "import site; print(site.getsitepackages()[0])")))
+
+	// The stories mostly wait, so run more of them at once than t.Parallel would.
+	var running sync.WaitGroup
+	defer running.Wait()
+	files, err := filepath.Abs(source + "/tests/test_*.py")
+	stories, _ := filepath.Glob(files)
+	if len(stories) == 0 {
+		t.Fatalf("found no stories: %v", err)
+	}
+	for _, file := range stories {
+		running.Go(func() {
+			t.Run(filepath.Base(file), func(t *testing.T) {
+				output := run(t, installed, "-B", "-m", "unittest", "discover", "-s", filepath.Dir(file), "-p", filepath.Base(file))
+				t.Log(output)
+				if !regexp.MustCompile(`Ran [1-9]`).MatchString(output) || strings.Contains(output, "Traceback") {
+					t.Error("no story ran, or a thread crashed")
+				}
+			})
+		})
+	}
+	t.Run("types", func(t *testing.T) {
+		mypy := []string{"-m", "mypy", "--strict", "--python-executable", installed}
+		run(t, tools, append(mypy, "source/src")...)
+		run(t, tools, append(mypy, "-c", "import fencekv; token: int = fencekv.Client().lock('k').token")...) // needs py.typed
+	})
+}
+
+// pythonWithTools returns a Python that can build, install and check a package.
+func pythonWithTools(t *testing.T) string {
+	t.Helper()
+	for _, program := range []string{"python3", "/usr/bin/python3"} {
+		if exec.Command(program, "-c", "import build, mypy, setuptools, pip, wheel").Run() == nil {
+			return program
+		}
+	}
+	t.Skip("needs Python's tools: apt-get install mypy python3-build python3-pip python3-setuptools python3-wheel")
+	return ""
+}
