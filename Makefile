@@ -87,6 +87,10 @@ test-sql: ## fencesql on SQLite, and on PostgreSQL and MariaDB where they are in
 test-ui: ## the console in Chromium; SCREENSHOTS=dir saves pictures in three sizes and both themes
 	cd test/ui && $(GO) test -count=1 . $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')
 
+.PHONY: test-python
+test-python: ## the wheel of the Python client against real clusters; PYTHON=python3.9 for another version
+	$(GO) test ./test/clients -run Python -count=1 -v -args -python '$(or $(PYTHON),python3)'
+
 test-yaml: ## 10,000 random YAML files, read by fencekv and by two other parsers
 	cd test/yaml && $(GO) test -count=1 . -rapid.checks=10000
 

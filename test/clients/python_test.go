@@ -37,9 +37,9 @@ func TestPython(t *testing.T) {
 	}
 	installed := dir + "/venv/bin/python"
 	run(t, *python, "-m", "venv", "--without-pip", "venv")
+	packages := strings.TrimSpace(run(t, installed, "-c", "import site; print(site.getsitepackages()[0])"))
 	run(t, tools, "-m", "build", "--wheel", "--no-isolation", "--outdir", "wheels", "source")
-	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-compile", "--find-links", "wheels", "fencekv", "--target",
-		strings.TrimSpace(run(t, installed, "-c", "import site; print(site.getsitepackages()[0])")))
+	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-compile", "--find-links", "wheels", "--target", packages, "fencekv")
 
 	// The stories mostly wait, so run more of them at once than t.Parallel would.
 	var running sync.WaitGroup
@@ -52,7 +52,7 @@ func TestPython(t *testing.T) {
 	for _, file := range stories {
 		running.Go(func() {
 			t.Run(filepath.Base(file), func(t *testing.T) {
-				output := run(t, installed, "-B", "-m", "unittest", "discover", "-s", filepath.Dir(file), "-p", filepath.Base(file))
+				output := run(t, installed, "-B", "-Wignore::ResourceWarning", "-m", "unittest", "discover", "-s", filepath.Dir(file), "-p", filepath.Base(file))
 				t.Log(output)
 				if !regexp.MustCompile(`Ran [1-9]`).MatchString(output) || strings.Contains(output, "Traceback") {
 					t.Error("no story ran, or a thread crashed")
@@ -61,9 +61,9 @@ func TestPython(t *testing.T) {
 		})
 	}
 	t.Run("types", func(t *testing.T) {
-		mypy := []string{"-m", "mypy", "--strict", "--python-executable", installed}
-		run(t, tools, append(mypy, "source/src")...)
-		run(t, tools, append(mypy, "-c", "import fencekv; token: int = fencekv.Client().lock('k').token")...) // needs py.typed
+		run(t, tools, "-m", "mypy", "--strict", "source/src")
+		const user = "import fencekv; token: int = fencekv.Client().lock('k').token" // fails without py.typed
+		run(t, "env", "PYTHONPATH="+packages, tools, "-m", "mypy", "--strict", "-c", user)
 	})
 }
 

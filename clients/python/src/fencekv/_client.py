@@ -87,7 +87,7 @@ class Client(Writer):
 
         If no node answers or the wait is interrupted, this leaves the queue, and gives the lock
         back in case it was granted. UnknownOutcomeError means that even that failed. The lock may
-        then stay held for one ttl.
+        then stay held for one ttl. LeaseLostError means that the lease ended before you got it.
 
         Args:
             resource: A key, or a prefix that ends in a slash.

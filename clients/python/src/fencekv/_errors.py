@@ -120,6 +120,8 @@ class RevisionMismatchError(RefusedError):
 class NotFoundError(RefusedError, LookupError):
     """The key doesn't exist, or there is no record of the request."""
 
+    _advice = "Check the name, or catch NotFoundError if it may be missing."
+
 
 class CompactedError(RefusedError):
     """The store no longer keeps this revision."""

@@ -195,16 +195,19 @@ class Nodes:
             raise Failure(endpoint, error, retry=retry, received=bool(connection)) from error
 
     def _read(self, connection: Connection, response: HTTPResponse) -> bytes:
+        body = bytearray()
         try:
-            body = response.read(_MAX_ANSWER)
+            # Read small parts, because Python 3.9 allocates as much as it is asked for.
+            while len(body) <= _MAX_ANSWER and (part := response.read(64 << 10)):
+                body += part
             # With a limit, read doesn't complain if the body ends early.
-            if response.length or not response.isclosed() and response.read(1):
+            if response.length or len(body) > _MAX_ANSWER:
                 raise OSError("the answer is incomplete or too long")
         except (*NETWORK_ERRORS, ValueError) as error:
             connection.close()
             raise Failure(connection.endpoint, error, retry=True, received=True) from error
         self._pool.put_back(connection)
-        return body
+        return bytes(body)
 
     def _learn(self, endpoint: Endpoint, response: HTTPResponse) -> None:
         revision = response.headers.get("Fence-Revision", "")
