@@ -91,6 +91,11 @@ test-ui: ## the console in Chromium; SCREENSHOTS=dir saves pictures in three siz
 test-python: ## the wheel of the Python client against real clusters; PYTHON=python3.9 for another version
 	$(GO) test ./test/clients -run Python -count=1 -v -args -python '$(or $(PYTHON),python3)'
 
+.PHONY: test-openapi
+test-openapi: ## checks the OpenAPI description, generates a client from it, and runs that against a node
+	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.153.0 httpapi/openapi/openapi.yaml
+	$(GO) test ./test/system -run GeneratedClient -count=1 -args -generate
+
 test-yaml: ## 10,000 random YAML files, read by fencekv and by two other parsers
 	cd test/yaml && $(GO) test -count=1 . -rapid.checks=10000
 

@@ -31,6 +31,8 @@ type rawLink struct {
 	lastID uint32
 	calls  sync.Map // *rawCall by ID
 	closed chan struct{}
+
+	checker *apicheck.Checker
 }
 
 type rawCall struct {
@@ -39,6 +41,8 @@ type rawCall struct {
 	kind  link.Kind     // of the first frame of the answer
 	head  link.Response
 	body  *link.Stream
+
+	request link.Request // for a compact call, the same in HTTP
 }
 
 // upgrade asks for a link. Headers are "Name: value" lines. The link is nil unless the status is 101.
@@ -59,7 +63,7 @@ func (s *site) upgrade(headers ...string) (*rawLink, int) {
 		return nil, response.StatusCode
 	}
 	s.handler.checker.Check(r, apicheck.Answer{Status: response.StatusCode, Header: response.Header})
-	l := &rawLink{t: s.t, conn: conn, frames: link.NewConn(conn, in), closed: make(chan struct{})}
+	l := &rawLink{t: s.t, conn: conn, frames: link.NewConn(conn, in), closed: make(chan struct{}), checker: s.handler.checker}
 	s.t.Cleanup(l.frames.Close)
 	go l.read()
 	return l, response.StatusCode
@@ -107,19 +111,23 @@ func (l *rawLink) isClosed() bool {
 	}
 }
 
-func (l *rawLink) start(kind link.Kind, payload []byte) *rawCall {
+func (l *rawLink) start(kind link.Kind, request link.Request, payload []byte) *rawCall {
 	l.lastID++
-	c := &rawCall{id: l.lastID, begun: make(chan struct{}), body: link.NewStream(l.frames, l.lastID, math.MaxInt64)}
+	c := &rawCall{id: l.lastID, request: request, begun: make(chan struct{}), body: link.NewStream(l.frames, l.lastID, math.MaxInt64)}
 	l.calls.Store(c.id, c)
 	l.frames.Send(link.Frame{Kind: kind, ID: c.id, Payload: payload})
 	return c
 }
 
-func (l *rawLink) call(c link.Call) *rawCall { return l.start(link.KindCall, c.Append(nil)) }
+func (l *rawLink) call(c link.Call) *rawCall {
+	method, route := c.Op.Route()
+	return l.start(link.KindCall, link.Request{Method: method, Target: route + wire.KeyPath(c.Key)}, c.Append(nil))
+}
 
 // announce sends a request without its body.
 func (l *rawLink) announce(method, target string, length int, headers ...string) *rawCall {
-	return l.start(link.KindRequest, (&link.Request{Method: method, Target: target, Length: int64(length), Header: headerOf(headers)}).Append(nil))
+	r := link.Request{Method: method, Target: target, Length: int64(length), Header: headerOf(headers)}
+	return l.start(link.KindRequest, r, r.Append(nil))
 }
 
 func (l *rawLink) request(method, target, body string, headers ...string) *rawCall {
@@ -135,6 +143,11 @@ func (l *rawLink) answer(c *rawCall) *answer {
 	body, err := io.ReadAll(c.body)
 	if err != nil {
 		l.t.Fatal(err)
+	}
+	r, err := http.NewRequest(c.request.Method, c.request.Target, nil)
+	if err == nil && c.kind == link.KindResponse && link.Carries(r.URL.Path) {
+		r.Header = c.request.Header
+		l.checker.Check(r, apicheck.Answer{Status: c.head.Status, Header: c.head.Header, Body: body})
 	}
 	return &answer{t: l.t, what: fmt.Sprint("call ", c.id), status: c.head.Status, header: c.head.Header, body: string(body)}
 }

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/openapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/apicheck"
 )
@@ -93,6 +95,38 @@ func TestLimits(t *testing.T) {
 	agree(t, "longest wait", fsm.MaxWaitMs, acquire["waitMs"].Maximum)
 	agree(t, "operations", fsm.MaxTxnOps, c.Schemas["Txn"].Properties["ops"].MaxItems)
 	agree(t, "page", wire.MaxPage, c.Parameters["Limit"].Schema.Maximum)
+}
+
+// If this fails, a later version that adds a field or a value breaks the clients generated today.
+func TestAnswersCanGrow(t *testing.T) {
+	if closed := regexp.MustCompile(`\w+Properties: false`).Find(openapi.YAML); closed != nil {
+		t.Errorf("the description has %q", closed)
+	}
+	c := apicheck.Load().Components
+	var enums []string
+	var search func(name string, s *apicheck.Schema)
+	search = func(name string, s *apicheck.Schema) {
+		if s == nil {
+			return
+		}
+		if s.Enum != nil {
+			enums = append(enums, name)
+		}
+		search(name, s.Items)
+		for _, part := range s.AllOf {
+			search(name, part)
+		}
+		for field, property := range s.Properties {
+			search(name+"."+field, property)
+		}
+	}
+	for name, schema := range c.Schemas {
+		search(name, schema)
+	}
+	for name, header := range c.Headers {
+		search(name, header.Schema)
+	}
+	agree(t, "enums, which only requests may have", []string{"Acquire.fence", "TxnOp.op"}, set(enums))
 }
 
 // structsIn returns the exported structs of a package that have JSON fields. It reads the source,

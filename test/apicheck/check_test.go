@@ -49,18 +49,26 @@ func TestWrongAnswersAreReported(t *testing.T) {
 		{"POST /v1/renew/k", 423, problem, held, "x-codes"},
 		{"LOCK /v1/terraform/k", 423, json, "{}", ""},
 	} {
-		var c Checker
+		var server, client Checker
 		method, target, _ := strings.Cut(row.request, " ")
-		c.Serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		recorded, request := httptest.NewRecorder(), httptest.NewRequest(method, target, nil)
+		server.Serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			for line := range strings.SplitSeq(row.headers, "\n") {
 				name, text, _ := strings.Cut(line, ": ")
 				w.Header().Set(name, text)
 			}
 			w.WriteHeader(row.status)
 			io.WriteString(w, row.body)
-		}), httptest.NewRecorder(), httptest.NewRequest(method, target, nil))
-		if got := strings.Join(c.reports, "\n"); (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
-			t.Errorf("%+v got the report %q", row, got)
+		}), recorded, request)
+		response := recorded.Result()
+		response.Request = request
+		client.CheckOnClose(response)
+		io.Copy(io.Discard, response.Body)
+		response.Body.Close()
+		for _, c := range []*Checker{&server, &client} {
+			if got := strings.Join(c.reports, "\n"); (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
+				t.Errorf("%+v got the report %q", row, got)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package apicheck
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"sync"
@@ -54,6 +55,31 @@ func (c *Checker) Serve(handler http.Handler, w http.ResponseWriter, r *http.Req
 		a.Cut = a.Cut || len(a.Body) < length
 		c.Check(r, a)
 	}
+}
+
+// CheckOnClose checks as much of an answer as its caller has read when it closes the body.
+func (c *Checker) CheckOnClose(r *http.Response) {
+	r.Body = &checkedBody{r.Body, c, r.Request, Answer{Status: r.StatusCode, Header: r.Header.Clone(), Cut: true}}
+}
+
+type checkedBody struct {
+	body    io.ReadCloser
+	checker *Checker
+	request *http.Request
+	answer  Answer
+}
+
+// Read implements io.Reader.
+func (b *checkedBody) Read(p []byte) (int, error) {
+	n, err := b.body.Read(p)
+	b.answer.Body, b.answer.Cut = append(b.answer.Body, p[:n]...), err != io.EOF
+	return n, err
+}
+
+// Close implements io.Closer.
+func (b *checkedBody) Close() error {
+	b.checker.Check(b.request, b.answer)
+	return b.body.Close()
 }
 
 // recorder keeps a copy of an answer.

@@ -15,7 +15,7 @@ import (
 type Schema struct {
 	Ref                        string `json:"$ref"`
 	Type, Format               string
-	Required                   []string
+	Required, Enum             []string
 	Properties                 map[string]*Schema
 	AdditionalProperties       *Schema
 	Items                      *Schema

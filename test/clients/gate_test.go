@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/fencekv/fencekv/test/apicheck"
 )
 
 // gate stands between a client and the nodes. Unlike harness.Proxy it understands HTTP, so it can
@@ -22,6 +24,7 @@ type gate struct {
 	nodes     []string
 	proxies   []*httptest.Server // one for each node
 	transport http.Transport
+	checker   *apicheck.Checker
 
 	mu       sync.Mutex // guards the fields below
 	faults   []fault
@@ -50,7 +53,7 @@ type request struct {
 }
 
 func newGate(t *testing.T, nodes []string) *gate {
-	g := &gate{t: t, nodes: nodes, released: make(chan struct{})}
+	g := &gate{t: t, nodes: nodes, checker: apicheck.New(t), released: make(chan struct{})}
 	g.transport.DisableKeepAlives = true // or net/http might send a request again by itself
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -92,6 +95,7 @@ func (g *gate) forward(node int, w http.ResponseWriter, r *http.Request) bool {
 	if err != nil {
 		return false
 	}
+	g.checker.CheckOnClose(answer)
 	defer answer.Body.Close()
 	g.mu.Lock()
 	g.requests[index].Status = answer.StatusCode
