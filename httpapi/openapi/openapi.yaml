@@ -127,7 +127,9 @@ paths:
         '304':
           description: The key has not changed.
           headers: *keyHeaders
-        default: {$ref: '#/components/responses/ReadProblem'}
+        # With `default`, oapi-codegen would decode a stored JSON value as a problem.
+        4XX: {$ref: '#/components/responses/ReadProblem'}
+        5XX: {$ref: '#/components/responses/ReadProblem'}
       x-codes: [key_not_found, compacted]
     put:
       operationId: putKey

@@ -45,7 +45,7 @@ func Unseen() (list []string) {
 	for path, methods := range Load().Paths {
 		for method, op := range methods {
 			for status, response := range op.Responses {
-				if _, ok := seen.Load(response); !ok && status != "default" {
+				if _, ok := seen.Load(response); !ok {
 					list = append(list, strings.ToUpper(method)+" "+path+" "+status)
 				}
 			}
@@ -68,12 +68,17 @@ func check(r *http.Request, a Answer) error {
 	if response == nil && a.Status < http.StatusBadRequest {
 		return errors.New("the status is not described")
 	}
-	response = cmp.Or(response, op.Responses["default"])
+	response = cmp.Or(response, op.problems(a.Status))
 	err := errors.Join(op.checkParameters(r, a), response.checkHeaders(a.Header), response.checkBody(r, a), op.checkCode(a))
 	if err == nil && r.Method != http.MethodHead && !a.Cut {
 		seen.LoadOrStore(response, true)
 	}
 	return err
+}
+
+// problems returns the response for errors whose status is not listed. Without one, no error matches.
+func (op *Operation) problems(status int) *Response {
+	return cmp.Or(op.Responses[strconv.Itoa(status/100)+"XX"], op.Responses["default"], &Response{})
 }
 
 // checkParameters makes sure that the description allows the parameters that the node has accepted.
@@ -104,7 +109,7 @@ func (op *Operation) checkCode(a Answer) error {
 	if a.Status < http.StatusBadRequest || json.Unmarshal(a.Body, &p) != nil {
 		return nil // checkBody knows whether it must be JSON
 	}
-	if !slices.Contains(op.Codes, string(p.Code)) && !slices.Contains(op.Responses["default"].Codes, string(p.Code)) {
+	if !slices.Contains(op.Codes, string(p.Code)) && !slices.Contains(op.problems(a.Status).Codes, string(p.Code)) {
 		return fmt.Errorf("the code %s is not in x-codes", p.Code)
 	}
 	if info, _ := wire.Lookup(p.Code); info.Status != a.Status {

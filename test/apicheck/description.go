@@ -28,8 +28,8 @@ type Description struct {
 // Operation is one method of a path.
 type Operation struct {
 	Parameters []*Parameter
-	Responses  map[string]*Response // by status, or "default" for problems
-	Codes      []string             `json:"x-codes"` // besides those of the default response
+	Responses  map[string]*Response // by status, such as 200, 4XX or default
+	Codes      []string             `json:"x-codes"` // besides those of its response for problems
 }
 
 // Parameter is a parameter of a request, or a header of an answer.
