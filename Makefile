@@ -96,6 +96,24 @@ test-openapi: ## checks the OpenAPI description, generates a client from it, and
 	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.153.0 httpapi/openapi/openapi.yaml
 	$(GO) test ./test/system -run GeneratedClient -count=1 -args -generate
 
+.PHONY: test-telegraf test-otelcol test-traefik
+
+test-telegraf: $(if $(TELEGRAF),,bin/telegraf) ## docs/tools/telegraf.md with the real tool, which it builds unless TELEGRAF is a path
+	$(GO) test ./test/system -run ToolPages/telegraf -count=1 -v -args -telegraf '$(abspath $(or $(TELEGRAF),bin/telegraf))'
+
+test-otelcol: $(if $(OTELCOL),,bin/otelcol) ## docs/tools/opentelemetry.md with the real tool, which it builds unless OTELCOL is a path
+	$(GO) test ./test/system -run ToolPages/otelcol -count=1 -v -args -otelcol '$(abspath $(or $(OTELCOL),bin/otelcol))'
+
+test-traefik: ## docs/tools/traefik.md with the real tool at TRAEFIK
+	$(GO) test ./test/system -run ToolPages/traefik -count=1 -v -args -traefik '$(abspath $(or $(TRAEFIK),$(error Pass TRAEFIK=/path/to/traefik)))'
+
+bin/telegraf:
+	GOBIN='$(CURDIR)/bin' $(GO) install -tags custom,inputs.mem,outputs.file,serializers.influx,parsers.influx github.com/influxdata/telegraf/cmd/telegraf@v1.37.2
+
+# It is vetted here, because make check would have to download and compile the whole Collector.
+bin/otelcol: $(wildcard test/otelcol/*)
+	cd test/otelcol && $(GO) vet . && $(GO) build -o ../../bin/otelcol .
+
 test-yaml: ## 10,000 random YAML files, read by fencekv and by two other parsers
 	cd test/yaml && $(GO) test -count=1 . -rapid.checks=10000
 
