@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -42,7 +43,8 @@ func (c *Checker) Check(r *http.Request, a Answer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.reports) < maxReports {
-		c.reports = append(c.reports, fmt.Sprintf("%s %.100s answered %d: %.1000s", r.Method, r.URL, a.Status, err))
+		reason := strings.ReplaceAll(err.Error(), "false schema", "the field is not described")
+		c.reports = append(c.reports, fmt.Sprintf("%s %.100s answered %d: %.1000s", r.Method, r.URL, a.Status, reason))
 	}
 }
 

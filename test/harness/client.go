@@ -51,11 +51,14 @@ func newClient(t testing.TB, base string) Client {
 // Do is rawclient.Client.Do. An answer that differs from the OpenAPI description fails the test.
 func (c Client) Do(ctx context.Context, method, path string, header Header, body any) (Answer, error) {
 	a, err := c.Client.Do(ctx, method, path, header, body)
-	if err == nil {
+	if err == nil && c.checker != nil {
 		c.checker.Check(a.Request, apicheck.Answer{Status: a.Status, Header: a.Header, Body: a.Body})
 	}
 	return a, err
 }
+
+// Unchecked returns a client for routes that only another build has, and the description does not.
+func (c Client) Unchecked() Client { return Client{Client: c.Client} }
 
 // Try is Do with Patience as its timeout.
 func (c Client) Try(method, path string, header Header, body any) (Answer, error) {

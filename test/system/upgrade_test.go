@@ -113,14 +113,14 @@ func TestRollingUpgrade(t *testing.T) {
 		if i == len(order)-1 {
 			break
 		}
-		if a := n.Send(t, "POST", "/v1/gild", nil, nil); a.Problem().Code != wire.CodeClusterConflict {
+		if a := n.Unchecked().Send(t, "POST", "/v1/gild", nil, nil); a.Problem().Code != wire.CodeClusterConflict {
 			t.Errorf("with %d of 3 nodes upgraded the new operation gets %s", i+1, a)
 		}
 	}
 	for _, n := range c.Nodes {
 		var a harness.Answer
 		harness.Await(t, "every node to announce its build", func() bool {
-			a = n.Send(t, "POST", "/v1/gild", nil, nil)
+			a = n.Unchecked().Send(t, "POST", "/v1/gild", nil, nil)
 			return a.Status < 500 && a.Problem().Code != wire.CodeClusterConflict
 		})
 		if done := harness.Decode[wire.Changed](t, a); done.Code != "gilded" {
