@@ -1,69 +1,63 @@
-// A fencekv client for browsers and other runtimes that have fetch.
+// The fencekv client for Node.js and for pages that fencekv serves.
 //
-//   const client = new Client("https://kv.example:8700", { secret });
-//   const lease = await client.acquire("app/report", { holder: "me", ttlMs: 30000 });
-//   await client.put("app/report", "all good", { token: lease.token });
-//   await client.release(lease);
+//   const kv = new Client(["https://n1:8700", "https://n2:8700", "https://n3:8700"], { secret });
+//   await kv.withLock("app/report", { waitMs: 60_000 }, async (lock) => {
+//     await lock.put("app/report", await makeReport(lock.signal));
+//   });
 //
-// Methods return the JSON answers of the HTTP API, and throw a FencekvError. All take the option
-// `signal`. The other options of a read are its query parameters. Writes take `requestId`, and
-// where the API has them `token`, `ifRevision` and `reason`.
+// fencekv.d.ts describes every method. This file has three parts:
+// - Client turns methods into requests.
+// - Lock keeps a lease alive, and knows how long it lasts.
+// - Nodes sends and resends requests, and works out what became of them.
 
-const RESEND_DELAYS_MS = [100, 400, 1000, 2000];
-const WATCH_SILENCE_MS = 25000; // a healthy watch sends a bookmark every ten seconds
+const CLEANUP_MS = 2000; // to give back a lock that nobody wants any more
+const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
+const MAX_BASE_AGE_MS = 1000; // with an old base, the store takes a new request for expired
+const MAX_SILENCE_MS = 25_000; // of a watch or a wait. Then the node may have stopped
+const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that long
 
-/**
- * A request that failed.
- * - `code` is a code of the API, or "unreachable" if no node answered.
- * - `outcome` is "not_applied", or "unknown" if a write may have taken effect.
- * - `problem` is the whole answer, with the evidence.
- */
+const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
+// These refusals hold for every copy of a request. Others are only about the last one.
+const CONCLUSIVE_CODES = [
+  "stale_owner", "not_holder", "revision_mismatch", "key_not_found", "request_sealed",
+  "request_mismatch",
+];
+
+// Browsers resend a request when its connection breaks, without telling the page. Only the fetch of
+// Node.js is known not to.
+const { process } = globalThis;
+const RESENDS_SILENTLY = !process?.versions?.node || "location" in globalThis || process.isBun;
+
 export class FencekvError extends Error {
-  constructor(problem, options) {
+  constructor(problem, { requestBase, ...options } = {}) {
     super(problem.detail || problem.title, options);
     this.name = new.target.name;
     this.code = problem.code;
     this.status = problem.status ?? 0;
-    this.outcome = problem.outcome ?? "not_applied";
+    this.outcome = problem.applied ? "applied" : problem.outcome ?? "not_applied";
     this.requestId = problem.requestId;
+    this.requestBase = requestBase;
     this.problem = problem;
   }
 
-  /** Whether the same request may succeed later. */
   get temporary() {
     return this.code === "unreachable" || [429, 503, 504].includes(this.status);
   }
 }
 
-/** The caller has lost its lock, and must stop its work. Check `outcome` for this write. */
+export class LockHeldError extends FencekvError {}
 export class LockLostError extends FencekvError {}
-
-/** A write may have taken effect, or still may. Pass `requestId` to `seal` to find out. */
 export class OutcomeUnknownError extends FencekvError {}
 
 export class Client {
-  #endpoint;
-  #secret;
-  #timeoutMs;
-  #revision; // the newest that the store is known to have reached
-  #revisionAt = -Infinity;
+  #nodes;
 
-  /** `timeoutMs` limits each attempt of a request. */
-  constructor(endpoint, { secret = "", timeoutMs = 10000 } = {}) {
-    if (secret && !isConfidential(endpoint)) {
-      throw invalid("A secret must not cross the network unencrypted. Use an https:// address.");
-    }
-    if (!/^[!-~]*$/.test(secret)) {
-      throw invalid("This is not a secret. A secret is one word that begins with fkv_.");
-    }
-    this.#endpoint = endpoint.replace(/\/$/, "");
-    this.#secret = secret;
-    this.#timeoutMs = timeoutMs;
+  constructor(endpoints, options = {}) {
+    this.#nodes = new Nodes([endpoints].flat(), options);
   }
 
-  /** Returns {bytes, text, contentType, revision, version}. `text` is null unless it is UTF-8. */
   async get(key, { signal, ...query } = {}) {
-    const { headers, bytes } = await this.#send("GET", pathOf("kv", key), { query, signal });
+    const { headers, bytes } = await this.#nodes.read({ path: pathOf("kv", key), query, signal });
     return {
       bytes,
       text: textOf(bytes),
@@ -73,86 +67,138 @@ export class Client {
     };
   }
 
-  /** Describes a key and its earlier versions. */
   async meta(key, options) {
     return this.read(pathOf("kv", key), { ...options, meta: true });
   }
 
-  /** Returns one page of keys. */
   async list(options) {
     return this.read("/v1/kv", options);
   }
 
-  /** Stores a string or a Uint8Array. It also takes `contentType`. */
+  async listAll(options) {
+    const query = { limit: 1000, ...options };
+    let page = await this.list(query);
+    const { keys, storeRevision } = page;
+    while (page.next) {
+      page = await this.list({ ...query, after: page.next, revision: storeRevision });
+      keys.push(...page.keys);
+    }
+    return { keys, storeRevision };
+  }
+
   async put(key, value, options) {
-    const body = typeof value === "string" ? new TextEncoder().encode(value) : value;
-    return this.#write("PUT", pathOf("kv", key), { ...options, body });
+    return this.#write({ method: "PUT", path: pathOf("kv", key), body: encode(value) }, options);
   }
 
   async delete(key, options) {
-    return this.#write("DELETE", pathOf("kv", key), { ...options });
+    return this.#write({ method: "DELETE", path: pathOf("kv", key) }, options);
   }
 
-  /** Applies {resource, tokens, ops}, all or nothing. */
   async txn(transaction, options) {
-    return this.#write("POST", "/v1/txn", { ...options, ...jsonBody(transaction) });
+    const ops = transaction.ops.map(({ value, ...op }) =>
+      value instanceof Uint8Array ? { ...op, valueBase64: btoa(latin1(value)) } : { ...op, value });
+    return this.#write(post("/v1/txn", { ...transaction, ops }), options);
   }
 
-  /** Reports whether a write to the key needs a token. */
+  async touch(resource, options) {
+    return this.#write(post(pathOf("touch", resource)), options);
+  }
+
+  async *watch({ prefix, after, signal, onRetry, ...unknown } = {}) {
+    checkNoOptions(unknown);
+    let failures = 0;
+    while (!signal?.aborted) {
+      try {
+        for await (const event of this.#nodes.events({ prefix, after }, signal)) {
+          if (signal?.aborted) return;
+          after = Math.max(after ?? 0, event.revision);
+          failures = 0;
+          yield event;
+        }
+      } catch (error) {
+        if (signal?.aborted) return;
+        if (!this.#nodes.shouldRetry(error)) throw error;
+        onRetry?.(error);
+      }
+      await sleep(backoff(failures++, 2000), signal);
+    }
+  }
+
+  async withLock(resource, options, work) {
+    if (typeof options === "function") return this.withLock(resource, {}, options);
+    const lock = await this.lock(resource, options);
+    let result, releaseError;
+    try {
+      result = await work(lock);
+      if (lock.signal.aborted && lock.signal.reason instanceof LockLostError) {
+        throw lock.signal.reason;
+      }
+    } catch (error) {
+      // The functions of Node.js wrap the reason in an AbortError.
+      throw error?.name === "AbortError" && lock.signal.aborted ? lock.signal.reason : error;
+    } finally {
+      // If this fails, the lease ends by itself.
+      await lock.release({ signal: AbortSignal.timeout(CLEANUP_MS) })
+        .catch((error) => (releaseError = error));
+    }
+    if (releaseError instanceof LockLostError) throw releaseError;
+    return result;
+  }
+
+  async lock(resource, { ttlMs = 15_000, graceMs = ttlMs / 10, ...options } = {}) {
+    if (!(graceMs >= 0 && graceMs <= ttlMs / 2)) {
+      throw invalid(`graceMs is ${graceMs}.\nUse a number from 0 to half of ttlMs.`);
+    }
+    const answer = await this.#acquire(resource, { ...options, ttlMs });
+    return Lock.start(this, this.#nodes, answer, graceMs, options.signal);
+  }
+
+  async acquire(resource, options) {
+    return jsonOf(await this.#acquire(resource, options));
+  }
+
+  async renew({ resource, leaseId }, { signal, ...fields } = {}) {
+    const request = post(pathOf("renew", resource), { ...fields, leaseId });
+    return jsonOf(await this.#nodes.send({ ...request, signal }));
+  }
+
+  // A lease ends only once, so a release needs no base.
+  async release({ resource, leaseId }, options) {
+    const request = post(pathOf("release", resource), { leaseId });
+    return this.#write(request, { requestId: await randomId(), ...options });
+  }
+
+  async revoke(resource, { token, ...options } = {}) {
+    return this.#write({ ...post(pathOf("revoke", resource)), query: { token } }, options);
+  }
+
   async fenced(key, options) {
     return (await this.read(pathOf("fenced", key), options)).fenced;
   }
 
-  /** Takes a lock with {holder, ttlMs, waitMs, fence}. The caller must renew the lease. */
-  async acquire(resource, { signal, requestId, ...fields }) {
-    const request = { signal, requestId, waitMs: fields.waitMs, ...jsonBody(fields) };
-    return this.#write("POST", pathOf("acquire", resource), request);
-  }
-
-  async renew({ resource, leaseId }, { ttlMs, ...options } = {}) {
-    const request = { ...options, ...jsonBody({ leaseId, ttlMs }) };
-    return this.#write("POST", pathOf("renew", resource), request);
-  }
-
-  async release({ resource, leaseId }, options) {
-    const request = { ...options, ...jsonBody({ leaseId }) };
-    return this.#write("POST", pathOf("release", resource), request);
-  }
-
-  /** Frees somebody's lock. With `token`, only if nobody has taken the lock since. */
-  async revoke(resource, { token, ...options } = {}) {
-    return this.#write("POST", pathOf("revoke", resource), { ...options, query: { token } });
-  }
-
-  /** Describes one lock. */
   async getLock(resource, options) {
     return this.read(pathOf("locks", resource), options);
   }
 
-  /** Returns one page of locks. */
   async listLocks(options) {
     return this.read("/v1/locks", options);
   }
 
-  /** Returns one page of decisions, newest first. */
   async decisions(options) {
     return this.read("/v1/decisions", options);
   }
 
-  /** Returns one page of the locks, writes and refusals of a resource, oldest first. */
   async timeline(resource, options) {
     return this.read(pathOf("timeline", resource), options);
   }
 
-  /** Says what became of a request, if the store remembers it. */
   async request(scope, id, options) {
     return this.read(pathOf("requests", scope), { ...options, id });
   }
 
-  /** Says what became of a request, or prevents it. `requestBase` is in the write's error. */
   async seal(scope, id, { signal, requestBase } = {}) {
-    const request = { query: { id }, headers: { "Request-Base": requestBase }, signal };
-    return jsonOf(await this.#send("POST", pathOf("seal", scope), request));
+    const request = { ...post(pathOf("seal", scope)), query: { id }, requestBase, signal };
+    return jsonOf(await this.#nodes.send(request));
   }
 
   async whoami(options) {
@@ -163,188 +209,587 @@ export class Client {
     return this.read("/v1/status", options);
   }
 
-  async cluster(options) {
-    return this.read("/v1/cluster", options);
-  }
-
-  /** Returns the node's metrics in the text format of Prometheus. */
-  async metrics({ signal } = {}) {
-    return textOf((await this.#send("GET", "/metrics", { signal })).bytes);
-  }
-
-  /** Reads any route that answers with JSON. */
   async read(path, { signal, ...query } = {}) {
-    return jsonOf(await this.#send("GET", path, { query, signal }));
-  }
-
-  /**
-   * Yields the "change" and "bookmark" events under a prefix until `signal` aborts. It reconnects
-   * without missing or repeating a change. It throws if that can't help, as for "compacted".
-   */
-  async *watch({ prefix, after, signal } = {}) {
-    while (!signal?.aborted) {
-      try {
-        for await (const event of this.#events({ prefix, after }, signal)) {
-          if (event.type === "end") {
-            if (["slow_reader", "not_ready", "no_leader"].includes(event.code)) break;
-            throw errorOf({ detail: `The watch ended with ${event.code}.`, ...event });
-          }
-          after = event.revision;
-          yield event;
-        }
-      } catch (error) {
-        if (!error.temporary) throw error;
-      }
-      await backOff(1000, signal);
+    // Any other beginning would become part of the host's name, and send the secret elsewhere.
+    if (!/^\/[^?#]*$/.test(path)) {
+      throw invalid(`"${path}" is not a path.\nBegin with a slash. Pass parameters as options.`);
     }
+    return jsonOf(await this.#nodes.read({ path, query, signal }));
   }
 
-  // Yields the events of one connection.
-  async *#events(query, signal) {
-    const connection = new AbortController();
-    const unlessSilent = (promise) => {
-      const timer = setTimeout(() => connection.abort(), WATCH_SILENCE_MS);
-      return promise.finally(() => clearTimeout(timer));
-    };
-    try {
-      const headers = { Accept: "application/x-ndjson" };
-      const request = { query, headers, signal: either(connection.signal, signal) };
-      const response = await unlessSilent(this.#open("GET", "/v1/watch", request));
-      const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-      let rest = "";
-      for (;;) {
-        const { value, done } = await unlessSilent(reader.read());
-        if (done) return;
-        const lines = (rest + value).split("\n");
-        rest = lines.pop();
-        yield* lines.filter(Boolean).map((line) => JSON.parse(line));
-      }
-    } catch (error) {
-      throw this.#failure("GET", error);
-    } finally {
-      connection.abort();
-    }
-  }
-
-  // Sends a write, and resends it under the same ID, so that it takes effect at most once.
-  async #write(method, path, options) {
-    const { signal, ifRevision, reason, requestId = newRequestId() } = options;
-    // An ID from the caller may have been sent before, so only the caller knows its base.
-    const requestBase = options.requestId ? options.requestBase : await this.#base(signal);
+  async #write(request, options = {}) {
+    const { token, ifRevision, reason, contentType, ...others } = options;
+    const { requestId, requestBase, signal, ...unknown } = others;
+    checkNoOptions(unknown);
     const headers = {
-      "Idempotency-Key": requestId,
-      "Request-Base": requestBase,
-      "Fence-Token": options.token,
+      "Fence-Token": token,
       "If-Match": ifRevision === undefined ? undefined : `"${ifRevision}"`,
-      "Change-Reason": reason && String.fromCharCode(...new TextEncoder().encode(reason)),
-      "Content-Type": options.contentType,
+      "Change-Reason": reason && latin1(encode(reason)),
+      "Content-Type": contentType,
+      ...request.headers,
     };
-    // Once an attempt is in doubt, a later failure does not prove that it had no effect.
-    let outcome = "not_applied";
-    signal?.throwIfAborted();
-    for (let attempt = 0; ; attempt++) {
+    return jsonOf(await this.#nodes.write({ ...request, headers, requestId, requestBase, signal }));
+  }
+
+  async #acquire(resource, { signal, waitMs = 0, ...fields }) {
+    if (!(Number.isFinite(waitMs) && waitMs >= 0)) {
+      throw invalid(`waitMs is ${waitMs}.\nUse a number from 0 to 86400000.`);
+    }
+    fields.holder ??= await defaultHolder();
+    const request = post(pathOf("acquire", resource), fields);
+    const waitEnd = performance.now() + waitMs;
+    // Each attempt asks only for the rest of the wait.
+    const body = () =>
+      JSON.stringify({ ...fields, waitMs: waitMs && Math.max(1, Math.floor(until(waitEnd))) });
+    for (let failures = 0; ; failures++) {
       try {
-        return jsonOf(await this.#send(method, path, { ...options, headers }));
-      } catch (cause) {
-        const error = this.#failure(method, cause);
-        if (error.outcome === "unknown") outcome = "unknown";
-        if (!error.temporary || signal?.aborted || attempt === RESEND_DELAYS_MS.length) {
-          if (mayHideEarlierCopy(error)) outcome = "unknown";
-          const final = errorOf({ ...error.problem, outcome, requestId }, { cause });
-          throw Object.assign(final, { requestBase });
+        return await this.#nodes.write({ ...request, body, waitEnd, signal });
+      } catch (error) {
+        // No answer arrived for so long that the place in the queue, or even the lease, is gone.
+        if (["not_holder", "request_expired"].includes(error?.code) && until(waitEnd) > 0) {
+          await sleep(backoff(failures, 2000), signal);
+          continue;
         }
+        if (error?.outcome !== "unknown") throw error;
+        if (!(await this.#undoAcquire(resource, request, error))) throw error;
+        signal?.throwIfAborted();
+        throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
       }
-      await backOff(RESEND_DELAYS_MS[attempt], signal);
     }
   }
 
-  // Returns a recent revision. With an old one, the store would take a new request for expired.
-  async #base(signal) {
-    if (Math.abs(Date.now() - this.#revisionAt) > 1000) await this.whoami({ signal });
-    return this.#revision;
-  }
-
-  // Makes one attempt, and reads the whole answer.
-  async #send(method, path, { signal, waitMs = 0, ...request }) {
+  // Keeps a lock from going to a caller that has given up, and reports whether that worked.
+  async #undoAcquire(resource, request, { requestId, requestBase }) {
+    const signal = AbortSignal.timeout(CLEANUP_MS);
     try {
-      request.signal = either(AbortSignal.timeout(this.#timeoutMs + waitMs), signal);
-      const response = await this.#open(method, path, request);
-      return { headers: response.headers, bytes: new Uint8Array(await response.arrayBuffer()) };
+      const { state } = await this.seal(resource, requestId, { requestBase, signal });
+      if (state !== "applied") return state !== "unknown";
+      // Only the answer to the acquire has the lease ID.
+      const lease = await this.#write(request, { requestId, requestBase, signal });
+      await this.release(lease, { signal });
+      return true;
     } catch (error) {
-      if (method === "GET") signal?.throwIfAborted();
-      throw this.#failure(method, error);
+      return error.code === "not_holder";
     }
-  }
-
-  async #open(method, path, { query = {}, headers = {}, body, signal }) {
-    const url = new URL(this.#endpoint + path);
-    url.search = new URLSearchParams(present(query));
-    const fields = present({ ...headers, Authorization: this.#secret && `Bearer ${this.#secret}` });
-    for (const [name, value] of fields) {
-      if (/[^ -~\x80-\xff]/.test(value)) throw invalid(`${name} must be one line of plain text.`);
-    }
-    const response = await fetch(url, { method, headers: fields, body, signal, redirect: "error" });
-    if (!response.ok) {
-      const problem = await response.json();
-      // An error page of a proxy says nothing about the outcome.
-      if (!problem.code || !problem.outcome) throw new Error(`HTTP status ${response.status}`);
-      throw errorOf(problem);
-    }
-    const revision = response.headers.get("Fence-Revision");
-    if (revision !== null && method === "GET" && query.consistency !== "stale") {
-      this.#revision = Math.max(Number(revision), this.#revision ?? 0);
-      this.#revisionAt = Date.now();
-    }
-    return response;
-  }
-
-  // fetch does not say whether a request was sent, so every write without an answer is in doubt.
-  #failure(method, cause) {
-    if (cause instanceof FencekvError) return cause;
-    const problem = {
-      code: "unreachable",
-      title: "No answer",
-      detail: `${this.#endpoint} does not answer. Check the network, or use another node.`,
-      outcome: method === "GET" ? "not_applied" : "unknown",
-    };
-    return errorOf(problem, { cause });
   }
 }
 
-/** Reports whether requests to an address are encrypted or stay on this machine. */
+// A lease is counted from when the last answered request was sent. The store counts from when it
+// decided, which is later. So nobody else gets the lock while remainingMs is above zero.
+class Lock {
+  #client;
+  #nodes;
+  #lease; // the answer to the acquire
+  #graceMs;
+  #releaseId;
+  #released; // the answer to the release
+  #ended = new AbortController();
+  #sent; // a Stopwatch, started with the last answered request
+  #lastsMs; // from then on
+  #renewing = false;
+  #renewalError;
+  #timer;
+
+  constructor(client, nodes, answer, graceMs) {
+    this.#client = client;
+    this.#nodes = nodes;
+    this.#lease = jsonOf(answer);
+    this.#graceMs = graceMs;
+    this.#countFrom(answer);
+    this.resource = this.#lease.resource;
+    this.token = this.#lease.token;
+    this.signal = this.#ended.signal;
+  }
+
+  static async start(client, nodes, answer, graceMs, signal) {
+    const lock = new Lock(client, nodes, answer, graceMs);
+    try {
+      // After a wait, the lock was granted an unknown time after the acquire was sent.
+      if (lock.#untilRenewal() <= 0) await lock.#renew(signal);
+      signal?.throwIfAborted();
+    } catch (error) {
+      await lock.release({ signal: AbortSignal.timeout(CLEANUP_MS) }).catch(() => {});
+      signal?.throwIfAborted();
+      throw lock.#lostError("it could not be renewed after the wait", error);
+    }
+    lock.#keepAlive(signal);
+    return lock;
+  }
+
+  get remainingMs() {
+    return Math.max(0, Math.floor(this.#lastsMs - this.#sent.elapsedMs));
+  }
+
+  async put(key, value, options) {
+    return this.#guard(options, (token) => this.#client.put(key, value, { ...options, token }));
+  }
+
+  async delete(key, options) {
+    return this.#guard(options, (token) => this.#client.delete(key, { ...options, token }));
+  }
+
+  async txn(ops, options) {
+    return this.#guard(options, (token) =>
+      this.#client.txn({ resource: this.resource, tokens: [token], ops }, options));
+  }
+
+  async release(options) {
+    this.#lastsMs = 0;
+    this.#ended.abort(new DOMException("The lock was released.", "AbortError"));
+    const requestId = await (this.#releaseId ??= randomId());
+    this.#released ??= await this.#client.release(this.#lease, { ...options, requestId });
+  }
+
+  // A write that has begun continues even if the lock ends, and so does a resend. The token makes
+  // that safe, and the caller learns the outcome.
+  async #guard(options, write) {
+    if (options?.requestBase === undefined) this.signal.throwIfAborted();
+    try {
+      return await write(this.token);
+    } catch (error) {
+      if (error instanceof LockLostError) this.#endByRefusal(error);
+      throw error;
+    }
+  }
+
+  #keepAlive(callerSignal) {
+    const unlisten = onAbort(callerSignal, () => this.#ended.abort(callerSignal.reason));
+    onAbort(this.signal, () => {
+      clearTimeout(this.#timer);
+      unlisten();
+    });
+    // No timer fires while the event loop is blocked. So asking the signal checks the clocks.
+    const aborted = () => {
+      this.#endIfExpired();
+      return Reflect.get(AbortSignal.prototype, "aborted", this.signal);
+    };
+    const throwIfAborted = () => {
+      if (aborted()) throw this.signal.reason;
+    };
+    Object.defineProperty(this.signal, "aborted", { get: aborted });
+    Object.defineProperty(this.signal, "throwIfAborted", { value: throwIfAborted });
+    this.#tick();
+  }
+
+  // This never waits for a renewal, because that may hang.
+  #tick() {
+    clearTimeout(this.#timer);
+    if (this.signal.aborted) return;
+    if (!this.#renewing && this.#untilRenewal() <= 0) this.#renewInBackground();
+    const untilRenewal = this.#renewing ? Infinity : this.#untilRenewal();
+    const next = Math.min(CLOCK_CHECK_MS, untilRenewal, this.remainingMs - this.#graceMs);
+    this.#timer = setTimeout(() => this.#tick(), Math.max(0, next));
+  }
+
+  async #renewInBackground() {
+    this.#renewing = true;
+    try {
+      await this.#renew(this.signal);
+    } catch (error) {
+      if (endsLease(error)) this.#endByRefusal(error); // otherwise the time is up
+    }
+    this.#renewing = false;
+    this.#tick();
+  }
+
+  // A renewal has no request ID, so its answer can't be the replay of an earlier one.
+  async #renew(signal) {
+    const { leaseId, ttlMs } = this.#lease;
+    const answer = await this.#nodes.send({
+      ...post(pathOf("renew", this.resource), { leaseId }),
+      signal,
+      deadline: performance.now() + ttlMs,
+      attemptMs: Math.max(ttlMs / 6, 250),
+      maxPauseMs: Math.min(ttlMs / 20, 1000),
+      shouldRetry: (error) => {
+        this.#renewalError = error;
+        return !endsLease(error);
+      },
+    });
+    if (!this.signal.aborted) this.#countFrom(answer);
+  }
+
+  #countFrom(answer) {
+    this.#sent = answer.sent;
+    this.#lastsMs = jsonOf(answer).remainingMs;
+    this.#renewalError = undefined;
+  }
+
+  #untilRenewal() {
+    return this.remainingMs - (this.#lease.ttlMs * 2) / 3;
+  }
+
+  #endIfExpired() {
+    if (this.remainingMs > this.#graceMs || this.signal.reason !== undefined) return;
+    const why = this.#renewing
+      ? "no renewal was answered in time"
+      : "the event loop was blocked, the process was paused, or the clock was set forward";
+    this.#ended.abort(this.#lostError(why, this.#renewalError));
+  }
+
+  #endByRefusal(refusal) {
+    this.#lastsMs = 0;
+    this.#ended.abort(this.#lostError(`the store answered ${refusal.code}`, refusal));
+  }
+
+  #lostError(why, cause) {
+    const { resource, token } = this;
+    const detail = `The lock "${resource}" with token ${token} is lost: ${why}.\n` +
+      "Stop the work. Somebody else may have the lock now.";
+    return errorOf({ code: "lock_lost", title: "Lock lost", detail, resource, token }, { cause });
+  }
+}
+
+function endsLease(error) {
+  return ["not_holder", "unauthenticated", "forbidden"].includes(error?.code);
+}
+
+// Uses the clock that has advanced more. The monotonic one stops while the machine is suspended,
+// and the wall clock can be set back.
+class Stopwatch {
+  #monotonic = performance.now();
+  #wall = Date.now();
+
+  get elapsedMs() {
+    return Math.max(performance.now() - this.#monotonic, Date.now() - this.#wall);
+  }
+}
+
+// Requests go to one endpoint until it fails, and then to the next. Nodes forward them to the
+// leader, so the secret never goes to an address that the caller has not listed.
+class Nodes {
+  #endpoints;
+  #current = 0;
+  #fetch;
+  #timeoutMs;
+  #retryReads;
+  #readSecret;
+  #secret; // the latest result of readSecret
+  #base; // a revision that the store has reached, and a Stopwatch for its age
+
+  constructor(endpoints, options) {
+    const { secret, allowPlaintext, timeoutMs = 10_000, ...others } = options;
+    const { retryReads = true, fetch, ...unknown } = others;
+    checkNoOptions(unknown);
+    if (endpoints.length === 0) throw invalid("There is no endpoint.\nList the URLs of the nodes.");
+    if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) {
+      throw invalid(`timeoutMs is ${timeoutMs}.\nUse a number from 1 to ${2 ** 31 - 1}.`);
+    }
+    this.#endpoints = [...new Set(endpoints.map(parseEndpoint))];
+    if (secret && !allowPlaintext && !this.#endpoints.every(isConfidential)) {
+      throw invalid("A secret must not cross the network unencrypted.\nUse an https:// address.");
+    }
+    if (typeof secret === "function") this.#readSecret = secret;
+    else this.#secret = parseSecret(secret ?? "");
+    this.#fetch = fetch;
+    this.#timeoutMs = timeoutMs;
+    this.#retryReads = retryReads;
+  }
+
+  read(request) {
+    const once = !this.#retryReads && { attemptMs: this.#timeoutMs, shouldRetry: () => false };
+    return this.send({ method: "GET", ...request, ...once });
+  }
+
+  // Gives all attempts the same ID and base, so that the write takes effect at most once.
+  async write(request) {
+    const deadline = (request.waitEnd ?? performance.now()) + this.#timeoutMs;
+    // An ID from the caller may have been sent before, so only the caller knows its base.
+    if (request.requestId !== undefined) {
+      if (!request.requestId) throw invalid("requestId is empty.\nLeave it out to get a new one.");
+      return this.send({ ...request, deadline, inDoubt: request.requestBase !== undefined });
+    }
+    if (!this.#base || this.#base.age.elapsedMs > MAX_BASE_AGE_MS) {
+      const { signal } = request;
+      this.#learnBase(await this.read({ path: "/v1/access/whoami", deadline, signal }));
+    }
+    const identity = { requestId: await randomId(), requestBase: this.#base.revision };
+    const answer = await this.send({ ...request, ...identity, deadline });
+    this.#learnBase(answer);
+    return answer;
+  }
+
+  // Makes attempts until one succeeds, one is refused, or the time is up.
+  async send({
+    deadline = performance.now() + this.#timeoutMs,
+    waitEnd = 0, // until then the node may wait for a lock before it answers
+    attemptMs = Math.max(this.#timeoutMs / 3, 1000),
+    maxPauseMs = 1000,
+    shouldRetry = (error) => this.shouldRetry(error),
+    inDoubt = false, // an earlier attempt may have taken effect, or still may
+    ...request
+  }) {
+    const { signal } = request;
+    let failure;
+    for (let attempts = 1; !signal?.aborted; attempts++) {
+      const endpoint = this.#endpoints[this.#current];
+      const limitMs = attemptMs + Math.min(until(waitEnd), MAX_SILENCE_MS);
+      try {
+        return await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
+      } catch (error) {
+        inDoubt ||= request.method !== "GET" && mayHaveApplied(error);
+        if (signal?.aborted) break;
+        const retry = shouldRetry(error);
+        if (retry || error.temporary || error.code === "bad_endpoint") this.#leave(endpoint);
+        if (!retry) throw finalError(request, error, inDoubt);
+        // A node's report explains more than the silence of the others.
+        if (error.status || !failure?.status) failure = error;
+      }
+      const rounds = attempts / this.#endpoints.length; // pause only after each node had its turn
+      const pauseMs = Number.isInteger(rounds) ? backoff(rounds - 1, maxPauseMs) : 0;
+      // An attempt without time for an answer would only put the outcome in doubt.
+      const spareMs = until(deadline) - Math.min(attemptMs, this.#timeoutMs) / 3;
+      if (spareMs <= 0) throw finalError(request, failure, inDoubt);
+      await sleep(Math.min(pauseMs, spareMs), signal);
+    }
+    if (!inDoubt) throw signal.reason;
+    const detail = "The request was aborted after it was sent.\nResend or seal it.";
+    const error = errorOf({ code: "aborted", title: "Aborted", detail }, { cause: signal.reason });
+    throw finalError(request, error, inDoubt);
+  }
+
+  shouldRetry({ temporary, status, outcome, code }) {
+    if (code === "removed_from_cluster") return this.#endpoints.length > 1;
+    return temporary || (status >= 500 && outcome === "unknown");
+  }
+
+  // Yields the events of one connection, and throws the reason for its end.
+  async *events(query, signal) {
+    const endpoint = this.#endpoints[this.#current];
+    const headers = { Accept: "application/x-ndjson" };
+    const request = { method: "GET", path: "/v1/watch", query, headers };
+    const exchange = new Exchange(signal);
+    try {
+      const response = this.#open(endpoint, request, exchange);
+      const lines = linesOf(exchange.chunks(await exchange.limit(this.#timeoutMs, response)));
+      for (;;) {
+        const { value, done } = await exchange.limit(MAX_SILENCE_MS, lines.next());
+        if (done) throw new Error("the connection was closed");
+        const event = JSON.parse(value);
+        if (event.type === "end") throw watchEndError(event);
+        yield event;
+      }
+    } catch (cause) {
+      if (!signal?.aborted) this.#leave(endpoint);
+      throw finalError(request, failureOf(endpoint, cause), false);
+    } finally {
+      exchange.close();
+    }
+  }
+
+  async #attempt(endpoint, request, limitMs) {
+    const sent = new Stopwatch();
+    const exchange = new Exchange(request.signal);
+    try {
+      const answer = this.#open(endpoint, request, exchange).then(async (response) =>
+        ({ sent, headers: response.headers, bytes: await exchange.bytes(response) }));
+      return await exchange.limit(limitMs, answer);
+    } catch (cause) {
+      throw failureOf(endpoint, cause);
+    } finally {
+      exchange.close();
+    }
+  }
+
+  // Returns a node's successful response, whose body is still unread.
+  async #open(endpoint, request, exchange, mayRefresh = Boolean(this.#readSecret)) {
+    const { method, path, query = {}, body } = request;
+    const secret = this.#secret ?? (await this.#refreshSecret());
+    const url = new URL(endpoint + path);
+    url.search = new URLSearchParams(present(query));
+    const response = await (this.#fetch ?? fetch)(url.href, {
+      method,
+      headers: headersOf(request, secret),
+      body: typeof body === "function" ? body() : body,
+      signal: exchange.signal,
+      redirect: "manual",
+    });
+    if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint, response);
+    if (response.ok) return response;
+    const problem = jsonOf({ bytes: await exchange.bytes(response) });
+    if (!problem.code || !problem.outcome) throw strangerError(endpoint, response);
+    if (response.status === 401 && mayRefresh && (await this.#refreshSecret()) !== secret) {
+      return this.#open(endpoint, request, exchange, false);
+    }
+    throw errorOf(problem);
+  }
+
+  async #refreshSecret() {
+    try {
+      return (this.#secret = parseSecret(await this.#readSecret()));
+    } catch (cause) {
+      throw invalid(`The secret can't be read: ${cause}\nCheck the option "secret".`, { cause });
+    }
+  }
+
+  #learnBase({ headers, sent }) {
+    this.#base = { revision: Number(headers.get("Fence-Revision")), age: sent };
+  }
+
+  // Does nothing if another request has already moved on.
+  #leave(endpoint) {
+    if (this.#endpoints[this.#current] !== endpoint) return;
+    this.#current = (this.#current + 1) % this.#endpoints.length;
+  }
+}
+
+// One request and its answer. It does not rely on fetch to obey its signal.
+class Exchange {
+  #controller = new AbortController();
+  #unlisten;
+  signal = this.#controller.signal;
+
+  constructor(callerSignal) {
+    this.#unlisten = onAbort(callerSignal, () => this.#controller.abort());
+  }
+
+  // Waits for a promise, unless the time runs out or the caller aborts.
+  limit(ms, promise) {
+    const timer = setTimeout(() => this.#controller.abort(), ms);
+    let unlisten;
+    return new Promise((resolve, reject) => {
+      unlisten = onAbort(this.signal, () => reject(new Error("timed out")));
+      promise.then(resolve, reject);
+    }).finally(() => {
+      clearTimeout(timer);
+      unlisten();
+    });
+  }
+
+  async *chunks(response) {
+    const reader = response.body.getReader();
+    onAbort(this.signal, () => reader.cancel().catch(() => {}));
+    for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
+  }
+
+  async bytes(response) {
+    const chunks = [];
+    let size = 0;
+    for await (const chunk of this.chunks(response)) {
+      chunks.push([chunk, size]);
+      size += chunk.length;
+      if (size > MAX_ANSWER) throw new Error("the answer is too long");
+    }
+    const bytes = new Uint8Array(size);
+    for (const [chunk, offset] of chunks) bytes.set(chunk, offset);
+    return bytes;
+  }
+
+  close() {
+    this.#unlisten();
+    this.#controller.abort();
+  }
+}
+
+// After a silent resend, even the first answer can be about a second copy. The store notices that,
+// but a node that is unavailable can't, and neither can a proxy.
+function mayHaveApplied({ outcome, temporary, code }) {
+  return outcome === "unknown" || (RESENDS_SILENTLY && (temporary || code === "bad_endpoint"));
+}
+
+// Turns the failure of the last attempt into that of the whole request.
+function finalError({ requestId, requestBase }, { problem, cause }, inDoubt) {
+  const conclusive = CONCLUSIVE_CODES.includes(problem.code) && problem.outcome !== "unknown";
+  const outcome = inDoubt && !conclusive ? "unknown" : "not_applied";
+  return errorOf({ ...problem, outcome, requestId }, { requestBase, ...(cause && { cause }) });
+}
+
+// A request without an answer is in doubt, unless Node.js says that it never got a connection.
+function failureOf(endpoint, cause) {
+  if (cause instanceof FencekvError) return cause;
+  const reason = cause?.cause ?? cause;
+  const why = reason?.code ?? reason?.message;
+  if (/^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT|^ERR_TLS_CERT_ALTNAME/.test(reason?.code)) {
+    const detail = `The certificate of ${endpoint} is not trusted (${why}).\n` +
+      "Check the address, and set NODE_EXTRA_CA_CERTS to the file of your CA.";
+    return errorOf({ code: "bad_endpoint", title: "Not trusted", detail }, { cause });
+  }
+  const unsent = (reason?.errors ?? [reason]).every((error) =>
+    ["connect", "getaddrinfo"].includes(error?.syscall));
+  const detail = `${endpoint} does not answer (${why}).\nCheck the network, or use another node.`;
+  const outcome = unsent ? "not_applied" : "unknown";
+  return errorOf({ code: "unreachable", title: "No answer", detail, outcome }, { cause });
+}
+
+// A proxy or another server has answered.
+function strangerError(endpoint, { ok, status }) {
+  return errorOf({
+    code: status >= 500 ? "unreachable" : "bad_endpoint",
+    title: "No answer from a node",
+    detail: `${endpoint} answers with status ${status}, but not as a fencekv node.\n` +
+      "Check the address, whether it needs https://, and any proxy in between.",
+    outcome: ok || status >= 500 ? "unknown" : "not_applied",
+  });
+}
+
+// "unauthenticated" is worth another connection, because there may be a new secret by now.
+function watchEndError({ code, detail }) {
+  const status = { compacted: 410, forbidden: 403 }[code] ?? 503;
+  return errorOf({ code, status, title: "The watch has ended", detail });
+}
+
+function errorOf(problem, options) {
+  if (LOCK_LOST_CODES.includes(problem.code)) return new LockLostError(problem, options);
+  if (problem.outcome === "unknown") return new OutcomeUnknownError(problem, options);
+  if (problem.code === "lock_held") return new LockHeldError(problem, options);
+  return new FencekvError(problem, options);
+}
+
+function invalid(detail, options) {
+  return new FencekvError({ code: "invalid_request", title: "Invalid request", detail }, options);
+}
+
+// A misspelled condition must not turn into a write without one.
+function checkNoOptions(unknown) {
+  const [name] = Object.keys(unknown);
+  if (name) throw invalid(`There is no option "${name}".\nCheck its spelling.`);
+}
+
+// The message leaves out the text, which may contain a password.
+function parseEndpoint(text) {
+  try {
+    const { protocol, origin, href } = new URL(text);
+    if (/^https?:$/.test(protocol) && href === `${origin}/`) return origin;
+  } catch {
+    // It is no URL at all.
+  }
+  throw invalid("An endpoint is not the URL of a node.\nWrite it like https://n1.example:8700.");
+}
+
+function parseSecret(text) {
+  if (typeof text === "string" && /^[!-~]*$/.test(text.trim())) return text.trim();
+  throw invalid("This is not a secret.\nA secret is one word that begins with fkv_.");
+}
+
 export function isConfidential(endpoint) {
   const { protocol, hostname } = new URL(endpoint);
   return protocol === "https:" || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
 }
 
-/** Returns a random ID. Unlike crypto.randomUUID, it works on pages without TLS. */
-export function newRequestId() {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-}
-
-// Browsers resend a request when its connection breaks, without telling the page. So even the first
-// answer can be about a second copy. The store notices that, but a node that is unavailable can't.
-function mayHideEarlierCopy({ temporary, problem }) {
-  return temporary || Boolean(problem.applied || problem.horizon);
-}
-
-function errorOf(problem, options) {
-  if (["stale_owner", "token_retired", "not_holder"].includes(problem.code)) {
-    return new LockLostError(problem, options);
-  }
-  if (problem.outcome === "unknown") return new OutcomeUnknownError(problem, options);
-  return new FencekvError(problem, options);
-}
-
-function invalid(detail) {
-  return new FencekvError({ code: "invalid_request", title: "Invalid request", detail });
-}
-
 // Slashes are escaped, too. Otherwise fetch would resolve "a/../b", and address another key.
 function pathOf(route, name) {
-  if (!name || name === "." || name === "..") throw invalid(`"${name}" is not a valid key.`);
+  if (typeof name !== "string" || /^\.{0,2}$|\p{Surrogate}/u.test(name)) {
+    throw invalid(`"${name}" is not a valid key.\nUse a string such as "app/report".`);
+  }
   return `/v1/${route}/${encodeURIComponent(name)}`;
+}
+
+function post(path, fields) {
+  const headers = fields && { "Content-Type": "application/json" };
+  return { method: "POST", path, headers, body: JSON.stringify(fields) };
+}
+
+// fetch would refuse a bad header, too, but that would look like a lost connection.
+function headersOf({ headers, requestId, requestBase }, secret) {
+  const fields = present({
+    ...headers,
+    "Request-Id": requestId,
+    "Request-Base": requestBase,
+    Authorization: secret && `Bearer ${secret}`,
+  });
+  const [bad] = fields.find(([, value]) => /[^ -~\x80-\xff]/.test(value)) ?? [];
+  if (bad) throw invalid(`${bad} can't be sent.\nUse one line of plain text.`);
+  return Object.fromEntries(fields);
 }
 
 function present(fields) {
@@ -352,8 +797,20 @@ function present(fields) {
   return Object.entries(fields).filter(([, value]) => !absent.includes(value));
 }
 
-function jsonBody(value) {
-  return { body: JSON.stringify(value), contentType: "application/json" };
+export function bytesOf({ value, valueBase64 }) {
+  if (valueBase64 !== undefined) return Uint8Array.from(atob(valueBase64), (c) => c.charCodeAt(0));
+  return value === undefined ? undefined : encode(value);
+}
+
+// Bytes are copied, so that a resend is the same request even if the caller reuses them.
+function encode(value) {
+  if (typeof value === "string") return new TextEncoder().encode(value);
+  if (value instanceof Uint8Array) return new Uint8Array(value);
+  throw invalid("A value must be a string or a Uint8Array.\nUse JSON.stringify for other data.");
+}
+
+function latin1(bytes) {
+  return Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
 }
 
 function jsonOf({ bytes }) {
@@ -368,19 +825,51 @@ function textOf(bytes) {
   }
 }
 
-function either(signal, optional) {
-  return optional ? AbortSignal.any([signal, optional]) : signal;
+async function* linesOf(chunks) {
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const chunk of chunks) {
+    const lines = decoder.decode(chunk, { stream: true }).split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop();
+    if (rest.length > MAX_ANSWER) throw new Error("an event is too long");
+    yield* lines.filter(Boolean);
+  }
 }
 
-// Waits for about `ms`, or until `signal` aborts.
-function backOff(ms, signal) {
-  return new Promise((resolve) => {
-    const timer = setTimeout(done, signal?.aborted ? 0 : ms * (0.5 + Math.random()));
-    signal?.addEventListener("abort", done);
-    function done() {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", done);
-      resolve();
-    }
+// Node.js 18 has no global crypto, and pages without TLS have no crypto.randomUUID.
+async function randomId() {
+  const crypto = globalThis.crypto ?? (await import("node:crypto")).webcrypto;
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+async function defaultHolder() {
+  return process?.pid ? `${(await import("node:os")).hostname()}:${process.pid}` : "a web page";
+}
+
+// Calls `listener` when `signal` aborts, or now if it has. Returns a function that stops listening.
+function onAbort(signal, listener) {
+  if (signal?.aborted) listener();
+  else signal?.addEventListener("abort", listener);
+  return () => signal?.removeEventListener("abort", listener);
+}
+
+function until(time) {
+  return Math.max(0, time - performance.now());
+}
+
+function backoff(failures, maxMs) {
+  return Math.min(100 * 1.6 ** failures, maxMs) * (0.5 + Math.random());
+}
+
+// Ends early if `signal` aborts.
+async function sleep(ms, signal) {
+  let timer, unlisten;
+  await new Promise((resolve) => {
+    timer = setTimeout(resolve, ms);
+    unlisten = onAbort(signal, resolve);
   });
+  clearTimeout(timer);
+  unlisten();
 }

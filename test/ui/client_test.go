@@ -40,6 +40,15 @@ func TestJavaScriptClient(t *testing.T) {
 	expect("LockLostError,stale_owner,not_applied", `const {token} = await kv.acquire("job", {holder: "kim", ttlMs: 60000});
 		await kv.revoke("job", {token}); await kv.put("job", "late", {token})`)
 
+	// A lock is renewed, and its signal notices a revoke.
+	expect("LockLostError,lock_lost,not_applied", `await kv.withLock("held", {ttlMs: 3000}, async (lock) => {
+		await lock.put("held", "v", {signal: lock.signal});
+		const lost = new Promise((resolve) => lock.signal.onabort = resolve);
+		await kv.revoke("held");
+		await lost;
+		if (lock.signal.reason.cause.code != "not_holder") throw new Error();
+	})`)
+
 	// A watch continues where its connection broke.
 	expect("bookmark", `events = kv.watch({prefix: "w/"}); return (await events.next()).value.type`)
 	n.Proxy.Reset()
@@ -59,7 +68,7 @@ func TestJavaScriptClient(t *testing.T) {
 	expect("OutcomeUnknownError,applied", `const stop = new AbortController(); loseAnswer(() => stop.abort());
 		const error = await kv.put("doubt", "v", {signal: stop.signal}).catch((e) => e);
 		return [error.name, (await kv.seal("doubt", error.requestId, error)).state]`)
-	expect("LockLostError,stale_owner,unknown", `const {token} = await kv.acquire("job", {holder: "lee", ttlMs: 60000});
+	expect("LockLostError,stale_owner,applied", `const {token} = await kv.acquire("job", {holder: "lee", ttlMs: 60000});
 		loseAnswer(() => kv.revoke("job")); await kv.put("job", "v", {token})`)
 }
 
@@ -83,6 +92,7 @@ func TestHiddenResend(t *testing.T) {
 			}
 			panic(http.ErrAbortHandler)
 		case r.URL.Path == "/v1/kv/outage":
+			w.Header().Set("Fencekv-Node", n.Name)
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_, _ = io.WriteString(w, `{"status":503,"code":"no_leader","outcome":"not_applied"}`)
 		default:
@@ -92,12 +102,12 @@ func TestHiddenResend(t *testing.T) {
 	t.Cleanup(proxy.Close)
 	p := open(t, proxy.URL+"/ui/#/nothing")
 	for _, c := range []struct{ write, want string }{
-		{`kv.put("job", "v", {token: (await kv.acquire("job", {holder: "kim", ttlMs: 60000})).token})`, "stale_owner,unknown"},
+		{`kv.put("job", "v", {token: (await kv.acquire("job", {holder: "kim", ttlMs: 60000})).token})`, "stale_owner,applied"},
 		{`kv.put("outage", "v")`, "no_leader,unknown"},
 	} {
 		applied.Store(false)
 		got := eval[string](p, `import("/ui/fencekv.js").then(async ({Client}) => {
-			const kv = new Client(location.origin);
+			const kv = new Client(location.origin, {timeoutMs: 4000});
 			await `+c.write+`;
 			return "applied";
 		}).catch((e) => [e.code, e.outcome].join())`)

@@ -9,7 +9,7 @@ const SECRET = "fencekv.secret";
  * rights change, and "connection" after each check.
  */
 export class Session extends EventTarget {
-  client = new Client(location.origin, { secret: sessionStorage.getItem(SECRET) ?? "" });
+  client = newClient(sessionStorage.getItem(SECRET));
   caller; // the answer to whoami, or null if the user must sign in
   rights;
   expired = false; // the node has stopped accepting the user's secret
@@ -25,7 +25,7 @@ export class Session extends EventTarget {
   }
 
   async signIn(secret) {
-    const client = new Client(location.origin, { secret });
+    const client = newClient(secret);
     const caller = await whoami(client).catch(async (error) => {
       const operator = error.status === 503 && callerInOutage(await client.status());
       if (!operator) throw error;
@@ -40,7 +40,7 @@ export class Session extends EventTarget {
 
   signOut() {
     sessionStorage.removeItem(SECRET);
-    this.client = new Client(location.origin);
+    this.client = newClient();
     this.status = undefined;
     this.#setCaller(null);
   }
@@ -82,6 +82,11 @@ export class Session extends EventTarget {
     this.failure = undefined;
     this.dispatchEvent(new Event("user"));
   }
+}
+
+// Pages poll, and must show at once that the node does not answer.
+function newClient(secret) {
+  return new Client(location.origin, { secret, retryReads: false });
 }
 
 // A stale read also works during an election.

@@ -1,6 +1,5 @@
 // Plays the story of a late worker with real requests. The chart learns of it only from the store.
 
-import { newRequestId } from "../../fencekv.js";
 import { h, render } from "../../lib/dom.js";
 import { navigate } from "../../lib/router.js";
 
@@ -25,7 +24,7 @@ export class Story {
   async #run(prefix) {
     if (this.#playing) return;
     this.button.ariaDisabled = this.#playing = true; // a disabled button would lose the focus
-    this.key = `${prefix}report-${newRequestId().slice(0, 6)}`;
+    this.key = `${prefix}report-${Math.random().toString(16).slice(2, 8)}`;
     this.#context.showError();
     navigate("timeline", { resource: this.key });
     try {

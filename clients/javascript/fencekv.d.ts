@@ -1,0 +1,408 @@
+// The reference of the fencekv client. docs/javascript.md is the guide, and docs/http.md explains
+// the fields of the answers.
+
+/** Talks to one cluster. Share it in your program. It does not need to be closed. */
+export class Client {
+  /** List all nodes, so that the client still works when one is down. It does not connect yet. */
+  constructor(endpoints: string | readonly string[], options?: ClientOptions);
+
+  /** Reads a key, now or at an earlier `revision`. A missing key throws "key_not_found". */
+  get(key: string, options?: ReadOptions & { revision?: number }): Promise<Value>;
+  /** Describes a key and its earlier versions. */
+  meta(key: string, options?: ReadOptions): Promise<Entry>;
+  /** Returns one page of keys. */
+  list(options?: ListOptions): Promise<List>;
+  /** Returns all keys as they were at one revision. Watch from there to get their changes. */
+  listAll(
+    options?: Omit<ListOptions, "after" | "revision" | "consistency">,
+  ): Promise<{ keys: ListedKey[]; storeRevision: number }>;
+
+  put(key: string, value: string | Uint8Array, options?: PutOptions & Fence): Promise<Written>;
+  delete(key: string, options?: KeyOptions & Fence): Promise<Written>;
+  /** Applies all operations or none. `resource` is the scope of the request ID. */
+  txn(
+    transaction: { resource: string; tokens?: readonly number[]; ops: readonly Op[] },
+    options?: WriteOptions,
+  ): Promise<Committed>;
+  /** Makes earlier tokens stale without writing a value. For locks with `fence: "write"`. */
+  touch(resource: string, options: RequestOptions & { token: number }): Promise<Changed>;
+
+  /**
+   * Yields every change under a prefix, once and in order, until `signal` aborts or you leave the
+   * loop. It reconnects by itself, and throws only if that can't help, as for "compacted".
+   */
+  watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
+
+  /**
+   * Runs `work` under a lock, releases the lock, and returns the result. If the lock was lost
+   * meanwhile, it throws a LockLostError, even if `work` did not notice.
+   */
+  withLock<T>(resource: string, work: (lock: Lock) => T): Promise<Awaited<T>>;
+  withLock<T>(resource: string, options: LockOptions, work: (lock: Lock) => T): Promise<Awaited<T>>;
+  /**
+   * Takes the lock of a key, or of a prefix that ends in a slash, and renews it until you release
+   * it. It throws a LockHeldError if somebody else still has the lock after `waitMs`.
+   */
+  lock(resource: string, options?: LockOptions): Promise<Lock>;
+
+  /** Takes a lock without renewing it, for example to pass the lease to another process. */
+  acquire(resource: string, options: AcquireOptions): Promise<Granted>;
+  renew(lease: Lease, options?: Abortable & { ttlMs?: number }): Promise<Renewed>;
+  release(lease: Lease, options?: RequestOptions): Promise<Changed>;
+  /** Frees somebody's lock. With `token`, only if nobody has taken the lock since. */
+  revoke(resource: string, options?: WriteOptions & { token?: number }): Promise<Changed>;
+  /** Reports whether a write to the key needs a token. */
+  fenced(key: string, options?: ReadOptions): Promise<boolean>;
+  getLock(resource: string, options?: ReadOptions): Promise<LockState & Json>;
+  /** Returns one page of the locks that are held. `all` adds the other fenced resources. */
+  listLocks(options?: PageOptions & { all?: boolean }): Promise<Locks>;
+
+  /**
+   * Says what became of a request, if the store remembers it. `scope` is its key, or the resource
+   * of its lock or transaction. After "request_not_found" the request may still be on its way.
+   */
+  request(scope: string, id: string, options?: ReadOptions): Promise<Fate>;
+  /** Says what became of a request, or prevents it for good. `requestBase` is in its error. */
+  seal(scope: string, id: string, options?: Abortable & { requestBase?: number }): Promise<Fate>;
+
+  /** Returns one page of decisions, newest first. */
+  decisions(query?: Query): Promise<Json>;
+  /** Returns one page of the locks, writes and refusals of a resource, oldest first. */
+  timeline(resource: string, query?: Query): Promise<Json>;
+  /** Returns your principal and its grants. */
+  whoami(options?: ReadOptions): Promise<Json>;
+  /** Returns what one node knows without asking the others. */
+  status(options?: Abortable): Promise<Json>;
+  /** Reads any route that answers with JSON, such as "/v1/cluster". */
+  read<T = Json>(path: string, query?: Query): Promise<T>;
+}
+
+/** A lock that you hold. Its writes carry its token. It keeps Node.js running until it ends. */
+export interface Lock {
+  readonly resource: string;
+  /** The fencing token. Pass it to other stores that compare tokens. */
+  readonly token: number;
+  /**
+   * Aborts with a LockLostError when the lock is lost or about to end. It also aborts when you
+   * release the lock, and with the signal in the lock's options. Then the renewals stop.
+   */
+  readonly signal: AbortSignal;
+  /** For at least this long nobody else gets the lock, unless an operator revokes it. */
+  readonly remainingMs: number;
+
+  put(key: string, value: string | Uint8Array, options?: PutOptions): Promise<Written>;
+  delete(key: string, options?: KeyOptions): Promise<Written>;
+  txn(ops: readonly Op[], options?: WriteOptions): Promise<Committed>;
+  /** Gives the lock back, and may be repeated. Throws a LockLostError if the lease had ended. */
+  release(options?: Abortable): Promise<void>;
+}
+
+/** A request has failed. */
+export class FencekvError extends Error {
+  constructor(problem: Problem, options?: { cause?: unknown; requestBase?: number });
+  /** A code of the API, or "unreachable", "bad_endpoint", "aborted" or "lock_lost". */
+  readonly code: string;
+  /** The HTTP status, or 0 if no node answered. */
+  readonly status: number;
+  /** "applied" means that a resend was refused after an earlier copy had taken effect. */
+  readonly outcome: "not_applied" | "unknown" | "applied";
+  /** Whether the same request may succeed later. */
+  readonly temporary: boolean;
+  readonly requestId?: string;
+  readonly requestBase?: number;
+  /** The node's answer, with the evidence. */
+  readonly problem: Problem;
+}
+
+/** Somebody else has the lock. `problem.holder` says who. */
+export class LockHeldError extends FencekvError {
+  readonly name: "LockHeldError";
+}
+
+/** Somebody else may have your lock now. Stop the work. After a write, also check `outcome`. */
+export class LockLostError extends FencekvError {
+  readonly name: "LockLostError";
+}
+
+/** A write may have taken effect, or still may. Resend it with its ID and base, or seal it. */
+export class OutcomeUnknownError extends FencekvError {
+  readonly name: "OutcomeUnknownError";
+  /** Only `renew` and `seal` have none. They can simply be repeated. */
+  readonly requestId: string;
+}
+
+/** Returns the value of a key from a list or a watch, if it has one. */
+export function bytesOf(key: EncodedValue): Uint8Array | undefined;
+
+/** Reports whether requests to an address are encrypted or stay on this machine. */
+export function isConfidential(endpoint: string): boolean;
+
+// Options
+
+export interface ClientOptions {
+  /** A function is called before the first request, and again when a node refuses the secret. */
+  secret?: string | (() => string | Promise<string>);
+  /** Sends the secret over http:// to other machines. Only if something else encrypts it. */
+  allowPlaintext?: boolean;
+  /** Limits a call with all its attempts, apart from the wait for a lock. Default: 10,000. */
+  timeoutMs?: number;
+  /** With false, a read fails after one attempt. For pages that poll. Default: true. */
+  retryReads?: boolean;
+  /** Replaces the global fetch, for example to add a client certificate. It must not retry. */
+  fetch?: (url: string, init: any) => Promise<unknown>;
+}
+
+export interface Abortable {
+  /** Ends the call with the signal's reason. A write in doubt throws an OutcomeUnknownError. */
+  signal?: AbortSignal;
+}
+
+export interface ReadOptions extends Abortable {
+  /** Lets a node answer with what it has, even without a leader. */
+  consistency?: "stale";
+}
+
+/** The query parameters of a route. */
+export type Query = ReadOptions & Json;
+
+export interface PageOptions extends ReadOptions {
+  prefix?: string;
+  /** The size of a page, up to 1,000. */
+  limit?: number;
+  /** `next` from the previous page. */
+  after?: string;
+}
+
+export interface ListOptions extends PageOptions {
+  values?: boolean;
+  contains?: string;
+  /** Lists only the first key of each folder. */
+  shallow?: boolean;
+  revision?: number;
+}
+
+export interface RequestOptions extends Abortable {
+  /** Calls with the same ID take effect once. Default: a new one. */
+  requestId?: string;
+  /** From the error of the call that you resend. */
+  requestBase?: number;
+}
+
+export interface WriteOptions extends RequestOptions {
+  /** Is shown in the history. */
+  reason?: string;
+}
+
+export interface KeyOptions extends WriteOptions {
+  /** Writes only if the key is at this revision. 0 means that it must not exist. */
+  ifRevision?: number;
+}
+
+export interface PutOptions extends KeyOptions {
+  contentType?: string;
+}
+
+export interface Fence {
+  /** The token of a lock that covers the key. */
+  token?: number;
+}
+
+export type Op = { key: string; ifRevision?: number; ifExists?: boolean } & (
+  | { op: "put"; value: string | Uint8Array; contentType?: string }
+  | { op: "delete" | "check" }
+);
+
+export interface WatchOptions extends Abortable {
+  prefix?: string;
+  /** Begins after this revision. Default: when the loop begins. */
+  after?: number;
+  /** Is called before each new connection. Throw to end the watch. */
+  onRetry?: (error: FencekvError) => void;
+}
+
+export interface AcquireOptions extends Abortable {
+  /** How long the lock stays held without a renewal, from a second to a day. */
+  ttlMs: number;
+  /** How long to wait for the lock, up to a day. Default: 0. */
+  waitMs?: number;
+  /** The name that others see. Default: host:pid. */
+  holder?: string;
+  /** What makes the previous holder's token stale: your lock (default), or your first write. */
+  fence?: "issue" | "write";
+  /** Takes the lock only if nobody else has had it since this token. */
+  ifToken?: number;
+  /** Other principals who may use the token and the lease. */
+  delegates?: readonly string[];
+}
+
+export interface LockOptions extends Partial<AcquireOptions> {
+  /** How long the lock stays held if your program dies. Default: 15,000. */
+  ttlMs?: number;
+  /** The lock's signal aborts this long before the lease ends. Default: a tenth of `ttlMs`. */
+  graceMs?: number;
+  /** Ends the wait, and later the lock's signal and its renewals. */
+  signal?: AbortSignal;
+}
+
+// Answers
+
+export type Json = { [field: string]: unknown };
+
+export interface Value {
+  bytes: Uint8Array;
+  /** null unless the value is UTF-8. */
+  text: string | null;
+  contentType: string;
+  revision: number;
+  version: number;
+}
+
+export interface Receipt {
+  /** This is the answer to an earlier copy of the request. */
+  replayed: boolean;
+  requestId?: string;
+  revision: number;
+  at?: string;
+  node: string;
+}
+
+export interface Written extends Receipt {
+  key: string;
+  version: number;
+  created: boolean;
+  deleted?: boolean;
+  token?: number;
+}
+
+export interface Committed extends Receipt {
+  /** One for each operation, and 0 for a check. */
+  versions: number[];
+}
+
+export interface Lease {
+  resource: string;
+  leaseId: string;
+}
+
+export interface Renewed extends Receipt {
+  token: number;
+  ttlMs: number;
+  remainingMs: number;
+}
+
+export interface Granted extends Renewed, Lease {
+  holder: string;
+}
+
+export interface Changed extends Receipt {
+  resource: string;
+  holder?: string;
+  token?: number;
+  maxToken?: number;
+}
+
+export interface Read {
+  storeRevision: number;
+  /** How old the answer to a stale read may be. */
+  ageMs?: number;
+  node: string;
+}
+
+export interface Version {
+  revision: number;
+  version: number;
+  deleted?: boolean;
+  contentType?: string;
+  size: number;
+  token?: number;
+  holder?: string;
+  requestId?: string;
+  author?: string;
+  reason?: string;
+  at?: string;
+}
+
+export interface Entry extends Version, Read {
+  key: string;
+  createRevision: number;
+  /** Newest first. */
+  history: Version[];
+}
+
+/** Ordinary text is in `value`, and everything else in `valueBase64`. `bytesOf` reads both. */
+export interface EncodedValue {
+  value?: string;
+  valueBase64?: string;
+}
+
+export interface WatchedKey extends Version, EncodedValue {
+  key: string;
+}
+
+export interface ListedKey extends WatchedKey {
+  createRevision: number;
+}
+
+export interface List extends Read {
+  keys: ListedKey[];
+  next?: string;
+}
+
+/** A bookmark says that nothing else has changed up to its revision. One comes every 10 seconds. */
+export type WatchEvent =
+  | { type: "change"; revision: number; changes: WatchedKey[] }
+  | { type: "bookmark"; revision: number; changes?: undefined };
+
+export interface LockState {
+  resource: string;
+  held: boolean;
+  holder?: string;
+  token?: number;
+  ttlMs?: number;
+  remainingMs?: number;
+  grantedAt?: string;
+  /** The newest token. */
+  issued: number;
+  /** Lower tokens are refused. */
+  maxToken: number;
+  waiting: number;
+}
+
+export interface Locks extends Read {
+  locks: LockState[];
+  next?: string;
+}
+
+export interface Fate extends Read {
+  /** "sealed": it never takes effect. "unknown": the store has forgotten it. */
+  state: "applied" | "refused" | "sealed" | "waiting" | "unknown";
+  /** Of a refusal. */
+  code?: string;
+  revision?: number;
+  version?: number;
+  token?: number;
+}
+
+export interface Problem {
+  code: string;
+  title: string;
+  detail: string;
+  /** The part of the request that is wrong. */
+  field?: string;
+  resource?: string;
+  key?: string;
+  token?: number;
+  maxToken?: number;
+  /** Who or what made your token stale. */
+  enforcedBy?: { resource: string; holder?: string; token: number; at?: string; cause: string };
+  /** When an earlier copy of the request took effect. */
+  applied?: { revision: number; version?: number };
+  /** The index of the operation that made a transaction fail. */
+  failedOp?: number;
+  holder?: string;
+  remainingMs?: number;
+  currentRevision?: number;
+  limit?: string;
+  bound?: number;
+  violations?: { at: string; rule: string; message: string }[];
+}

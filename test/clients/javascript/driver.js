@@ -1,0 +1,62 @@
+// Talks to the driver that ../doc.go describes.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { env } from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { Client } from "fencekv";
+
+export const run = promisify(execFile);
+
+async function post(url, body = {}) {
+  const response = await fetch(url, { method: "POST", body: JSON.stringify(body) });
+  if (!response.ok) assert.fail(await response.text());
+  return response.json();
+}
+
+export async function startCluster(options = {}) {
+  const cluster = await post(`${env.FENCEKV_TEST_DRIVER}/clusters`, options);
+  return { ...cluster, do: (action, node) => post(`${cluster.url}/${action}`, { node }) };
+}
+
+export const shared = await startCluster({ nodes: 3 });
+await shared.do("leader");
+/** A client of the shared cluster that suffers no faults. */
+export const other = new Client(shared.endpoints);
+
+let keys = 0;
+
+/** Returns a client behind a gate, and a key that no other story uses. */
+export async function setUp(options = {}) {
+  const { url, endpoints } = await shared.do("gate");
+  const gate = {
+    faults: (...faults) => post(`${url}/faults`, faults),
+    release: () => post(`${url}/release`),
+    cut: () => post(`${url}/cut`),
+    requests: async (match) =>
+      (await post(`${url}/requests`)).filter(({ line }) => line.startsWith(match)),
+    arrived: (match, count = 1) => until(async () => (await gate.requests(match)).length >= count),
+    decided: (match) => until(async () => (await gate.requests(match))[0]?.status),
+  };
+  return { kv: new Client(endpoints, options), gate, key: `story-${++keys}` };
+}
+
+/** Returns a fault that answers like a node. */
+export function problem(status, code, outcome = "not_applied") {
+  const body = JSON.stringify({ status, code, outcome, title: code });
+  return { do: "answer", status, header: { "Fencekv-Node": "n1" }, body };
+}
+
+export async function until(condition) {
+  for (const end = performance.now() + 30_000; !(await condition()); await sleep(30)) {
+    assert.ok(performance.now() < end, `timed out: ${condition}`);
+  }
+}
+
+/** Checks the class, code and outcome of a failure, and returns the error. */
+export async function fails(promise, want) {
+  const error = await promise.then(() => assert.fail(`no error, want ${want}`), (error) => error);
+  assert.equal(`${error.name} ${error.code} ${error.outcome}`, want);
+  return error;
+}

@@ -1,0 +1,3 @@
+// Not every Node.js comes with its types. Only those of the client matter here.
+declare module "node:*";
+declare module "undici";

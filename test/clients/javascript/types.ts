@@ -1,0 +1,30 @@
+// This file is only compiled. implementation.js is the module without its declarations.
+
+import * as declared from "fencekv";
+import type * as actual from "./implementation.js";
+
+export type True<T extends true> = T;
+type None<T extends never> = T;
+type Differences<A, B> = Exclude<keyof A, keyof B> | Exclude<keyof B, keyof A>;
+
+// Each declared field is sent, with that type. Go can't say which strings a field allows.
+export type Describes<Declared, Sent> = keyof Declared extends keyof Sent
+  ? Sent extends { [F in keyof Declared]: Declared[F] extends string ? string : Declared[F] }
+    ? true
+    : false
+  : false;
+
+type Exports = None<Differences<typeof declared, Omit<typeof actual, "Lock">>>;
+type Client = None<Differences<declared.Client, actual.Client>>;
+type Lock = None<Differences<declared.Lock, actual.Lock>>;
+type Failure = None<Differences<declared.FencekvError, actual.FencekvError>>;
+
+const kv = new declared.Client("http://localhost");
+// @ts-expect-error: the result has the type that the work returns
+const token: string = await kv.withLock("a", async (lock) => lock.token);
+// @ts-expect-error: a lock brings its own token
+await kv.withLock("a", (lock) => lock.put("a", "v", { token: 1 }));
+// @ts-expect-error: a value may not be text
+(await kv.get("a")).text.trim();
+// @ts-expect-error: a bookmark has no changes
+for await (const event of kv.watch()) event.changes.length;

@@ -1,0 +1,57 @@
+// If these fail, a program misses a change, or sees it twice.
+
+import assert from "node:assert/strict";
+import { fails, other, setUp } from "./driver.js";
+
+const WATCH = "GET /v1/watch";
+
+/** Returns the next `count` changed values. */
+export async function valuesOf(events, count) {
+  const values = [];
+  while (values.length < count) {
+    const { changes = [] } = (await events.next()).value;
+    values.push(...changes.map(({ value }) => value));
+  }
+  return values;
+}
+
+export default {
+  async "a watch continues after half an event"() {
+    const { kv, gate, key } = await setUp();
+    const prefix = `${key}/`;
+    const { storeRevision } = await kv.list({ prefix });
+    const values = ["first", "✓".repeat(80_000), "last"];
+    for (const value of values) await other.put(`${prefix}a`, value);
+    await gate.faults({ match: WATCH, do: "cut-answer", bytes: 1000, times: 2 });
+    const retries = [];
+    const events = kv.watch({ prefix, after: storeRevision, onRetry: (e) => retries.push(e.code) });
+    assert.deepEqual(await valuesOf(events, 3).finally(() => events.return()), values);
+    assert.deepEqual(retries, ["unreachable", "unreachable"]);
+  },
+
+  async "a watch leaves a node that does not answer"() {
+    const { kv, gate } = await setUp({ timeoutMs: 1000 });
+    await gate.faults({ match: WATCH, do: "hold-answer", node: 0, times: -1 });
+    const events = kv.watch({ prefix: "quiet/" });
+    assert.equal((await events.next()).value?.type, "bookmark");
+    await events.return();
+  },
+
+  async "a signal ends a watch that waits"() {
+    const stop = new AbortController();
+    const events = other.watch({ prefix: "quiet/", signal: stop.signal });
+    await events.next();
+    const next = events.next();
+    stop.abort();
+    assert.equal((await next).done, true);
+  },
+
+  async "a watch ends only if another connection can't help"() {
+    const { kv, gate } = await setUp();
+    await gate.faults(...["slow_reader", "no_leader", "compacted"].map((code) => ({
+      match: WATCH, do: "answer", status: 200, header: { "Fencekv-Node": "n1" },
+      body: `${JSON.stringify({ type: "end", code })}\n`,
+    })));
+    await fails(kv.watch().next(), "FencekvError compacted not_applied");
+  },
+};
