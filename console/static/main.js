@@ -52,7 +52,8 @@ function showPage() {
   const { title, mount } = pages.get(name) ?? { title: "Not found", mount: notFound };
   document.title = `${title} · fencekv`;
   page = new Page(pages.has(name) ? name : "unknown", session);
-  page.open(main, mount, params);
+  const needsRights = session.caller.accessControl && pages.has(name) && name !== "cluster";
+  page.open(main, needsRights && session.caller.unconfirmed ? rightsUnknown(title) : mount, params);
 }
 
 function showFrame() {
@@ -63,6 +64,13 @@ function showFrame() {
   render(document.getElementById("account"), account(session));
   render(document.getElementById("connection"), connectionNotice(session));
   document.body.classList.toggle("offline", Boolean(session.failure));
+}
+
+function rightsUnknown(title) {
+  const link = h("a", { class: "button", href: href("cluster") }, "Open the Cluster page");
+  const notice = emptyState("This node can't check your rights",
+    "It has no contact with a leader. The page opens as soon as there is one.", link);
+  return (root) => root.append(pageHeader(title), notice);
 }
 
 function notFound(root) {

@@ -60,7 +60,7 @@ func TestClusterPageInLongOutage(t *testing.T) {
 	t.Parallel()
 	c := harness.StartProtected(t, 3, "--revocation-limit=1s")
 	here := c.Leader()
-	secret := addPrincipal(t, here, "ops", "", "metrics")
+	secret := addPrincipal(t, here, "ops", "", "metrics", "read")
 	for _, n := range c.Others(here) {
 		n.Kill()
 	}
@@ -70,6 +70,12 @@ func TestClusterPageInLongOutage(t *testing.T) {
 	p.see("reaches 1 of 3 voters")
 	p.do(chromedp.Reload())
 	p.see("reaches 1 of 3 voters")
+
+	p.visit("#/locks")
+	p.see("can't check your rights")
+	p.seeNo("Read-only")
+	c.Others(here)[0].Start()
+	p.see("Nobody holds a lock")
 }
 
 // checkTrafficFigures checks the arithmetic of the plots. Two nodes each do 200 writes in two

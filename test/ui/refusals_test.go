@@ -39,7 +39,7 @@ func TestRefusals(t *testing.T) {
 		p.keys("\r")
 		p.await(fmt.Sprintf(`document.querySelector("output strong").textContent.startsWith(%q)`, want))
 	}
-	p.see("put by worker-1 (as reports)", "worker-2 took over", "token_required")
+	p.see("put by worker-1 (as reports)", "worker-2 had taken over", "token_required")
 	p.press("stale_owner")
 	p.see("Enforced token", "Paused")
 	p.press("Look up request")

@@ -14,3 +14,17 @@ export function isLateWrite({ op, code, token }) {
 export function carriesToken({ op, code, token }) {
   return Boolean(token) && WRITE_OPS.includes(op) && !FOREIGN_CODES.includes(code);
 }
+
+/** Completes "The write was refused, because …". */
+export function whyLate({ code, enforcedBy }) {
+  if (code === "token_retired") return "its lock was released or had ended long ago";
+  switch (enforcedBy?.cause) {
+    case "issue":
+    case "write":
+      return `${enforcedBy.holder ?? "somebody"} had taken over with token ${enforcedBy.token}`;
+    case "revoke": return "the lock had been revoked";
+    case "restore": return "the store had been restored";
+    case "displace": return "the lock had been granted again";
+    default: return "the token was stale";
+  }
+}

@@ -4,14 +4,16 @@ export function count(number) {
   return number.toLocaleString("en-US");
 }
 
+/** Rounds down, so that "at least" stays true. */
 export function duration(ms) {
-  if (ms < 1000) return `${Math.round(ms)} ms`;
-  if (ms < 10000) return `${Number((ms / 1000).toFixed(1))} s`;
-  const seconds = Math.round(ms / 1000);
+  if (ms < 0) return `-${duration(-ms)}`;
+  if (ms < 1000) return `${Math.trunc(ms)} ms`;
+  if (ms < 10000) return `${Math.trunc(ms / 100) / 10} s`;
+  const seconds = Math.trunc(ms / 1000);
   if (seconds < 120) return `${seconds} s`;
-  if (seconds < 2 * 3600) return `${Math.round(seconds / 60)} min`;
-  if (seconds < 2 * 86400) return `${Math.round(seconds / 3600)} h`;
-  return `${Math.round(seconds / 86400)} days`;
+  if (seconds < 2 * 3600) return `${Math.trunc(seconds / 60)} min`;
+  if (seconds < 2 * 86400) return `${Math.trunc(seconds / 3600)} h`;
+  return `${Math.trunc(seconds / 86400)} days`;
 }
 
 export function bytes(size) {
@@ -22,8 +24,23 @@ export function bytes(size) {
 
 /** Returns the local time, with the date unless it is today. */
 export function time(at) {
+  const seconds = clock(at).slice(0, 8);
+  return day(at) === day(Date.now()) ? seconds : `${day(at)}, ${seconds}`;
+}
+
+/** Returns the local date and time, with milliseconds. */
+export function moment(at) {
+  return `${day(at)}, ${clock(at)}`;
+}
+
+/** Returns the local date, with the year unless it is this one. */
+export function day(at) {
   const date = new Date(at);
-  const clock = date.toLocaleTimeString("en-GB");
-  if (date.toDateString() === new Date().toDateString()) return clock;
-  return `${date.toLocaleDateString("en-GB", { dateStyle: "medium" })}, ${clock}`;
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : "numeric";
+  return date.toLocaleDateString("en-US", { year, month: "short", day: "numeric" });
+}
+
+export function clock(at) {
+  const date = new Date(at);
+  return `${date.toTimeString().slice(0, 8)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
 }

@@ -14,7 +14,7 @@ export function account(session) {
   return [
     node,
     h("span", { class: "principal", title: caller.name }, caller.name),
-    rights.readOnly && badge("Read-only"),
+    rights.readOnly && !caller.unconfirmed && badge("Read-only"),
     h("button", { class: "quiet", onclick: () => session.signOut() },
       session.hasSecret ? "Sign out" : "Sign in"),
   ];

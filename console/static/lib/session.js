@@ -99,7 +99,7 @@ function whoami(client) {
 function callerInOutage(status) {
   if (!status?.members) return null;
   const grants = [{ prefix: "", rights: ["metrics"] }];
-  return { name: "", accessControl: status.accessControl, grants };
+  return { name: "", accessControl: status.accessControl, grants, unconfirmed: true };
 }
 
 function identity(caller) {

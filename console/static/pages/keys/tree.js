@@ -89,7 +89,8 @@ export class KeyTree {
     if (!isFolder(path)) return keyItem(path, label, this.#selected);
     const open = this.#open.has(path);
     return h("li", { "data-key": path },
-      h("button", { "aria-expanded": open, onclick: () => this.#toggle(path) }, label),
+      h("button", { class: "expander", "aria-expanded": open, onclick: () => this.#toggle(path) },
+        label),
       open && this.#contents(path));
   }
 }

@@ -15,7 +15,7 @@ export function refusalRow(d, holder, { rights, lookUp }) {
   const link = (text, address) => h("a", { class: "button", href: address }, text);
   const onclick = () => lookUp(d.requestId, d.resource);
   return h("details", { class: "refusal", "data-key": d.seq },
-    h("summary",
+    h("summary", { class: "expander" },
       h("span", { class: "row" },
         h("strong", { class: "mono" }, resource || "The store"),
         badge(d.code, LATE_CODES.includes(d.code) ? "danger" : "")),

@@ -1,9 +1,11 @@
 // Says in words why the store refused a request, and what became of one.
 
+import { whyLate } from "../../lib/decisions.js";
+
 export const TONES = { applied: "ok", not_applied: "danger", unknown: "warn" };
 
 const REASONS = {
-  stale_owner: (d) => `Token ${d.token} came too late${whyLate(d.enforcedBy)}.`,
+  stale_owner: (d) => `Token ${d.token} came too late: ${whyLate(d)}.`,
   token_retired: (d) => `The lock with token ${d.token} was released, or ended over a day before.`,
   token_required: () => "The key is fenced, and the write had no token.",
   token_not_issued: (d) => `Token ${d.token} was not issued for this key, or ended long ago.`,
@@ -35,22 +37,6 @@ export function whyRefused(d) {
   if (d.applied) return `${reason} An earlier copy was applied at revision ${d.applied.revision}.`;
   if (d.horizon) return `${reason} An earlier copy may have been applied.`;
   return reason;
-}
-
-function whyLate(fence) {
-  switch (fence?.cause) {
-    case undefined:
-      return "";
-    case "issue":
-    case "write":
-      return `: ${fence.holder ?? "somebody"} took over with token ${fence.token}`;
-    case "revoke":
-      return ": the lock was revoked";
-    case "restore":
-      return ": the store was restored";
-    default:
-      return ": the lock was granted again";
-  }
 }
 
 /** Names the holder of the lock and the principal, as far as they are known. */

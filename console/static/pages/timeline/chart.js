@@ -1,8 +1,9 @@
 // Draws the model as SVG. Keyboards and screen readers use the list of events instead.
 
 import { svg } from "../../lib/dom.js";
+import { clock, day, duration } from "../../lib/format.js";
 import { buildScale } from "./scale.js";
-import { RECORDS, caption, clock, day, shortToken, span } from "./words.js";
+import { RECORDS, caption, shortToken } from "./words.js";
 
 const AXIS = 34; // heights in pixels, as in timeline.css
 const LANE = 68;
@@ -85,7 +86,7 @@ class Chart {
       }
       if (before && event.ms - before.ms >= 60_000) {
         this.add("path", { class: "tl-tick", d: `M${this.x(i - 0.5)} ${AXIS - 5}l-4 10m5 0l4-10` });
-        const gap = `${span(event.ms - before.ms)} later`;
+        const gap = `${duration(event.ms - before.ms)} later`;
         this.label(gap, this.x(i - 0.5), this.height - 10, "tl-faint");
       }
     });
@@ -102,7 +103,7 @@ class Chart {
     }
     for (const { from, to, ms } of lane.silences) {
       this.add("path", { class: "tl-silence", d: `M${this.x(from)} ${y}H${this.x(to)}` });
-      this.label(`silent for ${span(ms)}`, this.x(to) - 62, y + 19, "tl-expired");
+      this.label(`silent for ${duration(ms)}`, this.x(to) - 62, y + 19, "tl-expired");
     }
   }
 

@@ -2,12 +2,13 @@
 
 import { confirmDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
+import { duration } from "../../lib/format.js";
 import { href, navigate } from "../../lib/router.js";
 import { announce, badge, emptyState, field } from "../../lib/ui.js";
 import { drawChart, icon } from "./chart.js";
 import { buildModel } from "./model.js";
 import { eventList, evidencePanel, reachPanel } from "./panels.js";
-import { sentence, shorten, span } from "./words.js";
+import { sentence, shorten } from "./words.js";
 
 const PAGE_SIZE = 30;
 const OUTDATED_MS = 3000;
@@ -93,7 +94,7 @@ export class HistoryView {
       lastKey && h("p", { class: "notice warn" },
         `Writes to keys after ${lastKey} are left out. Choose a longer prefix to see them.`),
       this.#isOutdated() && h("p", { class: "notice warn" },
-        `This node last heard from a leader ${span(this.#page.ageMs)} ago. ` +
+        `This node last heard from a leader ${duration(this.#page.ageMs)} ago. ` +
         "Newer events may be missing."),
       h("section", { class: "card tl-card" },
         this.#toolbar(),

@@ -1,10 +1,11 @@
 // The text below the chart. It says everything that the chart shows.
 
 import { h } from "../../lib/dom.js";
+import { duration, moment } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { announce } from "../../lib/ui.js";
 import { icon } from "./chart.js";
-import { RECORDS, evidence, moment, sentence, span } from "./words.js";
+import { RECORDS, evidence, sentence } from "./words.js";
 
 export function eventList({ events, lanes }, selected, choose) {
   const row = (event) => {
@@ -16,7 +17,7 @@ export function eventList({ events, lanes }, selected, choose) {
       h("button", { "aria-current": event === selected, onclick },
         icon(event.kind),
         h("span", sentence(event),
-          event.silentMs && ` It had been silent for at least ${span(event.silentMs)}.`),
+          event.silentMs && ` It had been silent for at least ${duration(event.silentMs)}.`),
         h("time", { class: "muted small", datetime: event.at }, moment(event.at))));
   };
   const earlier = lanes.flatMap((lane) => lane.leases)

@@ -1,5 +1,7 @@
 // Says in words what the chart draws.
 
+import { whyLate } from "../../lib/decisions.js";
+import { duration, moment } from "../../lib/format.js";
 
 export const RECORDS = {
   writes: "writes",
@@ -7,28 +9,6 @@ export const RECORDS = {
   refusals: "refusals",
   administration: "revokes and restores",
 };
-
-const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000]];
-
-// Rounds down, so that "at least" stays true.
-export function span(ms) {
-  const [unit, size] = UNITS.find(([, size]) => Math.abs(ms) >= size) ?? ["ms", 1];
-  const steps = ms < 10 * size ? 10 : 1;
-  return `${Math.trunc((ms * steps) / size) / steps} ${unit}`;
-}
-
-export function clock(at) {
-  const date = new Date(at);
-  return `${date.toTimeString().slice(0, 8)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
-}
-
-export function day(at) {
-  return new Date(at).toLocaleDateString("en", { month: "short", day: "numeric" });
-}
-
-export function moment(at) {
-  return `${day(at)}, ${clock(at)}`;
-}
 
 // Keeps both ends of a name, because those of workers often differ only at the end.
 export function shorten(name, most) {
@@ -71,7 +51,7 @@ export function sentence(event) {
     case "released":
       return `${who} released the lock on ${target}.`;
     case "expired":
-      return `The lease of ${who} ran out after ${span(event.ttlMs)} without a renewal.`;
+      return `The lease of ${who} ran out after ${duration(event.ttlMs)} without a renewal.`;
     case "revoked":
       return `${administrator} revoked the lock ${token ? `of ${who} ` : ""}on ${target}.`;
     case "required":
@@ -92,19 +72,6 @@ function change({ code, count, target }) {
   return `${code === "deleted" ? "deleted" : "wrote"} ${target}`;
 }
 
-function whyLate({ code, enforcedBy }) {
-  if (code === "token_retired") return "its lock was released or had ended long ago";
-  switch (enforcedBy?.cause) {
-    case "issue":
-    case "write":
-      return `${enforcedBy.holder ?? "somebody"} had taken over with token ${enforcedBy.token}`;
-    case "revoke": return "the lock had been revoked";
-    case "restore": return "the store had been restored";
-    case "displace": return "the lock had been granted again";
-    default: return "the token was stale";
-  }
-}
-
 // Returns the recorded facts of an event, as pairs of a name and a text.
 export function evidence(event) {
   const { lease, enforcedBy: fence } = event;
@@ -116,10 +83,10 @@ export function evidence(event) {
     ["Answer", refused && event.code],
     ["Token", event.token],
     ["Enforced token", event.maxToken],
-    ["Fence raised", fence?.at && `${span(event.ms - Date.parse(fence.at))} earlier`],
-    ["Lease", event.ttlMs && span(event.ttlMs)],
+    ["Fence raised", fence?.at && `${duration(event.ms - Date.parse(fence.at))} earlier`],
+    ["Lease", event.ttlMs && duration(event.ttlMs)],
     ["Lease ended", refused && lease?.endedAt && `${moment(lease.endedAt)} (${lease.state})`],
-    ["Silent for", event.silentMs && `at least ${span(event.silentMs)}`],
+    ["Silent for", event.silentMs && `at least ${duration(event.silentMs)}`],
     ["Took effect earlier", event.applied && `at revision ${event.applied.revision}`],
     ["Version", event.version],
     ["Revision", event.revision],
