@@ -91,6 +91,10 @@ test-ui: ## the console in Chromium; SCREENSHOTS=dir saves pictures in three siz
 test-python: ## the wheel of the Python client against real clusters; PYTHON=python3.9 for another version
 	$(GO) test ./test/clients -run Python -count=1 -v -args -python '$(or $(PYTHON),python3)'
 
+.PHONY: test-javascript
+test-javascript: ## the JavaScript client against real clusters, and its types; NODE=path for another Node.js
+	$(GO) test ./test/clients -run JavaScript -count=1 -v
+
 .PHONY: test-openapi
 test-openapi: ## checks the OpenAPI description, generates a client from it, and runs that against a node
 	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.153.0 httpapi/openapi/openapi.yaml

@@ -10,7 +10,7 @@
 // - Lock keeps a lease alive, and knows how long it lasts.
 // - Nodes sends and resends requests, and works out what became of them.
 
-const CLEANUP_MS = 2000; // to give back a lock that nobody wants any more
+const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
 const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
 const MAX_BASE_AGE_MS = 1000; // with an old base, the store takes a new request for expired
 const MAX_SILENCE_MS = 25_000; // of a watch or a wait. Then the node may have stopped

@@ -20,7 +20,6 @@ import (
 // If this fails, a program in Node.js writes twice, learns the wrong outcome or works without its
 // lock, or an example in docs/javascript.md is wrong. The variable NODE chooses another Node.js.
 func TestJavaScript(t *testing.T) {
-	t.Parallel()
 	node, err := exec.LookPath(cmp.Or(os.Getenv("NODE"), "node"))
 	if err != nil {
 		t.Skip("needs Node.js: apt-get install nodejs")
@@ -33,7 +32,6 @@ func TestJavaScript(t *testing.T) {
 // If this fails, the type declarations don't fit the module, the answers of a node, the stories or
 // the examples.
 func TestJavaScriptTypes(t *testing.T) {
-	t.Parallel()
 	if _, err := exec.LookPath("tsc"); err != nil {
 		t.Skip("needs TypeScript: apt-get install node-typescript")
 	}

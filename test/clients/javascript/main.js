@@ -1,6 +1,8 @@
 // Runs the stories. Most of them wait for timers, so several run at once.
 
+import { exit } from "node:process";
 import { test } from "node:test";
+import { setTimeout } from "node:timers";
 import cluster from "./cluster.js";
 import locks from "./locks.js";
 import requests from "./requests.js";
@@ -10,6 +12,12 @@ import watches from "./watches.js";
 Reflect.deleteProperty(globalThis, "crypto");
 Reflect.deleteProperty(AbortSignal, "any");
 
-const stories = Object.entries({ ...cluster, ...locks, ...watches, ...requests });
-test("client", { concurrency: 16 }, (t) =>
-  Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 60_000 }, story))));
+// The stories with short leases begin after the rush of starting the clusters.
+const stories = Object.entries({ ...cluster, ...requests, ...watches, ...locks });
+test("client", { concurrency: 16 }, async (t) => {
+  await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 60_000 }, story)));
+  setTimeout(() => {
+    console.error("A lock, a timer or a connection keeps the process running.");
+    exit(1);
+  }, 10_000).unref();
+});
