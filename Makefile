@@ -118,6 +118,11 @@ bin/telegraf:
 bin/otelcol: $(wildcard test/otelcol/*)
 	cd test/otelcol && $(GO) vet . && $(GO) build -o ../../bin/otelcol .
 
+.PHONY: test-tofu
+test-tofu: ## docs/terraform.md with the real OpenTofu; TOFU=/path/to/tofu, unless it is in the PATH
+	@command -v '$(or $(TOFU),tofu)' >/dev/null || { echo 'OpenTofu was not found. Name it with TOFU=/path/to/tofu'; exit 1; }
+	$(GO) test ./test/system -run Tofu -count=1 -v -args -tofu '$(abspath $(shell command -v '$(or $(TOFU),tofu)'))'
+
 test-yaml: ## 10,000 random YAML files, read by fencekv and by two other parsers
 	cd test/yaml && $(GO) test -count=1 . -rapid.checks=10000
 

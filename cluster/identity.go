@@ -29,7 +29,7 @@ const (
 
 	// identityFormat is the number of the whole data directory. It rises when the rules of
 	// the state machine or a format on disk change: replicas with other rules would differ.
-	identityFormat  = 9
+	identityFormat  = 10
 	identityMaxSize = 4096
 	maxClusterID    = 128
 )

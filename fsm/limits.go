@@ -15,7 +15,7 @@ const (
 	MaxTxnTokens        = 128     // tokens of one transaction
 
 	MinTTLMs  = 1_000          // shortest lease, milliseconds
-	MaxTTLMs  = 24 * 3_600_000 // longest lease, milliseconds
+	MaxTTLMs  = 24 * 3_600_000 // longest lease that a client can ask for, milliseconds
 	MaxWaitMs = 24 * 3_600_000 // longest wait for a lock, milliseconds
 
 	MaxValidTokens  = 8         // tokens of one resource that are valid at the same time
@@ -42,6 +42,10 @@ const (
 
 	DefaultPrincipalInFlight = 256   // requests of one principal that a node handles at once
 	DefaultPrincipalWatches  = 1_000 // watches and long polls of one principal at a node
+
+	// EndlessTTLMs is the lease of a lock without an end, for tools that never renew. It is a
+	// hundred years, so that no rule needs an exception.
+	EndlessTTLMs = 100 * 365 * 24 * 3_600_000
 
 	// TokenLifeMs is how long a token stays valid after its lease has lapsed, if nobody else
 	// takes the lock. So a holder that was only slow can finish. Fences are kept for the same
@@ -87,3 +91,6 @@ func DefaultSettings() Settings {
 		MaxSize:            1 << 30,
 	}
 }
+
+// IsEndless reports whether a TTL, or the time that is left of it, belongs to a lock without an end.
+func IsEndless(ms int64) bool { return ms > EndlessTTLMs/2 }

@@ -34,7 +34,7 @@ func Validate(c *Command) error {
 		return validateAcquire(op)
 	case *Renew:
 		if op.TTLMs != 0 {
-			if err := validateTTL(op.TTLMs); err != nil {
+			if err := ValidateTTL(op.TTLMs, MaxTTLMs); err != nil {
 				return err
 			}
 		}
@@ -229,7 +229,7 @@ func validateAcquire(op *Acquire) error {
 	if op.Holder == "" || len(op.Holder) > MaxHolderBytes || strings.ContainsFunc(op.Holder, isControl) {
 		return invalid("holder", "must be 1 to %d bytes without control characters", MaxHolderBytes)
 	}
-	if err := validateTTL(op.TTLMs); err != nil {
+	if err := ValidateTTL(op.TTLMs, EndlessTTLMs); err != nil {
 		return err
 	}
 	if op.WaitMs < 0 || op.WaitMs > MaxWaitMs {
@@ -252,9 +252,10 @@ func validateAcquire(op *Acquire) error {
 	return validateLease(op.Resource, op.LeaseID)
 }
 
-func validateTTL(ms int64) error {
-	if ms < MinTTLMs || ms > MaxTTLMs {
-		return invalid("ttlMs", "must be %d to %d", MinTTLMs, MaxTTLMs)
+// ValidateTTL returns an *InvalidError if a lease is too short, or longer than mostMs.
+func ValidateTTL(ms, mostMs int64) error {
+	if ms < MinTTLMs || ms > mostMs {
+		return invalid("ttlMs", "must be %d to %d", MinTTLMs, mostMs)
 	}
 	return nil
 }

@@ -240,7 +240,7 @@ func (a *access) identify(r *http.Request, rules *fsm.Access, now time.Time) (wh
 	case len(credentials) > 1:
 		return who, until, invalid("Authorization", "appears %d times, but may appear only once", len(credentials))
 	case len(credentials) == 1:
-		c, err := secretOf(credentials[0], rules)
+		c, err := secretOf(authorization(r), rules)
 		if err != nil {
 			return who, until, err
 		}
@@ -260,6 +260,18 @@ func (a *access) identify(r *http.Request, rules *fsm.Access, now time.Time) (wh
 		who.Issued, until = certificate.NotBefore.UnixMilli(), certificate.NotAfter
 	}
 	return who, until, nil
+}
+
+// authorization returns the Authorization header of r. OpenTofu and Terraform send the secret as a
+// password, so on their route it turns that into a bearer token. Other routes refuse passwords,
+// because browsers remember them and add them to requests by themselves.
+func authorization(r *http.Request) string {
+	if strings.HasPrefix(r.URL.Path, wire.RouteTerraform) {
+		if _, password, basic := r.BasicAuth(); basic {
+			return "Bearer " + password
+		}
+	}
+	return r.Header.Get("Authorization")
 }
 
 // secretOf returns the credential whose secret is in an Authorization header.

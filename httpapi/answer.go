@@ -217,5 +217,9 @@ func (a *answerer) problemBody(p *problem) *wire.Problem {
 // mutates reports whether requests with this method can change the store. Their answers have
 // an outcome.
 func mutates(method string) bool {
-	return method == http.MethodPut || method == http.MethodPost || method == http.MethodDelete
+	switch method {
+	case http.MethodPut, http.MethodPost, http.MethodDelete, wire.MethodLock, wire.MethodUnlock:
+		return true
+	}
+	return false
 }

@@ -87,7 +87,7 @@ func (a *auditor) line(c *call, code wire.Code, key string, revision uint64) []b
 		line.Names = append(line.Names, truncate(name)) // a stranger may have chosen it
 	}
 	if line.Credential == "" { // it may be one that was revoked
-		_, text, _ := strings.Cut(c.Header.Get("Authorization"), " ")
+		_, text, _ := strings.Cut(authorization(c.Request), " ")
 		secret, _ := wire.ParseSecret(text)
 		line.Credential = secret.ID
 	}

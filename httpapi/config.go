@@ -80,6 +80,9 @@ type Config struct {
 	// revoked since. Default: forever.
 	RevocationLimit time.Duration
 
+	// TerraformLockTTL is how long the lock of a Terraform state lasts. Default: it has no end.
+	TerraformLockTTL time.Duration
+
 	// BodyTimeout limits how long a caller may take to send a body. Default 30 s.
 	BodyTimeout time.Duration
 
@@ -114,6 +117,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.DroppedLogLines == nil {
 		c.DroppedLogLines = func() uint64 { return 0 }
+	}
+	if c.TerraformLockTTL == 0 {
+		c.TerraformLockTTL = fsm.EndlessTTLMs * time.Millisecond
 	}
 	if c.BodyTimeout == 0 {
 		c.BodyTimeout = 30 * time.Second

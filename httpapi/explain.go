@@ -16,6 +16,9 @@ func refusalProblem(d *fsm.Decision) *problem {
 	if d.Code == fsm.LockHeld {
 		p.facts.Token = 0 // scripts would take the holder's token for their own, and write with it
 		p.retryAfter = max(time.Duration(d.RemainingMs)*time.Millisecond, time.Second)
+		if fsm.IsEndless(d.RemainingMs) {
+			p.retryAfter = time.Minute
+		}
 	}
 	return p
 }
@@ -70,6 +73,9 @@ func refusalReason(d *fsm.Decision) string {
 		}
 		if d.Token == 0 { // nobody holds it yet
 			return fmt.Sprintf("%s is waiting for the lock %q, for at most %d ms, and comes first", holderName(d.Holder), subject, d.RemainingMs)
+		}
+		if fsm.IsEndless(d.RemainingMs) {
+			return fmt.Sprintf("%s holds the lock %q, which has no end. Wait until that run has finished, or use force-unlock", holderName(d.Holder), subject)
 		}
 		return fmt.Sprintf("%s holds the lock %q. The lease ends in %d ms, unless it is renewed", holderName(d.Holder), subject, d.RemainingMs)
 	case fsm.LockChanged:

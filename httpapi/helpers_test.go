@@ -128,7 +128,7 @@ func (a *answer) check(method, target string) {
 	if a.header.Get(wire.HeaderNode) == "" || a.header.Get("Cache-Control") != "no-store" || a.header.Get("Cross-Origin-Resource-Policy") != "same-origin" {
 		a.t.Errorf("%s: headers %v", a.what, a.header)
 	}
-	mutation := method == "PUT" || method == "POST" || method == "DELETE"
+	mutation := method == "PUT" || method == "POST" || method == "DELETE" || method == "LOCK" || method == "UNLOCK"
 	outcome := wire.Outcome(a.header.Get(wire.HeaderOutcome))
 	if mutation == (outcome == "") {
 		a.t.Errorf("%s: outcome %q", a.what, outcome)
@@ -141,7 +141,7 @@ func (a *answer) check(method, target string) {
 			a.t.Errorf("%s: %s stands %d times", a.what, name, len(values))
 		}
 	}
-	if a.status < 400 || method == "HEAD" {
+	if a.status < 400 || method == "HEAD" || method == "LOCK" && a.status == http.StatusLocked {
 		return
 	}
 	p := a.problem()

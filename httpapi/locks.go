@@ -55,6 +55,9 @@ func (h *Handler) acquire(resource string, body *wire.Acquire) (fsm.Op, error) {
 	default:
 		return nil, invalid("fence", "must be issue or write")
 	}
+	if err := fsm.ValidateTTL(body.TTLMs, fsm.MaxTTLMs); err != nil {
+		return nil, err
+	}
 	return &fsm.Acquire{
 		Resource: resource, Holder: body.Holder, LeaseID: randomid.New(), Node: h.name,
 		TTLMs: body.TTLMs, WaitMs: body.WaitMs, Mode: mode, IfToken: body.IfToken, Delegates: body.Delegates,

@@ -27,10 +27,11 @@ var (
 type scope int
 
 const (
-	forKey      scope = iota // the key in the path
-	forResource              // the same, but it may end in a slash
-	forPrefix                // all keys that begin with the parameter prefix
-	forScope                 // the parameter resource, and everything under it
+	forKey       scope = iota // the key in the path
+	forResource               // the same, but it may end in a slash
+	forPrefix                 // all keys that begin with the parameter prefix
+	forScope                  // the parameter resource, and everything under it
+	forTerraform              // the Terraform state in the path
 	forStore
 	forNobody // everybody may use it
 )
@@ -39,7 +40,7 @@ const (
 type route struct {
 	request string // method and path
 	body    string
-	rights  string // any of them is enough
+	rights  string // any of them is enough; all are needed if they are joined with +
 	scope   scope
 }
 
@@ -69,6 +70,13 @@ var routes = []route{
 	{"GET /v1/requests/#?id=x", "", "read", forResource},
 	{"POST /v1/seal/#?id=x", "", "write lock admin", forResource},
 	{"GET /v1/decisions?resource=#", "", "read", forScope},
+	{"GET /v1/terraform/#", "", "read", forTerraform},
+	{"GET /v1/terraform/#?history", "", "read", forTerraform},
+	{"POST /v1/terraform/#?ID=x", "{}", "read+write+lock", forTerraform},
+	{"POST /v1/terraform/#?rollback=1", "", "read+write+lock", forTerraform},
+	{"DELETE /v1/terraform/#", "", "read+write+lock", forTerraform},
+	{"LOCK /v1/terraform/#", `{"ID":"y"}`, "read+write+lock", forTerraform},
+	{"UNLOCK /v1/terraform/#", `{"ID":"x"}`, "lock admin", forTerraform},
 	{"HEAD /v1/backup", "", "backup", forStore},
 	{"POST /v1/restore", "no backup", "restore", forStore},
 	{"GET /v1/access", "", "access", forStore},
@@ -103,8 +111,13 @@ var compactCalls = map[string]link.Call{
 
 // mayUse is the rule of docs/http.md, as simply as possible. It shares nothing with package fsm.
 func mayUse(grants []wire.Grant, r route, key string) bool {
+	if first, rest, both := strings.Cut(r.rights, "+"); both {
+		return mayUse(grants, route{rights: first, scope: r.scope}, key) && mayUse(grants, route{rights: rest, scope: r.scope}, key)
+	}
 	rights := strings.Fields(r.rights)
 	switch r.scope {
+	case forTerraform:
+		key = "terraform/" + key + "/.state/"
 	case forNobody:
 		return true
 	case forStore:
@@ -150,7 +163,12 @@ func checkMatrix(t *testing.T, links map[string]*rawLink) {
 		g.links = links
 		g.change(&fsm.ChangeAccess{Principals: []fsm.Principal{
 			{Name: "anonymous", Grants: []fsm.Grant{{Prefix: "app/web/", Rights: fsm.RightRead}}},
-			{Name: "web", Grants: []fsm.Grant{{Prefix: "app/web/", Rights: fsm.RightRead | fsm.RightAdmin}, {Prefix: "app/bill", Rights: fsm.RightLock}}},
+			{Name: "web", Grants: []fsm.Grant{
+				{Prefix: "app/web/", Rights: fsm.RightRead | fsm.RightAdmin},
+				{Prefix: "app/bill", Rights: fsm.RightLock},
+				{Prefix: "terraform/app/", Rights: fsm.RightRead | fsm.RightLock},
+				{Prefix: "terraform/app/web/", Rights: fsm.RightWrite},
+			}},
 		}})
 		unknown := wire.NewSecret()
 		g.secrets["unknown"] = unknown
@@ -176,7 +194,7 @@ func checkMatrix(t *testing.T, links map[string]*rawLink) {
 			slash := strings.HasSuffix(key, "/")
 			want := wire.Code("")
 			switch {
-			case (inPath || inBody) && (key == "" || slash && route.scope == forKey):
+			case (inPath || inBody) && (key == "" || slash && (route.scope == forKey || route.scope == forTerraform)):
 				if code.code != wire.CodeInvalidRequest && code.code != wire.CodeForbidden && code.code != wire.CodeUnauthenticated {
 					t.Fatalf("%s: %+v", what, code)
 				}
@@ -247,7 +265,7 @@ func (g *guarded) try(who string, r route, spelling, key string) refusal {
 	default:
 		a = l.answer(l.request(method, path, body, token...))
 	}
-	if a.status < 400 {
+	if a.status < 400 || a.status == 423 { // LOCK answers that with a lock document
 		return refusal{}
 	}
 	return refusal{a.problem().Code, a.body}
@@ -411,7 +429,7 @@ func randomRequest(r *rand.Rand, i int) (request, body string, headers []string)
 	if strings.Contains(route.request, "/touch/") || strings.Contains(route.request, "/points/") {
 		headers = append(headers, "Fence-Token: 9999") // lower ones may have been issued in one of the stores
 	}
-	if strings.HasPrefix(route.request, "DELETE /v1/kv") {
+	if strings.HasPrefix(route.request, "DELETE /v1/kv") || strings.HasPrefix(route.request, "DELETE /v1/terraform") {
 		headers = append(headers, fmt.Sprint("Idempotency-Key: ", i))
 	}
 	return strings.Replace(route.request, "#", k, 1), strings.ReplaceAll(route.body, "#", k), headers

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/terraform"
 )
 
 // needs returns what the caller of an endpoint must be allowed to do. It gets that from the path and the
@@ -42,6 +43,17 @@ func onPoint(right fsm.Right) needs {
 	return func(c *call) ([]fsm.Need, error) {
 		resource, _, err := c.point()
 		return []fsm.Need{{Right: right, Key: resource}}, err
+	}
+}
+
+// onTerraform is for the Terraform state in the path. The caller needs each of the rights.
+func onTerraform(rights ...fsm.Right) needs {
+	return func(c *call) (all []fsm.Need, err error) {
+		resource, err := terraform.Resource(c.arg)
+		for _, right := range rights {
+			all = append(all, fsm.Need{Right: right, Key: resource})
+		}
+		return all, err
 	}
 }
 

@@ -66,6 +66,14 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.sealRequest})
 	h.route(m, wire.RouteDecisions, endpoint{"GET", []string{"resource", "request", "code", "outcome", "since", "before", "after", "limit", consistency}, nil, onDecisions, h.listDecisions})
 
+	changesState := onTerraform(fsm.RightRead, fsm.RightWrite, fsm.RightLock)
+	h.route(m, wire.RouteTerraform+"{arg:.*}",
+		endpoint{"GET", []string{"version", "history"}, nil, onTerraform(fsm.RightRead), withTerraform(h, (*terraformCall).get)},
+		endpoint{"POST", []string{"ID", "rollback"}, identified, changesState, withTerraform(h, (*terraformCall).post)},
+		endpoint{"DELETE", nil, identified, changesState, withTerraform(h, (*terraformCall).delete)},
+		endpoint{wire.MethodLock, nil, nil, changesState, withTerraform(h, (*terraformCall).lock)},
+		endpoint{wire.MethodUnlock, nil, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), withTerraform(h, (*terraformCall).unlock)})
+
 	h.route(m, wire.RouteBackup, endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightBackup), h.backup})
 	h.route(m, wire.RouteRestore, endpoint{"POST", []string{"dry-run", "min-epoch", "access"}, identified, onRestore, h.restore})
 

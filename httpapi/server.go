@@ -33,6 +33,7 @@ type Handler struct {
 	routes   http.Handler
 
 	certificates map[string]func() time.Time // Config.CertificateEnds
+	terraformTTL time.Duration               // Config.TerraformLockTTL
 
 	hosts     hostCheck
 	access    *access
@@ -65,6 +66,7 @@ func New(cfg Config) (*Handler, error) {
 		drain:   drain,
 		access:  &access{node: cfg.Node, required: cfg.RequireAccess, limit: cfg.RevocationLimit, newest: pacedReader{node: cfg.Node}},
 	}
+	h.terraformTTL = cfg.TerraformLockTTL
 	h.lists = newOpenLists(cfg.Node, h.limits)
 	h.states = stateReader{node: cfg.Node, name: self.Name, access: h.access}
 	h.metrics = newMetrics(&cfg, h.limits)

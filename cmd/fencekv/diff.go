@@ -107,10 +107,15 @@ func diffVersions(ctx context.Context, a *app, c *client.Client, args []string, 
 		position := mark(key != first, key+"@") + versionName(v.Version) + atRevision(revisions, v.Revision)
 		sides[i][first] = tree.Value{Data: e.Value, ContentType: v.ContentType, Position: position}
 	}
+	return showVersions(a, first, sides)
+}
+
+// showVersions prints and returns the difference between two trees that have at most this one key.
+func showVersions(a *app, key string, sides [2]tree.Tree) ([]tree.Change, error) {
 	changes := tree.Compare(sides[0], sides[1], true)
 	d := &diffText{screen: a.screenOf(a.stdout)}
 	for _, change := range changes {
-		d.change(first, change)
+		d.change(key, change)
 	}
 	return changes, showChanges(a, "", changes, d)
 }

@@ -15,7 +15,7 @@ var commandGroups = []struct{ title, commands string }{
 	{"Try it", "dev demo"},
 	{"Keys", "get put delete list watch txn"},
 	{"Locks", "lock acquire renew release locks"},
-	{"Configuration", "diff apply export history rollback exec render"},
+	{"Configuration", "diff apply export history rollback exec render terraform"},
 	{"Incidents", "status decisions doctor request debug"},
 	{"Cluster", "serve ready members access tls bench"},
 	{"Backups", "backup verify inspect restore recover"},

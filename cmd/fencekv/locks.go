@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -104,6 +105,9 @@ func lockSheet(d wire.LockDetail) sheet {
 	held := "no"
 	if d.Held {
 		held = fmt.Sprintf("by %s, %s left of %s", d.Holder, duration(d.RemainingMs), duration(d.TTLMs))
+		if fsm.IsEndless(d.TTLMs) {
+			held = fmt.Sprintf("by %s, with no end", d.Holder)
+		}
 	}
 	s := sheet{rows: [][]string{
 		{"resource", d.Resource},

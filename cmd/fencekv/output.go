@@ -11,6 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/jedib0t/go-pretty/v6/text"
 )
 
@@ -232,6 +233,9 @@ func number[N int | int64 | uint64](n N) string {
 func duration(ms int64) string {
 	if ms == 0 {
 		return ""
+	}
+	if fsm.IsEndless(ms) {
+		return "no end"
 	}
 	return (time.Duration(ms) * time.Millisecond).String()
 }

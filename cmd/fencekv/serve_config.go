@@ -34,6 +34,7 @@ type serveConfig struct {
 	nodeTLS       certs.Files   // between nodes
 	insecure      bool          // serve a network without TLS or access control
 	revoked       time.Duration // for which credentials count without a leader
+	terraformTTL  time.Duration // of the locks of Terraform states; 0 for no end
 	secret        string        // file with the first secret of a new cluster; empty to make one
 	joinFile      string        // file with the secret with which the node joins
 	joinText      string        // that secret itself, from the environment
@@ -74,6 +75,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret for --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
 	f.StringVar(&c.secret, "admin-secret-file", "", "`file` with the first secret of a new cluster, the same for all nodes (default: DATA/admin.secret gets a new one)")
 	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that hears no leader still accepts credentials; 0 for ever")
+	f.DurationVar(&c.terraformTTL, "terraform-lock-ttl", 0, "how long the lock of a Terraform state lasts (default: until it is unlocked)")
 	f.DurationVar(&c.node.RTT, "raft-rtt", node.RTT, "unit of time between nodes; a leader is replaced after 50 of them without a heartbeat")
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")
 	f.Uint64Var(&c.node.SnapshotEntries, "snapshot-entries", node.SnapshotEntries, "least `number` of log entries between snapshots")
@@ -165,6 +167,8 @@ func (c *serveConfig) validate() error {
 		return fmt.Errorf("--snapshot-interval %s must be at least 5ms", n.SnapshotInterval)
 	case c.revoked < 0:
 		return fmt.Errorf("--revocation-limit %s must not be negative", c.revoked)
+	case c.terraformTTL != 0 && (c.terraformTTL < time.Second || c.terraformTTL > 365*24*time.Hour):
+		return fmt.Errorf("--terraform-lock-ttl %s must be 1s to 8760h, or 0 for no end", c.terraformTTL)
 	case n.SnapshotEntries == 0:
 		return errors.New("--snapshot-entries must be above 0")
 	case n.Settings.MaxSize != nil && *n.Settings.MaxSize < leastMaxSize:

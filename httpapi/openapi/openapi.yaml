@@ -30,6 +30,7 @@ tags:
   - {name: keys, description: 'Values, transactions and watches'}
   - {name: locks, description: Leases and their fencing tokens}
   - {name: evidence, description: What became of requests}
+  - {name: terraform, description: States of OpenTofu and Terraform}
   - {name: backups, description: The whole store as a file}
   - {name: access, description: Who may do what}
   - {name: cluster, description: Members and their health}
@@ -631,6 +632,98 @@ paths:
               schema: {$ref: '#/components/schemas/Timeline'}
         default: {$ref: '#/components/responses/ReadProblem'}
 
+  /v1/terraform/{state}:
+    # This path also has the methods `LOCK` and `UNLOCK`, which OpenAPI can't describe.
+    get:
+      operationId: getTerraformState
+      tags: [terraform]
+      summary: Read a Terraform state or its history
+      description: Needs the right `read` on `terraform/{state}/`.
+      security: &withPassword [{secret: []}, {password: []}, {}]
+      parameters:
+        - $ref: '#/components/parameters/StateName'
+        - name: version
+          in: query
+          description: Return this version instead of the newest.
+          schema: {type: integer, format: int64}
+        - name: history
+          in: query
+          description: List the versions instead.
+          schema: {type: boolean}
+      responses:
+        '200':
+          description: The state as the tool has stored it, or its history.
+          headers:
+            Fence-Version: {$ref: '#/components/headers/Fence-Version'}
+            Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+            Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+            Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: '#/components/schemas/TerraformHistory'
+                  - {type: object, additionalProperties: true}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [key_not_found, compacted]
+    post:
+      operationId: storeTerraformState
+      tags: [terraform]
+      summary: Store a new version of a Terraform state
+      description: >-
+        Send either `ID` and a body, or `rollback`. Only a rollback needs a request ID. Needs the
+        rights `read`, `write` and `lock`.
+      security: *withPassword
+      parameters:
+        - $ref: '#/components/parameters/StateName'
+        - name: ID
+          in: query
+          description: The ID in the lock document.
+          schema: {type: string}
+        - name: rollback
+          in: query
+          description: Store this earlier version again.
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: true}
+      responses:
+        '200':
+          description: The version was stored.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TerraformChanged'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [stale_owner, token_retired, token_not_yours, token_required, not_holder, lock_held,
+        key_not_found, compacted, schema_violation, schema_invalid, schema_changed]
+    delete:
+      operationId: deleteTerraformState
+      tags: [terraform]
+      summary: Delete a Terraform state with all its versions
+      description: Needs the rights `read`, `write` and `lock`.
+      security: *withPassword
+      parameters:
+        - $ref: '#/components/parameters/StateName'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: The state was deleted, or did not exist.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TerraformChanged'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [lock_held]
+
   /v1/backup:
     get:
       operationId: getBackup
@@ -1062,8 +1155,18 @@ components:
       type: http
       scheme: bearer
       description: A secret that begins with `fkv_`. Callers with a client certificate need none.
+    password:
+      type: http
+      scheme: basic
+      description: Any user name, and a secret as the password. Only for Terraform states.
 
   parameters:
+    StateName:
+      name: state
+      in: path
+      required: true
+      description: The name of a Terraform state, such as `shop/prod`.
+      schema: {type: string}
     Key:
       name: key
       in: path
@@ -1933,6 +2036,38 @@ components:
         administration: {type: string, format: date-time}
         writes: {type: string, format: date-time}
         lastKey: {type: string, description: Writes to keys after this one are left out.}
+
+    TerraformChanged:
+      type: object
+      required: [name, changed]
+      properties:
+        name: {type: string}
+        changed: {type: boolean, description: False if there was nothing left to do.}
+        version: {type: integer, format: int64}
+        token: {type: integer, format: int64}
+    TerraformHistory:
+      type: object
+      required: [name, versions]
+      properties:
+        name: {type: string}
+        versions:
+          type: array
+          description: The newest first.
+          items: {$ref: '#/components/schemas/TerraformVersion'}
+    TerraformVersion:
+      type: object
+      required: [version, serial, size, sha256, at, lockId, token]
+      properties:
+        version: {type: integer, format: int64}
+        serial: {type: integer, format: int64, description: The tool's own count of changes.}
+        size: {type: integer, format: int64, description: 'In bytes, not compressed.'}
+        sha256: {type: string}
+        at: {type: string, format: date-time}
+        lockId: {type: string}
+        token: {type: integer, format: int64}
+        who: {type: string, description: From the lock document.}
+        author: {type: string}
+        reason: {type: string}
 
     RestoreResult:
       description: "`Forecast` with `dry-run`, otherwise `Restored`."

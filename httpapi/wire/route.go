@@ -23,6 +23,7 @@ const (
 	RouteRequests      = "/v1/requests/"
 	RouteSeal          = "/v1/seal/"
 	RouteDecisions     = "/v1/decisions"
+	RouteTerraform     = "/v1/terraform/"
 	RouteTimeline      = "/v1/timeline/"
 	RouteBackup        = "/v1/backup"
 	RouteRestore       = "/v1/restore"

@@ -29,19 +29,20 @@ const (
 
 // Options describe the node.
 type Options struct {
-	HTTP            string                          // address to listen on for clients
-	Hosts           []string                        // see httpapi.Config
-	MaxConnections  int                             // of clients; 0 for no limit
-	MaxFromAddress  int                             // the same for clients at one address
-	TLS             certs.Files                     // of HTTP; CA is for certificates of clients. No TLS without Cert
-	NodeTLS         certs.Files                     // between nodes, for the node's own key. Without Cert, they need no authority
-	AdminSecret     func() (wire.Secret, error)     // returns the first secret of a new cluster; nil to make one if it needs access control
-	Insecure        bool                            // serve clients on a network without TLS or access control, too
-	RevocationLimit time.Duration                   // see httpapi.Config
-	Node            cluster.Config                  // HTTPAddress is that of the listener if it is empty
-	DroppedLogLines func() uint64                   // nil for none
-	AuditLog        httpapi.AuditLog                // nil for none
-	Wrap            func(http.Handler) http.Handler // goes around the API; nil for nothing
+	HTTP             string                          // address to listen on for clients
+	Hosts            []string                        // see httpapi.Config
+	MaxConnections   int                             // of clients; 0 for no limit
+	MaxFromAddress   int                             // the same for clients at one address
+	TLS              certs.Files                     // of HTTP; CA is for certificates of clients. No TLS without Cert
+	NodeTLS          certs.Files                     // between nodes, for the node's own key. Without Cert, they need no authority
+	AdminSecret      func() (wire.Secret, error)     // returns the first secret of a new cluster; nil to make one if it needs access control
+	Insecure         bool                            // serve clients on a network without TLS or access control, too
+	TerraformLockTTL time.Duration                   // see httpapi.Config
+	RevocationLimit  time.Duration                   // see httpapi.Config
+	Node             cluster.Config                  // HTTPAddress is that of the listener if it is empty
+	DroppedLogLines  func() uint64                   // nil for none
+	AuditLog         httpapi.AuditLog                // nil for none
+	Wrap             func(http.Handler) http.Handler // goes around the API; nil for nothing
 }
 
 // Server is a running node.
@@ -77,7 +78,10 @@ func Start(o Options) (*Server, error) {
 	}
 	s := &Server{URL: o.Node.HTTPAddress, log: o.Node.Logger, served: make(chan error, 3)}
 	log := s.log.Named("http")
-	cfg := httpapi.Config{Logger: s.log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog, RevocationLimit: o.RevocationLimit}
+	cfg := httpapi.Config{
+		Logger: s.log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog,
+		RevocationLimit: o.RevocationLimit, TerraformLockTTL: o.TerraformLockTTL,
+	}
 	cfg.CertificateEnds = make(map[string]func() time.Time)
 	cfg.Insecure, cfg.RequireAccess = o.Insecure && !IsLoopback(o.HTTP), !o.Insecure && !IsLoopback(o.HTTP)
 	if o.TLS.Cert != "" {

@@ -40,7 +40,9 @@ func TestTenMinutes(t *testing.T) {
 func followPage(t *testing.T, name, setup string) {
 	page, dir, script := readPage(t, name), t.TempDir(), setup
 	if strings.Contains(page, "\n    fencekv dev\n") {
-		script += "export FENCEKV_ADDR=" + harness.Start(t, 1, "--small-numbers").Nodes[0].URL + "\n"
+		address := harness.Start(t, 1, "--small-numbers").Nodes[0].URL
+		script += "export FENCEKV_ADDR=" + address + "\n"
+		page = strings.ReplaceAll(page, "http://127.0.0.1:8700", address)
 	} else {
 		page = withFreePorts(t, page)
 	}

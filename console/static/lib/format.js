@@ -6,6 +6,7 @@ export function count(number) {
 
 /** Rounds down, so that "at least" stays true. */
 export function duration(ms) {
+  if (ms > 50 * 365 * 86400000) return "no end"; // the lock of a Terraform state
   if (ms < 0) return `-${duration(-ms)}`;
   if (ms < 1000) return `${Math.trunc(ms)} ms`;
   if (ms < 10000) return `${Math.trunc(ms / 100) / 10} s`;
