@@ -79,10 +79,8 @@ def outage(match=""):
 class Story(unittest.TestCase):
     """kv reaches the cluster through a gate, and other directly. Nobody else uses key."""
 
-    options = {}
-
     def setUp(self):
-        self.cluster = shared_cluster(**self.options)
+        self.cluster = shared_cluster()
         self.gate = Remote(self.cluster.do("gate"))
         self.kv = fencekv.Client(self.gate.endpoints, timeout=45)
         self.other = fencekv.Client(self.cluster.endpoints, timeout=45)

@@ -1,35 +1,30 @@
 """If these fail, a program stops or loses its lock when one node does."""
 
 import fencekv
-from support import PATIENCE, Story, fault, in_thread, problem, start_cluster, wait_for
+from support import PATIENCE, Remote, Story, fault, in_thread, problem, start_cluster, wait_for
 
 
 class Cluster(Story):
-    options = {"nodes": 3}
-
-    def follower_first(self):
-        leader = self.cluster.do("leader")["node"]
-        urls = self.gate.endpoints
-        return fencekv.Client(urls[leader + 1 :] + urls[: leader + 1], timeout=45), leader
+    def with_leader(self, timeout=45):
+        """Add a second way to the node, and name it as the leader. No election can change that."""
+        leader = Remote(self.cluster.do("gate"))
+        self.faults(fault("pass", times=-1, header={"Fencekv-Leader": leader.endpoints[0]}))
+        return fencekv.Client(self.gate.endpoints + leader.endpoints, timeout=timeout), leader
 
     def test_failover(self):
         """Go: TestFailover, TestSilentLeaderAddress."""
-        kv, leader = self.follower_first()
-        follower = (leader + 1) % 3
-        named = fault("pass", times=-1, header={"Fencekv-Leader": self.gate.endpoints[leader]})
-        self.faults(fault("lose-answer", "PUT", node=leader, times=-1), named)
-        for _ in range(4):
-            kv.put(self.key, "v")
-        nodes = [r["node"] for r in self.requests("PUT")]
-        self.assertEqual(nodes, [follower, leader, follower, follower, follower])
+        kv, leader = self.with_leader()
+        leader.do("faults", [fault("lose-answer", times=-1)])
+        replayed = [kv.put(self.key, "v").replayed for _ in range(4)]
+        self.assertEqual(replayed, [False, True, False, False])
         self.assertEqual(kv.get(self.key).version, 4)
 
     def test_tree_stays_at_one_node(self):
         """Go: TestAllStaysAtOneNode."""
         self.other.txn(self.key, [fencekv.Put(f"{self.key}/{i}", "") for i in range(1001)])
-        self.assertEqual(len(self.follower_first()[0].tree(self.key)), 1001)
-        first, second = (r["node"] for r in self.requests("GET") if r["status"] == 200)
-        self.assertEqual(first, second)
+        kv, leader = self.with_leader()
+        self.assertEqual(len(kv.tree(self.key)), 1001)
+        self.assertEqual(leader.do("requests"), [])
 
     def test_worker_over_faults(self):
         """Go: TestClientOverFaults, TestLeaseIsKept."""
@@ -69,16 +64,16 @@ class Cluster(Story):
         dead = fencekv.Client(cluster.endpoints[leader["node"]], timeout=0.1)
         self.raises(fencekv.UnavailableError, dead.put, "x", "", request=fencekv.Request("x"))
 
-    def test_frozen_node(self):
-        """Go: TestFailover. A node accepts the connection, and never answers."""
-        follower = {"node": (self.cluster.do("leader")["node"] + 1) % 3}
-        urls = [self.cluster.endpoints[follower["node"]], *self.cluster.endpoints]
-        self.cluster.do("pause", follower)
-        self.addCleanup(self.cluster.do, "resume", follower)
-        fencekv.Client(urls, timeout=5).put(self.key, "v")
+    def test_frozen_leader(self):
+        """Go: TestFailover. It accepts the connection, and never answers."""
+        cluster = start_cluster(nodes=3)
+        cluster.do("pause", leader := cluster.do("leader"))
+        urls = [cluster.endpoints[leader["node"]], *cluster.endpoints]
+        fencekv.Client(urls).put("k", "v")
 
     def test_no_leader_is_reported(self):
         """Go: TestNoLeaderIsReported."""
-        self.faults(problem("no_leader", 503, node=0, times=-1), fault("lose-request", times=-1))
-        kv = fencekv.Client(self.gate.endpoints, timeout=1)
+        kv, leader = self.with_leader(timeout=1)
+        self.faults(problem("no_leader", 503, times=-1))
+        leader.do("faults", [fault("lose-request", times=-1)])
         self.assertIn("no_leader", str(self.raises(fencekv.UnavailableError, kv.get, "k")))

@@ -187,18 +187,16 @@ class Locks(Story):
             self.raises(fencekv.StaleOwnerError, self.kv.put, self.key, "late", token=old)
 
     def test_fork(self):
-        """A child must neither read its parent's answers nor release its lock."""
+        """A child must neither use its parent's connections nor release its lock."""
         worker = self.worker(
             """
-            with kv.lock(key + "/") as lease:
-                child = os.fork()
-                mine = f"{key}/{child}"
-                for i in range(20):
-                    assert kv.put(mine, mine, token=lease.token).revision == kv.get(mine).revision
-                if not child:
+            with kv.lock(key) as lease:
+                if not os.fork():
+                    sys.addaudithook(lambda event, _: event == "socket.connect" and print(event))
+                    kv.put(key, "child", token=lease.token)
                     sys.exit()
-                print(os.wait()[1])
+                os.wait()
+                lease.delete(key)
             """
         )
-        self.assert_prints(worker, "0")
-        self.assertEqual(len(self.requests("PUT")), 40)
+        self.assert_prints(worker, "socket.connect")
