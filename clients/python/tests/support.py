@@ -66,7 +66,8 @@ def fault(do, match="", **more):
 
 def problem(code, status, match="", outcome="not_applied", retry_after=0, **more):
     """Let the gate answer like a node, for states that a real one can't be put in at will."""
-    body = json.dumps({"code": code, "status": status, "outcome": outcome, "detail": "planted"})
+    detail = "Nothing was changed."
+    body = json.dumps({"code": code, "status": status, "outcome": outcome, "detail": detail})
     header = {"Fencekv-Node": "n1", "Retry-After": str(retry_after)}
     return fault("answer", match, status=status, header=header, body=body, **more)
 

@@ -44,6 +44,7 @@ class Calls(Story):
                 except fencekv.Error as error:
                     got = error
                 self.assertIsInstance(got, want)
+                self.assertNotRegex(str(got), "unknown.*Nothing was changed")
                 headers = [r["header"] for r in self.requests("PUT /v1/kv/" + key)]
                 sent = [Request(h["Request-Id"], int(h["Request-Base"]), True) for h in headers]
                 self.assertEqual(sent, [getattr(got, "request", sent[0])] * sends)

@@ -90,7 +90,9 @@ def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
     """Return the exception for the user. in_doubt is set if any try may have taken effect."""
     error: Error
     if in_doubt and (last.received or last.code not in _COVER_EARLIER_TRIES):
-        error = UnknownOutcomeError(str(last), replace(in_doubt, sent=True), last.refusal)
+        # Leave out the node's text. It may say that nothing changed, but knows only the last try.
+        why = f"the last try got {last.code}" if last.code else str(last)
+        error = UnknownOutcomeError(why, replace(in_doubt, sent=True), last.refusal)
     else:
         error = last.refusal or UnavailableError(str(last))
     error.__cause__ = last.__cause__
