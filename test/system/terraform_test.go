@@ -122,7 +122,7 @@ func TestTofu(t *testing.T) {
 	if *tofu == "" {
 		t.Skip("needs OpenTofu: make test-tofu TOFU=/path/to/tofu")
 	}
-	setup := fmt.Sprintf("ln -s %q bin/tofu\n", *tofu)
+	setup := fmt.Sprintf("ln -s %q bin/tofu\ntouch tofurc\nexport TF_CLI_CONFIG_FILE=$PWD/tofurc\n", *tofu)
 	t.Run("late apply", func(t *testing.T) { followPage(t, "terraform", setup) })
 	t.Run("production", func(t *testing.T) {
 		script := setup + `exec >all.out 2>&1
