@@ -184,7 +184,7 @@ export interface ListOptions extends PageOptions {
 export interface RequestOptions extends Abortable {
   /** Calls with the same ID take effect once. Default: a new one. */
   requestId?: string;
-  /** From the error of the call that you resend. */
+  /** From the error of the call that you resend. Without it, `outcome` covers only this call. */
   requestBase?: number;
 }
 

@@ -560,8 +560,8 @@ class Nodes {
     const request = { method: "GET", path: "/v1/watch", query, headers };
     const exchange = new Exchange(signal);
     try {
-      const response = this.#open(endpoint, request, exchange);
-      const lines = linesOf(exchange.chunks(await exchange.limit(this.#timeoutMs, response)));
+      await exchange.limit(this.#timeoutMs, this.#open(endpoint, request, exchange));
+      const lines = linesOf(exchange.chunks());
       for (;;) {
         const { value, done } = await exchange.limit(MAX_SILENCE_MS, lines.next());
         if (done) throw new Error("the connection was closed");
@@ -582,7 +582,7 @@ class Nodes {
     const exchange = new Exchange(request.signal);
     try {
       const answer = this.#open(endpoint, request, exchange).then(async (response) =>
-        ({ sent, headers: response.headers, bytes: await exchange.bytes(response) }));
+        ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
       return await exchange.limit(limitMs, answer);
     } catch (cause) {
       throw failureOf(endpoint, cause);
@@ -591,7 +591,7 @@ class Nodes {
     }
   }
 
-  // Returns a node's successful response, whose body is still unread.
+  // Returns a node's successful response. Its body is left for `exchange` to read.
   async #open(endpoint, request, exchange, mayRefresh = Boolean(this.#readSecret)) {
     const { method, path, query = {}, body } = request;
     const secret = this.#secret ?? (await this.#refreshSecret());
@@ -604,9 +604,10 @@ class Nodes {
       signal: exchange.signal,
       redirect: "manual",
     });
+    exchange.adopt(response);
     if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint, response);
     if (response.ok) return response;
-    const problem = jsonOf({ bytes: await exchange.bytes(response) });
+    const problem = jsonOf({ bytes: await exchange.bytes() });
     if (!problem.code || !problem.outcome) throw strangerError(endpoint, response);
     if (response.status === 401 && mayRefresh && (await this.#refreshSecret()) !== secret) {
       return this.#open(endpoint, request, exchange, false);
@@ -633,10 +634,12 @@ class Nodes {
   }
 }
 
-// One request and its answer. It does not rely on fetch to obey its signal.
+// One request and its answer. It does not rely on fetch to obey its signal, because the fetch of
+// Node.js 18 can lose the signal in a garbage collection.
 class Exchange {
   #controller = new AbortController();
   #unlisten;
+  #reader;
   signal = this.#controller.signal;
 
   constructor(callerSignal) {
@@ -656,16 +659,21 @@ class Exchange {
     });
   }
 
-  async *chunks(response) {
-    const reader = response.body.getReader();
-    onAbort(this.signal, () => reader.cancel().catch(() => {}));
+  // Takes over the body, and closes it even if the response comes after the end of the exchange.
+  adopt(response) {
+    this.#reader = response.body?.getReader();
+    onAbort(this.signal, () => this.#reader?.cancel().catch(() => {}));
+  }
+
+  async *chunks() {
+    const reader = this.#reader;
     for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
   }
 
-  async bytes(response) {
+  async bytes() {
     const chunks = [];
     let size = 0;
-    for await (const chunk of this.chunks(response)) {
+    for await (const chunk of this.chunks()) {
       chunks.push([chunk, size]);
       size += chunk.length;
       if (size > MAX_ANSWER) throw new Error("the answer is too long");

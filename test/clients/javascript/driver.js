@@ -25,7 +25,7 @@ await shared.do("leader");
 /** A client of the shared cluster that suffers no faults. */
 export const other = new Client(shared.endpoints);
 
-let keys = 0;
+export const gates = [];
 
 /** Returns a client behind a gate, and a key that no other story uses. */
 export async function setUp(options = {}) {
@@ -39,7 +39,8 @@ export async function setUp(options = {}) {
     arrived: (match, count = 1) => until(async () => (await gate.requests(match)).length >= count),
     decided: (match) => until(async () => (await gate.requests(match))[0]?.status),
   };
-  return { kv: new Client(endpoints, options), gate, key: `story-${++keys}` };
+  gates.push(gate);
+  return { kv: new Client(endpoints, options), gate, key: `story-${gates.length}` };
 }
 
 /** Returns a fault that answers like a node. */

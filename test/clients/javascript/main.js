@@ -4,6 +4,7 @@ import { exit } from "node:process";
 import { test } from "node:test";
 import { setTimeout } from "node:timers";
 import cluster from "./cluster.js";
+import { gates } from "./driver.js";
 import locks from "./locks.js";
 import requests from "./requests.js";
 import watches from "./watches.js";
@@ -16,6 +17,8 @@ Reflect.deleteProperty(AbortSignal, "any");
 const stories = Object.entries({ ...cluster, ...requests, ...watches, ...locks });
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 60_000 }, story)));
+  // Node.js 18 may keep the connection of an aborted request until its answer comes.
+  await Promise.all(gates.map((gate) => gate.release()));
   setTimeout(() => {
     console.error("A lock, a timer or a connection keeps the process running.");
     exit(1);
