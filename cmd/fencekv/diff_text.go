@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/aymanbagabas/go-udiff"
 	"github.com/jedib0t/go-pretty/v6/text"
+	"github.com/rogpeppe/go-internal/diff"
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -40,8 +40,8 @@ func (d *diffText) change(key string, c tree.Change) {
 	}
 	have, want := comparedTexts(c)
 	needsLineNumbers := c.Kind == tree.Update && strings.Count(have+want, "\n") > 2
-	for i, line := range strings.Split(udiff.Unified("", "", have, want), "\n") {
-		if isFileName := i < 2; isFileName || line == "" || line[0] == '@' && !needsLineNumbers {
+	for i, line := range strings.Split(string(diff.Diff("", []byte(have), "", []byte(want))), "\n") {
+		if isFileName := i < 3; isFileName || line == "" || line[0] == '@' && !needsLineNumbers {
 			continue
 		}
 		d.line(diffColours[line[0]], line[:1], printableLine(line[1:]))
@@ -108,11 +108,12 @@ func indentJSON(value, contentType string) string {
 }
 
 // isDeepJSON reports whether value is nested too deeply to indent. Kilobytes could become gigabytes.
+// A few deep places in a long value do no harm, and Terraform states often have them.
 func isDeepJSON(value string) bool {
-	const maxDepth = 16
+	const indentsPerByte = 8
 	decoder := json.NewDecoder(strings.NewReader(value))
 	decoder.UseNumber() // otherwise a huge number would end the search
-	for depth := 0; depth <= maxDepth; {
+	for depth, indents := 0, 0; indents <= indentsPerByte*len(value); indents += depth {
 		token, err := decoder.Token()
 		if err != nil {
 			return false
