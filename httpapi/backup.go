@@ -128,12 +128,17 @@ type uploadReader struct {
 	r       io.Reader
 	control *http.ResponseController
 	timeout time.Duration
-	err     error // why the upload failed
+	end     time.Time // of the whole upload; zero for none
+	err     error     // why the upload failed
 }
 
 // Read implements io.Reader.
 func (u *uploadReader) Read(b []byte) (int, error) {
-	u.control.SetReadDeadline(time.Now().Add(u.timeout))
+	deadline := time.Now().Add(u.timeout)
+	if !u.end.IsZero() && u.end.Before(deadline) {
+		deadline = u.end
+	}
+	u.control.SetReadDeadline(deadline)
 	n, err := u.r.Read(b)
 	if err != nil && !errors.Is(err, io.EOF) {
 		u.err = err

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"fmt"
 	"sync/atomic"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // memoryLimit limits the memory that all calls together use for one purpose. One principal gets only a
@@ -45,7 +47,7 @@ func (m *memoryLimit) reserve(c *call, share *memoryShare, bytes int64) error {
 	switch {
 	case more <= 0 || isFromLockHolder(c.URL.Path):
 		return nil
-	case all > m.most && all > bytes:
+	case all > m.mostFor(c, bytes) && all > bytes:
 		return overloaded()
 	case own > m.mostOfOne && own > bytes:
 		refusal := c.limits.quotas.refuse(share.principal, m.name, m.mostOfOne, "")
@@ -53,4 +55,13 @@ func (m *memoryLimit) reserve(c *call, share *memoryShare, bytes int64) error {
 		return refusal
 	}
 	return nil
+}
+
+// mostFor returns how much all calls may use, if c wants so many bytes. Long Terraform states leave a
+// quarter free, because a few of them could otherwise keep out all other requests.
+func (m *memoryLimit) mostFor(c *call, bytes int64) int64 {
+	if c.route == wire.RouteTerraform && bytes > m.small {
+		return m.most - m.most/4
+	}
+	return m.most
 }

@@ -106,12 +106,7 @@ func (t *terraformCall) post() error {
 		}
 		return t.answer(t.backend.Rollback(t.Context(), number))
 	}
-	patience := transferTime(min(max(t.ContentLength, 0), terraform.MaxStateBytes))
-	extendAnswerTime(t.w, 2*patience)
-	if t.ContentLength > 0 {
-		http.NewResponseController(t.w).SetReadDeadline(time.Now().Add(patience))
-	}
-	if err := t.readChecked(terraform.MaxStateBytes); err != nil {
+	if err := t.readState(); err != nil {
 		return err
 	}
 	if !t.query.Has("ID") {
@@ -192,6 +187,20 @@ func (t *terraformCall) queryVersion(name, other string) (uint64, error) {
 	return number, err
 }
 
+// readState reads a body that may take minutes. A caller who stops sending is dropped earlier, because
+// other runs may need the memory.
+func (t *terraformCall) readState() error {
+	patience := transferTime(terraform.MaxStateBytes)
+	if t.ContentLength >= 0 {
+		patience = transferTime(min(t.ContentLength, terraform.MaxStateBytes))
+	}
+	extendAnswerTime(t.w, 2*patience)
+	t.Body = io.NopCloser(&uploadReader{
+		r: t.Body, control: http.NewResponseController(t.w), timeout: t.limits.bodyTimeout, end: time.Now().Add(patience),
+	})
+	return t.readChecked(terraform.MaxStateBytes)
+}
+
 // readChecked reads a JSON body, and compares it with its Content-MD5 if it has one.
 func (t *terraformCall) readChecked(most int64) error {
 	if err := checkJSONType(t.Header); err != nil {
@@ -235,6 +244,7 @@ var terraformProblems = []struct {
 	{terraform.ErrDamaged, wire.CodeInternal, "somebody has changed the keys of the state %q by hand. Use fencekv rollback on those keys, or delete the state"},
 	{terraform.ErrBusy, wire.CodeOverloaded, "too many requests write the state %q at once"},
 	{terraform.ErrWrongID, wire.CodeLockChanged, "the state %q is locked with another ID, and stays locked"},
+	{terraform.ErrWiderLock, wire.CodeLockChanged, "the state %q stays locked, because another program has locked a prefix above it. Look at fencekv locks ls"},
 	{terraform.ErrLockEnded, wire.CodeNotHolder, "the state %q was locked with this ID before, and that lock has ended"},
 }
 

@@ -3,6 +3,9 @@ package httpapi_test
 import (
 	"crypto/rand"
 	"fmt"
+	"io"
+	"net"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -195,4 +198,107 @@ func TestTerraformAccess(t *testing.T) {
 		g.do("LOCK", shop, lockDocument("c")).is(200, wire.Applied)
 		g.do("UNLOCK", shop, lockDocument("c")).is(200, wire.Applied)
 	})
+}
+
+// startUpload announces the largest state, and sends so many bytes of it.
+func (m memory) startUpload(t *testing.T, bytes int) net.Conn {
+	conn, err := m.dial(t.Context(), "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	go io.Copy(io.Discard, conn)
+	fmt.Fprintf(conn, "POST %s?ID=a HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n", shop, 64<<20)
+	conn.Write(make([]byte, bytes))
+	synctest.Wait()
+	return conn
+}
+
+// If this fails, a few large states stop all writes at a node. Or a laptop that falls asleep during
+// an upload keeps other runs from saving their states until they give up.
+func TestTerraformSlowUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, func(c *httpapi.Config) { c.MaxBodies = 16 << 20 })
+		network := s.serve()
+		steady := network.startUpload(t, 3<<20)
+		for range 3 {
+			network.startUpload(t, 3<<20)
+		}
+		s.do("PUT", "/v1/kv/k", strings.Repeat("x", 200<<10)).is(201, wire.Applied)
+		s.do("LOCK", shop, lockDocument("a")).is(200, wire.Applied)
+		s.do("POST", shop+"?ID=a", terraformState(1, 100<<10)).fails(wire.CodeOverloaded)
+		trickle := func(seconds int) (err error) {
+			for range seconds {
+				time.Sleep(time.Second)
+				_, err = steady.Write([]byte{0})
+			}
+			return err
+		}
+		equal(t, "error of an upload that continues", nil, trickle(40))
+		s.do("POST", shop+"?ID=a", terraformState(1, 100<<10)).is(200, wire.Applied)
+		if trickle(300) == nil {
+			t.Error("an upload can take for ever")
+		}
+	})
+}
+
+// If this fails, force-unlock reports success although the state stays locked.
+func TestTerraformUnderWiderLock(t *testing.T) {
+	s := newSite(t)
+	s.acquire("terraform/", "a script")
+	for _, forceUnlock := range []string{`{"ID":"none"}`, ""} {
+		s.do("UNLOCK", shop, forceUnlock).fails(wire.CodeLockChanged)
+	}
+	s.do("UNLOCK", shop, lockDocument("late")).is(200, wire.Replayed)
+}
+
+// If this fails, a store with a low --max-value works at first, and later refuses every run.
+func TestTerraformWithShortValues(t *testing.T) {
+	s := newSite(t)
+	settings := fsm.DefaultSettings()
+	settings.MaxValue = 8 << 10
+	s.node.do(t, &fsm.Configure{Settings: settings})
+	for i := range 100 {
+		s.do("LOCK", shop, lockDocument(fmt.Sprintf("%036d", i))).is(200, wire.Applied)
+		s.do("UNLOCK", shop, "")
+	}
+	s.do("LOCK", shop, lockDocument("long"))
+	for serial := range 200 {
+		s.do("POST", shop+"?ID=long", terraformState(serial, 0)).is(200, wire.Applied)
+	}
+}
+
+// If this fails, a late run can use the token of another after the keys were copied to a new store.
+func TestTerraformCopiedKeys(t *testing.T) {
+	old, s := newSite(t), newSite(t)
+	old.do("LOCK", shop, lockDocument("late"))
+	const locks = "/v1/kv/" + shopKeys + "locks"
+	s.do("PUT", locks, old.do("GET", locks, "").body).is(201, wire.Applied)
+	s.do("LOCK", shop, lockDocument("new")).is(200, wire.Applied)
+	s.do("POST", shop+"?ID=late", "{}").fails(wire.CodeNotHolder)
+}
+
+// If this fails, somebody who may write one state can make short requests use up a node.
+func TestTerraformForgedKeys(t *testing.T) {
+	s := newSite(t)
+	token := decode[wire.TerraformChanged](s.do("LOCK", shop, lockDocument("a"))).Token
+	forge := func(key, value string) {
+		s.node.do(t, &fsm.Put{Key: shopKeys + key, Value: []byte(value), Token: token})
+	}
+	state := terraformState(1, 100<<10)
+	s.do("POST", shop+"?ID=a", state)
+	forge("index", strings.Replace(s.do("GET", "/v1/kv/"+shopKeys+"index", "").body, fmt.Sprint(`"size":`, len(state)), `"size":1`, 1))
+	s.do("GET", shop, "").fails(wire.CodeInternal) // the size decides how many may read at once
+
+	list := "[" + strings.Repeat("{},", 80_000) + "{}]"
+	forge("index", `{"versions":`+list+"}")
+	forge("locks", `{"runs":`+list+"}")
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	s.do("GET", shop, "").fails(wire.CodeInternal)
+	s.do("LOCK", shop, lockDocument("b")).is(423, wire.Refused)
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 {
+		t.Errorf("two requests allocated %d bytes", used)
+	}
 }

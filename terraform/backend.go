@@ -49,6 +49,7 @@ var (
 	ErrDamaged     = errors.New("the keys of the state are damaged")
 	ErrBusy        = errors.New("other requests keep changing the state")
 	ErrWrongID     = errors.New("the state is locked with another ID")
+	ErrWiderLock   = errors.New("a prefix above the state is locked")
 	ErrLockEnded   = errors.New("the lock with this ID has ended")
 	ErrTriedBefore = errors.New("an earlier copy of the request has had the lock, and may have finished")
 

@@ -87,12 +87,16 @@ func (b Backend) locksKey() string { return b.Resource + "locks" }
 
 // readLocks returns the list of runs. A damaged one counts as empty, because a run that is not in
 // the list can't write.
-func (b Backend) readLocks(s *fsm.State) (l lockList) {
+func (b Backend) readLocks(s *fsm.State) lockList {
 	value, _ := readKey(s, b.locksKey())
-	if json.Unmarshal(value, &l) != nil {
+	var stored struct {
+		Runs     [keptLocks]run
+		Document string
+	}
+	if json.Unmarshal(value, &stored) != nil {
 		return lockList{}
 	}
-	return l
+	return lockList{Runs: usedItems(stored.Runs[:]), Document: stored.Document}
 }
 
 // find returns the run with this ID. Its token is 0 if the list does not have it.
@@ -101,6 +105,21 @@ func (l lockList) find(id string) run {
 		return l.Runs[i]
 	}
 	return run{ID: id}
+}
+
+// usedItems returns the items before the first empty one. Stored lists are decoded into arrays, because
+// a forged list could make a slice hundreds of times as large as its text.
+func usedItems[T comparable](array []T) []T {
+	var empty T
+	if i := slices.Index(array, empty); i >= 0 {
+		return array[:i]
+	}
+	return array
+}
+
+// listLength returns how many items a stored list keeps. That is fewer than usual if values must be short.
+func listLength(s *fsm.State, usual int) int {
+	return max(1, usual*int(min(s.Settings().MaxValue, maxPartBytes))/maxPartBytes)
 }
 
 // prepend returns a list that begins with first, and has at most so many items.

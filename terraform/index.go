@@ -47,7 +47,13 @@ func (b Backend) readIndex(ctx context.Context) (s *fsm.State, x index, err erro
 	if value, x.unchanged = readKey(s, b.indexKey()); x.unchanged.Absent {
 		return s, x, nil
 	}
-	if json.Unmarshal(value, &x) != nil || len(x.Versions) == 0 || slices.ContainsFunc(x.Versions, version.isDamaged) {
+	var stored struct {
+		Versions [KeptVersions]version
+		Sums     [keptSums]string
+	}
+	err = json.Unmarshal(value, &stored)
+	x.Versions, x.Sums = usedItems(stored.Versions[:]), usedItems(stored.Sums[:])
+	if err != nil || len(x.Versions) == 0 || slices.ContainsFunc(x.Versions, version.isDamaged) {
 		return nil, x, ErrDamaged
 	}
 	return s, x, nil
@@ -80,13 +86,13 @@ func (x index) storedAs(v version) uint64 {
 }
 
 // with returns the index in which v is the newest version.
-func (x index) with(v version) index {
+func (x index) with(v version, mostSums int) index {
 	newest, _ := x.find(0)
 	if newest.Token != v.Token {
 		x.Sums = nil
 	}
 	v.Version = newest.Version + 1
-	return index{Versions: prepend(v, x.Versions, KeptVersions), Sums: prepend(v.shortSum(), x.Sums, keptSums)}
+	return index{Versions: prepend(v, x.Versions, KeptVersions), Sums: prepend(v.shortSum(), x.Sums, mostSums)}
 }
 
 // History returns the versions that are kept, the newest first.
@@ -118,7 +124,7 @@ func (b Backend) Open(ctx context.Context, number uint64, accept func(wire.Terra
 	if err := accept(v.TerraformVersion); err != nil {
 		return nil, err
 	}
-	parts, err := b.readParts(s, v.Folder)
+	parts, err := b.readParts(s, v)
 	if err != nil {
 		return nil, err
 	}

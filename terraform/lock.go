@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/randomid"
@@ -84,7 +86,9 @@ func (b Backend) recordRun(ctx context.Context, r run, body []byte, leaseID stri
 	if locks.find(r.ID).Token == r.Token {
 		return Result{Token: r.Token}, nil
 	}
-	locks = lockList{Runs: prepend(r, locks.Runs, keptLocks), Document: string(body)}
+	// If the list was copied from another store, its tokens may be issued again here.
+	earlier := slices.DeleteFunc(locks.Runs, func(other run) bool { return other.Token >= r.Token })
+	locks = lockList{Runs: prepend(r, earlier, listLength(s, keptLocks)), Document: string(body)}
 	err = b.propose(ctx, b.txn(r.Token, putJSON(b.locksKey(), locks, fsm.Condition{})))
 	if err == nil {
 		return Result{Changed: true, Token: r.Token}, nil
@@ -125,6 +129,8 @@ func (b Backend) Unlock(ctx context.Context, body []byte) (_ Result, err error) 
 	}
 	f := s.Fence(b.Resource)
 	switch {
+	case r.Who == "" && b.hasWiderLock(s):
+		return Result{}, ErrWiderLock
 	case f == nil || f.Lock == nil:
 		return Result{}, nil
 	case b.holds(r, f):
@@ -141,6 +147,16 @@ func (b Backend) Unlock(ctx context.Context, body []byte) (_ Result, err error) 
 		return Result{}, nil
 	}
 	return Result{Changed: true, Token: f.Lock.Token}, err
+}
+
+// hasWiderLock reports whether a prefix above the state is locked. A force-unlock doesn't end that lock.
+func (b Backend) hasWiderLock(s *fsm.State) bool {
+	for dir := path.Dir(path.Clean(b.Resource)); dir != "."; dir = path.Dir(dir) {
+		if f := s.Fence(dir + "/"); f != nil && f.Lock != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // release ends a lease, if it still runs.

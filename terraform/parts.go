@@ -70,13 +70,15 @@ func decompress(parts [][]byte) (io.Reader, error) {
 	return r, nil
 }
 
-// readParts returns the parts in a folder, if they still are what was written.
-func (b Backend) readParts(s *fsm.State, f folder) ([][]byte, error) {
-	parts := make([][]byte, f.Parts)
+// readParts returns the parts of a version, if they still are what was written.
+func (b Backend) readParts(s *fsm.State, v version) ([][]byte, error) {
+	parts, size := make([][]byte, v.Folder.Parts), int64(0)
 	for i := range parts {
-		parts[i], _ = readKey(s, b.partKey(f, i))
+		parts[i], _ = readKey(s, b.partKey(v.Folder, i))
+		size += int64(len(parts[i]))
 	}
-	if folderOf(parts) != f {
+	// Callers limit their work by v.Size, so don't hash much more than that. gzip adds far less.
+	if size > 2*v.Size+1024 || folderOf(parts) != v.Folder {
 		return nil, ErrDamaged
 	}
 	return parts, nil

@@ -111,7 +111,7 @@ func (b Backend) addVersion(ctx context.Context, v version, parts [][]byte) (Res
 		if refusal != nil { // and no other copy of the request was faster
 			return Result{}, refusal
 		}
-		next, ops := x.with(v), b.nextParts(s, v.Folder, parts)
+		next, ops := x.with(v, listLength(s, keptSums)), b.nextParts(s, v.Folder, parts)
 		uploaded := len(ops) == 0
 		if uploaded {
 			ops = b.switchTo(s, next, x.unchanged)
@@ -173,7 +173,7 @@ func (b Backend) Rollback(ctx context.Context, number uint64) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	parts, err := b.readParts(s, v.Folder)
+	parts, err := b.readParts(s, v)
 	if err != nil {
 		return Result{}, err
 	}
