@@ -57,6 +57,8 @@ type Call struct {
 	// gives up when no node has received it for Config.Timeout.
 	RetryDuringWait bool
 
+	// resent means that an earlier call with this RequestID may have taken effect.
+	resent bool
 	// first is where to send the first try. Default: as for all others.
 	first string
 	// compact replaces Path, Query, Header and Body, see newCompact.
@@ -94,7 +96,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		return nil, err
 	}
 	pause := newBackoff(100*time.Millisecond, 2*time.Second)
-	mayHaveApplied := false // true once a try may have taken effect, or may still do so
+	mayHaveApplied := op.resent // true once a try may have taken effect, or may still do so
 	nodes := len(c.cfg.Endpoints)
 	if op.Endpoint != "" {
 		nodes = 1
@@ -132,8 +134,8 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 			mayHaveApplied = mayHaveApplied || op.mutates()
 			until = earlier(time.Now().Add(patience), op.deadline)
 		}
-		if retry {
-			c.switchEndpoint(endpoint)
+		if _, unanswered := errors.AsType[*tryError](err); retry || unanswered {
+			c.switchEndpoint(endpoint) // also for the next call, if this one ends here
 		}
 		if CodeOf(err) == wire.CodeNoLeader {
 			noLeader = &UnavailableError{Endpoint: endpoint, Err: err}

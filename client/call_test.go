@@ -512,6 +512,66 @@ func TestRefusedButUnknown(t *testing.T) {
 	})
 }
 
+// If this fails, a program that resends a write during an outage hears that it never took effect.
+func TestFailedResendStaysUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]node{"n1": script("no_leader")}}
+		first := &client.UnknownError{RequestID: "r"}
+		if _, err := n.newClient(t).Put(t.Context(), "k", nil, first.Resend()); !is[*client.UnknownError](err) {
+			t.Errorf("%T %v", err, err)
+		}
+	})
+}
+
+// If this fails, a log says that nothing changed, although an earlier try may have taken effect.
+func TestUnknownClaimsNothing(t *testing.T) {
+	for _, code := range []wire.Code{wire.CodeNoLeader, wire.CodeTooLarge} {
+		info, _ := wire.Lookup(code)
+		text := (&client.UnknownError{Err: &client.Problem{Code: code, Detail: info.Text}}).Error()
+		if strings.Contains(text, "Nothing was") || !strings.Contains(text, string(code)) {
+			t.Error(text)
+		}
+	}
+}
+
+// If this fails, one wrong address or expired certificate makes all calls fail until a restart.
+func TestBadEndpointIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]node{
+			"n1": func(*http.Request) (*http.Response, error) {
+				return &http.Response{StatusCode: http.StatusNotFound, Body: http.NoBody}, nil
+			},
+			"n2": func(*http.Request) (*http.Response, error) { return answer(http.StatusOK, wire.Status{}), nil },
+		}}
+		c := n.newClient(t, "n1", "n2")
+		if _, err := c.Put(t.Context(), "k", nil); !is[*client.UnavailableError](err) {
+			t.Errorf("first call: %T %v", err, err)
+		}
+		if _, err := c.Put(t.Context(), "k", nil); err != nil {
+			t.Errorf("second call: %v", err)
+		}
+	})
+}
+
+// If this fails, a wait that outlasts the store's records ends as unknown, although it holds no lock.
+func TestForgottenAcquire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
+			switch {
+			case r.Method == http.MethodGet:
+				return answer(http.StatusOK, wire.Status{Revision: 41}), nil
+			case strings.HasPrefix(r.URL.Path, wire.RouteSeal):
+				expired := wire.Problem{Code: wire.CodeRequestExpired, Status: http.StatusGone, Outcome: wire.Unknown}
+				return answer(http.StatusGone, expired, "Content-Type: "+wire.TypeProblem), nil
+			}
+			return nil, io.ErrUnexpectedEOF
+		}}}
+		if _, err := n.newClient(t).Lock(t.Context(), "k", client.LockOptions{}); !is[*client.UnavailableError](err) {
+			t.Errorf("%T %v", err, err)
+		}
+	})
+}
+
 // If this fails, a cluster without a quorum looks like a wrong address.
 func TestNoLeaderIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

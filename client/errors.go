@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"regexp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -41,20 +42,25 @@ type UnknownError struct {
 	Err error
 }
 
+// noEffect matches a node's claim that a request had no effect. The node knows only the last try.
+var noEffect = regexp.MustCompile(` Nothing was \w+\.`)
+
 func (e *UnknownError) Error() string {
+	why := noEffect.ReplaceAllString(fmt.Sprint(e.Err), "")
 	if e.RequestID == "" {
-		return fmt.Sprintf("outcome unknown: %s: %v", e.Endpoint, e.Err)
+		return fmt.Sprintf("outcome unknown: %s: %s", e.Endpoint, why)
 	}
-	return fmt.Sprintf("outcome of request %s unknown: %s: %v", e.RequestID, e.Endpoint, e.Err)
+	return fmt.Sprintf("outcome of request %s unknown: %s: %s", e.RequestID, e.Endpoint, why)
 }
 
 // Unwrap returns Err.
 func (e *UnknownError) Unwrap() error { return e.Err }
 
 // Resend returns an option for sending the failed Put, Delete or Txn again as the same request.
-// Repeat the call with the same arguments. Only the token may differ.
+// Repeat the call with the same arguments. Only the token may differ. If the resend does not settle
+// the outcome, it returns an UnknownError again.
 func (e *UnknownError) Resend() WriteOption {
-	return func(o *writeOptions) { o.requestID, o.requestBase = e.RequestID, e.RequestBase }
+	return func(o *writeOptions) { o.requestID, o.requestBase, o.resent = e.RequestID, e.RequestBase, true }
 }
 
 // UnavailableError means that no node could decide on the call in time, for example because the

@@ -181,6 +181,9 @@ func (c *Client) undoAcquire(ctx context.Context, resource string, request wire.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	fate, err := c.Seal(ctx, resource, unknown.RequestID, unknown.RequestBase)
+	if CodeOf(err) == wire.CodeRequestExpired {
+		return nil // the store never forgets a request that waits or holds a lock, and refuses an expired one
+	}
 	if err != nil || fate.State != wire.RequestApplied {
 		return err
 	}

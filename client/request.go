@@ -9,7 +9,7 @@ import (
 )
 
 // Fate says what happened to a request. State is wire.RequestApplied, wire.RequestRefused,
-// wire.RequestSealed or wire.RequestWaiting.
+// wire.RequestSealed, wire.RequestWaiting or wire.RequestUnknown.
 type Fate = wire.Fate
 
 // RequestFate looks up what happened to a request, for example after an [UnknownError]. Scope is
@@ -26,12 +26,13 @@ func (c *Client) RequestFate(ctx context.Context, scope, id string, options ...R
 
 // Seal makes sure that a request never takes effect from now on. Call it before you do something
 // that must not happen in addition to the request, for example a refund. If the returned State is
-// wire.RequestSealed, the request had no effect. Otherwise the store had already decided on it, and
-// State says how.
+// wire.RequestSealed, the request had no effect. If the store had already decided on it, State says
+// how.
 //
 // Scope is the same as for RequestFate. Base is [UnknownError.RequestBase]. Pass it if you have it:
 // the store forgets requests after a while (10 minutes by default). With the base it then returns a
-// [RequestExpiredError]. Without it, it reports "sealed" even if the request took effect long ago.
+// [RequestExpiredError]. Without it, State is wire.RequestUnknown instead of wire.RequestSealed
+// once the store has forgotten any request.
 func (c *Client) Seal(ctx context.Context, scope, id string, base *uint64) (*Fate, error) {
 	f, _, err := doJSON[Fate](ctx, c, Call{
 		Method: http.MethodPost, Path: wire.RouteSeal + wire.KeyPath(scope),

@@ -44,6 +44,7 @@ type writeOptions struct {
 	reason      string
 	requestID   string
 	requestBase *uint64
+	resent      bool
 }
 
 // Fence sends a fencing token with a write, so that the store can refuse it if somebody else got
@@ -169,7 +170,7 @@ func (o *writeOptions) setRequestFields(op *Call) error {
 		op.Header.Set(wire.HeaderReason, o.reason)
 	}
 	op.WithRequestID = o.sequence == 0 || o.requestID != ""
-	op.RequestID, op.RequestBase = o.requestID, o.requestBase
+	op.RequestID, op.RequestBase, op.resent = o.requestID, o.requestBase, o.resent
 	return nil
 }
 

@@ -63,7 +63,9 @@ export class Client {
    */
   request(scope: string, id: string, options?: ReadOptions): Promise<Fate>;
   /** Says what became of a request, or prevents it for good. `requestBase` is in its error. */
-  seal(scope: string, id: string, options?: Abortable & { requestBase?: number }): Promise<Fate>;
+  seal(
+    scope: string, id: string, options?: Abortable & { requestBase?: number | null },
+  ): Promise<Fate>;
 
   /** Returns one page of decisions, newest first. */
   decisions(query?: Query): Promise<Json>;
@@ -99,7 +101,7 @@ export interface Lock {
 
 /** A request has failed. */
 export class FencekvError extends Error {
-  constructor(problem: Problem, options?: { cause?: unknown; requestBase?: number });
+  constructor(problem: Problem, options?: { cause?: unknown; requestBase?: number | null });
   /** A code of the API, or "unreachable", "bad_endpoint", "aborted" or "lock_lost". */
   readonly code: string;
   /** The HTTP status, or 0 if no node answered. */
@@ -109,7 +111,8 @@ export class FencekvError extends Error {
   /** Whether the same request may succeed later. */
   readonly temporary: boolean;
   readonly requestId?: string;
-  readonly requestBase?: number;
+  /** Null if the outcome is unknown and the request had no base. Pass it to a resend anyway. */
+  readonly requestBase?: number | null;
   /** The node's answer, with the evidence. */
   readonly problem: Problem;
 }
@@ -185,7 +188,7 @@ export interface RequestOptions extends Abortable {
   /** Calls with the same ID take effect once. Default: a new one. */
   requestId?: string;
   /** From the error of the call that you resend. Without it, `outcome` covers only this call. */
-  requestBase?: number;
+  requestBase?: number | null;
 }
 
 export interface WriteOptions extends RequestOptions {

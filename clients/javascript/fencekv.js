@@ -269,7 +269,8 @@ export class Client {
       await this.release(lease, { signal });
       return true;
     } catch (error) {
-      return error.code === "not_holder";
+      // The store never forgets a request that waits or holds a lock, and refuses an expired one.
+      return ["not_holder", "request_expired"].includes(error.code);
     }
   }
 }
@@ -699,7 +700,12 @@ function mayHaveApplied({ outcome, temporary, code }) {
 function finalError({ requestId, requestBase }, { problem, cause }, inDoubt) {
   const conclusive = CONCLUSIVE_CODES.includes(problem.code) && problem.outcome !== "unknown";
   const outcome = inDoubt && !conclusive ? "unknown" : "not_applied";
-  return errorOf({ ...problem, outcome, requestId }, { requestBase, ...(cause && { cause }) });
+  problem = { ...problem, outcome, requestId };
+  if (outcome === "unknown") {
+    problem.detail &&= problem.detail.replace(/ Nothing was \w+\./, ""); // by the last attempt
+    requestBase ??= null; // marks a resend, even if the request has no base
+  }
+  return errorOf(problem, { requestBase, ...(cause && { cause }) });
 }
 
 // A request without an answer is in doubt, unless Node.js says that it never got a connection.
@@ -784,7 +790,16 @@ function pathOf(route, name) {
 
 function post(path, fields) {
   const headers = fields && { "Content-Type": "application/json" };
-  return { method: "POST", path, headers, body: JSON.stringify(fields) };
+  return { method: "POST", path, headers, body: JSON.stringify(fields, checkField) };
+}
+
+// JSON turns NaN into null, and a node takes null for a field that was left out. So a broken
+// condition would become no condition.
+function checkField(name, value) {
+  if (/^if[A-Z]/.test(name) && JSON.stringify(value) === "null") {
+    throw invalid(`${name} is ${value}.\nGive it a valid value, or leave it out.`);
+  }
+  return value;
 }
 
 // fetch would refuse a bad header, too, but that would look like a lost connection.

@@ -9,7 +9,8 @@ from unittest import mock
 
 import fencekv
 from fencekv import LeaseLostError
-from support import PATIENCE, Story, fault, http, in_thread, outage, problem, wait_for
+from support import PATIENCE, Remote, Story, fault, http, in_thread, outage, problem
+from support import shared_cluster, wait_for
 
 ACQUIRE, RENEW, RELEASE = "POST /v1/acquire/", "POST /v1/renew/", "POST /v1/release/"
 
@@ -176,6 +177,19 @@ class Locks(Story):
         self.faults(fault("lose-answer", ACQUIRE), outage("POST"), outage("POST /v1/seal/"))
         self.raises(fencekv.UnknownOutcomeError, self.kv.lock, self.key)
         self.raises(fencekv.LockHeldError, self.other.lock, self.key)
+
+    def test_wait_outlasts_records(self):
+        """Go: TestForgottenAcquire, here with a store that really forgets."""
+        self.gate = Remote(shared_cluster(flags=("--max-requests", "10")).do("gate"))
+        kv = fencekv.Client(self.gate.endpoints, timeout=45)
+        with kv.lock("k", ttl=900):
+            self.faults(fault("hold-answer", ACQUIRE), outage(ACQUIRE))
+            locking = in_thread(kv.lock, "k")
+            wait_for(lambda: len(self.requests(ACQUIRE)) == 2)
+            for _ in range(20):
+                kv.put("other", "")
+            self.gate.do("cut")
+            self.raises(fencekv.UnavailableError, locking.result)
 
     def test_touch(self):
         """Go: TestTouch. A program that never releases its lease must still be able to end."""

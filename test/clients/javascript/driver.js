@@ -45,7 +45,8 @@ export async function setUp(options = {}) {
 
 /** Returns a fault that answers like a node. */
 export function problem(status, code, outcome = "not_applied") {
-  const body = JSON.stringify({ status, code, outcome, title: code });
+  const detail = "It failed. Nothing was changed.";
+  const body = JSON.stringify({ status, code, outcome, title: code, detail });
   return { do: "answer", status, header: { "Fencekv-Node": "n1" }, body };
 }
 

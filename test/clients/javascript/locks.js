@@ -115,6 +115,14 @@ export default {
     assert.equal((await other.getLock(key)).waiting, 0);
   },
 
+  async "a wait that outlasts the store's records still ends with lock_held"() {
+    const { kv, gate, key } = await setUp();
+    await other.acquire(key, LONG);
+    const forgotten = { match: "POST /v1/seal", ...problem(410, "request_expired", "unknown") };
+    await gate.faults({ match: ACQUIRE, do: "lose-answer" }, forgotten);
+    await fails(kv.lock(key), "LockHeldError lock_held not_applied");
+  },
+
   async "an unheard grant is released"() {
     const { kv, gate, key } = await setUp();
     const refusal = problem(507, "storage_low");

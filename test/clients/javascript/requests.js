@@ -84,6 +84,17 @@ export default {
     assert.equal((await kv.request(key, same.requestId)).state, "applied");
   },
 
+  async "a resend with the caller's own ID never guesses either"() {
+    const { kv, gate, key } = await setUp();
+    const unknown = "OutcomeUnknownError limit_exceeded unknown";
+    await gate.faults({ match: "PUT", ...lost }, { match: "PUT", ...limit, times: 2 });
+    const first = await fails(kv.put(key, "v", { requestId: "mine" }), unknown);
+    assert.doesNotMatch(first.message, /Nothing was changed/);
+    const same = { requestId: first.requestId, requestBase: first.requestBase };
+    await fails(kv.put(key, "v", same), unknown);
+    assert.equal((await kv.put(key, "v", same)).replayed, true);
+  },
+
   async "a seal stops a write that is still on its way"() {
     const { kv, gate, key, requestId, requestBase } = await abortedWrite("hold-request");
     assert.equal((await kv.seal(key, requestId, { requestBase })).state, "sealed");
@@ -150,6 +161,8 @@ export default {
       () => other.put("a/../b", "v"),
       () => other.put("a", "v", { reason: "two\nlines" }),
       () => other.put("a", "v", { requestId: "" }),
+      () => other.txn({ resource: "a", ops: [{ op: "delete", key: "a", ifRevision: NaN }] }),
+      () => other.acquire("a", { ttlMs: 1000, ifToken: NaN }),
       () => other.lock("a", { graceMs: 10_000 }),
       () => other.lock("a", { waitMs: Infinity }),
       // @ts-expect-error

@@ -64,6 +64,8 @@ class Caller:
                 continue
             may_have_applied |= writes and failure.received
             if not failure.retry:
+                if not failure.refusal:  # the endpoint is at fault, so spare the next call
+                    self.nodes.switch_from(endpoint)
                 break
             if failure.code == "no_leader":
                 no_leader = failure

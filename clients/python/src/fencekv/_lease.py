@@ -231,6 +231,9 @@ def _undo(caller: Caller, resource: str, call: Call) -> bool:
             with suppress(NotHolderError):
                 granted = caller.run(replace(call, wait_until=None))  # replays the lease ID
                 caller.run(_release_call(granted))
+    except UnknownOutcomeError as error:
+        # The store never forgets a request that waits or holds a lock, and refuses an expired one.
+        return error.refusal is not None and error.refusal.code == "request_expired"
     except Error:
         return False
     return state != "unknown"

@@ -46,13 +46,13 @@ class Watch:
             except Failure as failure:
                 if self._closed:
                     break
+                self._endpoint = self._caller.nodes.switch_from(self._endpoint)
                 if not failure.retry:
                     raise final_error(failure) from failure.__cause__
                 if (failures := failures + 1) == len(self._caller.nodes.endpoints) + 1:
                     _log.warning(
                         "the watch of %r is cut off and retries: %s", self._prefix, failure
                     )
-                self._endpoint = self._caller.nodes.switch_from(self._endpoint)
                 time.sleep(next(pauses))
                 continue
             pauses, failures = backoff(0.05, 2), 0
