@@ -8,6 +8,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"runtime"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -99,7 +100,7 @@ func (c *call) readAll(r io.Reader, most int64) error {
 			if err := c.limits.bodies.reserve(c, &c.bodyMemory, room); err != nil {
 				return err
 			}
-			c.body = append(make([]byte, 0, room), c.body...)
+			c.body = withCapacity(c.body, room)
 		}
 		n, err := r.Read(c.body[have:room])
 		c.body = c.body[:have+int64(n)]
@@ -110,6 +111,18 @@ func (c *call) readAll(r io.Reader, most int64) error {
 			return err
 		}
 	}
+}
+
+// withCapacity returns a copy of body. It copies in steps, because Go can't interrupt a copy. A garbage
+// collection could stall the node until a long one ends, and that can cost it the leadership.
+func withCapacity(body []byte, capacity int64) []byte {
+	const step = 256 << 10
+	larger := make([]byte, 0, capacity)
+	for ; len(body) > step; body = body[step:] {
+		larger = append(larger, body[:step]...)
+		runtime.Gosched()
+	}
+	return append(larger, body...)
 }
 
 func (c *call) releaseBody() {

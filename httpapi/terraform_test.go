@@ -266,6 +266,7 @@ func TestTerraformWithShortValues(t *testing.T) {
 	for serial := range 200 {
 		s.do("POST", shop+"?ID=long", terraformState(serial, 0)).is(200, wire.Applied)
 	}
+	s.do("POST", shop+"?ID=long", terraformState(200, 8<<20)).fails(wire.CodeInvalidRequest) // too many parts
 }
 
 // If this fails, a late run can use the token of another after the keys were copied to a new store.

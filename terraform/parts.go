@@ -46,15 +46,37 @@ func (b Backend) partKey(f folder, i int) string {
 
 // compress returns the parts of a state, each at most maxValue bytes long.
 func compress(state []byte, maxValue int64) ([][]byte, error) {
-	var packed bytes.Buffer
+	packed := partWriter{size: int(min(maxValue, maxPartBytes))}
 	w := gzip.NewWriter(&packed)
-	w.Write(state) // writing to memory can't fail
-	w.Close()
-	size := int(min(maxValue, maxPartBytes))
-	if packed.Len() > size*maxParts {
-		return nil, invalid("body", "needs more than %d parts of %d bytes. Raise --max-value", maxParts, size)
+	w.Write(state) // Close returns its error too
+	if w.Close() != nil {
+		return nil, invalid("body", "needs more than %d parts of %d bytes. Raise --max-value", maxParts, packed.size)
 	}
-	return slices.Collect(slices.Chunk(packed.Bytes(), size)), nil
+	return packed.parts, nil
+}
+
+// partWriter cuts a stream into parts. One growing buffer would need long copies. Go can't interrupt
+// those, so a garbage collection could stall the node until they end.
+type partWriter struct {
+	size  int
+	parts [][]byte
+}
+
+// Write fails if it needs more than maxParts.
+func (w *partWriter) Write(b []byte) (written int, err error) {
+	for written < len(b) {
+		if n := len(w.parts); n == 0 || len(w.parts[n-1]) == w.size {
+			if n == maxParts {
+				return written, io.ErrShortWrite
+			}
+			w.parts = append(w.parts, make([]byte, 0, w.size))
+		}
+		last := &w.parts[len(w.parts)-1]
+		n := min(len(b)-written, w.size-len(*last))
+		*last = append(*last, b[written:written+n]...)
+		written += n
+	}
+	return written, nil
 }
 
 // decompress returns the state that the parts contain.
@@ -95,7 +117,7 @@ func (b Backend) nextParts(s *fsm.State, f folder, parts [][]byte) (puts []fsm.O
 		if size += len(part); size > uploadBytes {
 			break
 		}
-		// Without the copy, the store could keep the memory of all parts for the sake of one.
+		// Without the copy, the store could keep the memory of a full part for a short one.
 		puts = append(puts, &fsm.Put{Key: b.partKey(f, i), Value: bytes.Clone(part), If: unchanged})
 	}
 	return puts
