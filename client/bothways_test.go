@@ -18,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/test/apicheck"
 )
 
 // The tests with a real node use a link. If this fails, programs behind a proxy lose what they check.
@@ -59,6 +60,9 @@ func connect(t *testing.T, cfg client.Config) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.PlainHTTP {
+		c.HTTP().Transport = checkedTransport{c.HTTP().Transport.(*http.Transport), apicheck.New(t)}
+	}
 	t.Cleanup(c.Close)
 	if n, ok := cfg.Transport.(*network); ok && strings.HasPrefix(t.Name(), "TestOverLink") {
 		c.DialLinks(func(address string) (net.Conn, error) {
@@ -70,6 +74,20 @@ func connect(t *testing.T, cfg client.Config) (*client.Client, error) {
 		})
 	}
 	return c, nil
+}
+
+// checkedTransport compares each answer with the OpenAPI description.
+type checkedTransport struct {
+	*http.Transport
+	checker *apicheck.Checker
+}
+
+func (c checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := c.Transport.RoundTrip(r)
+	if err == nil {
+		c.checker.CheckOnClose(response)
+	}
+	return response, err
 }
 
 func clientOf(t *testing.T, server *clienttest.Server) *client.Client {

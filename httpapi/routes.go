@@ -69,7 +69,7 @@ func (h *Handler) router() http.Handler {
 	changesState := onTerraform(fsm.RightRead, fsm.RightWrite, fsm.RightLock)
 	h.route(m, wire.RouteTerraform+"{arg:.*}",
 		endpoint{"GET", []string{"version", "history"}, nil, onTerraform(fsm.RightRead), withTerraform(h, (*terraformCall).get)},
-		endpoint{"POST", []string{"ID", "rollback"}, identified, changesState, withTerraform(h, (*terraformCall).post)},
+		endpoint{"POST", []string{"ID", "rollback"}, append(slices.Clone(identified), wire.HeaderContentMD5), changesState, withTerraform(h, (*terraformCall).post)},
 		endpoint{"DELETE", nil, identified, changesState, withTerraform(h, (*terraformCall).delete)},
 		endpoint{wire.MethodLock, nil, nil, changesState, withTerraform(h, (*terraformCall).lock)},
 		endpoint{wire.MethodUnlock, nil, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), withTerraform(h, (*terraformCall).unlock)})

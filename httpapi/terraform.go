@@ -210,9 +210,9 @@ func (t *terraformCall) readChecked(most int64) error {
 		return err
 	}
 	sum := md5.Sum(t.body)
-	for _, sent := range t.Header.Values("Content-MD5") {
+	for _, sent := range t.Header.Values(wire.HeaderContentMD5) {
 		if sent != base64.StdEncoding.EncodeToString(sum[:]) {
-			return invalid("Content-MD5", "does not match the body")
+			return invalid(wire.HeaderContentMD5, "does not match the body")
 		}
 	}
 	return nil

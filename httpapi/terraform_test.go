@@ -118,6 +118,21 @@ func TestTerraformVersions(t *testing.T) {
 	equal(t, "keys", nil, s.keysUnder(""))
 }
 
+// If this fails, states take many times the memory that the docs tell operators to plan for.
+func TestTerraformCompression(t *testing.T) {
+	s := newSite(t)
+	state := `{"resources":[` + strings.Repeat(`{"type":"server"},`, 50_000) + `{}]}`
+	s.do("LOCK", shop, lockDocument("a"))
+	s.do("POST", shop+"?ID=a", state).is(200, wire.Applied)
+	stored := 0
+	for e := range s.node.state.Entries("", "") {
+		stored += len(e.Now.Data)
+	}
+	if stored > len(state)/10 {
+		t.Errorf("a state of %d bytes takes %d in the store", len(state), stored)
+	}
+}
+
 // If this fails, a broken request can replace a good state.
 func TestTerraformBadInput(t *testing.T) {
 	s := newSite(t)

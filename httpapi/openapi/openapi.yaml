@@ -124,7 +124,8 @@ paths:
           content:
             '*/*':
               schema: {type: string, format: binary}
-              x-meta-schema: {$ref: '#/components/schemas/Entry'}
+              x-schema-with:
+                meta: {$ref: '#/components/schemas/Entry'}
         '304':
           description: The key has not changed.
           headers: *keyHeaders
@@ -664,6 +665,8 @@ paths:
                 anyOf:
                   - $ref: '#/components/schemas/TerraformHistory'
                   - {type: object, additionalProperties: true}
+              x-schema-with:
+                history: {$ref: '#/components/schemas/TerraformHistory'}
         default: {$ref: '#/components/responses/ReadProblem'}
       x-codes: [key_not_found, compacted]
     post:
@@ -684,6 +687,10 @@ paths:
           in: query
           description: Store this earlier version again.
           schema: {type: integer, format: int64}
+        - name: Content-MD5
+          in: header
+          description: The MD5 of the state, in base64. A state that does not match is refused.
+          schema: {type: string}
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'

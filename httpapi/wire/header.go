@@ -10,6 +10,7 @@ const (
 	HeaderIfMatch        = "If-Match"        // "<revision>" of the key, or * if it must exist
 	HeaderIfNoneMatch    = "If-None-Match"   // * if the key must not exist; on a read, the "<revision>" that the caller has
 	HeaderReason         = "Change-Reason"   // kept in the history, at most 256 bytes
+	HeaderContentMD5     = "Content-MD5"     // of a Terraform state or lock document, in base64
 	HeaderLastEventID    = "Last-Event-Id"   // revision up to which a watcher has all changes
 )
 

@@ -144,9 +144,13 @@ func (response *Response) checkBody(r *http.Request, a Answer) error {
 		return checkEvents(body.Event, media, a.Body)
 	case r.Method == http.MethodHead || a.Cut:
 		return nil
-	case body.Meta != nil && query.Has("meta") && query.Get("meta") != "false":
-		return body.Meta.checkJSON(a.Body)
-	case body.Schema == nil || body.Schema.Type == "string":
+	}
+	for flag, schema := range body.With {
+		if query.Has(flag) && query.Get(flag) != "false" {
+			return schema.checkJSON(a.Body)
+		}
+	}
+	if body.Schema == nil || body.Schema.Type == "string" {
 		return nil
 	}
 	return body.Schema.checkJSON(a.Body)

@@ -47,6 +47,8 @@ func TestWrongAnswersAreReported(t *testing.T) {
 		{"POST /v1/acquire/k", 423, problem, held, ""},
 		{"POST /v1/acquire/k", 409, problem, held, "status 423"},
 		{"POST /v1/renew/k", 423, problem, held, "x-codes"},
+		{"GET /v1/terraform/k", 200, json, "{}", ""},
+		{"GET /v1/terraform/k?history", 200, json, "{}", "missing properties"},
 		{"LOCK /v1/terraform/k", 423, json, "{}", ""},
 	} {
 		var server, client Checker

@@ -61,26 +61,33 @@ func (c *Checker) Serve(handler http.Handler, w http.ResponseWriter, r *http.Req
 
 // CheckOnClose checks as much of an answer as its caller has read when it closes the body.
 func (c *Checker) CheckOnClose(r *http.Response) {
-	r.Body = &checkedBody{r.Body, c, r.Request, Answer{Status: r.StatusCode, Header: r.Header.Clone(), Cut: true}}
+	r.Body = &checkedBody{body: r.Body, checker: c, request: r.Request, answer: Answer{Status: r.StatusCode, Header: r.Header.Clone(), Cut: true}}
 }
 
 type checkedBody struct {
 	body    io.ReadCloser
 	checker *Checker
 	request *http.Request
-	answer  Answer
+
+	mu     sync.Mutex // guards answer, because Close may interrupt a Read
+	answer Answer
 }
 
 // Read implements io.Reader.
 func (b *checkedBody) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.answer.Body, b.answer.Cut = append(b.answer.Body, p[:n]...), err != io.EOF
 	return n, err
 }
 
 // Close implements io.Closer.
 func (b *checkedBody) Close() error {
-	b.checker.Check(b.request, b.answer)
+	b.mu.Lock()
+	answer := b.answer
+	b.mu.Unlock()
+	b.checker.Check(b.request, answer)
 	return b.body.Close()
 }
 

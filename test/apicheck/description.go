@@ -52,8 +52,8 @@ type Response struct {
 // Body describes the bodies of one media type.
 type Body struct {
 	Schema *Schema
-	Meta   *Schema `json:"x-meta-schema"`
-	Event  *Schema `json:"x-event-schema"`
+	With   map[string]*Schema `json:"x-schema-with"` // by the query flag that selects it
+	Event  *Schema            `json:"x-event-schema"`
 }
 
 // Load returns the description that nodes serve. Callers must not change it.

@@ -89,10 +89,10 @@ func newToolRun(t *testing.T, tool urlTool, protected bool) *toolRun {
 	if *tool.binary == "" {
 		r.observe = (*toolRun).output
 	}
-	binary, err := exec.LookPath(cmp.Or(*tool.binary, "testdata/replay/"+tool.name))
-	if err != nil && *tool.binary == "prometheus" {
-		t.Skip("Prometheus is not installed")
+	if *tool.binary == "prometheus" {
+		needTools(t, "prometheus")
 	}
+	binary, err := exec.LookPath(cmp.Or(*tool.binary, "testdata/replay/"+tool.name))
 	r.check(err)
 	r.install(tool.name, binary)
 	r.install("fencekv", os.Getenv(harness.BinaryVariable))
