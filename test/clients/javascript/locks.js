@@ -26,8 +26,8 @@ export default {
   async "a lease outlives its TTL although renewals get lost"() {
     const { kv, gate, key } = await setUp();
     await gate.faults({ match: RENEW, do: "lose-answer" }, { match: RENEW, do: "hold-answer" });
-    const written = await kv.withLock(key, { ttlMs: 9000 }, async (lock) => {
-      await fails(other.lock(key, { waitMs: 9500 }), "LockHeldError lock_held not_applied");
+    const written = await kv.withLock(key, { ttlMs: 12_000 }, async (lock) => {
+      await fails(other.lock(key, { waitMs: 12_500 }), "LockHeldError lock_held not_applied");
       return lock.put(key, "v");
     });
     assert.equal(written.version, 1);
@@ -36,12 +36,12 @@ export default {
 
   async "the signal aborts before the next worker gets the lock"() {
     const { kv, gate, key } = await setUp();
-    const lock = await kv.lock(key, { ttlMs: 6000, graceMs: 3000 });
-    await gate.faults({ match: RENEW, do: "hold-request", times: -1 });
+    const lock = await kv.lock(key, { ttlMs: 12_000, graceMs: 5000 });
     let leftMs = 0;
     lock.signal.onabort = () => (leftMs = lock.remainingMs);
+    await gate.faults({ match: RENEW, do: "hold-request", times: -1 });
     await takeOver(key);
-    assert.ok(leftMs > 0 && leftMs <= 3000, `${leftMs} ms were left`);
+    assert.ok(leftMs > 0 && leftMs <= 5000, `${leftMs} ms were left`);
     assert.equal(lock.remainingMs, 0);
     await fails(lock.put(key, "late"), LOST);
     await fails(lock.release(), "LockLostError not_holder not_applied");
