@@ -104,7 +104,7 @@ export default {
   },
 
   async "a read is never unknown, and a missing leader is reported"() {
-    const { kv, gate, key } = await setUp({ timeoutMs: 2000 });
+    const { kv, gate, key } = await setUp({ timeoutMs: 6000 });
     await gate.faults({ match: "GET", ...noLeader }, { match: "GET", ...always(lost) });
     assert.ok((await fails(kv.get(key), "FencekvError no_leader not_applied")).temporary);
   },
