@@ -286,3 +286,13 @@ func TestFormTypeIsNoType(t *testing.T) {
 		s.do("GET", "/v1/kv/k", "").has("Content-Type", "application/octet-stream")
 	}
 }
+
+// If this fails, a caller whose variable is not set writes without the condition that it relies on.
+func TestNullCondition(t *testing.T) {
+	s := newSite(t)
+	for _, name := range []string{"ifRevision", "ifExists"} {
+		body := `{"resource":"k","ops":[{"op":"put","key":"k","value":"v","` + name + `":null}]}`
+		equal(t, "field", name, s.do("POST", wire.RouteTxn, body).fails(wire.CodeInvalidRequest).Field)
+	}
+	s.do("POST", "/v1/acquire/k", `{"holder":"A","ttlMs":1000,"ifToken":null}`).fails(wire.CodeInvalidRequest)
+}

@@ -20,13 +20,14 @@ const maxJSONDepth = 8
 //     node may have checked the first.
 //   - Text that is not valid Unicode. encoding/json silently replaces parts of it.
 //   - Anything after the object.
+//   - A condition that is null. encoding/json takes it for none, but JavaScript sends it for NaN.
 func checkJSON(body []byte) error {
 	if !utf8.Valid(body) || !surrogatesPaired(body) {
 		return invalid("body", "is not valid Unicode")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()
-	if err := checkJSONValue(decoder, 0); err != nil {
+	if err := checkJSONValue(decoder, "", 0); err != nil {
 		return err
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
@@ -35,7 +36,8 @@ func checkJSON(body []byte) error {
 	return nil
 }
 
-func checkJSONValue(decoder *json.Decoder, depth int) error {
+// checkJSONValue checks the next value. field is its name, if it is in an object.
+func checkJSONValue(decoder *json.Decoder, field string, depth int) error {
 	if depth > maxJSONDepth {
 		return invalid("body", "nests deeper than %d levels", maxJSONDepth)
 	}
@@ -47,24 +49,28 @@ func checkJSONValue(decoder *json.Decoder, depth int) error {
 	if depth == 0 && open != '{' {
 		return invalid("body", "must be a JSON object")
 	}
+	if token == nil && strings.HasPrefix(strings.ToLower(field), "if") {
+		return invalid(truncate(field), "must not be null. Send a value, or leave the condition out")
+	}
 	if !nested {
 		return nil
 	}
 	seen := make(map[string]bool)
 	for decoder.More() {
+		var name string
 		if open == '{' {
 			token, err := decoder.Token()
 			if err != nil {
 				return invalid("body", "is not JSON")
 			}
-			name, _ := token.(string)
+			name, _ = token.(string)
 			folded := strings.ToLower(strings.ToUpper(name)) // encoding/json ignores the case of names
 			if seen[folded] {
 				return invalid(truncate(name), "appears twice")
 			}
 			seen[folded] = true
 		}
-		if err := checkJSONValue(decoder, depth+1); err != nil {
+		if err := checkJSONValue(decoder, name, depth+1); err != nil {
 			return err
 		}
 	}

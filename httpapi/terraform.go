@@ -244,7 +244,7 @@ var terraformProblems = []struct {
 	{terraform.ErrDamaged, wire.CodeInternal, "somebody has changed the keys of the state %q by hand. Use fencekv rollback on those keys, or delete the state"},
 	{terraform.ErrBusy, wire.CodeOverloaded, "too many requests write the state %q at once"},
 	{terraform.ErrWrongID, wire.CodeLockChanged, "the state %q is locked with another ID, and stays locked"},
-	{terraform.ErrWiderLock, wire.CodeLockChanged, "the state %q stays locked, because another program has locked a prefix above it. Look at fencekv locks ls"},
+	{terraform.ErrWiderLock, wire.CodeLockChanged, "the state %q stays locked, because another program has locked a prefix above it. List the locks with fencekv locks ls"},
 	{terraform.ErrLockEnded, wire.CodeNotHolder, "the state %q was locked with this ID before, and that lock has ended"},
 }
 
