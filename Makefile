@@ -1,5 +1,5 @@
 # Two cores are enough for all of it. The tests of two packages run at a time, because clusters often wait
-# for timers.
+# for timers. The slowest package, test/system, starts first.
 GO  ?= go
 BIN := bin/fencekv
 
@@ -23,10 +23,10 @@ cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops the
 
 test: ## everything, with the race detector if there is a C compiler
 	@if command -v $$($(GO) env CC) >/dev/null; then \
-		CGO_ENABLED=1 $(GO) test -race -count=1 -p 2 -timeout 12m ./...; \
+		CGO_ENABLED=1 $(GO) test -race -count=1 -p 2 -timeout 12m ./test/system ./...; \
 	else \
 		echo "no C compiler found: testing without the race detector"; \
-		$(GO) test -count=1 -p 2 -timeout 12m ./...; \
+		$(GO) test -count=1 -p 2 -timeout 12m ./test/system ./...; \
 	fi
 
 check: ## format, vet, static analysis, module file, other platforms, known vulnerabilities
@@ -44,7 +44,7 @@ check: ## format, vet, static analysis, module file, other platforms, known vuln
 	cd deploy/release && $(GO) vet . && $(GO) test .
 	$(RELEASE) -licences >/dev/null
 	$(GO) test ./test
-	GOOS=darwin $(GO) build -o /dev/null ./cmd/fencekv
+	GOOS=darwin $(GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
 	$(GO) run ./test/vulnerabilities $(BIN)
 
