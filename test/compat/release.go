@@ -1,0 +1,115 @@
+//go:build linux
+
+// Package compat is the gate for two promises: data that a release stored opens in every later one,
+// and programs written against a release keep working. The package lists the releases and builds
+// them from the Git history. Its tests are the checks.
+package compat
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Release is a commit that users may run.
+type Release struct {
+	Commit string // abbreviated
+	Format int    // of its data directories
+}
+
+// Releases returns all releases, oldest first.
+func Releases() []Release {
+	return []Release{
+		{Commit: "0fc8240", Format: 1},
+		{Commit: "70d9d38", Format: 10},
+	}
+}
+
+// First returns the oldest release.
+func First() Release { return Releases()[0] }
+
+// Last returns the newest release.
+func Last() Release { return Releases()[len(Releases())-1] }
+
+var useHistory = flag.Bool("releases", false, "also run the tests that build releases from the Git history")
+
+// Source returns a directory with the source of the release. All tests share it, so none may change
+// it. Without the flag -releases, Source skips the test. With it, a missing history is a failure.
+func (r Release) Source(t testing.TB) string {
+	t.Helper()
+	return r.cached(t, "source", func(dir string) {
+		archive := filepath.Join(t.TempDir(), "source.tar")
+		pack := exec.Command("git", "-C", Root(t), "archive", "--output", archive, r.Commit)
+		if output, err := pack.CombinedOutput(); err != nil {
+			t.Fatalf("cannot read release %s from the Git history. In a shallow clone, run git fetch --unshallow: %v\n%s", r.Commit, err, output)
+		}
+		run(t, dir, "tar", "-xf", archive)
+	})
+}
+
+// Binary returns the path of the release's fencekv. It is built once, and then kept in the user's
+// cache directory. Binary skips the test when Source does.
+func (r Release) Binary(t testing.TB) string {
+	t.Helper()
+	dir := r.cached(t, "bin", func(dir string) {
+		run(t, r.Source(t), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "fencekv"), "./cmd/fencekv")
+	})
+	return filepath.Join(dir, "fencekv")
+}
+
+// cached returns a directory in the cache. If it is missing, fill writes its contents. The directory
+// gets its name only afterwards, so other test processes never see half of it.
+func (r Release) cached(t testing.TB, name string, fill func(dir string)) string {
+	t.Helper()
+	if !*useHistory {
+		t.Skip("builds a release from the Git history: run make test-compat")
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(cache, "fencekv-releases", r.Commit, name)
+	if exists(dir) {
+		return dir
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	draft, err := os.MkdirTemp(filepath.Dir(dir), "draft")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(draft)
+	fill(draft)
+	if err := os.Rename(draft, dir); err != nil && !exists(dir) {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// Root returns the directory with the source of the build under test.
+func Root(t testing.TB) string {
+	t.Helper()
+	return filepath.Dir(strings.TrimSpace(run(t, ".", "go", "env", "GOMOD")))
+}
+
+// run runs a command in dir and returns its standard output.
+func run(t testing.TB, dir, name string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	command := exec.Command(name, args...)
+	command.Dir, command.Env, command.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), &stderr
+	output, err := command.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", command, err, output, &stderr)
+	}
+	return string(output)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
