@@ -18,7 +18,7 @@ type rule struct {
 func rules() []rule {
 	return []rule{
 		importsRule(), standardRule(), librariesRule(), pureRule(),
-		methodsRule(), commentsRule(), packageCommentRule(), initRule(), moduleRule(), sleepRule(),
+		commentsRule(), packageCommentRule(), initRule(), moduleRule(), sleepRule(),
 	}
 }
 

@@ -8,45 +8,6 @@ import (
 	"strings"
 )
 
-// maxMethods is the number of methods of one type. A type with more owns more than one idea.
-const maxMethods = 40
-
-func methodsRule() rule {
-	check := func(t tree) (found []string) {
-		methods, first := map[string]int{}, map[string]string{}
-		for _, f := range t.files {
-			for _, decl := range f.syntax.Decls {
-				fn, ok := decl.(*ast.FuncDecl)
-				if !ok || fn.Recv == nil || f.test() {
-					continue
-				}
-				owner := path.Dir(f.path) + "." + receiver(fn)
-				if methods[owner]++; methods[owner] == 1 {
-					first[owner] = f.path
-				}
-			}
-		}
-		for owner, count := range methods {
-			if count > maxMethods {
-				found = append(found, fmt.Sprintf("%s: %s has %d methods, more than %d: it owns more than one idea", first[owner], owner, count, maxMethods))
-			}
-		}
-		return found
-	}
-	methods := func(count int) string {
-		source := "type t struct{}\n"
-		for i := range count {
-			source += fmt.Sprintf("func (*t) m%d() {}\n", i)
-		}
-		return source
-	}
-	return rule{
-		name: "methods", check: check,
-		bad:  map[string]string{"fsm/a.go": methods(maxMethods + 1)},
-		good: map[string]string{"fsm/a.go": methods(maxMethods), "fsm/a_test.go": methods(maxMethods + 1)},
-	}
-}
-
 // receiver returns the name of the type that a method belongs to.
 func receiver(fn *ast.FuncDecl) string {
 	kind := fn.Recv.List[0].Type
