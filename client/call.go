@@ -57,6 +57,13 @@ type Call struct {
 	// gives up when no node has received it for Config.Timeout.
 	RetryDuringWait bool
 
+	// Deprecated: Use WithRequestID.
+	Identified bool
+	// Deprecated: Use AtMostOnce.
+	Once bool
+	// Deprecated: Use GetBody.
+	Open func() (io.ReadCloser, int64, error)
+
 	// resent means that an earlier call with this RequestID may have taken effect.
 	resent bool
 	// first is where to send the first try. Default: as for all others.
@@ -86,6 +93,7 @@ func (op *Call) mutates() bool {
 // Do makes a call of any route, with the same retries and errors as the methods for single routes.
 // It returns the store's answer together with a refusal.
 func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
+	op.applyDeprecatedFields()
 	start := time.Now()
 	op.deadline = earlier(start.Add(c.cfg.Timeout+op.Wait), op.deadline) // a context would need a timer
 	if err := op.validate(); err != nil {

@@ -58,6 +58,9 @@ type LockOptions struct {
 	// Delegates are up to eight other principals who may write with the token, and renew and release the
 	// lease. Without access control, everybody may.
 	Delegates []string
+
+	// Deprecated: Adopt has no effect, because the store accepts only its own tokens.
+	Adopt bool
 }
 
 // normalize fills in the defaults and checks the options.

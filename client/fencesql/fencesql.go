@@ -32,6 +32,7 @@ import (
 	"fmt"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // Dialect is the SQL of one kind of database.
@@ -79,13 +80,26 @@ func (d Dialect) Schema() string { return d.schema }
 // Any other error comes from the database. After a serialization failure, a deadlock or
 // SQLITE_BUSY you can run the whole transaction again with the same lease.
 func (d Dialect) Guard(ctx context.Context, tx *sql.Tx, lease *client.Lease) error {
+	return d.GuardToken(ctx, tx, lease.Resource(), lease.Token())
+}
+
+// GuardToken does what [Dialect.Guard] does, for a program that has the token of a lock but not its
+// lease. For example, a command that fencekv lock runs gets the resource in FENCEKV_LOCK and the
+// token in FENCEKV_FENCE_TOKEN.
+//
+// The database can't tell whether the store has issued the token. A token that is too high keeps out
+// all later holders, so accept it only from programs that you trust.
+func (d Dialect) GuardToken(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
+	if resource == "" || token == 0 || token > wire.MaxNumber {
+		return fmt.Errorf("guard %q with token %d: need the resource of a lock, and its token", resource, token)
+	}
 	if d.fence == "" {
-		return checkToken(lease, tx.QueryRowContext(ctx, d.raise, lease.Resource(), int64(lease.Token())))
+		return checkToken(resource, token, tx.QueryRowContext(ctx, d.raise, resource, int64(token)))
 	}
-	if _, err := tx.ExecContext(ctx, d.raise, lease.Resource(), int64(lease.Token())); err != nil {
-		return fmt.Errorf("raise the fence of %q: %w", lease.Resource(), err)
+	if _, err := tx.ExecContext(ctx, d.raise, resource, int64(token)); err != nil {
+		return fmt.Errorf("raise the fence of %q: %w", resource, err)
 	}
-	return checkToken(lease, tx.QueryRowContext(ctx, d.fence, lease.Resource()))
+	return checkToken(resource, token, tx.QueryRowContext(ctx, d.fence, resource))
 }
 
 // PgxTx is a pgx.Tx. It spells out the methods, so that programs without pgx do not
@@ -110,17 +124,17 @@ type Row interface {
 //		return err
 //	})
 func GuardPgx[R Row](ctx context.Context, tx PgxTx[R], lease *client.Lease) error {
-	return checkToken(lease, tx.QueryRow(ctx, PostgreSQL.raise, lease.Resource(), int64(lease.Token())))
+	return checkToken(lease.Resource(), lease.Token(), tx.QueryRow(ctx, PostgreSQL.raise, lease.Resource(), int64(lease.Token())))
 }
 
-// checkToken compares the lease's token with the fence in row.
-func checkToken(lease *client.Lease, row Row) error {
+// checkToken compares token with the fence in row.
+func checkToken(resource string, token uint64, row Row) error {
 	var fence int64
 	if err := row.Scan(&fence); err != nil {
-		return fmt.Errorf("read the fence of %q: %w", lease.Resource(), err)
+		return fmt.Errorf("read the fence of %q: %w", resource, err)
 	}
-	if uint64(fence) > lease.Token() {
-		return &StaleTokenError{Resource: lease.Resource(), Token: lease.Token(), MaxToken: uint64(fence)}
+	if uint64(fence) > token {
+		return &StaleTokenError{Resource: resource, Token: token, MaxToken: uint64(fence)}
 	}
 	return nil
 }
