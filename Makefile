@@ -65,7 +65,7 @@ histories: ## 10,000 random histories against the reference model, the promises,
 explore: ## every history of small stores, as long as an hour allows; DEPTH=4 for short ones only
 	GOGC=400 $(GO) test ./fsm -run EveryShortHistory -count=1 -v -timeout 24h -args $(if $(DEPTH),-explore.depth=$(DEPTH),-explore.time=$(or $(TIME),12m))
 
-planted-bugs: ## plants bugs in the product, and writes into test/planted/results.md which tests find them, and how soon; BUG=text for some
+planted-bugs: ## plants bugs in the product, and writes into bin/planted-bugs.md which tests find them, and how soon; BUG=text for some
 	$(GO) test ./test/planted -count=1 -v -timeout 24h -args -plant '$(or $(BUG),.)'
 
 simulations: ## 200 seeds of the simulated cluster, or SEEDS

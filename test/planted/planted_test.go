@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,13 +61,14 @@ func TestBugsFit(t *testing.T) {
 	}
 }
 
-// TestPlantedBugs plants each bug and runs all layers that can find it. It fails if no layer does. It writes
-// what it learns to results.md after each bug.
+// TestPlantedBugs plants each bug and runs all layers that can find it. It fails if no layer does, or if
+// a layer finds none of all the bugs. It writes what it learns to reportFile after each bug.
 func TestPlantedBugs(t *testing.T) {
 	if *plant == "" {
 		t.Skip("takes an hour: run it with make planted-bugs")
 	}
-	chosen, rows := regexp.MustCompile(*plant), readResults(t)
+	chosen, found := regexp.MustCompile(*plant), map[string]int{}
+	var rows []string
 	healthy := &build{t: t, dir: t.TempDir()}
 	passed := map[string]bool{} // without a bug, by layer and package
 	for _, b := range bugs {
@@ -92,6 +94,7 @@ func TestPlantedBugs(t *testing.T) {
 			if at := regexp.MustCompile(l.finding).FindIndex(output); at != nil {
 				t.Logf("%s: %.400s", l.name, output[at[0]:])
 				row, caught = row+fmt.Sprintf(" %.1f s |", took.Seconds()), true
+				found[l.name]++
 			} else {
 				row += " – |"
 			}
@@ -101,79 +104,43 @@ func TestPlantedBugs(t *testing.T) {
 		if !caught {
 			t.Errorf("no test notices this bug: %s (%s)", b.what, b.file)
 		}
-		if *only == "" {
-			rows[b.what] = row
-			writeResults(t, rows)
+		rows = append(rows, row)
+		writeReport(t, rows, found)
+	}
+	if len(rows) == 0 {
+		t.Fatalf("no bug matches %q", *plant)
+	}
+	for _, l := range layers {
+		if len(rows) == len(bugs) && *only == "" && found[l.name] == 0 {
+			t.Errorf("this layer finds no bug, so it is not worth its time: %s", l.name)
 		}
 	}
 }
 
-// TestResults makes sure that the table is complete, that each bug was found, and that each layer is worth
-// its time.
-func TestResults(t *testing.T) {
-	rows := readResults(t)
-	for _, b := range bugs {
-		if !strings.Contains(rows[b.what], " s |") {
-			t.Errorf("%s does not say which tests find this bug: %s", resultsFile, b.what)
-		}
-	}
-	if strings.Contains(rows["**found**"], "**0**") {
-		t.Errorf("a layer finds nothing: %s", rows["**found**"])
-	}
-}
+// reportFile has the table of the last run.
+const reportFile = "../../bin/planted-bugs.md"
 
-const resultsFile = "results.md"
-
-// readResults returns the rows of the table in resultsFile by bug.
-func readResults(t *testing.T) map[string]string {
-	t.Helper()
-	text, err := os.ReadFile(resultsFile)
-	if err != nil && !os.IsNotExist(err) {
-		t.Fatal(err)
-	}
-	rows := make(map[string]string)
-	for line := range strings.Lines(string(text)) {
-		if cells := strings.Split(line, "|"); len(cells) == len(layers)+3 {
-			rows[strings.TrimSpace(cells[1])] = strings.TrimSpace(line)
-		}
-	}
-	return rows
-}
-
-// writeResults writes the table, without bugs that are no longer planted.
-func writeResults(t *testing.T, rows map[string]string) {
+// writeReport writes the table. found has the number of bugs that each layer found.
+func writeReport(t *testing.T, rows []string, found map[string]int) {
 	t.Helper()
 	head, line, last := "| bug |", "|---|", "| **found** |"
 	for _, l := range layers {
-		head, line = head+" "+l.name+" |", line+"---|"
+		head, line, last = head+" "+l.name+" |", line+"---|", last+fmt.Sprintf(" **%d** |", found[l.name])
 	}
-	found := make([]int, len(layers))
-	text := resultsIntro + head + "\n" + line + "\n"
-	for _, b := range bugs {
-		row, known := rows[b.what]
-		if !known {
-			continue
-		}
-		text += row + "\n"
-		for i := range layers {
-			if strings.HasSuffix(strings.Split(row, "|")[i+2], " s ") {
-				found[i]++
-			}
-		}
+	table := strings.Join(slices.Concat([]string{head, line}, rows, []string{last}), "\n")
+	if err := os.MkdirAll(filepath.Dir(reportFile), 0o755); err != nil {
+		t.Fatal(err)
 	}
-	for _, n := range found {
-		last += fmt.Sprintf(" **%d** |", n)
-	}
-	if err := os.WriteFile(resultsFile, []byte(text+last+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(reportFile, []byte(reportIntro+table+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-const resultsIntro = `# Which tests find planted bugs
+const reportIntro = `# Which tests find planted bugs
 
 ` + "`make planted-bugs`" + ` writes this table. It plants one bug after the other in the product, and runs
 each layer of tests that could find it. A cell says how long the layer took until it failed. A dash
-means that it found nothing, and an empty cell that the bug is out of its reach. Each layer must
+means that it found nothing, and an empty cell that it did not run for that bug. Each layer must
 first pass without a bug. The layers run in their short forms, so a long run may find more.
 
 `
