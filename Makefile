@@ -68,12 +68,18 @@ explore: ## every history of small stores, as long as an hour allows; DEPTH=4 fo
 planted-bugs: ## plants bugs in the product, and writes into bin/planted-bugs.md which tests find them, and how soon; BUG=text for some
 	$(GO) test ./test/planted -count=1 -v -timeout 24h -args -plant '$(or $(BUG),.)'
 
-simulations: ## 200 seeds of the simulated cluster, or SEEDS
-	$(GO) test ./cluster -run Simulation -count=1 -timeout 0 -sim.seeds=$(or $(SEEDS),200)
+# Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
+simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
+	rm -rf bin/simulations
+	$(GO) test -c -o bin/simulations/cluster.test ./cluster
+	@cd bin/simulations && seq $(or $(SEEDS),200) | GOGC=400 xargs -n 1 -P $(or $(JOBS),$(shell getconf _NPROCESSORS_ONLN)) sh -c \
+		'./cluster.test -test.run "^TestSimulation$$" -test.v -test.timeout 5m -sim.seeds 1 -sim.seed $$0 >$$0.log 2>&1 && rm $$0.log || \
+		{ echo "seed $$0 failed: see bin/simulations/$$0.log"; exit 1; }'
+	@echo 'all $(or $(SEEDS),200) seeds passed'
 
 access-checks: ## 100,000 requests against the rules, 1,000 sequences against two stores, revocations in 1,000 simulated runs; takes half an hour
 	$(GO) test ./httpapi -run 'AccessMatrix|NonInterference' -count=1 -v -timeout 60m -args -access.cases=100000 -access.sequences=1000
-	$(GO) test ./cluster -run Simulation -count=1 -timeout 3h -args -sim.seeds=1334 # every fourth is without access control
+	$(MAKE) simulations SEEDS=1334 # every fourth is without access control
 
 test-durability: ## restores, members, disks, flipped bits; prints what was checked. ROUNDS=10 does each drill ten times; root for all of it
 	$(GO) test ./test/durability -count=1 -v -timeout 90m -args -rounds $(or $(ROUNDS),10)
