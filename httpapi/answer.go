@@ -16,6 +16,7 @@ import (
 // answerer turns decisions and errors into answers.
 type answerer struct {
 	node       Node
+	store      *storeID
 	name       string   // of the node
 	nameHeader []string // the name as the value of a header
 	log        hclog.Logger
@@ -28,6 +29,7 @@ type answerer struct {
 func (a *answerer) setCommonHeaders(w http.ResponseWriter, method string) {
 	header := w.Header()
 	header[wire.HeaderNode] = a.nameHeader
+	a.store.setHeader(w)
 	if leader, ok := a.node.Leader(); ok {
 		header[wire.HeaderLeader] = []string{leader.HTTPAddress}
 	}

@@ -20,7 +20,7 @@ var protocolHeaders = []string{
 }
 
 // singleHeaders may appear only once in any request.
-var singleHeaders = append([]string{"Content-Type"}, protocolHeaders...)
+var singleHeaders = append([]string{"Content-Type", wire.HeaderStore}, protocolHeaders...)
 
 // nodePrefix begins the names of headers that only nodes set. With one of them, a client could pretend
 // that a node vouches for it.

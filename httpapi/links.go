@@ -63,6 +63,10 @@ func (l *links) upgrade(w http.ResponseWriter, c *call) error {
 	if h.limits.draining.Err() != nil {
 		return errDraining
 	}
+	store := h.store.value() // compact calls and answers name none, so the client needs it now
+	if store == nil {
+		return errNoStore
+	}
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return fmt.Errorf("take over the connection: %w", err)
@@ -71,7 +75,8 @@ func (l *links) upgrade(w http.ResponseWriter, c *call) error {
 	defer frames.Close()
 	defer context.AfterFunc(l.closed, frames.Close)()
 	_ = conn.SetWriteDeadline(time.Now().Add(pieceTimeout)) // if this fails, so does the write
-	fmt.Fprintf(buffered, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n\r\n", link.Protocol, wire.HeaderNode, h.name)
+	fmt.Fprintf(buffered, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n%s: %s\r\n\r\n",
+		link.Protocol, wire.HeaderNode, h.name, wire.HeaderStore, store[0])
 	if err = buffered.Flush(); err == nil {
 		err = newLinkConn(h, c.Request, frames).serve()
 	}

@@ -151,6 +151,9 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, route string, e 
 		err = h.limits.quotas.startRequest(c)
 	}
 	if err == nil {
+		err = h.store.check(w, c)
+	}
+	if err == nil {
 		err = e.serve(w, c)
 	}
 	h.answers.endCall(w, c, e.method, start, err)

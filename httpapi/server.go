@@ -39,6 +39,7 @@ type Handler struct {
 	access    *access
 	limits    *limits
 	schemas   *schema.Checker
+	store     *storeID
 	states    stateReader
 	lists     *openLists
 	answers   *answerer
@@ -68,9 +69,10 @@ func New(cfg Config) (*Handler, error) {
 	}
 	h.terraformTTL = cfg.TerraformLockTTL
 	h.lists = newOpenLists(cfg.Node, h.limits)
-	h.states = stateReader{node: cfg.Node, name: self.Name, access: h.access}
+	h.store = &storeID{node: cfg.Node}
+	h.states = stateReader{node: cfg.Node, store: h.store, name: self.Name, access: h.access}
 	h.metrics = newMetrics(&cfg, h.limits)
-	h.answers = &answerer{node: cfg.Node, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, limits: h.limits}
+	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, limits: h.limits}
 	h.forwarder = newForwarder(cfg.Node, self.Name, h.log, h.answers)
 	h.watches = newWatches(cfg.Node, h.states, h.limits, h.metrics, draining)
 	h.links = newLinks(h)

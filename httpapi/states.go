@@ -11,6 +11,7 @@ import (
 // stateReader finds the state that answers a read.
 type stateReader struct {
 	node   Node
+	store  *storeID
 	name   string // of the node
 	access *access
 }
@@ -55,6 +56,7 @@ func (s stateReader) describe(w http.ResponseWriter, c *call, state *fsm.State, 
 	if ageMs != nil {
 		c.answerHeaders.setNumber(w.Header(), wire.HeaderAgeMs, uint64(*ageMs))
 	}
+	s.store.setHeader(w) // the cluster may have formed while the read waited
 	c.answerHeaders.setNumber(w.Header(), wire.HeaderRevision, state.Revision())
 	return state, wire.Read{StoreRevision: state.Revision(), ClockMs: state.ClockMs(), AgeMs: ageMs, Node: s.name}, nil
 }

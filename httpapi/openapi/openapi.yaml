@@ -72,6 +72,7 @@ paths:
           headers: &readHeaders
             Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
             Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -119,6 +120,7 @@ paths:
             Fence-Max-Token: {$ref: '#/components/headers/Fence-Max-Token'}
             Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
             Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -167,6 +169,7 @@ paths:
             Idempotency-Key: {$ref: '#/components/headers/Idempotency-Key'}
             Idempotency-Replayed: {$ref: '#/components/headers/Idempotency-Replayed'}
             Fence-Request-Window-Ms: {$ref: '#/components/headers/Fence-Request-Window-Ms'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -657,6 +660,7 @@ paths:
           headers:
             Fence-Version: {$ref: '#/components/headers/Fence-Version'}
             Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -747,6 +751,7 @@ paths:
             Content-Disposition: {$ref: '#/components/headers/Content-Disposition'}
             Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
             Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -856,6 +861,7 @@ paths:
         '200':
           description: The members that this node knows.
           headers: &nodeHeaders
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -894,6 +900,7 @@ paths:
           description: The node is a member.
           headers: &memberHeaders
             Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -1009,6 +1016,7 @@ paths:
           description: The node is not ready. The body is text if it lists the checks.
           headers:
             Retry-After: {$ref: '#/components/headers/Retry-After'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -1080,6 +1088,7 @@ paths:
           description: The console is at `/ui/`.
           headers:
             Location: {$ref: '#/components/headers/Location'}
+            Fence-Store: {$ref: '#/components/headers/Fence-Store'}
             Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
             Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
           content:
@@ -1292,6 +1301,12 @@ components:
     Fence-Revision:
       description: The revision of the write. On a read, the revision of the store.
       schema: {type: integer, format: int64}
+    Fence-Store:
+      description: >-
+        The ID of the store. Revisions of different stores can't be compared. Any request may send
+        this header back. Another store then refuses a read with `compacted`, and takes the
+        `Request-Base` of a write for 0.
+      schema: {type: string}
     Fence-Version:
       description: How often the key was written.
       schema: {type: integer, format: int64}
@@ -1351,6 +1366,7 @@ components:
         WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
         Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
         Fence-Age-Ms: {$ref: '#/components/headers/Fence-Age-Ms'}
+        Fence-Store: {$ref: '#/components/headers/Fence-Store'}
         Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
         Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
       content:
@@ -1358,7 +1374,7 @@ components:
           schema: {$ref: '#/components/schemas/Problem'}
       x-codes:
         [invalid_request, unauthenticated, forbidden, removed_from_cluster, wrong_host,
-         too_many_requests, internal, no_leader, not_ready, overloaded]
+         too_many_requests, internal, no_leader, not_ready, overloaded, compacted]
     WriteProblem:
       description: The request failed. Nothing changed, unless `outcome` is `unknown`.
       headers:
@@ -1369,6 +1385,7 @@ components:
         Fence-Request-Window-Ms: {$ref: '#/components/headers/Fence-Request-Window-Ms'}
         Retry-After: {$ref: '#/components/headers/Retry-After'}
         WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
+        Fence-Store: {$ref: '#/components/headers/Fence-Store'}
         Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
         Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
       content:
@@ -1385,6 +1402,7 @@ components:
         Allow: {$ref: '#/components/headers/Allow'}
         Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
         Retry-After: {$ref: '#/components/headers/Retry-After'}
+        Fence-Store: {$ref: '#/components/headers/Fence-Store'}
         Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
         Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
       content:

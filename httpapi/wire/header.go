@@ -28,6 +28,10 @@ const (
 	HeaderNode            = "Fencekv-Node"            // name of the node that answered
 )
 
+// HeaderStore has the ID of a store. Revisions can only be compared if their stores have the same ID.
+// An answer names its own store. A request may name the one that its revisions come from.
+const HeaderStore = "Fence-Store"
+
 // Content types of answers.
 const (
 	TypeJSON    = "application/json"
