@@ -39,6 +39,7 @@ type compactor struct {
 	life    *lifetime
 	members *membership
 	store   *store
+	tuning  *tuning
 	log     hclog.Logger
 	fail    func(error) // ends the node
 
@@ -77,13 +78,9 @@ func (c *compactor) run() {
 // takeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
 // followers may still need.
 func (c *compactor) takeSnapshot() error {
-	r := c.members.raft.Load()
-	limits := r.ReloadableConfig()
-	limits.TrailingLogs = min(c.cfg.TrailingEntries, c.store.backlog.trailing(c.store.head.Load().Index))
-	if err := r.ReloadConfig(limits); err != nil {
-		return err
-	}
-	return r.Snapshot().Error()
+	trailing := min(c.cfg.TrailingEntries, c.store.backlog.trailing(c.store.head.Load().Index))
+	c.tuning.change(func(settings *raft.ReloadableConfig) { settings.TrailingLogs = trailing })
+	return c.members.raft.Load().Snapshot().Error()
 }
 
 // backlog is what a node would have to apply again after a restart.

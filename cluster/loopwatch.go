@@ -14,7 +14,7 @@ const questionEvery = time.Second
 // watchMainLoop asks Raft's main loop a question now and then, so that the watchdog notices if the
 // loop hangs. It runs until Raft or the node stops.
 //
-// The main loop appends entries, counts votes and commits. Heartbeats do not pass through it, so
+// The main loop appends entries, counts votes and commits. It does not send the heartbeats, so
 // the others would follow a leader whose main loop hangs. The loop may be slow for good reasons: a
 // slow disk, a long log to apply, a snapshot that arrives over a slow link. The watchdog watches
 // these too, and while one of them is under way, it does not count the time of the loop.

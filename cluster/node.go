@@ -28,6 +28,7 @@ type Node struct {
 	store     *store
 	formation *formation
 	metrics   *metrics
+	tuning    *tuning
 
 	// What the node does for its callers.
 	succession *succession
@@ -66,6 +67,7 @@ func newNode(cfg Config) *Node {
 	store := newStore(n.fail)
 	n.members, n.peers, n.store = members, peers, store
 	n.metrics = newMetrics(members)
+	n.tuning = &tuning{members: members, log: log}
 
 	absent := &absentCallers{}
 	n.succession = &succession{members: members, calls: life.calls, rtt: cfg.RTT}
@@ -114,7 +116,7 @@ func newNode(cfg Config) *Node {
 		cfg: cfg, life: life, members: members, announcer: n.announcer,
 		transport: n.transport, log: log, identity: onDisk, waits: make(map[string]wait),
 	}
-	n.compactor = &compactor{cfg: cfg, life: life, members: members, store: store, log: log, fail: n.fail}
+	n.compactor = &compactor{cfg: cfg, life: life, members: members, store: store, tuning: n.tuning, log: log, fail: n.fail}
 	n.writes = &recentWrites{elapsed: cfg.Elapsed}
 	n.clock = &clockWatch{wall: cfg.Wall, elapsed: cfg.Elapsed, log: log}
 	n.voterURLs = &voterURLs{life: life, members: members, store: store, greet: cfg.Greet}

@@ -99,14 +99,7 @@ func (n *Node) hastenElection() {
 	if !n.life.pause(2*n.cfg.RTT + rand.N(10*n.cfg.RTT)) { // by chance, so that votes are rarely split
 		return
 	}
-	// When its timeout gets shorter, a follower checks at once whether it has heard from a leader.
-	r := n.members.raft.Load()
-	usual := r.ReloadableConfig()
-	shorter := usual
-	shorter.HeartbeatTimeout--
-	if err := errors.Join(r.ReloadConfig(shorter), r.ReloadConfig(usual)); err != nil {
-		n.log.Warn("hasten the election", "error", err)
-	}
+	n.tuning.checkLeaderNow()
 }
 
 // lastCommand returns the index of the newest command in log, or 0. Raft's own entries don't count,
@@ -145,7 +138,15 @@ func (n *Node) startRaft() error {
 	watch := n.cfg.Stores.Watch
 	machine := measuredStore{watchedStore{n.store, watch}, n.members, n.metrics}
 	entries := measuredLog{n.cfg.Stores.Log, n.metrics.logWrites, n.writes}
-	checked := checkedTransport{n.transport, n.cfg.Stores.Log, n.members, n.peers, n.life.down, watch, n.log, make(chan raft.RPC)}
+	calls := make(chan raft.RPC)
+	beats := &heartbeats{
+		members: n.members, tuning: n.tuning, timeout: n.cfg.heartbeat(), down: n.life.down,
+		loop: calls, answered: make(chan *raft.AppendEntriesRequest, 1),
+	}
+	checked := checkedTransport{
+		NetworkTransport: n.transport, entries: n.cfg.Stores.Log, members: n.members, peers: n.peers,
+		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
+	}
 	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, n.cfg.Stores.Stable, n.cfg.Stores.Snapshots, measuredTransport{checked, n.metrics.lag})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
@@ -166,6 +167,7 @@ func (n *Node) startRaft() error {
 	}))
 	n.members.raft.Store(r)
 	go checked.deliver()
+	go beats.run()
 	if watch != nil {
 		// Not one of the node's tasks: Close waits for those before it stops Raft. Only that
 		// ends a question that Raft does not answer.

@@ -22,7 +22,8 @@ type checkedTransport struct {
 	watch   *storage.Watchdog // nil for none
 	log     hclog.Logger
 
-	calls chan raft.RPC // that passed the checks, to Raft
+	calls     chan raft.RPC  // that passed the checks, to Raft
+	heartbeat func(raft.RPC) // handles a heartbeat that passed them
 }
 
 // maxTermLead is how far another node's term may be above this node's. Elections without a
@@ -83,16 +84,23 @@ func (t checkedTransport) hasEntriesOf(q *raft.InstallSnapshotRequest) bool {
 	if q.LastLogIndex == 0 { // Raft would compare nothing
 		return false
 	}
-	answers := make(chan raft.RPCResponse, 1)
-	question := &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}
-	select {
-	case t.calls <- raft.RPC{Command: question, RespChan: answers}:
-	case <-t.down:
-		return false
-	}
-	a, ok := (<-answers).Response.(*raft.AppendEntriesResponse)
+	// A heartbeat comes first. No timeout is long enough for a follower that has never had one.
+	t.askRaft(&raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term})
+	a := t.askRaft(&raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm})
 	first, err := t.entries.FirstIndex()
-	return ok && err == nil && a.Term == q.Term && (a.Success || q.LastLogIndex < first)
+	return a != nil && err == nil && a.Term == q.Term && (a.Success || q.LastLogIndex < first)
+}
+
+// askRaft returns the response of this node's Raft to q, or nil if there is none.
+func (t checkedTransport) askRaft(q *raft.AppendEntriesRequest) *raft.AppendEntriesResponse {
+	answers := make(chan raft.RPCResponse, 1)
+	select {
+	case t.calls <- raft.RPC{Command: q, RespChan: answers}:
+	case <-t.down:
+		return nil
+	}
+	a, _ := (<-answers).Response.(*raft.AppendEntriesResponse)
+	return a
 }
 
 // skipSnapshot reads a snapshot to its end, and lets the leader continue after it.
@@ -104,14 +112,14 @@ func skipSnapshot(call raft.RPC, term uint64) {
 // Consumer implements raft.Transport. It has the calls that passed the checks.
 func (t checkedTransport) Consumer() <-chan raft.RPC { return t.calls }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats do not pass through Consumer.
-func (t checkedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+// SetHeartbeatHandler implements raft.Transport. It ignores Raft's handler, see heartbeats.
+func (t checkedTransport) SetHeartbeatHandler(_ func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(call raft.RPC) {
 		if err := t.check(call); err != nil {
 			call.Respond(nil, err)
 			return
 		}
-		handle(call)
+		t.heartbeat(call)
 	})
 }
 

@@ -38,7 +38,10 @@ func transportPair(t *testing.T, watch *storage.Watchdog) (checkedTransport, *ra
 	_, sender := raftTransport(sendingNode, map[raft.ServerID]raft.ServerAddress{receiverID: at})
 	members, down := newMembership(receiverID, "c1"), make(chan struct{})
 	members.raft.Store(startRaft(t, "b"))
-	receiver := checkedTransport{receiving, raft.NewInmemStore(), members, peersBehind(members, nil), down, watch, hclog.NewNullLogger(), make(chan raft.RPC)}
+	receiver := checkedTransport{
+		NetworkTransport: receiving, entries: raft.NewInmemStore(), members: members, peers: peersBehind(members, nil),
+		down: down, watch: watch, log: hclog.NewNullLogger(), calls: make(chan raft.RPC),
+	}
 	go receiver.deliver()
 	t.Cleanup(func() { close(down) })
 	return receiver, sender
@@ -112,6 +115,7 @@ func TestImpossibleTerm(t *testing.T) {
 		arrived <- call
 		call.Respond(&raft.RequestVoteResponse{}, nil)
 	}
+	receiver.heartbeat = answer
 	receiver.SetHeartbeatHandler(answer)
 	go func() {
 		for call := range receiver.Consumer() {
