@@ -90,6 +90,7 @@ func (a *answerer) refuseLater(w http.ResponseWriter, r *http.Request, err error
 // returns the problem to answer with.
 func (a *answerer) sendDecision(w http.ResponseWriter, c *call, d *fsm.Decision) error {
 	logLateWrite(a.log, c, d)
+	a.metrics.decisions.count(d)
 	if d.IssuedFor != "" { // the state is not asked for after every write, because that slows down the next one
 		state, _ := a.node.Stale()
 		hideForeign(d, state, c.who)
@@ -131,7 +132,9 @@ func (a *answerer) sendDecision(w http.ResponseWriter, c *call, d *fsm.Decision)
 	if d.Op == fsm.KindAcquire || (d.Op == fsm.KindPut || d.Op == fsm.KindReport) && d.Created {
 		status = http.StatusCreated
 	}
-	sendJSON(w, typeJSON, status, a.decisionBody(c, d))
+	body := a.decisionBody(c, d)
+	addDeprecatedToReport(header, body, c, d)
+	sendJSON(w, typeJSON, status, body)
 	return nil
 }
 

@@ -147,16 +147,21 @@ func (c *call) readEmptyBody(w http.ResponseWriter) error {
 
 // readJSON reads a body that is one JSON object into v.
 func (c *call) readJSON(w http.ResponseWriter, most int64, v any) error {
-	if err := checkJSONType(c.Header); err != nil {
+	if err := checkMediaType(c.Header, wire.TypeJSON); err != nil {
 		return err
 	}
 	if err := c.readBody(w, most); err != nil {
 		return err
 	}
-	if err := checkJSON(c.body); err != nil {
+	return decodeJSON(c.body, v)
+}
+
+// decodeJSON reads one JSON object into v, which must have all its fields.
+func decodeJSON(text []byte, v any) error {
+	if err := checkJSON(text); err != nil {
 		return err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(c.body))
+	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(v)
 	if wrongType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrongType.Field != "" {
@@ -168,14 +173,14 @@ func (c *call) readJSON(w http.ResponseWriter, most int64, v any) error {
 	return nil
 }
 
-// checkJSONType refuses any other content type than JSON. Browsers let every site send
+// checkMediaType refuses any other content type than want. Browsers let every site send
 // forms and plain text, but ask the node before they send JSON for another site.
-func checkJSONType(header http.Header) error {
+func checkMediaType(header http.Header, want string) error {
 	text, given := headerValue(header, "Content-Type")
 	if !given {
 		return nil
 	}
-	if media, _, err := mime.ParseMediaType(text); err != nil || media != wire.TypeJSON {
+	if media, _, err := mime.ParseMediaType(text); err != nil || media != want {
 		return refuse(wire.CodeUnsupportedMedia)
 	}
 	return nil

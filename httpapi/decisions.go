@@ -14,7 +14,7 @@ import (
 // maxSince is only there to refuse nonsense.
 const maxSince = 100_000 * time.Hour
 
-// listDecisions returns a page of the evidence log, newest first.
+// listDecisions returns a page of the evidence log, newest first unless order=asc.
 func (h *Handler) listDecisions(w http.ResponseWriter, c *call) error {
 	wanted, err := decisionFilter(c)
 	if err != nil {
@@ -26,22 +26,35 @@ func (h *Handler) listDecisions(w http.ResponseWriter, c *call) error {
 	if err := cmp.Or(afterErr, beforeErr, limitErr); err != nil {
 		return err
 	}
+	order := c.query.Get("order")
+	if c.query.Has("order") && order != "asc" && order != "desc" {
+		return invalid("order", "must be asc or desc")
+	}
 	state, read, err := h.states.read(w, c)
 	if err != nil {
 		return err
 	}
 	page := wire.Decisions{Decisions: []wire.Decision{}, Newest: state.NewestEvent(), Read: read}
+	addDeprecatedToDecisions(&page, state)
 	// The page covers the numbers above after, up to and including top.
 	top, kept := page.Newest, uint64(0)
 	if paged {
 		top = min(top, max(before, 1)-1)
 	}
 	list, request := jsonList{call: c}, c.query.Get("request")
-	for e := range state.EventsDownFrom(top) {
-		if e.Seq <= after {
+	events := state.EventsDownFrom(top)
+	if order == "asc" {
+		events = state.Events(after)
+	}
+	for e := range events {
+		if e.Seq <= after || e.Seq > top {
 			break
 		}
 		if wanted(e.Decision) && (request == "" || showsRequest(e.Decision, request, state, c.who)) {
+			if list.items == limit && order == "asc" {
+				page.Next, top = e.Seq-1, e.Seq-1
+				break
+			}
 			if list.items == limit {
 				page.Next, after = e.Seq+1, e.Seq
 				break

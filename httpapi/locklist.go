@@ -134,6 +134,7 @@ func lockOf(state *fsm.State, resource string) wire.Lock {
 		Resource: resource, MaxToken: enforced, EnforcedBy: enforcement(by),
 		Required: state.IsRequired(resource), Waiting: int(state.QueueLength(resource)),
 	}
+	addDeprecatedToLock(&lock)
 	f := state.Fence(resource)
 	if f == nil {
 		return lock

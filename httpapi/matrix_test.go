@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"regexp"
@@ -56,6 +57,8 @@ var routes = []route{
 	{"HEAD /v1/watch?prefix=#", "", "read", forPrefix},
 	{"POST /v1/txn", `{"resource":"#","ops":[{"op":"put","key":"#","value":"1"}]}`, "write", forKey},
 	{"POST /v1/txn?dry-run", `{"resource":"#","ops":[{"op":"put","key":"#","value":"1"}]}`, "read", forKey},
+	{"POST /v1/batch", `{"op":"put","key":"#","value":"1"}`, "write", forKey},
+	{"POST /v1/purge?prefix=#", "", "admin", forPrefix},
 	{"POST /v1/acquire/#", `{"holder":"A","ttlMs":1000}`, "lock", forResource},
 	{"POST /v1/renew/#", `{"leaseId":"x"}`, "lock", forResource},
 	{"POST /v1/release/#", `{"leaseId":"x"}`, "lock", forResource},
@@ -265,6 +268,10 @@ func (g *guarded) try(who string, r route, spelling, key string) refusal {
 	default:
 		a = l.answer(l.request(method, path, body, token...))
 	}
+	if path == wire.RouteBatch && a.status == 200 {
+		line := decode[wire.BatchResult](a)
+		a.status, a.body, a.header = line.Status, string(line.Answer), http.Header{"Content-Type": {wire.TypeProblem}}
+	}
 	if a.status < 400 || a.status == 423 { // LOCK answers that with a lock document
 		return refusal{}
 	}
@@ -302,7 +309,7 @@ func (g *guarded) allowedMethods(path string) string {
 
 // masks hide what the two stores of TestNonInterference may differ in: numbers that the whole store
 // shares, and random IDs.
-var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|missed|horizon|leaseId|at|grantedAt|endedAt|lastAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
+var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|oldest|missed|horizon|leaseId|at|grantedAt|endedAt|lastAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
 
 func masked(a *answer) string {
 	var header strings.Builder

@@ -25,6 +25,7 @@ type metrics struct {
 	scrape    http.Handler
 
 	watchEvents prometheus.Counter
+	decisions   decisionCounter
 }
 
 func newMetrics(cfg *Config, limits *limits) *metrics {
@@ -50,6 +51,7 @@ func newMetrics(cfg *Config, limits *limits) *metrics {
 			Name: "fencekv_watch_events_total", Help: "Events with changes sent to watches.",
 		}),
 	}
+	m.decisions = newDecisionCounter(m.registry)
 	// Prometheus sees no increase in a series that begins at 1.
 	for _, info := range wire.Codes() {
 		m.problems.WithLabelValues(string(info.Code))

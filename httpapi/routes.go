@@ -49,6 +49,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteWatch, endpoint{"GET", []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), h.watches.watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", nil, nil, nothing, h.links.upgrade})
 	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})
+	h.route(m, wire.RouteBatch, endpoint{"POST", nil, identified, authenticated, h.serveBatch})
 
 	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, h.acquire)})
 	h.route(m, wire.RouteRenew+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, renew)})
@@ -64,7 +65,7 @@ func (h *Handler) router() http.Handler {
 
 	h.route(m, wire.RouteRequests+"{arg:.*}", endpoint{"GET", []string{"id", consistency}, nil, onResource(fsm.RightRead), h.getRequest})
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.sealRequest})
-	h.route(m, wire.RouteDecisions, endpoint{"GET", []string{"resource", "request", "code", "outcome", "since", "before", "after", "limit", consistency}, nil, onDecisions, h.listDecisions})
+	h.route(m, wire.RouteDecisions, endpoint{"GET", []string{"resource", "request", "code", "outcome", "since", "before", "after", "order", "limit", consistency}, nil, onDecisions, h.listDecisions})
 
 	changesState := onTerraform(fsm.RightRead, fsm.RightWrite, fsm.RightLock)
 	h.route(m, wire.RouteTerraform+"{arg:.*}",
@@ -96,6 +97,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteProblems+"{arg:[^/]*}", endpoint{"GET", nil, nil, nothing, problemPage})
 	h.route(m, routeConsole+"{arg:.*}", endpoint{"GET", nil, nil, nothing, getConsoleFile})
 	h.route(m, "/ui", endpoint{"GET", nil, nil, nothing, redirectToConsole})
+	h.routeDeprecated(m, identified)
 	m.NotFoundHandler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.answers.refuse(w, r, refuse(wire.CodeRouteNotFound))
 	})

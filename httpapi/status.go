@@ -41,7 +41,7 @@ func fullStatus(h *Handler, state *fsm.State) *wire.Status {
 	for port, end := range h.certificates {
 		ends[port] = end().UnixMilli()
 	}
-	return &wire.Status{
+	status := &wire.Status{
 		Name: s.Name, ServerID: s.ServerID, ClusterID: s.ClusterID, Role: s.Role, Build: s.Build,
 		Term: s.Term, AppliedIndex: s.AppliedIndex, CommitIndex: s.CommitIndex,
 		LastContactMs: s.LastContact.Milliseconds(), LeaderName: s.Leader.Name, LeaderAddress: s.Leader.HTTPAddress,
@@ -52,7 +52,10 @@ func fullStatus(h *Handler, state *fsm.State) *wire.Status {
 			Waiters: counts.Waiters, Requests: counts.Requests, Events: counts.Events,
 			Bytes: counts.Bytes, RequestBytes: counts.RequestBytes,
 		},
-		Settings:  wire.Settings(settings),
+		Settings: wire.Settings{
+			RequestRetentionMs: settings.RequestRetentionMs, MaxRequests: settings.MaxRequests,
+			History: settings.History, MaxValue: settings.MaxValue, MaxSize: settings.MaxSize,
+		},
 		Limits:    limitsOf(state),
 		FreeSpace: s.FreeSpace, StorageLow: s.StorageLow, StorageMark: s.StorageMark,
 		AccessControl: state.AccessControl(), Insecure: h.insecure,
@@ -65,6 +68,8 @@ func fullStatus(h *Handler, state *fsm.State) *wire.Status {
 			LastStepMs: s.ClockSteps.Last.Milliseconds(), LastStepAgoMs: s.ClockSteps.Ago.Milliseconds(),
 		},
 	}
+	addDeprecatedToStatus(status)
+	return status
 }
 
 func backupOf(s *cluster.BackupStatus) *wire.Backup {

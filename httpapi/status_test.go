@@ -40,11 +40,14 @@ func TestStatus(t *testing.T) {
 	s := newSite(t)
 	s.acquire("k", "A")
 	status := decode[wire.Status](s.do("GET", "/v1/status", "").is(200, ""))
+	want := fsm.DefaultSettings()
 	equal(t, "status", wire.Status{
 		Name: "n1", ServerID: "n1-1", ClusterID: "c1", Role: "leader", Build: "test", Term: 1,
 		LeaderName: "n1", LeaderAddress: "http://n1.example:8700", Revision: 1, Token: 1,
-		RequestWindow: 600_000, ClockMs: 1_000, Settings: wire.Settings(fsm.DefaultSettings()),
-	}, status, "Counts", "Limits", "Members", "WallClock")
+		RequestWindow: 600_000, ClockMs: 1_000, Settings: wire.Settings{
+			RequestRetentionMs: want.RequestRetentionMs, MaxRequests: want.MaxRequests, History: want.History, MaxValue: want.MaxValue, MaxSize: want.MaxSize,
+		},
+	}, status, "LogStore", "Counts", "Limits", "Members", "WallClock")
 	if status.Counts.Locks != 1 || status.Limits.MaxTxnOps != fsm.MaxTxnOps || status.Limits.MaxPage != wire.MaxPage {
 		t.Errorf("counts %+v, limits %+v", status.Counts, status.Limits)
 	}

@@ -203,7 +203,7 @@ func (t *terraformCall) readState() error {
 
 // readChecked reads a JSON body, and compares it with its Content-MD5 if it has one.
 func (t *terraformCall) readChecked(most int64) error {
-	if err := checkJSONType(t.Header); err != nil {
+	if err := checkMediaType(t.Header, wire.TypeJSON); err != nil {
 		return err
 	}
 	if err := t.readBody(t.w, most); err != nil {

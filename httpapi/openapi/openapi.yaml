@@ -243,6 +243,35 @@ paths:
         [stale_owner, token_retired, token_not_issued, token_not_yours, token_required,
          revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
 
+  /v1/batch:
+    post:
+      operationId: writeBatch
+      tags: [keys]
+      summary: Make many independent writes
+      description: >-
+        Each line is a put or delete with its own outcome, and needs the right `write` on its key.
+        Its request ID is that of the batch, a dot and the number of the line.
+      parameters:
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/x-ndjson:
+            schema: {type: string}
+            x-event-schema: {$ref: '#/components/schemas/BatchLine'}
+      responses:
+        '200':
+          description: A `BatchResult` for each line, in order. Any of them can be a refusal.
+          headers: *writeHeaders
+          content:
+            application/x-ndjson:
+              schema: {type: string}
+              x-event-schema: {$ref: '#/components/schemas/BatchResult'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
   /v1/watch:
     get:
       operationId: watchKeys
@@ -400,6 +429,28 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
+  /v1/purge:
+    post:
+      operationId: purge
+      deprecated: true
+      tags: [locks]
+      summary: Do nothing, because the store cleans up by itself
+      description: Needs the right `admin` on all keys with the prefix.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: Nothing was dropped.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Purged'}
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/touch/{resource}:
@@ -600,6 +651,10 @@ paths:
           schema: {type: integer, format: int64}
         - $ref: '#/components/parameters/Limit'
         - $ref: '#/components/parameters/Consistency'
+        - name: order
+          in: query
+          description: With `asc` the oldest entry comes first. The default is `desc`.
+          schema: {type: string, enum: [asc, desc]}
       responses:
         '200':
           description: A page of decisions.
@@ -1572,6 +1627,26 @@ components:
               items: {type: integer, format: int64}
               description: One for each operation, and 0 for a check.
 
+    BatchLine:
+      description: One line of a batch. `op` is `put` or `delete`.
+      allOf:
+        - $ref: '#/components/schemas/TxnOp'
+        - type: object
+          properties:
+            token: {type: integer, format: int64, description: The same as `Fence-Token`.}
+            sequence: {type: integer, format: int64, description: The same as `Fence-Sequence`.}
+
+    BatchResult:
+      description: The status and the body that a line of a batch would get as a single request.
+      type: object
+      required: [line, status, answer]
+      properties:
+        line: {type: integer, format: int64, description: Lines are counted from 1.}
+        status: {type: integer, format: int64}
+        answer:
+          type: object
+          description: A `Written` if the status is 200 or 201, and otherwise a `Problem`.
+
     Refusals:
       description: Why a transaction would be refused now.
       allOf:
@@ -1640,6 +1715,7 @@ components:
           type: array
           items: {type: string}
           description: Up to eight other principals who may use the token and the lease.
+        adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
       description: The answer to an acquire.
@@ -1718,6 +1794,21 @@ components:
               type: integer
               format: int64
               description: Tokens below this one are refused.
+            key: {type: string, deprecated: true, description: Only for a report.}
+            version: {type: integer, format: int64, deprecated: true, description: 1 for a report.}
+            created: {type: boolean, deprecated: true, description: Only for a report.}
+
+    Purged:
+      description: The answer to a purge.
+      deprecated: true
+      allOf:
+        - $ref: '#/components/schemas/Receipt'
+        - type: object
+          required: [prefix, count, remaining]
+          properties:
+            prefix: {type: string}
+            count: {type: integer, format: int64, description: Always 0.}
+            remaining: {type: boolean, description: Always false.}
 
     Locks:
       description: A page of locks in order of resource.
@@ -1749,6 +1840,7 @@ components:
         enforcedBy: {$ref: '#/components/schemas/Enforcement'}
         required: {type: boolean, description: Writes need a token even if nobody locks it.}
         waiting: {type: integer, format: int64, description: The length of the queue.}
+        issuer: {type: string, deprecated: true, description: Always `internal`.}
 
     LockDetail:
       description: A lock with its tokens, queue and refusals.
@@ -1963,7 +2055,7 @@ components:
               description: The time until the record may be dropped, or the wait is over.
 
     Decisions:
-      description: A page of the evidence log, newest first.
+      description: A page of the evidence log, newest first unless `order` is `asc`.
       allOf:
         - $ref: '#/components/schemas/Read'
         - type: object
@@ -1973,7 +2065,9 @@ components:
             next:
               type: integer
               format: int64
-              description: Send it as `before` to get the next page. The last page has none.
+              description: >-
+                Send it as `before` to get the next page, or as `after` with `order=asc`. The last
+                page has none.
             newest:
               type: integer
               format: int64
@@ -1983,6 +2077,11 @@ components:
               format: int64
               description: >-
                 With `after`, how many entries in the range of this page are no longer kept.
+            oldest:
+              type: integer
+              format: int64
+              deprecated: true
+              description: The lowest `seq` of the log. Later entries may be gone, so use `missed`.
 
     Decision:
       description: A refusal, an event of a lock, or a change by an administrator.
@@ -2398,6 +2497,7 @@ components:
           type: object
           additionalProperties: {type: integer, format: int64}
           description: Unix times, for the ports `http` and `raft`.
+        logStore: {type: string, deprecated: true, description: Always `wal`.}
 
     ShortStatus:
       description: The part of the status that everybody may see.
@@ -2434,6 +2534,7 @@ components:
         history: {type: integer, format: int64}
         maxValue: {type: integer, format: int64}
         maxSize: {type: integer, format: int64}
+        externalTokens: {type: boolean, deprecated: true, description: Always false.}
 
     Limits:
       description: The limits for requests.

@@ -31,6 +31,9 @@ func TestSchemasAgreeWithTypes(t *testing.T) {
 	for _, name := range []string{"Joiner", "Joined", "Hello"} {
 		want[name] = ofCluster[name]
 	}
+	for name, field := range map[string]string{"Settings": "externalTokens", "Decisions": "oldest"} { // nodes of 70d9d38 don't send them
+		want[name][field] = strings.TrimPrefix(want[name][field], "required ")
+	}
 	for name, kind := range want["Restoration"] { // embedded as a pointer, which can be nil
 		want["Restoration"][name] = strings.TrimPrefix(kind, "required ")
 	}
@@ -68,7 +71,7 @@ func TestCodes(t *testing.T) {
 func TestHeaders(t *testing.T) {
 	want := []string{"Allow", "Content-Disposition", "Last-Modified", "Location", "Retry-After", "WWW-Authenticate"} // not in wire
 	inspect(t, "../wire", func(spec *ast.ValueSpec) {
-		if strings.HasPrefix(spec.Names[0].Name, "Header") {
+		if name := spec.Names[0].Name; strings.HasPrefix(name, "Header") && name != "HeaderForwarded" { // deprecated, and in no request
 			want = append(want, strings.Trim(types.ExprString(spec.Values[0]), `"`))
 		}
 	})
@@ -213,6 +216,8 @@ func commonName(name string) string {
 		return "int64"
 	case "number double":
 		return "float64"
+	case "json.RawMessage":
+		return "object"
 	case "boolean":
 		return "bool"
 	case "string byte":

@@ -70,7 +70,7 @@ func (c *Changed) AppendJSON(to []byte) []byte {
 	if c.MaxToken != 0 {
 		to = strconv.AppendUint(append(to, `,"maxToken":`...), c.MaxToken, 10)
 	}
-	return append(c.Receipt.appendFields(to), '}')
+	return append(c.appendDeprecated(c.Receipt.appendFields(to)), '}')
 }
 
 func (r *Receipt) appendFields(to []byte) []byte {

@@ -42,6 +42,11 @@ func draw(t *rapid.T, name string, v reflect.Value) {
 		for i := range v.NumField() {
 			draw(t, v.Type().Field(i).Name, v.Field(i))
 		}
+	case reflect.Pointer:
+		if v.SetZero(); rapid.Bool().Draw(t, name+" is set") {
+			v.Set(reflect.New(v.Type().Elem()))
+			draw(t, name, v.Elem())
+		}
 	case reflect.String:
 		v.SetString(texts.Draw(t, name))
 	case reflect.Uint64:

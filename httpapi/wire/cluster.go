@@ -59,6 +59,9 @@ type Status struct {
 	LogWrites         LogWrites        `json:"logWrites"`
 	WallClock         WallClock        `json:"wallClock"`
 	CertificateEndsMs map[string]int64 `json:"certificateEndsMs,omitempty"` // Unix time, for the ports http and raft
+
+	// Deprecated: LogStore is always wal.
+	LogStore string `json:"logStore,omitempty"`
 }
 
 // LogWrites says how long a node's log writes took in the last 30 seconds, including their fsync.
@@ -115,6 +118,9 @@ type Settings struct {
 	History            int64 `json:"history"`
 	MaxValue           int64 `json:"maxValue"` // bytes
 	MaxSize            int64 `json:"maxSize"`  // bytes of the whole store
+
+	// Deprecated: ExternalTokens is always false.
+	ExternalTokens bool `json:"externalTokens"`
 }
 
 // Limits are the limits for requests. Only MaxValueBytes can be changed, with Settings.MaxValue.

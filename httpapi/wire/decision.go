@@ -14,11 +14,15 @@ type Decision struct {
 	Facts
 }
 
-// Decisions is a page of the evidence log, newest first. It answers GET /v1/decisions.
+// Decisions is a page of the evidence log, newest first, or oldest first with order=asc. It answers
+// GET /v1/decisions.
 type Decisions struct {
 	Decisions []Decision `json:"decisions"`
-	Next      uint64     `json:"next,omitempty"`   // send it as `before` to get the next page; absent on the last
+	Next      uint64     `json:"next,omitempty"`   // send it as `before`, or as `after` with order=asc, to get the next page; absent on the last
 	Newest    uint64     `json:"newest"`           // seq of the newest entry of the whole log; send it as `after` to poll
 	Missed    uint64     `json:"missed,omitempty"` // with `after`: entries in the range of this page that are no longer kept
 	Read
+
+	// Deprecated: Oldest is the seq of the oldest entry, but later ones may be gone. Use Missed.
+	Oldest uint64 `json:"oldest"`
 }

@@ -8,6 +8,9 @@ type Acquire struct {
 	Fence     string   `json:"fence,omitempty"`     // issue (default) or write: what makes earlier tokens stale, the grant or the first write
 	IfToken   uint64   `json:"ifToken,omitempty"`   // only if nobody else got the lock since this token
 	Delegates []string `json:"delegates,omitempty"` // other principals who may use the token and the lease
+
+	// Deprecated: Adopt has no effect.
+	Adopt bool `json:"adopt,omitempty"`
 }
 
 // Granted answers an acquire. Whoever knows the lease ID can renew and release the lock, so no
@@ -55,6 +58,13 @@ type Changed struct {
 	Token    uint64 `json:"token,omitempty"` // of the lease that ended
 	MaxToken uint64 `json:"maxToken,omitempty"`
 	Receipt
+
+	// Deprecated: Key is only in the answer to a report, and can't be read as a key.
+	Key string `json:"key,omitempty"`
+	// Deprecated: Version is only in the answer to a report, and always 1.
+	Version uint64 `json:"version,omitempty"`
+	// Deprecated: Created is only in the answer to a report. The status 201 says the same.
+	Created *bool `json:"created,omitempty"`
 }
 
 // Lock describes the lock of a resource.
@@ -72,6 +82,11 @@ type Lock struct {
 	EnforcedBy  *Enforcement `json:"enforcedBy,omitempty"`
 	Required    bool         `json:"required,omitempty"` // writes need a token even if the resource was never locked
 	Waiting     int          `json:"waiting"`
+
+	// Deprecated: Issuer is always internal.
+	Issuer string `json:"issuer,omitempty"`
+	// Deprecated: RequestID is always empty, because others could take over the lock with it.
+	RequestID string `json:"-"`
 }
 
 // LockDetail answers GET /v1/locks/{resource}.
@@ -109,6 +124,9 @@ type Waiter struct {
 	RemainingMs int64  `json:"remainingMs"` // until the wait is over
 	Fence       string `json:"fence"`
 	Node        string `json:"node,omitempty"` // the node that the caller is connected to
+
+	// Deprecated: RequestID is always empty, because others could take over the lock with it.
+	RequestID string `json:"-"`
 }
 
 // Locks is a page of locks in order of resource. It answers GET /v1/locks.
