@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -55,11 +54,13 @@ func (b Backend) Lock(ctx context.Context, body []byte, ttlMs int64) (Result, er
 
 // holds reports whether r has the lock of f, and the caller is the principal that took it.
 func (b Backend) holds(r run, f *fsm.Fence) bool {
-	if f == nil || f.Lock == nil || f.Lock.Holder != r.holder() {
-		return false
-	}
-	owner, caller := f.Tokens[len(f.Tokens)-1].Principal, b.Request.Author
-	return owner == caller || owner == "" || caller == "" // without access control there are no names
+	return f != nil && f.Lock != nil && b.owns(r, f.Tokens[len(f.Tokens)-1])
+}
+
+// owns reports whether t was issued to r, and to the principal that calls.
+func (b Backend) owns(r run, t fsm.IssuedToken) bool {
+	owner, caller := t.Principal, b.Request.Author
+	return t.Holder == r.holder() && (owner == caller || owner == "" || caller == "") // without access control there are no names
 }
 
 // acquire asks for the lock. All copies of a request use the same request ID, so they get the same
@@ -112,51 +113,6 @@ func (b Backend) heldBy(s *fsm.State, holder, resource string) *HeldError {
 	}
 	body, _ := json.Marshal(d)
 	return &HeldError{body}
-}
-
-// Unlock ends the lock that body names. An empty body names the current one. The holder releases
-// the lock, and anybody else revokes it. It is no error if the lock has already ended.
-func (b Backend) Unlock(ctx context.Context, body []byte) (_ Result, err error) {
-	var r run
-	if len(body) > 0 {
-		if r, err = parseDocument(body); err != nil {
-			return Result{}, err
-		}
-	}
-	s, err := b.Store.Read(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	f := s.Fence(b.Resource)
-	switch {
-	case r.Who == "" && b.hasWiderLock(s):
-		return Result{}, ErrWiderLock
-	case f == nil || f.Lock == nil:
-		return Result{}, nil
-	case b.holds(r, f):
-		err = b.release(ctx, f.Lock.LeaseID)
-	case r.ID == "" || r.ID == parseHolder(f.Lock.Holder).ID:
-		b.Request.Reason = "force-unlock"
-		err = b.propose(ctx, &fsm.Revoke{Resource: b.Resource, Token: f.Lock.Token, HasToken: true})
-	case r.Who == "" && b.readLocks(s).find(r.ID).Token == 0:
-		return Result{}, ErrWrongID // a force-unlock with a typing error
-	default:
-		return Result{}, nil
-	}
-	if refusalCode(err) == fsm.LockChanged {
-		return Result{}, nil
-	}
-	return Result{Changed: true, Token: f.Lock.Token}, err
-}
-
-// hasWiderLock reports whether a prefix above the state is locked. A force-unlock doesn't end that lock.
-func (b Backend) hasWiderLock(s *fsm.State) bool {
-	for dir := path.Dir(path.Clean(b.Resource)); dir != "."; dir = path.Dir(dir) {
-		if f := s.Fence(dir + "/"); f != nil && f.Lock != nil {
-			return true
-		}
-	}
-	return false
 }
 
 // release ends a lease, if it still runs.
