@@ -7,6 +7,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/accessjson"
 )
 
 // maxAccessBody has room for MaxAccessBytes of names and prefixes in JSON.
@@ -42,6 +43,9 @@ func (h *Handler) changeAccess(w http.ResponseWriter, c *call) error {
 	var body wire.AccessChange
 	if err := c.readJSON(w, maxAccessBody, &body); err != nil {
 		return err
+	}
+	if unset := accessjson.FindUnset(c.body); unset != nil {
+		return invalid(unset.Field, "%s", unset.Problem)
 	}
 	change := &fsm.ChangeAccess{If: body.IfRevision, RemovePrincipals: body.RemovePrincipals, RemoveCredentials: body.RemoveCredentials}
 	if body.AccessControl != nil {

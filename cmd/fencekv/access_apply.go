@@ -17,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/accessjson"
 )
 
 func accessApplyCommand(a *accessApp) *cobra.Command {
@@ -30,6 +31,8 @@ func accessApplyCommand(a *accessApp) *cobra.Command {
     - name: bill
       grants:
         - {prefix: app/bill/, rights: [read, write, lock]}
+
+Each grant needs a prefix. The prefix '' is the whole store.
 
 Principals in the file get exactly the grants that are there, and keep their
 secrets. Others stay as they are, unless you give --prune, which revokes them.
@@ -63,6 +66,7 @@ file. With --prune, the command asks first. A script must pass --yes.`,
 					if err := showAccessPlan(a.app, changes); err != nil {
 						return nil, err
 					}
+					a.explainGrants(want, changes)
 					return change, confirm(cmd.Context(), a.app, "", "Apply this plan?")
 				}
 				return change, nil
@@ -74,9 +78,9 @@ file. With --prune, the command asks first. A script must pass --yes.`,
 				if name, isState := strings.CutSuffix(c.Key, ": state"); isState && c.Kind == tree.Delete && string(c.Have.Data) == "revoked" {
 					a.adviseSecret(name, enabledAgain)
 				}
-				if _, prefix, isGrant := strings.Cut(c.Key, " "); isGrant && c.Kind != tree.Delete && !strings.Contains(c.Key, ": ") {
-					a.warnSingleKey(prefix)
-				}
+			}
+			if !asks {
+				a.explainGrants(want, changes)
 			}
 			if asks && len(changes) > 0 {
 				return nil
@@ -88,6 +92,28 @@ file. With --prune, the command asks first. A script must pass --yes.`,
 	cmd.Flags().BoolVar(&prune, "prune", false, "revoke the principals that are not in the file")
 	return cmd
 }
+
+// explainGrants says what the new or changed grants cover, where that may be a surprise.
+func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Change) {
+	changed := map[string]bool{}
+	for _, c := range changes {
+		changed[c.Key] = true
+	}
+	for _, p := range principals {
+		for _, g := range p.Grants {
+			switch {
+			case !changed[grantKey(p.Name, g)]:
+			case g.Prefix == "":
+				notef(a.app, "The grant of %s on '' covers the whole store\n", printable(p.Name))
+			default:
+				a.warnSingleKey(g.Prefix)
+			}
+		}
+	}
+}
+
+// grantKey names a grant in an accessTree.
+func grantKey(principal string, g wire.Grant) string { return principal + " " + shownPrefix(g.Prefix) }
 
 // showAccessPlan prints a line for each grant or setting that goes, and for each that comes.
 func showAccessPlan(a *app, changes []tree.Change) error {
@@ -133,6 +159,9 @@ func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if unset := accessjson.FindUnset(text); unset != nil {
+		return nil, fmt.Errorf("%s: %s %s", path, unset.Field, unset.Problem)
 	}
 	if len(file.Principals) == 0 {
 		return nil, fmt.Errorf("%s has no principals", path)
@@ -189,7 +218,7 @@ func accessTree(principals []wire.Principal) tree.Tree {
 	t := tree.Tree{}
 	for _, p := range principals {
 		for _, g := range p.Grants {
-			t[p.Name+" "+shownPrefix(g.Prefix)] = tree.Value{Data: []byte(rightsOn(p.Grants, g.Prefix).String())}
+			t[grantKey(p.Name, g)] = tree.Value{Data: []byte(rightsOn(p.Grants, g.Prefix).String())}
 		}
 		limits, err := json.Marshal(p.Limits)
 		if err != nil {
