@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -42,7 +43,7 @@ func (h *Handler) txn(w http.ResponseWriter, c *call) error {
 	return h.submit(w, c, txn)
 }
 
-// checkTxn answers with every reason for which txn would be refused now.
+// checkTxn answers with every reason for which txn would be refused now. The token comes first.
 func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 	request, err := c.request()
 	if err != nil {
@@ -55,27 +56,31 @@ func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 	if err != nil {
 		return err
 	}
-	answer := &wire.Refusals{DryRun: true, Refusals: []wire.Problem{}, Read: read}
-	add := func(p *problem) (full bool) {
-		answer.Refusals = append(answer.Refusals, *h.answers.problemBody(p))
-		return len(answer.Refusals) == maxTxnRefusals
-	}
 	w.Header()[wire.HeaderOutcome] = outcomes[wire.NotApplied]
+	var ofValues, ofToken, others []*problem
 	for refusal := range h.schemas.Refusals(c.Context(), state, txn) {
 		if refusal.Reason == schema.Busy {
 			return refusal
 		}
-		if add(schemaProblem(refusal)) {
-			sendOK(w, answer)
-			return nil
-		}
-	}
-	// All values have been compared now, so the store does not refuse them for their schemas again.
-	for refusal := range state.Refusals(request, txn) {
-		hideForeign(refusal, state, c.who)
-		if add(refusalProblem(refusal)) {
+		if ofValues = append(ofValues, schemaProblem(refusal)); len(ofValues) == maxTxnRefusals {
 			break
 		}
+	}
+	for refusal := range state.Refusals(request, txn) {
+		hideForeign(refusal, state, c.who)
+		if refusal.Token != 0 {
+			ofToken = append(ofToken, refusalProblem(refusal))
+		} else if refusal.Code != fsm.SchemaChanged { // which only says that the loop above has ended early
+			others = append(others, refusalProblem(refusal))
+		}
+		if len(others) == maxTxnRefusals {
+			break
+		}
+	}
+	all := slices.Concat(ofToken, ofValues, others)
+	answer := &wire.Refusals{DryRun: true, Refusals: []wire.Problem{}, Read: read}
+	for _, p := range all[:min(len(all), maxTxnRefusals)] {
+		answer.Refusals = append(answer.Refusals, *h.answers.problemBody(p))
 	}
 	sendOK(w, answer)
 	return nil

@@ -28,7 +28,7 @@ type Reason int
 // The reasons.
 const (
 	Violated Reason = iota // the value doesn't match its schema
-	Unusable               // the schema is malformed or takes too long to use
+	Unusable               // the schema is malformed or takes too many steps to use
 	Busy                   // too many other values are being compared; try again
 )
 
@@ -62,17 +62,20 @@ type Violation struct {
 }
 
 // Checker compares values with schemas.
-type Checker struct{ validators validators }
+type Checker struct {
+	validators validators
+	maxSteps   int // for one value
+}
 
 // NewChecker returns a Checker.
-func NewChecker() *Checker { return &Checker{validators: newValidators()} }
+func NewChecker() *Checker { return &Checker{validators: newValidators(), maxSteps: maxSteps} }
 
 // check compares the values in op with the schemas in state. It notes the revision of the
 // schema on each put, so that the state machine can refuse the put if the schema changes.
 func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error {
 	switch op := op.(type) {
 	case *fsm.Put:
-		if refusal := c.checkPut(ctx, state, op); refusal != nil {
+		if refusal := c.checkPut(newBudget(ctx, c.maxSteps), state, op); refusal != nil {
 			return refusal
 		}
 	case *fsm.Txn:
@@ -87,12 +90,13 @@ func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error 
 // for which Propose would refuse op.
 func (c *Checker) Refusals(ctx context.Context, state *fsm.State, op *fsm.Txn) iter.Seq[*Error] {
 	return func(yield func(*Error) bool) {
+		work := newBudget(ctx, c.maxSteps)
 		for i, one := range op.Ops {
 			put, ok := one.(*fsm.Put)
 			if !ok {
 				continue
 			}
-			if refusal := c.checkPut(ctx, state, put); refusal != nil {
+			if refusal := c.checkPut(work, state, put); refusal != nil {
 				refusal.InTxn, refusal.Resource, refusal.FailedOp = true, op.Resource, int64(i)
 				if !yield(refusal) {
 					return
@@ -118,10 +122,10 @@ func Concerns(node Node, op fsm.Op) bool {
 	return false
 }
 
-func (c *Checker) checkPut(ctx context.Context, state *fsm.State, put *fsm.Put) *Error {
+func (c *Checker) checkPut(work *budget, state *fsm.State, put *fsm.Put) *Error {
 	put.Schema = 0
 	if strings.HasPrefix(put.Key, fsm.SchemaPrefix) {
-		err := c.validators.use(ctx, func(v *validator) error {
+		err := c.validators.use(work.ctx, func(v *validator) error {
 			_, err := v.prepare(put.Value)
 			return err
 		})
@@ -134,7 +138,7 @@ func (c *Checker) checkPut(ctx context.Context, state *fsm.State, put *fsm.Put) 
 	put.Schema = schema.Now.Revision
 	refusal := Error{Key: put.Key, Schema: schema.Key, Revision: schema.Now.Revision}
 	for _, reading := range readings(put) {
-		err := c.validators.use(ctx, func(v *validator) error { return v.validate(schema, reading) })
+		err := c.validators.use(work.ctx, func(v *validator) error { return v.validate(schema, reading, work) })
 		invalid, ok := errors.AsType[*jsonschema.ValidationError](err)
 		if !ok {
 			return unusable(err, fmt.Sprintf("the schema %q is not usable", schema.Key), refusal)
@@ -199,7 +203,8 @@ func violations(all []Violation, e *jsonschema.ValidationError) []Violation {
 	}
 	if len(e.Causes) == 0 || isChoice(e.ErrorKind) {
 		_, rule, _ := strings.Cut(e.SchemaURL, "#")
-		return append(all, Violation{At: shorten(pointer(e.InstanceLocation)), Rule: rule + pointer(e.ErrorKind.KeywordPath()), Message: message(e.ErrorKind)})
+		broken := ruleOf(e)
+		return append(all, Violation{At: shorten(pointer(e.InstanceLocation)), Rule: rule + pointer(broken.KeywordPath()), Message: message(broken)})
 	}
 	for _, cause := range e.Causes {
 		all = violations(all, cause)

@@ -11,7 +11,7 @@ import (
 )
 
 // stateWith returns a state with schemas that nobody checked. They have the keys of the map.
-func stateWith(t *testing.T, schemas map[string]string) *fsm.State {
+func stateWith(t testing.TB, schemas map[string]string) *fsm.State {
 	t.Helper()
 	state, index := fsm.New(), uint64(0)
 	for key, schema := range schemas {
@@ -97,14 +97,14 @@ func TestCostlyValueRefused(t *testing.T) {
 	for key, test := range map[string]struct{ value, reason string }{
 		"backup":  {"text", "open more than 100000"},
 		"broken":  {"text", "is not usable"},
-		"nested":  {lists, "takes longer than 100ms"},
-		"not":     {lists, "takes longer than 100ms"},
-		"pattern": {strings.Repeat("a", 200_000) + "b", "takes longer than 100ms"},
+		"nested":  {lists, "takes more than 1000000 steps"},
+		"not":     {lists, "takes more than 1000000 steps"},
+		"pattern": {strings.Repeat("a", 200_000) + "b", "takes more than 1000000 steps"},
 	} {
 		writes.Go(func() {
 			refusal := &Error{Reason: Busy}
 			for refusal != nil && refusal.Reason == Busy { // with the others
-				refusal = checker.checkPut(t.Context(), state, &fsm.Put{Key: key, Value: []byte(test.value)})
+				refusal = checker.checkPut(newBudget(t.Context(), 1_000_000), state, &fsm.Put{Key: key, Value: []byte(test.value)})
 			}
 			if refusal == nil || refusal.Reason != Unusable || refusal.Schema != "_schema/"+key || !strings.Contains(refusal.Detail, test.reason) {
 				t.Errorf("%s: got %+v, want a refusal with %q", key, refusal, test.reason)
@@ -113,10 +113,10 @@ func TestCostlyValueRefused(t *testing.T) {
 	}
 	writes.Wait()
 	number := &fsm.Put{Key: "number", Value: []byte("1e1000001"), ContentType: typeJSON}
-	if refusal := checker.checkPut(t.Context(), state, number); refusal == nil || refusal.Reason != Violated {
+	if refusal := checker.checkPut(newBudget(t.Context(), 1_000_000), state, number); refusal == nil || refusal.Reason != Violated {
 		t.Errorf("a huge number: got %+v, want a violation", refusal)
 	}
-	if refusal := checker.checkPut(t.Context(), state, &fsm.Put{Key: "good", Value: []byte("text")}); refusal != nil {
+	if refusal := checker.checkPut(newBudget(t.Context(), 1_000_000), state, &fsm.Put{Key: "good", Value: []byte("text")}); refusal != nil {
 		t.Errorf("a good value is refused: %v", refusal)
 	}
 }

@@ -47,7 +47,7 @@ func (v *validator) takeConstants(s *jsonschema.Schema) {
 func (c *constants) allow(values []any, fails func(got any) jsonschema.ErrorKind) {
 	texts := make(map[string]bool, len(values))
 	for _, one := range values {
-		texts[string(appendCanonical(nil, one, func() {}))] = true
+		texts[string(appendCanonical(nil, one, nil))] = true
 	}
 	c.allowed = append(c.allowed, allowedValues{texts, fails})
 }
@@ -55,7 +55,7 @@ func (c *constants) allow(values []any, fails func(got any) jsonschema.ErrorKind
 // Validate implements jsonschema.SchemaExt.
 func (c *constants) Validate(ctx *jsonschema.ValidatorContext, value any) {
 	if len(c.allowed) > 0 {
-		text := appendCanonical(nil, value, c.validator.step)
+		text := appendCanonical(nil, value, c.validator.budget)
 		for _, a := range c.allowed {
 			if !a.texts[string(text)] {
 				ctx.AddError(a.fails(value))
@@ -68,7 +68,7 @@ func (c *constants) Validate(ctx *jsonschema.ValidatorContext, value any) {
 	}
 	first := make(map[string]int, len(items))
 	for i, item := range items {
-		text := string(appendCanonical(nil, item, c.validator.step))
+		text := string(appendCanonical(nil, item, c.validator.budget))
 		if j, known := first[text]; known {
 			ctx.AddError(&kind.UniqueItems{Duplicates: [2]int{j, i}})
 			return
@@ -78,26 +78,29 @@ func (c *constants) Validate(ctx *jsonschema.ValidatorContext, value any) {
 }
 
 // appendCanonical appends a text that two values share only if JSON Schema counts them as
-// equal. It calls step for each part of the value.
-func appendCanonical(b []byte, value any, step func()) []byte {
-	step()
+// equal. work may be nil.
+func appendCanonical(b []byte, value any, work *budget) []byte {
+	work.spend(stepsPerName)
 	switch v := value.(type) {
 	case map[string]any:
 		b = append(b, '{')
 		for _, name := range slices.Sorted(maps.Keys(v)) {
+			work.spend(stepsPerName + len(name))
 			b = append(strconv.AppendQuote(b, name), ':')
-			b = append(appendCanonical(b, v[name], step), ',')
+			b = append(appendCanonical(b, v[name], work), ',')
 		}
 		return append(b, '}')
 	case []any:
 		b = append(b, '[')
 		for _, item := range v {
-			b = append(appendCanonical(b, item, step), ',')
+			b = append(appendCanonical(b, item, work), ',')
 		}
 		return append(b, ']')
 	case string:
+		work.spend(len(v))
 		return strconv.AppendQuote(b, v)
 	case json.Number:
+		work.spend(len(v))
 		return appendNumber(b, string(v))
 	}
 	return fmt.Append(b, value) // true, false or nil

@@ -19,7 +19,7 @@ func TestLongListsOfConstants(t *testing.T) {
 	checker := NewChecker()
 	for key, item := range map[string]string{"enum": "[2]", "unique": "[1]"} {
 		refused := make(chan *Error, 1)
-		go func() { refused <- checker.checkPut(t.Context(), state, &fsm.Put{Key: key, Value: []byte(list(item))}) }()
+		go func() { refused <- checker.checkPut(newBudget(t.Context(), maxSteps), state, &fsm.Put{Key: key, Value: []byte(list(item))}) }()
 		select {
 		case refusal := <-refused:
 			if refusal == nil {
@@ -56,7 +56,7 @@ func TestConstants(t *testing.T) {
 		{`{"$schema":"http://json-schema.org/draft-07/schema#","not":{"const":1}}`, `2`, ""},
 	} {
 		state := stateWith(t, map[string]string{"app": test.schema})
-		refusal := NewChecker().checkPut(t.Context(), state, &fsm.Put{Key: "app", Value: []byte(test.value), ContentType: typeJSON})
+		refusal := NewChecker().checkPut(newBudget(t.Context(), maxSteps), state, &fsm.Put{Key: "app", Value: []byte(test.value), ContentType: typeJSON})
 		got := ""
 		if refusal != nil && len(refusal.Violations) == 1 {
 			got = refusal.Violations[0].Rule

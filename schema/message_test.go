@@ -44,7 +44,7 @@ func TestMessages(t *testing.T) {
 		{`"not":{}`, `4711`, "k is not allowed"},
 	} {
 		state := stateWith(t, map[string]string{"k": "{" + test.rules + "}"})
-		refusal := NewChecker().checkPut(t.Context(), state, &fsm.Put{Key: "k", Value: []byte(test.value), ContentType: typeJSON})
+		refusal := NewChecker().checkPut(newBudget(t.Context(), maxSteps), state, &fsm.Put{Key: "k", Value: []byte(test.value), ContentType: typeJSON})
 		if refusal == nil || refusal.Detail != test.want {
 			t.Errorf("%s: got %v, want %s", test.rules, refusal, test.want)
 		} else if all := fmt.Sprint(*refusal); strings.Contains(all, "4711") {

@@ -36,7 +36,9 @@ type Node interface {
 var withoutSchemas = fsm.New()
 
 // Propose proposes command on node if its values match their schemas. Otherwise it returns
-// an *Error, and nothing is written. The proposal and each read may take as long as patience.
+// an *Error, and nothing is written. The token, the request ID and the sequence number come first:
+// if the store refuses one of them or knows the write, Propose returns that decision. The proposal
+// and each read may take as long as patience.
 func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration, command *fsm.Command) (fsm.Decision, error) {
 	newest := func() (*fsm.State, error) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
@@ -48,8 +50,9 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 		state, _ = node.Stale()
 	}
 	for attempt := 1; ; attempt++ {
-		if refusal := c.check(ctx, state, command.Op); refusal != nil {
-			// node.Propose would find this out, but the command will not get there.
+		refusal := c.check(ctx, state, command.Op)
+		if refusal != nil {
+			// node.Propose would find this out, but the command may not get there.
 			if err := fsm.Validate(command); err != nil {
 				return fsm.Decision{}, err
 			}
@@ -61,11 +64,9 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 			if schemaChanged(refusal, state) {
 				refusal = c.check(ctx, state, command.Op)
 			}
-			// A request that was decided before gets that answer again, whatever the schema is now.
-			decided := state.Record(fsm.Scope(command.Op), command.Request.ID) != nil
-			if refusal != nil && !decided {
-				return fsm.Decision{}, refusal
-			}
+		}
+		if refusal != nil {
+			return proposeRefused(ctx, node, patience, command, state, refusal)
 		}
 		decision, err := node.Propose(ctx, patience, command)
 		if err != nil || decision.Code != fsm.SchemaChanged || attempt == maxAttempts {

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,14 +20,14 @@ import (
 // A schema of 3 KB can describe years of work. If each of thirty definitions refers to the
 // next one twice, the last is opened a billion times. The library can't stop a validation.
 // So there are three limits: few validations run at once, a schema's cost is estimated
-// before it is used, and hooks that the library calls stop a validation that takes too long.
+// before it is used, and hooks that the library calls stop a validation that takes too many steps.
 const (
 	// maxValidators is how many validations can run at once.
 	maxValidators = 2
-	// validationTime limits the wait for a validator, and then the validation itself.
-	validationTime = 100 * time.Millisecond
+	// validatorWait limits the wait for a validator. That is enough for a few values of maxSteps.
+	validatorWait = 2 * time.Second
 	// maxOpened limits the schemas that are opened for one place in a value, following all
-	// references. Opening so many takes about as long as validationTime.
+	// references.
 	maxOpened = 100_000
 
 	// The time to prepare a schema grows with the square of its parts and the cube of its
@@ -49,7 +47,7 @@ const (
 	maxDigits = 1000
 )
 
-// errBusy is returned if no validator became free in time.
+// errBusy is returned if no validator became free in time, or the node is too slow to finish.
 var errBusy = errors.New("all validators are busy")
 
 // validators holds the free validators.
@@ -66,14 +64,17 @@ func newValidators() validators {
 // use runs work with a free validator. It turns a panic into an error, because stop panics
 // to get out of the library, and a bug in the library must not end the node.
 func (all validators) use(ctx context.Context, work func(v *validator) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, validationTime)
+	ctx, cancel := context.WithTimeout(ctx, validatorWait)
 	defer cancel()
 	select {
 	case v := <-all:
 		defer func() {
-			if reason := recover(); reason != nil {
+			if reason := recover(); reason == errBusy {
+				err = errBusy
+			} else if reason != nil {
 				err = fmt.Errorf("%v", reason)
 			}
+			v.budget = nil
 			all <- v
 		}()
 		return work(v)
@@ -88,12 +89,20 @@ func stop(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 // validator prepares schemas and validates values, one at a time. It does not share its
 // schemas with other validators, because the hooks in them call it back.
 type validator struct {
-	cache       map[schemaRevision]*jsonschema.Schema
+	cache       map[schemaRevision]prepared
 	cachedParts int
 
-	parts    int // of the schema that is being prepared
-	steps    int
-	deadline time.Time // of the current validation
+	parts int // of the schema that is being prepared
+
+	// Of the current validation.
+	budget      *budget
+	stepsToOpen int
+}
+
+// prepared is a schema that is ready for use.
+type prepared struct {
+	*jsonschema.Schema
+	nesting int // the most schemas that can be open at once for one place in a value
 }
 
 // schemaRevision identifies one version of a schema.
@@ -103,7 +112,7 @@ type schemaRevision struct {
 }
 
 // validate compares value with the schema in e.
-func (v *validator) validate(e *fsm.Entry, value any) error {
+func (v *validator) validate(e *fsm.Entry, value any, b *budget) error {
 	at := schemaRevision{e.Key, e.Now.Revision}
 	schema, cached := v.cache[at]
 	if !cached {
@@ -113,31 +122,26 @@ func (v *validator) validate(e *fsm.Entry, value any) error {
 		}
 		size := v.parts + len(e.Now.Data)/100 // a long enum has few parts
 		if v.cache == nil || v.cachedParts+size > maxCachedParts {
-			v.cache, v.cachedParts = map[schemaRevision]*jsonschema.Schema{}, 0
+			v.cache, v.cachedParts = map[schemaRevision]prepared{}, 0
 		}
 		v.cache[at] = schema
 		v.cachedParts += size
 	}
-	v.parts, v.deadline = 0, time.Now().Add(validationTime)
+	// The library looks for a cycle among the open schemas, and copies the place of each error.
+	v.stepsToOpen = stepsToOpen + schema.nesting/8 + depthOf(value)
+	v.parts, v.budget = 0, b
+	b.startValue()
 	return schema.Validate(value)
 }
 
-// step counts a step of the current validation, and stops it after its deadline. The hooks
-// call it for each schema that is opened and each character that is matched.
-func (v *validator) step() {
-	if v.steps++; v.steps%64 == 0 && time.Now().After(v.deadline) {
-		stop("comparing the value with it takes longer than %s", validationTime)
-	}
-}
-
 // prepare compiles a schema. It refuses one that would take too long to use.
-func (v *validator) prepare(text []byte) (*jsonschema.Schema, error) {
+func (v *validator) prepare(text []byte) (prepared, error) {
 	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
 	if err != nil {
-		return nil, err
+		return prepared{}, err
 	}
 	if !computable(document) {
-		return nil, fmt.Errorf("it has a number with more than %d digits", maxDigits)
+		return prepared{}, fmt.Errorf("it has a number with more than %d digits", maxDigits)
 	}
 	v.parts = 0
 	v.measure(document, 0, 0)
@@ -145,14 +149,13 @@ func (v *validator) prepare(text []byte) (*jsonschema.Schema, error) {
 	c.UseLoader(noLoader{})
 	c.UseRegexpEngine(v.compilePattern)
 	if err := c.AddResource(schemaURL, document); err != nil {
-		return nil, err
+		return prepared{}, err
 	}
 	schema, err := c.Compile(schemaURL)
 	if err != nil {
-		return nil, err
+		return prepared{}, err
 	}
-	v.checkOpened(schema)
-	return schema, nil
+	return prepared{schema, v.checkOpened(schema)}, nil
 }
 
 // schemaURL is the name of the schema itself in the library's messages.
@@ -193,13 +196,13 @@ func (v *validator) addParts(n int) {
 }
 
 // checkOpened refuses a schema that opens too many others for one place in a value. It also
-// installs the hook that calls step in every schema it finds.
+// installs the hooks in every schema it finds, and returns prepared.nesting.
 //
 // Schemas for the parts of a value are counted on their own. How often they are opened
-// depends on the value, so only step can limit that.
-func (v *validator) checkOpened(schema *jsonschema.Schema) {
+// depends on the value, so only the budget can limit that.
+func (v *validator) checkOpened(schema *jsonschema.Schema) (nesting int) {
 	const counting = 0
-	opened := map[*jsonschema.Schema]int{}
+	opened, below := map[*jsonschema.Schema]int{}, map[*jsonschema.Schema]int{}
 	queue := []*jsonschema.Schema{schema}
 	var count func(s *jsonschema.Schema) int
 	count = func(s *jsonschema.Schema) int {
@@ -212,9 +215,10 @@ func (v *validator) checkOpened(schema *jsonschema.Schema) {
 		if s.DynamicRef != nil || s.RecursiveRef != nil {
 			stop("$dynamicRef and $recursiveRef have no fixed target; use $ref")
 		}
-		v.callStep(s)
-		v.takeConstants(s)
 		same, inner := subschemas(s)
+		v.countOpens(s)
+		v.takeFields(s)
+		v.takeConstants(s)
 		queue = append(queue, inner...)
 		opened[s] = counting
 		n := 1
@@ -222,8 +226,9 @@ func (v *validator) checkOpened(schema *jsonschema.Schema) {
 			if n += count(one); n > maxOpened {
 				stop("its references open more than %d schemas for one value", maxOpened)
 			}
+			below[s] = max(below[s], 1+below[one])
 		}
-		opened[s] = n
+		opened[s], nesting = n, max(nesting, 1+below[s])
 		return n
 	}
 	for len(queue) > 0 {
@@ -231,6 +236,7 @@ func (v *validator) checkOpened(schema *jsonschema.Schema) {
 		queue = queue[1:]
 		count(next)
 	}
+	return nesting
 }
 
 // subschemas returns the schemas that s applies to the value itself, and those that it
@@ -255,62 +261,6 @@ func subschemas(s *jsonschema.Schema) (same, inner []*jsonschema.Schema) {
 	}
 	missing := func(one *jsonschema.Schema) bool { return one == nil }
 	return slices.DeleteFunc(same, missing), slices.DeleteFunc(inner, missing)
-}
-
-// callStep makes s call step whenever it is opened. The library checks the format of a value
-// before it opens any other schema, so the hook is a format.
-func (v *validator) callStep(s *jsonschema.Schema) {
-	format := jsonschema.Format{Validate: func(any) error { return nil }}
-	if s.Format != nil {
-		format = *s.Format
-	}
-	check := format.Validate
-	format.Validate = func(value any) error {
-		v.step()
-		return check(value)
-	}
-	s.Format = &format
-}
-
-// compilePattern compiles a regular expression for the library.
-func (v *validator) compilePattern(text string) (jsonschema.Regexp, error) {
-	if len(text) > maxPattern {
-		return nil, fmt.Errorf("a pattern is longer than %d bytes", maxPattern)
-	}
-	parsed, err := syntax.Parse(text, syntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	program, err := syntax.Compile(parsed.Simplify())
-	if err != nil {
-		return nil, err
-	}
-	v.addParts(len(program.Inst) / instructionsPerPart)
-	expression, err := regexp.Compile(text)
-	return pattern{expression, v}, err
-}
-
-// pattern is a regular expression that calls step for each character. Without that, a
-// complex expression and a long text could take minutes.
-type pattern struct {
-	*regexp.Regexp
-	validator *validator
-}
-
-// MatchString implements jsonschema.Regexp.
-func (p pattern) MatchString(text string) bool {
-	return p.MatchReader(steppingText{strings.NewReader(text), p.validator})
-}
-
-type steppingText struct {
-	*strings.Reader
-	validator *validator
-}
-
-// ReadRune implements io.RuneReader.
-func (t steppingText) ReadRune() (rune, int, error) {
-	t.validator.step()
-	return t.Reader.ReadRune()
 }
 
 // computable reports whether no number in document has more than maxDigits digits.

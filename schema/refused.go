@@ -1,0 +1,88 @@
+package schema
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// noRevision is a revision that no schema can have. The store never applies a put that names it.
+const noRevision = math.MaxUint64
+
+// proposeRefused answers a write with a value that was refused. Usually refusal is the answer, and the
+// write stays out of the log. But the store checks some rules before the schema, and only the log can
+// record a late write or answer a resend. Such a write goes there in a form that can't be applied.
+func proposeRefused(ctx context.Context, node Node, patience time.Duration, command *fsm.Command, newest *fsm.State, refusal error) (fsm.Decision, error) {
+	txn := asTxn(command.Op)
+	if !isTokenRefused(newest, command.Request, txn) && !mayBeResend(newest, command) {
+		return fsm.Decision{}, refusal
+	}
+	for _, op := range txn.Ops {
+		if put, ok := op.(*fsm.Put); ok {
+			put.Schema = noRevision
+		}
+	}
+	decision, err := node.Propose(ctx, patience, command)
+	if err == nil && decision.Code == fsm.SchemaChanged {
+		return fsm.Decision{}, refusal
+	}
+	return decision, err
+}
+
+// asTxn returns a transaction with the puts and tokens of op, which is a put or a transaction.
+func asTxn(op fsm.Op) *fsm.Txn {
+	put, ok := op.(*fsm.Put)
+	if !ok {
+		return op.(*fsm.Txn)
+	}
+	txn := &fsm.Txn{Resource: put.Key, Ops: []fsm.Op{put}}
+	if put.Token != 0 {
+		txn.Tokens = []uint64{put.Token}
+	}
+	return txn
+}
+
+// isTokenRefused reports whether s refuses txn because a token is missing or not valid.
+func isTokenRefused(s *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
+	if len(txn.Tokens) == 0 { // Refusals would not check them
+		return slices.ContainsFunc(txn.Ops, func(op fsm.Op) bool {
+			switch op := op.(type) {
+			case *fsm.Put:
+				return s.NeedsToken(op.Key)
+			case *fsm.Delete:
+				return s.NeedsToken(op.Key)
+			}
+			return false
+		})
+	}
+	for first := range s.Refusals(r, txn) {
+		return first.Token != 0
+	}
+	return false
+}
+
+// mayBeResend reports whether s does not take command for the next new write: it knows or may have
+// forgotten its request ID, or expects another sequence number.
+func mayBeResend(s *fsm.State, command *fsm.Command) bool {
+	r := &command.Request
+	if r.ID != "" && (s.Record(fsm.Scope(command.Op), r.ID) != nil || r.HasBase && r.Base < s.Horizon()) {
+		return true
+	}
+	put, ok := command.Op.(*fsm.Put)
+	return ok && put.Sequence != 0 && put.Sequence != lastSequence(s, put)+1
+}
+
+// lastSequence returns the sequence number of the newest write with the token of put, or 0.
+func lastSequence(s *fsm.State, put *fsm.Put) uint64 {
+	for end := 1; end <= len(put.Key); end++ {
+		if resource := put.Key[:end]; fsm.Covers(resource, put.Key) {
+			if f := s.Fence(resource); f != nil && f.Sequence != nil && f.Sequence.Token == put.Token {
+				return f.Sequence.Number
+			}
+		}
+	}
+	return 0
+}
