@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"github.com/fencekv/fencekv/fsm"
 )
 
 // Reason says why a node could not do what it was asked.
@@ -85,6 +87,7 @@ type MemberStatus struct {
 	Build       string
 	Voter       bool
 	Leader      bool
+	KnownLevel  uint64 // of its build; 0 until the member has announced itself
 }
 
 // Joiner is a node that asks to become a member.
@@ -96,7 +99,14 @@ type Joiner struct {
 	// JoinSecret is the ID of the secret with which the node joins. It is empty if the caller may add
 	// nodes anyway. Only the node that checked the secret sets it.
 	JoinSecret string `json:"-"`
+
+	// KnownLevel is that of the node's build. With 0 it is not checked. Over HTTP it is sent as
+	// HeaderKnownLevel, because nodes of level 1 refuse a body with more fields.
+	KnownLevel uint64 `json:"-"`
 }
+
+// HeaderKnownLevel carries Joiner.KnownLevel. Builds of level 1 don't send it.
+const HeaderKnownLevel = "Known-Level"
 
 // SpentSecret is the JoinSecret of a node that asks again because it got no answer. No secret has this
 // ID. So the node may only join if its record is still there when the log decides.
@@ -118,10 +128,14 @@ type Hello struct {
 	RaftAddress string   `json:"raftAddress,omitempty"`
 	Build       string   `json:"-"`
 	Format      uint64   `json:"-"`
-	Servers     []string `json:"servers,omitempty"`  // Raft server IDs of its newest configuration
-	Fresh       bool     `json:"fresh"`              // it has no state and belongs to no cluster yet
-	Unlisted    bool     `json:"unlisted,omitempty"` // it belongs to a cluster, and the asker does not
+	KnownLevel  uint64   `json:"knownLevel,omitempty"` // see Level
+	Servers     []string `json:"servers,omitempty"`    // Raft server IDs of its newest configuration
+	Fresh       bool     `json:"fresh"`                // it has no state and belongs to no cluster yet
+	Unlisted    bool     `json:"unlisted,omitempty"`   // it belongs to a cluster, and the asker does not
 }
+
+// Level returns the highest level that the node knows. Builds of level 1 don't say it.
+func (h Hello) Level() uint64 { return max(h.KnownLevel, fsm.Level1) }
 
 // For returns the answer to somebody who claims a server ID. A member tells strangers only its name. A
 // node that knows no members yet must say who it is, so that a cluster can form.

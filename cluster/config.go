@@ -134,7 +134,7 @@ func (c Config) memberRecord() fsm.Member {
 	return fsm.Member{
 		Name: c.Identity.Name, ServerID: string(c.Identity.ServerID()),
 		HTTPAddress: c.HTTPAddress, RaftAddress: c.Port.Addr().String(),
-		Build: c.Build, Format: fsm.CommandLevel,
+		Build: c.Build, Format: fsm.KnownLevel(),
 	}
 }
 

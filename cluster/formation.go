@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster/storage"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/randomid"
 )
 
@@ -97,6 +98,11 @@ func (f *formation) formWithPeers() error {
 		if err != nil {
 			return err
 		}
+		level := fsm.KnownLevel()
+		for _, h := range hellos {
+			level = min(level, h.Level())
+		}
+		f.members.foundingLevel.Store(level)
 		if formed := findFormed(hellos, f.members.self); formed != nil {
 			return f.adopt(formed.ClusterID, formed.Servers)
 		}
@@ -172,6 +178,7 @@ func (f *formation) join() error {
 		ctx, cancel := context.WithTimeout(f.life.ctx, 10*time.Second)
 		joined, err := f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
 			Name: f.identity.Name, ServerID: string(f.members.self), RaftAddress: string(f.transport.LocalAddr()),
+			KnownLevel: fsm.KnownLevel(),
 		})
 		cancel()
 		if err == nil {

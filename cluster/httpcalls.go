@@ -43,6 +43,7 @@ func askJoinHTTP(client *http.Client, joinSecret func() (string, *certs.Pin, err
 			return joined, err
 		}
 		request.Header.Set("Content-Type", "application/json")
+		request.Header.Set(HeaderKnownLevel, fmt.Sprint(joiner.KnownLevel))
 		if secret != "" {
 			request.Header.Set("Authorization", "Bearer "+secret)
 		}

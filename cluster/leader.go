@@ -82,6 +82,9 @@ func (l *leader) begin(r *raft.Raft, term uint64) *leadership {
 		if err = r.Barrier(0).Error(); err == nil && l.store.head.Load().ClusterID == "" {
 			err = l.foundStore(r, term)
 		}
+		if err == nil {
+			err = l.waiters.takeOver(r, l.firstStamp(term))
+		}
 	}
 	if !l.life.untilDown(prepare) {
 		return nil
@@ -96,11 +99,10 @@ func (l *leader) begin(r *raft.Raft, term uint64) *leadership {
 	lead := &leadership{
 		term: term, clockMs: l.store.head.Load().ClockMs, since: l.cfg.Elapsed(), elapsed: l.cfg.Elapsed, ended: make(chan struct{}),
 	}
-	l.waiters.absent.begin(l.store.state(), lead.since)
 	l.members.lead.Store(lead)
 	l.log.Info("leading", "term", term)
 	l.life.run(func() { l.doDuties(lead) })
-	l.life.run(func() { l.waiters.removeAbsent(lead) })
+	l.life.run(func() { l.waiters.reportAbsent(lead) })
 	return lead
 }
 
@@ -120,8 +122,23 @@ func (l *leader) foundStore(r *raft.Raft, term uint64) error {
 	if !l.cfg.SmallNumbers {
 		op.Above = leastNumber(l.cfg.Wall(), 0)
 	}
+	if level := l.members.foundingLevel.Load(); level > fsm.Level1 { // first, so that the next leader repeats what is missing
+		if err := commitFirst(r, l.firstStamp(term), &fsm.Raise{Level: level}); err != nil {
+			return err
+		}
+	}
+	return commitFirst(r, l.firstStamp(term), op)
+}
+
+// firstStamp is the stamp of what a leader commits before it begins to lead. It doesn't move the clock.
+func (l *leader) firstStamp(term uint64) fsm.Stamp {
+	return fsm.Stamp{Term: term, WallMs: l.cfg.Wall().UnixMilli()}
+}
+
+// commitFirst commits op while the leader accepts no proposals yet.
+func commitFirst(r *raft.Raft, stamp fsm.Stamp, op fsm.Op) error {
 	c := fsm.NewCommand(fsm.Request{}, op)
-	c.Stamp = fsm.Stamp{Term: term, WallMs: l.cfg.Wall().UnixMilli()}
+	c.Stamp = stamp
 	return r.Apply(fsm.Encode(c), enqueueLimit).Error()
 }
 

@@ -128,6 +128,9 @@ func (c *memberChanges) checkJoiner(j Joiner) error {
 	if !c.members.leads() {
 		return c.members.noLeader()
 	}
+	if err := checkJoinerLevel(j, c.store.head.Load().Level); err != nil {
+		return err
+	}
 	if m := c.store.head.Load().Member(j.Name); m != nil && m.ServerID == j.ServerID && m.RaftAddress != j.RaftAddress {
 		return &Error{Reason: Conflict, Err: fmt.Errorf("%s is a member already, at %s; only the node itself can change that", j.ServerID, m.RaftAddress)}
 	}

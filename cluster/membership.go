@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -22,6 +21,9 @@ type membership struct {
 	// The members when this node formed or joined the cluster, as server IDs. Set by formation.
 	first atomic.Pointer[[]string]
 
+	// The level of a store that this node founds: the lowest that it or a peer knows. Set by formation.
+	foundingLevel atomic.Uint64
+
 	introductions introductions // set by announcer
 }
 
@@ -29,6 +31,7 @@ func newMembership(self raft.ServerID, clusterID string) *membership {
 	m := &membership{self: self}
 	m.cluster.Store(&clusterID)
 	m.first.Store(&[]string{})
+	m.foundingLevel.Store(fsm.KnownLevel())
 	m.introductions.from = map[raft.ServerID]introduction{}
 	return m
 }
@@ -119,24 +122,4 @@ func (m *membership) noLeader() *Error {
 		return &Error{Reason: NotReady, RetryAfter: time.Second}
 	}
 	return &Error{Reason: NoLeader, RetryAfter: time.Second}
-}
-
-// checkBuilds refuses an operation that some member's build could not apply, because that member
-// would have to stop at the entry. Level 1 is what every build knows. It needs no check, and so
-// works before all members have announced their builds.
-func (m *membership) checkBuilds(op fsm.Op, head *fsm.Head) error {
-	level := fsm.LevelOf(op)
-	if level == 1 {
-		return nil
-	}
-	for _, s := range m.servers() {
-		name := NameOf(s.ID)
-		switch record := head.Member(name); {
-		case record == nil, record.ServerID != string(s.ID), !record.HasRun():
-			return &Error{Reason: NotReady, RetryAfter: time.Second, Err: fmt.Errorf("%s has not announced its build yet", name)}
-		case record.Format < level:
-			return &Error{Reason: Conflict, Err: fmt.Errorf("%s runs an older build, which cannot apply this %s: upgrade every node first", name, op.Kind())}
-		}
-	}
-	return nil
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"sync"
@@ -69,7 +70,6 @@ func newNode(cfg Config) *Node {
 	n.metrics = newMetrics(members)
 	n.tuning = &tuning{members: members, log: log}
 
-	absent := &absentCallers{}
 	n.succession = &succession{members: members, calls: life.calls, rtt: cfg.RTT}
 	n.disk = &diskGuard{
 		life: life, members: members, peers: peers,
@@ -77,7 +77,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.proposer = &proposer{
 		life: life, members: members, peers: peers, store: store,
-		disk: n.disk, absent: absent, succession: n.succession, durations: n.metrics.proposals,
+		disk: n.disk, succession: n.succession, durations: n.metrics.proposals,
 		wall: cfg.Wall, log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
 	}
 	n.reader = &reader{
@@ -86,7 +86,7 @@ func newNode(cfg Config) *Node {
 		poll: &termPoll{life: life, peers: peers, self: members.self, late: cfg.RTT / 5, limit: heartbeat},
 	}
 	n.waiters = &waiters{
-		members: members, store: store, proposer: n.proposer, absent: absent,
+		members: members, store: store, proposer: n.proposer, absent: newAbsentCallers(),
 		heartbeat: heartbeat, elapsed: cfg.Elapsed,
 	}
 	n.restorer = &restorer{
@@ -134,7 +134,11 @@ func newNode(cfg Config) *Node {
 // whether the outcome is not_applied or unknown. Propose waits no longer than patience, and never
 // tries again by itself.
 func (n *Node) Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
-	return n.proposer.propose(ctx, patience, c)
+	d, err := n.proposer.propose(ctx, patience, c)
+	if failed, ok := errors.AsType[*Error](err); ok && failed.Unknown {
+		n.waiters.gaveUp(c)
+	}
+	return d, err
 }
 
 // StartPropose is Propose for a caller that does not wait. It needs no goroutine and no timer.
@@ -206,6 +210,13 @@ func (n *Node) Remove(ctx context.Context, name string, by fsm.Who) error {
 
 // Transfer transfers leadership to the named member, or to any if name is empty.
 func (n *Node) Transfer(ctx context.Context, name string) error { return n.changes.transfer(ctx, name) }
+
+// FinalizeUpgrade raises the cluster to the highest level that this build knows, and returns the level
+// that the cluster had. Older builds cannot be members afterwards. Only the leader accepts it, and only
+// if every member responds and knows that level. The evidence log says that by has raised it.
+func (n *Node) FinalizeUpgrade(ctx context.Context, by fsm.Who) (before uint64, err error) {
+	return n.changes.finalize(ctx, by)
+}
 
 // HandOver transfers leadership to another voter, if this node leads and there is one. It takes no
 // longer than Raft's election timeout.

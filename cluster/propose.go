@@ -30,7 +30,6 @@ type proposer struct {
 	peers      *peers
 	store      *store
 	disk       *diskGuard
-	absent     *absentCallers
 	succession *succession
 	wall       func() time.Time
 	log        hclog.Logger
@@ -77,7 +76,7 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 	if !p.members.leads() {
 		return p.members.noLeader()
 	}
-	if err := p.members.checkBuilds(c.Op, p.store.head.Load()); err != nil {
+	if err := checkLevel(c.Op, p.store.head.Load().Level); err != nil {
 		return err
 	}
 	return p.disk.checkGrowth(c.Op)
@@ -192,9 +191,6 @@ func (p *proposal) finish(a answer) {
 		return
 	}
 	observeSince(p.proposer.durations, p.began)
-	if d := a.decision; d != nil && d.Code == fsm.Granted { // the caller knows of its lock now
-		p.proposer.absent.remove(fsm.Wait{Resource: d.Resource, RequestID: d.RequestID})
-	}
 	p.done(a.decision, a.err)
 }
 

@@ -64,7 +64,7 @@ func leading(maxPending int, maxBytes int64) *proposer {
 	p := &proposer{
 		life: newLifetime(), members: newMembership("n0-0", "c1"), store: newStore(nil), disk: &diskGuard{},
 		durations: newMetrics(nil).proposals,
-		absent:    &absentCallers{}, queue: newProposalQueue(maxPending, maxBytes),
+		queue:     newProposalQueue(maxPending, maxBytes),
 	}
 	p.members.lead.Store(&leadership{ended: make(chan struct{})})
 	return p

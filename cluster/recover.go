@@ -193,7 +193,7 @@ func replay(s *storage.Stores) (lostState, error) {
 // running cluster. This node is the only member, and the cluster clock continues.
 func restoreInto(was lostState, self raft.Server, cluster string, least uint64, wall time.Time) (*fsm.State, *fsm.Restoration, error) {
 	at := fsm.Position{Index: was.index, Term: was.term + 1}
-	ops := []fsm.Op{&fsm.FoundCluster{ClusterID: cluster}, &fsm.Configure{Settings: was.state.Settings()}}
+	ops := []fsm.Op{&fsm.Raise{Level: fsm.KnownLevel()}, &fsm.FoundCluster{ClusterID: cluster}, &fsm.Configure{Settings: was.state.Settings()}}
 	if m := was.state.Member(NameOf(self.ID)); m != nil && m.ServerID == string(self.ID) {
 		ops = append(ops, &fsm.SetMember{Member: *m})
 	}

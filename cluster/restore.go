@@ -48,12 +48,6 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 	if err := fsm.Validate(fsm.NewCommand(o.Request, &fsm.Unstage{Upload: o.Request.ID})); err != nil {
 		return fsm.Decision{}, err
 	}
-	// If a member's build is too old for a restore, say so before anything is staged. A member
-	// that has not announced its build yet is no reason: proposeUntilDecided tries again.
-	var refusal *Error
-	if errors.As(r.members.checkBuilds(&fsm.Restore{}, r.store.head.Load()), &refusal) && refusal.Reason == Conflict {
-		return fsm.Decision{}, refusal
-	}
 	image, err := r.receive(from, o)
 	if err != nil {
 		return fsm.Decision{}, err
@@ -124,7 +118,7 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 		_ = os.Remove(file.Name())
 		r.uploading.Store(false)
 	}}
-	if err := image.fill(from, r.store.state().ImageLimit()); err != nil {
+	if err := image.fill(from, r.store.state()); err != nil {
 		image.discard()
 		return nil, err
 	}
@@ -212,9 +206,9 @@ type upload struct {
 // imagePattern names the file of an upload. If a crash leaves one behind, the next start removes it.
 const imagePattern = "incoming-*.fksnap"
 
-// fill receives the image and verifies it. limit is the size of the largest image that the store
-// would accept. The file is smaller, because it is compressed.
-func (u *upload) fill(from io.Reader, limit int64) error {
+// fill receives the image and verifies that the store in this state would accept it.
+func (u *upload) fill(from io.Reader, into *fsm.State) error {
+	limit := into.ImageLimit() // the file is smaller, because it is compressed
 	sum := sha256.New()
 	n, err := io.Copy(io.MultiWriter(u.file, sum), io.LimitReader(from, limit+1))
 	if err != nil {
@@ -227,8 +221,12 @@ func (u *upload) fill(from io.Reader, limit int64) error {
 	if _, err := u.file.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("read image: %w", err)
 	}
-	if _, err := snapshot.Verify(u.file, limit); err != nil {
+	info, err := snapshot.Verify(u.file, limit)
+	if err != nil {
 		return imageError(err)
+	}
+	if level := uint64(info.Format); level > into.Level() {
+		return &Error{Reason: NewerImage, Err: needsLevel("this backup", level, into.Level())}
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func (n *Node) Hello() Hello {
 	h := Hello{
 		Name: own.Name, ServerID: own.ServerID, ClusterID: n.ClusterID(),
 		HTTPAddress: own.HTTPAddress, RaftAddress: own.RaftAddress,
-		Build: own.Build, Format: own.Format, Servers: n.members.serverIDs(),
+		Build: own.Build, Format: own.Format, KnownLevel: own.Format, Servers: n.members.serverIDs(),
 	}
 	h.Fresh = h.ClusterID == "" && n.members.raft.Load() == nil
 	return h
@@ -80,7 +80,7 @@ func (n *Node) Members() []MemberStatus {
 			Voter: s.Suffrage == raft.Voter, Leader: NameOf(s.ID) == leader.Name,
 		}
 		if known := state.Member(m.Name); known != nil && known.ServerID == m.ServerID {
-			m.HTTPAddress, m.Build = known.HTTPAddress, known.Build
+			m.HTTPAddress, m.Build, m.KnownLevel = known.HTTPAddress, known.Build, known.Format
 		}
 		all = append(all, m)
 	}

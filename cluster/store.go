@@ -102,11 +102,9 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 				}
 				events.add(&decision, s.batch.Changes())
 				ended = append(ended, s.batch.EndedWaits()...)
-				if decision.Code != fsm.Differs {
+				if err = s.checkApplied(command.Op, &decision); err == nil {
 					continue
 				}
-				last := s.batch.Head().Audit
-				err = &DiffersError{From: last.From, To: last.Index}
 			}
 			s.broken = true
 			s.fail(fmt.Errorf("apply entry %d: %w", entry.Index, err))
@@ -130,6 +128,18 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 		s.changes.Wake() // watchers whose right is gone must end
 	}
 	return answers
+}
+
+// checkApplied returns an error if this node cannot continue after a decision.
+func (s *store) checkApplied(op fsm.Op, d *fsm.Decision) error {
+	switch {
+	case d.Code == fsm.Differs:
+		last := s.batch.Head().Audit
+		return &DiffersError{From: last.From, To: last.Index}
+	case d.Op == fsm.KindRaise && d.Outcome == fsm.OutcomeApplied && fsm.LevelOf(op) > fsm.KnownLevel():
+		return fmt.Errorf("the cluster is at level %d, and this build knows only level %d: upgrade this node", fsm.LevelOf(op), fsm.KnownLevel())
+	}
+	return nil
 }
 
 func (s *store) signalEarlier() {
@@ -244,8 +254,8 @@ func (s *store) applied(index uint64) (ready chan struct{}, stop func()) {
 	return ready, stop
 }
 
-// decided returns a channel that is closed once an acquire has left its queue, and a function
-// to stop waiting, which reports whether nobody else waits for the same acquire.
+// decided returns a channel that is closed once an acquire has left its queue or is marked as absent,
+// and a function to stop waiting, which reports whether nobody else waits for the same acquire.
 func (s *store) decided(key fsm.Wait) (ready chan struct{}, stop func() (last bool)) {
 	ready = make(chan struct{})
 	s.mu.Lock()
@@ -268,7 +278,7 @@ func (s *store) decided(key fsm.Wait) (ready chan struct{}, stop func() (last bo
 		}
 		return last
 	}
-	if s.state().Waiter(key.Resource, key.RequestID) == nil {
+	if state := s.state(); state.Waiter(key.Resource, key.RequestID) == nil || state.IsAbsent(key) {
 		s.release(key)
 	}
 	return ready, stop

@@ -2,21 +2,18 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/randomid"
 )
 
-// callerGrace is how long a waiting acquire keeps its place without a caller. If the leader has
-// vanished without closing its connection, a living caller must have time to come back: the Go
-// client needs 4 s to notice (client.NewTransport), and up to 3 s more if it first tries another
-// node that is gone too. The rest is for the pauses between its tries.
-const callerGrace = 10 * time.Second
-
-// waiters looks after the acquires that wait for a lock on this leader. It tells their callers
-// the result, and removes acquires whose callers are gone.
+// waiters looks after the acquires that wait for a lock on this leader. It tells their callers the
+// result, and tells the log whose callers have hung up. The state machine decides what follows from
+// that, see fsm.Absence.
 type waiters struct {
 	members   *membership
 	store     *store
@@ -33,104 +30,177 @@ func (w *waiters) await(ctx context.Context, wait fsm.Wait) (fsm.Decision, error
 	if lead == nil {
 		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: errNotLeading}
 	}
-	ready, stop := w.store.decided(wait)
+	for {
+		if err := w.awaitChange(ctx, lead, wait); err != nil {
+			return fsm.Decision{}, err
+		}
+		switch state := w.store.state(); {
+		case state.IsAbsent(wait): // the report of an earlier connection came late
+			if _, err := w.proposer.commit(ctx, presenceLimit, setPresence([]fsm.Wait{wait}, true)); err != nil {
+				w.absent.add(wait, w.elapsed())
+				return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: err}
+			}
+		case state.Waiter(wait.Resource, wait.RequestID) == nil:
+			return state.WaitResult(wait), nil
+		}
+	}
+}
+
+// awaitChange waits until the acquire has left its queue or is marked as absent.
+func (w *waiters) awaitChange(ctx context.Context, lead *leadership, wait fsm.Wait) error {
+	changed, stop := w.store.decided(wait)
 	w.absent.remove(wait)
 	select {
-	case <-ready:
+	case <-changed:
 		stop()
-		return w.store.state().WaitResult(wait), nil
+		return nil
 	case <-lead.ended:
 		stop()
-		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: errNotLeading}
+		return &Error{Reason: Lost, Unknown: true, Err: errNotLeading}
 	case <-ctx.Done():
 		if last := stop(); last {
 			w.absent.add(wait, w.elapsed())
 		}
-		return fsm.Decision{}, &Error{Reason: TimedOut, Unknown: true, Err: ctx.Err()}
+		return &Error{Reason: TimedOut, Unknown: true, Err: ctx.Err()}
 	}
 }
 
-// removeAbsent removes acquires whose callers are gone from their queues, and releases the locks
-// that such acquires got, for as long as this node leads.
-func (w *waiters) removeAbsent(lead *leadership) {
+// gaveUp notes that the caller of c no longer waits for Propose, and so will not call Await. If c is
+// an acquire that may wait, it may still join a queue.
+func (w *waiters) gaveUp(c *fsm.Command) {
+	if op, ok := c.Op.(*fsm.Acquire); ok && op.WaitMs > 0 && w.members.leads() && w.store.head.Load().Level >= fsm.Level2 {
+		w.absent.add(fsm.Wait{Resource: op.Resource, RequestID: c.Request.ID}, w.elapsed())
+	}
+}
+
+func setPresence(waits []fsm.Wait, present bool) *fsm.Command {
+	return &fsm.Command{Op: &fsm.SetPresence{Waits: waits, Present: present}}
+}
+
+// takeOver takes over the queues of an earlier leader, to which all their callers were connected. It
+// marks them before this leader accepts a release that could grant one of them a lock.
+func (w *waiters) takeOver(r *raft.Raft, stamp fsm.Stamp) error {
+	state := w.store.state()
+	var waits []fsm.Wait
+	for one := range state.Waiters() {
+		waits = append(waits, fsm.Wait{Resource: one.Resource, RequestID: one.RequestID})
+	}
+	if state.Level() < fsm.Level2 {
+		w.absent.reset(waits, w.elapsed())
+		return nil
+	}
+	w.absent.reset(nil, 0)
+	for some := range slices.Chunk(waits, fsm.MaxPresenceWaits) {
+		if err := commitFirst(r, stamp, &fsm.SetPresence{Waits: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reportAbsent tells the log of the callers that hang up, for as long as this node leads.
+func (w *waiters) reportAbsent(lead *leadership) {
 	every := time.NewTicker(tickEvery)
 	defer every.Stop()
 	for {
-		var removing sync.WaitGroup
-		for i, wait := range w.absent.overdue(w.elapsed()) {
-			removing.Go(func() { w.remove(wait) })
-			if i%64 == 63 {
-				removing.Wait()
-			}
+		if now := w.elapsed(); w.store.head.Load().Level >= fsm.Level2 {
+			w.mark(now)
+		} else {
+			w.withdraw(now - fsm.AbsenceMs*time.Millisecond)
 		}
-		removing.Wait()
 		select {
 		case <-lead.ended:
 			return
 		case <-every.C:
+		case <-w.absent.added:
 		}
 	}
 }
 
-// remove removes the acquire of an absent caller from its queue. If the acquire has got the lock
-// meanwhile, nobody was told of the lease, so nobody works under it, and the lock is released.
-func (w *waiters) remove(wait fsm.Wait) {
-	state := w.store.state()
-	if state.Waiter(wait.Resource, wait.RequestID) != nil {
-		w.proposer.tryCommit(2*w.heartbeat, fsm.NewCommand(fsm.Request{ID: wait.RequestID}, &fsm.Withdraw{Resource: wait.Resource}))
-		return // it stays absent until its place in the queue is gone
-	}
-	f := state.Fence(wait.Resource)
-	if f != nil && f.Lock != nil && f.Lock.RequestID == wait.RequestID && f.Lock.RenewID == "" {
-		request := fsm.Request{ID: randomid.New(), Reason: "the caller that waited for it is gone"}
-		release := &fsm.Release{Resource: wait.Resource, LeaseID: f.Lock.LeaseID}
-		if !w.proposer.tryCommit(2*w.heartbeat, fsm.NewCommand(request, release)) {
-			return
+// mark marks the acquires whose callers had hung up by a time.
+func (w *waiters) mark(by time.Duration) {
+	for some := range slices.Chunk(w.absent.goneBy(by), fsm.MaxPresenceWaits) {
+		if w.proposer.tryCommit(2*w.heartbeat, setPresence(some, false)) {
+			w.absent.forget(by, some...)
 		}
 	}
-	w.absent.remove(wait)
 }
 
-// absentCallers are the waiting acquires without a caller. If nobody kept track of them, a lock
-// would pass from one dead waiter to the next, and stay with each for a whole lease.
+// withdraw is mark at level 1, which has no marks. It removes the acquires from their queues. One that
+// has got its lock keeps it until the lease expires: only the log could know that nobody was told.
+func (w *waiters) withdraw(by time.Duration) {
+	for some := range slices.Chunk(w.absent.goneBy(by), 64) {
+		var removing sync.WaitGroup
+		for _, wait := range some {
+			removing.Go(func() {
+				command := fsm.NewCommand(fsm.Request{ID: wait.RequestID}, &fsm.Withdraw{Resource: wait.Resource})
+				if w.store.state().Waiter(wait.Resource, wait.RequestID) == nil || w.proposer.tryCommit(2*w.heartbeat, command) {
+					w.absent.forget(by, wait)
+				}
+			})
+		}
+		removing.Wait()
+	}
+}
+
+// absentCallers are the callers that have hung up, until the log is told.
 type absentCallers struct {
+	added chan struct{} // holds a value after add
+
 	mu    sync.Mutex
 	since map[fsm.Wait]time.Duration // guarded by mu: monotonic time since when each is absent
 }
 
-// begin takes over the queues of an earlier leader. All callers were connected to that one.
-func (a *absentCallers) begin(s *fsm.State, now time.Duration) {
+func newAbsentCallers() *absentCallers {
+	return &absentCallers{added: make(chan struct{}, 1), since: make(map[fsm.Wait]time.Duration)}
+}
+
+// reset replaces all callers by those of waits.
+func (a *absentCallers) reset(waits []fsm.Wait, now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.since = make(map[fsm.Wait]time.Duration)
-	for w := range s.Waiters() {
-		a.since[fsm.Wait{Resource: w.Resource, RequestID: w.RequestID}] = now
+	a.since = make(map[fsm.Wait]time.Duration, len(waits))
+	for _, w := range waits {
+		a.since[w] = now
 	}
 }
 
 func (a *absentCallers) add(w fsm.Wait, now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, known := a.since[w]; !known && a.since != nil {
-		a.since[w] = now
+	a.since[w] = now
+	select {
+	case a.added <- struct{}{}:
+	default:
 	}
 }
 
-// remove notes that the caller is back, or that nothing waits for it any more.
+// remove notes that the caller is back.
 func (a *absentCallers) remove(w fsm.Wait) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.since, w)
 }
 
-// overdue returns the acquires whose callers have been absent for callerGrace.
-func (a *absentCallers) overdue(now time.Duration) (gone []fsm.Wait) {
+// goneBy returns the acquires whose callers had hung up by a time.
+func (a *absentCallers) goneBy(by time.Duration) (gone []fsm.Wait) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for w, since := range a.since {
-		if now-since >= callerGrace {
+		if since <= by {
 			gone = append(gone, w)
 		}
 	}
 	return gone
+}
+
+// forget removes what goneBy returned, except for callers that have come back and hung up again.
+func (a *absentCallers) forget(by time.Duration, waits ...fsm.Wait) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, w := range waits {
+		if a.since[w] <= by {
+			delete(a.since, w)
+		}
+	}
 }

@@ -180,7 +180,8 @@ func appendNeeds(to []Need, op Op) []Need {
 // Otherwise a credential that has expired could keep leases from ending.
 func isInternal(op Op) bool {
 	switch op.(type) {
-	case *Tick, *Configure, *SetMember, *RemoveMember, *FoundCluster, *Audit, *Stage, *Unstage, *Withdraw, *ExpireCredentials:
+	case *Tick, *Configure, *SetMember, *RemoveMember, *FoundCluster, *Audit, *Stage, *Unstage, *Withdraw, *ExpireCredentials,
+		*Raise, *SetPresence:
 		return true
 	case *Renewals: // each of them has its own caller
 		return true
@@ -229,12 +230,14 @@ func changesMembers(op Op, r *Request) bool {
 		return true
 	case *SetMember:
 		return op.JoinSecret == "" && (r.Author != "" || r.Credential != "")
+	case *Raise: // it decides which builds may be members; a new store is raised without an author
+		return r.Author != "" || r.Credential != ""
 	}
 	return false
 }
 
-// isReleaseOfLeader reports whether op releases a lock whose caller was gone before it was granted. The
-// leader does that, and has no credential. Callers without one have the author Anonymous.
+// isReleaseOfLeader reports whether op releases a lock whose caller was gone before it was granted. Logs
+// of Level1 have such releases, without a credential. Callers without one have the author Anonymous.
 func isReleaseOfLeader(op Op, r *Request) bool {
 	_, release := op.(*Release)
 	return release && r.Author == "" && r.Credential == ""

@@ -59,6 +59,7 @@ func (b *Batch) replayGrant(f *Fence) Decision {
 	if !b.isResend(f.Lock.Fingerprint) {
 		return *b.refuse(RequestMismatch)
 	}
+	b.s.removeAbsence(Wait{f.Resource, b.id})
 	return grantDecision(f, OutcomeReplayed, b.s.clockMs)
 }
 

@@ -59,7 +59,7 @@ func (b *Batch) Head() Head {
 		Settings: b.s.settings, Held: int64(b.s.entries.Len() + b.s.deleted.Len() + b.s.fences.Len() + b.s.byAge.len()),
 		RequestWindowMs: b.s.requestWindow(b.s.clockMs, &b.s.settings),
 		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, schemas: b.s.schemas.copy(), members: b.s.members.Copy(),
-		Locks: int64(b.s.locked.Len()), Activity: b.activity,
+		Locks: int64(b.s.locked.Len()), Activity: b.activity, Level: b.s.level,
 	}
 }
 
@@ -74,7 +74,7 @@ func (b *Batch) ImageLimit() int64 { return b.s.ImageLimit() }
 func (b *Batch) Changes() []Change { return b.changes }
 
 // EndedWaits returns the acquires that stopped waiting with the newest command, with or without
-// the lock.
+// the lock, and those that it marked as absent.
 func (b *Batch) EndedWaits() []Wait { return b.ended }
 
 // Apply applies the next command. DESIGN.md explains the order of the steps.

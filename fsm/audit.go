@@ -50,6 +50,10 @@ func (b *Batch) addToSum(d *Decision) {
 	if b.s.accessRevision != b.accessRevision {
 		b.s.encodeAccessTable(e)
 	}
+	if b.s.level >= Level2 {
+		e.Uint(b.s.level)
+		e.Uint(uint64(b.s.absences.Len()))
+	}
 	b.s.sum = sha256.Sum256(e.Bytes)
 	b.buffer = e.Bytes
 }

@@ -22,6 +22,8 @@ type Header struct {
 
 	AccessControl  bool
 	AccessRevision uint64
+
+	Level uint64 // 0 counts as Level1
 }
 
 // Header returns everything in s but its collections.
@@ -31,7 +33,7 @@ func (s *State) Header() Header {
 		Floor: s.floor, FloorSet: s.floorSet, Epoch: s.epoch, Horizon: s.horizon,
 		ClusterID: s.clusterID, EventSeq: s.eventSeq, Settings: s.settings,
 		Lost: s.lost, Compacted: s.compacted, Sum: s.sum, Audit: s.audited,
-		AccessControl: s.accessOn, AccessRevision: s.accessRevision,
+		AccessControl: s.accessOn, AccessRevision: s.accessRevision, Level: s.level,
 	}
 }
 
@@ -49,6 +51,7 @@ func NewBuilder(h Header) *Builder {
 	s.clusterID, s.eventSeq, s.settings = h.ClusterID, h.EventSeq, h.Settings
 	s.lost, s.compacted, s.sum, s.audited = h.Lost, h.Compacted, h.Sum, h.Audit
 	s.accessOn, s.accessRevision = h.AccessControl, h.AccessRevision
+	s.level = max(h.Level, Level1)
 	return &Builder{s: s}
 }
 
@@ -86,6 +89,9 @@ func (b *Builder) AddRecord(r *Record) {
 
 // AddWaiter adds w, which must not be changed afterwards.
 func (b *Builder) AddWaiter(w *Waiter) { b.s.enqueue(w) }
+
+// AddAbsence adds a, which must not be changed afterwards.
+func (b *Builder) AddAbsence(a *Absence) { b.s.addAbsence(a) }
 
 // AddMember adds m, which must not be changed afterwards.
 func (b *Builder) AddMember(m *Member) { b.s.members.Set(m.Name, m) }

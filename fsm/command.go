@@ -34,13 +34,10 @@ func NewCommand(r Request, op Op) *Command {
 	return &Command{Request: r, Op: op}
 }
 
-// CommandLevel rises whenever a build adds an operation. A node that cannot read an entry has to
-// stop. So the leader knows the level of each member, and proposes an operation only once all of
-// them have reached it.
+// CommandLevel is Level1.
+//
+// Deprecated: Use KnownLevel.
 const CommandLevel = 1
-
-// LevelOf returns the level that introduced op.
-func LevelOf(Op) uint64 { return 1 }
 
 // Op is an operation: one of the types below.
 type Op interface {

@@ -12,13 +12,17 @@ type deadline struct {
 	atMs     int64
 	resource string
 	request  string // whose wait ends; empty if it isn't about a waiter
+	absence  bool   // the request's Absence ends, not its wait
 }
 
 func deadlineBefore(a, b deadline) bool {
 	if a.atMs != b.atMs {
 		return a.atMs < b.atMs
 	}
-	return cmp.Or(strings.Compare(a.resource, b.resource), strings.Compare(a.request, b.request)) < 0
+	if order := cmp.Or(strings.Compare(a.resource, b.resource), strings.Compare(a.request, b.request)); order != 0 {
+		return order < 0
+	}
+	return b.absence && !a.absence
 }
 
 // treeOptions turn off the locks of btree. They would protect nothing, because a tree is only

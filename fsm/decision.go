@@ -102,7 +102,7 @@ type Member struct {
 	RaftAddress string // host:port
 	Moves       uint64 // how often RaftAddress has changed, so that a newer record can be told from an older one
 	Build       string // version of its binary
-	Format      uint64 // CommandLevel of its build; 0 until the node has announced itself
+	Format      uint64 // KnownLevel of its build; 0 until the node has announced itself
 }
 
 // HasRun reports whether the node has run as a member. If not, it may have lost the answer to its

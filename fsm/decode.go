@@ -105,6 +105,10 @@ func (r *Decoder) decodeOp(d *codec.Decoder, kind Kind) (op Op, known bool) {
 		return &op, true
 	case KindExpire:
 		return &ExpireCredentials{ByMs: d.Int()}, true
+	case KindRaise:
+		return &Raise{Level: d.Uint()}, true
+	case KindSetPresence:
+		return decodeSetPresence(d), true
 	case KindStage:
 		return &Stage{Upload: d.String(maxBlob), Number: d.Uint(), Data: d.Blob(maxBlob)}, true
 	case KindUnstage:
@@ -176,6 +180,14 @@ func (r *Decoder) decodeRenewals(d *codec.Decoder) *Renewals {
 	op.Each = op.Each[:0]
 	for len(op.Each) < n && d.Err() == nil {
 		op.Each = append(op.Each, Renewal{decodeRequest(d), decodeRenew(d)})
+	}
+	return op
+}
+
+func decodeSetPresence(d *codec.Decoder) *SetPresence {
+	op := &SetPresence{Present: d.Bool()}
+	for n := d.Count(maxBlob); len(op.Waits) < n && d.Err() == nil; {
+		op.Waits = append(op.Waits, Wait{Resource: d.String(maxBlob), RequestID: d.String(maxBlob)})
 	}
 	return op
 }

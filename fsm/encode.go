@@ -168,6 +168,15 @@ func encodeOp(e *codec.Encoder, op Op) {
 		encodeAccess(e, op)
 	case *ExpireCredentials:
 		e.Int(op.ByMs)
+	case *Raise:
+		e.Uint(op.Level)
+	case *SetPresence:
+		e.Bool(op.Present)
+		e.Uint(uint64(len(op.Waits)))
+		for _, w := range op.Waits {
+			e.String(w.Resource)
+			e.String(w.RequestID)
+		}
 	case *Stage:
 		e.String(op.Upload)
 		e.Uint(op.Number)

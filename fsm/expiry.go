@@ -1,6 +1,6 @@
 package fsm
 
-// endDue ends the leases, waits and uploads whose time is over, in the order of their deadlines.
+// endDue ends the leases, waits, absences and uploads whose time is over, in the order of their deadlines.
 func (d *draft) endDue() {
 	if end := d.s.uploadDeadline(); end != 0 && end <= d.s.clockMs {
 		d.s.staged = nil
@@ -10,15 +10,18 @@ func (d *draft) endDue() {
 		if !ok || due.atMs > d.s.clockMs {
 			return
 		}
-		if due.request == "" {
+		switch {
+		case due.request == "":
 			d.leaseIsOver(due.resource)
-		} else {
+		case due.absence:
+			d.absenceIsOver(Wait{due.resource, due.request})
+		default:
 			d.waitIsOver(d.s.Waiter(due.resource, due.request))
 		}
 	}
 }
 
-// firstDeadline returns the lease or wait that ends first, and whether there is one.
+// firstDeadline returns the lease, wait or absence that ends first, and whether there is one.
 func firstDeadline(s *State) (deadline, bool) {
 	end, locked := s.leases.first()
 	if wait, waits := s.deadlines.Min(); waits && (!locked || deadlineBefore(wait, end)) {

@@ -31,6 +31,8 @@ const (
 	KindChangeAccess Kind = 23
 	KindExpire       Kind = 24
 	KindRenewals     Kind = 25
+	KindRaise        Kind = 26
+	KindSetPresence  Kind = 27
 )
 
 var kindNames = [...]string{
@@ -41,6 +43,7 @@ var kindNames = [...]string{
 	KindSetMember: "set_member", KindRemoveMember: "remove_member", KindFoundCluster: "found",
 	KindStage: "stage", KindUnstage: "unstage", KindRestore: "restore", KindAudit: "audit",
 	KindChangeAccess: "change_access", KindExpire: "expire_credentials", KindRenewals: "renewals",
+	KindRaise: "raise_level", KindSetPresence: "set_presence",
 }
 
 // String returns the name of the kind in JSON and metrics.

@@ -80,16 +80,22 @@ func (op *Release) apply(b *Batch) Decision {
 	if refusal := b.checkLeaseOwner(f); refusal != nil {
 		return *refusal
 	}
-	lock := f.Lock
-	b.unlock(f, true, ReleasedFenceMs)
-	d := Decision{
-		Op: KindRelease, Outcome: OutcomeApplied, Code: Released, Resource: op.Resource, Revision: b.nextRevision(),
-		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, Mode: lock.Mode,
-	}
+	d := b.release(f)
 	b.recordLockDecision(d)
 	b.addRequestEvent(d)
 	b.serveQueues(op.Resource)
 	return d
+}
+
+// release ends the lease of f and retires its token. The caller adds the event it returns, and serves
+// the waiters.
+func (d *draft) release(f *Fence) Decision {
+	lock := f.Lock
+	d.unlock(f, true, ReleasedFenceMs)
+	return Decision{
+		Op: KindRelease, Outcome: OutcomeApplied, Code: Released, Resource: f.Resource, Revision: d.nextRevision(),
+		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, Mode: lock.Mode,
+	}
 }
 
 // leaseIsOver ends a lease whose time is over. Its token stays valid until somebody else takes
@@ -115,6 +121,7 @@ func (d *draft) endLease(resource string) {
 // unlock removes the lock from f and returns the new fence, which is kept for at least keepMs. If
 // the lock was not released, its token may write for another TokenLifeMs.
 func (d *draft) unlock(f *Fence, released bool, keepMs int64) *Fence {
+	d.s.removeAbsence(Wait{f.Resource, f.Lock.RequestID})
 	next := *f
 	next.Lock = nil
 	next.KeptUntilMs = max(f.KeptUntilMs, d.s.clockMs+keepMs)

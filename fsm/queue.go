@@ -47,6 +47,7 @@ func (op *Acquire) continueWait(b *Batch, w *Waiter) Decision {
 	next.setCaller(b)
 	b.s.dequeue(w)
 	b.s.enqueue(&next)
+	b.s.removeAbsence(Wait{w.Resource, w.RequestID})
 	ahead := int64(0)
 	for other := range b.s.Queue(w.Resource) {
 		if other.Order == w.Order {
@@ -104,6 +105,7 @@ func (d *draft) waitIsOver(w *Waiter) {
 // and serves the waiters behind.
 func (d *draft) endWait(w *Waiter, code Code) Decision {
 	d.leaveQueue(w)
+	d.s.removeAbsence(Wait{w.Resource, w.RequestID})
 	return Decision{
 		Op: KindAcquire, Code: code, Resource: w.Resource, Revision: d.nextRevision(), Holder: w.Holder,
 		TTLMs: w.TTLMs, DeadlineMs: w.DeadlineMs, Mode: w.Mode,
@@ -171,7 +173,7 @@ func overlapsAny(others *btree.Map[string, struct{}], resource string) bool {
 }
 
 // WaitResult returns the final decision on an acquire that has stopped waiting: the lock if it
-// still holds it, or else why it has none.
+// still holds it, or else why it has none. The acquire must not be absent, see IsAbsent.
 func (s *State) WaitResult(w Wait) Decision {
 	f, record := s.Fence(w.Resource), s.findRecord(recordKey(w.Resource, w.RequestID))
 	var d Decision

@@ -105,7 +105,7 @@ func (op *Restore) replay(b *Batch, by *Enforcement) Decision {
 // Restored returns the state after image was restored over s, and what that changes:
 //
 //   - Keys, their history and the request records come from the image.
-//   - The cluster's ID, its members and its settings stay.
+//   - The cluster's ID, its level, its members and its settings stay.
 //   - Principals and credentials stay too. Otherwise a revoked credential would be valid again. A new
 //     cluster that replaces a lost one needs those of the image. With access, it gets them in
 //     addition to its own. If both have a principal, the running store's counts, with its credentials.
@@ -122,7 +122,7 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 		Index: s.index, ClockMs: s.clockMs, Revision: above, Token: above,
 		Floor: above + 1, FloorSet: &by, Epoch: max(above/EpochSize, s.epoch+1, image.epoch+1), Horizon: above,
 		ClusterID: s.clusterID, EventSeq: max(above, s.eventSeq, image.eventSeq), Settings: s.settings,
-		Sum: s.sum, Audit: s.audited, Lost: lostRevisions(image, numbers), Compacted: above,
+		Sum: s.sum, Audit: s.audited, Lost: lostRevisions(image, numbers), Compacted: above, Level: s.level,
 	}
 	changes := &Restoration{
 		ImageCluster: image.clusterID, ImageEpoch: image.epoch, ImageRevision: image.revision, ImageToken: image.token,

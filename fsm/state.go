@@ -12,12 +12,13 @@ import (
 // number of goroutines may read it without a lock. Only one at a time may call Apply or Begin.
 type State struct {
 	index     uint64 // Raft index of the newest command
+	level     uint64
 	clusterID string
 	settings  Settings
 	members   *btree.Map[string, *Member] // by name
 
 	clockMs   int64
-	deadlines *btree.BTreeG[deadline] // of waiters
+	deadlines *btree.BTreeG[deadline] // of waiters and absences
 
 	revision uint64 // of the newest change
 	token    uint64 // newest token issued for any resource
@@ -28,6 +29,7 @@ type State struct {
 	keyTable
 	fenceTable
 	waiterTable
+	absenceTable
 	recordTable
 	eventTable
 	accessTable
@@ -42,15 +44,17 @@ type State struct {
 // New returns the state of an empty store.
 func New() *State {
 	return &State{
-		settings:    DefaultSettings(),
-		members:     new(btree.Map[string, *Member]),
-		deadlines:   newDeadlines(),
-		keyTable:    newKeyTable(),
-		fenceTable:  newFenceTable(),
-		waiterTable: newWaiterTable(),
-		recordTable: newRecordTable(),
-		eventTable:  newEventTable(),
-		accessTable: newAccessTable(),
+		level:        Level1,
+		settings:     DefaultSettings(),
+		members:      new(btree.Map[string, *Member]),
+		deadlines:    newDeadlines(),
+		keyTable:     newKeyTable(),
+		fenceTable:   newFenceTable(),
+		waiterTable:  newWaiterTable(),
+		absenceTable: newAbsenceTable(),
+		recordTable:  newRecordTable(),
+		eventTable:   newEventTable(),
+		accessTable:  newAccessTable(),
 	}
 }
 
@@ -63,6 +67,7 @@ func (s *State) copy() *State {
 	next.keyTable = s.keyTable.copy()
 	next.fenceTable = s.fenceTable.copy()
 	next.waiterTable = s.waiterTable.copy()
+	next.absenceTable = s.absenceTable.copy()
 	next.recordTable = s.recordTable.copy()
 	next.eventTable = s.eventTable.copy()
 	next.accessTable = s.accessTable.copy()
@@ -86,6 +91,7 @@ type Head struct {
 	// rate of writes.
 	RequestWindowMs int64
 
+	Level     uint64
 	ClusterID string
 	Access    *Access // see AccessOf
 	Activity  Activity

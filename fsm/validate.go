@@ -66,6 +66,14 @@ func Validate(c *Command) error {
 		return validateResource("resource", Scope(op))
 	case *Configure:
 		return validateSettings(op.Settings)
+	case *Raise:
+		if op.Level < Level2 || op.Level > KnownLevel() {
+			return invalid("level", "must be %d to %d", Level2, KnownLevel())
+		}
+	case *SetPresence:
+		if len(op.Waits) > MaxPresenceWaits {
+			return invalid("waits", "are more than %d", MaxPresenceWaits)
+		}
 	case *Stage:
 		if len(op.Data) == 0 || len(op.Data) > MaxPartBytes {
 			return invalid("data", "must be 1 to %d bytes", MaxPartBytes)

@@ -78,7 +78,7 @@ func TestRestoreRefuses(t *testing.T) {
 	flipped := []byte(image)
 	flipped[len(flipped)/2] ^= 1
 	newer := []byte(image)
-	newer[8]++
+	newer[8] = byte(fsm.KnownLevel() + 1)
 	for name, c := range map[string]struct {
 		target, body string
 		code         wire.Code

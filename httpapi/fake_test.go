@@ -316,6 +316,10 @@ func (n *fakeNode) Transfer(ctx context.Context, name string) error {
 	return n.ask(ctx, "transfer "+name)
 }
 
+func (n *fakeNode) FinalizeUpgrade(ctx context.Context, _ fsm.Who) (uint64, error) {
+	return fsm.Level1, n.ask(ctx, "finalize")
+}
+
 func (n *fakeNode) ask(ctx context.Context, what string) error {
 	if n.hold != nil {
 		<-n.hold

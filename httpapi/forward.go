@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -106,7 +107,7 @@ type forwarding struct {
 type forwardingKey struct{}
 
 // forwardedHeaders are the headers that the leader needs, apart from the request ID.
-var forwardedHeaders = []string{wire.HeaderRequestBase, "Content-Type"}
+var forwardedHeaders = []string{wire.HeaderRequestBase, "Content-Type", cluster.HeaderKnownLevel}
 
 // toLeader forwards a request to the leader, once, and answers with the leader's answer.
 func (f *forwarder) toLeader(w http.ResponseWriter, c *call, patience time.Duration) error {

@@ -89,6 +89,7 @@ var routes = []route{
 	{"POST /v1/cluster/members", "{}", "members", forStore},
 	{"DELETE /v1/cluster/members/n9", "", "members", forStore},
 	{"POST /v1/cluster/transfer", "{}", "members", forStore},
+	{"POST /v1/upgrade/finalize", "", "members", forStore},
 	{"GET /metrics", "", "metrics", forStore},
 	{"GET /v1/link", "", "", forNobody},
 	{"GET /v1/peer", "", "", forNobody},

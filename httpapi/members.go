@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"strconv"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
@@ -33,6 +34,8 @@ func (h *Handler) joinMember(w http.ResponseWriter, c *call) error {
 	if err := c.readJSON(w, maxJSONBody, &joiner); err != nil {
 		return err
 	}
+	level, _ := strconv.ParseUint(c.Header.Get(cluster.HeaderKnownLevel), 10, 8)
+	joiner.KnownLevel = max(level, fsm.Level1)
 	c.names = []string{joiner.Name}
 	if err := h.access.requireJoin(c, &joiner); err != nil {
 		return err

@@ -88,6 +88,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteMembers, endpoint{"POST", nil, nil, nothing, h.joinMember})
 	h.route(m, wire.RouteMembers+"/{arg:[^/]*}", endpoint{"DELETE", nil, nil, onStore(fsm.RightMembers), h.removeMember})
 	h.route(m, wire.RouteTransfer, endpoint{"POST", nil, nil, onStore(fsm.RightMembers), h.transferLeadership})
+	h.route(m, wire.RouteFinalize, endpoint{"POST", nil, nil, onStore(fsm.RightMembers), h.finalizeUpgrade})
 	h.route(m, wire.RoutePeer, endpoint{"GET", []string{"server"}, nil, nothing, h.getPeer})
 	h.route(m, wire.RouteStatus, endpoint{"GET", nil, nil, nothing, h.getStatus})
 	h.route(m, wire.RouteMetrics, endpoint{"GET", nil, nil, onStore(fsm.RightMetrics), h.getMetrics})

@@ -56,6 +56,7 @@ func fullStatus(h *Handler, state *fsm.State) *wire.Status {
 			RequestRetentionMs: settings.RequestRetentionMs, MaxRequests: settings.MaxRequests,
 			History: settings.History, MaxValue: settings.MaxValue, MaxSize: settings.MaxSize,
 		},
+		Level: state.Level(), KnownLevel: fsm.KnownLevel(),
 		Limits:    limitsOf(state),
 		FreeSpace: s.FreeSpace, StorageLow: s.StorageLow, StorageMark: s.StorageMark,
 		AccessControl: state.AccessControl(), Insecure: h.insecure,

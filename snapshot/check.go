@@ -29,6 +29,7 @@ type checker struct {
 	lastRequest uint64 // its revision
 	lastEvent   uint64 // its number
 	parts       uint64 // of the upload so far
+	absences    int64  // so far
 
 	state  stateCounts // of the records so far
 	upload int64       // bytes of the uploaded parts so far
@@ -95,6 +96,8 @@ func (c *checker) checkRecord(k kind, record any) error {
 	case *fsm.Part:
 		c.upload += int64(len(record.Data))
 		err = c.checkPart(k, record)
+	case *fsm.Absence:
+		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkAbsence(record))
 	}
 	if err == nil && c.state.size()+c.upload > c.limit {
 		return ErrTooLarge
@@ -194,11 +197,25 @@ func (c *checker) checkEvent(k kind, e *fsm.Event) error {
 
 // checkPart checks that all parts belong to one upload and none is missing in between.
 func (c *checker) checkPart(k kind, p *fsm.Part) error {
+	if k < c.kind {
+		return errOrder
+	}
 	if k == c.kind && p.Upload != c.key || p.Number != c.parts || p.Upload == "" || len(p.Data) == 0 {
 		return errShape
 	}
 	c.kind, c.key = k, p.Upload
 	c.parts++
+	return nil
+}
+
+// checkAbsence checks that there is a waiter or a lock for each absence.
+func (c *checker) checkAbsence(a *fsm.Absence) error {
+	if c.absences++; c.absences > c.state.Waiters+c.state.Locks || a.RequestID == "" {
+		return errShape
+	}
+	if len(a.Resource)+len(a.RequestID) > maxSmallRecord {
+		return errLength
+	}
 	return nil
 }
 

@@ -66,12 +66,12 @@ func TestHead(t *testing.T) {
 		change func([]byte) []byte
 		want   error
 	}{
-		"empty":        {func([]byte) []byte { return nil }, snapshot.ErrNotSnapshot},
-		"other magic":  {func(b []byte) []byte { b[0] = 'F'; return b }, snapshot.ErrNotSnapshot},
-		"line endings": {func(b []byte) []byte { return bytes.Replace(b, []byte("\r\n"), []byte("\n"), 1) }, snapshot.ErrNotSnapshot},
-		"format 0":     {func(b []byte) []byte { b[8] = 0; return b }, snapshot.ErrNotSnapshot},
-		"format 2":     {func(b []byte) []byte { b[8] = 2; return b }, snapshot.ErrNewer},
-		"format 2 cut": {func(b []byte) []byte { b[8] = 2; return b[:9] }, snapshot.ErrNewer},
+		"empty":          {func([]byte) []byte { return nil }, snapshot.ErrNotSnapshot},
+		"other magic":    {func(b []byte) []byte { b[0] = 'F'; return b }, snapshot.ErrNotSnapshot},
+		"line endings":   {func(b []byte) []byte { return bytes.Replace(b, []byte("\r\n"), []byte("\n"), 1) }, snapshot.ErrNotSnapshot},
+		"format 0":       {func(b []byte) []byte { b[8] = 0; return b }, snapshot.ErrNotSnapshot},
+		"format 2":       {func(b []byte) []byte { b[8] = 2; return b }, snapshot.ErrNewer},
+		"format 250 cut": {func(b []byte) []byte { b[8] = 250; return b[:9] }, snapshot.ErrNewer},
 	} {
 		if _, err := snapshot.Verify(bytes.NewReader(c.change(bytes.Clone(file))), snapshot.NoLimit); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)

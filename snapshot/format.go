@@ -6,9 +6,11 @@ import (
 	"hash/crc32"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/fsm/codec"
 )
 
-// Format is the format that this build writes, and the newest that it can read.
+// Format is the first format. A snapshot has the format whose number is the level of its state, and
+// this build reads all of them up to fsm.KnownLevel.
 const Format = 1
 
 // A snapshot file:
@@ -28,6 +30,9 @@ const Format = 1
 // The first record is the header. The last is the end: the number of records of each kind, and the
 // CRC32C of everything before, beginning with magic. Nothing follows it. The encoders in records.go
 // show the fields of each kind.
+//
+// Later formats add kinds and leave the others as they are. The end counts the kinds of format 1
+// first. Then it has the number and the count of each later kind that the file contains.
 //
 // magic and format are outside the frame, so that a build can tell a newer format from a file that is
 // no snapshot.
@@ -51,20 +56,33 @@ const (
 	kindEvent
 	kindPart
 	kindEnd
+
+	// From format 2 on.
+	kindAbsence
+
+	kinds // one more than the highest
 )
 
 var kindNames = [...]string{
 	kindHeader: "header", kindEntry: "entry", kindFence: "fence", kindRequired: "required resource",
 	kindRequest: "request record", kindWaiter: "waiter", kindMember: "member",
 	kindPrincipal: "principal", kindCredential: "credential", kindEvent: "event",
-	kindPart: "part of an image", kindEnd: "end",
+	kindPart: "part of an image", kindEnd: "end", kindAbsence: "absence",
 }
 
 func (k kind) String() string {
-	if k >= kindHeader && k <= kindEnd {
+	if k >= kindHeader && k < kinds {
 		return kindNames[k]
 	}
 	return fmt.Sprintf("kind %d", byte(k))
+}
+
+// format returns the first format that has the kind.
+func (k kind) format() uint64 {
+	if k <= kindEnd {
+		return fsm.Level1
+	}
+	return fsm.Level2
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the
@@ -77,7 +95,20 @@ const (
 )
 
 // recordCounts is the number of records of each kind, without the end.
-type recordCounts [kindEnd]uint64
+type recordCounts [kinds]uint64
+
+// encode appends the counts as the end has them.
+func (c *recordCounts) encode(e *codec.Encoder) {
+	for k := kindHeader; k < kindEnd; k++ {
+		e.Uint(c[k])
+	}
+	for k := kindEnd + 1; k < kinds; k++ {
+		if c[k] > 0 {
+			e.Byte(byte(k))
+			e.Uint(c[k])
+		}
+	}
+}
 
 // Info describes a snapshot.
 type Info struct {
@@ -95,7 +126,7 @@ type Info struct {
 
 func makeInfo(h fsm.Header, c fsm.Counts, bytes int64, sum uint32) Info {
 	return Info{
-		Format: Format, ClusterID: h.ClusterID, Epoch: h.Epoch, Index: h.Index, Revision: h.Revision,
+		Format: int(h.Level), ClusterID: h.ClusterID, Epoch: h.Epoch, Index: h.Index, Revision: h.Revision,
 		Token: h.Token, ClockMs: h.ClockMs, Counts: c, Bytes: bytes, Checksum: sum,
 	}
 }

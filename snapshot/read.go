@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -48,6 +49,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddEvent(record)
 		case *fsm.Part:
 			builder.AddPart(record)
+		case *fsm.Absence:
+			builder.AddAbsence(record)
 		}
 	})
 	if err != nil {
@@ -99,10 +102,11 @@ func readFile(file *countingReader, limit int64, intern *interner, begin func(fs
 	if _, err := io.ReadFull(file, head[:]); err != nil {
 		return Info{}, fmt.Errorf("%w: %w", ErrNotSnapshot, err)
 	}
-	switch format := head[len(magic)]; {
+	format := uint64(head[len(magic)])
+	switch {
 	case [8]byte(head[:len(magic)]) != magic, format == 0:
 		return Info{}, ErrNotSnapshot
-	case format > Format:
+	case format > fsm.KnownLevel():
 		return Info{}, fmt.Errorf("%w (format %d)", ErrNewer, format)
 	}
 	frame, err := zstd.NewReader(file, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
@@ -111,7 +115,7 @@ func readFile(file *countingReader, limit int64, intern *interner, begin func(fs
 	}
 	defer frame.Close()
 	in := &reader{r: bufio.NewReaderSize(frame, 256<<10), sum: crc32.Update(0, castagnoli, head[:]), begin: begin, add: add, intern: intern}
-	in.check.limit = limit
+	in.format, in.check.limit = format, limit
 	for !in.done {
 		if err := in.readRecord(); errors.Is(err, ErrTooLarge) {
 			return Info{}, err
@@ -142,6 +146,7 @@ func (c *countingReader) Read(b []byte) (int, error) {
 
 var (
 	errTrailing = errors.New("bytes after the end")
+	errKind     = errors.New("unknown kind")
 	errLength   = errors.New("length out of bounds")
 	errSum      = errors.New("checksum differs")
 	errCounts   = errors.New("number of records differs")
@@ -150,6 +155,7 @@ var (
 // reader reads one record after another.
 type reader struct {
 	r      *bufio.Reader
+	format uint64
 	sum    uint32
 	offset int64
 	buffer []byte                          // reused
@@ -247,11 +253,15 @@ func unexpectedEOF(err error) error {
 }
 
 func (r *reader) decode(fields []byte) error {
+	if r.kind.format() > r.format {
+		return errKind
+	}
 	d := codec.NewDecoder(fields)
 	var record any
 	switch r.kind {
 	case kindHeader:
 		h := decodeHeader(d)
+		h.Level = r.format
 		if err := errors.Join(d.Close(), r.check.checkHeader(h)); err != nil {
 			return err
 		}
@@ -281,8 +291,10 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeEvent(d)
 	case kindPart:
 		record = decodePart(d)
+	case kindAbsence:
+		record = decodeAbsence(d)
 	default:
-		return errors.New("unknown kind")
+		return errKind
 	}
 	if err := d.Close(); err != nil {
 		return err
@@ -307,14 +319,10 @@ func (r *reader) checkEnd(fields []byte) error {
 	if binary.BigEndian.Uint32(sum) != r.sum {
 		return errSum
 	}
-	d := codec.NewDecoder(counts)
-	for k := kindHeader; k < kindEnd; k++ {
-		if d.Uint() != r.counts[k] {
-			return errCounts
-		}
-	}
-	if err := d.Close(); err != nil {
-		return err
+	var want codec.Encoder
+	r.counts.encode(&want)
+	if !bytes.Equal(counts, want.Bytes) {
+		return errCounts
 	}
 	r.sum = crc32.Update(r.sum, castagnoli, sum)
 	return r.check.checkEnd()

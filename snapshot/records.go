@@ -295,3 +295,13 @@ func encodePart(e *codec.Encoder, p *fsm.Part) {
 func decodePart(d *codec.Decoder) *fsm.Part {
 	return &fsm.Part{Upload: d.String(maxText), Number: d.Uint(), AtMs: d.Int(), Data: d.Blob(maxRecord)}
 }
+
+func encodeAbsence(e *codec.Encoder, a *fsm.Absence) {
+	e.String(a.Resource)
+	e.String(a.RequestID)
+	e.Int(a.UntilMs)
+}
+
+func decodeAbsence(d *codec.Decoder) *fsm.Absence {
+	return &fsm.Absence{Wait: fsm.Wait{Resource: d.String(maxText), RequestID: d.String(maxText)}, UntilMs: d.Int()}
+}

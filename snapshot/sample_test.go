@@ -64,6 +64,7 @@ func sample(t testing.TB) *fsm.State {
 	const high = 1_000_000
 	h := filled[fsm.Header](0)
 	h.Revision, h.Token, h.Floor, h.Horizon, h.Compacted, h.EventSeq = high, high, high, high-1, high-1, high
+	h.Level = fsm.Level1
 	b := fsm.NewBuilder(*h)
 
 	live := filled[fsm.Entry](100)

@@ -23,7 +23,7 @@ func WriteBackup(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, t
 
 func write(w io.Writer, s *fsm.State, backup bool) (Info, error) {
 	file := &countingWriter{w: w}
-	head := append(magic[:len(magic):len(magic)], Format)
+	head := append(magic[:len(magic):len(magic)], byte(s.Level()))
 	if _, err := file.Write(head); err != nil {
 		return Info{}, fmt.Errorf("write snapshot head: %w", err)
 	}
@@ -134,15 +134,18 @@ func (w *writer) writeState(s *fsm.State) {
 			encodePart(&w.record, p)
 			w.writeRecord(kindPart, p)
 		}
+		for a := range s.Absences() {
+			w.startRecord()
+			encodeAbsence(&w.record, a)
+			w.writeRecord(kindAbsence, a)
+		}
 	}
 }
 
 // writeEnd writes the last record.
 func (w *writer) writeEnd() {
 	w.startRecord()
-	for k := kindHeader; k < kindEnd; k++ {
-		w.record.Uint(w.counts[k])
-	}
+	w.counts.encode(&w.record)
 	w.head = append(w.head[:0], byte(kindEnd))
 	w.head = binary.AppendUvarint(w.head, uint64(len(w.record.Bytes)+4))
 	w.write(w.head)

@@ -99,17 +99,12 @@ func (a *app) join(cmd *cobra.Command, address string) error {
 	if !hello.Fresh {
 		return fmt.Errorf("%s at %s already belongs to a cluster", hello.Name, nodes[0])
 	}
-	return a.postMembers(cmd, wire.RouteMembers, cluster.Joiner{Name: hello.Name, ServerID: hello.ServerID, RaftAddress: hello.RaftAddress})
-}
-
-func (a *app) postMembers(cmd *cobra.Command, path string, body any) error {
-	data, err := json.Marshal(body)
+	data, err := json.Marshal(cluster.Joiner{Name: hello.Name, ServerID: hello.ServerID, RaftAddress: hello.RaftAddress})
 	if err != nil {
 		return fmt.Errorf("encode request: %w", err)
 	}
-	h := http.Header{}
-	h.Set("Content-Type", wire.TypeJSON)
-	return a.askMembers(cmd, client.Call{Method: http.MethodPost, Path: path, Header: h, Body: data, AtMostOnce: true})
+	h := http.Header{"Content-Type": {wire.TypeJSON}, cluster.HeaderKnownLevel: {fmt.Sprint(hello.Level())}}
+	return a.askMembers(cmd, client.Call{Method: http.MethodPost, Path: wire.RouteMembers, Header: h, Body: data, AtMostOnce: true})
 }
 
 func (a *app) askMembers(cmd *cobra.Command, op client.Call) error {

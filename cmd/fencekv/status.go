@@ -55,7 +55,7 @@ func showStatus(a *app, cmd *cobra.Command, names []string) error {
 		if err := json.Unmarshal(n.Body, &states[i]); err != nil {
 			return fmt.Errorf("read answer: %w", err)
 		}
-		hint = cmp.Or(hint, whyShort(n, states[i]))
+		hint = cmp.Or(hint, whyShort(n, states[i]), upgradeHint(&states[i]))
 		if a.flags.output == asJSON {
 			fmt.Fprintf(a.stdout, "%s\n", bytes.TrimSpace(n.Body))
 		}
@@ -137,6 +137,7 @@ func nodeSheet(n wire.Status) sheet {
 		{"cluster", n.ClusterID},
 		{"server ID", n.ServerID},
 		{"build", n.Build},
+		{"level", fmt.Sprintf("%d, and the build knows %d", max(n.Level, 1), max(n.KnownLevel, 1))},
 		{"term", number(n.Term)},
 		{"applied", fmt.Sprintf("%d of %d committed", n.AppliedIndex, n.CommitIndex)},
 		{"revision", fmt.Sprint(n.Revision)},

@@ -944,7 +944,9 @@ paths:
       operationId: joinCluster
       tags: [internal]
       summary: Add a node
-      description: The new node sends this itself, with its join secret.
+      description: |
+        The new node sends this itself, with its join secret. The header `Known-Level` has the highest
+        cluster level that its build knows. Without the header, that is level 1.
       requestBody:
         required: true
         content:
@@ -1005,6 +1007,23 @@ paths:
               schema: {$ref: '#/components/schemas/Cluster'}
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [member_not_found]
+
+  /v1/upgrade/finalize:
+    post:
+      operationId: finalizeUpgrade
+      tags: [cluster]
+      summary: Raise the cluster to the level of its new build
+      description: |
+        Every member must respond and know that level. Afterwards, older builds can't be members. A
+        second call changes nothing. Needs the right `members`.
+      responses:
+        '200':
+          description: The cluster has the highest level that the leader knows.
+          headers: *memberHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Finalized'}
+        default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/status:
     get:
@@ -2387,6 +2406,16 @@ components:
         build: {type: string}
         voter: {type: boolean}
         leader: {type: boolean}
+        knownLevel: {type: integer, format: int64, description: The highest level that its build knows.}
+
+    Finalized:
+      description: The level of the cluster after an upgrade.
+      type: object
+      required: [level, levelBefore, node]
+      properties:
+        level: {type: integer, format: int64}
+        levelBefore: {type: integer, format: int64, description: The same if there was nothing to raise.}
+        node: {type: string, description: The node that answered.}
 
     Transfer:
       description: A request for another leader.
@@ -2456,6 +2485,8 @@ components:
         clusterId: {type: string}
         role: {type: string, description: Such as `leader` or `follower`.}
         build: {type: string}
+        level: {type: integer, format: int64, description: "The level of the cluster. If absent, it is 1."}
+        knownLevel: {type: integer, format: int64, description: The highest level that this build knows.}
         term: {type: integer, format: int64}
         appliedIndex: {type: integer, format: int64}
         commitIndex: {type: integer, format: int64}
@@ -2620,5 +2651,6 @@ components:
         clusterId: {type: string}
         raftAddress: {type: string}
         servers: {type: array, items: {type: string}, description: The server IDs of the members.}
+        knownLevel: {type: integer, format: int64, description: The highest level that its build knows.}
         fresh: {type: boolean, description: It belongs to no cluster yet.}
         unlisted: {type: boolean, description: "It belongs to a cluster, and the asker does not."}

@@ -18,6 +18,7 @@ type Member struct {
 	Build       string `json:"build,omitempty"`
 	Voter       bool   `json:"voter"`
 	Leader      bool   `json:"leader"`
+	KnownLevel  uint64 `json:"knownLevel,omitempty"` // of its build; absent until it has announced itself
 }
 
 // Transfer asks the leader to let another node lead.
@@ -54,6 +55,10 @@ type Status struct {
 	AccessControl bool     `json:"accessControl"`
 	Insecure      bool     `json:"insecure"`         // serves a network with --insecure-allow-plaintext
 	Backup        *Backup  `json:"backup,omitempty"` // absent if the node makes no backups
+
+	// Nodes of level 1 send neither.
+	Level      uint64 `json:"level,omitempty"`      // of the cluster
+	KnownLevel uint64 `json:"knownLevel,omitempty"` // the highest that this node's build knows
 
 	Members           []Member         `json:"members"`
 	LogWrites         LogWrites        `json:"logWrites"`

@@ -33,6 +33,7 @@ const (
 	RouteClusterHealth = "/v1/cluster/health"
 	RouteMembers       = "/v1/cluster/members"
 	RouteTransfer      = "/v1/cluster/transfer"
+	RouteFinalize      = "/v1/upgrade/finalize"
 	RoutePeer          = "/v1/peer"
 	RouteStatus        = "/v1/status"
 	RouteOpenAPI       = "/v1/openapi.yaml"

@@ -205,6 +205,13 @@ func checkVersions(c *Check, f *facts) string {
 		users[n.Status.Build] = append(users[n.Status.Build], n.Name)
 	}
 	builds := slices.Sorted(maps.Keys(users))
+	for _, n := range f.seen {
+		if s := n.Status; s.RaiseWaits() {
+			c.add(Warn, "Once you are sure to keep this build, run fencekv upgrade finalize.",
+				"Every node knows level %d, and the cluster is at level %d.", s.KnownLevel, s.Level)
+			break
+		}
+	}
 	if len(builds) == 1 {
 		return fmt.Sprintf("Every node runs %s.", builds[0])
 	}

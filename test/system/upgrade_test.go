@@ -4,6 +4,7 @@ package system
 
 import (
 	"encoding/json"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,15 +22,12 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/encode_decision.go", "\tEncodeStrings(e, d.Names)\n}\n\nfunc encodeRestoration", "\tEncodeStrings(e, d.Names)\n\te.Uint(d.Shine)\n}\n\nfunc encodeRestoration"},
 	{"fsm/apply.go", "d.Op = c.Op.Kind()", "d.Op, d.Shine = c.Op.Kind(), 7"},
 	{
-		"fsm/command.go", "const CommandLevel = 1",
-		"const CommandLevel = 2\n\ntype Gild struct{}\n\nfunc (*Gild) Kind() Kind { return 99 }\n\n" +
+		"fsm/level.go", "func KnownLevel() uint64 { return Level2 }",
+		"func KnownLevel() uint64 { return Level2 + 1 }\n\ntype Gild struct{}\n\nfunc (*Gild) Kind() Kind { return 99 }\n\n" +
 			"func (*Gild) apply(b *Batch) Decision {\n" +
 			"\treturn Decision{Outcome: OutcomeApplied, Code: \"gilded\", Revision: b.nextRevision()}\n}",
 	},
-	{
-		"fsm/command.go", "func LevelOf(Op) uint64 { return 1 }",
-		"func LevelOf(op Op) uint64 {\n\tif _, ok := op.(*Gild); ok {\n\t\treturn 2\n\t}\n\treturn 1\n}",
-	},
+	{"fsm/level.go", "\tcase *SetPresence:", "\tcase *Gild:\n\t\treturn Level2 + 1\n\tcase *SetPresence:"},
 	{"fsm/access.go", "\tcase *Revoke, *Require:", "\tcase *Gild:\n\t\treturn append(to, Need{RightWrite, \"\"})\n\tcase *Revoke, *Require:"},
 	{"fsm/encode.go", "\tcase *Tick:", "\tcase *Gild, *Tick:"},
 	{"fsm/decode.go", "\tcase KindTick:", "\tcase 99:\n\t\treturn &Gild{}, true\n\tcase KindTick:"},
@@ -85,7 +83,7 @@ func buildNext(t *testing.T) string {
 
 // TestRollingUpgrade upgrades one node after the other. The cluster must work all the time,
 // although old and new nodes have different decisions. The new operation must be refused until
-// every node knows it.
+// the upgrade is finalized, and that must be refused until every node knows the operation.
 func TestRollingUpgrade(t *testing.T) {
 	next := buildNext(t)
 	c := harness.Start(t, 3, "--raft-rtt", "4ms")
@@ -110,16 +108,23 @@ func TestRollingUpgrade(t *testing.T) {
 		n.Start()
 		n.AwaitReady()
 		load()
+		if a := n.Unchecked().Send(t, "POST", "/v1/gild", nil, nil); a.Problem().Code != wire.CodeClusterConflict ||
+			!strings.Contains(a.Problem().Detail, "fencekv upgrade finalize") {
+			t.Errorf("with %d of 3 nodes upgraded the new operation gets %s", i+1, a)
+		}
 		if i == len(order)-1 {
 			break
 		}
-		if a := n.Unchecked().Send(t, "POST", "/v1/gild", nil, nil); a.Problem().Code != wire.CodeClusterConflict {
-			t.Errorf("with %d of 3 nodes upgraded the new operation gets %s", i+1, a)
+		if a := n.Send(t, "POST", wire.RouteFinalize, nil, nil); a.Status == http.StatusOK {
+			t.Fatalf("with %d of 3 nodes upgraded the upgrade is finalized: %s", i+1, a)
 		}
 	}
+	harness.Await(t, "the upgrade to be finalized", func() bool {
+		return leader.Send(t, "POST", wire.RouteFinalize, nil, nil).Status == http.StatusOK
+	})
 	for _, n := range c.Nodes {
 		var a harness.Answer
-		harness.Await(t, "every node to announce its build", func() bool {
+		harness.Await(t, n.Name+" to reach the new level", func() bool {
 			a = n.Unchecked().Send(t, "POST", "/v1/gild", nil, nil)
 			return a.Status < 500 && a.Problem().Code != wire.CodeClusterConflict
 		})

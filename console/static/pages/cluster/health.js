@@ -56,6 +56,10 @@ export function verdictOf({ members, node }) {
   if (store && store.counts.bytes >= 0.8 * store.settings.maxSize) {
     problems.push("The store is nearly full. Raise --max-size, or delete keys.");
   }
+  if (store?.knownLevel > store?.level && members.every((m) => m.knownLevel > store.level)) {
+    problems.push(`Every node knows level ${store.knownLevel}, and the cluster is at level ` +
+      `${store.level}. To finish the upgrade, run fencekv upgrade finalize.`);
+  }
 
   if (!members.some((m) => m.health === "ready")) {
     const reached = voters.filter((m) => m.health !== "unreachable").length;

@@ -1,0 +1,57 @@
+package fsm
+
+// A store has a level, which names the rules and formats that all its nodes use. A build applies
+// each log entry by the rules of the level that the store has at that entry. So an old log gives the
+// same state for ever, and nodes of different builds agree during an upgrade.
+//
+// A released level never changes. A changed rule, limit, checksum or record goes into the next one:
+// check State.Level where the old and the new rule part, and keep the old rule.
+const (
+	// Level1 is the level of a store that was never raised.
+	Level1 = 1
+
+	// Level2 adds Raise itself, and lets the log decide that a waiting caller is gone (SetPresence).
+	Level2 = 2
+)
+
+// KnownLevel returns the highest level that this build knows.
+func KnownLevel() uint64 { return Level2 }
+
+// Level returns the level of the store. It never falls, not even by a restore.
+func (s *State) Level() uint64 { return s.level }
+
+// LevelOf returns the level that introduced op. A node that cannot read an entry has to stop. So
+// only a Raise may enter the log of a store that is below its level.
+func LevelOf(op Op) uint64 {
+	switch op := op.(type) {
+	case *Raise:
+		return op.Level
+	case *SetPresence:
+		return Level2
+	}
+	return Level1
+}
+
+// Raise lifts the store to a level, if every member's record says that its build knows that level.
+type Raise struct{ Level uint64 }
+
+// Kind returns KindRaise.
+func (*Raise) Kind() Kind { return KindRaise }
+
+func (op *Raise) apply(b *Batch) Decision {
+	if op.Level <= b.s.level {
+		return b.applied(Recorded)
+	}
+	for m := range b.s.Members() {
+		if m.Format < op.Level {
+			refusal := b.refuseLimit("level", int64(m.Format))
+			refusal.Names = []string{m.Name}
+			return *refusal
+		}
+	}
+	b.s.level = op.Level
+	if b.s.clusterID != "" { // a new store begins at its level, which is no event
+		b.addAdministrationEvent(b.applied(Recorded), nil)
+	}
+	return b.applied(Recorded)
+}
