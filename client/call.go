@@ -82,6 +82,7 @@ type Answer struct {
 	Sent   time.Time // when the try that got this answer was sent, with its monotonic reading
 
 	endpoint string    // that answered
+	resent   bool      // an earlier try may have taken effect
 	compact  *linkCall // has a result, which replaces Status, Header and Body; may be nil
 }
 
@@ -125,6 +126,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		a, err := c.try(ctx, &op, endpoint)
 		if err == nil {
+			a.resent = mayHaveApplied
 			return a, nil
 		}
 		if expired, ok := errors.AsType[*RequestExpiredError](err); ok && newID && !mayHaveApplied && *op.RequestBase == 0 {

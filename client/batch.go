@@ -1,0 +1,117 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// MaxBatch limits the operations of one Batch.
+const MaxBatch = 1000
+
+// batchWait is how much longer than other calls a Batch may take.
+const batchWait = time.Minute
+
+// Result says what happened to one operation of a Batch. One of its fields is set.
+type Result struct {
+	Written *Written
+	Err     error // the error that Put or Delete would have returned
+}
+
+// Batch makes up to MaxBatch independent puts and deletes, many at a time. Unlike with Txn, a refused
+// operation does not keep the others out. Operations on the same key run in order. Fence and Reason
+// apply to all of them.
+//
+// The results are in the order of ops. Batch retries until the store has decided on all operations,
+// and runs none twice. It may take a minute longer than Config.Timeout. If it returns an
+// [UnknownError], any of them may have taken effect: repeat the call with its Resend option.
+func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([]Result, error) {
+	op, err := newBatch(ops, collectOptions(options))
+	if err != nil {
+		return nil, err
+	}
+	if err := c.assignRequestID(ctx, &op); err != nil {
+		return nil, err
+	}
+	var results []Result
+	op.Sink = func(answers io.Reader) (err error) {
+		results, err = readResults(answers, len(ops), len(c.cfg.Endpoints) > 1)
+		return err
+	}
+	a, err := c.Do(ctx, op)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range results {
+		if r.Err != nil { // the refusal may not hold for an earlier try
+			line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase}
+			results[i].Err = line.finalError(a.endpoint, r.Err, false, a.resent)
+		}
+	}
+	return results, nil
+}
+
+func newBatch(ops []Op, opts *writeOptions) (Call, error) {
+	switch {
+	case opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0:
+		return Call{}, errors.New("client: a Batch does not accept If, ContentType or Sequence; set conditions and content types in its operations")
+	case len(opts.tokens) > 1:
+		return Call{}, errors.New("client: only a Txn accepts several tokens")
+	case len(ops) > MaxBatch:
+		return Call{}, fmt.Errorf("client: a Batch has at most %d operations", MaxBatch)
+	}
+	var body bytes.Buffer
+	lines := newEncoder(&body)
+	for _, o := range ops {
+		line := wire.BatchLine{TxnOp: o.wire()}
+		if len(opts.tokens) == 1 {
+			line.Token = opts.tokens[0]
+		}
+		if err := lines.Encode(line); err != nil {
+			return Call{}, fmt.Errorf("encode request: %w", err)
+		}
+	}
+	op := Call{
+		Method: http.MethodPost, Path: wire.RouteBatch, Header: http.Header{"Content-Type": {wire.TypeLines}},
+		Body: body.Bytes(), Wait: batchWait,
+	}
+	return op, opts.setRequestFields(&op)
+}
+
+// readResults reads the answers to count operations. It asks for another try unless all are decided.
+func readResults(answers io.Reader, count int, otherNodes bool) ([]Result, error) {
+	results := make([]Result, count)
+	lines := json.NewDecoder(answers)
+	for i := range results {
+		var line wire.BatchResult
+		var problem *Problem
+		err := lines.Decode(&line)
+		switch {
+		case err != nil:
+		case line.Status/100 == 2:
+			err = json.Unmarshal(line.Answer, &results[i].Written)
+		default:
+			err = json.Unmarshal(line.Answer, &problem)
+		}
+		if err != nil {
+			return nil, Retryable(fmt.Errorf("read answer: %w", err))
+		}
+		if problem == nil {
+			continue
+		}
+		results[i].Err = typedError(problem)
+		// The credential has ended during the batch. The next try reads it again.
+		if retry, _ := shouldRetry(problem, otherNodes); retry || line.Status == http.StatusUnauthorized {
+			return nil, Retryable(results[i].Err)
+		}
+	}
+	return results, nil
+}
