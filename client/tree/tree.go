@@ -1,5 +1,5 @@
-// Package tree keeps the keys under a prefix in files. It reads and writes YAML, JSON and .env
-// files, reads directories with one file for each key, and lists the changes between two such
+// Package tree keeps the keys under a prefix in files. It reads and writes YAML, JSON, TOML and
+// .env files, reads directories with one file for each key, and lists the changes between two such
 // trees.
 //
 // The slashes of a key become levels of the file. These are app/db/host and app/db/port:
@@ -27,6 +27,8 @@
 //	page: {$value: <p>, $type: text/html}
 //
 // If a part of a key begins with a dollar sign, the file has two dollar signs there.
+//
+// TOML has no null, and an empty table has no keys. Only lists of strings are written as lists there.
 //
 // A .env file has no levels. Two underscores stand for a slash:
 //
@@ -75,7 +77,7 @@ func position(file string, line int) string {
 }
 
 // ErrFormat means that the package does not know a format.
-var ErrFormat = errors.New("must be yaml, json or env")
+var ErrFormat = errors.New("must be yaml, json, toml or env")
 
 // Format is a file format.
 type Format string
@@ -84,6 +86,7 @@ type Format string
 const (
 	YAML Format = "yaml"
 	JSON Format = "json"
+	TOML Format = "toml"
 	Env  Format = "env"
 )
 
@@ -91,7 +94,7 @@ const (
 func FormatOf(name string) (Format, error) {
 	dot := strings.LastIndexByte(name, '.')
 	switch f := Format(name[dot+1:]); f {
-	case YAML, JSON, Env:
+	case YAML, JSON, TOML, Env:
 		return f, nil
 	case "yml":
 		return YAML, nil
@@ -119,6 +122,8 @@ func Parse(file string, f Format, text []byte) (Tree, error) {
 		p.parseYAML(unixLines(text))
 	case JSON:
 		p.parseJSON(text)
+	case TOML:
+		p.parseTOML(unixLines(text))
 	case Env:
 		p.parseEnv(unixLines(text))
 	default:
@@ -136,9 +141,11 @@ func unixLines(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"
 func Write(t Tree, f Format) ([]byte, error) {
 	switch f {
 	case YAML:
-		return writeYAML(t.nested()), nil
+		return writeYAML(t.nested(encodeValue)), nil
 	case JSON:
-		return encodeJSON(t.nested(), "  ")
+		return encodeJSON(t.nested(encodeValue), "  ")
+	case TOML:
+		return writeTOML(t)
 	case Env:
 		return writeEnv(t)
 	}
@@ -248,12 +255,12 @@ func isValueField(name string) bool {
 	return name == fieldValue || name == fieldBase64 || name == fieldType
 }
 
-// object is one level of a YAML or JSON file. Its values are further objects and the results of
+// object is one level of a YAML, JSON or TOML file. Its values are further objects and the results of
 // encodeValue.
 type object map[string]any
 
-// nested returns t as it is written to YAML and JSON, with a level for each slash.
-func (t Tree) nested() object {
+// nested returns t as it is written to a file, with a level for each slash.
+func (t Tree) nested(encode func(Value) any) object {
 	top := object{}
 	for _, key := range t.Keys() {
 		level := top
@@ -273,7 +280,7 @@ func (t Tree) nested() object {
 			}
 			level, segments = inner, segments[1:]
 		}
-		level[strings.Join(segments, "/")] = encodeValue(t[key])
+		level[strings.Join(segments, "/")] = encode(t[key])
 	}
 	return top
 }
@@ -293,6 +300,11 @@ func encodeValue(v Value) any {
 	if decoded, ok := v.decodeJSON(); ok {
 		return decoded
 	}
+	return encodeBytes(v)
+}
+
+// encodeBytes returns a value as a string or a value object.
+func encodeBytes(v Value) any {
 	isText := utf8.Valid(v.Data)
 	if isText && v.ContentType == "" {
 		return string(v.Data)

@@ -102,7 +102,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		want := tree.Tree(rapid.MapOfN(key, value, 0, 6).Draw(t, "tree"))
-		for _, format := range []tree.Format{tree.YAML, tree.JSON} {
+		for _, format := range []tree.Format{tree.YAML, tree.JSON, tree.TOML} {
 			file, err := tree.Write(want, format)
 			if err != nil {
 				t.Fatalf("%s: %v", format, err)

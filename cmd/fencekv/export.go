@@ -17,9 +17,9 @@ func exportCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export PREFIX/ [FILE]",
 		Short: "Write the keys under a prefix to a file",
-		Long: `Write the keys under a prefix as YAML, JSON or .env, all as of one revision.
-The name of FILE or --format says which. Without FILE the output goes to
-standard output. Only the owner can read a new file, unless --mode says
+		Long: `Write the keys under a prefix as YAML, JSON, TOML or .env, all as of one
+revision. The name of FILE or --format says which. Without FILE the output goes
+to standard output. Only the owner can read a new file, unless --mode says
 otherwise.
 
 apply reads the file back exactly. JSON lists are written as lists, binary
@@ -70,7 +70,7 @@ hold none of these, so export refuses them there.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&format, "format", "", "yaml, json or env")
+	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml or env")
 	mode.define(cmd)
 	return cmd
 }

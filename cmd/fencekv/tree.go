@@ -141,7 +141,10 @@ func (a *app) loadFile(path, prefix string, f *treeFlags) (t wantedTree, err err
 		return t, err
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
-	switch format = cmp.Or(detectExport(text), format); format {
+	if named, _ := tree.FormatOf(path); cmp.Or(format, named) != tree.TOML { // a table begins like a list of Consul
+		format = cmp.Or(detectExport(text), format)
+	}
+	switch format {
 	case formatConsul, formatEtcd:
 		return importTree(path, format, text, f.from, prefix)
 	case "":
@@ -171,7 +174,7 @@ type treeFlags struct {
 }
 
 func (f *treeFlags) define(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, env, consul or etcd (default: from FILE)")
+	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, consul or etcd (default: from FILE)")
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
 	cmd.Flags().BoolVar(&f.inParts, "in-parts", false, "allow several transactions for a large export")
 	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")
