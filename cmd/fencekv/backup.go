@@ -2,17 +2,13 @@ package main
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/durable"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -33,6 +29,8 @@ type imageInfo struct {
 	Bytes    int64  `json:"bytes"`    // of the file
 	Unpacked int64  `json:"unpacked"` // what a restore compares with --max-size
 	Checksum string `json:"checksum"` // CRC32C of the content, hexadecimal
+
+	Unverified bool `json:"unverified,omitempty"` // its format is too new, so only File and Bytes are known
 }
 
 func infoOf(file string, i snapshot.Info) imageInfo {
@@ -71,7 +69,7 @@ func backupCommand(a *app) *cobra.Command {
 		Long: `Save the whole store to a file: values and their history, fences, request
 records and evidence, all as of one revision. FILE must not exist. It appears
 once the backup is complete and verified. With - the backup goes to standard
-output.
+output. A backup that is too new for this build is saved without being verified.
 
 The backup contains every write acknowledged before. With --stale it contains
 what one node has, which works without a leader.`,
@@ -86,47 +84,28 @@ what one node has, which works without a leader.`,
 }
 
 func (a *app) backup(cmd *cobra.Command, path string, stale bool) error {
-	c, err := a.caller()
-	if err != nil {
-		return err
-	}
-	var info snapshot.Info
-	save := func(r io.Reader) error {
-		meter, done := a.progress.showBytes("saving the backup")
-		defer done()
-		info, err = saveImage(a, path, meter.count(r, 0))
-		return err
-	}
 	if path != "-" {
 		if _, err := os.Lstat(path); err == nil {
 			return fmt.Errorf("%s already exists\nChoose another name, or move the file away", path)
 		}
 	}
-	op := client.Call{Method: http.MethodGet, Path: wire.RouteBackup, Query: consistency(stale), Sink: save, Wait: transferLimit}
-	if _, err := c.do(cmd.Context(), op); err != nil {
+	d := &download{app: a, path: path, stale: stale}
+	if err := d.run(cmd.Context()); err != nil {
 		return err
 	}
-	if path == "-" {
-		return infoOf(path, info).sheet().print(a.stderr)
-	}
-	saved := infoOf(path, info)
-	return a.showAs(saved, saved.sheet)
-}
-
-// saveImage writes a backup to path and verifies it. The file appears once the backup is complete
-// and on disk. After an error the client tries again, unless the backup goes to standard output.
-func saveImage(a *app, path string, r io.Reader) (info snapshot.Info, err error) {
-	if path == "-" {
-		return snapshot.Verify(io.TeeReader(r, a.stdout), snapshot.NoLimit)
-	}
-	err = durable.WriteFile(path, 0o600, func(file *os.File) error {
-		info, err = snapshot.Verify(io.TeeReader(r, file), snapshot.NoLimit)
-		if err != nil {
-			return client.Retryable(fmt.Errorf("backup: %w", err))
+	saved := infoOf(path, d.info)
+	show := saved.sheet
+	if d.tooNew {
+		saved.Unverified, saved.Checksum = true, ""
+		show = func() sheet {
+			return sheet{rows: [][]string{{"file", fmt.Sprintf("%s, %d bytes, not verified", path, saved.Bytes)}}}
 		}
-		return nil
-	})
-	return info, err
+		fmt.Fprintln(a.stderr, "The backup is saved, but its format is too new for this build to verify.\nCheck it with fencekv verify of the build that the cluster runs.")
+	}
+	if path == "-" {
+		return show().print(a.stderr)
+	}
+	return a.showAs(saved, show)
 }
 
 func verifyCommand(a *app) *cobra.Command {
