@@ -51,7 +51,7 @@ var impacts = map[impact][]string{
 		"locks touch", "locks report", "locks require", "request seal", "members join", "members transfer",
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
 	},
-	impactDestroy: {"restore", "locks revoke", "members remove"},
+	impactDestroy: {"restore", "locks revoke", "members remove", "upgrade finalize"},
 }
 
 func impactOf(cmd *cobra.Command) impact {

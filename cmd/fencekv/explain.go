@@ -166,7 +166,7 @@ It takes effect at most once. Or make sure that it never does:
 
 // ownAdvice splits a node's detail before the first sentence that says what to do. It skips quoted names.
 // TestAdviceOfNodesIsFound compares the verbs with the texts in httpapi.
-var ownAdvice = regexp.MustCompile(`^((?:[^"]|"(?:[^"\\]|\\.)*")*?)\. ((?:Ask|Check|Delete|Its operator|List|Lock|Send|Store|Use|Wait) .*?)\.?$`)
+var ownAdvice = regexp.MustCompile(`^((?:[^"]|"(?:[^"\\]|\\.)*")*?)\. ((?:Ask|Check|Deletes?|Its operator|List|Lock|Read|Send|Store|Use|Wait) .*?)\.?$`)
 
 // describeRefusal explains a node's answer. The advice comes from the table of codes, unless the node
 // has a more exact one.
