@@ -112,7 +112,7 @@ func (a *app) apply(cmd *cobra.Command, args []string, f *treeFlags) error {
 // commitPlan writes the changes. Only a plan with --in-parts can have several transactions.
 func (a *app) commitPlan(ctx context.Context, c *client.Client, p *changePlan, token uint64, f *treeFlags) error {
 	applied, revision := 0, uint64(0)
-	for _, changes := range p.transactions() {
+	for _, changes := range p.split(fsm.MaxTxnOps) {
 		done, err := c.Txn(ctx, p.have.prefix, opsOf(p.have, changes), client.Fence(token), client.Reason(f.reason))
 		if err != nil {
 			if applied > 0 {
@@ -126,11 +126,12 @@ func (a *app) commitPlan(ctx context.Context, c *client.Client, p *changePlan, t
 	return nil
 }
 
-// transactions splits the changes into parts that each fit into a transaction. Deletes stay last.
-func (p *changePlan) transactions() (parts [][]tree.Change) {
+// split divides the changes into parts of at most so many, with no more bytes than a transaction can
+// have. Deletes stay last.
+func (p *changePlan) split(most int) (parts [][]tree.Change) {
 	start, bytes := 0, 0
 	for i, c := range p.changes {
-		if bytes += p.sizeOf(c); i-start == fsm.MaxTxnOps || bytes > fsm.MaxTxnBytes {
+		if bytes += p.sizeOf(c); i-start == most || bytes > fsm.MaxTxnBytes {
 			parts = append(parts, p.changes[start:i])
 			start, bytes = i, p.sizeOf(c)
 		}
@@ -157,7 +158,7 @@ func checkPlan(ctx context.Context, c *client.Client, path string, p *changePlan
 		return err
 	}
 	var found mistakes
-	for _, part := range p.transactions() {
+	for _, part := range p.split(fsm.MaxTxnOps) {
 		refusals, err := c.CheckTxn(ctx, t.prefix, opsOf(t, part), client.Reason(f.reason))
 		if err != nil {
 			return asRefusal(err)

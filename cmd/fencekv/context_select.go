@@ -46,7 +46,7 @@ var impacts = map[impact][]string{
 		"terraform history", "terraform diff",
 	},
 	impactWrite: {
-		"put", "delete", "txn", "rollback", "apply", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
+		"put", "delete", "txn", "rollback", "apply", "import", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
 		"terraform rollback",
 		"locks touch", "locks report", "locks require", "request seal", "members join", "members transfer",
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",

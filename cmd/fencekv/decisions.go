@@ -24,7 +24,7 @@ type decisionFlags struct {
 	codes                 []string
 	late, refused, follow bool
 	since                 time.Duration
-	before                uint64
+	before, from          uint64
 	limit                 int
 }
 
@@ -37,13 +37,17 @@ func decisionsCommand(a *app) *cobra.Command {
 the facts that decided. Times are in UTC. A late write shows the holder of its
 token, as long as the grant is on record.
 
-With --follow, the newest comes last, and new entries appear as they happen.`,
+With --from or --follow, the newest comes last. With --follow, new entries
+appear as they happen.`,
 		Example:           "  fencekv decisions --late --since 10m\n  fencekv decisions --resource jobs/report --follow",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flag("limit").Changed && f.since == 0 && a.screenOf(a.stdout).isTerminal() {
 				f.limit = screenful
+			}
+			if cmd.Flag("from").Changed {
+				f.from = max(f.from, 1)
 			}
 			if f.follow {
 				return followDecisions(cmd.Context(), a, f.query())
@@ -59,9 +63,11 @@ With --follow, the newest comes last, and new entries appear as they happen.`,
 	flags.StringVar(&f.resource, "resource", "", "show only decisions about this `key` or lock")
 	flags.StringSliceVar(&f.codes, "code", nil, "show only these `codes`, such as granted,expired")
 	flags.Uint64Var(&f.before, "before", 0, "show what is older than the line with this `number`")
+	flags.Uint64Var(&f.from, "from", 0, "show the oldest first, beginning at the line with this `number`")
 	flags.IntVar(&f.limit, "limit", wire.DefaultPage, fmt.Sprintf("`number` of entries to show at most, up to %d; a terminal gets %d without --since", wire.MaxPage, screenful))
 	cmd.MarkFlagsMutuallyExclusive("late", "code")
 	cmd.MarkFlagsMutuallyExclusive("follow", "before")
+	cmd.MarkFlagsMutuallyExclusive("follow", "from")
 	codes := cobra.CompletionFunc(func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var all []cobra.Completion
 		for _, info := range wire.Codes() {
@@ -88,6 +94,10 @@ func (f decisionFlags) query() url.Values {
 			query.Set(name, value)
 		}
 	}
+	if f.from != 0 {
+		query.Set("order", "asc")
+		query.Set("after", wire.FormatNumber(f.from-1))
+	}
 	return query
 }
 
@@ -112,7 +122,11 @@ func listDecisions(ctx context.Context, a *app, query url.Values) error {
 			fmt.Fprintln(a.stdout, decisionText(d, screen))
 		}
 	}
-	if page.Next != 0 && a.flags.output != asJSON {
+	switch {
+	case page.Next == 0 || a.flags.output == asJSON:
+	case query.Has("order"):
+		fmt.Fprintf(a.stderr, "To see newer ones, use --from %d or raise --limit.\n", page.Next+1)
+	default:
 		fmt.Fprintf(a.stderr, "To see older ones, add --before %d or raise --limit.\n", page.Next)
 	}
 	return err

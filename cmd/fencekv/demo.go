@@ -25,8 +25,9 @@ const (
 	demoLease   = 3 * time.Second        // of worker A
 	readingTime = 800 * time.Millisecond // between two steps on a terminal
 
-	reportOfA = "the report of A"
-	reportOfB = "the report of B"
+	demoPrefix = "demo/"
+	reportOfA  = "the report of A"
+	reportOfB  = "the report of B"
 )
 
 func demoCommand(a *app) *cobra.Command {
@@ -42,19 +43,22 @@ temporary one. It uses one key under demo/ and deletes it at the end. The exit
 code is 1 if the store accepts the late write.`,
 		Example: "  fencekv demo",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			named := cmd.Flag("addr").Changed || a.env(envAddr) != "" // a context sets the variable, too
-			d := &demo{
-				app: a, key: "demo/report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !defaultNodeListens(),
-				story: story{out: a.stdout, screen: a.screenOf(a.stdout), began: time.Now()},
-			}
-			err := d.run(cmd.Context())
-			if cmd.Context().Err() != nil {
-				return exitStatus(128 + syscall.SIGINT)
-			}
-			return err
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runDemo(a, cmd, demoPrefix) },
 	}
+}
+
+// runDemo plays the story with a key under prefix.
+func runDemo(a *app, cmd *cobra.Command, prefix string) error {
+	named := cmd.Flag("addr").Changed || a.env(envAddr) != "" // a context sets the variable, too
+	d := &demo{
+		app: a, key: prefix + "report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !defaultNodeListens(),
+		story: story{out: a.stdout, screen: a.screenOf(a.stdout), began: time.Now()},
+	}
+	err := d.run(cmd.Context())
+	if cmd.Context().Err() != nil {
+		return exitStatus(128 + syscall.SIGINT)
+	}
+	return err
 }
 
 func defaultNodeListens() bool {

@@ -8,10 +8,12 @@ import (
 	"os/signal"
 	"path"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/client"
 )
@@ -27,6 +29,8 @@ type execConfig struct {
 	keepCredential bool
 
 	// With --watch:
+	signalName   string // of the signal that a change sends; empty to restart the command
+	signal       syscall.Signal
 	killAfter    time.Duration
 	healthyAfter time.Duration
 	check        string // succeeds when the command is healthy; if empty, healthyAfter counts
@@ -49,6 +53,10 @@ in its own process group, and gets the signals that fencekv gets.
 Replicas with the same prefix restart one after another, each when the one
 before is healthy. If the command does not work with new values, it gets the old
 ones back, and the other replicas don't try the new ones.
+
+With --signal, a change sends that signal to the process group instead of
+restarting the command, at all replicas at once. The command's environment stays
+as it was, so the command must read the new values itself.
 
 --keys and --exclude choose the keys, for example --exclude 'tls/*'. The pattern
 is compared with the key without the prefix. * stands for any text, also with
@@ -80,7 +88,7 @@ failed, 126 the command cannot run, 127 no such command.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.argv = args
-			if err := cfg.complete(); err != nil {
+			if err := cfg.complete(cmd); err != nil {
 				return exitWith(a, exitFailed, err)
 			}
 			code, err := a.exec(cmd.Context(), &cfg)
@@ -99,6 +107,7 @@ failed, 126 the command cannot run, 127 no such command.`,
 	cmd.Flags().BoolVar(&cfg.pristine, "pristine", false, "start with an empty environment instead of the current one")
 	cmd.Flags().StringArrayVar(&cfg.allowed, "allow-env", nil, "let a key set the variable `NAME`, although it controls other programs; repeatable")
 	cmd.Flags().BoolVar(&cfg.keepCredential, "keep-credential", false, "let the command see "+envAuthToken)
+	cmd.Flags().StringVar(&cfg.signalName, "signal", "", "with --watch, send the signal with this `name`, such as HUP, instead of restarting")
 	cmd.Flags().DurationVar(&cfg.killAfter, "kill-after", 10*time.Second, "time between SIGTERM and SIGKILL when the command is restarted")
 	cmd.Flags().DurationVar(&cfg.healthyAfter, "healthy-after", 10*time.Second, "a restarted command is healthy if it still runs after this time")
 	cmd.Flags().StringVar(&cfg.check, "check", "", "a restarted command is healthy as soon as this `command` succeeds; sh runs it every second")
@@ -108,13 +117,34 @@ failed, 126 the command cannot run, 127 no such command.`,
 	return cmd
 }
 
-func (c *execConfig) complete() error {
+func (c *execConfig) complete(cmd *cobra.Command) error {
 	for _, pattern := range slices.Concat(c.keys, c.exclude) {
 		if _, err := path.Match(pattern, ""); err != nil {
 			return fmt.Errorf("--keys or --exclude %q: %w", pattern, err)
 		}
 	}
+	if err := c.completeSignal(cmd); err != nil {
+		return err
+	}
 	return c.consumerFlags.complete()
+}
+
+func (c *execConfig) completeSignal(cmd *cobra.Command) error {
+	if c.signalName == "" {
+		return nil
+	}
+	if !c.watch {
+		return errors.New("--signal needs --watch")
+	}
+	for _, flag := range []string{"check", "max-parallel"} {
+		if cmd.Flag(flag).Changed {
+			return fmt.Errorf("--%s is only for restarts, so it can't be combined with --signal", flag)
+		}
+	}
+	if c.signal = unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(c.signalName), "SIG")); c.signal == 0 {
+		return fmt.Errorf("--signal %q is not a signal\nGive a name such as HUP or USR1", c.signalName)
+	}
+	return nil
 }
 
 // executor runs a command with keys in its environment.

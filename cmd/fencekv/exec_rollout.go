@@ -144,6 +144,8 @@ func (r *rollout) supervise() (int, error) {
 			}
 		case r.newest.id == r.refused:
 			// Keep the turn, so that no other replica tries these values.
+		case r.cfg.signal != 0:
+			r.notify(r.newest)
 		case r.missing():
 			r.turns.giveBack()
 			r.settle.again()
@@ -220,6 +222,15 @@ func (r *rollout) missing() bool {
 		notef(r.app, "fencekv: the command keeps the values it has, because it could not start again: %v\n", err)
 	}
 	return err != nil
+}
+
+// notify tells the command with --signal that its values are now those of c. There is no trial, because
+// the command reads them itself and can't be given the old ones back.
+func (r *rollout) notify(c *configuration) {
+	r.health.stop()
+	r.running, r.worked = c, c
+	r.cfg.keep(r.app, c.tree)
+	r.group.signal(r.cfg.signal)
 }
 
 // try restarts the command with new values.

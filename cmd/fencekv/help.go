@@ -13,7 +13,7 @@ const helpColumns = 80
 // commandGroups is the overview in fencekv --help.
 var commandGroups = []struct{ title, commands string }{
 	{"Try it", "dev demo"},
-	{"Keys", "get put delete list watch txn"},
+	{"Keys", "get put delete list watch txn import"},
 	{"Locks", "lock acquire renew release locks"},
 	{"Configuration", "diff apply export history rollback exec render terraform"},
 	{"Incidents", "status decisions doctor request debug"},

@@ -146,7 +146,7 @@ store refuses the worker's late writes.`,
 	root.AddCommand(
 		serveCommand(a), readyCommand(a), devCommand(a), demoCommand(a), benchCommand(a),
 		putCommand(a), getCommand(a), deleteCommand(a), listCommand(a), historyCommand(a), watchCommand(a),
-		diffCommand(a), rollbackCommand(a), txnCommand(a), exportCommand(a), applyCommand(a), execCommand(a), renderCommand(a),
+		diffCommand(a), rollbackCommand(a), txnCommand(a), importCommand(a), exportCommand(a), applyCommand(a), execCommand(a), renderCommand(a),
 		acquireCommand(a), renewCommand(a), releaseCommand(a), lockCommand(a), locksCommand(a),
 		requestCommand(a), decisionsCommand(a), terraformCommand(a),
 		backupCommand(a), verifyCommand(a), inspectCommand(a), restoreCommand(a),
@@ -157,6 +157,7 @@ store refuses the worker's late writes.`,
 	addHelp(root)
 	addFlagCompletions(a, root)
 	explainUsage(root)
+	addDeprecated(a, root)
 	return root
 }
 

@@ -159,7 +159,7 @@ func (a *app) loadFile(path, prefix string, f *treeFlags) (t wantedTree, err err
 	return t, err
 }
 
-// treeFlags are the flags of diff and apply.
+// treeFlags are the flags of diff, apply and import.
 type treeFlags struct {
 	format    string
 	from      string
@@ -167,14 +167,18 @@ type treeFlags struct {
 	prune     bool
 	revisions bool
 
-	// Only apply has these.
+	// Only apply and import have these.
 	dry    bool
 	reason string
 	wait   time.Duration
 }
 
-func (f *treeFlags) define(cmd *cobra.Command) {
+func (f *treeFlags) defineFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, consul or etcd (default: from FILE)")
+}
+
+func (f *treeFlags) define(cmd *cobra.Command) {
+	f.defineFormat(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
 	cmd.Flags().BoolVar(&f.inParts, "in-parts", false, "allow several transactions for a large export")
 	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")

@@ -24,7 +24,7 @@ var argumentNames = map[string]string{
 
 // foreignCommands translates commands of etcdctl, consul, vault, kubectl and git.
 var foreignCommands = map[string]string{
-	"kv": "get, put, delete or list", "read": "get", "cat": "get", "write": "put", "import": "apply",
+	"kv": "get, put, delete or list", "read": "get", "cat": "get", "write": "put",
 	"log": "history", "revert": "rollback", "undo": "rollback", "describe": "get KEY --meta",
 	"lease": "acquire, renew or release", "session": "acquire, renew or release", "unlock": "release or locks revoke", "elect": "lock",
 	"snapshot": "backup or restore", "endpoint": "status", "info": "status", "health": "doctor", "alarm": "doctor",
@@ -188,7 +188,7 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 	}
 	// Cobra finds similar names only among commands.
 	names := &cobra.Command{SuggestionsMinimumDistance: min(2, len(name)/3)}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { names.AddCommand(&cobra.Command{Use: f.Name, RunE: cmd.RunE}) })
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { names.AddCommand(&cobra.Command{Use: f.Name, Hidden: f.Hidden, RunE: cmd.RunE}) })
 	if similar := names.SuggestionsFor(name); len(similar) > 0 && len(name) > 1 {
 		return "Did you mean --" + strings.Join(similar[:min(len(similar), 3)], " or --") + "?"
 	}
