@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -67,13 +68,23 @@ func checkRevision(state *fsm.State, revision uint64) error {
 	switch {
 	case revision > state.Revision():
 		return invalid("revision", "is above the revision of the store, %d", state.Revision())
-	case state.LostAt(revision):
+	case state.LostAt(revision) && !isRestore(state, revision):
 		return &problem{
 			code: wire.CodeCompacted, detail: "a restore discarded the changes around that revision",
 			facts: wire.Facts{Revision: state.Revision()},
 		}
 	}
 	return nil
+}
+
+// isRestore reports whether a restore has left the store at revision. That is the last number of a lost
+// span, but unlike the others it has never meant anything but the restored contents.
+func isRestore(state *fsm.State, revision uint64) bool {
+	lost := state.Lost()
+	if len(lost) > 1 && lost[0].First == 1 {
+		lost = lost[1:] // it may hold the revisions of two clusters instead, which were renumbered
+	}
+	return slices.ContainsFunc(lost, func(span fsm.Span) bool { return span.Last == revision })
 }
 
 // valueAt returns the value that a key had at revision.
