@@ -53,7 +53,7 @@ func (n *Node) Metrics() []prometheus.Collector { return n.metrics.all }
 func (n *Node) IsLeader() bool { return n.members.leads() }
 
 // Leader returns the leader as clients reach it. It is false if no leader is known, or if the
-// leader's address is not on record yet.
+// leader's address is not on record yet. In the second case the Peer has only a name.
 func (n *Node) Leader() (Peer, bool) {
 	if n.members.leads() {
 		return Peer{Name: n.cfg.Identity.Name, HTTPAddress: n.cfg.HTTPAddress}, true
@@ -64,7 +64,7 @@ func (n *Node) Leader() (Peer, bool) {
 	}
 	m := n.store.head.Load().Member(NameOf(server.ID))
 	if m == nil || m.ServerID != string(server.ID) {
-		return Peer{}, false
+		return Peer{Name: NameOf(server.ID)}, false
 	}
 	return Peer{Name: m.Name, HTTPAddress: m.HTTPAddress}, true
 }

@@ -111,8 +111,8 @@ var forwardedHeaders = []string{wire.HeaderRequestBase, "Content-Type", cluster.
 
 // toLeader forwards a request to the leader, once, and answers with the leader's answer.
 func (f *forwarder) toLeader(w http.ResponseWriter, c *call, patience time.Duration) error {
-	leader, known := f.node.Leader()
-	if !known || forwardedBy(c.Request) != "" || leader.Name == f.name {
+	leader, _ := f.node.Leader() // its name is enough, and is known before its address
+	if leader.Name == "" || forwardedBy(c.Request) != "" || leader.Name == f.name {
 		return refuse(wire.CodeNoLeader)
 	}
 	caller, err := json.Marshal(c.who)

@@ -160,6 +160,23 @@ func TestForwardedOnlyOnce(t *testing.T) {
 	}
 }
 
+// If this fails, a follower of a new cluster refuses acquires that wait, although it is ready.
+func TestForwardBeforeLeaderHasAddress(t *testing.T) {
+	leader, _ := pair(t)
+	follower := newHouse(t, "n3", func(cfg *httpapi.Config, _ *http.Server) { cfg.Node = withoutAddress{cfg.Node} })
+	follower.node.follow(cluster.Peer{Name: leader.node.name})
+	follower.node.reach = leader.forwarded
+	follower.send(t.Context(), "POST", "/v1/acquire/k", goodAcquire+`,"waitMs":10}`).is(201, wire.Applied)
+}
+
+// withoutAddress is a node that has no record of its leader yet.
+type withoutAddress struct{ httpapi.Node }
+
+func (n withoutAddress) Leader() (cluster.Peer, bool) {
+	leader, _ := n.Node.Leader()
+	return leader, false
+}
+
 // If this fails, a client can pretend that a node vouches for it, and act as somebody else.
 func TestClientsSetNoNodeHeaders(t *testing.T) {
 	leader, follower := pair(t)
