@@ -13,7 +13,8 @@ import (
 	"github.com/fencekv/fencekv/fsm/codec"
 )
 
-// Methods of the calls between nodes. A number, once given, keeps its meaning.
+// Methods of the calls between nodes. A number, once given, keeps its meaning. 0 is the ping of
+// package transport.
 const (
 	methodTerm      = 1 // → current term
 	methodReadIndex = 2 // → index a linearizable read must have applied; leader only

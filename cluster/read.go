@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -133,6 +134,9 @@ func (r *reader) askIndex(ctx context.Context, leader raft.Server, method byte) 
 	ctx, cancel := r.succession.whileLeads(ctx, NameOf(leader.ID))
 	defer cancel()
 	index, err := r.askUntilAnswered(ctx, leader, method)
+	if _, lost := errors.AsType[*transport.LostError](err); lost && ctx.Err() == nil {
+		index, err = r.askUntilAnswered(ctx, leader, method) // on a new connection
+	}
 	if err != nil && context.Cause(ctx) == errReplaced {
 		return 0, errReplaced
 	}

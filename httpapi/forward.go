@@ -49,8 +49,9 @@ func newForwarder(node Node, name string, log hclog.Logger, answers *answerer) *
 				}
 				return node.DialHTTP(ctx, member)
 			},
+			// The connection itself needs early pings to tell whether it is dead or the leader is slow.
+			HTTP2:              &http.HTTP2Config{SendPingTimeout: 400 * time.Millisecond, PingTimeout: 10 * time.Second},
 			Protocols:          &http2,
-			HTTP2:              &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 			MaxConnsPerHost:    1,
 			IdleConnTimeout:    idleTimeout / 2, // shorter than the leader's, so it never closes one that is about to be used
 			DisableCompression: true,

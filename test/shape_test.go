@@ -249,6 +249,8 @@ func bubbled() map[string]string {
 		"cluster/simmembers_test.go":  "stories told in bubbles",
 		"cluster/simexpiry_test.go":   "a story told in bubbles",
 		"cluster/simrestore_test.go":  "stories told in bubbles",
+		"cluster/age_test.go":         "stories told in bubbles",
+		"cluster/deadconn_test.go":    "stories told in bubbles",
 	}
 }
 

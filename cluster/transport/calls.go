@@ -39,8 +39,9 @@ const (
 	// writeLimit is how long the other node may read nothing before the connection is closed. A
 	// stopped process keeps its connections open.
 	writeLimit = 10 * time.Second
-	// answerLimit is how long it may answer nothing.
-	answerLimit = 10 * time.Second
+
+	// methodPing only asks for an answer. A node that doesn't know it answers with an error, which is as good.
+	methodPing byte = 0
 
 	statusAnswer byte = 0 // the payload is the answer
 	statusError  byte = 1 // the payload is the text of an error
@@ -154,7 +155,7 @@ func (p *Peers) Call(ctx context.Context, id raft.ServerID, addr raft.ServerAddr
 // Start implements Caller. Only the node with server ID id can answer, because the handshake
 // checks it.
 func (p *Peers) Start(id raft.ServerID, addr raft.ServerAddress, method byte, payload []byte, done Answer) Pending {
-	call := &pendingCall{line: p.line(target{id, addr}), method: method, payload: payload, done: done}
+	call := &pendingCall{line: p.line(target{id, addr}), method: method, payload: payload, size: len(payload), done: done}
 	if err := call.line.add(call); err != nil {
 		done(nil, &NotSentError{err})
 	}
@@ -184,7 +185,6 @@ type line struct {
 	out     *outbox                 // of conn
 	last    uint64                  // the newest call ID
 	calls   map[uint64]*pendingCall // all were sent if there is a conn, and none otherwise
-	asked   time.Time               // when the first call after the last answer was sent; zero if there was none
 	drained bool                    // the newest call was answered, so the other node has read everything
 }
 
@@ -193,6 +193,7 @@ type pendingCall struct {
 	id      uint64
 	method  byte
 	payload []byte // until it is sent
+	size    int    // of the payload
 	done    Answer
 }
 
@@ -230,10 +231,28 @@ func (l *line) send(call *pendingCall) bool {
 		return false
 	}
 	call.payload, l.drained = nil, false
-	if l.asked.IsZero() {
-		l.asked = time.Now()
-	}
 	return true
+}
+
+// waits implements pinger.
+func (l *line) waits() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.calls) > 0
+}
+
+// ping implements pinger.
+func (l *line) ping() (ahead int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, call := range l.calls {
+		ahead = max(ahead, call.size)
+	}
+	if l.conn != nil {
+		l.last++
+		l.send(&pendingCall{id: l.last, method: methodPing}) // not in calls, because nobody waits for it
+	}
+	return ahead
 }
 
 // dial connects, and then sends the calls that wait. It continues if their callers give up.
@@ -241,14 +260,14 @@ func (l *line) send(call *pendingCall) bool {
 // majority.
 func (l *line) dial() {
 	p := l.peers
-	conn, err := p.port.dial(p.ctx, protocolCalls, string(l.to.addr), l.to.id, p.limit)
+	conn, err := p.port.dialGuarded(p.ctx, protocolCalls, l.to, p.limit, l)
 	l.mu.Lock()
 	l.dialing = false
 	if err == nil && p.ctx.Err() != nil {
 		err = errors.Join(net.ErrClosed, conn.Close())
 	}
 	if err == nil {
-		l.conn, l.out, l.asked = conn, newOutbox(conn), time.Time{}
+		l.conn, l.out = conn, newOutbox(conn)
 		go l.receive(conn)
 	}
 	var unsent []*pendingCall
@@ -273,24 +292,19 @@ func (l *line) current() net.Conn {
 	return l.conn
 }
 
-// Abandon implements Pending. If the connection has not answered for a long time, Abandon closes
-// it, and the next call connects again. For example, a firewall that was restarted silently drops
-// the packets of old connections, and the kernel would take a quarter of an hour to give up.
+// Abandon implements Pending.
 func (c *pendingCall) Abandon(reason error) {
 	l := c.line
 	l.mu.Lock()
 	open := l.calls[c.id] == c
 	delete(l.calls, c.id)
-	conn, asked := l.conn, l.asked
+	conn := l.conn
 	l.mu.Unlock()
 	switch {
 	case !open:
 	case conn == nil:
 		c.done(nil, &NotSentError{reason})
 	default:
-		if !asked.IsZero() && time.Since(asked) > answerLimit {
-			l.drop(conn, errSilent)
-		}
 		c.done(nil, &LostError{reason})
 	}
 }
@@ -310,10 +324,10 @@ func (l *line) receive(conn net.Conn) {
 		}
 		call := l.calls[id]
 		delete(l.calls, id)
-		l.asked, l.drained = time.Time{}, l.drained || id == l.last
+		l.drained = l.drained || id == l.last
 		l.mu.Unlock()
 		switch {
-		case call == nil: // abandoned
+		case call == nil: // abandoned, or a ping
 		case status == statusAnswer:
 			call.done(payload, nil)
 		case status == statusBusy:
@@ -324,10 +338,7 @@ func (l *line) receive(conn net.Conn) {
 	}
 }
 
-var (
-	errLineBroke = errors.New("connection broke")
-	errSilent    = errors.New("connection answers nothing")
-)
+var errLineBroke = errors.New("connection broke")
 
 // drop closes a broken connection and fails all its calls.
 func (l *line) drop(conn net.Conn, err error) {

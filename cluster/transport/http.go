@@ -41,7 +41,15 @@ func (l *httpListener) Close() error {
 	return nil
 }
 
-// DialHTTP opens a connection to the HTTP server of the member id at address within limit.
+// DialHTTP opens a connection to the HTTP server of the member id at address within limit. The
+// connection closes itself if it has died silently. For that, the caller must send a ping whenever it has
+// read nothing for half a second.
 func (p *Port) DialHTTP(ctx context.Context, id raft.ServerID, address raft.ServerAddress, limit time.Duration) (net.Conn, error) {
-	return p.dial(ctx, protocolHTTP, string(address), id, limit)
+	return p.dialGuarded(ctx, protocolHTTP, target{id, address}, limit, httpPinger{})
 }
+
+// httpPinger leaves pings to HTTP/2.
+type httpPinger struct{}
+
+func (httpPinger) waits() bool { return false }
+func (httpPinger) ping() int   { return 0 }

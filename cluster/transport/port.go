@@ -405,7 +405,17 @@ func (s raftStreams) Dial(address raft.ServerAddress, limit time.Duration) (net.
 	if !known {
 		return nil, fmt.Errorf("no member is known at %s", address) // Raft's own address, because ServerAddr had none
 	}
-	return s.dial(context.Background(), protocolRaft, at, raft.ServerID(id), limit)
+	conn, err := s.dial(context.Background(), protocolRaft, at, raft.ServerID(id), limit)
+	if err != nil {
+		return nil, err
+	}
+	return &resendingStream{
+		Conn: conn,
+		dial: func(ctx context.Context) (net.Conn, error) {
+			return s.dial(ctx, protocolRaft, at, raft.ServerID(id), min(limit, redialLimit))
+		},
+		replaced: func() { s.logDead(raft.ServerID(id), protocolRaft) },
+	}, nil
 }
 
 // raftStream is an accepted connection of Raft. It may be idle between two calls, but a call that

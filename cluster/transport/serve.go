@@ -55,7 +55,9 @@ func servePeer(conn net.Conn, from raft.ServerID, node Node, held *atomic.Int64)
 		}
 		// If there is nothing else to read, this goroutine writes an immediate answer itself.
 		writes := size == 0 && r.Buffered() == 0 && out.hold()
-		if !node.StartPeer(method, payload, answer) {
+		if method == methodPing {
+			answer(nil, nil)
+		} else if !node.StartPeer(method, payload, answer) {
 			tasks.Go(func() { answer(node.ServePeer(ctx, from, method, payload)) })
 		}
 		if writes {

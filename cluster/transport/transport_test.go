@@ -16,7 +16,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -438,31 +437,6 @@ func TestSilentPeer(t *testing.T) {
 	if n := dials.Load(); n != 1 {
 		t.Errorf("101 callers dialed %d times", n)
 	}
-}
-
-// TestForgottenConnection: a connection on which no call is answered is closed, so that the next
-// call opens another one. That happens when a firewall has forgotten the connection.
-func TestForgottenConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ours, theirs := net.Pipe()
-		go io.Copy(io.Discard, theirs)
-		peers := NewPeers(nil, 0)
-		defer peers.Close()
-		l := peers.line(target{id: "b"})
-		l.conn, l.out = ours, newOutbox(ours)
-		go l.receive(ours)
-		began := time.Now()
-		for l.current() != nil && time.Since(began) < time.Minute {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if _, err := peers.Call(ctx, "b", "", 1, nil); err == nil {
-				t.Error("nobody was there to answer")
-			}
-			cancel()
-		}
-		if took := time.Since(began); took < answerLimit || took > 2*answerLimit {
-			t.Errorf("given up after %s", took)
-		}
-	})
 }
 
 // TestServedBytesAreLimited: if this fails, the large writes that one node forwards can use up the
