@@ -25,7 +25,7 @@ type Entry struct {
 	MaxToken    uint64 // lower tokens are refused for this key; 0 if none has been used
 
 	StoreRevision uint64        // revision of the whole store at the time of the read
-	Age           time.Duration // with Stale: how long ago the node last heard from the leader
+	Age           time.Duration // with Stale: how long ago the node was last known to be current
 	Node          string        // name of the node that answered
 }
 

@@ -33,6 +33,7 @@ type reader struct {
 	commits *rounds // of commitTick, see ready.go
 
 	behind atomic.Int32 // how many checks wait for this node to apply an entry
+	fresh  freshness
 }
 
 // followLimit is how long a round of a follower may take. By then the transport gives up a
@@ -46,6 +47,7 @@ func (r *reader) startRounds() {
 	r.terms = startRounds(r.life, r.checkCurrent, because(NoLeader))
 	r.indexes = startRounds(r.life, r.followLeader, r.notCaughtUp)
 	r.commits = startRounds(r.life, r.commitTick, because(NotReady))
+	r.life.run(r.confirmRegularly)
 }
 
 // start does what Node.StartRead promises.
@@ -100,6 +102,7 @@ func (r *reader) catchUp(ctx context.Context, method byte, check func(context.Co
 	if !ok {
 		return r.members.noLeader()
 	}
+	began := time.Now()
 	index, err := r.askIndex(ctx, leader, method)
 	if errors.Is(err, errReplaced) {
 		return r.catchUpWithNext(ctx, method, check)
@@ -107,7 +110,11 @@ func (r *reader) catchUp(ctx context.Context, method byte, check func(context.Co
 	if err != nil {
 		return &Error{Reason: NoLeader, Err: err}
 	}
-	return r.awaitApplied(ctx, index)
+	if err := r.awaitApplied(ctx, index); err != nil {
+		return err
+	}
+	r.fresh.note(began)
+	return nil
 }
 
 func (r *reader) awaitApplied(ctx context.Context, index uint64) error {
@@ -190,11 +197,21 @@ func (r *reader) checkCurrent() error {
 	if !r.members.leads() {
 		return errNotLeading
 	}
+	began := time.Now()
 	committed := r.members.raft.Load().CommitIndex()
 	if err := r.checkTerm(); err != nil {
 		return err
 	}
-	// Raft's own entries never reach the state machine, so look for the last command.
+	if err := r.awaitCommands(committed); err != nil {
+		return err
+	}
+	r.fresh.note(began)
+	return nil
+}
+
+// awaitCommands waits until this node has applied the log up to a committed index. Raft's own entries
+// never reach the state machine, so it looks for the last command.
+func (r *reader) awaitCommands(committed uint64) error {
 	for index := committed; index > r.store.head.Load().Index; index-- {
 		var entry raft.Log
 		switch err := r.entries.GetLog(index, &entry); {

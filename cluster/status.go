@@ -32,13 +32,13 @@ func (n *Node) Status() Status {
 		AppliedBytes: n.store.backlog.written.Load(),
 	}
 	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.mark, n.writes.summary(), n.clock.steps()
+	s.LastContact = n.sinceContact()
 	r := n.members.raft.Load()
 	if r == nil {
 		return s
 	}
 	s.Role = strings.ToLower(r.State().String())
 	s.Term, s.CommitIndex = r.CurrentTerm(), r.CommitIndex()
-	s.LastContact = n.Age()
 	s.Leader, _ = n.Leader()
 	if own := n.disk.own.Load(); own != nil {
 		s.FreeSpace, s.StorageLow = own.free, own.low
@@ -122,9 +122,14 @@ func (n *Node) Stale() (*fsm.State, time.Duration) {
 	return n.store.state(), age
 }
 
-// Age returns how long ago this node last heard the leader, 0 on the leader. The state here may be
-// a little older than that, because the leader may not have sent everything yet.
-func (n *Node) Age() time.Duration {
+// Age returns the time since this node last knew that it had applied everything that was committed. Its
+// state has every write that was acknowledged before then. In a healthy cluster that is a fraction of a
+// second, also on the leader. It is UnknownAge until the node has caught up after its start.
+func (n *Node) Age() time.Duration { return n.reader.fresh.age() }
+
+// sinceContact returns how long ago this node last heard the leader, 0 on the leader. That says nothing
+// about its state.
+func (n *Node) sinceContact() time.Duration {
 	if n.members.leads() {
 		return 0
 	}

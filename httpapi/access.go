@@ -90,7 +90,7 @@ func (a *access) allowsAtOnce(c *call) bool {
 }
 
 // missesRevocations reports whether the credential of c may have been revoked without this node knowing,
-// because it has heard no leader for too long, or none since it started.
+// because it has not been current for too long, or never since it started.
 func (a *access) missesRevocations(c *call, own *fsm.Access) bool {
 	if c.needs == nil || c.who.Credential == fsm.SocketCredential {
 		return false

@@ -76,7 +76,7 @@ type Config struct {
 	// control. It is shown in the status and the metrics.
 	Insecure bool
 
-	// RevocationLimit is how long a node that hears no leader still accepts credentials. They may have been
+	// RevocationLimit is how long a node that is not current still accepts credentials. They may have been
 	// revoked since. Default: forever.
 	RevocationLimit time.Duration
 

@@ -25,6 +25,11 @@ func (s *watches) waitForKey(w http.ResponseWriter, c *call, q keyQuery) error {
 	expired, stop := c.permission.expired()
 	defer stop()
 	for over := false; ; {
+		if !c.acceptsStale() {
+			if err := s.catchUp(c.Context()); err != nil {
+				return err
+			}
+		}
 		state, read, err := s.states.read(w, c)
 		if err != nil {
 			return err
@@ -36,6 +41,9 @@ func (s *watches) waitForKey(w http.ResponseWriter, c *call, q keyQuery) error {
 	}
 }
 
+// acceptsStale reports whether the caller wants what this node has, however old that is.
+func (c *call) acceptsStale() bool { return c.query.Get("consistency") == "stale" }
+
 // currentRevision returns the revision of the key, or 0 if a GET would not find it.
 func (q keyQuery) currentRevision(state *fsm.State) uint64 {
 	if e := state.Entry(q.key); e != nil && (q.meta || !e.Now.Deleted) {
@@ -45,7 +53,7 @@ func (q keyQuery) currentRevision(state *fsm.State) uint64 {
 }
 
 // waitForChange waits until a key may have changed after a revision, or the caller may not read it
-// any more. It returns false if the wait is over.
+// any more. At an outdated node, any key may have changed. It returns false if the wait is over.
 func (s *watches) waitForChange(ctx context.Context, c *call, key string, after uint64, expired <-chan time.Time) bool {
 	watcher, err := s.node.Watch(ctx, key, after)
 	if err != nil {
@@ -55,12 +63,22 @@ func (s *watches) waitForChange(ctx context.Context, c *call, key string, after 
 	hasKey := func(e *watch.Event) bool {
 		return slices.ContainsFunc(e.Changes, func(c fsm.Change) bool { return c.Key == key })
 	}
+	ageCheck := time.NewTimer(s.untilAgeCheck())
+	defer ageCheck.Stop()
+	if c.acceptsStale() {
+		ageCheck.Stop()
+	}
 	for {
 		if s.access.check(c, s.node.Access()) != nil {
 			return true
 		}
 		select {
 		case <-expired:
+		case <-ageCheck.C:
+			if s.checkAge() != nil {
+				return true
+			}
+			ageCheck.Reset(s.untilAgeCheck())
 		case <-watcher.Ready():
 			if events, _, err := watcher.NewEvents(); err != nil || slices.ContainsFunc(events, hasKey) {
 				return true

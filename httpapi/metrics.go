@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"math"
 	"net/http"
 	"time"
 
@@ -132,6 +133,7 @@ type sample struct {
 	commit   uint64
 	leads    bool
 	contact  float64 // seconds since the last sign of the leader
+	age      time.Duration
 	free     uint64
 	low      bool
 	requests int64
@@ -139,6 +141,13 @@ type sample struct {
 	lists    int64
 	watchers int64
 	window   float64
+}
+
+func (s sample) ageSeconds() float64 {
+	if s.age == cluster.UnknownAge {
+		return math.Inf(1)
+	}
+	return s.age.Seconds()
 }
 
 func newGauge(name, help string, value func(s sample) float64) gauge {
@@ -168,6 +177,7 @@ func gauges() []gauge {
 		newGauge("raft_commit_index", "Newest log entry known to be committed.", func(s sample) float64 { return float64(s.commit) }),
 		newGauge("raft_leads", "1 if this node leads.", func(s sample) float64 { return map[bool]float64{true: 1}[s.leads] }),
 		newGauge("raft_last_contact_seconds", "Time since the last sign of the leader. 0 on the leader.", func(s sample) float64 { return s.contact }),
+		newGauge("age_seconds", "Time since the node last had applied everything that was committed. +Inf if it never had since its start.", sample.ageSeconds),
 		newGauge("storage_free_bytes", "Free disk space for the data directory.", func(s sample) float64 { return float64(s.free) }),
 		newGauge("storage_low", "1 if storage_free_bytes is below --storage-low.", func(s sample) float64 { return map[bool]float64{true: 1}[s.low] }),
 		newGauge("http_requests_in_flight", "HTTP requests that are being handled.", func(s sample) float64 { return float64(s.requests) }),
@@ -209,7 +219,7 @@ func (c nodeCollector) Collect(to chan<- prometheus.Metric) {
 	state, age := c.node.Stale()
 	s := sample{
 		state: state, counts: state.Counts(), term: status.Term, applied: status.AppliedIndex, commit: status.CommitIndex,
-		leads: c.node.IsLeader(), contact: age.Seconds(), free: status.FreeSpace, low: status.StorageLow,
+		leads: c.node.IsLeader(), contact: status.LastContact.Seconds(), age: age, free: status.FreeSpace, low: status.StorageLow,
 		requests: c.limits.requests.Load(), bodies: c.limits.bodies.used.Load(), lists: c.limits.lists.Load(), watchers: c.limits.watchers.Load(),
 		window: c.node.RequestWindow().Seconds(),
 	}

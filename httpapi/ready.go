@@ -42,6 +42,9 @@ func (h *Handler) getReady(w http.ResponseWriter, c *call) error {
 	if verbose {
 		status := h.node.Status()
 		writeReadyChecks(w, &status, starting, failure)
+		if age := h.node.Age(); age >= maxLag && !starting {
+			fmt.Fprintf(w, "fail  current: last up to date %s ago\n", age.Round(time.Second))
+		}
 		writeReadyWarnings(w, &status, h.certificates)
 	}
 	io.WriteString(w, verdict)

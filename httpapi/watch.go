@@ -12,12 +12,8 @@ import (
 )
 
 const (
-	// bookmarkInterval is the time between two bookmarks of a watch. A watch also needs that
-	// long to notice that its node is cut off.
+	// bookmarkInterval is the time between two bookmarks of a watch.
 	bookmarkInterval = 10 * time.Second
-	// maxLeaderSilence is how long watches go on without a sign of the leader. The other nodes
-	// may have applied any number of changes meanwhile.
-	maxLeaderSilence = 15 * time.Second
 	// catchUpTime is how long a watch waits until this node has the revision it starts at.
 	// Another node may have reported a change a moment before this one applied it.
 	catchUpTime = 2 * time.Second
@@ -66,6 +62,9 @@ func (s *watches) watch(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	if err := s.start(c); err != nil {
+		return err
+	}
+	if err := s.catchUp(c.Context()); err != nil {
 		return err
 	}
 	now, err := s.revisionFrom(w, c, after)
@@ -145,7 +144,8 @@ func (s *watches) newWatcher(ctx context.Context, prefix string, after, now uint
 
 // sendEvents sends events after a revision until the caller or the node ends the watch. It sends a
 // bookmark once the caller has the past changes, and then at regular intervals. So a caller that
-// hears nothing for much longer knows that it has lost its node.
+// hears nothing for much longer knows that it has lost its node. An outdated node holds bookmarks
+// back, because callers take them as a sign that they are current.
 //
 // The watcher also wakes it when somebody's rights have changed. It checks those of the caller
 // against a state that has all new events, so no event comes after the right is gone.
@@ -155,6 +155,8 @@ func (s *watches) sendEvents(stream *eventStream, c *call, watcher *watch.Watche
 	defer stop()
 	bookmarks := time.NewTicker(bookmarkInterval)
 	defer bookmarks.Stop()
+	ageCheck := time.NewTimer(s.untilAgeCheck())
+	defer ageCheck.Stop()
 	for bookmark := true; stream.err == nil; {
 		events, upTo, err := watcher.NewEvents()
 		if refusal := s.access.check(c, s.node.Access()); refusal != nil {
@@ -163,7 +165,7 @@ func (s *watches) sendEvents(stream *eventStream, c *call, watcher *watch.Watche
 		}
 		sent := s.addChanges(stream, watcher, events, upTo)
 		c.holdAnswer(0) // the history is sent
-		switch {
+		switch outdated := s.checkAge(); {
 		case sent < upTo: // the watcher ended meanwhile
 			_, _, err = watcher.NewEvents()
 			s.endWatch(stream, sent, endReason(err))
@@ -174,14 +176,15 @@ func (s *watches) sendEvents(stream *eventStream, c *call, watcher *watch.Watche
 		case s.draining.Err() != nil:
 			s.endWatch(stream, upTo, errDraining)
 			return
-		case bookmark && s.node.Age() > maxLeaderSilence:
-			s.endWatch(stream, upTo, &problem{code: wire.CodeNoLeader, detail: "the node has lost contact with the leader"})
+		case outdated != nil:
+			s.endWatch(stream, upTo, outdated)
 			return
-		case bookmark:
+		case bookmark && s.node.Age() < maxLag:
+			bookmark = false
 			stream.add(wire.WatchBookmark, upTo, appendJSON(nil, &wire.WatchEvent{Type: wire.WatchBookmark, Revision: upTo}))
 		}
 		stream.flush()
-		bookmark, after = false, upTo
+		after = upTo
 		select {
 		case <-expired:
 		case <-watcher.Ready():
@@ -190,6 +193,8 @@ func (s *watches) sendEvents(stream *eventStream, c *call, watcher *watch.Watche
 			return
 		case <-bookmarks.C:
 			bookmark = true
+		case <-ageCheck.C:
+			ageCheck.Reset(s.untilAgeCheck())
 		}
 	}
 }

@@ -33,7 +33,7 @@ type serveConfig struct {
 	tlsCA         string        // file; empty for the CAs of the system
 	nodeTLS       certs.Files   // between nodes
 	insecure      bool          // serve a network without TLS or access control
-	revoked       time.Duration // for which credentials count without a leader
+	revoked       time.Duration // for which credentials count at a node that is out of date
 	terraformTTL  time.Duration // of the locks of Terraform states; 0 for no end
 	secret        string        // file with the first secret of a new cluster; empty to make one
 	joinFile      string        // file with the secret with which the node joins
@@ -74,7 +74,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.node.Join, "join", "", "`URL` of any node of the cluster to join")
 	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret for --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
 	f.StringVar(&c.secret, "admin-secret-file", "", "`file` with the first secret of a new cluster, the same for all nodes (default: DATA/admin.secret gets a new one)")
-	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that hears no leader still accepts credentials; 0 for ever")
+	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that is out of date still accepts credentials; 0 for ever")
 	f.DurationVar(&c.terraformTTL, "terraform-lock-ttl", 0, "how long the lock of a Terraform state lasts (default: until it is unlocked)")
 	f.DurationVar(&c.node.RTT, "raft-rtt", node.RTT, "unit of time between nodes; a leader is replaced after 50 of them without a heartbeat")
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")

@@ -1391,7 +1391,7 @@ components:
       description: Tokens below this one are refused.
       schema: {type: integer, format: int64}
     Fence-Age-Ms:
-      description: On a stale read, the time since the node last heard from the leader.
+      description: On a stale read, the time since the node was last known to be current.
       schema: {type: integer, format: int64}
     Fence-Request-Window-Ms:
       description: How long the store remembers the request at the current rate of writes.
@@ -1508,7 +1508,7 @@ components:
         ageMs:
           type: integer
           format: int64
-          description: On a stale read, the time since the node last heard from the leader.
+          description: On a stale read, the time since the node was last known to be current.
         node: {type: string, description: The node that answered.}
 
     Written:

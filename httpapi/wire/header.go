@@ -23,7 +23,7 @@ const (
 	HeaderMaxToken        = "Fence-Max-Token"         // tokens below this one are refused
 	HeaderReplayed        = "Idempotency-Replayed"    // true if this is the recorded answer of an earlier send
 	HeaderRequestWindowMs = "Fence-Request-Window-Ms" // how long the answer stays recorded
-	HeaderAgeMs           = "Fence-Age-Ms"            // on a stale read: time since the last sign of the leader
+	HeaderAgeMs           = "Fence-Age-Ms"            // on a stale read: time since the node was last current
 	HeaderLeader          = "Fencekv-Leader"          // URL of the leader, for the next request
 	HeaderNode            = "Fencekv-Node"            // name of the node that answered
 )

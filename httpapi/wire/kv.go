@@ -114,7 +114,7 @@ type Entry struct {
 type Read struct {
 	StoreRevision uint64 `json:"storeRevision"`   // of the state that was read
 	ClockMs       int64  `json:"clockMs"`         // the cluster's own clock at that state
-	AgeMs         *int64 `json:"ageMs,omitempty"` // of a stale read: time since the last sign of the leader
+	AgeMs         *int64 `json:"ageMs,omitempty"` // of a stale read: time since the node was last current
 	Node          string `json:"node"`
 }
 

@@ -30,7 +30,7 @@ export function enforcementBadge({ issued, maxToken, enforcedBy }) {
 export function staleNotice(ageMs) {
   return ageMs !== undefined && h("aside", { class: "notice warn" },
     h("strong", { role: "status" }, "This may be out of date"),
-    h("p", `No leader confirmed it. This node last heard one ${duration(ageMs)} ago.`));
+    h("p", `No leader confirmed it. This node was last up to date ${duration(ageMs)} ago.`));
 }
 
 /** `rows` are [key, ...cells]. On a phone, each cell shows the name of its column. */

@@ -94,7 +94,7 @@ export class HistoryView {
       lastKey && h("p", { class: "notice warn" },
         `Writes to keys after ${lastKey} are left out. Choose a longer prefix to see them.`),
       this.#isOutdated() && h("p", { class: "notice warn" },
-        `This node last heard from a leader ${duration(this.#page.ageMs)} ago. ` +
+        `This node was last up to date ${duration(this.#page.ageMs)} ago. ` +
         "Newer events may be missing."),
       h("section", { class: "card tl-card" },
         this.#toolbar(),
