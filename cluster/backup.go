@@ -16,6 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -176,7 +177,7 @@ func verifyBackup(path string) (snapshot.Info, error) {
 		return snapshot.Info{}, err
 	}
 	defer file.Close()
-	return snapshot.Verify(file, snapshot.NoLimit)
+	return format1.Verify(file, snapshot.NoLimit)
 }
 
 // files returns this node's backups, the oldest first. The names sort by time, which follows the

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -209,6 +210,10 @@ const imagePattern = "incoming-*.fksnap"
 // fill receives the image and verifies that the store in this state would accept it.
 func (u *upload) fill(from io.Reader, into *fsm.State) error {
 	limit := into.ImageLimit() // the file is smaller, because it is compressed
+	from, err := format1.Upgrade(io.LimitReader(from, limit+1), limit)
+	if err != nil {
+		return imageError(err)
+	}
 	sum := sha256.New()
 	n, err := io.Copy(io.MultiWriter(u.file, sum), io.LimitReader(from, limit+1))
 	if err != nil {

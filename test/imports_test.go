@@ -19,14 +19,15 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local",
-			"internal/accessjson", "internal/doctor", "internal/server", "internal/survey",
+			"internal/accessjson", "internal/datadir", "internal/format1", "internal/migrate",
+			"internal/doctor", "internal/server", "internal/survey",
 		},
 		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/randomid"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
 		"httpapi/wire":       {},
-		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/durable", "internal/randomid"},
+		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/datadir", "internal/format1", "internal/durable", "internal/randomid"},
 		"cluster/storage":    {"internal/durable"},
 		"cluster/transport":  {"internal/certs", "internal/socket"},
 		"schema":             {"fsm"},
@@ -42,6 +43,9 @@ func imports() map[string][]string {
 		"internal/doctor":     {"httpapi/wire", "internal/survey"},
 		"internal/survey":     {"client", "httpapi/wire"},
 		"internal/durable":    {},
+		"internal/datadir":    {"internal/durable"},
+		"internal/format1":    {"fsm", "snapshot"},
+		"internal/migrate":    {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/format1", "internal/local", "internal/randomid"},
 		"internal/load":       {"client", "fsm", "httpapi/wire"},
 		"internal/local":      {},
 		"internal/randomid":   {},
@@ -159,7 +163,7 @@ func standardRule() rule {
 // librariesRule keeps each library that shapes the code around itself to one package.
 func librariesRule() rule {
 	users := map[string][]string{
-		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport"}, // raft-wal and raft-boltdb as well
+		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "internal/migrate"}, // raft-wal and raft-boltdb as well
 		"github.com/gorilla/mux":    {"httpapi"},
 		"C":                         {}, // cgo is off
 	}

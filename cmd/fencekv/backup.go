@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -121,7 +122,7 @@ func verifyCommand(a *app) *cobra.Command {
 			}
 			defer file.Close()
 			r, done := a.progress.showFile("checking the backup", file)
-			info, err := snapshot.Verify(r, snapshot.NoLimit)
+			info, err := format1.Verify(r, snapshot.NoLimit)
 			done()
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
@@ -147,7 +148,7 @@ revision, size and tokens of each key, but not the value. No node is needed.`,
 			}
 			defer file.Close()
 			r, done := a.progress.showFile("reading the backup", file)
-			state, _, err := snapshot.Read(r, snapshot.NoLimit)
+			state, _, err := format1.Read(r, snapshot.NoLimit)
 			done()
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)

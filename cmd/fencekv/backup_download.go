@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -84,7 +85,7 @@ func (d *download) save(r io.Reader) error {
 }
 
 func (d *download) verify(r io.Reader) (err error) {
-	d.info, err = snapshot.Verify(r, snapshot.NoLimit)
+	d.info, err = format1.Verify(r, snapshot.NoLimit)
 	if d.tooNew = errors.Is(err, snapshot.ErrNewer); d.tooNew {
 		_, err = io.Copy(io.Discard, r) // HTTP still shows whether the download is complete
 		d.info.Bytes = d.received

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -143,7 +144,7 @@ func verifyFile(p *progress, path string) error {
 	defer file.Close()
 	r, done := p.showFile("checking the backup", file)
 	defer done()
-	if _, err := snapshot.Verify(r, snapshot.NoLimit); err != nil {
+	if _, err := format1.Verify(r, snapshot.NoLimit); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
