@@ -21,14 +21,15 @@ import (
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/datadir"
 	"github.com/fencekv/fencekv/internal/durable"
 )
 
 const (
-	identityFile = "identity.json"
+	identityFile = datadir.Identity
 
-	// identityFormat is the number of the whole data directory. It rises when the rules of
-	// the state machine or a format on disk change: replicas with other rules would differ.
+	// identityFormat is the number of the whole data directory. It stays as it is, because every
+	// later build must open the directory. New rules and formats come with a level of the cluster.
 	identityFormat  = 10
 	identityMaxSize = 4096
 	maxClusterID    = 128
@@ -182,7 +183,8 @@ func (id Identity) CheckIssued(issued *certs.Content) error {
 }
 
 // loadIdentity accepts only the exact bytes that writeIdentity wrote. So it notices every flipped
-// bit, even in a space.
+// bit, even in a space. If a migration was interrupted after it wrote the identity, loadIdentity
+// completes it.
 func loadIdentity(dir string) (*Identity, error) {
 	path := filepath.Join(dir, identityFile)
 	data, err := os.ReadFile(path)
@@ -196,6 +198,11 @@ func loadIdentity(dir string) (*Identity, error) {
 	if record.Format > identityFormat {
 		return nil, fmt.Errorf("%s: the data has format %d and this build uses %d: upgrade this node", path, record.Format, identityFormat)
 	}
+	if record.Format == 1 {
+		return nil, fmt.Errorf("%s has the data of release 0fc8240 (format 1): convert the node with the newest log with "+
+			"fencekv migrate --name %s --data %s --old-binary PATH, and start the others with --join and an empty directory",
+			dir, record.Name, dir)
+	}
 	if record.Format > 0 && record.Format < identityFormat {
 		return nil, fmt.Errorf("%s: the data has format %d and this build uses %d: start with an empty data directory, or with the build that wrote it",
 			path, record.Format, identityFormat)
@@ -203,6 +210,9 @@ func loadIdentity(dir string) (*Identity, error) {
 	want, err := encodeIdentity(record.Identity)
 	if err != nil || !bytes.Equal(data, want) {
 		return nil, fmt.Errorf("%s is %w, or was changed by hand; %s", path, storage.ErrDamaged, storage.RejoinAdvice)
+	}
+	if err := datadir.Finish(dir, record.InstanceID); err != nil {
+		return nil, fmt.Errorf("%s: %v", dir, err) // not wrapped: a missing file must not look like a missing identity
 	}
 	return &record.Identity, nil
 }

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,6 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/datadir"
 	"github.com/fencekv/fencekv/internal/randomid"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -68,7 +67,7 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 	case identity.ClusterID == "":
 		return r, fmt.Errorf("data directory %s has never been part of a cluster", o.Dir)
 	}
-	if err := checkOwner(filepath.Join(o.Dir, identityFile)); err != nil {
+	if err := datadir.CheckOwner(o.Dir); err != nil {
 		return r, err
 	}
 	var fault atomic.Pointer[error]
@@ -104,19 +103,6 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 		return r, nil
 	}
 	return r, replaceCluster(o.Dir, stores, *identity, r.Cluster, self, next)
-}
-
-// checkOwner returns an error if another user runs the node that wrote the file. The node could not read
-// its data after the recovery, and could have put links there so that root writes elsewhere.
-func checkOwner(path string) error {
-	info, err := os.Lstat(path)
-	if err != nil {
-		return err
-	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s belongs to the user with the ID %d\nRun this as that user", path, stat.Uid)
-	}
-	return nil
 }
 
 // lostState is everything in a data directory, whether it was committed or not.

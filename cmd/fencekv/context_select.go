@@ -35,7 +35,7 @@ const (
 
 var impacts = map[impact][]string{
 	impactNone: {
-		"serve", "dev", "verify", "inspect", "recover", "version", "help", "completion", "man",
+		"serve", "dev", "verify", "inspect", "recover", "migrate", "version", "help", "completion", "man",
 		"tls init", "tls renew", "tls rotate-ca", "tls request", "access new-secret", "access enable", "access disable", "access reset-admin",
 		"context set", "context use", "context unset", "context delete", "context ls",
 		cobra.ShellCompRequestCmd,

@@ -17,7 +17,7 @@ var commandGroups = []struct{ title, commands string }{
 	{"Locks", "lock acquire renew release locks"},
 	{"Configuration", "diff apply export history rollback exec render terraform"},
 	{"Incidents", "status decisions doctor request debug"},
-	{"Cluster", "serve ready members upgrade access tls bench"},
+	{"Cluster", "serve ready members upgrade migrate access tls bench"},
 	{"Backups", "backup verify inspect restore recover"},
 	{"Your shell", "context completion man version"},
 }

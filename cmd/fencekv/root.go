@@ -151,7 +151,7 @@ store refuses the worker's late writes.`,
 		requestCommand(a), decisionsCommand(a), terraformCommand(a),
 		backupCommand(a), verifyCommand(a), inspectCommand(a), restoreCommand(a),
 		doctorCommand(a), debugCommand(a),
-		membersCommand(a), upgradeCommand(a), accessCommand(a), tlsCommand(a), recoverCommand(a), statusCommand(a), versionCommand(a),
+		membersCommand(a), upgradeCommand(a), accessCommand(a), tlsCommand(a), recoverCommand(a), migrateCommand(a), statusCommand(a), versionCommand(a),
 		contextCommand(a), completionCommand(a), manCommand(),
 	)
 	addHelp(root)
