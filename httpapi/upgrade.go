@@ -29,13 +29,31 @@ func (h *Handler) finalizeUpgrade(w http.ResponseWriter, c *call) error {
 	if err := h.access.require(c); err != nil { // the body may have taken long
 		return err
 	}
-	for _, m := range h.node.Members() {
-		if m.Leader && m.Name != h.name && m.KnownLevel == fsm.Level1 { // it doesn't have this route
-			return &cluster.Error{Reason: cluster.Conflict, Err: fmt.Errorf("%s runs a build that knows only level 1: upgrade every node first", m.Name)}
-		}
+	if err := h.checkLeaderUpgraded(); err != nil {
+		return err
 	}
 	return h.changeMembers(w, c, func(ctx context.Context) (any, error) {
 		before, err := node.FinalizeUpgrade(ctx, c.who)
 		return &wire.Finalized{Level: fsm.KnownLevel(), LevelBefore: before, Node: h.name}, err
 	})
+}
+
+// checkLeaderUpgraded refuses while the leader has an older build than another member. It would see
+// nothing to raise, or would not even have the route.
+func (h *Handler) checkLeaderUpgraded() error {
+	var leader cluster.MemberStatus
+	newest := fsm.KnownLevel()
+	for _, m := range h.node.Members() {
+		if m.Name == h.name { // its record may still be that of its last build
+			m.KnownLevel = fsm.KnownLevel()
+		}
+		if newest = max(newest, m.KnownLevel); m.Leader {
+			leader = m
+		}
+	}
+	if leader.KnownLevel == 0 || leader.KnownLevel == newest {
+		return nil
+	}
+	return &cluster.Error{Reason: cluster.Conflict, Err: fmt.Errorf(
+		"%s runs a build that knows only level %d: upgrade every node first", leader.Name, leader.KnownLevel)}
 }
