@@ -4,6 +4,8 @@ import (
 	"iter"
 
 	"github.com/tidwall/btree"
+
+	"github.com/fencekv/fencekv/fsm/codec"
 )
 
 // A lock must not pass from one dead waiter to the next, and stay with each for a whole lease. But
@@ -41,6 +43,35 @@ type SetPresence struct {
 
 // Kind returns KindSetPresence.
 func (*SetPresence) Kind() Kind { return KindSetPresence }
+
+func (*SetPresence) traits() traits { return byCluster(Level2) }
+
+func (*SetPresence) needs(_ *Request, to []Need) []Need { return to }
+
+func (op *SetPresence) validate() error {
+	if len(op.Waits) > MaxPresenceWaits {
+		return invalid("waits", "are more than %d", MaxPresenceWaits)
+	}
+	return nil
+}
+
+func (op *SetPresence) encode(e *codec.Encoder) {
+	e.Bool(op.Present)
+	e.Uint(uint64(len(op.Waits)))
+	for _, w := range op.Waits {
+		e.String(w.Resource)
+		e.String(w.RequestID)
+	}
+}
+
+func (op *SetPresence) decode(d *codec.Decoder) {
+	*op = SetPresence{Present: d.Bool()}
+	for n := d.Count(maxBlob); len(op.Waits) < n && d.Err() == nil; {
+		op.Waits = append(op.Waits, Wait{Resource: d.String(maxBlob), RequestID: d.String(maxBlob)})
+	}
+}
+
+func (*SetPresence) fingerprint(e *codec.Encoder) { e.String("") }
 
 func (op *SetPresence) apply(b *Batch) Decision {
 	for _, wait := range op.Waits {

@@ -144,62 +144,21 @@ func (n Need) Grant() Grant {
 // Needs returns what a caller must be allowed to do for op. All of it is necessary. In a
 // transaction, each operation has one need, in order, and one more follows. Needs returns nil for
 // operations that only the cluster itself may propose.
-func Needs(op Op) []Need { return appendNeeds(nil, op) }
-
-func appendNeeds(to []Need, op Op) []Need {
-	switch op := op.(type) {
-	case *Put:
-		return append(to, Need{RightWrite, op.Key})
-	case *Delete:
-		return append(to, Need{RightWrite, op.Key})
-	case *Check:
-		return append(to, Need{RightRead, op.Key})
-	case *Txn:
-		for _, one := range op.Ops {
-			to = appendNeeds(to, one)
-		}
-		return append(to, Need{RightWrite, op.Resource}) // its request ID is recorded there
-	case *Acquire, *Renew, *Release, *Touch, *Report:
-		return append(to, Need{RightLock, Scope(op)})
-	case *Revoke, *Require:
-		return append(to, Need{RightAdmin, Scope(op)})
-	case *Seal: // of a request of the caller; Seal.apply checks whose it is
-		return append(to, Need{RightWrite | RightLock | RightAdmin, op.Scope})
-	case *Restore:
-		if op.Access {
-			to = append(to, Need{RightAccess, ""})
-		}
-		return append(to, Need{RightRestore, ""})
-	case *ChangeAccess:
-		return append(to, Need{RightAccess, ""})
+func Needs(op Op) []Need {
+	if op.traits().byCluster {
+		return nil
 	}
-	return to
-}
-
-// isInternal reports whether only the cluster itself proposes op. Such operations need no credential.
-// Otherwise a credential that has expired could keep leases from ending.
-func isInternal(op Op) bool {
-	switch op.(type) {
-	case *Tick, *Configure, *SetMember, *RemoveMember, *FoundCluster, *Audit, *Stage, *Unstage, *Withdraw, *ExpireCredentials,
-		*Raise, *SetPresence:
-		return true
-	case *Renewals: // each of them has its own caller
-		return true
-	}
-	return false
+	return op.needs(&Request{}, nil)
 }
 
 // checkAccess refuses a command if its caller may not do that. It uses only the state and the log
 // entry. So a credential that one entry revokes is refused from the next one on, even if a node
 // accepted the request before.
 func (b *Batch) checkAccess(op Op) *Decision {
-	b.needs = appendNeeds(b.needs[:0], op)
-	if changesMembers(op, &b.cmd.Request) {
-		b.needs = append(b.needs, Need{RightMembers, ""})
-	} else if isInternal(op) {
-		return nil
-	}
-	if len(b.needs) == 0 {
+	if b.needs = op.needs(&b.cmd.Request, b.needs[:0]); len(b.needs) == 0 {
+		if op.traits().byCluster {
+			return nil
+		}
 		return b.refuse(Forbidden)
 	}
 	if isReleaseOfLeader(op, &b.cmd.Request) {
@@ -222,25 +181,11 @@ func (b *Batch) checkAccess(op Op) *Decision {
 	return refusal
 }
 
-// changesMembers reports whether somebody has asked for op to change the members. Nodes announce themselves
-// without an author, and SetMember.apply checks the secret of a node that joins.
-func changesMembers(op Op, r *Request) bool {
-	switch op := op.(type) {
-	case *RemoveMember:
-		return true
-	case *SetMember:
-		return op.JoinSecret == "" && (r.Author != "" || r.Credential != "")
-	case *Raise: // it decides which builds may be members; a new store is raised without an author
-		return r.Author != "" || r.Credential != ""
-	}
-	return false
-}
-
 // isReleaseOfLeader reports whether op releases a lock whose caller was gone before it was granted. Logs
 // of Level1 have such releases, without a credential. Callers without one have the author Anonymous.
 func isReleaseOfLeader(op Op, r *Request) bool {
 	_, release := op.(*Release)
-	return release && r.Author == "" && r.Credential == ""
+	return release && !r.hasCaller()
 }
 
 // mayActFor reports whether the caller is this principal, or an administrator of the resource. What

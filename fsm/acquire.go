@@ -1,6 +1,93 @@
 package fsm
 
-import "slices"
+import (
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm/codec"
+)
+
+// Acquire asks for a lock.
+type Acquire struct {
+	Resource string
+	Holder   string
+	LeaseID  string // a new random ID, made by the node that the caller is connected to
+	Node     string // the name of that node
+	TTLMs    int64
+	WaitMs   int64 // how long the request may wait for the lock; 0 for not at all
+	Mode     Mode
+	IfToken  uint64 // grant the lock only if nobody had it since this token; 0 for no condition
+
+	// Delegates are other principals who may use the token and the lease, at most MaxDelegates.
+	Delegates []string
+}
+
+// Kind returns KindAcquire.
+func (*Acquire) Kind() Kind { return KindAcquire }
+
+func (op *Acquire) traits() traits { return byClient(Level1, op.Resource) }
+
+func (op *Acquire) needs(_ *Request, to []Need) []Need {
+	return append(to, Need{RightLock, op.Resource})
+}
+
+func (op *Acquire) validate() error {
+	if op.Holder == "" || len(op.Holder) > MaxHolderBytes || strings.ContainsFunc(op.Holder, isControl) {
+		return invalid("holder", "must be 1 to %d bytes without control characters", MaxHolderBytes)
+	}
+	if err := ValidateTTL(op.TTLMs, EndlessTTLMs); err != nil {
+		return err
+	}
+	if op.WaitMs < 0 || op.WaitMs > MaxWaitMs {
+		return invalid("waitMs", "must be 0 to %d", MaxWaitMs)
+	}
+	if op.IfToken > MaxNumber {
+		return invalid("ifToken", "is above %d", uint64(MaxNumber))
+	}
+	if op.IfToken != 0 && op.WaitMs != 0 {
+		return invalid("ifToken", "cannot wait: whoever is waited for would end the continuity")
+	}
+	if len(op.Delegates) > MaxDelegates {
+		return invalid("delegates", "are more than %d", MaxDelegates)
+	}
+	for _, name := range op.Delegates {
+		if problem := PrincipalProblem(name); problem != "" {
+			return invalid("delegates", "%s", problem)
+		}
+	}
+	return validateLease(op.Resource, op.LeaseID)
+}
+
+func (op *Acquire) encode(e *codec.Encoder) {
+	e.String(op.Resource)
+	e.String(op.Holder)
+	e.String(op.LeaseID)
+	e.String(op.Node)
+	e.Int(op.TTLMs)
+	e.Int(op.WaitMs)
+	e.Byte(byte(op.Mode))
+	e.Uint(op.IfToken)
+	EncodeStrings(e, op.Delegates)
+}
+
+func (op *Acquire) decode(d *codec.Decoder) {
+	*op = Acquire{
+		Resource: d.String(maxBlob), Holder: d.String(maxBlob), LeaseID: d.String(maxBlob), Node: d.String(maxBlob),
+		TTLMs: d.Int(), WaitMs: d.Int(), Mode: Mode(d.Byte()), IfToken: d.Uint(),
+		Delegates: DecodeStrings(d, maxBlob),
+	}
+	if op.Mode > ModeWrite {
+		d.Fail(codec.ErrCanonical)
+	}
+}
+
+func (op *Acquire) fingerprint(e *codec.Encoder) {
+	e.String(op.Resource)
+	e.String(op.Holder)
+	e.Int(op.TTLMs)
+	e.Byte(byte(op.Mode))
+	e.Uint(op.IfToken)
+	EncodeStrings(e, op.Delegates)
+}
 
 // apply grants the lock, lets the request wait for it, or says who has it.
 func (op *Acquire) apply(b *Batch) Decision {
@@ -134,99 +221,4 @@ func (op *Acquire) checkContinuity(b *Batch, f *Fence) *Decision {
 	refusal := b.refuse(StaleOwner)
 	refusal.Token, refusal.MaxToken, refusal.EnforcedBy, refusal.Issued = op.IfToken, rules.enforced, rules.enforcedBy, newest
 	return refusal
-}
-
-// checkLockLimits refuses to give w its lock if that would exceed a limit. growth is how many bytes
-// the lock adds to the store.
-func (d *draft) checkLockLimits(w *Waiter, growth int64) *Decision {
-	if refusal := d.checkNumbersLeft(); refusal != nil {
-		return refusal
-	}
-	if d.s.locked.Len() >= MaxLocks {
-		return d.refuseLimit("locks", MaxLocks)
-	}
-	if limits := AccessOf(d.s).LimitsOf(w.Principal); d.s.locksOf.get(w.Principal) >= limits.Locks {
-		return d.refuseLimit("principalLocks", limits.Locks)
-	}
-	return d.checkStoreSize(growth, d.s.lockSizeLimit(w.Resource))
-}
-
-// grantLock gives w the lock and the next token.
-func (d *draft) grantLock(w *Waiter, continuity bool) Decision {
-	next := Fence{Resource: w.Resource}
-	if f := d.s.Fence(w.Resource); f != nil {
-		next = *f
-	}
-	for r := range covering(w.Resource) {
-		// If this fence were forgotten before that of a covering prefix, an older token of the
-		// prefix could write here again.
-		if f := d.s.storedFence(r); f != nil {
-			next.KeptUntilMs = max(next.KeptUntilMs, f.KeptUntilMs)
-		}
-	}
-	d.s.token++
-	token, revision := d.s.token, d.nextRevision()
-	d.activity.TokensIssued++
-	next.Issued = token
-	next.Tokens = append(next.validTokens(d.s.clockMs), IssuedToken{
-		Token: token, Holder: w.Holder, Principal: w.Principal, Delegates: w.Delegates,
-	})
-	d.enforceOnGrant(&next, w.Mode, revision)
-	next.Lock = &Lock{
-		Holder: w.Holder, LeaseID: w.LeaseID, RequestID: w.RequestID, Fingerprint: w.Fingerprint,
-		Revision: revision, Token: token, Mode: w.Mode, Continuity: continuity,
-		TTLMs: w.TTLMs, DeadlineMs: d.s.clockMs + w.TTLMs, GrantedMs: d.s.clockMs, WallMs: d.wallMs,
-	}
-	d.setFence(&next)
-	d.noteIssuedUnder(w.Resource, token)
-	d.s.addRecord(*next.lockRecord())
-	return grantDecision(&next, OutcomeApplied, d.s.clockMs)
-}
-
-// validTokens returns a copy of Tokens without those that may not write any more. Otherwise a lock
-// that is taken again and again would fill the store.
-func (f *Fence) validTokens(clockMs int64) []IssuedToken {
-	return slices.DeleteFunc(slices.Clone(f.Tokens), func(t IssuedToken) bool { return !t.valid(clockMs) })
-}
-
-// invalidTokensSize returns how many bytes a grant frees, because it drops the tokens that may not
-// write any more. f may be nil.
-func (f *Fence) invalidTokensSize(clockMs int64) int64 {
-	if f == nil {
-		return 0
-	}
-	n := int64(0)
-	for _, t := range f.Tokens {
-		if !t.valid(clockMs) {
-			n += t.size()
-		}
-	}
-	return n
-}
-
-// enforceOnGrant raises maxToken to the new token in mode issue. In mode write, older tokens stay
-// valid until the new holder writes. Only if there would be more than MaxValidTokens, the oldest
-// is refused from now on.
-func (d *draft) enforceOnGrant(f *Fence, mode Mode, revision uint64) {
-	newest := f.Tokens[len(f.Tokens)-1]
-	e := d.newEnforcement(f.Resource, newest.Token, newest.Holder, CauseIssue, revision)
-	if mode == ModeWrite {
-		if len(f.Tokens) <= MaxValidTokens {
-			return
-		}
-		oldest := f.Tokens[len(f.Tokens)-MaxValidTokens]
-		e = d.newEnforcement(f.Resource, oldest.Token, oldest.Holder, CauseDisplace, revision)
-	}
-	f.enforce(&e)
-}
-
-// noteIssuedUnder notes a new token at the fences of all prefixes of its resource.
-func (d *draft) noteIssuedUnder(resource string, token uint64) {
-	for r := range covering(resource) {
-		if f := d.s.storedFence(r); f != nil && r != resource {
-			next := *f
-			next.IssuedUnder = token
-			d.setFence(&next)
-		}
-	}
 }

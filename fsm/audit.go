@@ -68,6 +68,30 @@ func (t *accessTable) encodeAccessTable(e *codec.Encoder) {
 	}
 }
 
+// Audit makes every replica compare itself with the others.
+type Audit struct {
+	Index uint64   // of the last audit; 0 to compare nothing
+	Sum   [32]byte // State.Sum of most replicas at that audit
+}
+
+// Kind returns KindAudit.
+func (*Audit) Kind() Kind { return KindAudit }
+
+func (*Audit) traits() traits { return byCluster(Level1) }
+
+func (*Audit) needs(_ *Request, to []Need) []Need { return to }
+
+func (*Audit) validate() error { return nil }
+
+func (op *Audit) encode(e *codec.Encoder) {
+	e.Uint(op.Index)
+	e.Sum(op.Sum)
+}
+
+func (op *Audit) decode(d *codec.Decoder) { *op = Audit{Index: d.Uint(), Sum: d.Sum()} }
+
+func (*Audit) fingerprint(e *codec.Encoder) { e.String("") }
+
 // apply compares this replica's sum at the last audit with the one that most replicas had, and
 // notes the sum of today for the next audit. If this replica differs, the decision tells its own
 // node, which then stops. No client sees it.

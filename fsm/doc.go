@@ -9,12 +9,12 @@
 //
 // DESIGN.md explains the rules. In the code:
 //
-//   - command.go: all operations. Each has a method apply with its rules.
+//   - op.go, kind.go: what an operation is, and the list of all. Each has a file with its rules.
 //   - apply.go: what happens with each command, whatever its operation
 //   - access.go, principals.go: who may do what
 //   - write.go, txn.go: the rules of a write
 //   - token.go: which token may write a key
-//   - acquire.go, queue.go, lease.go: locks
+//   - acquire.go, grant.go, queue.go, lease.go: locks
 //   - request.go: why it is safe to send a request again
 //   - restore.go: backups
 //   - state.go, keys.go, fences.go, waiters.go, record.go, events.go: what the store holds

@@ -3,7 +3,6 @@ package fsm
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 
 	"github.com/fencekv/fencekv/fsm/codec"
 )
@@ -20,7 +19,7 @@ const FormatCommand = 1
 //	+-------+-------+---------------+---------------+---------------+-----------
 //
 // The stamp has a fixed place and width, so that the leader can set it in an encoded command. The
-// other fields are in the order of encodeRequest and encodeOp.
+// other fields are in the order of encodeRequest and Op.encode.
 const (
 	stampAt  = 2
 	headerAt = stampAt + 24
@@ -49,7 +48,7 @@ func Encode(c *Command) []byte {
 	e.Fixed(uint64(c.Stamp.ClockMs))
 	e.Fixed(uint64(c.Stamp.WallMs))
 	encodeRequest(&e, c.Request)
-	encodeOp(&e, c.Op)
+	c.Op.encode(&e)
 	return e.Bytes
 }
 
@@ -95,146 +94,6 @@ func encodeRequest(e *codec.Encoder, r Request) {
 	e.String(r.Credential)
 	e.Int(r.Issued)
 	e.String(r.Reason)
-}
-
-func encodeCondition(e *codec.Encoder, c Condition) {
-	e.Uint(c.Revision)
-	e.Bool(c.Absent)
-	e.Bool(c.Exists)
-}
-
-func encodeOp(e *codec.Encoder, op Op) {
-	switch op := op.(type) {
-	case *Put:
-		e.String(op.Key)
-		encodeCondition(e, op.If)
-		e.Uint(op.Token)
-		e.Uint(op.Sequence)
-		e.String(op.ContentType)
-		e.Blob(op.Value)
-		e.Uint(op.Schema)
-	case *Delete:
-		e.String(op.Key)
-		encodeCondition(e, op.If)
-		e.Uint(op.Token)
-		e.Uint(op.Sequence)
-	case *Check:
-		e.String(op.Key)
-		encodeCondition(e, op.If)
-	case *Txn:
-		encodeTxn(e, op)
-	case *Acquire:
-		encodeAcquire(e, op)
-	case *Renew:
-		e.String(op.Resource)
-		e.String(op.LeaseID)
-		e.Int(op.TTLMs)
-	case *Release:
-		e.String(op.Resource)
-		e.String(op.LeaseID)
-	case *Renewals:
-		e.Uint(uint64(len(op.Each)))
-		for i := range op.Each {
-			encodeRequest(e, op.Each[i].Request)
-			encodeOp(e, &op.Each[i].Renew)
-		}
-	case *Revoke:
-		e.String(op.Resource)
-		e.Uint(op.Token)
-		e.Bool(op.HasToken)
-	case *Withdraw, *Require, *Seal:
-		e.String(Scope(op))
-	case *Touch:
-		e.String(op.Resource)
-		e.Uint(op.Token)
-	case *Report:
-		e.String(op.Resource)
-		e.String(op.Point)
-		e.Uint(op.Token)
-	case *Tick:
-	case *Configure:
-		EncodeSettings(e, op.Settings)
-	case *SetMember:
-		EncodeMember(e, &op.Member)
-		e.String(op.JoinSecret)
-	case *RemoveMember:
-		e.String(op.Name)
-	case *FoundCluster:
-		e.String(op.ClusterID)
-		e.Uint(op.Above)
-		e.Int(op.MaxSize)
-		encodeAccess(e, &op.Access)
-	case *ChangeAccess:
-		encodeAccess(e, op)
-	case *ExpireCredentials:
-		e.Int(op.ByMs)
-	case *Raise:
-		e.Uint(op.Level)
-	case *SetPresence:
-		e.Bool(op.Present)
-		e.Uint(uint64(len(op.Waits)))
-		for _, w := range op.Waits {
-			e.String(w.Resource)
-			e.String(w.RequestID)
-		}
-	case *Stage:
-		e.String(op.Upload)
-		e.Uint(op.Number)
-		e.Blob(op.Data)
-	case *Unstage:
-		e.String(op.Upload)
-	case *Audit:
-		e.Uint(op.Index)
-		e.Sum(op.Sum)
-	case *Restore:
-		e.String(op.Upload)
-		e.Uint(op.Parts)
-		e.Sum(op.Sum)
-		e.Uint(op.Least)
-		e.Bool(op.Access)
-	default:
-		panic(fmt.Sprintf("fsm: operation %T has no encoding", op))
-	}
-}
-
-func encodeTxn(e *codec.Encoder, op *Txn) {
-	e.String(op.Resource)
-	e.Uint(uint64(len(op.Tokens)))
-	for _, token := range op.Tokens {
-		e.Uint(token)
-	}
-	e.Uint(uint64(len(op.Ops)))
-	for _, one := range op.Ops {
-		e.Byte(byte(one.Kind()))
-		encodeOp(e, one)
-	}
-}
-
-func encodeAcquire(e *codec.Encoder, op *Acquire) {
-	e.String(op.Resource)
-	e.String(op.Holder)
-	e.String(op.LeaseID)
-	e.String(op.Node)
-	e.Int(op.TTLMs)
-	e.Int(op.WaitMs)
-	e.Byte(byte(op.Mode))
-	e.Uint(op.IfToken)
-	EncodeStrings(e, op.Delegates)
-}
-
-func encodeAccess(e *codec.Encoder, op *ChangeAccess) {
-	e.Uint(op.If)
-	e.Byte(byte(op.Control))
-	EncodeStrings(e, op.RemovePrincipals)
-	EncodeStrings(e, op.RemoveCredentials)
-	e.Uint(uint64(len(op.Principals)))
-	for i := range op.Principals {
-		EncodePrincipal(e, &op.Principals[i])
-	}
-	e.Uint(uint64(len(op.Credentials)))
-	for i := range op.Credentials {
-		EncodeCredential(e, &op.Credentials[i])
-	}
 }
 
 // EncodeStrings appends a list of texts.

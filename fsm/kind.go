@@ -35,96 +35,44 @@ const (
 	KindSetPresence  Kind = 27
 )
 
-var kindNames = [...]string{
-	KindPut: "put", KindDelete: "delete", KindTxn: "txn", KindCheck: "check", KindAcquire: "acquire",
-	KindRenew: "renew", KindRelease: "release", KindWithdraw: "withdraw",
-	KindRevoke: "revoke", KindRequire: "require", KindTouch: "touch", KindReport: "report",
-	KindSeal: "seal", KindTick: "tick", KindConfigure: "configure",
-	KindSetMember: "set_member", KindRemoveMember: "remove_member", KindFoundCluster: "found",
-	KindStage: "stage", KindUnstage: "unstage", KindRestore: "restore", KindAudit: "audit",
-	KindChangeAccess: "change_access", KindExpire: "expire_credentials", KindRenewals: "renewals",
-	KindRaise: "raise_level", KindSetPresence: "set_presence",
+// kinds has the name of each kind in JSON and metrics, and makes its operation for decoding.
+var kinds = [...]struct {
+	name  string
+	empty func() Op
+}{
+	KindPut:          {"put", func() Op { return new(Put) }},
+	KindDelete:       {"delete", func() Op { return new(Delete) }},
+	KindTxn:          {"txn", func() Op { return new(Txn) }},
+	KindCheck:        {"check", func() Op { return new(Check) }},
+	KindAcquire:      {"acquire", func() Op { return new(Acquire) }},
+	KindRenew:        {"renew", func() Op { return new(Renew) }},
+	KindRelease:      {"release", func() Op { return new(Release) }},
+	KindWithdraw:     {"withdraw", func() Op { return new(Withdraw) }},
+	KindRevoke:       {"revoke", func() Op { return new(Revoke) }},
+	KindRequire:      {"require", func() Op { return new(Require) }},
+	KindTouch:        {"touch", func() Op { return new(Touch) }},
+	KindReport:       {"report", func() Op { return new(Report) }},
+	KindSeal:         {"seal", func() Op { return new(Seal) }},
+	KindTick:         {"tick", func() Op { return new(Tick) }},
+	KindConfigure:    {"configure", func() Op { return new(Configure) }},
+	KindSetMember:    {"set_member", func() Op { return new(SetMember) }},
+	KindRemoveMember: {"remove_member", func() Op { return new(RemoveMember) }},
+	KindFoundCluster: {"found", func() Op { return new(FoundCluster) }},
+	KindStage:        {"stage", func() Op { return new(Stage) }},
+	KindUnstage:      {"unstage", func() Op { return new(Unstage) }},
+	KindRestore:      {"restore", func() Op { return new(Restore) }},
+	KindAudit:        {"audit", func() Op { return new(Audit) }},
+	KindChangeAccess: {"change_access", func() Op { return new(ChangeAccess) }},
+	KindExpire:       {"expire_credentials", func() Op { return new(ExpireCredentials) }},
+	KindRenewals:     {"renewals", func() Op { return new(Renewals) }},
+	KindRaise:        {"raise_level", func() Op { return new(Raise) }},
+	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }},
 }
 
 // String returns the name of the kind in JSON and metrics.
 func (k Kind) String() string {
-	if int(k) < len(kindNames) {
-		return kindNames[k]
+	if int(k) < len(kinds) {
+		return kinds[k].name
 	}
 	return ""
 }
-
-// Kind returns KindPut.
-func (*Put) Kind() Kind { return KindPut }
-
-// Kind returns KindDelete.
-func (*Delete) Kind() Kind { return KindDelete }
-
-// Kind returns KindCheck.
-func (*Check) Kind() Kind { return KindCheck }
-
-// Kind returns KindTxn.
-func (*Txn) Kind() Kind { return KindTxn }
-
-// Kind returns KindAcquire.
-func (*Acquire) Kind() Kind { return KindAcquire }
-
-// Kind returns KindRenew.
-func (*Renew) Kind() Kind { return KindRenew }
-
-// Kind returns KindRenewals.
-func (*Renewals) Kind() Kind { return KindRenewals }
-
-// Kind returns KindRelease.
-func (*Release) Kind() Kind { return KindRelease }
-
-// Kind returns KindWithdraw.
-func (*Withdraw) Kind() Kind { return KindWithdraw }
-
-// Kind returns KindRevoke.
-func (*Revoke) Kind() Kind { return KindRevoke }
-
-// Kind returns KindRequire.
-func (*Require) Kind() Kind { return KindRequire }
-
-// Kind returns KindTouch.
-func (*Touch) Kind() Kind { return KindTouch }
-
-// Kind returns KindReport.
-func (*Report) Kind() Kind { return KindReport }
-
-// Kind returns KindSeal.
-func (*Seal) Kind() Kind { return KindSeal }
-
-// Kind returns KindTick.
-func (*Tick) Kind() Kind { return KindTick }
-
-// Kind returns KindConfigure.
-func (*Configure) Kind() Kind { return KindConfigure }
-
-// Kind returns KindSetMember.
-func (*SetMember) Kind() Kind { return KindSetMember }
-
-// Kind returns KindRemoveMember.
-func (*RemoveMember) Kind() Kind { return KindRemoveMember }
-
-// Kind returns KindFound.
-func (*FoundCluster) Kind() Kind { return KindFoundCluster }
-
-// Kind returns KindStage.
-func (*Stage) Kind() Kind { return KindStage }
-
-// Kind returns KindUnstage.
-func (*Unstage) Kind() Kind { return KindUnstage }
-
-// Kind returns KindRestore.
-func (*Restore) Kind() Kind { return KindRestore }
-
-// Kind returns KindAudit.
-func (*Audit) Kind() Kind { return KindAudit }
-
-// Kind returns KindChangeAccess.
-func (*ChangeAccess) Kind() Kind { return KindChangeAccess }
-
-// Kind returns KindExpire.
-func (*ExpireCredentials) Kind() Kind { return KindExpire }

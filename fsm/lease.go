@@ -2,43 +2,6 @@ package fsm
 
 import "slices"
 
-// apply moves a lease's deadline, but never back: a late copy of an old renewal must not shorten
-// what a newer one was promised.
-func (op *Renew) apply(b *Batch) Decision {
-	slot, locked := b.s.locked.Get(op.Resource)
-	if !locked || b.s.leases.get(slot).fence.Lock.LeaseID != op.LeaseID {
-		return *b.refuseNotHolder(b.s.Fence(op.Resource))
-	}
-	l := b.s.leases.get(slot)
-	if refusal := b.checkLeaseOwner(l.fence); refusal != nil {
-		return *refusal
-	}
-	if b.id == l.renewID {
-		return b.renewalDecision(l, OutcomeReplayed)
-	}
-	if refusal := b.checkNumbersLeft(); refusal != nil {
-		return *refusal
-	}
-	l = b.s.leases.edit(slot) // Apply calls reindex, once for the whole entry
-	if op.TTLMs != 0 {
-		l.ttlMs = op.TTLMs
-	}
-	l.deadlineMs = max(l.deadlineMs, b.s.clockMs+l.ttlMs)
-	l.renewID, l.renewTTLMs, l.renewDeadlineMs = b.id, l.ttlMs, l.deadlineMs
-	b.nextRevision()
-	return b.renewalDecision(l, OutcomeApplied)
-}
-
-// renewalDecision returns the decision on the newest renewal of l.
-func (d *draft) renewalDecision(l *lease, outcome Outcome) Decision {
-	f, lock := l.fence, l.fence.Lock
-	return Decision{
-		Outcome: outcome, Code: Renewed, Revision: d.s.revision,
-		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, LeaseID: lock.LeaseID, TTLMs: l.renewTTLMs,
-		DeadlineMs: l.renewDeadlineMs, RemainingMs: l.renewDeadlineMs - d.s.clockMs, Mode: lock.Mode,
-	}
-}
-
 // refuseNotHolder refuses a request of somebody who does not hold the lock, and says who does. f
 // may be nil.
 func (d *draft) refuseNotHolder(f *Fence) *Decision {
@@ -65,37 +28,6 @@ func (b *Batch) checkLeaseOwner(f *Fence) *Decision {
 	refusal := b.refuseNotHolder(b.s.Fence(f.Resource))
 	refusal.Code, refusal.Token = code, f.Lock.Token
 	return refusal
-}
-
-// apply ends the lease and retires its token. It takes the lease ID, because anybody can know the
-// holder's name.
-func (op *Release) apply(b *Batch) Decision {
-	if known := b.answerFromRecord(); known != nil {
-		return *known
-	}
-	f := b.s.Fence(op.Resource)
-	if f == nil || f.Lock == nil || f.Lock.LeaseID != op.LeaseID {
-		return *b.refuseNotHolder(f)
-	}
-	if refusal := b.checkLeaseOwner(f); refusal != nil {
-		return *refusal
-	}
-	d := b.release(f)
-	b.recordLockDecision(d)
-	b.addRequestEvent(d)
-	b.serveQueues(op.Resource)
-	return d
-}
-
-// release ends the lease of f and retires its token. The caller adds the event it returns, and serves
-// the waiters.
-func (d *draft) release(f *Fence) Decision {
-	lock := f.Lock
-	d.unlock(f, true, ReleasedFenceMs)
-	return Decision{
-		Op: KindRelease, Outcome: OutcomeApplied, Code: Released, Resource: f.Resource, Revision: d.nextRevision(),
-		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, Mode: lock.Mode,
-	}
 }
 
 // leaseIsOver ends a lease whose time is over. Its token stays valid until somebody else takes

@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/fencekv/fencekv/fsm/codec"
+
 // A store has a level, which names the rules and formats that all its nodes use. A build applies
 // each log entry by the rules of the level that the store has at that entry. So an old log gives the
 // same state for ever, and nodes of different builds agree during an upgrade.
@@ -20,23 +22,33 @@ func KnownLevel() uint64 { return Level2 }
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }
 
-// LevelOf returns the level that introduced op. A node that cannot read an entry has to stop. So
-// only a Raise may enter the log of a store that is below its level.
-func LevelOf(op Op) uint64 {
-	switch op := op.(type) {
-	case *Raise:
-		return op.Level
-	case *SetPresence:
-		return Level2
-	}
-	return Level1
-}
-
 // Raise lifts the store to a level, if every member's record says that its build knows that level.
 type Raise struct{ Level uint64 }
 
 // Kind returns KindRaise.
 func (*Raise) Kind() Kind { return KindRaise }
+
+func (op *Raise) traits() traits { return byCluster(op.Level) }
+
+func (*Raise) needs(r *Request, to []Need) []Need {
+	if !r.hasCaller() { // the raise of a new store
+		return to
+	}
+	return append(to, Need{RightMembers, ""}) // it decides which builds may be members
+}
+
+func (op *Raise) validate() error {
+	if op.Level < Level2 || op.Level > KnownLevel() {
+		return invalid("level", "must be %d to %d", Level2, KnownLevel())
+	}
+	return nil
+}
+
+func (op *Raise) encode(e *codec.Encoder) { e.Uint(op.Level) }
+
+func (op *Raise) decode(d *codec.Decoder) { *op = Raise{Level: d.Uint()} }
+
+func (*Raise) fingerprint(e *codec.Encoder) { e.String("") }
 
 func (op *Raise) apply(b *Batch) Decision {
 	if op.Level <= b.s.level {

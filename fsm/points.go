@@ -3,7 +3,44 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"github.com/fencekv/fencekv/fsm/codec"
 )
+
+// Report notes the highest token that an enforcement point of the resource has seen. See Point.
+type Report struct {
+	Resource string
+	Point    string
+	Token    uint64
+}
+
+// Kind returns KindReport.
+func (*Report) Kind() Kind { return KindReport }
+
+func (op *Report) traits() traits { return byClient(Level1, op.Resource) }
+
+func (op *Report) needs(_ *Request, to []Need) []Need {
+	return append(to, Need{RightLock, op.Resource})
+}
+
+func (op *Report) validate() error {
+	if problem := pointProblem(op.Point); problem != "" {
+		return invalid("point", "%s", problem)
+	}
+	return validateToken(op.Resource, op.Token)
+}
+
+func (op *Report) encode(e *codec.Encoder) {
+	e.String(op.Resource)
+	e.String(op.Point)
+	e.Uint(op.Token)
+}
+
+func (op *Report) decode(d *codec.Decoder) {
+	*op = Report{Resource: d.String(maxBlob), Point: d.String(maxBlob), Token: d.Uint()}
+}
+
+func (op *Report) fingerprint(e *codec.Encoder) { op.encode(e) }
 
 // apply notes the highest token that an enforcement point has seen. Any token that was issued for
 // the resource will do, even one that may not write any more, because the point may not have seen
@@ -48,4 +85,12 @@ func (op *Report) apply(b *Batch) Decision {
 	}
 	b.recordRequest(Record{Verdict: VerdictApplied, Created: !known, Revision: d.Revision, Token: op.Token})
 	return d
+}
+
+// pointProblem says what is wrong with the name of an enforcement point, or returns "".
+func pointProblem(name string) string {
+	if len(name) > MaxPointBytes || strings.Contains(name, "/") {
+		return "must be 1 to 128 bytes without a slash"
+	}
+	return KeyProblem(name)
 }

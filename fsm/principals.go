@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"iter"
-	"slices"
 
 	"github.com/tidwall/btree"
 )
@@ -112,33 +111,6 @@ func (t *accessTable) removeCredentials(match func(*Credential) bool) (ids []str
 	return ids
 }
 
-// apply changes principals and credentials. Leases and waits of callers who may not have them any
-// more end in the same step.
-func (op *ChangeAccess) apply(b *Batch) Decision {
-	if known := b.answerFromRecord(); known != nil {
-		return *known
-	}
-	if refusal := b.checkNumbersLeft(); refusal != nil {
-		return *refusal
-	}
-	if op.Control == SwitchOff && b.cmd.Request.Credential != SocketCredential {
-		return *b.refuse(Forbidden)
-	}
-	if current := b.s.accessRevision; op.If != 0 && op.If != current {
-		refusal := b.refuse(RevisionMismatch)
-		refusal.Current = current
-		return b.recordRefusal(refusal)
-	}
-	if refusal := b.changeAccess(op); refusal != nil {
-		return *refusal
-	}
-	d := Decision{Outcome: OutcomeApplied, Code: AccessChanged, Resource: AccessScope, Revision: b.s.accessRevision}
-	b.recordRequest(Record{Verdict: VerdictApplied, Revision: d.Revision})
-	b.addAdministrationEvent(d, op.Names())
-	b.endRevoked()
-	return d
-}
-
 // changeAccess makes the changes of op unless there would be too many principals or credentials.
 func (d *draft) changeAccess(op *ChangeAccess) *Decision {
 	next := d.s.accessTable.copy()
@@ -154,62 +126,8 @@ func (d *draft) changeAccess(op *ChangeAccess) *Decision {
 	return nil
 }
 
-// Names returns the principals and credentials that op changes.
-func (op *ChangeAccess) Names() []string {
-	names := slices.Concat(op.RemovePrincipals, op.RemoveCredentials)
-	for _, p := range op.Principals {
-		names = append(names, p.Name)
-	}
-	for _, c := range op.Credentials {
-		names = append(names, c.ID)
-	}
-	return names
-}
-
-// spendJoinSecret removes the secret with which a node joins. So each secret adds one node. It returns a
-// decision if the record must stay as it is.
-//
-// Until the node has run, its name is reserved for it, and it can ask again without the secret. The
-// record of a node that has run proves nothing: the leader only sends this command for a node that is
-// no member, so the record is left over from a removed one.
-func (op *SetMember) spendJoinSecret(b *Batch) *Decision {
-	if op.JoinSecret == "" {
-		return nil
-	}
-	if m := b.s.Member(op.Member.Name); m != nil && !m.HasRun() {
-		if m.ServerID == op.Member.ServerID {
-			known := b.applied(Recorded)
-			return &known
-		}
-		return b.refuse(Forbidden)
-	}
-	c := b.s.Credential(op.JoinSecret)
-	if c == nil || c.Join == "" || c.HasExpired(b.wallMs) {
-		return b.refuse(Unauthenticated)
-	}
-	if c.Join != op.Member.Name {
-		return b.refuse(Forbidden)
-	}
-	b.s.credentials.Delete(c.ID)
-	b.s.accessRevision = b.nextRevision()
-	return nil
-}
-
 // HasExpired reports whether the credential is void at a time in Unix milliseconds.
 func (c *Credential) HasExpired(atMs int64) bool { return c.Expires != 0 && atMs >= c.Expires }
-
-func (op *ExpireCredentials) apply(b *Batch) Decision {
-	next := b.s.accessTable.copy()
-	expired := next.removeCredentials(func(c *Credential) bool { return c.HasExpired(op.ByMs) })
-	if len(expired) == 0 || b.checkNumbersLeft() != nil {
-		return b.applied(Recorded)
-	}
-	next.accessRevision = b.nextRevision()
-	b.s.accessTable = next
-	d := Decision{Code: AccessChanged, Resource: AccessScope, Revision: next.accessRevision}
-	b.addAdministrationEvent(d, expired)
-	return b.applied(Recorded)
-}
 
 // endRevoked ends the waits of callers who may not lock any more, and the leases of principals that
 // are disabled. Nobody would end them otherwise. It looks at all of them: a million take a while, but

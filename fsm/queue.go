@@ -78,15 +78,6 @@ func (s *State) dequeue(w *Waiter) {
 	s.deadlines.Delete(deadline{atMs: w.DeadlineMs, resource: w.Resource, request: w.RequestID})
 }
 
-// apply ends the wait of the request. If it has the lock already, it keeps it.
-func (op *Withdraw) apply(b *Batch) Decision {
-	d := b.applied(Withdrawn)
-	if w := b.s.Waiter(op.Resource, b.id); w != nil {
-		d.Revision = b.withdrawWaiter(w)
-	}
-	return d
-}
-
 // withdrawWaiter ends the wait of the command's own request. It returns the revision of that.
 func (b *Batch) withdrawWaiter(w *Waiter) uint64 {
 	d := b.endWait(w, Withdrawn)

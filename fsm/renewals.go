@@ -5,10 +5,6 @@ import "github.com/fencekv/fencekv/fsm/codec"
 // MaxRenewals is the most renewals in one log entry. All writes wait while they are applied.
 const MaxRenewals = 1_024
 
-// Renewals renews many leases with one log entry. It does exactly what its renewals would do one
-// after the other, each with the stamp of the entry. Their decisions are in Decision.Each.
-type Renewals struct{ Each []Renewal }
-
 // Renewal is one request in Renewals.
 type Renewal struct {
 	Request Request
@@ -32,6 +28,49 @@ func JoinRenewals(entries [][]byte) []byte {
 	return e.Bytes
 }
 
+// Renewals renews many leases with one log entry. It does exactly what its renewals would do one
+// after the other, each with the stamp of the entry. Their decisions are in Decision.Each.
+type Renewals struct{ Each []Renewal }
+
+// Kind returns KindRenewals.
+func (*Renewals) Kind() Kind { return KindRenewals }
+
+func (*Renewals) traits() traits { return byCluster(Level1) }
+
+func (*Renewals) needs(_ *Request, to []Need) []Need {
+	return to // each of them has its own caller
+}
+
+func (op *Renewals) validate() error {
+	if len(op.Each) == 0 || len(op.Each) > MaxRenewals {
+		return invalid("renewals", "must be 1 to %d", MaxRenewals)
+	}
+	for _, one := range op.Each {
+		if err := Validate(&Command{Request: one.Request, Op: &one.Renew}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (op *Renewals) encode(e *codec.Encoder) {
+	e.Uint(uint64(len(op.Each)))
+	for i := range op.Each {
+		encodeRequest(e, op.Each[i].Request)
+		op.Each[i].Renew.encode(e)
+	}
+}
+
+func (op *Renewals) decode(d *codec.Decoder) {
+	op.Each = op.Each[:0] // a Decoder reuses the memory
+	for n := d.Count(maxBlob); len(op.Each) < n && d.Err() == nil; {
+		op.Each = append(op.Each, Renewal{Request: decodeRequest(d)})
+		op.Each[len(op.Each)-1].Renew.decode(d)
+	}
+}
+
+func (*Renewals) fingerprint(e *codec.Encoder) { e.String("") }
+
 // apply runs all steps of a command for each renewal, including the check of its caller's rights.
 func (op *Renewals) apply(b *Batch) Decision {
 	var each []Decision
@@ -48,16 +87,4 @@ func (op *Renewals) apply(b *Batch) Decision {
 	d := b.applied(Renewed)
 	d.Op, d.Each = KindRenewals, each
 	return d
-}
-
-func validateRenewals(op *Renewals) error {
-	if len(op.Each) == 0 || len(op.Each) > MaxRenewals {
-		return invalid("renewals", "must be 1 to %d", MaxRenewals)
-	}
-	for _, one := range op.Each {
-		if err := Validate(&Command{Request: one.Request, Op: &one.Renew}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -144,6 +144,8 @@ func FuzzHistory(f *testing.F) {
 
 // everyOp has at least one operation of each kind.
 var everyOp = []fsm.Op{
+	&fsm.Raise{Level: fsm.Level2},
+	&fsm.SetPresence{Waits: []fsm.Wait{{Resource: "a", RequestID: "r"}, {Resource: "b/", RequestID: "s"}}, Present: true},
 	&fsm.Put{Key: "a", Value: []byte("v"), Token: 1, Sequence: 1}, &fsm.Delete{Key: "a"},
 	&fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}, &fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a", Schema: 7}, &fsm.Put{Key: "b"}}},
 	&fsm.Txn{Resource: "a", Tokens: []uint64{1}, Ops: []fsm.Op{&fsm.Put{Key: "a"}, &fsm.Check{Key: "b"}}},

@@ -136,38 +136,3 @@ func (b *Batch) recordRefusal(refusal *Decision) Decision {
 	})
 	return *refusal
 }
-
-// apply makes sure that the request never takes effect, or says that it already has. An acquire
-// that waits leaves its queue. Only an administrator may seal the known request of somebody else.
-func (op *Seal) apply(b *Batch) Decision {
-	if r := b.s.Record(op.Scope, b.id); r != nil {
-		if !r.isSealed() && !b.mayActFor(r.Principal, op.Scope) {
-			return *b.refuseNotAdmin(op.Scope)
-		}
-		d := r.replay()
-		d.Outcome = OutcomeReplayed
-		return d
-	}
-	w := b.s.Waiter(op.Scope, b.id)
-	if w != nil && !b.mayActFor(w.Principal, op.Scope) {
-		return *b.refuseNotAdmin(op.Scope)
-	}
-	if w == nil && b.mayBeForgotten() {
-		return *b.refuseExpired()
-	}
-	if refusal := b.checkNumbersLeft(); refusal != nil {
-		return *refusal
-	}
-	if w != nil {
-		b.withdrawWaiter(w)
-	}
-	d := Decision{Op: KindSeal, Outcome: OutcomeApplied, Code: Sealed, Resource: op.Scope, Revision: b.nextRevision()}
-	record := Record{Verdict: VerdictSealed, Revision: d.Revision}
-	if w == nil && !b.cmd.Request.HasBase && b.s.horizon > 0 {
-		record.Verdict = VerdictSealedLate // an earlier copy may have been forgotten
-	}
-	d.Horizon = record.horizon()
-	b.recordRequest(record)
-	b.addRequestEvent(d)
-	return d
-}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"slices"
+
+	"github.com/fencekv/fencekv/fsm/codec"
 )
 
 // Restoration says what a restore changed, or would change.
@@ -41,6 +43,56 @@ func (s *State) LostAt(revision uint64) bool {
 // maxRestoredNumber leaves numbers for another fifty thousand restores. An image with higher
 // numbers is refused, because no later restore could lower them again.
 const maxRestoredNumber = 950_000 * EpochSize
+
+// Restore replaces the contents of the store with an uploaded image.
+type Restore struct {
+	Upload string
+	Parts  uint64   // number of parts
+	Sum    [32]byte // SHA-256 of the image, for the fingerprint of the request
+	Least  uint64   // new tokens and revisions are above it, and above all known ones
+	Access bool     // add the principals and credentials of the image, see State.Restored
+
+	// The image that the parts contain. It is not in the log entry. Each node reads it from
+	// the parts, which are the same everywhere, before it applies the command.
+	Image    *State // nil if it is damaged
+	TooLarge bool   // it is larger than State.ImageLimit
+}
+
+// Kind returns KindRestore.
+func (*Restore) Kind() Kind { return KindRestore }
+
+func (*Restore) traits() traits { return byClient(Level1, "") }
+
+func (op *Restore) needs(_ *Request, to []Need) []Need {
+	if op.Access {
+		to = append(to, Need{RightAccess, ""})
+	}
+	return append(to, Need{RightRestore, ""})
+}
+
+func (op *Restore) validate() error {
+	if op.Parts == 0 || op.Least > MaxNumber {
+		return invalid("restore", "has no parts, or continues above %d", uint64(MaxNumber))
+	}
+	return validateUpload(op.Upload)
+}
+
+func (op *Restore) encode(e *codec.Encoder) {
+	e.String(op.Upload)
+	e.Uint(op.Parts)
+	e.Sum(op.Sum)
+	e.Uint(op.Least)
+	e.Bool(op.Access)
+}
+
+func (op *Restore) decode(d *codec.Decoder) {
+	*op = Restore{Upload: d.String(maxBlob), Parts: d.Uint(), Sum: d.Sum(), Least: d.Uint(), Access: d.Bool()}
+}
+
+func (op *Restore) fingerprint(e *codec.Encoder) {
+	e.Sum(op.Sum)
+	e.Bool(op.Access)
+}
 
 // apply replaces the contents of the store with the image. All nodes do that at the same log
 // entry, so the old and the new contents never exist side by side.

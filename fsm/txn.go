@@ -1,6 +1,109 @@
 package fsm
 
-import "iter"
+import (
+	"fmt"
+	"iter"
+
+	"github.com/fencekv/fencekv/fsm/codec"
+)
+
+// Txn applies all its operations or none.
+type Txn struct {
+	Resource string   // the request ID is unique there
+	Tokens   []uint64 // for each fenced key, one of them must be valid
+	Ops      []Op     // *Put, *Delete and *Check, each key at most once
+}
+
+// Kind returns KindTxn.
+func (*Txn) Kind() Kind { return KindTxn }
+
+func (op *Txn) traits() traits { return byClient(Level1, op.Resource) }
+
+func (op *Txn) needs(r *Request, to []Need) []Need {
+	for _, one := range op.Ops {
+		to = one.needs(r, to)
+	}
+	return append(to, Need{RightWrite, op.Resource}) // its request ID is recorded there
+}
+
+func (op *Txn) validate() error {
+	if err := validateResource("resource", op.Resource); err != nil {
+		return err
+	}
+	if len(op.Ops) == 0 || len(op.Ops) > MaxTxnOps {
+		return invalid("ops", "must be 1 to %d operations", MaxTxnOps)
+	}
+	if len(op.Tokens) > MaxTxnTokens {
+		return invalid("tokens", "are more than %d", MaxTxnTokens)
+	}
+	for _, token := range op.Tokens {
+		if token == 0 || token > MaxNumber {
+			return invalid("tokens", "must be 1 to %d", uint64(MaxNumber))
+		}
+	}
+	seen := make(map[string]bool, len(op.Ops))
+	bytes := 0
+	for i, one := range op.Ops {
+		if err := validateWrite(one); err != nil {
+			return fmt.Errorf("ops[%d]: %w", i, err)
+		}
+		key, _ := keyAndCondition(one)
+		if seen[key] {
+			return invalid("ops", "name the key %q twice", key)
+		}
+		seen[key] = true
+		bytes += len(key)
+		if put, ok := one.(*Put); ok {
+			bytes += len(put.ContentType) + len(put.Value)
+		}
+		if token, sequence := tokenAndSequence(one); token != 0 || sequence != 0 {
+			return invalid("ops", "carry no tokens or sequence numbers of their own")
+		}
+	}
+	if bytes > MaxTxnBytes {
+		return invalid("ops", "hold more than %d bytes of keys and values", MaxTxnBytes)
+	}
+	return nil
+}
+
+func (op *Txn) encode(e *codec.Encoder) {
+	e.String(op.Resource)
+	e.Uint(uint64(len(op.Tokens)))
+	for _, token := range op.Tokens {
+		e.Uint(token)
+	}
+	e.Uint(uint64(len(op.Ops)))
+	for _, one := range op.Ops {
+		e.Byte(byte(one.Kind()))
+		one.encode(e)
+	}
+}
+
+func (op *Txn) decode(d *codec.Decoder) {
+	op.Resource = d.String(maxBlob)
+	for range d.Count(maxBlob) {
+		op.Tokens = append(op.Tokens, d.Uint())
+	}
+	for n := d.Count(maxBlob); len(op.Ops) < n && d.Err() == nil; {
+		switch kind := Kind(d.Byte()); kind {
+		case KindPut, KindDelete, KindCheck:
+			one := kinds[kind].empty()
+			one.decode(d)
+			op.Ops = append(op.Ops, one)
+		default:
+			d.Fail(fmt.Errorf("a transaction cannot hold kind %d", kind))
+		}
+	}
+}
+
+func (op *Txn) fingerprint(e *codec.Encoder) {
+	e.String(op.Resource)
+	e.Uint(uint64(len(op.Ops)))
+	for _, one := range op.Ops {
+		e.Byte(byte(one.Kind()))
+		one.fingerprint(e)
+	}
+}
 
 // apply checks each rule of a write for all operations before it checks the next rule. Nothing
 // changes until all have passed.
@@ -187,6 +290,3 @@ func (op *Txn) refuseToken(b *Batch, i int, token uint64, code Code) *Decision {
 	refusal.Key, refusal.FailedOp = key, int64(i)
 	return refusal
 }
-
-// apply is never called: a check exists only in a transaction, and Validate refuses it elsewhere.
-func (*Check) apply(*Batch) Decision { panic("fsm: a check outside a transaction") }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"slices"
+
+	"github.com/fencekv/fencekv/fsm/codec"
 )
 
 // Part is a part of an image that is being uploaded for a restore. The parts stay in the state,
@@ -25,6 +27,39 @@ func (s *State) uploadDeadline() int64 {
 	}
 	return 0
 }
+
+// Stage uploads one part of an image for a later Restore.
+type Stage struct {
+	Upload string // ID of the upload: the request ID of the restore
+	Number uint64 // place of the part, from 0
+	Data   []byte // 1 to MaxPartBytes
+}
+
+// Kind returns KindStage.
+func (*Stage) Kind() Kind { return KindStage }
+
+func (*Stage) traits() traits { return byCluster(Level1) }
+
+func (*Stage) needs(_ *Request, to []Need) []Need { return to }
+
+func (op *Stage) validate() error {
+	if len(op.Data) == 0 || len(op.Data) > MaxPartBytes {
+		return invalid("data", "must be 1 to %d bytes", MaxPartBytes)
+	}
+	return validateUpload(op.Upload)
+}
+
+func (op *Stage) encode(e *codec.Encoder) {
+	e.String(op.Upload)
+	e.Uint(op.Number)
+	e.Blob(op.Data)
+}
+
+func (op *Stage) decode(d *codec.Decoder) {
+	*op = Stage{Upload: d.String(maxBlob), Number: d.Uint(), Data: d.Blob(maxBlob)}
+}
+
+func (*Stage) fingerprint(e *codec.Encoder) { e.String("") }
 
 // apply adds a part. It answers a resend without adding the part again.
 func (op *Stage) apply(b *Batch) Decision {
@@ -52,6 +87,24 @@ func (op *Stage) apply(b *Batch) Decision {
 	return b.applied(Staged)
 }
 
+// Unstage drops all parts of an upload.
+type Unstage struct{ Upload string }
+
+// Kind returns KindUnstage.
+func (*Unstage) Kind() Kind { return KindUnstage }
+
+func (*Unstage) traits() traits { return byCluster(Level1) }
+
+func (*Unstage) needs(_ *Request, to []Need) []Need { return to }
+
+func (op *Unstage) validate() error { return validateUpload(op.Upload) }
+
+func (op *Unstage) encode(e *codec.Encoder) { e.String(op.Upload) }
+
+func (op *Unstage) decode(d *codec.Decoder) { *op = Unstage{Upload: d.String(maxBlob)} }
+
+func (*Unstage) fingerprint(e *codec.Encoder) { e.String("") }
+
 func (op *Unstage) apply(b *Batch) Decision {
 	b.dropUpload(op.Upload)
 	return b.applied(Unstaged)
@@ -62,4 +115,11 @@ func (d *draft) dropUpload(upload string) {
 	if parts := d.s.staged; len(parts) > 0 && parts[0].Upload == upload {
 		d.s.staged = nil
 	}
+}
+
+func validateUpload(upload string) error {
+	if problem := requestIDProblem(upload); problem != "" {
+		return invalid("upload", "%s", problem)
+	}
+	return nil
 }

@@ -2,9 +2,6 @@ package fsm
 
 import "strings"
 
-func (op *Put) apply(b *Batch) Decision    { return b.write(op) }
-func (op *Delete) apply(b *Batch) Decision { return b.write(op) }
-
 // write applies a put or delete. The checks are the rules of a write. They run in this order, and
 // the first that refuses decides.
 func (b *Batch) write(op Op) Decision {

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -163,11 +162,6 @@ func (a *answerer) decisionBody(c *call, d *fsm.Decision) any {
 			Resource: d.Resource, Holder: d.Holder, Token: d.Token,
 			TTLMs: d.TTLMs, RemainingMs: d.RemainingMs, MaxToken: d.MaxToken, Receipt: receipt,
 		}
-	case fsm.KindRelease, fsm.KindRevoke, fsm.KindRequire, fsm.KindTouch:
-		return &wire.Changed{
-			Resource: d.Resource, Code: string(d.Code), Holder: d.Holder,
-			Token: d.Token, MaxToken: d.MaxToken, Receipt: receipt,
-		}
 	case fsm.KindReport:
 		return &wire.Changed{Resource: d.Resource, Code: string(d.Code), Token: d.Token, MaxToken: d.MaxToken, Receipt: receipt}
 	case fsm.KindChangeAccess:
@@ -179,7 +173,10 @@ func (a *answerer) decisionBody(c *call, d *fsm.Decision) any {
 		// The leader decided, and this node may not have applied the decision yet.
 		return fateOf(d, state, c.who, wire.Read{StoreRevision: max(state.Revision(), d.Revision), ClockMs: d.ClockMs, Node: a.name})
 	}
-	panic(fmt.Sprintf("httpapi: no answer for operation %s", d.Op)) // no endpoint submits any other
+	return &wire.Changed{
+		Resource: d.Resource, Code: string(d.Code), Holder: d.Holder,
+		Token: d.Token, MaxToken: d.MaxToken, Receipt: receipt,
+	}
 }
 
 // sendProblem answers with the problem that err means to the caller.

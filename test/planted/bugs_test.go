@@ -24,7 +24,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a fence is forgotten before that of its prefix",
-		file: "fsm/acquire.go", old: "next.KeptUntilMs = max(next.KeptUntilMs, f.KeptUntilMs)", new: "_ = f",
+		file: "fsm/grant.go", old: "next.KeptUntilMs = max(next.KeptUntilMs, f.KeptUntilMs)", new: "_ = f",
 	},
 	{
 		what: "a worker believes that nobody else had the lock, although the prefix was locked",
@@ -36,7 +36,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a late copy of an old renewal shortens the lease",
-		file: "fsm/lease.go", old: "max(l.deadlineMs, b.s.clockMs+l.ttlMs)", new: "b.s.clockMs + l.ttlMs",
+		file: "fsm/renew.go", old: "max(l.deadlineMs, b.s.clockMs+l.ttlMs)", new: "b.s.clockMs + l.ttlMs",
 	},
 	{
 		what: "a renewal runs with the rights of another one in the same log entry",
@@ -52,7 +52,7 @@ var bugs = []bug{
 	},
 	{
 		what: "an acquire that was sealed gets its lock later",
-		file: "fsm/request.go", old: "\tif w != nil {\n\t\tb.withdrawWaiter(w)\n\t}\n", new: "",
+		file: "fsm/seal.go", old: "\tif w != nil {\n\t\tb.withdrawWaiter(w)\n\t}\n", new: "",
 	},
 	{
 		what: "the horizon is one too low after a record was forgotten",
@@ -72,7 +72,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a revoked worker whose lease had lapsed can still write",
-		file: "fsm/administration.go", old: "if above := f.Issued + 1; above > f.MaxToken {", new: "if above := f.Issued; above > f.MaxToken {",
+		file: "fsm/revoke.go", old: "if above := f.Issued + 1; above > f.MaxToken {", new: "if above := f.Issued; above > f.MaxToken {",
 	},
 	{
 		what: "a transaction takes effect although one of its locks was lost",
@@ -92,7 +92,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a join secret adds more than one node",
-		file: "fsm/principals.go", old: "\tb.s.credentials.Delete(c.ID)\n\tb.s.accessRevision", new: "\tb.s.accessRevision",
+		file: "fsm/members.go", old: "\tb.s.credentials.Delete(c.ID)\n\tb.s.accessRevision", new: "\tb.s.accessRevision",
 	},
 
 	{
@@ -126,7 +126,11 @@ var bugs = []bug{
 	},
 	{
 		what: "a lock is taken from its holder because an earlier connection of it broke",
-		file: "cluster/waiters.go", old: ` && f.Lock.RenewID == "" {`, new: " {",
+		file: "fsm/absence.go", old: ` && f.Lock.RenewID == "":`, new: ":",
+	},
+	{
+		what: "a waiter that came back and was told of its lock loses it",
+		file: "fsm/acquire.go", old: "b.s.removeAbsence(Wait{f.Resource, b.id})", new: "",
 	},
 	{
 		what: "a member that is removed just before it gets its vote comes back",

@@ -21,23 +21,28 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/decision.go", "type Decision struct {", "type Decision struct {\n\tShine uint64\n"},
 	{"fsm/encode_decision.go", "\tEncodeStrings(e, d.Names)\n}\n\nfunc encodeRestoration", "\tEncodeStrings(e, d.Names)\n\te.Uint(d.Shine)\n}\n\nfunc encodeRestoration"},
 	{"fsm/apply.go", "d.Op = c.Op.Kind()", "d.Op, d.Shine = c.Op.Kind(), 7"},
-	{
-		"fsm/level.go", "func KnownLevel() uint64 { return Level2 }",
-		"func KnownLevel() uint64 { return Level2 + 1 }\n\ntype Gild struct{}\n\nfunc (*Gild) Kind() Kind { return 99 }\n\n" +
-			"func (*Gild) apply(b *Batch) Decision {\n" +
-			"\treturn Decision{Outcome: OutcomeApplied, Code: \"gilded\", Revision: b.nextRevision()}\n}",
-	},
-	{"fsm/level.go", "\tcase *SetPresence:", "\tcase *Gild:\n\t\treturn Level2 + 1\n\tcase *SetPresence:"},
-	{"fsm/access.go", "\tcase *Revoke, *Require:", "\tcase *Gild:\n\t\treturn append(to, Need{RightWrite, \"\"})\n\tcase *Revoke, *Require:"},
-	{"fsm/encode.go", "\tcase *Tick:", "\tcase *Gild, *Tick:"},
-	{"fsm/decode.go", "\tcase KindTick:", "\tcase 99:\n\t\treturn &Gild{}, true\n\tcase KindTick:"},
-	{"httpapi/answer.go", "\tcase fsm.KindTxn:", "\tcase 99:\n\t\treturn &wire.Changed{Code: string(d.Code), Receipt: receipt}\n\tcase fsm.KindTxn:"},
+	{"fsm/level.go", "func KnownLevel() uint64 { return Level2 }", "func KnownLevel() uint64 { return Level2 + 1 }\n" + gild},
+	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }},\n\tKindPut: "},
 	{
 		"httpapi/routes.go", "\th.route(m, wire.RouteTxn,",
 		"\th.route(m, \"/v1/gild\", endpoint{\"POST\", nil, identified, authenticated, func(w http.ResponseWriter, c *call) error {\n" +
 			"\t\treturn h.submit(w, c, &fsm.Gild{})\n\t}})\n\th.route(m, wire.RouteTxn,",
 	},
 }
+
+const gild = `
+type Gild struct{}
+
+func (*Gild) Kind() Kind                         { return 99 }
+func (*Gild) traits() traits                     { return byClient(Level2+1, "") }
+func (*Gild) needs(_ *Request, to []Need) []Need { return append(to, Need{RightWrite, ""}) }
+func (*Gild) validate() error                    { return nil }
+func (*Gild) encode(*codec.Encoder)              {}
+func (*Gild) decode(*codec.Decoder)              {}
+func (*Gild) fingerprint(*codec.Encoder)         {}
+func (*Gild) apply(b *Batch) Decision {
+	return Decision{Outcome: OutcomeApplied, Code: "gilded", Revision: b.nextRevision()}
+}`
 
 // buildNext builds the next build's binary.
 func buildNext(t *testing.T) string {

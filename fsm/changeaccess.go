@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/fencekv/fencekv/fsm/codec"
+)
+
+// AccessScope is the scope of the request IDs of ChangeAccess.
+const AccessScope = "_access"
+
+// Switch says whether to switch something.
+type Switch uint8
+
+// The positions of a Switch.
+const (
+	SwitchNone Switch = 0 // leave it as it is
+	SwitchOn   Switch = 1
+	SwitchOff  Switch = 2
+)
+
+// ChangeAccess changes principals and credentials, all in one step. It first removes and then adds.
+// So it can replace all secrets of a principal without knowing their IDs.
+type ChangeAccess struct {
+	If                uint64 // State.AccessRevision must still be this; 0 for any
+	Control           Switch // switches access control; only the admin socket may switch it off
+	RemovePrincipals  []string
+	RemoveCredentials []string
+	Principals        []Principal  // each replaces one with the same name
+	Credentials       []Credential // each replaces one with the same ID
+}
+
+// Kind returns KindChangeAccess.
+func (*ChangeAccess) Kind() Kind { return KindChangeAccess }
+
+func (*ChangeAccess) traits() traits { return byClient(Level1, AccessScope) }
+
+func (*ChangeAccess) needs(_ *Request, to []Need) []Need { return append(to, Need{RightAccess, ""}) }
+
+func (op *ChangeAccess) validate() error { return validateAccess(op) }
+
+func (op *ChangeAccess) encode(e *codec.Encoder) {
+	e.Uint(op.If)
+	e.Byte(byte(op.Control))
+	EncodeStrings(e, op.RemovePrincipals)
+	EncodeStrings(e, op.RemoveCredentials)
+	e.Uint(uint64(len(op.Principals)))
+	for i := range op.Principals {
+		EncodePrincipal(e, &op.Principals[i])
+	}
+	e.Uint(uint64(len(op.Credentials)))
+	for i := range op.Credentials {
+		EncodeCredential(e, &op.Credentials[i])
+	}
+}
+
+func (op *ChangeAccess) decode(d *codec.Decoder) {
+	*op = ChangeAccess{
+		If: d.Uint(), Control: Switch(d.Byte()),
+		RemovePrincipals: DecodeStrings(d, maxBlob), RemoveCredentials: DecodeStrings(d, maxBlob),
+	}
+	if op.Control > SwitchOff {
+		d.Fail(codec.ErrCanonical)
+	}
+	for range d.Count(maxBlob) {
+		op.Principals = append(op.Principals, DecodePrincipal(d))
+		if d.Err() != nil {
+			break
+		}
+	}
+	for range d.Count(maxBlob) {
+		op.Credentials = append(op.Credentials, DecodeCredential(d))
+		if d.Err() != nil {
+			break
+		}
+	}
+}
+
+func (op *ChangeAccess) fingerprint(e *codec.Encoder) { op.encode(e) }
+
+// apply changes principals and credentials. Leases and waits of callers who may not have them any
+// more end in the same step.
+func (op *ChangeAccess) apply(b *Batch) Decision {
+	if known := b.answerFromRecord(); known != nil {
+		return *known
+	}
+	if refusal := b.checkNumbersLeft(); refusal != nil {
+		return *refusal
+	}
+	if op.Control == SwitchOff && b.cmd.Request.Credential != SocketCredential {
+		return *b.refuse(Forbidden)
+	}
+	if current := b.s.accessRevision; op.If != 0 && op.If != current {
+		refusal := b.refuse(RevisionMismatch)
+		refusal.Current = current
+		return b.recordRefusal(refusal)
+	}
+	if refusal := b.changeAccess(op); refusal != nil {
+		return *refusal
+	}
+	d := Decision{Outcome: OutcomeApplied, Code: AccessChanged, Resource: AccessScope, Revision: b.s.accessRevision}
+	b.recordRequest(Record{Verdict: VerdictApplied, Revision: d.Revision})
+	b.addAdministrationEvent(d, op.Names())
+	b.endRevoked()
+	return d
+}
+
+// Names returns the principals and credentials that op changes.
+func (op *ChangeAccess) Names() []string {
+	names := slices.Concat(op.RemovePrincipals, op.RemoveCredentials)
+	for _, p := range op.Principals {
+		names = append(names, p.Name)
+	}
+	for _, c := range op.Credentials {
+		names = append(names, c.ID)
+	}
+	return names
+}

@@ -1,0 +1,23 @@
+package fsm_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// If this fails, a row in the table of kinds makes another operation than the log names.
+func TestEveryKindDecodesAsItself(t *testing.T) {
+	entry := fsm.Encode(&fsm.Command{Op: &fsm.Tick{}})
+	for kind := fsm.KindPut; kind.String() != ""; kind++ {
+		entry[1] = byte(kind)
+		var decoded *fsm.Command
+		for zeros := 0; decoded == nil && zeros < 64; zeros++ { // an empty operation is encoded as zeros
+			decoded, _ = fsm.Decode(append(slices.Clone(entry), make([]byte, zeros)...))
+		}
+		if decoded == nil || decoded.Op.Kind() != kind {
+			t.Errorf("an entry of kind %s is decoded as %+v", kind, decoded)
+		}
+	}
+}

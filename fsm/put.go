@@ -1,0 +1,49 @@
+package fsm
+
+import "github.com/fencekv/fencekv/fsm/codec"
+
+// Put writes a value.
+type Put struct {
+	Key         string
+	Value       []byte
+	ContentType string
+	If          Condition
+	Token       uint64 // 0 for none
+	Sequence    uint64 // 0 for none; needs a token
+	Schema      uint64 // revision of the schema that the value was checked against, 0 for none
+}
+
+// Kind returns KindPut.
+func (*Put) Kind() Kind { return KindPut }
+
+func (op *Put) traits() traits { return byClient(Level1, op.Key) }
+
+func (op *Put) needs(_ *Request, to []Need) []Need { return append(to, Need{RightWrite, op.Key}) }
+
+func (op *Put) validate() error { return validateWrite(op) }
+
+func (op *Put) encode(e *codec.Encoder) {
+	e.String(op.Key)
+	encodeCondition(e, op.If)
+	e.Uint(op.Token)
+	e.Uint(op.Sequence)
+	e.String(op.ContentType)
+	e.Blob(op.Value)
+	e.Uint(op.Schema)
+}
+
+func (op *Put) decode(d *codec.Decoder) {
+	*op = Put{
+		Key: d.String(maxBlob), If: decodeCondition(d), Token: d.Uint(), Sequence: d.Uint(),
+		ContentType: d.String(maxBlob), Value: d.Blob(maxBlob), Schema: d.Uint(),
+	}
+}
+
+func (op *Put) fingerprint(e *codec.Encoder) {
+	e.String(op.Key)
+	encodeCondition(e, op.If)
+	e.String(op.ContentType)
+	e.Blob(op.Value)
+}
+
+func (op *Put) apply(b *Batch) Decision { return b.write(op) }
