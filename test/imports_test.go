@@ -53,6 +53,8 @@ func imports() map[string][]string {
 		"internal/server":     {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket"},
 		"internal/socket":     {},
 		"test":                {"fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/authority", "internal/durable", "internal/local", "internal/rawclient"},
+		// It has only tests, which read the Raft log of a release.
+		"test/compat/freeze": {},
 	}
 }
 
@@ -163,7 +165,7 @@ func standardRule() rule {
 // librariesRule keeps each library that shapes the code around itself to one package.
 func librariesRule() rule {
 	users := map[string][]string{
-		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "internal/migrate"}, // raft-wal and raft-boltdb as well
+		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "internal/migrate", "test/compat/freeze"}, // raft-wal and raft-boltdb as well
 		"github.com/gorilla/mux":    {"httpapi"},
 		"C":                         {}, // cgo is off
 	}

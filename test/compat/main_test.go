@@ -4,6 +4,9 @@ package compat
 
 import (
 	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/fencekv/fencekv/test/harness"
@@ -11,9 +14,46 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
 
-// TestReleasesBuild checks that every release can still be built. The other tests need that.
-func TestReleasesBuild(t *testing.T) {
-	for _, r := range Releases() {
-		t.Run(r.Commit, func(t *testing.T) { run(t, ".", r.Binary(t), "version") })
+// sameFormat returns the releases whose data directories open without a migration.
+func sameFormat() []Release {
+	return slices.DeleteFunc(Releases(), func(r Release) bool { return r.Format != Last().Format })
+}
+
+// file returns the path of a file with frozen data.
+func (r Release) file(name string) string { return filepath.Join("testdata", r.Commit, name) }
+
+func (r Release) namesFile() string { return filepath.Join("testdata", "names", r.Commit+".txt") }
+
+// thisBuild returns the path of the binary under test.
+func thisBuild() string { return os.Getenv(harness.BinaryVariable) }
+
+// startWith starts a cluster of another build.
+func startWith(t *testing.T, binary string, start func(*testing.T, int, ...string) *harness.Cluster, size int, flags ...string) *harness.Cluster {
+	t.Helper()
+	defer t.Setenv(harness.BinaryVariable, thisBuild())
+	t.Setenv(harness.BinaryVariable, binary)
+	c := start(t, size, flags...)
+	for _, n := range c.Nodes {
+		n.Client = n.Unchecked() // the OpenAPI description is that of this build
+	}
+	return c
+}
+
+// needTool returns the path of a program. If it is missing, the whole gate fails, and a quick run
+// skips the test.
+func needTool(t *testing.T, name string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil && !*useHistory {
+		t.Skipf("needs %s; .ci/run lists the packages", name)
+	}
+	check(t, err)
+	return path
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

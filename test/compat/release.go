@@ -20,7 +20,7 @@ type Release struct {
 	Format int    // of its data directories
 }
 
-// Releases returns all releases, oldest first.
+// Releases returns all releases, oldest first. After adding one, run make freeze.
 func Releases() []Release {
 	return []Release{
 		{Commit: "0fc8240", Format: 1},

@@ -1,0 +1,108 @@
+//go:build linux
+
+// Package freeze writes the data directories and the backup of a release. make freeze copies it into
+// the source of that release, so that all of it is written by the release's own code.
+package freeze
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/cluster/storage"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/compat/frozen"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+var freezeTo = flag.String("freeze.to", "", "`directory` for the data of a release; make freeze sets it")
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *freezeTo != "" {
+		os.Exit(harness.Run(m))
+	}
+}
+
+// TestFreezeData fails if the data lacks an operation or a kind of record. Then extend the story.
+func TestFreezeData(t *testing.T) {
+	c := harness.StartProtected(t, 1, "--history", "3", "--request-retention", "20m", "--max-requests", "3000000",
+		"--max-value", "200000", "--max-size", "100000000")
+	s := &story{t: t, c: c, n: c.Nodes[0]}
+	s.tell()
+	file := func(name string) string { return filepath.Join(*freezeTo, name) }
+
+	frozen.NeedAllOperations(t, readLog(t, s.n))
+	if len(snapshots(s.n)) > 0 {
+		t.Fatal("a snapshot hides a part of the log")
+	}
+	frozen.Pack(t, file(frozen.LogDirectory), s.n.Data())
+
+	frozen.NeedAllRecords(t, takeSnapshot(t, s.n))
+	s.n.Start()
+	s.n.AwaitReady()
+	check(t, os.WriteFile(file(frozen.BackupFile), s.send("GET", wire.RouteBackup, nil, nil).Body, 0o644))
+	s.put("after-snapshot", "only in the log", nil)
+	s.n.Kill()
+	check(t, os.RemoveAll(filepath.Join(s.n.Data(), "admin.sock")))
+	frozen.Pack(t, file(frozen.SnapshotDirectory), s.n.Data())
+
+	answers := frozen.Answers{}
+	for _, name := range []string{frozen.LogDirectory, frozen.SnapshotDirectory} {
+		s.n.Wipe()
+		frozen.Unpack(t, file(name), s.n.Data())
+		s.n.Start()
+		s.n.AwaitReady()
+		answers[name] = s.newRecorder(s.n, s.n.Secret).askDirectory()
+		s.n.Stop()
+	}
+	fresh := harness.Start(t, 1).Nodes[0]
+	if output, err := harness.Command("restore", "--yes", "--addr", fresh.Endpoint(), file(frozen.BackupFile)); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	answers[frozen.BackupFile] = s.newRecorder(fresh, "").askRestored()
+	frozen.Save(t, file(frozen.AnswersFile), answers)
+}
+
+// readLog returns the commands in the log of a stopped node.
+func readLog(t *testing.T, n *harness.Node) (entries [][]byte) {
+	stores, err := storage.Open(storage.Config{Dir: n.Data()})
+	check(t, err)
+	last, err := stores.Log.LastIndex()
+	check(t, err)
+	for index := uint64(1); index <= last; index++ {
+		var entry raft.Log
+		check(t, stores.Log.GetLog(index, &entry))
+		if entry.Type == raft.LogCommand {
+			entries = append(entries, entry.Data)
+		}
+	}
+	check(t, stores.Close())
+	return entries
+}
+
+// takeSnapshot runs a stopped node until it has taken a snapshot, and returns that.
+func takeSnapshot(t *testing.T, n *harness.Node) []byte {
+	n.SetFlag("--snapshot-entries", "20")
+	defer n.SetFlag("--snapshot-entries", "")
+	n.Start()
+	harness.Await(t, "a snapshot", func() bool { return len(snapshots(n)) > 0 })
+	n.Stop()
+	file, err := os.ReadFile(snapshots(n)[0])
+	check(t, err)
+	return file
+}
+
+func snapshots(n *harness.Node) []string {
+	found, _ := filepath.Glob(filepath.Join(n.Data(), "raft/snapshots/*[0-9]/state.bin")) // the pattern is valid
+	return found
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,53 @@
+//go:build linux
+
+package compat
+
+import (
+	"flag"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var freeze = flag.Bool("freeze", false, "write the frozen files of the releases that have none")
+
+// TestFreeze is make freeze. It never overwrites anything: frozen files stand for what users have on
+// their disks, and no change to fencekv changes that.
+func TestFreeze(t *testing.T) {
+	if !*freeze {
+		t.Skip("only make freeze runs it")
+	}
+	added := slices.DeleteFunc(Releases(), func(r Release) bool { return exists(r.namesFile()) })
+	if len(added) == 0 {
+		t.Fatal("every release has its frozen files, and they are never written again. Add the new release to Releases first")
+	}
+	for _, r := range added {
+		names := slices.Sorted(maps.Keys(listAllNames(t, build{r.Source(t), r.Binary(t)})))
+		if slices.Contains(sameFormat(), r) {
+			freezeData(t, r)
+		}
+		check(t, os.MkdirAll(filepath.Dir(r.namesFile()), 0o755))
+		check(t, os.WriteFile(r.namesFile(), []byte(strings.Join(names, "\n")+"\n"), 0o644))
+	}
+}
+
+// freezeData runs the tests that write frozen data inside a copy of the release's source.
+func freezeData(t *testing.T, r Release) {
+	if exists(r.file("")) {
+		t.Fatalf("%s exists, and frozen data is never written again", r.file(""))
+	}
+	source, data := t.TempDir(), t.TempDir()
+	check(t, os.CopyFS(source, os.DirFS(r.Source(t))))
+	for _, path := range []string{"fsm/freeze_test.go", "test/compat/freeze", "test/compat/frozen"} {
+		to := filepath.Join(source, path)
+		check(t, os.RemoveAll(to))
+		check(t, os.MkdirAll(filepath.Dir(to), 0o755))
+		run(t, Root(t), "cp", "-R", path, to)
+	}
+	t.Log(run(t, source, "env", "FENCEKV_BINARY="+r.Binary(t),
+		"go", "test", "-v", "-run", "^TestFreeze", "./fsm", "./test/compat/freeze", "-freeze.to", data))
+	check(t, os.CopyFS(r.file(""), os.DirFS(data)))
+}

@@ -1,0 +1,154 @@
+//go:build linux
+
+package compat
+
+import (
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// listCommands lists the commands, aliases and flags that the Tab key and the help show. A command
+// has only the flags that its parent lacks.
+func listCommands(t *testing.T, b build) names {
+	// The Tab key may ask a cluster, and that must not be one of whoever runs the test.
+	cluster := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("completion asks for %s", r.URL) }))
+	defer cluster.Close()
+	t.Setenv("FENCEKV_ADDR", cluster.URL)
+	defer t.Setenv("FENCEKV_ADDR", "")
+	found := names{}
+	aliases := regexp.MustCompile(`(?m)^Aliases:\n +(.*)`)
+	var visit func(command, inherited []string)
+	visit = func(command, inherited []string) {
+		flags := complete(t, b, command, "-")
+		for _, flag := range flags {
+			if !slices.Contains(inherited, flag) {
+				found.add(slices.Concat([]string{"flag"}, command, []string{flag})...)
+			}
+		}
+		help, _ := helpOf(b, command)
+		if match := aliases.FindStringSubmatch(help); match != nil {
+			for alias := range strings.SplitSeq(match[1], ", ") {
+				found.add(slices.Concat([]string{"command"}, command[:len(command)-1], []string{alias})...)
+			}
+		}
+		if !strings.Contains(help, "Commands:") && len(command) > 0 {
+			return
+		}
+		for _, sub := range complete(t, b, command, "") {
+			if below := append(slices.Clip(command), sub); sub != "help" && isCommand(b, below) {
+				found.add(append([]string{"command"}, below...)...)
+				visit(below, flags)
+			}
+		}
+	}
+	visit(nil, nil)
+	return found
+}
+
+// complete returns what the Tab key offers after a command.
+func complete(t *testing.T, b build, command []string, typed string) (words []string) {
+	for line := range strings.Lines(run(t, ".", b.binary, slices.Concat([]string{"__completeNoDesc"}, command, []string{typed})...)) {
+		if line[0] != ':' {
+			words = append(words, strings.TrimSpace(line))
+		}
+	}
+	return words
+}
+
+// findCommands returns those of the wanted commands and flags that a build has. It tries them out,
+// because old ones may be hidden from the help and the Tab key.
+func findCommands(t *testing.T, b build, wanted []string) names {
+	flagsOf := map[string][]string{}
+	for _, name := range wanted {
+		switch kind, command, _ := strings.Cut(name, " "); kind {
+		case "command":
+			flagsOf[command] = append(flagsOf[command], "--help")
+		case "flag":
+			words := strings.Fields(command)
+			command = strings.Join(words[:len(words)-1], " ")
+			flagsOf[command] = append(flagsOf[command], words[len(words)-1])
+		}
+	}
+	found, helps := names{}, map[string]string{}
+	for _, command := range slices.Sorted(maps.Keys(flagsOf)) { // parents first
+		words := strings.Fields(command)
+		help, flags := tryFlags(t, b, words, flagsOf[command])
+		if helps[command] = help; help == "" || command != "" && help == helps[strings.Join(words[:len(words)-1], " ")] {
+			continue
+		}
+		found.add("command", command)
+		for _, flag := range flags {
+			found.add(slices.Concat([]string{"flag"}, words, []string{flag})...)
+		}
+	}
+	return found
+}
+
+// tryFlags returns the help of a command, and those of the flags that it has.
+func tryFlags(t *testing.T, b build, command, flags []string) (help string, have []string) {
+	try := func(flags ...string) (string, error) {
+		args := slices.Clone(command)
+		for _, flag := range flags {
+			args = append(args, flag+"=0") // fits numbers, durations, booleans and text
+		}
+		if len(command) != 2 || command[0] != "completion" { // its shell is an argument, and a script does no harm
+			args = append(args, "--help")
+		}
+		output, err := exec.Command(b.binary, args...).Output()
+		return string(output), err
+	}
+	if help, err := try(flags...); err == nil {
+		return help, flags
+	}
+	help, err := try()
+	if err != nil {
+		return "", nil
+	}
+	listed := complete(t, b, command, "-")
+	return help, slices.DeleteFunc(flags, func(flag string) bool {
+		if slices.Contains(listed, flag) {
+			return false
+		}
+		_, err := try(flag)
+		return err != nil
+	})
+}
+
+// isCommand relies on a command having another help than its parent.
+func isCommand(b build, command []string) bool {
+	help, err := helpOf(b, command)
+	ofParent, _ := helpOf(b, command[:len(command)-1])
+	return err == nil && help != ofParent
+}
+
+func helpOf(b build, command []string) (string, error) {
+	help, err := exec.Command(b.binary, append(slices.Clip(command), "--help")...).Output()
+	return string(help), err
+}
+
+// listSettings lists the environment variables that fencekv serve reads in place of flags. It gives
+// each a bad value, and sees which of them the error names. That leaves out those that take any text.
+func listSettings(t *testing.T, b build) names {
+	serve := exec.Command(b.binary, "serve", "--config", filepath.Join(t.TempDir(), "missing")) // so it never starts
+	serve.Env = os.Environ()
+	for _, flag := range complete(t, b, []string{"serve"}, "--") {
+		serve.Env = append(serve.Env, "FENCEKV_"+strings.ToUpper(strings.ReplaceAll(flag[2:], "-", "_"))+"=?")
+	}
+	serve.Env = slices.DeleteFunc(serve.Env, regexp.MustCompile(`^FENCEKV_(ADDR|CONTEXT|FENCE_TOKEN|CACERT|CERT|KEY)=`).MatchString)
+	output, _ := serve.CombinedOutput()
+	found := names{}
+	for _, variable := range regexp.MustCompile(`FENCEKV_\w+`).FindAllString(string(output), -1) {
+		if variable != "FENCEKV_HELP" {
+			found.add("setting", variable)
+		}
+	}
+	return found
+}
