@@ -27,6 +27,7 @@ type diskGuard struct {
 	life      *lifetime
 	members   *membership
 	peers     *peers
+	transfers *transfers
 	heartbeat time.Duration
 	log       hclog.Logger
 
@@ -140,16 +141,13 @@ func (g *diskGuard) updateFull() {
 
 // transferLeadership reports whether one of the servers took over.
 func (g *diskGuard) transferLeadership(to []raft.Server) bool {
-	for _, s := range to {
-		ctx, cancel := context.WithTimeout(g.life.ctx, 2*g.heartbeat)
-		err := awaitChange(ctx, g.members.raft.Load().LeadershipTransferToServer(s.ID, s.Address))
-		cancel()
-		if err == nil {
-			g.log.Info("too little disk space: leadership transferred", "to", s.ID)
-			return true
-		}
+	ctx, cancel := context.WithTimeout(g.life.ctx, 4*g.heartbeat)
+	defer cancel()
+	if g.transfers.toOneOf(ctx, to) != nil {
+		return false
 	}
-	return false
+	g.log.Info("too little disk space: leadership transferred")
+	return true
 }
 
 // spaceOf asks another voter for its free space. It returns nil if there is no answer. A node

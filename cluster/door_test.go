@@ -51,5 +51,11 @@ func (n *Node) HoldApplying() (release func()) {
 	return n.store.applying.Unlock
 }
 
+// ForceTransfer asks Raft for a transfer without any checks.
+func (n *Node) ForceTransfer(name string) {
+	to, _ := n.members.named(name)
+	_ = n.members.raft.Load().LeadershipTransferToServer(to.ID, to.Address).Error()
+}
+
 // OpenCalls returns how many writes and reads are under way.
 func (n *Node) OpenCalls() int { return len(n.life.calls.all()) }

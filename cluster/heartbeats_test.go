@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,10 +49,9 @@ func TestCommandAfterHeartbeat(t *testing.T) {
 		}
 		acquire := fsm.NewCommand(fsm.Request{ID: "a"}, &fsm.Acquire{Resource: "job", Holder: "w", LeaseID: "l", TTLMs: 60_000})
 		_, _ = net.node(old).Propose(context.Background(), 10*time.Millisecond, acquire)
-		if !next.send(old, raft.AppendEntriesRequest{
-			Term: term, PrevLogEntry: last.Index, PrevLogTerm: last.Term, LeaderCommitIndex: last.Index + 1,
-			Entries: []*raft.Log{{Index: last.Index + 1, Term: term, Type: raft.LogNoop}},
-		}) {
+		first := noops(term, last, 1)
+		first.LeaderCommitIndex = last.Index + 1
+		if !next.send(old, first) {
 			t.Fatal("the first entry is refused")
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -83,12 +83,14 @@ func TestSlowDisksCauseNoElection(t *testing.T) {
 type slowInstalls struct {
 	raft.SnapshotStore
 	takes time.Duration
+	begun atomic.Bool
 
 	mu       sync.Mutex
 	refusals int
 }
 
 func (s *slowInstalls) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, over raft.Transport) (raft.SnapshotSink, error) {
+	s.begun.Store(true)
 	time.Sleep(s.takes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,27 +100,36 @@ func (s *slowInstalls) Create(v raft.SnapshotVersion, index, term uint64, c raft
 	return s.SnapshotStore.Create(v, index, term, c, at, over)
 }
 
-// If this fails, a follower that installs a snapshot causes elections, whether it succeeds or not. The
-// third node is down, so the leader's lease depends on that follower.
+// beginInstall makes a follower install a snapshot. It returns the two other nodes.
+func (w *simWorld) beginInstall(slow *slowInstalls) (leader, third string) {
+	leader, behind, third := w.settledCluster()
+	w.net.crash(behind)
+	for i := range 150 {
+		if _, err := w.put(leader, fmt.Sprint(i)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	time.Sleep(2 * simSnapshotInterval)
+	stores := w.net.nodes[behind].stores
+	slow.SnapshotStore, stores.Snapshots = stores.Snapshots, slow
+	w.net.start(behind)
+	for !slow.begun.Load() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	time.Sleep(time.Second) // until heartbeats arrive
+	return leader, third
+}
+
+// If this fails, a follower that installs a snapshot causes elections, whether it succeeds or not.
 func TestSnapshotCausesNoElection(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
-		leader, behind, third := w.settledCluster()
-		net.crash(behind)
-		for i := range 150 {
-			if _, err := w.put(leader, fmt.Sprint(i)); err != nil {
-				return false
-			}
-		}
-		time.Sleep(2 * simSnapshotInterval)
-		stores := net.nodes[behind].stores
-		stores.Snapshots = &slowInstalls{SnapshotStore: stores.Snapshots, takes: 2 * time.Second, refusals: 8}
-		net.start(behind)
-		time.Sleep(time.Second)
-		net.crash(third)
-		defer w.expectNoElection()()
+		leader, third := w.beginInstall(&slowInstalls{takes: 2 * time.Second, refusals: 8})
+		check := w.expectNoElection()
 		time.Sleep(2 * time.Minute)
+		check()
+		net.crash(third)
 		if _, err := w.put(leader, "last"); err != nil {
-			t.Errorf("a write that needs %s: %v", behind, err)
+			t.Errorf("a write after the snapshot: %v", err)
 		}
 		return true
 	})

@@ -21,8 +21,7 @@ const (
 	presenceLimit = 5 * time.Second
 )
 
-// memberChanges adds members, gives them votes, removes them, and transfers leadership between
-// them. Only the leader does any of that.
+// memberChanges adds members, gives them votes, and removes them. Only the leader does any of that.
 type memberChanges struct {
 	life      *lifetime
 	members   *membership
@@ -225,30 +224,14 @@ func (c *memberChanges) checkRemaining(ctx context.Context, removed raft.ServerI
 		NameOf(removed), len(remaining), there)}
 }
 
-// transfer does what Node.Transfer promises.
-func (c *memberChanges) transfer(ctx context.Context, name string) error {
-	if !c.members.leads() {
-		return c.members.noLeader()
-	}
-	r := c.members.raft.Load()
-	if name == "" {
-		return awaitChange(ctx, r.LeadershipTransfer())
-	}
-	if name == NameOf(c.members.self) {
-		return nil // it already leads
-	}
-	for _, s := range c.members.voters() {
-		if NameOf(s.ID) == name {
-			return awaitChange(ctx, r.LeadershipTransferToServer(s.ID, s.Address))
-		}
-	}
-	return &Error{Reason: NoSuchMember}
+// awaitChange waits for a change of members.
+func awaitChange(ctx context.Context, change raft.Future) error {
+	return changeError(waitFor(ctx, change.Error))
 }
 
-// awaitChange waits for a change of members or of the leader. If the leader or ctx ends first, the
-// change may still happen.
-func awaitChange(ctx context.Context, change raft.Future) error {
-	err := waitFor(ctx, change.Error)
+// changeError says what err means for a change of members or of the leader. If the leader or the caller's
+// context has ended first, the change may still happen.
+func changeError(err error) error {
 	switch {
 	case err == nil:
 		return nil

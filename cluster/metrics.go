@@ -40,11 +40,9 @@ func newMetrics(members *membership) *metrics {
 	m.tokensEnforced = m.counter("fencekv_tokens_enforced_total", "Times that the maxToken of a resource rose while this node led.")
 	m.leasesExpired = m.counter("fencekv_leases_expired_total", "Leases that ran out while this node led.")
 	m.gauge("fencekv_voters", "Members that have a vote.", func() float64 { return float64(len(members.voters())) })
-	m.gauge("fencekv_has_leader", "1 if this node leads or knows the leader.", func() float64 {
-		if _, known := members.otherLeader(); known || members.leads() {
-			return 1
-		}
-		return 0
+	m.flag("fencekv_has_leader", "1 if this node leads or knows the leader.", func() bool {
+		_, known := members.otherLeader()
+		return known || members.leads()
 	})
 	return m
 }
@@ -96,6 +94,16 @@ func (m *metrics) counter(name, help string) prometheus.Counter {
 
 func (m *metrics) gauge(name, help string, value func() float64) {
 	m.all = append(m.all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
+}
+
+// flag adds a gauge that is 1 or 0.
+func (m *metrics) flag(name, help string, set func() bool) {
+	m.gauge(name, help, func() float64 {
+		if set() {
+			return 1
+		}
+		return 0
+	})
 }
 
 func observeSince(h prometheus.Histogram, start time.Time) { h.Observe(time.Since(start).Seconds()) }

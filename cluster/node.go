@@ -38,9 +38,11 @@ type Node struct {
 	waiters    *waiters
 	restorer   *restorer
 	changes    *memberChanges
+	transfers  *transfers
 
 	// What it does by itself.
 	leader    *leader
+	commits   *commitWatch
 	auditor   *auditor
 	announcer *announcer
 	compactor *compactor
@@ -71,8 +73,9 @@ func newNode(cfg Config) *Node {
 	n.tuning = &tuning{members: members, log: log}
 
 	n.succession = &succession{members: members, calls: life.calls, rtt: cfg.RTT}
+	n.transfers = newTransfers(life, members, heartbeat)
 	n.disk = &diskGuard{
-		life: life, members: members, peers: peers,
+		life: life, members: members, peers: peers, transfers: n.transfers,
 		heartbeat: heartbeat, log: log, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
 	}
 	n.proposer = &proposer{
@@ -99,6 +102,8 @@ func newNode(cfg Config) *Node {
 		heartbeat: heartbeat, log: log,
 	}
 
+	n.commits = &commitWatch{life: life, members: members, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
+	n.metrics.flag("fencekv_can_commit", "1 if this node leads, unless it has been failing to commit for two seconds.", n.commits.canCommit)
 	n.auditor = &auditor{members: members, peers: peers, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
 	expirer := &expirer{
 		members: members, peers: peers, store: store, proposer: n.proposer,
@@ -209,7 +214,8 @@ func (n *Node) Remove(ctx context.Context, name string, by fsm.Who) error {
 }
 
 // Transfer transfers leadership to the named member, or to any if name is empty.
-func (n *Node) Transfer(ctx context.Context, name string) error { return n.changes.transfer(ctx, name) }
+// It refuses a member that does not respond, and a transfer while another one is under way.
+func (n *Node) Transfer(ctx context.Context, name string) error { return n.transfers.toName(ctx, name) }
 
 // FinalizeUpgrade raises the cluster to the highest level that this build knows, and returns the level
 // that the cluster had. Older builds cannot be members afterwards. Only the leader accepts it, and only
@@ -218,13 +224,10 @@ func (n *Node) FinalizeUpgrade(ctx context.Context, by fsm.Who) (before uint64, 
 	return n.changes.finalize(ctx, by)
 }
 
-// HandOver transfers leadership to another voter, if this node leads and there is one. It takes no
-// longer than Raft's election timeout.
+// HandOver transfers leadership to another voter, if this node leads and one responds. It takes no
+// longer than six of Raft's election timeouts.
 func (n *Node) HandOver() {
-	if !n.members.leads() || len(n.members.voters()) < 2 {
-		return
-	}
-	if err := n.members.raft.Load().LeadershipTransfer().Error(); err != nil {
+	if err := n.transfers.handOver(); err != nil {
 		n.log.Warn("leadership not transferred", "error", err)
 	}
 }

@@ -14,9 +14,10 @@ import (
 // played is a member of a simulated cluster whose part the test plays, one message of Raft at a time.
 type played struct {
 	*raft.NetworkTransport
-	net    *simNet
-	header raft.RPCHeader
-	stop   func()
+	net     *simNet
+	header  raft.RPCHeader
+	stop    func()
+	stopped <-chan struct{}
 }
 
 // play stops a node and takes its place. Call stop before the story ends.
@@ -38,7 +39,7 @@ func (net *simNet) play(name string) *played {
 	sim.port = listener
 	net.mu.Unlock()
 	p := &played{
-		NetworkTransport: port.RaftTransport(time.Minute), net: net,
+		NetworkTransport: port.RaftTransport(time.Minute), net: net, stopped: life.Done(),
 		header: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(net.serverID(name)), Addr: []byte(net.address(name))},
 	}
 	port.Serve(others)
@@ -73,6 +74,38 @@ func (p *played) awaitVoteRequest() (raft.RPC, *raft.RequestVoteRequest) {
 			call.Respond(nil, errCut)
 		}
 	}
+}
+
+// follow responds to all calls until stop. It accepts entries as if it stored them, unless intercept returns
+// true for the call.
+func (p *played) follow(intercept func(raft.RPC) bool) {
+	p.SetHeartbeatHandler(func(call raft.RPC) { call.Respond(&raft.AppendEntriesResponse{Success: true}, nil) })
+	go func() {
+		for {
+			select {
+			case call := <-p.Consumer():
+				if intercept(call) {
+					continue
+				}
+				if _, ok := call.Command.(*raft.AppendEntriesRequest); ok {
+					call.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+				} else {
+					call.Respond(nil, errCut)
+				}
+			case <-p.stopped:
+				return
+			}
+		}
+	}()
+}
+
+// noops returns a call that appends count entries of term after the entry last.
+func noops(term uint64, last raft.Log, count uint64) raft.AppendEntriesRequest {
+	q := raft.AppendEntriesRequest{Term: term, PrevLogEntry: last.Index, PrevLogTerm: last.Term}
+	for i := range count {
+		q.Entries = append(q.Entries, &raft.Log{Index: last.Index + 1 + i, Term: term, Type: raft.LogNoop})
+	}
+	return q
 }
 
 // lastEntry returns the newest entry in the log of a node.

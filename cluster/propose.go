@@ -35,7 +35,8 @@ type proposer struct {
 	log        hclog.Logger
 	durations  prometheus.Histogram
 
-	queue *proposalQueue
+	queue    *proposalQueue
+	unproven atomic.Bool // a proposal has begun or failed since the last one succeeded
 }
 
 // decided is the callback of a write. The decision is nil if there is an error.
@@ -61,6 +62,7 @@ func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided)
 // enqueue proposes the log entry of a command that has passed checkCommit. It keeps entry.
 func (p *proposer) enqueue(deadline time.Time, kind fsm.Kind, entry []byte, done decided) Call {
 	waiting := &proposal{proposer: p, entry: entry, began: time.Now(), done: done}
+	p.unproven.Store(true)
 	if err := p.queue.add(waiting, kind); err != nil {
 		done(nil, err)
 		return refused{}
@@ -191,6 +193,7 @@ func (p *proposal) finish(a answer) {
 		return
 	}
 	observeSince(p.proposer.durations, p.began)
+	p.proposer.unproven.Store(a.err != nil)
 	p.done(a.decision, a.err)
 }
 

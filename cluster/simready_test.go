@@ -22,11 +22,15 @@ func TestReadyMeansWritable(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		all := func(ready bool, when string) {
 			t.Helper()
+			var probes sync.WaitGroup // at once, so that they end before the leader gives way
 			for _, name := range net.names {
-				if w.ready(name) != ready {
-					t.Errorf("%s, ready is %v on %s", when, !ready, name)
-				}
+				probes.Go(func() {
+					if w.ready(name) != ready {
+						t.Errorf("%s, ready is %v on %s", when, !ready, name)
+					}
+				})
 			}
+			probes.Wait()
 		}
 		all(true, "while all is well")
 		thaw := net.hang(leader)

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -69,6 +70,7 @@ func (n *Node) begin(form func(*formation) error) {
 	}
 	n.life.run(func() { n.life.untilDown(n.proposer.run) })
 	n.life.run(n.leader.run)
+	n.life.run(n.commits.run)
 	n.life.run(n.announcer.run)
 	n.life.run(n.voterURLs.run)
 	n.life.run(func() { n.clock.run(n.life) })
@@ -145,9 +147,11 @@ func (n *Node) startRaft() error {
 	}
 	checked := checkedTransport{
 		NetworkTransport: n.transport, entries: n.cfg.Stores.Log, members: n.members, peers: n.peers,
-		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
+		down: n.life.down, watch: watch, log: n.log, installed: new(atomic.Uint64), calls: calls, heartbeat: beats.receive,
 	}
-	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, n.cfg.Stores.Stable, n.cfg.Stores.Snapshots, measuredTransport{checked, n.metrics.lag})
+	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.cfg.heartbeat()}
+	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}
+	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, stable, n.cfg.Stores.Snapshots, over)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

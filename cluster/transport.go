@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -22,6 +23,7 @@ type checkedTransport struct {
 	watch   *storage.Watchdog // nil for none
 	log     hclog.Logger
 
+	installed *atomic.Uint64 // index of the newest snapshot that Raft has installed in this process
 	calls     chan raft.RPC  // that passed the checks, to Raft
 	heartbeat func(raft.RPC) // handles a heartbeat that passed them
 }
@@ -42,13 +44,14 @@ func (t checkedTransport) deliver() {
 			}
 			switch q := call.Command.(type) {
 			case *raft.AppendEntriesRequest:
+				limitCommit(q)
 				t.skipToLog(q)
 			case *raft.InstallSnapshotRequest:
 				if t.hasEntriesOf(q) {
 					go skipSnapshot(call, q.Term)
 					continue
 				}
-				call.RespChan = t.watchUntilAnswered(call.RespChan)
+				call.RespChan = t.watchInstall(q, call.RespChan)
 			}
 			select {
 			case t.calls <- call:
@@ -60,19 +63,27 @@ func (t checkedTransport) deliver() {
 	}
 }
 
+// limitCommit keeps a call from committing more than it has compared. Raft would commit up to the end of
+// this node's log, where entries of an earlier leader may be left.
+func limitCommit(q *raft.AppendEntriesRequest) {
+	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
+}
+
 // skipToLog shortens a call that begins before this node's log. Those entries are in its snapshot, so they
 // are committed and need no comparison. Raft compares the others as usual.
 //
 // Such a call comes if the answer to the first entries after a snapshot was lost. Raft would refuse it,
-// because it looks for the entry before them only in its log.
+// because it looks for the entry before them only in its log. It also refuses the first call if the
+// snapshot has replaced a log that ended at the same index, in another term (hashicorp/raft#697).
 func (t checkedTransport) skipToLog(q *raft.AppendEntriesRequest) {
 	first, err := t.entries.FirstIndex()
+	if first == 0 { // the log is empty
+		first = t.installed.Load() + 1
+	}
 	if err != nil || q.PrevLogEntry == 0 || q.PrevLogEntry >= first {
 		return
 	}
-	sent := uint64(len(q.Entries))
-	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+sent) // later entries of this node may differ
-	q.Entries = q.Entries[min(sent, first-1-q.PrevLogEntry):]
+	q.Entries = q.Entries[min(uint64(len(q.Entries)), first-1-q.PrevLogEntry):]
 	q.PrevLogEntry, q.PrevLogTerm = 0, 0
 }
 
@@ -252,19 +263,22 @@ func (t checkedTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddres
 	return t.checkAnswer(t.NetworkTransport.InstallSnapshot(id, to, q, a, data), &a.Term)
 }
 
-// watchUntilAnswered tells the watchdog that Raft's main loop is receiving a snapshot, which takes
+// watchInstall tells the watchdog that Raft's main loop is receiving a snapshot, which takes
 // as long as the network needs. The loop counts as busy until Raft has answered. The answer goes
 // through the returned channel to the given one.
-func (t checkedTransport) watchUntilAnswered(to chan<- raft.RPCResponse) chan<- raft.RPCResponse {
-	if t.watch == nil {
-		return to
-	}
+func (t checkedTransport) watchInstall(q *raft.InstallSnapshotRequest, to chan<- raft.RPCResponse) chan<- raft.RPCResponse {
 	answers := make(chan raft.RPCResponse, 1)
 	receiving := t.watch.Begin(storage.Unlimited)
 	go func() {
-		answer := <-answers
-		receiving.End()
-		to <- answer
+		defer receiving.End()
+		select {
+		case answer := <-answers:
+			if a, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && a.Success {
+				t.installed.Store(q.LastLogIndex)
+			}
+			to <- answer
+		case <-t.down:
+		}
 	}()
 	return answers
 }

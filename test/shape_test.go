@@ -228,6 +228,9 @@ func sleeps(syntax *ast.File) (found []*ast.CallExpr) {
 func bubbled() map[string]string {
 	return map[string]string{
 		"cluster/played_test.go":      "members whose part a story plays",
+		"cluster/commitwatch_test.go": "stories told in bubbles",
+		"cluster/transfers_test.go":   "stories told in bubbles",
+		"cluster/votes_test.go":       "stories told in bubbles",
 		"cluster/heartbeats_test.go":  "stories told in bubbles",
 		"cluster/sim_test.go":         "all below simulate, which TestSimulation runs in a bubble per seed",
 		"cluster/simnet_test.go":      "the network of that simulation",

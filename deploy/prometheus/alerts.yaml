@@ -16,6 +16,19 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes answers."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoLeader.md
 
+      # A leader of an older release does not report fencekv_can_commit.
+      - alert: FencekvCannotCommit
+        expr: |
+          max by (cluster) (fencekv_can_commit) == 0
+          unless on (cluster) (fencekv_raft_leads == 1 unless fencekv_can_commit)
+          unless on (cluster) ALERTS{alertname="FencekvNoLeader", alertstate="firing"}
+        for: 90s
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of cluster {{ $labels.cluster }} can commit writes."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCannotCommit.md
+
       - alert: FencekvNodeDown
         expr: up{job=~"fencekv.*"} == 0
         for: 3m

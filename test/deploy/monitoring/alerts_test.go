@@ -36,7 +36,9 @@ func faults() map[string]fault {
 	remove := func(s *series) { s.absent = true }
 	return map[string]fault{
 		"healthy":            {},
-		"no quorum":          {"NoLeader critical", 3, "has_leader", set(0)},
+		"no quorum":          {"NoLeader critical", 3, "has_leader|can_commit", set(0)},
+		"no commits":         {"CannotCommit critical", 3, "can_commit", set(0)},
+		"older leader":       {"", 3, "can_commit", func(s *series) { s.absent = s.start == 1 }},
 		"no metrics":         {"NoLeader critical", 3, "fencekv_", remove},
 		"node down":          {"NodeDown warning", 1, `"up"`, set(0)},
 		"partition":          {"NodeCutOff warning", 1, "has_leader", set(0)},

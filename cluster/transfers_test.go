@@ -1,0 +1,122 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/cluster"
+)
+
+func (w *simWorld) expectRefusal(err error, why string) {
+	w.t.Helper()
+	if e, ok := errors.AsType[*cluster.Error](err); !ok || e.Reason != cluster.Conflict || e.Unknown || !strings.Contains(e.Error(), why) {
+		w.t.Errorf("the transfer ended with %v, want a refusal with %q", err, why)
+	}
+}
+
+func (w *simWorld) expectWrite(name, id string) {
+	w.t.Helper()
+	if _, err := w.put(name, id); err != nil {
+		w.t.Errorf("write %q: %v", id, err)
+	}
+}
+
+// If this fails, transfers to a frozen member block all writes, and a shutdown does not hand over.
+func TestTransferToFrozenMember(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, frozen, healthy := w.settledCluster()
+		net.silence(frozen)
+		time.Sleep(20 * time.Millisecond)
+		for i := range 3 {
+			w.expectWrite(leader, fmt.Sprint(i))
+			w.expectRefusal(net.node(leader).Transfer(context.Background(), frozen), frozen+" does not respond")
+		}
+		w.expectWrite(leader, "last")
+		net.node(leader).HandOver()
+		time.Sleep(100 * time.Millisecond)
+		if !net.node(healthy).IsLeader() {
+			t.Errorf("%s has not handed over to %s", leader, healthy)
+		}
+		return true
+	})
+}
+
+// If this fails, two transfers at once can block Raft, and a shutdown gives up although it could hand over.
+func TestOneTransferAtATime(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, frozen, healthy := w.settledCluster()
+		net.silence(frozen)
+		time.Sleep(20 * time.Millisecond)
+		node := net.node(leader)
+		go func() { _ = node.Transfer(context.Background(), frozen) }()
+		time.Sleep(time.Millisecond)
+		w.expectRefusal(node.Transfer(context.Background(), healthy), "under way")
+		node.HandOver()
+		time.Sleep(100 * time.Millisecond)
+		if !net.node(healthy).IsLeader() {
+			t.Errorf("%s has not handed over to %s", leader, healthy)
+		}
+		return true
+	})
+}
+
+// If this fails, a member that freezes at the last step of a transfer blocks writes for ten seconds.
+func TestFreezeAtEndOfTransfer(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, name, _ := w.settledCluster()
+		member := net.play(name)
+		defer member.stop()
+		member.follow(func(call raft.RPC) bool { _, last := call.Command.(*raft.TimeoutNowRequest); return last })
+		time.Sleep(time.Second)
+		if err := net.node(leader).Transfer(context.Background(), name); err == nil {
+			t.Error("the transfer has succeeded")
+		}
+		time.Sleep(100 * time.Millisecond)
+		w.expectWrite(leader, "after")
+		return true
+	})
+}
+
+// If this fails, a second transfer follows one whose request Raft may still have in its queue. The member
+// responds, but so slowly that a transfer times out.
+func TestTransferAfterFailedOne(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, name, _ := w.settledCluster()
+		member := net.play(name)
+		defer member.stop()
+		var healthy, asked atomic.Bool
+		member.follow(func(call raft.RPC) bool {
+			if _, last := call.Command.(*raft.TimeoutNowRequest); last {
+				asked.Store(true)
+			} else if !healthy.Load() {
+				time.Sleep(800 * time.Millisecond)
+			}
+			return false
+		})
+		transfer := func(id string) error {
+			w.expectWrite(leader, id) // so that the member is behind
+			return net.node(leader).Transfer(context.Background(), name)
+		}
+		time.Sleep(time.Second)
+		if err := transfer("a"); err == nil || !strings.Contains(err.Error(), "timeout") {
+			return false
+		}
+		time.Sleep(100 * time.Millisecond)
+		w.expectRefusal(transfer("b"), "has just failed")
+		w.expectWrite(leader, "after")
+		healthy.Store(true)
+		time.Sleep(3 * time.Second)
+		asked.Store(false)
+		if err := transfer("c"); !asked.Load() {
+			t.Errorf("a transfer to a member that has recovered: %v", err)
+		}
+		return true
+	})
+}
