@@ -87,6 +87,10 @@ test-durability: ## restores, members, disks, flipped bits; prints what was chec
 test-deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
 	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
 
+.PHONY: test-memory
+test-memory: ## full stores in containers of SIZES=256,512,1024 MiB; PREVIOUS=binary of 70d9d38 also tests its stores
+	cd test/deploy && $(GO) test -count=1 -v -timeout 60m ./memory -sizes $(or $(SIZES),256,512,1024) $(if $(PREVIOUS),-previous '$(abspath $(PREVIOUS))')
+
 test-sql: ## fencesql on SQLite, and on PostgreSQL and MariaDB where they are installed
 	cd test/sql && $(GO) test -count=1 ./...
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -59,6 +61,7 @@ func (c *compactor) run() {
 		case <-c.life.ctx.Done():
 			return
 		case <-tick.C:
+		case <-c.store.backlog.long:
 		}
 		behind, head := &c.store.backlog, c.store.head.Load()
 		old := head.Index > behind.index.Load() && c.cfg.Elapsed()-newest >= snapshotMaxAge
@@ -85,7 +88,8 @@ func (c *compactor) takeSnapshot() error {
 
 // backlog is what a node would have to apply again after a restart.
 type backlog struct {
-	written atomic.Int64 // bytes of all entries ever applied by this process
+	written atomic.Int64  // bytes of all entries ever applied by this process
+	long    chan struct{} // holds a value if the backlog may outgrow the memory before the next tick
 
 	// Of the newest snapshot, or of the one from which the state was read.
 	index  atomic.Uint64 // newest command in it
@@ -112,6 +116,12 @@ func (b *backlog) add(entries []*raft.Log) {
 	defer b.mu.Unlock()
 	if len(b.marks) == 0 || now.written-b.marks[len(b.marks)-1].written >= markEvery {
 		b.marks = append(b.marks, now)
+		if now.written-b.before.Load() > memory.Share(math.MaxInt64, 16) {
+			select {
+			case b.long <- struct{}{}:
+			default:
+			}
+		}
 	}
 }
 
@@ -152,8 +162,11 @@ func (b *backlog) noteSnapshot(info snapshot.Info, written int64) {
 }
 
 // maxBytes returns how many bytes of entries are worth keeping. With more, it is faster to read the
-// snapshot.
-func (b *backlog) maxBytes() int64 { return max(leastBacklogSize, b.size.Load()/4*3) }
+// snapshot. They must also fit into memory: Raft limits only the number of entries that it loads at once,
+// for a slow follower or at a start.
+func (b *backlog) maxBytes() int64 {
+	return memory.Share(max(leastBacklogSize, b.size.Load()/4*3), 16)
+}
 
 // trailing returns how many entries up to head may stay in the log behind a snapshot for slow
 // followers. Raft itself only limits their number, and 10,000 large ones are gigabytes.

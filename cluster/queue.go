@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 // Limits of the proposals that wait for Raft.
@@ -24,7 +25,7 @@ type proposalQueue struct {
 }
 
 func newProposalQueue(most int, maxBytes int64) *proposalQueue {
-	q := &proposalQueue{waiting: make(chan *proposal, most), maxBytes: maxBytes, renewals: make(chan *proposal, maxPendingRenewals)}
+	q := &proposalQueue{waiting: make(chan *proposal, most), maxBytes: memory.Share(maxBytes, 16), renewals: make(chan *proposal, maxPendingRenewals)}
 	q.gatherer.complete = make(chan struct{}, 1)
 	return q
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -54,7 +55,7 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 		return fsm.Decision{}, err
 	}
 	defer image.discard()
-	parts, refused, err := r.stage(ctx, image, &o.Request)
+	parts, refused, err := r.stageIfItFits(ctx, image, &o.Request)
 	switch {
 	case err != nil:
 		r.life.run(func() { r.unstage(o.Request.ID) })
@@ -93,6 +94,9 @@ func (r *restorer) forecast(ctx context.Context, from io.Reader, o RestoreOrder)
 	if err != nil {
 		return nil, err
 	}
+	if err := checkRestoreMemory(state.Counts(), received.info, memory.Available()); err != nil {
+		return nil, err
+	}
 	image, _, err := snapshot.Read(received.file, state.ImageLimit())
 	if err != nil {
 		return nil, imageError(err)
@@ -124,6 +128,20 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 		return nil, err
 	}
 	return image, nil
+}
+
+// stageIfItFits is stage for an image that fits into memory. The resend of a restore that took effect
+// need not fit a second time, because the store answers it without its parts.
+func (r *restorer) stageIfItFits(ctx context.Context, image *upload, by *fsm.Request) (parts uint64, refused *fsm.Decision, err error) {
+	state := r.store.state()
+	switch err := checkRestoreMemory(state.Counts(), image.info, memory.Available()); {
+	case err == nil:
+		return r.stage(ctx, image, by)
+	case isRestored(state, by.ID):
+		return 1, nil, nil
+	default:
+		return 0, nil, err
+	}
 }
 
 // stage puts the image into the log, part by part. It ends early if a part is refused.
@@ -201,6 +219,7 @@ func (r *restorer) proposeUntilDecided(ctx context.Context, c *fsm.Command) (fsm
 type upload struct {
 	file    *os.File
 	sum     [sha256.Size]byte
+	info    snapshot.Info
 	discard func()
 }
 
@@ -226,11 +245,10 @@ func (u *upload) fill(from io.Reader, into *fsm.State) error {
 	if _, err := u.file.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("read image: %w", err)
 	}
-	info, err := snapshot.Verify(u.file, limit)
-	if err != nil {
+	if u.info, err = snapshot.Verify(u.file, limit); err != nil {
 		return imageError(err)
 	}
-	if level := uint64(info.Format); level > into.Level() {
+	if level := uint64(u.info.Format); level > into.Level() {
 		return &Error{Reason: NewerImage, Err: needsLevel("this backup", level, into.Level())}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -50,7 +51,8 @@ func newStore(fail func(error)) *store {
 		fail: fail, earlier: make(chan struct{}, 1),
 		indexes: make(map[chan struct{}]uint64), queued: make(map[fsm.Wait]map[chan struct{}]bool),
 	}
-	s.changes = watch.NewHub(watch.Config{State: s.state})
+	s.changes = watch.NewHub(watch.Config{State: s.state, MaxBytes: memory.Share(64<<20, 32)})
+	s.backlog.long = make(chan struct{}, 1)
 	s.batch = fsm.New().Begin()
 	s.publish()
 	return s

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 // Node is the part of *cluster.Node that this package uses. Its errors are an
@@ -92,6 +93,9 @@ type Config struct {
 	MaxRequests int64
 	// MaxWaiters limits the acquires that may wait for a lock. Default 16,384.
 	MaxWaiters int64
+
+	// The next three defaults are lower if the memory limit of Go's runtime is too low for them.
+
 	// MaxBodies limits the memory for request bodies, in bytes. Default 256 MiB.
 	MaxBodies int64
 	// MaxAnswers limits the memory for lists and watch histories that callers have not
@@ -131,13 +135,13 @@ func (c Config) withDefaults() Config {
 		c.MaxWaiters = 16_384
 	}
 	if c.MaxBodies == 0 {
-		c.MaxBodies = 256 << 20
+		c.MaxBodies = max(memory.Share(256<<20, 8), 2*maxTxnBody)
 	}
 	if c.MaxAnswers == 0 {
-		c.MaxAnswers = 64 << 20
+		c.MaxAnswers = memory.Share(64<<20, 32)
 	}
 	if c.MaxLists == 0 {
-		c.MaxLists = 256 << 20
+		c.MaxLists = memory.Share(256<<20, 16)
 	}
 	if c.MaxFailures == 0 {
 		c.MaxFailures = 10

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 const (
@@ -30,6 +31,7 @@ type limits struct {
 	maxRequests int64
 	maxWaiters  int64
 	maxLists    int64
+	maxDelayed  int64
 	bodyTimeout time.Duration // for a caller to send a body
 
 	requests atomic.Int64 // without waiters and watchers
@@ -56,11 +58,12 @@ func newLimits(cfg Config, draining context.Context) *limits {
 	return &limits{
 		maxRequests: cfg.MaxRequests, maxWaiters: cfg.MaxWaiters,
 		maxLists: cfg.MaxLists, bodyTimeout: cfg.BodyTimeout,
-		bodies:   memoryLimit{name: "bodies", what: "long request bodies", most: cfg.MaxBodies, mostOfOne: cfg.MaxBodies / 4, small: firstBodyPart},
-		answers:  memoryLimit{name: "answers", what: "long answers that nobody has read yet", most: cfg.MaxAnswers, mostOfOne: cfg.MaxAnswers / 2},
-		builders: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4)),
-		quotas:   newQuotas(cfg.MaxFailures),
-		turn:     make(chan struct{}, 1), draining: draining,
+		maxDelayed: memory.Share(maxDelayed*delayedBytes, 16) / delayedBytes,
+		bodies:     memoryLimit{name: "bodies", what: "long request bodies", most: cfg.MaxBodies, mostOfOne: cfg.MaxBodies / 4, small: firstBodyPart, isShort: memory.IsShort},
+		answers:    memoryLimit{name: "answers", what: "long answers that nobody has read yet", most: cfg.MaxAnswers, mostOfOne: cfg.MaxAnswers / 2},
+		builders:   make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4)),
+		quotas:     newQuotas(cfg.MaxFailures),
+		turn:       make(chan struct{}, 1), draining: draining,
 	}
 }
 
@@ -140,7 +143,7 @@ func (l *limits) delayRefusal(w http.ResponseWriter, r *http.Request, err error)
 		count = &l.strangers
 	}
 	done = func() { count.Add(-1) }
-	if count.Add(1) > maxDelayed {
+	if count.Add(1) > l.maxDelayed {
 		if forwardedBy(r) == "" {
 			w.Header().Set("Connection", "close") // over HTTP/2, other requests of the connection still end well
 		}
@@ -155,8 +158,11 @@ func (l *limits) delayRefusal(w http.ResponseWriter, r *http.Request, err error)
 }
 
 // maxDelayed limits the refusals that are delayed, those with errStrangers and all others. Each takes
-// about 20 KB of memory.
-const maxDelayed = 8192
+// about delayedBytes of memory.
+const (
+	maxDelayed   = 8192
+	delayedBytes = 20_000
+)
 
 // strangerInterval is the least time between two answers with errStrangers.
 const strangerInterval = time.Millisecond

@@ -16,6 +16,8 @@ type memoryLimit struct {
 	mostOfOne int64  // bytes of one principal
 	small     int64  // a call with so many bytes or fewer doesn't count for its principal
 
+	isShort func() bool // reports whether the node is short of memory; nil if that does not matter
+
 	used        atomic.Int64
 	byPrincipal inUse[string]
 }
@@ -58,9 +60,14 @@ func (m *memoryLimit) reserve(c *call, share *memoryShare, bytes int64) error {
 }
 
 // mostFor returns how much all calls may use, if c wants so many bytes. Long Terraform states leave a
-// quarter free, because a few of them could otherwise keep out all other requests.
+// quarter free, because a few of them could otherwise keep out all other requests. A long body is
+// copied several times on its way into the log, so few are accepted while the node is short of memory.
 func (m *memoryLimit) mostFor(c *call, bytes int64) int64 {
-	if c.route == wire.RouteTerraform && bytes > m.small {
+	switch {
+	case bytes <= m.small:
+	case m.isShort != nil && m.isShort():
+		return m.most / 4
+	case c.route == wire.RouteTerraform:
 		return m.most - m.most/4
 	}
 	return m.most

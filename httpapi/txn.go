@@ -23,6 +23,7 @@ func (h *Handler) txn(w http.ResponseWriter, c *call) error {
 	if err := c.readJSON(w, maxTxnBody, &body); err != nil {
 		return err
 	}
+	c.body = nil // it still counts, for the copies of its values
 	if len(body.Ops) > fsm.MaxTxnOps {
 		return invalid("ops", "must be 1 to %d operations", fsm.MaxTxnOps)
 	}

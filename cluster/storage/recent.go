@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 // Limits of the entries kept in memory. Older entries are read from the disk.
@@ -21,6 +23,7 @@ type recentLog struct {
 	mu     sync.RWMutex
 	ring   [recentEntries]raft.Log // by index modulo its length; index 0 is none
 	bytes  int                     // of the data in ring
+	most   int                     // bytes; set by the first write
 	replay replayCache
 }
 
@@ -47,9 +50,12 @@ func (l *recentLog) StoreLogs(logs []*raft.Log) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.most == 0 {
+		l.most = int(memory.Share(recentBytes, 32))
+	}
 	for _, log := range logs {
 		l.setSlot(log.Index, *log)
-		for oldest := log.Index + 1; l.bytes > recentBytes; oldest++ {
+		for oldest := log.Index + 1; l.bytes > l.most; oldest++ {
 			l.setSlot(oldest, raft.Log{})
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 // segmentScan is a view of the log for reading many entries in order, while nothing is written. It
@@ -79,6 +81,7 @@ const maxReplayBytes = 256 << 20
 type replayCache struct {
 	entries []raft.Log // without gaps
 	bytes   int        // of all that were offered to add
+	most    int        // bytes; set by reserve
 }
 
 // replayOverhead is about how many bytes an entry takes besides its data.
@@ -86,12 +89,13 @@ const replayOverhead = 128
 
 // reserve makes space for n entries.
 func (c *replayCache) reserve(n uint64) {
-	c.entries = make([]raft.Log, 0, min(n, maxReplayBytes/replayOverhead/4))
+	c.most = int(memory.Share(maxReplayBytes, 16))
+	c.entries = make([]raft.Log, 0, min(n, uint64(c.most)/replayOverhead/4))
 }
 
 // add keeps the next entry, unless the cache is full.
 func (c *replayCache) add(entry *raft.Log) {
-	if c.bytes += replayOverhead + len(entry.Data); c.bytes <= maxReplayBytes {
+	if c.bytes += replayOverhead + len(entry.Data); c.bytes <= c.most {
 		c.entries = append(c.entries, *entry)
 	}
 }

@@ -95,6 +95,7 @@ func TestStartFindsDamagedIndex(t *testing.T) {
 // If this fails, a node with a very long log runs out of memory at each start.
 func TestReplayCacheIsBounded(t *testing.T) {
 	var c replayCache
+	c.reserve(1000)
 	data := make([]byte, 1<<20)
 	for index := range uint64(1000) {
 		c.add(&raft.Log{Index: index + 1, Data: data})

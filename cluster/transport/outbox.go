@@ -5,12 +5,15 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 // outbox writes frames to a connection. While one write is under way, it collects the next frames
 // and writes them together. So a busy connection needs few system calls.
 type outbox struct {
 	conn net.Conn
+	most int // bytes that may wait
 
 	mu      sync.Mutex
 	waiting []byte
@@ -22,7 +25,7 @@ type outbox struct {
 
 // newOutbox writes to conn until end is called. If a write fails, it closes conn.
 func newOutbox(conn net.Conn) *outbox {
-	o := &outbox{conn: conn, wake: make(chan struct{}, 1)}
+	o := &outbox{conn: conn, most: int(memory.Share(maxWaiting, 16)), wake: make(chan struct{}, 1)}
 	go o.run()
 	return o
 }
@@ -33,7 +36,7 @@ const maxWaiting = 64 << 20
 // add queues a frame. It returns false if the connection is gone or too much is waiting.
 func (o *outbox) add(id uint64, tag byte, payload []byte) bool {
 	o.mu.Lock()
-	if o.ended || len(o.waiting)+len(payload) > maxWaiting {
+	if o.ended || len(o.waiting)+len(payload) > o.most {
 		o.mu.Unlock()
 		return false
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/internal/memory"
 )
 
 // servePeer answers the calls of one connection until it breaks. held counts the bytes of
@@ -22,13 +24,14 @@ func servePeer(conn net.Conn, from raft.ServerID, node Node, held *atomic.Int64)
 	out := newOutbox(conn)
 	defer out.end()
 	places := make(chan struct{}, MaxServedCalls)
+	most := memory.Share(maxServedBytes, 16)
 	r := bufio.NewReaderSize(conn, 64<<10)
 	for {
 		id, method, size, err := readCallHead(r)
 		if err != nil {
 			return
 		}
-		if held.Add(size) > maxServedBytes && size > smallCall {
+		if held.Add(size) > most && size > smallCall {
 			held.Add(-size)
 			if _, err := r.Discard(int(size)); err != nil || !out.add(id, statusBusy, nil) {
 				return

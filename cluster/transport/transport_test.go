@@ -562,7 +562,7 @@ func TestOutboxLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := &outbox{conn: conn, wake: make(chan struct{}, 1)} // nobody writes
+	out := &outbox{conn: conn, most: maxWaiting, wake: make(chan struct{}, 1)} // nobody writes
 	defer conn.Close()
 	frame := make([]byte, 1<<20)
 	added := 0

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/internal/datadir"
+	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/internal/migrate"
 )
 
@@ -71,7 +72,7 @@ type migrated struct {
 
 func migrateNode(ctx context.Context, a *app, o migrate.Options) error {
 	syscall.Umask(0o077) // as serve does
-	o.MaxSize = storeSizeFor(memorySize())
+	o.MaxSize = storeSizeFor(memory.Available())
 	hide := a.progress.show("converting the data in " + o.Dir)
 	r, err := migrate.Run(ctx, o)
 	hide()

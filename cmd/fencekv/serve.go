@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/internal/server"
 )
 
@@ -92,7 +93,9 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 		logger.Info("profiles", "address", bound)
 	}
 	o := cfg.node
-	o.OnReplayed = paceCollector(ctx)
+	available := memory.Available()
+	logger.Info("memory", "available", available, "runtime_limit", memory.LimitRuntime(available))
+	o.OnReplayed = paceCollector(ctx, available)
 	var err error
 	if o.HTTP, err = client.NewTransport(client.TLSFiles{CA: cfg.tlsCA}); err != nil {
 		return fmt.Errorf("--tls-ca: %w", err)
@@ -113,7 +116,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	if cfg.secret != "" {
 		adminSecret = func() (wire.Secret, error) { return readSecret("--admin-secret-file", cfg.secret) }
 	}
-	o.MaxSize, o.Build, o.Logger = storeSizeFor(memorySize()), buildVersion(), logger
+	o.MaxSize, o.Build, o.Logger = storeSizeFor(available), buildVersion(), logger
 	options := server.Options{
 		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
 		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,

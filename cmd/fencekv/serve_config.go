@@ -90,7 +90,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.Func("max-requests", fmt.Sprintf("`number` of answers that stay recorded at most (cluster-wide, default %d)", standard.MaxRequests), c.setting(&settings.MaxRequests, parseNumber))
 	f.Func("history", fmt.Sprintf("`number` of earlier values kept of each key (cluster-wide, default %d)", standard.History), c.setting(&settings.History, parseNumber))
 	f.Func("max-value", fmt.Sprintf("`bytes` that a value may have (cluster-wide, default %d)", standard.MaxValue), c.setting(&settings.MaxValue, parseNumber))
-	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a quarter of the founding node's memory)", leastMaxSize), c.setting(&settings.MaxSize, parseNumber))
+	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a seventh of the founding node's memory)", leastMaxSize), c.setting(&settings.MaxSize, parseNumber))
 	f.BoolVar(&c.node.SmallNumbers, "small-numbers", false, "let the tokens of a new cluster begin at 1; for trying things out")
 	_ = f.MarkHidden("small-numbers")
 	f.StringVar(&c.logLevel, "log-level", "info", "`level` of the log: trace, debug, info, warn, error or off")

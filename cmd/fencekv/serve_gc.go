@@ -12,7 +12,8 @@ import (
 // The garbage collector runs when the heap has grown by a percentage of the live data. No fixed
 // percentage fits: with 100, the default of Go, a small store would collect many times a second.
 // With 400, a large one would take five times its size. So the percentage is chosen to allow the
-// same amount of garbage at any size, and less in a heap that is large already.
+// same amount of garbage at any size, and less in a heap that is large already. Near its memory
+// limit, the runtime collects earlier.
 const (
 	garbage   = 512 << 20 // bytes between two collections
 	largeHeap = 940 << 20 // bytes, garbage included, from which there is less garbage
@@ -45,11 +46,11 @@ var adviseOnce sync.Once
 
 // paceCollector adjusts the percentage to the heap in the background, until ctx ends. Call replayed
 // when the node has built its state. It does nothing if GOGC is set.
-func paceCollector(ctx context.Context) (replayed func()) {
+func paceCollector(ctx context.Context, memory int64) (replayed func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}
 	}
-	begin, memory := time.Now(), memorySize()
+	begin := time.Now()
 	trimAdvice := func() {}
 	adviseOnce.Do(func() { trimAdvice = adviseHugePages(min(startGarbage, memory/4)) })
 	starting, started := context.WithTimeout(ctx, longestStart)

@@ -1,46 +1,17 @@
 package main
 
-import (
-	"os"
-	"strconv"
-	"strings"
-)
+// memoryPerStore is how many times its --max-size a node needs. With locks, deleted keys and request
+// records, a store can be 1.4 times that size. A restore holds the old store, the backup file and the
+// new store at once. The rest is for requests, caches and garbage.
+//
+// A higher number would keep backups out: a restore accepts 2.5 times --max-size, and the store of
+// release 70d9d38 may have a quarter of the memory.
+const memoryPerStore = 7
 
-// storeSizeFor returns how much a store may hold on a machine with this much memory. The
-// collector needs as much again, and so does a restore.
+// storeSizeFor returns how much a store may hold on a machine with this much memory.
 func storeSizeFor(bytes int64) int64 {
-	const unknown = 4 << 30
-	if bytes <= 0 {
-		bytes = unknown
+	if bytes <= 0 { // not known
+		return 1 << 30
 	}
-	return max(bytes/4, leastMaxSize)
-}
-
-// memorySize returns how much memory this process may use: that of the machine, or of its
-// container if that is less. It returns 0 if the system does not say.
-func memorySize() int64 {
-	least := int64(0)
-	for _, bytes := range []int64{
-		machineMemory(),
-		readLimit("/sys/fs/cgroup/memory.max"),
-		readLimit("/sys/fs/cgroup/memory/memory.limit_in_bytes"),
-	} {
-		if bytes > 0 && (least == 0 || bytes < least) {
-			least = bytes
-		}
-	}
-	return least
-}
-
-// readLimit reads the memory limit of a control group, 0 for none.
-func readLimit(path string) int64 {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return 0
-	}
-	limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-	if err != nil { // "max"
-		return 0
-	}
-	return limit
+	return max(bytes/memoryPerStore, leastMaxSize)
 }

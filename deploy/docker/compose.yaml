@@ -5,7 +5,7 @@ x-node: &node
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 45s # a leader hands over before it stops
-  mem_limit: 2g # the store may grow to a quarter of this
+  mem_limit: 2g # the store may grow to a seventh of this
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

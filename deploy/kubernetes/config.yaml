@@ -9,7 +9,7 @@ data:
     fencekv-0=https://fencekv-0.fencekv-peers.fencekv.svc:8700,
     fencekv-1=https://fencekv-1.fencekv-peers.fencekv.svc:8700,
     fencekv-2=https://fencekv-2.fencekv-peers.fencekv.svc:8700
-  FENCEKV_MAX_SIZE: "268435456" # at most a quarter of the memory limit
+  FENCEKV_MAX_SIZE: "268435456" # at most a seventh of the memory limit
   FENCEKV_BACKUP_DIR: /data
   FENCEKV_BACKUP_KEEP: "6"
   FENCEKV_LOG_JSON: "true"

@@ -49,8 +49,8 @@ func TestCompose(t *testing.T) {
 		return strings.Contains(o.run("docker compose logs"), `"code":"unauthenticated"`)
 	})
 	o.follow("Find a problem")
-	if !strings.Contains(o.run("fencekv status -o json"), `"maxSize":536870912`) {
-		t.Error("the size limit of the store is not a quarter of the container's memory")
+	if !strings.Contains(o.run("fencekv status -o json"), `"maxSize":306783378`) {
+		t.Error("the size limit of the store is not a seventh of the container's memory")
 	}
 	if mode := o.run("stat -c %a secrets"); mode != "700" {
 		t.Errorf("secrets/ has the mode %s", mode)

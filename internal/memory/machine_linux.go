@@ -1,8 +1,8 @@
-package main
+package memory
 
 import "golang.org/x/sys/unix"
 
-func machineMemory() int64 {
+func ofMachine() int64 {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
 		return 0
