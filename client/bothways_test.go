@@ -27,7 +27,7 @@ func TestOverPlainHTTP(t *testing.T) {
 	runAgain(t,
 		TestLateWorker, TestUnknownBecomesKnown, TestLeaseIsKept, TestWrites, TestSequence, TestTouch, TestTxn, TestPages,
 		TestFollow, TestFollowedTreesNeverChange, TestFollowNoKeys, TestAllReadsOneState, TestAllWithHotKey,
-		TestCanceledLockLeavesQueue, TestWatch, TestLargestTxnArrivesAtOnce,
+		TestCanceledLockLeavesQueue, TestWatch, TestLargestTxnArrivesAtOnce, TestBaseOfAnotherStore,
 	)
 }
 
@@ -41,7 +41,7 @@ func TestOverLink(t *testing.T) {
 		TestLeaseEndsInTime, TestLeaseEndsAfterSuspend, TestShortSuspendOnlyRenews, TestLostRenewalAnswer, TestRevokedLease,
 		TestLeaseAfterWait, TestLeaseEndsWithItsHolder, TestContextEndsBeforeHandOver, TestLockWaitsPastExpiredRequest,
 		TestLeaseEndsWithTheRight, TestAllStaysAtOneNode, TestLockWaits, TestUnheardGrantIsReleased,
-		TestOverdueLeasesEndInTime,
+		TestOverdueLeasesEndInTime, TestOutdatedBase,
 	)
 }
 

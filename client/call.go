@@ -66,6 +66,8 @@ type Call struct {
 
 	// resent means that an earlier call with this RequestID may have taken effect.
 	resent bool
+	// store is the ID of the store that the revisions in the call come from; empty if it is not known.
+	store string
 	// first is where to send the first try. Default: as for all others.
 	first string
 	// compact replaces Path, Query, Header and Body, see newCompact.
@@ -104,6 +106,9 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err
 	}
+	if op.store == "" && op.Query.Has("revision") {
+		op.store = c.latestStore()
+	}
 	pause := newBackoff(100*time.Millisecond, 2*time.Second)
 	mayHaveApplied := op.resent // true once a try may have taken effect, or may still do so
 	nodes := len(c.cfg.Endpoints)
@@ -129,11 +134,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 			a.resent = mayHaveApplied
 			return a, nil
 		}
-		if expired, ok := errors.AsType[*RequestExpiredError](err); ok && newID && !mayHaveApplied && *op.RequestBase == 0 {
-			// The base came from a node that had applied nothing yet. No try has taken effect, so
-			// begin again as a new request.
-			base := max(expired.Horizon, expired.Revision)
-			op.RequestID, op.RequestBase, newID = NewRequestID(), &base, false
+		if newID && !mayHaveApplied && op.replaceOutdatedBase(a, err) {
 			continue
 		}
 		retry, received := shouldRetry(err, nodes > 1)
@@ -160,6 +161,22 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 			return a, op.finalError(endpoint, err, retry, mayHaveApplied)
 		}
 	}
+}
+
+// replaceOutdatedBase makes op a new request if the store has refused it and can't tell whether it has
+// run before. Its base may come from a node that is behind, or from another store. Call it only if no
+// try can have taken effect, and nobody else knows the request ID.
+func (op *Call) replaceOutdatedBase(a *Answer, err error) (replaced bool) {
+	p, refused := errors.AsType[*Problem](err)
+	if !refused || a == nil || p.Horizon == 0 {
+		return false
+	}
+	store := a.Header.Get(wire.HeaderStore)
+	if p.Horizon <= *op.RequestBase && !differentStores(op.store, store) {
+		return false
+	}
+	op.RequestID, op.RequestBase, op.store = NewRequestID(), new(max(p.Horizon, p.Revision)), store
+	return true
 }
 
 // validate finds mistakes that would make sending fail. If they were found later, the failure would
@@ -204,7 +221,7 @@ func (op *Call) finalError(endpoint string, err error, retry, mayHaveApplied boo
 	case !retry && !unanswered && (!mayHaveApplied || coversEarlierTries(err, op.RequestID)):
 		return err // a refusal, or an error before sending
 	case mayHaveApplied:
-		return &UnknownError{RequestID: op.RequestID, RequestBase: op.RequestBase, Endpoint: endpoint, Err: err}
+		return &UnknownError{RequestID: op.RequestID, RequestBase: op.RequestBase, Endpoint: endpoint, Err: err, store: op.store}
 	}
 	return &UnavailableError{Endpoint: endpoint, Err: err}
 }
@@ -273,11 +290,11 @@ func (c *Client) assignRequestID(ctx context.Context, op *Call) error {
 	if !op.WithRequestID || op.RequestID != "" {
 		return nil
 	}
-	revision, err := c.newRequestBase(ctx, op)
+	seen, err := c.newRequestBase(ctx, op)
 	if err != nil {
 		return err
 	}
-	op.RequestID, op.RequestBase = NewRequestID(), &revision
+	op.RequestID, op.RequestBase, op.store = NewRequestID(), new(seen.revision), seen.store
 	return nil
 }
 

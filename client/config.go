@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -254,6 +255,7 @@ func (c *Client) Trusts(address *url.URL) bool {
 // arrives after that, its old base tells the store to refuse the copy instead of running it again.
 type seenRevision struct {
 	revision uint64
+	store    string    // its ID; empty if no node has named one
 	known    bool      // false until the first answer
 	at       time.Time // when the answer arrived
 }
@@ -264,18 +266,29 @@ const maxBaseAge = 5 * time.Second
 
 func (s seenRevision) isFresh() bool { return s.known && time.Since(s.at) <= maxBaseAge }
 
-// learnRevision remembers revision if it is the newest so far.
-func (c *Client) learnRevision(revision uint64) {
+// learnRevision remembers revision if it is the newest so far, or comes from another store.
+func (c *Client) learnRevision(store string, revision uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.seen.known || revision >= c.seen.revision {
-		c.seen = seenRevision{revision: revision, known: true, at: time.Now()}
+	if store = cmp.Or(store, c.seen.store); store != c.seen.store || !c.seen.known || revision >= c.seen.revision {
+		c.seen = seenRevision{revision: revision, store: store, known: true, at: time.Now()}
 	}
 }
 
+// latestStore returns the ID of the store that the client last got a revision from. A revision that
+// the caller passes counts as one of that store.
+func (c *Client) latestStore() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.seen.store
+}
+
+// differentStores reports whether two store IDs are known and differ. Nodes of older releases name none.
+func differentStores(a, b string) bool { return a != b && a != "" && b != "" }
+
 // newRequestBase returns the Request-Base for op, a new request. It asks a node for the current
 // revision if the client has seen none lately.
-func (c *Client) newRequestBase(ctx context.Context, op *Call) (uint64, error) {
+func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, error) {
 	c.mu.Lock()
 	switch asking := c.asking; {
 	case c.seen.isFresh():
@@ -295,14 +308,19 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (uint64, error) {
 	seen := c.seen
 	c.mu.Unlock()
 	if seen.isFresh() {
-		return seen.revision, nil
+		return seen, nil
 	}
-	status, _, err := doJSON[wire.Status](ctx, c, Call{
+	status, a, err := doJSON[wire.Status](ctx, c, Call{
 		Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait, deadline: op.deadline,
 	})
 	if err != nil {
-		return 0, err
+		return seenRevision{}, err
 	}
-	c.learnRevision(status.Revision)
-	return status.Revision, nil
+	seen = seenRevision{revision: status.Revision, store: a.Header.Get(wire.HeaderStore), known: true, at: time.Now()}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.seen.isFresh() { // even if it was higher, because it may come from another store
+		c.seen = seen
+	}
+	return seen, nil
 }

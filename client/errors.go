@@ -40,6 +40,8 @@ type UnknownError struct {
 	// Err says how the last try ended. It can be a refusal, because refusing the last try does not
 	// always mean that an earlier one had no effect.
 	Err error
+
+	store string // that RequestBase comes from
 }
 
 // noEffect matches a node's claim that a request had no effect. The node knows only the last try.
@@ -60,7 +62,9 @@ func (e *UnknownError) Unwrap() error { return e.Err }
 // Repeat the call with the same arguments. Only the token may differ. If the resend does not settle
 // the outcome, it returns an UnknownError again.
 func (e *UnknownError) Resend() WriteOption {
-	return func(o *writeOptions) { o.requestID, o.requestBase, o.resent = e.RequestID, e.RequestBase, true }
+	return func(o *writeOptions) {
+		o.requestID, o.requestBase, o.store, o.resent = e.RequestID, e.RequestBase, e.store, true
+	}
 }
 
 // UnavailableError means that no node could decide on the call in time, for example because the
@@ -138,8 +142,9 @@ type RevisionMismatchError struct{ *Problem }
 // them.
 type NotFoundError struct{ *Problem }
 
-// CompactedError means that the store no longer keeps the revision that you asked for. Read the
-// current state instead. To watch, list the keys again and watch from the revision of the list.
+// CompactedError means that the store no longer keeps the revision that you asked for, or that
+// another cluster has replaced the one that it came from. Read the current state instead. To watch,
+// list the keys again and watch from the revision of the list.
 type CompactedError struct{ *Problem }
 
 // RequestMismatchError means that your RequestID was already used for a different operation. Use a

@@ -30,6 +30,17 @@ type NoKeysError struct{ Prefix string }
 
 func (e *NoKeysError) Error() string { return fmt.Sprintf("no keys begin with %q", e.Prefix) }
 
+// ReplacedError means that another cluster responds at the endpoints, for example because somebody has
+// set it up again. Follow continues with the keys of that one. Their revisions can't be compared with
+// the earlier ones.
+type ReplacedError struct {
+	Old, New string // see Tree.StoreID
+}
+
+func (e *ReplacedError) Error() string {
+	return "the cluster was replaced by another one, whose keys count from now on"
+}
+
 // FollowOption is an option of Follow.
 type FollowOption func(*follower)
 
@@ -53,6 +64,7 @@ func AllowEmpty() FollowOption { return func(f *follower) { f.allowEmpty = true 
 //     not changed.
 //   - A [NoKeysError] says that there are no keys. With [AllowEmpty], you get an empty Tree
 //     instead.
+//   - A [ReplacedError] says that the next Tree comes from another cluster.
 //
 // Follow ends only when ctx ends, and the last error is that of ctx.
 func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOption) iter.Seq2[*Tree, error] {
@@ -82,6 +94,10 @@ type follower struct {
 	interval   time.Duration // between the last report and the next one
 }
 
+// unnamedStore stands for the store of nodes that name none. They ignore it. A node that names its store
+// refuses it, because nothing shows whether it is an upgraded node or belongs to another cluster.
+const unnamedStore = "unnamed"
+
 // run reads the keys and then their changes, until ctx ends or the caller stops.
 //
 // If a stream of changes breaks, the next one continues it, usually at another node. If that one
@@ -98,6 +114,8 @@ func (f *follower) run(ctx context.Context) error {
 		var err error
 		if !f.watch.live {
 			err = f.read(calls)
+		} else if f.watch.store == "" {
+			f.watch.store = unnamedStore
 		}
 		if err == nil {
 			err = f.readChanges(calls)
@@ -122,7 +140,18 @@ func (f *follower) read(ctx context.Context) error {
 	case err != nil:
 		return f.report(err)
 	}
-	f.watch.after, f.watch.heard = t.Revision, time.Now()
+	old := f.watch.store
+	if old == unnamedStore {
+		old = ""
+	}
+	// The revision of a store never goes back, so that is a sign even without IDs.
+	if differentStores(old, t.StoreID) || t.Revision < f.watch.after {
+		if !f.yield(nil, &ReplacedError{Old: old, New: t.StoreID}) {
+			return errStopped
+		}
+		f.tree = nil
+	}
+	f.watch.store, f.watch.after, f.watch.heard = t.StoreID, t.Revision, time.Now()
 	return f.show(t)
 }
 

@@ -42,7 +42,7 @@ var errNotCompact = errors.New("the call has no compact form")
 // sendCompact sends op in its compact form, and waits for the beginning of the answer.
 func (call *linkCall) sendCompact(ctx context.Context, op *Call) error {
 	compact := op.compact
-	if compact == nil || len(compact.Value) > link.MaxValue {
+	if compact == nil || len(compact.Value) > link.MaxValue || differentStores(op.store, call.conn.store) {
 		return errNotCompact
 	}
 	if compact.RequestID = op.RequestID; op.RequestBase != nil {

@@ -50,6 +50,7 @@ func (l *lane) wakeOne() {
 // get none.
 type linkConn struct {
 	frames   *link.Conn
+	store    string // ID of the node's store; empty if the node names none
 	opened   time.Time
 	maxQuiet int         // value of quiet at which the link counts as broken
 	retired  atomic.Bool // it accepts no more calls; changes only under mu
@@ -76,9 +77,9 @@ type linkConn struct {
 }
 
 // newLinkConn waits for the node's first frame, which proves that frames get through.
-func newLinkConn(frames *link.Conn, tryTimeout time.Duration) (*linkConn, error) {
+func newLinkConn(frames *link.Conn, store string, tryTimeout time.Duration) (*linkConn, error) {
 	c := &linkConn{
-		frames: frames, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
+		frames: frames, store: store, maxQuiet: 2 + max(3, int(tryTimeout/pingInterval)), node: new(link.Node), calls: make(map[uint32]*linkCall),
 		holders: newLane(2, 1), compact: newLane(3, 2), waits: newLane(2, 1), requests: newLane(1, 4), opened: time.Now(),
 	}
 	c.spare.New = func() any { return &linkCall{done: make(chan struct{}, 1)} }

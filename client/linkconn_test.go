@@ -17,7 +17,7 @@ func pipedLink(t *testing.T) (*linkConn, net.Conn) {
 	t.Cleanup(func() { node.Close() })
 	go io.Copy(io.Discard, node)
 	go node.Write(link.Frame{Kind: link.KindNode, Payload: new(link.Node).Append(nil)}.Append(nil))
-	conn, err := newLinkConn(link.NewConn(ours, ours), time.Second)
+	conn, err := newLinkConn(link.NewConn(ours, ours), "", time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

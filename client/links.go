@@ -193,7 +193,7 @@ func (u *upgrade) run(c *Client, endpoint string) {
 	switch {
 	case err != nil:
 	case response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") == link.Protocol:
-		if u.conn, err = newLinkConn(link.NewConn(conn, response.Body), c.cfg.tryTimeout()); err == nil {
+		if u.conn, err = newLinkConn(link.NewConn(conn, response.Body), response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
 			return
 		}
 	default:

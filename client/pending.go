@@ -42,7 +42,7 @@ func (p *pendingChanges) applyTo(t *Tree) (*Tree, error) {
 	if len(p.keys) == 0 {
 		return t, nil
 	}
-	next := &Tree{Revision: p.revision, Keys: maps.Clone(t.Keys)}
+	next := &Tree{Revision: p.revision, Keys: maps.Clone(t.Keys), StoreID: t.StoreID}
 	for _, k := range p.keys {
 		if k.Deleted {
 			delete(next.Keys, k.Key)

@@ -127,17 +127,22 @@ type ListedKey = wire.ListedKey
 // List returns one page of the keys that begin with prefix, in order. An empty prefix means all
 // keys. Use All if you don't want to deal with pages.
 func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) (*Page, error) {
-	page, _, err := c.list(ctx, prefix, options, "")
+	page, _, err := c.list(ctx, prefix, options, nil)
 	return page, err
 }
 
-// list is List. It asks endpoint first, unless that is empty.
-func (c *Client) list(ctx context.Context, prefix string, options []ReadOption, endpoint string) (*Page, *Answer, error) {
+// list is List. Given the answer with the previous page, it asks the same node first, and accepts only
+// the same store.
+func (c *Client) list(ctx context.Context, prefix string, options []ReadOption, previous *Answer) (*Page, *Answer, error) {
 	q := readQuery(options)
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
-	return doJSON[Page](ctx, c, Call{Method: http.MethodGet, Path: wire.RouteKV, Query: q, first: endpoint})
+	op := Call{Method: http.MethodGet, Path: wire.RouteKV, Query: q}
+	if previous != nil {
+		op.first, op.store = previous.endpoint, previous.Header.Get(wire.HeaderStore)
+	}
+	return doJSON[Page](ctx, c, op)
 }
 
 // All yields all keys that begin with prefix, in order. They are all from the same revision of the
@@ -145,7 +150,7 @@ func (c *Client) list(ctx context.Context, prefix string, options []ReadOption, 
 // one.
 //
 // After an error it ends. The error is a [CompactedError] if reading took so long that the store no
-// longer keeps that revision.
+// longer keeps that revision, or if the cluster was replaced meanwhile.
 func (c *Client) All(ctx context.Context, prefix string, options ...ReadOption) iter.Seq2[ListedKey, error] {
 	return func(yield func(ListedKey, error) bool) {
 		for page, err := range c.pages(ctx, prefix, options) {
@@ -162,17 +167,27 @@ func (c *Client) All(ctx context.Context, prefix string, options ...ReadOption) 
 	}
 }
 
+// storePage is a page with the ID of its store.
+type storePage struct {
+	*Page
+	store string
+}
+
 // pages yields the pages of All. It gets them all from the same node, if possible. Only that one
 // keeps the revision of the first page until the last one is read.
-func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption) iter.Seq2[*Page, error] {
-	return func(yield func(*Page, error) bool) {
-		endpoint := ""
+func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption) iter.Seq2[storePage, error] {
+	return func(yield func(storePage, error) bool) {
+		var previous *Answer
 		for pageOptions := options; ; {
-			page, answer, err := c.list(ctx, prefix, pageOptions, endpoint)
-			if !yield(page, err) || err != nil || page.Next == "" {
+			page, answer, err := c.list(ctx, prefix, pageOptions, previous)
+			if err != nil {
+				yield(storePage{}, err)
 				return
 			}
-			endpoint = answer.endpoint
+			if !yield(storePage{page, answer.Header.Get(wire.HeaderStore)}, nil) || page.Next == "" {
+				return
+			}
+			previous = answer
 			pageOptions = append(slices.Clip(options), After(page.Next))
 			if page.AgeMs == nil { // not a stale read
 				pageOptions = append(pageOptions, AsOf(page.StoreRevision))

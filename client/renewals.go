@@ -92,7 +92,7 @@ func awaitRenewals(c *Client, started []*renewal, late <-chan struct{}) {
 			l.continueAlone(func() error { return r.finish(call.err) })
 		default:
 			if i == len(started)-1 {
-				c.learnRevision(call.result.Revision)
+				c.learnRevision(call.conn.store, call.result.Revision)
 				c.learnLeader(call.answer.endpoint, call.node.Leader)
 			}
 			l.scheduleRenewal(l.noteRenewal(call.answer.endpoint, &call.answer, nil))

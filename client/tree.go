@@ -12,6 +12,9 @@ import (
 type Tree struct {
 	Revision uint64
 	Keys     map[string]TreeKey
+	// StoreID says which store the keys come from. Revisions of different stores can't be compared.
+	// It is empty if the node runs an older release.
+	StoreID string
 }
 
 // TreeKey is the value of a key in a Tree.
@@ -53,7 +56,7 @@ func (c *Client) readTree(ctx context.Context, prefix string) (*Tree, error) {
 				return nil, err
 			}
 		}
-		t.Revision = page.StoreRevision
+		t.Revision, t.StoreID = page.StoreRevision, page.store
 	}
 	return t, nil
 }

@@ -56,7 +56,7 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint, token string
 	var response *http.Response
 	switch {
 	case err == nil && call.answer.compact != nil:
-		c.learnRevision(call.result.Revision)
+		c.learnRevision(call.conn.store, call.result.Revision)
 		c.learnLeader(endpoint, call.node.Leader)
 		return &call.answer, nil
 	case err == nil:
@@ -156,7 +156,7 @@ func connectionError(err error, sent bool) error {
 // remembers the revision and the leader that the answer names.
 func (c *Client) checkAnswer(op *Call, a *Answer, endpoint string) error {
 	if revision, err := wire.ParseNumber(a.Header.Get(wire.HeaderRevision)); err == nil && a.Header.Get(wire.HeaderReplayed) != "true" {
-		c.learnRevision(revision) // a replayed answer names an old one
+		c.learnRevision(a.Header.Get(wire.HeaderStore), revision) // a replayed answer names an old one
 	}
 	// Ignore the leader in two cases:
 	//  1. A node that cannot serve the call may be wrong about the leader, too.
@@ -203,6 +203,9 @@ func (c *Client) request(ctx context.Context, op *Call, endpoint, token string) 
 	}
 	if op.RequestBase != nil {
 		request.Header.Set(wire.HeaderRequestBase, wire.FormatNumber(*op.RequestBase))
+	}
+	if op.store != "" && request.Header.Get(wire.HeaderStore) == "" {
+		request.Header.Set(wire.HeaderStore, op.store)
 	}
 	if token != "" {
 		if err := c.CheckPrivate(request.URL); err != nil {

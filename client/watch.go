@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -47,12 +48,25 @@ var (
 // It only ends with an error: that of ctx, or a refusal.
 //
 //   - After a [CompactedError], list the keys again and watch from there. The store no longer keeps
-//     the changes since after, or a backup was restored.
+//     the changes since after, a backup was restored, or the cluster was replaced.
 //   - After any other refusal, for example a 401 because the credential has expired, remove the
 //     cause. Then call Watch again with the revision of the last event.
+//
+// Watch takes after for a revision of the store that the client last read from or wrote to. If you
+// saved it earlier, use WatchStore.
 func (c *Client) Watch(ctx context.Context, prefix string, after uint64) iter.Seq2[*Event, error] {
+	store := ""
+	if after > 0 {
+		store = c.latestStore()
+	}
+	return c.WatchStore(ctx, store, prefix, after)
+}
+
+// WatchStore is Watch for a revision of a certain store, see [Tree.StoreID]. It ends with a
+// [CompactedError] if another store responds. An empty ID stands for the first store that responds.
+func (c *Client) WatchStore(ctx context.Context, storeID, prefix string, after uint64) iter.Seq2[*Event, error] {
 	return func(yield func(*Event, error) bool) {
-		w := &watch{client: c, prefix: prefix, after: after, handle: func(e *Event) error {
+		w := &watch{client: c, prefix: prefix, store: storeID, after: after, handle: func(e *Event) error {
 			if !yield(e, nil) {
 				return errStopped
 			}
@@ -92,6 +106,7 @@ func waitFor(ctx context.Context, d time.Duration) {
 type watch struct {
 	client *Client
 	prefix string
+	store  string             // that after comes from; empty until a node names one
 	after  uint64             // all changes up to this revision were handled
 	handle func(*Event) error // an error ends the stream
 
@@ -110,7 +125,7 @@ func (w *watch) readStream(ctx context.Context) error {
 	silence := time.AfterFunc(maxSilence, func() { cancel(errSilent) })
 	defer silence.Stop()
 	op := &Call{
-		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour,
+		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store,
 		Query:  url.Values{"prefix": {w.prefix}, "after": {wire.FormatNumber(w.after)}},
 		Header: http.Header{"Accept": {wire.TypeLines}},
 		Sink: func(stream io.Reader) error {
@@ -127,7 +142,10 @@ func (w *watch) readStream(ctx context.Context) error {
 		},
 	}
 	endpoint := w.client.nextEndpoint()
-	_, err := w.client.try(ctx, op, endpoint)
+	a, err := w.client.try(ctx, op, endpoint)
+	if a != nil && a.Status == http.StatusOK {
+		w.store = cmp.Or(w.store, a.Header.Get(wire.HeaderStore))
+	}
 	if !errors.Is(err, errStopped) {
 		w.client.switchEndpoint(endpoint)
 	}
@@ -140,7 +158,11 @@ func (w *watch) readStream(ctx context.Context) error {
 // handleLine processes one line of the stream, which is an event in JSON.
 func (w *watch) handleLine(line []byte) error {
 	e := new(Event)
-	if err := json.Unmarshal(line, e); err != nil {
+	err := json.Unmarshal(line, e) // sets the type even if another field doesn't fit
+	if e.Type != "" && e.Type != wire.WatchChange && e.Type != wire.WatchBookmark && e.Type != wire.WatchEnd {
+		return nil // of a newer release, so its fields may mean anything
+	}
+	if err != nil {
 		return fmt.Errorf("read event: %w", err)
 	}
 	switch e.Type {

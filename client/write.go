@@ -45,6 +45,7 @@ type writeOptions struct {
 	requestID   string
 	requestBase *uint64
 	resent      bool
+	store       string // that requestBase comes from, if it is known
 }
 
 // Fence sends a fencing token with a write, so that the store can refuse it if somebody else got
@@ -170,7 +171,7 @@ func (o *writeOptions) setRequestFields(op *Call) error {
 		op.Header.Set(wire.HeaderReason, o.reason)
 	}
 	op.WithRequestID = o.sequence == 0 || o.requestID != ""
-	op.RequestID, op.RequestBase, op.resent = o.requestID, o.requestBase, o.resent
+	op.RequestID, op.RequestBase, op.store, op.resent = o.requestID, o.requestBase, o.store, o.resent
 	return nil
 }
 

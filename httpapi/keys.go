@@ -153,8 +153,7 @@ func (c *call) sendValue(w http.ResponseWriter, v *fsm.Value) {
 	header := w.Header()
 	c.answerHeaders.set(header, "Content-Type", contentType)
 	header["Content-Security-Policy"] = sandbox
-	// Leave the length to net/http where it knows it. A 15th header makes the map grow, and the
-	// read a twentieth slower.
+	// Leave the length to net/http where it knows it.
 	if c.ProtoMajor != 1 || c.Method == http.MethodHead || len(v.Data) > bufferedByServer {
 		c.answerHeaders.setNumber(header, "Content-Length", uint64(len(v.Data)))
 	}

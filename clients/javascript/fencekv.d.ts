@@ -6,6 +6,12 @@ export class Client {
   /** List all nodes, so that the client still works when one is down. It does not connect yet. */
   constructor(endpoints: string | readonly string[], options?: ClientOptions);
 
+  /**
+   * The ID of the store that the client last read from or wrote to. Revisions of different stores
+   * can't be compared. Nodes of older releases name none.
+   */
+  readonly storeId: string | undefined;
+
   /** Reads a key, now or at an earlier `revision`. A missing key throws "key_not_found". */
   get(key: string, options?: ReadOptions & { revision?: number }): Promise<Value>;
   /** Describes a key and its earlier versions. */
@@ -15,7 +21,7 @@ export class Client {
   /** Returns all keys as they were at one revision. Watch from there to get their changes. */
   listAll(
     options?: Omit<ListOptions, "after" | "revision" | "consistency">,
-  ): Promise<{ keys: ListedKey[]; storeRevision: number }>;
+  ): Promise<{ keys: ListedKey[]; storeRevision: number; storeId?: string }>;
 
   put(key: string, value: string | Uint8Array, options?: PutOptions & Fence): Promise<Written>;
   delete(key: string, options?: KeyOptions & Fence): Promise<Written>;
@@ -219,6 +225,8 @@ export interface WatchOptions extends Abortable {
   prefix?: string;
   /** Begins after this revision. Default: when the loop begins. */
   after?: number;
+  /** The store that `after` comes from. Another one throws "compacted". Default: the client's. */
+  storeId?: string;
   /** Is called before each new connection. Throw to end the watch. */
   onRetry?: (error: FencekvError) => void;
 }

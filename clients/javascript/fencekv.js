@@ -15,6 +15,7 @@ const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at 
 const MAX_BASE_AGE_MS = 1000; // with an old base, the store takes a new request for expired
 const MAX_SILENCE_MS = 25_000; // of a watch or a wait. Then the node may have stopped
 const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that long
+const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last page
 
 const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
 // These refusals hold for every copy of a request. Others are only about the last one.
@@ -56,6 +57,10 @@ export class Client {
     this.#nodes = new Nodes([endpoints].flat(), options);
   }
 
+  get storeId() {
+    return this.#nodes.storeId;
+  }
+
   async get(key, { signal, ...query } = {}) {
     const { headers, bytes } = await this.#nodes.read({ path: pathOf("kv", key), query, signal });
     return {
@@ -75,15 +80,14 @@ export class Client {
     return this.read("/v1/kv", options);
   }
 
-  async listAll(options) {
-    const query = { limit: 1000, ...options };
-    let page = await this.list(query);
-    const { keys, storeRevision } = page;
-    while (page.next) {
-      page = await this.list({ ...query, after: page.next, revision: storeRevision });
-      keys.push(...page.keys);
+  async listAll({ signal, ...options } = {}) {
+    for (let attempts = 1; ; attempts++) {
+      try {
+        return await this.#listPages({ limit: 1000, ...options }, signal);
+      } catch (error) {
+        if (error?.code !== "compacted" || attempts === LIST_ATTEMPTS) throw error;
+      }
     }
-    return { keys, storeRevision };
   }
 
   async put(key, value, options) {
@@ -104,12 +108,14 @@ export class Client {
     return this.#write(post(pathOf("touch", resource)), options);
   }
 
-  async *watch({ prefix, after, signal, onRetry, ...unknown } = {}) {
+  async *watch({ prefix, after, signal, onRetry, ...others } = {}) {
+    const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
     checkNoOptions(unknown);
+    const source = { storeId };
     let failures = 0;
     while (!signal?.aborted) {
       try {
-        for await (const event of this.#nodes.events({ prefix, after }, signal)) {
+        for await (const event of this.#nodes.events({ prefix, after }, source, signal)) {
           if (signal?.aborted) return;
           after = Math.max(after ?? 0, event.revision);
           failures = 0;
@@ -215,6 +221,19 @@ export class Client {
       throw invalid(`"${path}" is not a path.\nBegin with a slash. Pass parameters as options.`);
     }
     return jsonOf(await this.#nodes.read({ path, query, signal }));
+  }
+
+  async #listPages(query, signal) {
+    const first = await this.#nodes.read({ path: "/v1/kv", query, signal });
+    const storeId = storeIdOf(first);
+    let page = jsonOf(first);
+    const { keys, storeRevision } = page;
+    while (page.next) {
+      query = { ...query, after: page.next, revision: storeRevision };
+      page = jsonOf(await this.#nodes.read({ path: "/v1/kv", query, storeId, signal }));
+      keys.push(...page.keys);
+    }
+    return { keys, storeRevision, storeId };
   }
 
   async #write(request, options = {}) {
@@ -466,7 +485,8 @@ class Nodes {
   #retryReads;
   #readSecret;
   #secret; // the latest result of readSecret
-  #base; // a revision that the store has reached, and a Stopwatch for its age
+  #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
+  storeId; // of the store that the last revision came from
 
   constructor(endpoints, options) {
     const { secret, allowPlaintext, timeoutMs = 10_000, ...others } = options;
@@ -489,7 +509,8 @@ class Nodes {
 
   read(request) {
     const once = !this.#retryReads && { attemptMs: this.#timeoutMs, shouldRetry: () => false };
-    return this.send({ method: "GET", ...request, ...once });
+    const storeId = request.query?.revision ? this.storeId : undefined;
+    return this.send({ method: "GET", storeId, ...request, ...once });
   }
 
   // Gives all attempts the same ID and base, so that the write takes effect at most once.
@@ -504,7 +525,8 @@ class Nodes {
       const { signal } = request;
       this.#learnBase(await this.read({ path: "/v1/access/whoami", deadline, signal }));
     }
-    const identity = { requestId: await randomId(), requestBase: this.#base.revision };
+    const { revision: requestBase, storeId } = this.#base;
+    const identity = { requestId: await randomId(), requestBase, storeId, newId: true };
     const answer = await this.send({ ...request, ...identity, deadline });
     this.#learnBase(answer);
     return answer;
@@ -518,6 +540,7 @@ class Nodes {
     maxPauseMs = 1000,
     shouldRetry = (error) => this.shouldRetry(error),
     inDoubt = false, // an earlier attempt may have taken effect, or still may
+    newId = false, // nobody else knows the request ID
     ...request
   }) {
     const { signal } = request;
@@ -528,6 +551,14 @@ class Nodes {
       try {
         return await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
       } catch (error) {
+        const unapplied = newId && !inDoubt && !RESENDS_SILENTLY;
+        if (unapplied && hasOutdatedBase(request, error, this.storeId)) {
+          const { horizon, revision = 0 } = error.problem;
+          const base = { requestBase: Math.max(horizon, revision), storeId: this.storeId };
+          request = { ...request, ...base, requestId: await randomId() };
+          if (until(deadline) > 0) continue;
+          throw errorOf({ ...error.problem, outcome: "not_applied" });
+        }
         inDoubt ||= request.method !== "GET" && mayHaveApplied(error);
         if (signal?.aborted) break;
         const retry = shouldRetry(error);
@@ -554,21 +585,25 @@ class Nodes {
     return temporary || (status >= 500 && outcome === "unknown");
   }
 
-  // Yields the events of one connection, and throws the reason for its end.
-  async *events(query, signal) {
+  // Yields the events of one connection, and throws the reason for its end. The first node that
+  // names its store sets source.storeId, and other stores then refuse the watch.
+  async *events(query, source, signal) {
     const endpoint = this.#endpoints[this.#current];
     const headers = { Accept: "application/x-ndjson" };
-    const request = { method: "GET", path: "/v1/watch", query, headers };
+    const request = { method: "GET", path: "/v1/watch", query, headers, ...source };
     const exchange = new Exchange(signal);
     try {
-      await exchange.limit(this.#timeoutMs, this.#open(endpoint, request, exchange));
+      const response = this.#open(endpoint, request, exchange);
+      const storeId = storeIdOf(await exchange.limit(this.#timeoutMs, response));
+      source.storeId ||= storeId;
       const lines = linesOf(exchange.chunks());
       for (;;) {
         const { value, done } = await exchange.limit(MAX_SILENCE_MS, lines.next());
         if (done) throw new Error("the connection was closed");
         const event = JSON.parse(value);
         if (event.type === "end") throw watchEndError(event);
-        yield event;
+        // Other types come from a newer release, so their fields may mean anything.
+        if (event.type === "change" || event.type === "bookmark") yield event;
       }
     } catch (cause) {
       if (!signal?.aborted) this.#leave(endpoint);
@@ -607,6 +642,7 @@ class Nodes {
     });
     exchange.adopt(response);
     if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint, response);
+    if (response.headers.has("Fence-Revision")) this.storeId = storeIdOf(response) ?? this.storeId;
     if (response.ok) return response;
     const problem = jsonOf({ bytes: await exchange.bytes() });
     if (!problem.code || !problem.outcome) throw strangerError(endpoint, response);
@@ -625,7 +661,8 @@ class Nodes {
   }
 
   #learnBase({ headers, sent }) {
-    this.#base = { revision: Number(headers.get("Fence-Revision")), age: sent };
+    const revision = Number(headers.get("Fence-Revision"));
+    this.#base = { revision, storeId: storeIdOf({ headers }), age: sent };
   }
 
   // Does nothing if another request has already moved on.
@@ -694,6 +731,18 @@ class Exchange {
 // but a node that is unavailable can't, and neither can a proxy.
 function mayHaveApplied({ outcome, temporary, code }) {
   return outcome === "unknown" || (RESENDS_SILENTLY && (temporary || code === "bad_endpoint"));
+}
+
+// Reports whether the store has refused a request, and can't tell whether it has run before. Its
+// base may come from before a restore, or from another store.
+function hasOutdatedBase(request, { problem }, storeId) {
+  const otherStore = request.storeId && request.storeId !== storeId;
+  return problem.horizon > (otherStore ? 0 : request.requestBase);
+}
+
+// Nodes of older releases name no store.
+function storeIdOf({ headers }) {
+  return headers.get("Fence-Store") ?? undefined;
 }
 
 // Turns the failure of the last attempt into that of the whole request.
@@ -803,11 +852,12 @@ function checkField(name, value) {
 }
 
 // fetch would refuse a bad header, too, but that would look like a lost connection.
-function headersOf({ headers, requestId, requestBase }, secret) {
+function headersOf({ headers, requestId, requestBase, storeId }, secret) {
   const fields = present({
     ...headers,
     "Request-Id": requestId,
     "Request-Base": requestBase,
+    "Fence-Store": storeId,
     Authorization: secret && `Bearer ${secret}`,
   });
   const [bad] = fields.find(([, value]) => /[^ -~\x80-\xff]/.test(value)) ?? [];

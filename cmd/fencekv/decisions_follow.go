@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -25,7 +26,8 @@ func followDecisions(ctx context.Context, a *app, query url.Values) error {
 	if err != nil {
 		return err
 	}
-	page, err := fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	r := &decisionReader{caller: c}
+	page, err := r.page(ctx, query)
 	if err != nil {
 		return err
 	}
@@ -39,7 +41,7 @@ func followDecisions(ctx context.Context, a *app, query url.Values) error {
 			nameLateHolders(ctx, c, page.Decisions)
 		}
 		if err = printFollowed(a, page); err == nil {
-			page, err = awaitDecisions(ctx, a, c, query, page.Newest)
+			page, err = awaitDecisions(ctx, a, r, query, page.Newest)
 		}
 	}
 	if ctx.Err() != nil {
@@ -76,19 +78,19 @@ func clusterCaller(ctx context.Context, a *app) (*caller, error) {
 func isHTTPS(endpoint string) bool { return strings.HasPrefix(endpoint, "https://") }
 
 // awaitDecisions polls until the cluster answers. It gives up only if the caller is refused.
-func awaitDecisions(ctx context.Context, a *app, c *caller, query url.Values, after uint64) (wire.Decisions, error) {
+func awaitDecisions(ctx context.Context, a *app, r *decisionReader, query url.Values, after uint64) (wire.Decisions, error) {
 	for away := false; ; {
 		select {
 		case <-ctx.Done():
 			return wire.Decisions{}, ctx.Err()
 		case <-time.After(decisionPollInterval):
 		}
-		page, err := decisionsAfter(ctx, c, query, after)
+		page, err := decisionsAfter(ctx, r, query, after)
 		problem, refused := errors.AsType[*wire.Problem](err)
 		switch {
-		case err == nil && page.Newest < after:
+		case err == nil && page.Newest < after, refused && problem.Code == wire.CodeCompacted:
 			fmt.Fprintln(a.stderr, "fencekv: the cluster was replaced, so decisions may be missing here")
-			after = 0
+			r.store, after = nil, 0
 		case err == nil:
 			fmt.Fprint(a.stderr, mark(away, "fencekv: the cluster answers again\n"))
 			return page, nil
@@ -102,17 +104,35 @@ func awaitDecisions(ctx context.Context, a *app, c *caller, query url.Values, af
 }
 
 // decisionsAfter returns all pages after a line as one.
-func decisionsAfter(ctx context.Context, c *caller, query url.Values, after uint64) (wire.Decisions, error) {
+func decisionsAfter(ctx context.Context, r *decisionReader, query url.Values, after uint64) (wire.Decisions, error) {
 	query = maps.Clone(query)
 	query.Set("after", wire.FormatNumber(after))
-	all, err := fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	all, err := r.page(ctx, query)
 	for err == nil && all.Next != 0 {
 		query.Set("before", wire.FormatNumber(all.Next))
 		var page wire.Decisions
-		page, err = fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+		page, err = r.page(ctx, query)
 		all.Decisions, all.Next, all.Missed = append(all.Decisions, page.Decisions...), page.Next, all.Missed+page.Missed
 	}
 	return all, err
+}
+
+// decisionReader reads pages from one store, because each store numbers its decisions differently.
+type decisionReader struct {
+	*caller
+	store http.Header // see sameStore; nil for any store
+}
+
+func (r *decisionReader) page(ctx context.Context, query url.Values) (page wire.Decisions, err error) {
+	answered, err := r.do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteDecisions, Query: query, Header: r.store})
+	if err != nil {
+		return page, err
+	}
+	if err := json.Unmarshal(answered.Body, &page); err != nil {
+		return page, fmt.Errorf("read answer: %w", err)
+	}
+	r.store = sameStore(answered)
+	return page, nil
 }
 
 func printFollowed(a *app, page wire.Decisions) (err error) {

@@ -25,10 +25,10 @@ type rollout struct {
 	*group  // the command
 	signals chan os.Signal
 	changes <-chan *client.Tree
+	order   *treeOrder
 	settle  *settling
 	turns   *turns
 
-	read    uint64         // revision at which the keys were last read
 	newest  *configuration // what the store has; the running one if the command can't use that
 	running *configuration // what the command has
 	worked  *configuration // the last one with which the command was healthy; nil if none is known
@@ -76,7 +76,7 @@ func (x *executor) rollOut(ctx context.Context, c *caller) (int, error) {
 	// Keep watching after a signal, because the command may continue.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	r.changes = x.cfg.follow(ctx, x.app, c)
+	r.changes, r.order = x.cfg.follow(ctx, x.app, c, r.newest.tree), x.cfg.newTreeOrder(r.newest.tree)
 	return r.supervise()
 }
 
@@ -170,12 +170,19 @@ func (r *rollout) wait() {
 	case <-r.quit.C:
 		r.quitting = false
 	case t := <-r.changes:
-		r.learn(t)
+		if r.order.isReplaced(t) {
+			r.refused = "" // it names revisions of the old store
+		}
+		if r.order.acceptFollowed(t) {
+			r.learn(t)
+		}
 	case <-r.settle.timer.C:
 		r.settle.done()
 	case turn := <-r.turns.granted:
 		r.turns.lease = turn.lease
-		r.learn(turn.tree)
+		if r.order.accept(turn.tree) {
+			r.learn(turn.tree)
+		}
 		if r.newest.id == turn.refused && r.refused != turn.refused {
 			r.refused = turn.refused
 			notef(r.app, "fencekv: the command keeps the values it has, because that of another replica did not work with those of revision %d\n", r.newest.tree.Revision)
@@ -193,13 +200,8 @@ func (r *rollout) wait() {
 // onTrial reports whether it is not known yet if the command works with its values.
 func (r *rollout) onTrial() bool { return !r.running.same(r.worked) }
 
-// learn makes t the newest values, unless newer ones are known. If the command can't use them, it
-// keeps those it has.
+// learn makes t the newest values. If the command can't use them, it keeps those it has.
 func (r *rollout) learn(t *client.Tree) {
-	if !r.cfg.replaces(t, r.read) {
-		return
-	}
-	r.read = t.Revision
 	c, err := r.configure(t)
 	problem := ""
 	if err != nil {
@@ -209,7 +211,7 @@ func (r *rollout) learn(t *client.Tree) {
 		notef(r.app, "fencekv: the command keeps the values it has: %s\n", problem)
 	}
 	r.problem = problem
-	if c.id != r.newest.id {
+	if c.id != r.newest.id || !c.same(r.newest) { // another store may have other values at the same revisions
 		r.newest = c
 		r.settle.change()
 	}

@@ -79,11 +79,6 @@ func (f *consumerFlags) first(ctx context.Context, a *app, c *caller, use func(*
 	return start(t)
 }
 
-// replaces reports whether t may replace keys that were read at a revision.
-func (f *consumerFlags) replaces(t *client.Tree, revision uint64) bool {
-	return t.Revision >= revision && (len(t.Keys) > 0 || f.allowEmpty)
-}
-
 // keep saves a tree in the cache. If that fails, it only prints a warning, because a full disk
 // must not stop a worker.
 func (f *consumerFlags) keep(a *app, t *client.Tree) {
@@ -96,8 +91,8 @@ func (f *consumerFlags) keep(a *app, t *client.Tree) {
 }
 
 // follow sends every new version of the tree that consumers may use, until ctx ends. It prints why
-// it can't read the keys, and keeps trying.
-func (f *consumerFlags) follow(ctx context.Context, a *app, c *caller) <-chan *client.Tree {
+// it can't read the keys, and keeps trying. The consumer has started with the tree in start.
+func (f *consumerFlags) follow(ctx context.Context, a *app, c *caller, start *client.Tree) <-chan *client.Tree {
 	trees := make(chan *client.Tree)
 	var options []client.FollowOption
 	if f.allowEmpty {
@@ -116,8 +111,16 @@ func (f *consumerFlags) follow(ctx context.Context, a *app, c *caller) <-chan *c
 				notef(a, "fencekv: in contact with the cluster again, after %s\n", time.Since(since).Round(time.Second))
 				since = time.Time{}
 			}
-			if err != nil {
+			_, replaced := errors.AsType[*client.ReplacedError](err)
+			if replaced || err == nil && start != nil && fromAnotherStore(t, start) {
+				notef(a, "fencekv: %v\n", &client.ReplacedError{})
+			} else if err != nil {
 				notef(a, "fencekv: the current values stay in use: %v\n", err)
+			}
+			if replaced || err == nil {
+				start = nil // from here on, Follow notices another store
+			}
+			if err != nil {
 				continue
 			}
 			select {

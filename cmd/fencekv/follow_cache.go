@@ -13,6 +13,7 @@ import (
 // treeCache is the file that --cache names. It holds the last values that were read.
 type treeCache struct {
 	Prefix   string                `json:"prefix"`
+	StoreID  string                `json:"storeId,omitempty"`
 	Revision uint64                `json:"revision"`
 	At       time.Time             `json:"at"`
 	Keys     map[string]shownValue `json:"keys"`
@@ -20,7 +21,7 @@ type treeCache struct {
 
 // saveCache saves a tree. Only the user of this process can read the file.
 func saveCache(path, prefix string, t *client.Tree) error {
-	c := treeCache{prefix, t.Revision, time.Now().UTC(), map[string]shownValue{}}
+	c := treeCache{prefix, t.StoreID, t.Revision, time.Now().UTC(), map[string]shownValue{}}
 	for key, k := range t.Keys {
 		c.Keys[key] = *shownBytes(k.Value, k.ContentType)
 	}
@@ -44,7 +45,7 @@ func loadCache(path, prefix string) (*client.Tree, string, error) {
 	if c.Prefix != prefix {
 		return nil, "", fmt.Errorf("%s has the values of another prefix, %q", path, c.Prefix)
 	}
-	t := &client.Tree{Revision: c.Revision, Keys: map[string]client.TreeKey{}}
+	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Keys: map[string]client.TreeKey{}}
 	for key, v := range c.Keys {
 		value, err := v.Bytes()
 		if err != nil {

@@ -35,9 +35,10 @@ func listCommand(a *app) *cobra.Command {
 				return err
 			}
 			all := wire.List{Keys: []wire.ListedKey{}}
+			var header http.Header
 			err = pages(limit, func(size int) (string, int, error) {
 				query.Set("limit", strconv.Itoa(size))
-				answered, err := c.do(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteKV, Query: query})
+				answered, err := c.do(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteKV, Query: query, Header: header})
 				if err != nil {
 					return "", 0, err
 				}
@@ -47,6 +48,7 @@ func listCommand(a *app) *cobra.Command {
 				}
 				all.Keys, all.Next, all.Read = append(all.Keys, page.Keys...), page.Next, page.Read
 				query.Set("after", page.Next)
+				header = sameStore(answered)
 				return page.Next, len(page.Keys), nil
 			})
 			if err != nil {
@@ -82,6 +84,11 @@ func pages(limit int, page func(size int) (next string, n int, err error)) error
 			return nil
 		}
 	}
+}
+
+// sameStore returns the header with which a read is refused unless it reaches the store that gave a.
+func sameStore(a *client.Answer) http.Header {
+	return http.Header{wire.HeaderStore: a.Header.Values(wire.HeaderStore)}
 }
 
 func listSheet(l wire.List, values bool) sheet {

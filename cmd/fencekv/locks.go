@@ -44,9 +44,10 @@ func locksListCommand(a *app) *cobra.Command {
 				return err
 			}
 			all := wire.Locks{Locks: []wire.Lock{}}
+			var header http.Header
 			err = pages(limit, func(size int) (string, int, error) {
 				query.Set("limit", strconv.Itoa(size))
-				answered, err := c.do(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteLocks, Query: query})
+				answered, err := c.do(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteLocks, Query: query, Header: header})
 				if err != nil {
 					return "", 0, err
 				}
@@ -56,6 +57,7 @@ func locksListCommand(a *app) *cobra.Command {
 				}
 				all.Locks, all.Next, all.Read = append(all.Locks, page.Locks...), page.Next, page.Read
 				query.Set("after", page.Next)
+				header = sameStore(answered)
 				return page.Next, len(page.Locks), nil
 			})
 			if err != nil {

@@ -176,7 +176,7 @@ func (r *renderer) watch(ctx context.Context, c *caller) error {
 	turns := newTurns(r.app, c, r.cfg.prefix, "render", parallel)
 	defer turns.close()
 	settle := newSettling(r.cfg.quiescence)
-	trees := r.cfg.follow(ctx, r.app, c)
+	trees, order := r.cfg.follow(ctx, r.app, c, newest), r.cfg.newTreeOrder(newest)
 	update := func(changes []fileChange, refused error) {
 		if err := r.update(ctx, newest, changes, refused, turns); err != nil && ctx.Err() == nil {
 			notef(r.app, "fencekv: %v\n", err)
@@ -190,14 +190,14 @@ func (r *renderer) watch(ctx context.Context, c *caller) error {
 			if !more {
 				return nil
 			}
-			if r.cfg.replaces(t, newest.Revision) {
+			if order.acceptFollowed(t) {
 				newest = t
 				settle.change()
 			}
 			continue
 		case turn := <-turns.granted:
 			turns.lease = turn.lease
-			if r.cfg.replaces(turn.tree, newest.Revision) {
+			if order.accept(turn.tree) {
 				newest = turn.tree
 			}
 			if settle.pending() {

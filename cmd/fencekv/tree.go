@@ -29,6 +29,7 @@ type keyTree struct {
 	values    tree.Tree
 	revisions map[string]uint64 // by key, without the prefix
 	revision  uint64            // of the store when it was read
+	store     string            // its ID
 }
 
 func readTree(ctx context.Context, c *client.Client, prefix string) (*keyTree, error) {
@@ -36,7 +37,7 @@ func readTree(ctx context.Context, c *client.Client, prefix string) (*keyTree, e
 	if err != nil {
 		return nil, asRefusal(err)
 	}
-	t := &keyTree{prefix, make(tree.Tree, len(now.Keys)), make(map[string]uint64, len(now.Keys)), now.Revision}
+	t := &keyTree{prefix, make(tree.Tree, len(now.Keys)), make(map[string]uint64, len(now.Keys)), now.Revision, now.StoreID}
 	for key, k := range now.Keys {
 		key = strings.TrimPrefix(key, prefix)
 		t.values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: versionName(k.Version)}
@@ -58,7 +59,7 @@ func (t *keyTree) isCurrent(ctx context.Context, c *client.Client) bool {
 	answer, err := c.Do(ctx, client.Call{
 		Method: http.MethodGet, Path: wire.RouteWatch,
 		Query:  url.Values{"prefix": {t.prefix}, "after": {wire.FormatNumber(t.revision)}},
-		Header: http.Header{"Accept": {wire.TypeLines}},
+		Header: http.Header{"Accept": {wire.TypeLines}, wire.HeaderStore: {t.store}},
 		Sink:   func(events io.Reader) error { return json.NewDecoder(events).Decode(&first) },
 	})
 	if err != nil {

@@ -23,7 +23,8 @@ fail.
 
 To continue from an earlier list or watch, give its revision to --after. If the
 store no longer has all changes since then, the command ends with "compacted".
-List the keys again, and watch from the revision of that list.`,
+It also does if the cluster is replaced while it runs. List the keys again, and
+watch from the revision of that list.`,
 		Example:           "  fencekv watch app/web/",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: byPosition(completeKeys(a)),

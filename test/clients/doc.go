@@ -26,6 +26,7 @@
 //	URL/requests  → [{"node", "line", "header", "body", "fault", "status"}, …], in order of arrival
 //	URL/release   lets the requests and answers continue that are held now
 //	URL/cut       breaks all open connections
+//	URL/reroute   {"endpoints"} cuts, and leads to these nodes from now on, such as another cluster's
 //
 // A request suffers the first fault that is not used up and whose match is a prefix of its line, such
 // as "PUT /v1/kv/a?b". times is 1 by default, and -1 means always. "node":0 limits a fault to one

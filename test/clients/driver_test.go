@@ -118,6 +118,7 @@ func (d *driver) openGate(nodes []string) any {
 	handle(d, path+"/requests", func(struct{}) any { return g.recorded() })
 	handle(d, path+"/release", func(struct{}) any { g.release(); return nil })
 	handle(d, path+"/cut", func(struct{}) any { g.cut(); return nil })
+	handle(d, path+"/reroute", func(to struct{ Endpoints []string }) any { g.reroute(to.Endpoints); return nil })
 	var endpoints []string
 	for _, proxy := range g.proxies {
 		endpoints = append(endpoints, proxy.URL)

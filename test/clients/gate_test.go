@@ -21,12 +21,12 @@ import (
 // pick out single requests, and show what the client sent.
 type gate struct {
 	t         *testing.T
-	nodes     []string
 	proxies   []*httptest.Server // one for each node
 	transport http.Transport
 	checker   *apicheck.Checker
 
 	mu       sync.Mutex // guards the fields below
+	nodes    []string
 	faults   []fault
 	requests []request
 	released chan struct{} // closed and replaced by release
@@ -86,7 +86,10 @@ func (g *gate) forward(node int, w http.ResponseWriter, r *http.Request) bool {
 		awaitRelease()
 		ctx = g.t.Context()
 	}
-	out, err := http.NewRequestWithContext(ctx, r.Method, g.nodes[node]+r.RequestURI, bytes.NewReader(body))
+	g.mu.Lock()
+	nodes := g.nodes
+	g.mu.Unlock()
+	out, err := http.NewRequestWithContext(ctx, r.Method, nodes[node%len(nodes)]+r.RequestURI, bytes.NewReader(body))
 	if err != nil {
 		return false
 	}
@@ -102,7 +105,7 @@ func (g *gate) forward(node int, w http.ResponseWriter, r *http.Request) bool {
 	g.mu.Unlock()
 
 	maps.Copy(w.Header(), answer.Header)
-	if leader := slices.Index(g.nodes, answer.Header.Get("Fencekv-Leader")); leader >= 0 {
+	if leader := slices.Index(nodes, answer.Header.Get("Fencekv-Leader")); leader >= 0 {
 		w.Header().Set("Fencekv-Leader", g.proxies[leader].URL)
 	}
 	switch f.Do {
@@ -167,6 +170,13 @@ func (g *gate) release() {
 	defer g.mu.Unlock()
 	close(g.released)
 	g.released = make(chan struct{})
+}
+
+func (g *gate) reroute(nodes []string) {
+	g.mu.Lock()
+	g.nodes = nodes
+	g.mu.Unlock()
+	g.cut()
 }
 
 func (g *gate) cut() {

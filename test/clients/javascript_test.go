@@ -114,6 +114,9 @@ func typeScriptOf(t reflect.Type) string {
 	var fields []string
 	for i := range t.NumField() {
 		field := t.Field(i)
+		if field.Tag.Get("json") == "-" {
+			continue
+		}
 		if field.Anonymous {
 			fields = append(fields, typeScriptOf(field.Type))
 			continue

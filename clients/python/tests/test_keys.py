@@ -77,6 +77,14 @@ class Keys(Story):
             wait_for(lambda: len(self.requests(WATCH)) > streams)
         self.assertEqual(self.other.put(self.key, "last").revision, reading.result().revision)
 
+    def test_unknown_events(self) -> None:
+        """Go: TestUnknownEvents."""
+        watch = self.kv.watch(self.key)
+        written = self.other.put(self.key, "v")
+        body = '{"type":"hint"}\n{"type":"hint","revision":9000000000000000,"changes":7}\n'
+        self.faults(fault("answer", WATCH, status=200, header={"Fencekv-Node": "n1"}, body=body))
+        self.assertEqual(next(watch).revision, written.revision)
+
     def test_close_wakes_reader(self):
         """Go: TestWatch."""
         with self.kv.watch(self.key) as watch:

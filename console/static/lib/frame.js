@@ -20,8 +20,8 @@ export function account(session) {
   ];
 }
 
-export function connectionNotice({ failure, status, answeredAt }) {
-  if (!failure) return null;
+export function connectionNotice({ failure, status, answeredAt, replacedAt }) {
+  if (!failure) return replacedAt ? replacedNotice(replacedAt) : null;
   if (!failure.temporary) return errorNotice(failure);
   // Members choose their own addresses, so these are not trusted to be web addresses.
   const links = (status?.members ?? [])
@@ -39,4 +39,10 @@ export function connectionNotice({ failure, status, answeredAt }) {
       h("strong", `${node} ${trouble[failure.code] ?? "is busy"}`),
       h("p", answeredAt && `What you see is from ${time(answeredAt)}. `, "Trying again…")),
     h("div", { class: "row" }, links));
+}
+
+function replacedNotice(at) {
+  return h("div", { class: "notice warn", role: "status" },
+    h("strong", "The cluster was replaced"),
+    h("p", `Since ${time(at)}, another cluster answers at this address. You see its data now.`));
 }

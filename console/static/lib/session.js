@@ -5,8 +5,8 @@ import { Rights } from "./rights.js";
 const SECRET = "fencekv.secret";
 
 /**
- * Knows who the user is and whether the node answers. It fires "user" when the user or their
- * rights change, and "connection" after each check.
+ * Knows who the user is and whether the node answers. It fires "user" when the user, their
+ * rights or the store change, and "connection" after each check.
  */
 export class Session extends EventTarget {
   client = newClient(sessionStorage.getItem(SECRET));
@@ -16,6 +16,8 @@ export class Session extends EventTarget {
   status; // the latest of the node
   failure; // why the latest check failed
   answeredAt;
+  replacedAt; // when another cluster began to answer
+  #storeId;
 
   /** Checks now, and not only at the next interval. */
   check = poll(() => this.#check(), { everyMs: 2000 });
@@ -61,7 +63,11 @@ export class Session extends EventTarget {
       if (client !== this.client) return;
       this.failure = undefined;
       this.answeredAt = Date.now();
-      if (identity(caller) !== identity(this.caller)) this.#setCaller(caller);
+      // Pages keep revisions and positions in lists, which mean nothing in another store.
+      const replaced = this.#storeId && client.storeId && client.storeId !== this.#storeId;
+      this.#storeId = client.storeId ?? this.#storeId;
+      if (replaced) this.replacedAt = this.answeredAt;
+      if (replaced || identity(caller) !== identity(this.caller)) this.#setCaller(caller);
     } catch (error) {
       if (client !== this.client) return;
       if (error.status === 503 && this.caller === undefined) {

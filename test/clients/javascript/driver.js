@@ -28,12 +28,13 @@ export const other = new Client(shared.endpoints);
 export const gates = [];
 
 /** Returns a client behind a gate, and a key that no other story uses. */
-export async function setUp(options = {}) {
-  const { url, endpoints } = await shared.do("gate");
+export async function setUp(options = {}, cluster = shared) {
+  const { url, endpoints } = await cluster.do("gate");
   const gate = {
     faults: (...faults) => post(`${url}/faults`, faults),
     release: () => post(`${url}/release`),
     cut: () => post(`${url}/cut`),
+    reroute: (to) => post(`${url}/reroute`, { endpoints: to.endpoints }),
     requests: async (match) =>
       (await post(`${url}/requests`)).filter(({ line }) => line.startsWith(match)),
     arrived: (match, count = 1) => until(async () => (await gate.requests(match)).length >= count),

@@ -7,6 +7,7 @@ import cluster from "./cluster.js";
 import { gates } from "./driver.js";
 import locks from "./locks.js";
 import requests from "./requests.js";
+import stores from "./stores.js";
 import watches from "./watches.js";
 
 // Early versions of Node.js 18 lack these.
@@ -14,7 +15,7 @@ Reflect.deleteProperty(globalThis, "crypto");
 Reflect.deleteProperty(AbortSignal, "any");
 
 // The stories with short leases begin after the rush of starting the clusters.
-const stories = Object.entries({ ...cluster, ...requests, ...watches, ...locks });
+const stories = Object.entries({ ...cluster, ...requests, ...stores, ...watches, ...locks });
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 60_000 }, story)));
   // Node.js 18 may keep the connection of an aborted request until its answer comes.

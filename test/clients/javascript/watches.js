@@ -29,6 +29,18 @@ export default {
     assert.deepEqual(retries, ["unreachable", "unreachable"]);
   },
 
+  async "a watch skips events that it doesn't know"() {
+    const { kv, gate, key } = await setUp();
+    const { storeRevision } = await kv.list({ prefix: key });
+    await other.put(key, "v");
+    const body = `{"type":"hint"}\n{"type":"hint","revision":9e15,"changes":7}\n`;
+    const header = { "Fencekv-Node": "n1" };
+    await gate.faults({ match: WATCH, do: "answer", status: 200, header, body });
+    const events = kv.watch({ prefix: key, after: storeRevision });
+    const { value } = await events.next().finally(() => events.return());
+    assert.deepEqual([value?.type, value?.changes?.[0].value], ["change", "v"]);
+  },
+
   async "a watch leaves a node that does not answer"() {
     const { kv, gate } = await setUp({ timeoutMs: 1000 });
     await gate.faults({ match: WATCH, do: "hold-answer", node: 0, times: -1 });

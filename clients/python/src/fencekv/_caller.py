@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ._errors import Error, UnavailableError, UnknownOutcomeError
-from ._nodes import Answer, Call, Failure, Moment, Nodes
+from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
 from ._transport import Endpoint
 from ._types import Fate, Request
 
@@ -43,10 +43,11 @@ class Caller:
         return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))
 
     def _repeat(self, call: Call, deadline: float, first: Endpoint | None = None) -> Answer:
-        writes, early_base = call.method != "GET", False
-        if writes and call.request is None:
-            call.request = new_request(self._recent_revision(deadline))
-            early_base = call.request.base == 0
+        writes = call.method != "GET"
+        new_id = writes and call.request is None
+        if new_id:
+            seen = self._recent_revision(deadline)
+            call.request = new_request(seen.revision, seen.store_id)
         may_have_applied = call.request is not None and call.request.sent
         endpoint, tries, pauses = first or self.nodes.current, 0, backoff(0.1, 2)
         no_leader = None
@@ -56,11 +57,9 @@ class Caller:
                 return self.nodes.send(call, endpoint, min(limit, deadline))
             except Failure as error:
                 failure = error
-            expired = failure.refusal if failure.code == "request_expired" else None
-            if expired and early_base and not may_have_applied:
-                # The base came from a node before its first election. Begin again, once.
-                base = max(expired.problem.get(name, 0) for name in ("horizon", "revision"))
-                call.request, early_base = new_request(base), False
+            if new_id and not may_have_applied and _has_outdated_base(call.request, failure):
+                base = max(failure.problem.get(name, 0) for name in ("horizon", "revision"))
+                call.request = new_request(base, failure.store_id)
                 continue
             may_have_applied |= writes and failure.received
             if not failure.retry:
@@ -79,13 +78,25 @@ class Caller:
             time.sleep(pause)
         raise final_error(failure, call.request if may_have_applied else None)
 
-    def _recent_revision(self, deadline: float) -> int:
+    def _recent_revision(self, deadline: float) -> Seen:
         seen = self.nodes.seen
-        if not seen or seen[1].elapsed() > _MAX_BASE_AGE:
+        if not seen or seen.at.elapsed() > _MAX_BASE_AGE:
             status = self._repeat(Call("GET", "/v1/status"), deadline)
-            seen = self.nodes.seen = int(status.json()["revision"]), Moment.now()
+            seen = Seen(int(status.json()["revision"]), status.store_id(), Moment.now())
+            self.nodes.seen = seen
             self.nodes.current = status.endpoint  # it answers, and the leader's address may not
-        return seen[0]
+        return seen
+
+
+def _has_outdated_base(request: Request | None, failure: Failure) -> bool:
+    """Report whether the store has refused a request, and can't tell whether it has run before.
+
+    Its base may come from a node that is behind, or from another store.
+    """
+    horizon: int = failure.problem.get("horizon", 0)
+    if not request or not horizon:
+        return False
+    return horizon > (request.base or 0) or len({request.store_id, failure.store_id} - {""}) == 2
 
 
 def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
@@ -101,8 +112,8 @@ def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
     return error
 
 
-def new_request(base: int | None = None) -> Request:
-    return Request(secrets.token_hex(16), base)
+def new_request(base: int | None = None, store_id: str = "") -> Request:
+    return Request(secrets.token_hex(16), base, store_id=store_id)
 
 
 def parse_fate(answer: Answer) -> Fate:

@@ -116,7 +116,8 @@ class Client(Writer):
             stale: Let a node answer from its own copy. That works without a leader, but may be old.
         """
         query = {"revision": revision, "consistency": "stale" if stale else None}
-        answer = self._caller.run(Call("GET", "/v1/kv/" + key, query))
+        store_id = None if revision is None else self._caller.nodes.latest_store() or None
+        answer = self._caller.run(Call("GET", "/v1/kv/" + key, query, {"Fence-Store": store_id}))
         return Entry(
             key=key,
             value=answer.body,
@@ -129,16 +130,23 @@ class Client(Writer):
     def tree(self, prefix: str) -> Tree:
         """Read all keys that begin with prefix, as they are at one moment."""
         for _ in range(_TREE_TRIES - 1):
-            with suppress(CompactedError):  # the store dropped the revision between two pages
+            with suppress(CompactedError):  # the revision or the whole store went between pages
                 return self._read_tree(prefix)
         return self._read_tree(prefix)
 
-    def watch(self, prefix: str, *, after: int | None = None) -> Watch:
-        """Watch the keys that begin with prefix, from now on or after a revision."""
+    def watch(self, prefix: str, *, after: int | None = None, store_id: str | None = None) -> Watch:
+        """Watch the keys that begin with prefix, from now on or after a revision.
+
+        Args:
+            store_id: The store that after comes from. By default the one that the client last read
+                from or wrote to. If another one responds, the watch raises CompactedError.
+        """
         if after is None:
             page = self._caller.run(Call("GET", "/v1/kv", {"prefix": prefix or None, "limit": 1}))
-            after = int(page.json()["storeRevision"])
-        return Watch(self._caller, prefix, after)
+            after, store_id = int(page.json()["storeRevision"]), store_id or page.store_id()
+        elif store_id is None and after > 0:
+            store_id = self._caller.nodes.latest_store()
+        return Watch(self._caller, prefix, after, store_id or "")
 
     def fate(self, scope: str, request: Request) -> Fate:
         """Look up what became of a request. Its scope is its key, or that of its transaction.
@@ -169,12 +177,14 @@ class Client(Writer):
         query = {"prefix": prefix or None, "values": "true", "limit": 1000}
         entries: dict[str, Entry] = {}
         endpoint = None  # only the node of the first page keeps its revision for us
+        store_id = ""
         while True:
-            answer = self._caller.run(Call("GET", "/v1/kv", query), first=endpoint)
-            page, endpoint = answer.json(), answer.endpoint
+            call = Call("GET", "/v1/kv", query, {"Fence-Store": store_id or None})
+            answer = self._caller.run(call, first=endpoint)
+            page, endpoint, store_id = answer.json(), answer.endpoint, answer.store_id()
             entries.update((item["key"], parse_entry(item)) for item in page["keys"])
             if not page.get("next"):
-                return Tree(entries, page["storeRevision"])
+                return Tree(entries, page["storeRevision"], store_id)
             query.update(after=page["next"], revision=page["storeRevision"])
 
 

@@ -55,6 +55,7 @@ class Call:
         query, headers, body = without_none(self.query), dict(self.headers), self.body
         if self.request:
             headers["Request-Base"] = self.request.base
+            headers["Fence-Store"] = self.request.store_id or None
             if self.path.startswith(("/v1/seal/", "/v1/requests/")):  # calls about a request
                 query["id"] = _format_id(self.request.id)
             else:
@@ -82,6 +83,17 @@ class Answer(NamedTuple):
     def json(self) -> Any:
         return json.loads(self.body)
 
+    def store_id(self) -> str:
+        return self.headers.get("Fence-Store", "")
+
+
+class Seen(NamedTuple):
+    """A revision that a store had reached at a moment."""
+
+    revision: int
+    store_id: str  # empty if no node has named one
+    at: Moment
+
 
 class Failure(Exception):
     """Why one try failed. Users never see this exception."""
@@ -95,6 +107,7 @@ class Failure(Exception):
         received: bool,
         problem: dict[str, Any] | None = None,
         pause: float = 0,
+        store_id: str = "",
     ) -> None:
         super().__init__(f"{endpoint.url}: {why}")
         self.retry = retry  # another try is useful
@@ -102,6 +115,8 @@ class Failure(Exception):
         self.code: str = problem["code"] if problem else ""
         self.refusal = typed_refusal(problem) if problem and not retry else None
         self.pause = pause  # that the node has asked for
+        self.problem = problem or {}
+        self.store_id = store_id  # that has refused
 
 
 class Credential:
@@ -132,10 +147,15 @@ class Nodes:
     def __init__(self, endpoints: list[Endpoint], pool: Pool, credential: Credential) -> None:
         self.endpoints = endpoints
         self.current = endpoints[0]  # gets the next try
-        self.seen: tuple[int, Moment] | None = None  # a recent revision of the store
+        self.seen: Seen | None = None  # a recent revision of the store
         self._pool = pool
         self._credential = credential
         self._avoid_until = dict.fromkeys(endpoints, -math.inf)
+
+    def latest_store(self) -> str:
+        """Return the ID of the store that the last revision came from."""
+        seen = self.seen
+        return seen.store_id if seen else ""
 
     def switch_from(self, failed: Endpoint) -> Endpoint:
         """Return the node after failed. Later calls go there, unless they have already moved."""
@@ -212,8 +232,9 @@ class Nodes:
     def _learn(self, endpoint: Endpoint, response: HTTPResponse) -> None:
         revision = response.headers.get("Fence-Revision", "")
         if revision.isdecimal() and response.headers["Idempotency-Replayed"] != "true":
-            if not self.seen or int(revision) >= self.seen[0]:
-                self.seen = int(revision), Moment.now()
+            seen, store_id = self.seen, response.headers.get("Fence-Store", self.latest_store())
+            if not seen or store_id != seen.store_id or int(revision) >= seen.revision:
+                self.seen = Seen(int(revision), store_id, Moment.now())
         if response.status >= 500:
             return  # this node may be wrong about the leader, too
         self._avoid_until[endpoint] = -math.inf
@@ -239,6 +260,7 @@ class Nodes:
             received=received,
             problem=problem,
             pause=min(int(pause), 60) if pause.isdecimal() else 0,
+            store_id=response.headers.get("Fence-Store", ""),
         )
 
 

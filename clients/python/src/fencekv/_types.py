@@ -45,11 +45,17 @@ def parse_entry(item: dict[str, Any]) -> Entry:
 
 
 class Tree(Mapping[str, Entry]):
-    """The keys under a prefix, in order, as they were at one revision of the store."""
+    """The keys under a prefix, in order, as they were at one revision of the store.
 
-    def __init__(self, entries: dict[str, Entry], revision: int) -> None:
+    Attributes:
+        store_id: Says which store that is. Revisions of different stores can't be compared. It is
+            empty if the node runs an older release.
+    """
+
+    def __init__(self, entries: dict[str, Entry], revision: int, store_id: str = "") -> None:
         self._entries = entries
         self.revision = revision
+        self.store_id = store_id
 
     def __getitem__(self, key: str) -> Entry:
         return self._entries[key]
@@ -90,6 +96,8 @@ class Request:
     base: int | None = None
     # Whether an earlier call may have taken effect. If so, a failed resend is still unknown.
     sent: bool = False
+    # The store that base comes from, if it is known. Another store doesn't trust the base.
+    store_id: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True)

@@ -25,10 +25,12 @@ class Watch:
 
     Attributes:
         revision: All changes up to here were returned. Pass it as `after` to continue later.
+        store_id: The store that revision comes from. It is empty until a node has named one.
     """
 
-    def __init__(self, caller: Caller, prefix: str, after: int) -> None:
+    def __init__(self, caller: Caller, prefix: str, after: int, store_id: str = "") -> None:
         self.revision = after
+        self.store_id = store_id
         self._caller = caller
         self._prefix = prefix
         self._endpoint = caller.nodes.current
@@ -56,7 +58,8 @@ class Watch:
                 time.sleep(next(pauses))
                 continue
             pauses, failures = backoff(0.05, 2), 0
-            if event.get("revision", 0) > self.revision:
+            # Other types come from a newer release, so their fields may mean anything.
+            if event["type"] in ("change", "bookmark") and event["revision"] > self.revision:
                 changes = tuple(map(parse_entry, event.get("changes", ())))
                 self.revision = event["revision"]
                 if changes:
@@ -101,6 +104,9 @@ class Watch:
 
     def _open(self) -> tuple[Connection, HTTPResponse]:
         query = {"prefix": self._prefix, "after": self.revision}
-        call = Call("GET", "/v1/watch", query, {"Accept": "application/x-ndjson"})
+        headers = {"Accept": "application/x-ndjson", "Fence-Store": self.store_id or None}
+        call = Call("GET", "/v1/watch", query, headers)
         deadline = time.monotonic() + self._caller.try_timeout
-        return self._caller.nodes.open(call, self._endpoint, deadline)
+        connection, response = self._caller.nodes.open(call, self._endpoint, deadline)
+        self.store_id = self.store_id or response.headers.get("Fence-Store", "")
+        return connection, response
