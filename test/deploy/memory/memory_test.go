@@ -96,6 +96,25 @@ func TestFullStore(t *testing.T) {
 	})
 }
 
+// A service of systemd sees all control groups, and its own is not the one at the top. If this fails,
+// a node ignores MemoryMax=.
+func TestLimitOfNestedGroup(t *testing.T) {
+	machine.NeedTime(t)
+	machine.NeedDocker(t)
+	image, container := buildImage(t, os.Getenv(harness.BinaryVariable)), machine.UniqueName()
+	machine.Docker(t, "run", "-d", "--name", container, "--memory", "280m", "--network", "none", "--no-healthcheck",
+		"--cgroupns", "host", "-v", "/sys/fs/cgroup:/sys/fs/cgroup:ro", image, "serve")
+	defer machine.Docker(t, "rm", "-f", container)
+	harness.Await(t, "the node to be ready", func() bool {
+		_, err := machine.Try("docker", "exec", container, "fencekv", "ready")
+		return err == nil
+	})
+	status := machine.Docker(t, "exec", container, "fencekv", "status", "-o", "json")
+	if want := fmt.Sprintf(`"maxSize":%d`, 40<<20); !strings.Contains(status, want) {
+		t.Errorf("want %s in %s", want, status)
+	}
+}
+
 // Release 70d9d38 let a store have a quarter of the memory. If this fails, an upgrade loses such a
 // store or its backups, or a restore that can't fit kills the nodes.
 func TestStoreOfPreviousRelease(t *testing.T) {
