@@ -46,7 +46,15 @@ type compactor struct {
 	fail    func(error) // ends the node
 
 	failures atomic.Uint64 // snapshots that could not be taken
+	turn     snapshotTurn
 }
+
+// snapshotTurn keeps a node from taking a snapshot and installing one at the same time. Raft records its
+// own snapshot as the newest outside its main loop, even if it has installed a later one meanwhile.
+type snapshotTurn struct{ taken atomic.Bool }
+
+func (t *snapshotTurn) begin() bool { return t.taken.CompareAndSwap(false, true) }
+func (t *snapshotTurn) end()        { t.taken.Store(false) }
 
 // run takes snapshots until the node stops. With few writes the size of the log never asks for
 // one, so one is also taken by age if anything was applied. All nodes apply the same entries, so
@@ -81,6 +89,10 @@ func (c *compactor) run() {
 // takeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
 // followers may still need.
 func (c *compactor) takeSnapshot() error {
+	if !c.turn.begin() {
+		return raft.ErrNothingNewToSnapshot // the leader's is being installed
+	}
+	defer c.turn.end()
 	trailing := min(c.cfg.TrailingEntries, c.store.backlog.trailing(c.store.head.Load().Index))
 	c.tuning.change(func(settings *raft.ReloadableConfig) { settings.TrailingLogs = trailing })
 	return c.members.raft.Load().Snapshot().Error()

@@ -2,7 +2,9 @@ package cluster_test
 
 import (
 	"bytes"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -44,26 +46,76 @@ func TestSnapshotEndsAtConflictingEntry(t *testing.T) {
 		if !earlier.send(follower, noops(last.Term+1, last, 3)) {
 			t.Fatal("the entries are refused")
 		}
-		var image bytes.Buffer
-		state, _ := net.node(follower).Stale()
-		if _, err := snapshot.Write(&image, state); err != nil {
-			t.Fatal(err)
-		}
-		var members raft.Configuration
-		for _, name := range net.names {
-			members.Servers = append(members.Servers, raft.Server{ID: net.serverID(name), Address: raft.ServerAddress(net.address(name))})
-		}
 		end := raft.Log{Index: last.Index + 3, Term: last.Term + 2}
-		var response raft.InstallSnapshotResponse
-		if err := later.InstallSnapshot(net.serverID(follower), "", &raft.InstallSnapshotRequest{
-			RPCHeader: later.header, SnapshotVersion: raft.SnapshotVersionMax, Term: end.Term, LastLogIndex: end.Index, LastLogTerm: end.Term,
-			Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1, Size: int64(image.Len()),
-		}, &response, &image); err != nil || !response.Success {
-			t.Fatalf("the snapshot is refused: %v", err)
+		if !later.install(follower, end) {
+			t.Fatal("the snapshot is refused")
 		}
 		if !later.send(follower, noops(end.Term, end, 1)) {
 			t.Error("the entry after the snapshot is refused")
 		}
 		return true
 	})
+}
+
+// If this fails, a follower forgets the leader's snapshot when its own, older one is finished.
+func TestOwnSnapshotDuringInstall(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		_, follower, _ := w.settledCluster()
+		net.crash(follower)
+		stores := net.nodes[follower].stores
+		stores.Snapshots = &slowFirstSnapshot{SnapshotStore: stores.Snapshots}
+		net.start(follower)
+		time.Sleep(3 * time.Second)
+		a, b := w.followers(follower)
+		net.crash(a)
+		leader := net.play(b)
+		defer leader.stop()
+		last := net.lastEntry(follower)
+		end := raft.Log{Index: last.Index + 100, Term: last.Term + 1}
+		go net.node(follower).TakeSnapshot()
+		time.Sleep(10 * time.Millisecond)
+		for tries := 0; !leader.install(follower, end); tries++ {
+			if tries == 20 {
+				t.Fatal("the snapshot is refused")
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(2 * time.Second)
+		if got := net.node(follower).LastIndex(); got != end.Index {
+			t.Errorf("Raft believes that its last entry is %d, want %d", got, end.Index)
+		}
+		return true
+	})
+}
+
+// slowFirstSnapshot takes a second to begin the first snapshot.
+type slowFirstSnapshot struct {
+	raft.SnapshotStore
+	begun atomic.Bool
+}
+
+func (s *slowFirstSnapshot) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, over raft.Transport) (raft.SnapshotSink, error) {
+	if !s.begun.Swap(true) {
+		time.Sleep(time.Second)
+	}
+	return s.SnapshotStore.Create(v, index, term, c, at, over)
+}
+
+// install sends a node its own state as a snapshot that ends with the given entry, and reports whether the
+// node accepts it.
+func (p *played) install(to string, end raft.Log) bool {
+	var image bytes.Buffer
+	state, _ := p.net.node(to).Stale()
+	if _, err := snapshot.Write(&image, state); err != nil {
+		p.net.t.Fatal(err)
+	}
+	var members raft.Configuration
+	for _, name := range p.net.names {
+		members.Servers = append(members.Servers, raft.Server{ID: p.net.serverID(name), Address: raft.ServerAddress(p.net.address(name))})
+	}
+	var a raft.InstallSnapshotResponse
+	return p.InstallSnapshot(p.net.serverID(to), "", &raft.InstallSnapshotRequest{
+		RPCHeader: p.header, SnapshotVersion: raft.SnapshotVersionMax, Term: end.Term, LastLogIndex: end.Index, LastLogTerm: end.Term,
+		Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1, Size: int64(image.Len()),
+	}, &a, &image) == nil && a.Success
 }

@@ -57,5 +57,11 @@ func (n *Node) ForceTransfer(name string) {
 	_ = n.members.raft.Load().LeadershipTransferToServer(to.ID, to.Address).Error()
 }
 
+// TakeSnapshot takes a snapshot although none is due.
+func (n *Node) TakeSnapshot() { _ = n.compactor.takeSnapshot() }
+
+// LastIndex returns where Raft believes that its log and snapshots end.
+func (n *Node) LastIndex() uint64 { return n.members.raft.Load().LastIndex() }
+
 // OpenCalls returns how many writes and reads are under way.
 func (n *Node) OpenCalls() int { return len(n.life.calls.all()) }

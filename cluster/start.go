@@ -147,7 +147,8 @@ func (n *Node) startRaft() error {
 	}
 	checked := checkedTransport{
 		NetworkTransport: n.transport, entries: n.cfg.Stores.Log, members: n.members, peers: n.peers,
-		down: n.life.down, watch: watch, log: n.log, installed: new(atomic.Uint64), calls: calls, heartbeat: beats.receive,
+		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
+		turn: &n.compactor.turn, installed: new(atomic.Uint64),
 	}
 	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.cfg.heartbeat()}
 	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}

@@ -23,6 +23,7 @@ type checkedTransport struct {
 	watch   *storage.Watchdog // nil for none
 	log     hclog.Logger
 
+	turn      *snapshotTurn
 	installed *atomic.Uint64 // index of the newest snapshot that Raft has installed in this process
 	calls     chan raft.RPC  // that passed the checks, to Raft
 	heartbeat func(raft.RPC) // handles a heartbeat that passed them
@@ -48,7 +49,11 @@ func (t checkedTransport) deliver() {
 				t.skipToLog(q)
 			case *raft.InstallSnapshotRequest:
 				if t.hasEntriesOf(q) {
-					go skipSnapshot(call, q.Term)
+					go skipSnapshot(call, q.Term, nil)
+					continue
+				}
+				if !t.turn.begin() {
+					go skipSnapshot(call, q.Term, errors.New("this node is busy with another snapshot"))
 					continue
 				}
 				call.RespChan = t.watchInstall(q, call.RespChan)
@@ -114,9 +119,10 @@ func (t checkedTransport) askRaft(q *raft.AppendEntriesRequest) *raft.AppendEntr
 	return a
 }
 
-// skipSnapshot reads a snapshot to its end, and lets the leader continue after it.
-func skipSnapshot(call raft.RPC, term uint64) {
+// skipSnapshot reads a snapshot to its end. Unless there is a refusal, the leader continues after it.
+func skipSnapshot(call raft.RPC, term uint64, refusal error) {
 	_, err := io.Copy(io.Discard, call.Reader)
+	err = errors.Join(refusal, err)
 	call.Respond(&raft.InstallSnapshotResponse{Term: term, Success: err == nil}, err)
 }
 
@@ -276,6 +282,7 @@ func (t checkedTransport) watchInstall(q *raft.InstallSnapshotRequest, to chan<-
 			if a, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && a.Success {
 				t.installed.Store(q.LastLogIndex)
 			}
+			t.turn.end()
 			to <- answer
 		case <-t.down:
 		}

@@ -41,7 +41,8 @@ func transportPair(t *testing.T, watch *storage.Watchdog) (checkedTransport, *ra
 	members.raft.Store(startRaft(t, "b"))
 	receiver := checkedTransport{
 		NetworkTransport: receiving, entries: raft.NewInmemStore(), members: members, peers: peersBehind(members, nil),
-		down: down, watch: watch, log: hclog.NewNullLogger(), installed: new(atomic.Uint64), calls: make(chan raft.RPC),
+		down: down, watch: watch, log: hclog.NewNullLogger(), calls: make(chan raft.RPC),
+		turn: new(snapshotTurn), installed: new(atomic.Uint64),
 	}
 	go receiver.deliver()
 	t.Cleanup(func() { close(down) })

@@ -230,6 +230,7 @@ func bubbled() map[string]string {
 		"cluster/played_test.go":      "members whose part a story plays",
 		"cluster/commitwatch_test.go": "stories told in bubbles",
 		"cluster/transfers_test.go":   "stories told in bubbles",
+		"cluster/conflicts_test.go":   "stories told in bubbles",
 		"cluster/votes_test.go":       "stories told in bubbles",
 		"cluster/heartbeats_test.go":  "stories told in bubbles",
 		"cluster/sim_test.go":         "all below simulate, which TestSimulation runs in a bubble per seed",
