@@ -198,7 +198,7 @@ func loadIdentity(dir string) (*Identity, error) {
 	if record.Format > identityFormat {
 		return nil, fmt.Errorf("%s: the data has format %d and this build uses %d: upgrade this node", path, record.Format, identityFormat)
 	}
-	if record.Format == 1 {
+	if record.Format == 1 && record.Key == "" { // with a key, it is a later identity that is damaged
 		return nil, fmt.Errorf("%s has the data of release 0fc8240 (format 1): convert the node with the newest log with "+
 			"fencekv migrate --name %s --data %s --old-binary PATH, and start the others with --join and an empty directory",
 			dir, record.Name, dir)

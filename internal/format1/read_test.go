@@ -153,3 +153,16 @@ func TestLockOutlivesItsRecord(t *testing.T) {
 		t.Errorf("(-with the record +without):\n%s", diff)
 	}
 }
+
+// TestAdoptedTokenIsDropped looks at a key that adopted a foreign token with the number of a real one.
+// A store finds a token by its number, so it could refuse the real holder.
+func TestAdoptedTokenIsDropped(t *testing.T) {
+	state := frozenState(t)
+	f := state.Fence("foreign/adopted")
+	if issued := state.Fence("jobs/nightly").Lock.Token; f.MaxToken != issued {
+		t.Fatalf("the adopted token is %d, want %d", f.MaxToken, issued)
+	}
+	if diff := cmp.Diff([]fsm.IssuedToken{{Token: f.Lock.Token, Holder: "ned"}}, f.Tokens); diff != "" {
+		t.Errorf("tokens (-want +got):\n%s", diff)
+	}
+}

@@ -95,7 +95,7 @@ func TestFormat1MigrationRefusesMistakes(t *testing.T) {
 	for _, c := range []struct{ name, dir, binary, want string }{
 		{"n2", n.Data(), newBinary(), `belongs to node "n1"`},
 		{"n1", t.TempDir(), newBinary(), "is not the data directory of a node"},
-		{"n1", n.Data(), newBinary(), "must be the fencekv of release 0fc8240"},
+		{"n1", n.Data(), newBinary(), "Check that --old-binary is release 0fc8240"},
 		{"n1", n.Data(), filepath.Join(t.TempDir(), "missing"), "no such file"},
 	} {
 		checkRefused(t, c.want, "migrate", "--name", c.name, "--data", c.dir, "--old-binary", c.binary, "--yes")
