@@ -14,13 +14,20 @@ import (
 // In a directory, each file holds the value of one key, and its path is the key. A newline at the
 // end of a text is not part of the value. Load skips files and directories that are hidden or that
 // editors leave as backups, such as limits~ and limits.bak.
-func Load(path string) (Tree, error) {
+func Load(path string) (Tree, error) { return load(path, trimNewline) }
+
+// LoadExact is like Load, but a value in a directory is its whole file, including a newline at the end.
+func LoadExact(path string) (Tree, error) {
+	return load(path, func(data []byte) []byte { return data })
+}
+
+func load(path string, valueOf func(file []byte) []byte) (Tree, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if info.IsDir() {
-		return loadDir(path)
+		return loadDir(path, valueOf)
 	}
 	f, err := FormatOf(path)
 	if err != nil {
@@ -45,7 +52,7 @@ func trimNewline(data []byte) []byte {
 	return bytes.TrimSuffix(text, []byte("\r"))
 }
 
-func loadDir(dir string) (Tree, error) {
+func loadDir(dir string, valueOf func(file []byte) []byte) (Tree, error) {
 	t := Tree{}
 	top, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -77,7 +84,7 @@ func loadDir(dir string) (Tree, error) {
 		if err != nil {
 			return err
 		}
-		t[filepath.ToSlash(key)] = Value{Data: trimNewline(data), Position: path}
+		t[filepath.ToSlash(key)] = Value{Data: valueOf(data), Position: path}
 		return nil
 	})
 	return t, err

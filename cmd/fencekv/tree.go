@@ -99,8 +99,12 @@ func (a *app) loadTree(path, prefix string, f *treeFlags) (t wantedTree, err err
 		defer a.progress.show("reading " + path)()
 	}
 	if info, failed := os.Stat(path); path != "-" && f.format == "" && failed == nil && info.IsDir() {
+		load := tree.Load
+		if f.keepNewline {
+			load = tree.LoadExact
+		}
 		t.untyped = true
-		t.Tree, err = tree.Load(path)
+		t.Tree, err = load(path)
 	} else {
 		t, err = a.loadFile(path, prefix, f)
 	}
@@ -162,11 +166,12 @@ func (a *app) loadFile(path, prefix string, f *treeFlags) (t wantedTree, err err
 
 // treeFlags are the flags of diff, apply and import.
 type treeFlags struct {
-	format    string
-	from      string
-	inParts   bool
-	prune     bool
-	revisions bool
+	format      string
+	keepNewline bool
+	from        string
+	inParts     bool
+	prune       bool
+	revisions   bool
 
 	// Only apply and import have these.
 	dry    bool
@@ -176,6 +181,7 @@ type treeFlags struct {
 
 func (f *treeFlags) defineFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, consul or etcd (default: from FILE)")
+	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a newline at the end of a file is part of the value")
 }
 
 func (f *treeFlags) define(cmd *cobra.Command) {
