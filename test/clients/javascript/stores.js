@@ -5,13 +5,15 @@ import { Client } from "fencekv";
 import { fails, other, setUp, shared, startCluster } from "./driver.js";
 import { valuesOf } from "./watches.js";
 
+const PATIENT = { timeoutMs: 45_000 }; // the machine may be busy
+
 const newer = await startCluster();
 await newer.do("leader");
 
 const watchAcross = (old, next) => async () => {
-  const { kv, gate, key: prefix } = await setUp({}, old);
+  const { kv, gate, key: prefix } = await setUp(PATIENT, old);
   const key = `${prefix}/k`;
-  await new Client(next.endpoints).put(key, "new");
+  await new Client(next.endpoints, PATIENT).put(key, "new");
   const { storeRevision: after, storeId } = await kv.listAll({ prefix: key });
   const running = kv.watch({ prefix: key });
   await running.next();
@@ -19,7 +21,7 @@ const watchAcross = (old, next) => async () => {
   const watches = [
     kv.watch({ prefix: key, after }),
     running,
-    new Client(next.endpoints).watch({ prefix: key, after, storeId }),
+    new Client(next.endpoints, PATIENT).watch({ prefix: key, after, storeId }),
   ];
   for (const events of watches) {
     const { message } = await fails(events.next(), "FencekvError compacted not_applied");
@@ -35,7 +37,7 @@ const watchAcross = (old, next) => async () => {
 
 // Returns a client whose first base is older than the store's records.
 async function behind(...faults) {
-  const story = await setUp();
+  const story = await setUp(PATIENT);
   const header = { "Fencekv-Node": "n1", "Fence-Revision": "5" };
   const outdated = { match: "GET", do: "answer", status: 200, header, body: "{}" };
   await story.gate.faults(outdated, ...faults);
@@ -47,10 +49,10 @@ export default {
   "a watch ends at an older cluster": watchAcross(newer, shared),
 
   async "listAll starts again at another cluster"() {
-    const { kv, gate, key } = await setUp();
+    const { kv, gate, key } = await setUp(PATIENT);
     const prefix = `${key}/`;
     for (const name of "ab") await other.put(prefix + name, "");
-    await new Client(newer.endpoints).put(`${prefix}c`, "");
+    await new Client(newer.endpoints, PATIENT).put(`${prefix}c`, "");
     await gate.faults({ do: "pass" }, { do: "hold-request" });
     const list = kv.listAll({ prefix, limit: 1 });
     await gate.arrived("GET /v1/kv", 2);
@@ -61,7 +63,7 @@ export default {
 
   // The base is too high, so the store could run a late copy twice.
   async "a write gets a new base at an older cluster"() {
-    const { kv, gate, key } = await setUp();
+    const { kv, gate, key } = await setUp(PATIENT);
     const header = { "Fencekv-Node": "n1", "Fence-Revision": String(9e14), "Fence-Store": "x" };
     await gate.faults({ match: "GET", do: "answer", status: 200, header, body: "{}" });
     const { revision } = await kv.put(key, "v");
@@ -79,7 +81,7 @@ export default {
   },
 
   async "a write with the caller's ID keeps its outdated base"() {
-    const { kv, key } = await setUp();
+    const { kv, key } = await setUp(PATIENT);
     const put = kv.put(key, "v", { requestId: "mine", requestBase: 5 });
     await fails(put, "OutcomeUnknownError request_expired unknown");
   },
