@@ -36,7 +36,7 @@ func buildImage(t *testing.T, binary string) string {
 	return image
 }
 
-// cluster is three nodes with the default settings. Each has a container without swap space.
+// cluster is three nodes with the default sizes. Each has a container without swap space.
 type cluster struct {
 	t      *testing.T
 	image  string
@@ -52,6 +52,7 @@ type node struct {
 }
 
 func newCluster(t *testing.T, image string, mib int64, flags ...string) *cluster {
+	flags = append(flags, "--raft-rtt", "100ms") // on a busy machine, elections would take most of the time
 	plan, err := local.New(local.Options{Dir: t.TempDir(), Nodes: 3, Flags: flags})
 	check(t, err)
 	c := &cluster{t: t, image: image, mib: mib}
@@ -65,7 +66,7 @@ func newCluster(t *testing.T, image string, mib int64, flags ...string) *cluster
 		t.Logf("most resident memory of a node in MiB, of %d: %s", c.mib, strings.Join(c.peaks, ", "))
 		for _, n := range c.nodes {
 			if n.container != "" && t.Failed() {
-				state := machine.Docker(t, "inspect", "-f", "{{.State.Status}}, killed for memory: {{.State.OOMKilled}}", n.container)
+				state := machine.Docker(t, "inspect", "-f", "{{.State.Status}}, exit code {{.State.ExitCode}}", n.container)
 				t.Logf("%s: %s", n.Name, state)
 			}
 		}
