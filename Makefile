@@ -72,7 +72,7 @@ planted-bugs: ## plants bugs in the product, and writes into bin/planted-bugs.md
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
 	rm -rf bin/simulations
 	$(GO) test -c -o bin/simulations/cluster.test ./cluster
-	@cd bin/simulations && seq $(or $(SEEDS),200) | GOGC=400 xargs -n 1 -P $(or $(JOBS),$(shell getconf _NPROCESSORS_ONLN)) sh -c \
+	@cd bin/simulations && seq $(or $(SEEDS),200) | GOGC=200 GOMAXPROCS=1 xargs -n 1 -P $(or $(JOBS),$(shell getconf _NPROCESSORS_ONLN)) sh -c \
 		'./cluster.test -test.run "^TestSimulation$$" -test.v -test.timeout 5m -sim.seeds 1 -sim.seed $$0 >$$0.log 2>&1 && rm $$0.log || \
 		{ echo "seed $$0 failed: see bin/simulations/$$0.log"; exit 1; }'
 	@echo 'all $(or $(SEEDS),200) seeds passed'

@@ -28,6 +28,9 @@ var (
 // write with the token they have. Readers and watchers use every node. Every few simulated seconds a
 // fault comes and goes, and somebody's rights do. Each client remembers its answers, and at the end
 // they are compared with the contents of the store.
+//
+// Before the clients begin, the leader changes many times while Raft's messages are out of order.
+// Raft's own invariants are checked throughout.
 func TestSimulation(t *testing.T) {
 	for seed := *simSeed; seed < *simSeed+uint64(*simSeeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -43,14 +46,18 @@ func TestSimulation(t *testing.T) {
 func simulate(t *testing.T, seed uint64) {
 	net := newSimNet(t, seed, "n1", "n2", "n3")
 	defer net.close()
+	invariants := net.checkRaft()
 	w := newSimWorld(t, net)
 	w.newest = w.agree("at the beginning")[0].Revision()
 	protected := seed%4 != 0
 	if protected {
 		w.protect()
 	}
-	time.Sleep(simIdle)
+	time.Sleep(simSettle)
 	goroutines := runtime.NumGoroutine()
+	if w.elections(rand.New(rand.NewPCG(seed, 1000))); t.Failed() {
+		return
+	}
 	end := time.Now().Add(*simLength)
 	var clients sync.WaitGroup
 	for i := range 4 {
@@ -79,6 +86,7 @@ func simulate(t *testing.T, seed uint64) {
 	w.faults(rand.New(rand.NewPCG(seed, 300)), end)
 	clients.Wait()
 	w.checkAll()
+	w.checkElections(invariants.terms())
 	w.checkResources(goroutines, w.restart)
 	w.checkFollowers(followers, reported)
 }
@@ -106,6 +114,7 @@ type simWorld struct {
 	revocations []simRevocation
 
 	revokedWatches atomic.Int64
+	probes         atomic.Int64
 
 	removals int // of members; owned by the goroutine that makes the faults
 }

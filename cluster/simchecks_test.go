@@ -30,6 +30,16 @@ func (w *simWorld) checkAll() {
 	w.checkRestores(states[0])
 }
 
+// checkElections checks that the faults did change the leader and hold messages back.
+func (w *simWorld) checkElections(terms int) {
+	w.net.mu.Lock()
+	defer w.net.mu.Unlock()
+	w.t.Logf("%d terms had a leader; held back %v", terms, w.net.heldKinds)
+	if least := *simElections / 8; terms < least || w.net.heldKinds[kindVote] < least {
+		w.t.Errorf("only %d leaders and %d held votes, too few to prove anything", terms, w.net.heldKinds[kindVote])
+	}
+}
+
 // restart restarts every node, and checks that all acknowledged writes are still there.
 func (w *simWorld) restart() {
 	for _, name := range w.net.names {
@@ -144,8 +154,10 @@ func (w *simWorld) checkFences() {
 	}
 }
 
-// simIdle is long enough for all timers and connections of past work to end.
-const simIdle = 30 * time.Second
+const (
+	simSettle = 2 * time.Second  // long enough for a new cluster to come to rest
+	simIdle   = 30 * time.Second // long enough for all timers and connections of past work to end
+)
 
 // checkResources checks that an idle cluster has no more goroutines than before the first client,
 // and that a restart frees no memory.

@@ -66,7 +66,7 @@ type simConn struct {
 
 // simPipe is one direction of a connection.
 type simPipe struct {
-	simMessage              // sender, receiver and kind of everything that it carries
+	simMessage              // describes what it carries; the kind is that of the newest call
 	packets    []*simPacket // not read yet
 	size       int          // their bytes
 	started    bool         // the greeting, which says the kind, was written
@@ -79,6 +79,7 @@ type simPacket struct {
 	data    []byte // nothing means the end of the stream
 	arrives time.Time
 	lost    bool
+	held    bool // by a simHold
 }
 
 // dial connects a node to an address as net.Dialer does.
@@ -176,7 +177,7 @@ func (c *simConn) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		until := c.readBy
-		if len(c.in.packets) > 0 && !c.in.packets[0].lost {
+		if len(c.in.packets) > 0 && !c.in.packets[0].lost && !c.in.packets[0].held {
 			first := c.in.packets[0]
 			if !time.Now().Before(first.arrives) {
 				return c.take(first, b)
@@ -212,6 +213,10 @@ func (c *simConn) Write(b []byte) (int, error) {
 		c.in.raft, c.out.raft = raft, raft
 	}
 	c.out.started = true
+	if c.out.raft && !c.out.answer {
+		c.out.kind = kindBeingSent()
+		c.in.kind = c.out.kind
+	}
 	sent := 0
 	for sent < len(b) {
 		if err := c.failure(c.writeBy); err != nil {
@@ -304,6 +309,7 @@ func (net *simNet) send(p *simPipe, data []byte) bool {
 			packet.arrives = last.arrives
 		}
 	}
+	net.holdBack(p, packet)
 	p.packets = append(p.packets, packet)
 	p.size += len(data)
 	p.wake()

@@ -20,7 +20,9 @@ import (
 // simLog is a log on a disk that hangs while hung holds a channel.
 type simLog struct {
 	*raft.InmemStore
-	hung atomic.Pointer[chan struct{}]
+	net   *simNet
+	owner string
+	hung  atomic.Pointer[chan struct{}]
 }
 
 // IsMonotonic is true as for the logs of real nodes.
@@ -38,6 +40,9 @@ func (l *simLog) DeleteRange(low, high uint64) error {
 func (l *simLog) StoreLogs(entries []*raft.Log) error {
 	if until := l.hung.Load(); until != nil {
 		<-*until
+	}
+	if invariants := l.net.invariants.Load(); invariants != nil {
+		invariants.check(l.owner, l, entries)
 	}
 	return l.InmemStore.StoreLogs(entries)
 }
@@ -104,7 +109,7 @@ func (net *simNet) copyData(from, to string) {
 	net.names = append(slices.Clone(net.names), to)
 	net.nodes[to] = &simNode{
 		name: to, free: old.free, identity: &identity,
-		stores: &storage.Stores{Log: &simLog{InmemStore: log}, Stable: stable, Snapshots: &simSnapshots{}},
+		stores: &storage.Stores{Log: &simLog{InmemStore: log, net: net, owner: to}, Stable: stable, Snapshots: &simSnapshots{}},
 	}
 }
 

@@ -10,18 +10,31 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 )
 
-// faults starts and ends random faults, up to three at a time.
+// faults starts and ends random faults, up to three at a time. The messages of the first election
+// among them are out of order.
 func (w *simWorld) faults(rng *rand.Rand, end time.Time) {
 	for time.Now().Before(end) {
 		time.Sleep(time.Duration(500+rng.IntN(4_000)) * time.Millisecond)
+		endOvertaking := w.overtake(rng)
 		for range 1 + rng.IntN(3) {
 			w.fault(rng)
 			time.Sleep(time.Duration(rng.IntN(1_500)) * time.Millisecond)
 			w.readmit()
 		}
 		time.Sleep(time.Duration(200+rng.IntN(4_000)) * time.Millisecond)
+		endOvertaking()
 		w.recover()
+		w.delayCatchingUp(rng)
 	}
+}
+
+// delayCatchingUp may hold back the entries or snapshots with which members catch up after a fault, or
+// the responses to them. So they can arrive during the next fault, or after another election.
+func (w *simWorld) delayCatchingUp(rng *rand.Rand) {
+	kind, answer, member := pick(rng, []simKind{kindEntries, kindSnapshot}), rng.IntN(2) == 0, pick(rng, w.net.names)
+	time.AfterFunc(upTo(rng, 4*time.Second), w.net.hold(func(m simMessage) bool {
+		return m.kind == kind && m.answer == answer && (kind == kindSnapshot || m.to == member)
+	}))
 }
 
 func (w *simWorld) fault(rng *rand.Rand) {
@@ -45,11 +58,7 @@ func (w *simWorld) fault(rng *rand.Rand) {
 			w.net.crash(name)
 		}
 	case 6:
-		if node := w.net.node(victim); node != nil {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			_ = node.Transfer(ctx, "")
-			cancel()
-		}
+		w.transfer(rng, victim, pick(rng, []string{"", other}))
 	case 7, 8:
 		w.replace(victim)
 	}

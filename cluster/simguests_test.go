@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -47,14 +48,24 @@ func (w *simWorld) guests(rng *rand.Rand, end time.Time) {
 // watchAs watches a node again and again, until the node refuses the secret or ctx ends. It returns the
 // highest revision of any event.
 func (w *simWorld) watchAs(ctx context.Context, name string, secret wire.Secret, after uint64) (last uint64) {
+	var served *cluster.Node
+	var api *httpapi.Handler // of served
+	drain := func() {
+		if api != nil {
+			api.Drain()
+		}
+	}
+	defer drain()
 	for query := fmt.Sprint("?after=", after); ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
 		node := w.net.node(name)
 		if node == nil {
 			continue
 		}
-		api := newAPI(httpapi.Config{Node: node})
+		if node != served {
+			drain()
+			served, api = node, newAPI(httpapi.Config{Node: node})
+		}
 		answer := ask(ctx, api, secret, "GET", "/v1/watch"+query)
-		api.Drain()
 		switch answer.Code {
 		case http.StatusUnauthorized, http.StatusForbidden:
 			return last

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,6 +39,11 @@ type simNet struct {
 	nodes  map[string]*simNode
 	conns  map[*simConn]bool
 	dials  int
+
+	holds     []*simHold
+	heldKinds map[simKind]int // how many packets were held back
+
+	invariants atomic.Pointer[raftInvariants] // nil if they are not checked
 }
 
 // simLink is the fault of one direction between two nodes.
@@ -63,6 +69,7 @@ type simNode struct {
 type simMessage struct {
 	from, to     string
 	raft, answer bool
+	kind         simKind
 }
 
 var (
@@ -80,6 +87,7 @@ func newSimNet(t *testing.T, seed uint64, names ...string) *simNet {
 	net := &simNet{
 		t: t, names: names, links: map[[2]string]simLink{}, healed: make(chan struct{}), nodes: map[string]*simNode{},
 		conns: map[*simConn]bool{}, rng: rand.New(rand.NewPCG(seed, 1)), slow: 2 * time.Millisecond,
+		heldKinds: map[simKind]int{},
 	}
 	net.log = hclog.New(&hclog.LoggerOptions{Level: hclog.Off, Output: os.Stdout, TimeFormat: "05.000"})
 	if *simLogged {
@@ -101,7 +109,7 @@ func (net *simNet) wipe(name string) {
 	defer net.mu.Unlock()
 	sim, log := net.nodes[name], raft.NewInmemStore()
 	sim.identity = cluster.NewIdentity(name)
-	sim.stores = &storage.Stores{Log: &simLog{InmemStore: log}, Stable: &simStable{values: map[string][]byte{}}, Snapshots: &simSnapshots{}}
+	sim.stores = &storage.Stores{Log: &simLog{InmemStore: log, net: net, owner: name}, Stable: &simStable{values: map[string][]byte{}}, Snapshots: &simSnapshots{}}
 }
 
 func (net *simNet) start(name string) {

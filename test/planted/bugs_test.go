@@ -96,6 +96,16 @@ var bugs = []bug{
 	},
 
 	{
+		what: "heartbeats bypass Raft's main loop, and a term has two leaders (hashicorp/raft#695)",
+		file: "cluster/transport.go", old: "SetHeartbeatHandler(_ func(raft.RPC)) {",
+		new: "SetHeartbeatHandler(handle func(raft.RPC)) {\n\tt.heartbeat = handle",
+	},
+	{
+		what: "transfers of leadership to a silent member block all writes (hashicorp/raft#696)",
+		file: "cluster/transfers.go", old: "\treturn t.toOneOf(ctx, to)\n}\n\n// handOver",
+		new: "\treturn awaitChange(ctx, t.members.raft.Load().LeadershipTransferToServer(to[0].ID, to[0].Address))\n}\n\n// handOver",
+	},
+	{
 		what: "a leader that was replaced still answers reads",
 		file: "cluster/read.go", old: "if !confirmed {", new: "if !confirmed && lead == nil {",
 	},
