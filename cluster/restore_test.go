@@ -45,7 +45,7 @@ func TestStoreReadsStagedImage(t *testing.T) {
 	damaged := bytes.Clone(whole)
 	damaged[len(damaged)-1] ^= 1
 	newer := bytes.Clone(whole)
-	newer[8]++
+	newer[8] = byte(fsm.KnownLevel() + 1)
 	packed := Bomb(t)
 	for name, c := range map[string]struct {
 		file []byte
