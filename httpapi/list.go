@@ -30,6 +30,10 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+	mentions, err := queryMentions(c, walk)
+	if err != nil {
+		return err
+	}
 	values, err := c.queryFlag("values")
 	if err != nil {
 		return err
@@ -51,34 +55,13 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	read.StoreRevision = revision
 	page := wire.List{Keys: []wire.ListedKey{}, Read: read}
 	var found []keyAt
-	last, bytes, skipped := "", 0, 0
-	for e := range walk.entries(source) {
-		if err := c.Context().Err(); err != nil {
-			return err // the caller has hung up
-		}
-		v, err := listedValue(source, e, revision)
-		if err != nil {
-			return err
-		}
-		if v == nil || !walk.matches(e.Key) {
-			last = e.Key
-			if skipped++; skipped == maxSkipped {
-				page.Next = last
-				break
-			}
-			if skipped == freeSkipped {
-				if err := c.startBuilding(); err != nil {
-					return err
-				}
-			}
-			continue
-		}
-		if n := len(found); n == limit || n > 0 && values && bytes+len(v.Data) > maxListBytes {
-			page.Next = last
-			break
-		}
-		found = append(found, keyAt{e, v})
-		last, bytes = walk.markListed(e.Key), bytes+len(v.Data)
+	if mentions != nil {
+		found, page.Next, err = findMentions(c, source, revision, walk, mentions, limit)
+	} else {
+		found, page.Next, err = findKeys(c, source, revision, walk, values, limit)
+	}
+	if err != nil {
+		return err
 	}
 	list, err := encodeKeys(c, found, values)
 	if err != nil {
@@ -89,6 +72,38 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	}
 	list.send(w, &page)
 	return nil
+}
+
+// findKeys returns a page of the keys as they were at revision, and where the next page begins.
+func findKeys(c *call, state *fsm.State, revision uint64, walk *keyWalk, values bool, limit int) (found []keyAt, next string, err error) {
+	last, bytes, skipped := "", 0, 0
+	for e := range walk.entries(state) {
+		if err := c.Context().Err(); err != nil {
+			return nil, "", err // the caller has hung up
+		}
+		v, err := listedValue(state, e, revision)
+		if err != nil {
+			return nil, "", err
+		}
+		if v == nil || !walk.matches(e.Key) {
+			last = e.Key
+			if skipped++; skipped == maxSkipped {
+				return found, last, nil
+			}
+			if skipped == freeSkipped {
+				if err := c.startBuilding(); err != nil {
+					return nil, "", err
+				}
+			}
+			continue
+		}
+		if n := len(found); n == limit || n > 0 && values && bytes+len(v.Data) > maxListBytes {
+			return found, last, nil
+		}
+		found = append(found, keyAt{e, v})
+		last, bytes = walk.markListed(e.Key), bytes+len(v.Data)
+	}
+	return found, "", nil
 }
 
 // keyAt is a key with the value that it had at the revision of a list.

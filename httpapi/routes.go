@@ -41,7 +41,7 @@ func (h *Handler) router() http.Handler {
 	consistency := "consistency"
 	locks := lockReader{h.states}
 
-	h.route(m, wire.RouteKV, endpoint{"GET", []string{"prefix", "limit", "after", "contains", "shallow", "values", "revision", consistency}, nil, onPrefix(fsm.RightRead), h.listKeys})
+	h.route(m, wire.RouteKV, endpoint{"GET", []string{"prefix", "limit", "after", "contains", "mentions", "shallow", "values", "revision", consistency}, nil, onPrefix(fsm.RightRead), h.listKeys})
 	h.route(m, wire.RouteKV+"/{arg:.*}",
 		endpoint{"GET", []string{"revision", "meta", "wait", consistency}, []string{wire.HeaderIfNoneMatch}, onKey(fsm.RightRead), h.getKey},
 		endpoint{"PUT", nil, write, onKey(fsm.RightWrite), h.putKey},

@@ -26,7 +26,8 @@ func limitsOf(state *fsm.State) wire.Limits {
 func (h *Handler) getStatus(w http.ResponseWriter, c *call) error {
 	state, _ := h.node.Stale()
 	if !h.access.mayDiagnose(c, fsm.AccessOf(state)) {
-		sendOK(w, &wire.ShortStatus{Name: h.name, Revision: state.Revision(), ClockMs: state.ClockMs(), Limits: limitsOf(state)})
+		floor, _ := state.Floor()
+		sendOK(w, &wire.ShortStatus{Name: h.name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state)})
 		return nil
 	}
 	sendOK(w, fullStatus(h, state))

@@ -53,6 +53,10 @@ paths:
           in: query
           description: Only keys that contain this text, in upper or lower case.
           schema: {type: string}
+        - name: mentions
+          in: query
+          description: List the kept versions whose value contains this text, also of deleted keys.
+          schema: {type: string}
         - name: shallow
           in: query
           description: Only the first key of each folder under the prefix.
@@ -2535,6 +2539,7 @@ components:
       type: object
       required: [name, revision, clockMs, limits]
       properties:
+        floor: {type: integer, format: int64, description: Tokens below it are stale. 0 until the first restore.}
         name: {type: string}
         revision: {type: integer, format: int64}
         clockMs: {type: integer, format: int64, description: The cluster's own clock.}

@@ -90,6 +90,7 @@ type ShortStatus struct {
 	Revision uint64 `json:"revision"`
 	ClockMs  int64  `json:"clockMs"`
 	Limits   Limits `json:"limits"`
+	Floor    uint64 `json:"floor"` // 0 until the first restore
 }
 
 // Backup describes the backups that a node makes on its own.
