@@ -126,9 +126,10 @@ func standardRule() rule {
 		"internal/certs/": {},
 		"client/":         {"github.com/cenkalti/backoff/v5"},
 	}
+	free := []string{"client/tree/", "client/buckets/", "client/koanf/"} // only their users carry what they import
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {
-			if strings.HasPrefix(f.path, "client/tree/") { // reads YAML, and only its users carry that
+			if slices.ContainsFunc(free, func(dir string) bool { return strings.HasPrefix(f.path, dir) }) {
 				continue
 			}
 			for dir, allowed := range bound {

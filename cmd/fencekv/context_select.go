@@ -43,11 +43,11 @@ var impacts = map[impact][]string{
 	impactRead: {
 		"get", "list", "history", "watch", "diff", "export", "decisions", "backup", "status", "ready", "doctor", "debug",
 		"locks ls", "locks show", "request show", "members ls", "access ls", "access show", "access whoami", "access can",
-		"terraform history", "terraform diff",
+		"terraform history", "terraform diff", "fetch",
 	},
 	impactWrite: {
 		"put", "delete", "txn", "rollback", "apply", "import", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
-		"terraform rollback",
+		"terraform rollback", "publish", "gc",
 		"locks touch", "locks report", "locks require", "request seal", "members join", "members transfer",
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
 	},

@@ -16,6 +16,7 @@ var commandGroups = []struct{ title, commands string }{
 	{"Keys", "get put delete list watch txn import"},
 	{"Locks", "lock acquire renew release locks"},
 	{"Configuration", "diff apply export history rollback exec render terraform"},
+	{"Files", "publish fetch gc"},
 	{"Incidents", "status decisions doctor request debug"},
 	{"Cluster", "serve ready members upgrade migrate access tls bench"},
 	{"Backups", "backup verify inspect restore recover"},

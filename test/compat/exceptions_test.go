@@ -36,9 +36,5 @@ var exceptions = map[string][]exception{
 			"deliberate: drill is an alias of demo, and prints what demo prints",
 			[]string{"json story", "json step", "json expected", "json seen", "json evidence", "json passed", "json verdict", "json problem"},
 		},
-		{
-			"publishing is not back yet",
-			[]string{"* publish*", "* fetch*", "* gc*", "variable FENCEKV_BUCKET", "json path", "json modified"},
-		},
 	},
 }

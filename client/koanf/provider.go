@@ -1,0 +1,208 @@
+// Package koanf gives the keys under a prefix of fencekv to programs that read their
+// configuration with koanf (github.com/knadh/koanf), as they are and as they change.
+//
+//	p := koanf.Provider(c, koanf.Options{Prefix: "app/web/"})
+//	err := k.Load(p, nil)
+//	err = p.Watch(func(_ any, err error) { … k.Load(p, nil) … })
+//
+// What is loaded is the keys of one revision: of a transaction all or nothing. A
+// watch goes on over lost nodes and leader changes. It tells every change, but where
+// the store no longer keeps what changed: there it tells what came of it, once.
+package koanf
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"mime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Options say what is read.
+type Options struct {
+	// Prefix of the keys, like app/web/. The path of a key behind it is nested:
+	// limits/rps is rps in limits.
+	Prefix string
+	// Timeout bounds a Read of the store. Default: that of the client.
+	Timeout time.Duration
+}
+
+// Config is a koanf.Provider. Its methods may be used concurrently.
+type Config struct {
+	client  *client.Client
+	options Options
+
+	mu      sync.Mutex
+	tree    *client.Tree       // of the watch; nil without one
+	read    *client.Tree       // of the last Read; nil before it
+	stop    context.CancelFunc // of the last watch; nil before it
+	stopped chan struct{}      // closed when that has ended
+}
+
+// Provider returns the provider of the keys that o names.
+func Provider(c *client.Client, o Options) *Config { return &Config{client: c, options: o} }
+
+// ErrBytes is returned by ReadBytes: keys are no document.
+var ErrBytes = errors.New("koanf: the keys of fencekv are no document; give Load no parser")
+
+// ErrWatched is returned by Watch for a provider that is watched already.
+var ErrWatched = errors.New("koanf: it is watched already")
+
+// ReadBytes is not supported.
+func (p *Config) ReadBytes() ([]byte, error) { return nil, ErrBytes }
+
+// Read returns the keys. Under a Watch it is what the newest callback was for, and
+// else what the store holds now, every acknowledged write with it. A value is a
+// string, or what it says where its content type is application/json. Errors: a
+// *CollisionError, those of client.Tree.
+func (p *Config) Read() (map[string]any, error) {
+	p.mu.Lock()
+	t := p.tree
+	p.mu.Unlock()
+	if t == nil {
+		ctx := context.Background()
+		if p.options.Timeout > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, p.options.Timeout)
+			defer cancel()
+		}
+		var err error
+		if t, err = p.client.Tree(ctx, p.options.Prefix); err != nil {
+			return nil, err
+		}
+	}
+	p.mu.Lock()
+	p.read = t
+	p.mu.Unlock()
+	return nest(t, p.options.Prefix)
+}
+
+// Watch calls cb with the revision, a uint64, whenever keys under the prefix have
+// changed, and once at the beginning if they are not those of the last Read. While cb
+// runs Read returns that state; changes that come meanwhile are told behind it. It
+// returns at once, with ErrWatched while another watch runs. An error given to cb
+// ends the watch: Read reads the store again, and when cb has returned, for which
+// Unwatch waits, Watch may be called anew.
+func (p *Config) Watch(cb func(event any, err error)) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stop != nil {
+		select {
+		case <-p.stopped:
+		default:
+			return ErrWatched
+		}
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	p.stop, p.stopped = stop, make(chan struct{})
+	go p.follow(ctx, p.stopped, cb)
+	return nil
+}
+
+// follow clears the tree itself, before it says that it has stopped: whoever waits
+// for that may be late, and would clear the tree of the watch after it.
+func (p *Config) follow(ctx context.Context, stopped chan struct{}, cb func(event any, err error)) {
+	defer close(stopped)
+	defer p.setTree(nil)
+	p.mu.Lock()
+	known := p.read
+	p.mu.Unlock()
+	for t, err := range p.client.Follow(ctx, p.options.Prefix) {
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			p.setTree(nil)
+			cb(nil, err)
+			return
+		}
+		newest := &client.Tree{Revision: t.Revision, Keys: maps.Clone(t.Keys)}
+		p.setTree(newest)
+		// A list made anew, after a fault, may be of the keys that are known.
+		if known == nil || !maps.EqualFunc(known.Keys, newest.Keys, same) {
+			cb(newest.Revision, nil)
+		}
+		known = newest
+	}
+}
+
+func (p *Config) setTree(t *client.Tree) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.tree = t
+}
+
+// same compares the values too: after a restore a revision may be of another write.
+func same(a, b client.TreeKey) bool {
+	return a.Revision == b.Revision && a.ContentType == b.ContentType && bytes.Equal(a.Value, b.Value)
+}
+
+// Unwatch ends a watch and waits until its last callback has returned and its
+// goroutine has ended. It must not be called from one. The error is always nil.
+func (p *Config) Unwatch() error {
+	p.mu.Lock()
+	stop, stopped := p.stop, p.stopped
+	p.mu.Unlock()
+	if stop != nil {
+		stop()
+		<-stopped
+	}
+	return nil
+}
+
+// CollisionError says that a key has a value and is the beginning of another: a map
+// cannot be both.
+type CollisionError struct {
+	Key   string
+	Below string // a key under it
+}
+
+// Error implements error.
+func (e *CollisionError) Error() string {
+	return fmt.Sprintf("koanf: %s has a value, and there is %s", e.Key, e.Below)
+}
+
+// nest returns the keys of a tree as nested maps.
+func nest(t *client.Tree, prefix string) (map[string]any, error) {
+	top := map[string]any{}
+	for _, key := range slices.Sorted(maps.Keys(t.Keys)) {
+		value, err := decode(t.Keys[key])
+		if err != nil {
+			return nil, fmt.Errorf("koanf: %s: %w", key, err)
+		}
+		at := top
+		segments := strings.Split(strings.TrimPrefix(key, prefix), "/")
+		for i, segment := range segments[:len(segments)-1] {
+			above := prefix + strings.Join(segments[:i+1], "/")
+			if _, taken := t.Keys[above]; taken {
+				return nil, &CollisionError{above, key}
+			}
+			next, there := at[segment].(map[string]any)
+			if !there {
+				next = map[string]any{}
+				at[segment] = next
+			}
+			at = next
+		}
+		at[segments[len(segments)-1]] = value
+	}
+	return top, nil
+}
+
+func decode(k client.TreeKey) (any, error) {
+	if kind, _, err := mime.ParseMediaType(k.ContentType); err != nil || kind != wire.TypeJSON {
+		return string(k.Value), nil
+	}
+	var value any
+	err := json.Unmarshal(k.Value, &value)
+	return value, err
+}

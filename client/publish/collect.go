@@ -1,0 +1,222 @@
+package publish
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Collection is what Collect did, or with Dry would do. Its fields are paths in the
+// bucket, in order.
+type Collection struct {
+	Deleted []string `json:"deleted"`
+	Kept    []string `json:"kept"` // uploads that are, or may come to be, needed
+}
+
+// CollectOptions say what Collect may delete.
+type CollectOptions struct {
+	// Grace is how long an upload is kept after it was written or replaced. It compares the clocks
+	// of the bucket, the publishers, the leader and this machine.
+	Grace time.Duration
+	// Dry changes nothing.
+	Dry bool
+}
+
+// Collect deletes the uploads of key for which all of this is true:
+//
+//  1. No key names it, and no kept version does, not even that of a deleted key.
+//  2. It can't be published any more: it was published before, or its token is below the given one.
+//  3. Its grace period is over.
+//
+// The token must belong to a lock that covers key, and Collect enforces it first. With access
+// control, the caller also needs the right to read the whole store. Otherwise nothing is deleted.
+//
+// If an object can't be deleted, the others still are. Collect then returns both what it did and
+// the error.
+func (s *Store) Collect(ctx context.Context, key string, token uint64, o CollectOptions) (*Collection, error) {
+	if !o.Dry {
+		if err := s.touch(ctx, key, token); err != nil {
+			return nil, err
+		}
+	}
+	recorded, err := s.mayWriteLedgers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	recorded = recorded && !o.Dry
+	// The order matters. Each mark is younger than its object, so a mark without an object in the
+	// later list is obsolete. And the search comes last: whatever was published before the token was
+	// enforced, or before its mark was read, is then in the state that it searches.
+	l, err := s.amendedLedger(ctx, key, recorded)
+	if err != nil && client.CodeOf(err) != wire.CodeForbidden { // the search explains that better
+		return nil, err
+	}
+	uploads, listErr := s.uploads(ctx, key)
+	if listErr != nil {
+		return nil, listErr
+	}
+	referenced, searchErr := s.referenced(ctx, key)
+	if err = cmp.Or(searchErr, err); err != nil {
+		return nil, err
+	}
+	done, gone := &Collection{}, l.without(uploads)
+	var failed []error
+	for _, u := range uploads {
+		m := l.mark(u.name)
+		replaced := cmp.Or(m.Replaced, u.followed)
+		publishable := u.token >= token && m.State == ""
+		if referenced[u.id] || publishable || min(time.Since(u.modified), time.Since(replaced)) < o.Grace {
+			done.Kept = append(done.Kept, u.path)
+			continue
+		}
+		if !o.Dry {
+			if err := s.bucket.Delete(ctx, u.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				done.Kept, failed = append(done.Kept, u.path), append(failed, fmt.Errorf("publish: delete: %w", err))
+				if ctx.Err() != nil {
+					return done, errors.Join(failed...)
+				}
+				continue
+			}
+		}
+		done.Deleted, gone = append(done.Deleted, u.path), append(gone, u.name)
+	}
+	if recorded && len(gone) > 0 {
+		failed = append(failed, s.forget(ctx, key, gone))
+	}
+	return done, errors.Join(failed...)
+}
+
+// Keys returns the keys that begin with prefix, which ends in a slash, and have
+// uploads in the bucket, in order, whatever they are in the store.
+func (s *Store) Keys(ctx context.Context, prefix string) ([]string, error) {
+	found := map[string]bool{}
+	err := s.bucket.List(ctx, wire.KeyPath(prefix), func(object string, _ int64, _ time.Time) error {
+		dir, name := path.Split(object)
+		key, err := url.PathUnescape(strings.TrimSuffix(dir, "/"))
+		if err == nil && directory(key) == dir && uploadName.MatchString(name) {
+			found[key] = true
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("publish: list the bucket: %w", err)
+	}
+	return slices.Sorted(maps.Keys(found)), nil
+}
+
+// upload is an object in the directory of a key.
+type upload struct {
+	path     string
+	name     string
+	id       string // the name without the token
+	token    uint64
+	modified time.Time
+	followed time.Time // when the next upload was written; without a mark, it was replaced about then
+}
+
+// uploadName matches the names that Publish gives, and the temporary ones that buckets derive.
+var uploadName = regexp.MustCompile(`^([1-9][0-9]{0,19})-(` + uploadID.String() + `(?:\.[0-9a-z]+\.(?:part|tmp))?)$`)
+
+// uploads lists the uploads of a key in order. It ignores objects with other names.
+func (s *Store) uploads(ctx context.Context, key string) (all []upload, err error) {
+	prefix := directory(key)
+	err = s.bucket.List(ctx, prefix, func(path string, _ int64, modified time.Time) error {
+		name := strings.TrimPrefix(path, prefix)
+		parts := uploadName.FindStringSubmatch(name)
+		if parts == nil {
+			return nil
+		}
+		if token, err := strconv.ParseUint(parts[1], 10, 64); err == nil {
+			all = append(all, upload{path: path, name: name, id: parts[2], token: token, modified: modified})
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("publish: list the bucket: %w", err)
+	}
+	slices.SortFunc(all, func(a, b upload) int { return a.modified.Compare(b.modified) })
+	for i := 1; i < len(all); i++ {
+		all[i-1].followed = all[i].modified
+	}
+	slices.SortFunc(all, func(a, b upload) int { return strings.Compare(a.path, b.path) })
+	return all, nil
+}
+
+// amendedLedger returns the ledger of key, brought up to date with the pointer. If save, it also
+// stores the changes.
+func (s *Store) amendedLedger(ctx context.Context, key string, save bool) (l *ledger, err error) {
+	err = again(func() (err error) {
+		if l, err = s.ledger(ctx, key); err != nil {
+			return err
+		}
+		current, moved, err := s.current(ctx, key)
+		if err != nil || !l.amend(path.Base(current.Object), moved) || !save {
+			return err
+		}
+		return s.save(ctx, l)
+	})
+	return l, err
+}
+
+// current returns the pointer of key, and when the key was last written. The pointer has no object
+// if the key is missing or has another kind of value.
+func (s *Store) current(ctx context.Context, key string) (p *Pointer, moved time.Time, err error) {
+	p = &Pointer{}
+	e, err := s.client.Get(ctx, key)
+	switch {
+	case err == nil:
+		if p, err = asPointer(e); errors.Is(err, ErrNotPointer) {
+			p = &Pointer{Revision: e.Revision}
+		}
+	case !notFound(err):
+		return nil, moved, err
+	}
+	h, err := s.client.History(ctx, key)
+	if notFound(err) {
+		return p, moved, nil // never written
+	}
+	if err != nil {
+		return nil, moved, err
+	}
+	if moved, err = time.Parse(time.RFC3339Nano, h.At); err != nil {
+		return nil, moved, fmt.Errorf("publish: read when %s was written: %w", key, err)
+	}
+	return p, moved, nil
+}
+
+// forget drops the marks of deleted uploads.
+func (s *Store) forget(ctx context.Context, key string, names []string) error {
+	return again(func() error {
+		l, err := s.ledger(ctx, key)
+		if err != nil {
+			return err
+		}
+		before := len(l.Marks)
+		if l.forget(names); len(l.Marks) == before {
+			return nil
+		}
+		return s.save(ctx, l)
+	})
+}
+
+// save writes a ledger. It sends no token, because the lock of the pointer doesn't cover the ledger.
+func (s *Store) save(ctx context.Context, l *ledger) error {
+	write, err := l.op()
+	if err == nil {
+		_, err = s.client.Txn(ctx, l.key, []client.Op{write})
+	}
+	return err
+}

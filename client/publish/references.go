@@ -1,0 +1,70 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+var (
+	// uploadID matches the part of an upload's name after the token. Release 0fc8240 wrote its
+	// request IDs with dashes.
+	uploadID = regexp.MustCompile(`[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}-[0-9a-f]{64}`)
+	// neverEscaped matches text that looks the same in JSON, YAML and URLs.
+	neverEscaped = regexp.MustCompile(`[A-Za-z0-9._-]+`)
+)
+
+// referenced returns the IDs of the uploads of key that some value in the store names. It searches
+// every kept version of every key at one revision. The content type doesn't matter, because a copy
+// of a pointer may have lost it.
+func (s *Store) referenced(ctx context.Context, key string) (ids map[string]bool, err error) {
+	text := "-" // is in the name of every upload
+	for _, part := range neverEscaped.FindAllString(directory(key), -1) {
+		if len(part) >= len(text) {
+			text = part[:min(len(part), maxKey)]
+		}
+	}
+	for range tries {
+		ids, err = s.search(ctx, text)
+		if client.CodeOf(err) != wire.CodeCompacted {
+			break
+		}
+	}
+	problem, refused := errors.AsType[*client.Problem](err)
+	switch {
+	case err == nil:
+		return ids, nil
+	case refused && problem.Code == wire.CodeForbidden:
+		problem.Detail = "nothing was deleted, because any key may name a file: " + problem.Detail
+	case refused && problem.Field == "mentions":
+		problem.Detail = "nothing was deleted, because this node is too old to find the keys that name a file. Upgrade it first"
+	}
+	return nil, fmt.Errorf("publish: find the keys that name a file: %w", err)
+}
+
+// search returns the IDs of uploads in the kept versions that contain text.
+func (s *Store) search(ctx context.Context, text string) (map[string]bool, error) {
+	ids := map[string]bool{}
+	mentions := func(q url.Values) { q.Set("mentions", text) }
+	for version, err := range s.client.All(ctx, "", mentions, client.Values(), client.Limit(wire.MaxPage)) {
+		if err != nil {
+			return nil, err
+		}
+		if isLedger(version.Key) {
+			continue
+		}
+		value, err := version.Bytes()
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range uploadID.FindAll(value, -1) {
+			ids[string(id)] = true
+		}
+	}
+	return ids, nil
+}
