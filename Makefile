@@ -86,6 +86,17 @@ access-checks: ## 100,000 requests against the rules, 1,000 sequences against tw
 test-durability: ## restores, members, disks, flipped bits; prints what was checked. ROUNDS=10 does each drill ten times; root for all of it
 	$(GO) test ./test/durability -count=1 -v -timeout 90m -args -rounds $(or $(ROUNDS),10)
 
+.PHONY: test-compat planted-builds freeze
+
+test-compat: ## this build against the data, programs and binaries of all releases; needs the Git history
+	$(GO) test ./test/compat -count=1 -timeout 30m -args -releases
+
+planted-builds: ## shows that each check of test-compat fails for a build that breaks it
+	$(GO) test ./test/compat -run PlantedBuilds -count=1 -v -timeout 60m -args -releases -plant
+
+freeze: ## writes the frozen files of a release that is new in test/compat/release.go; never overwrites any
+	$(GO) test ./test/compat -run 'TestFreeze$$' -count=1 -v -timeout 30m -args -releases -freeze
+
 test-deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
 	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
 

@@ -32,6 +32,9 @@ func TestFreezeLog(t *testing.T) {
 		for _, id := range []string{"holder", "waiter"} {
 			w.do(id, &fsm.Acquire{Resource: "queued", Holder: id, LeaseID: id, Node: "n1", TTLMs: 2_000, WaitMs: 3_000})
 		}
+		if w.s.Level() >= fsm.Level2 {
+			w.do("", &fsm.SetPresence{Waits: []fsm.Wait{{Resource: "queued", RequestID: "waiter"}}})
+		}
 		w.upload("pending", []byte("a part"))
 		w.snapshot()
 		w.do("", &fsm.Unstage{Upload: "pending"})
@@ -73,6 +76,9 @@ type logWriter struct {
 // found begins a history. Half of them have access control, and the last one runs out of numbers.
 func (w *logWriter) found(number int) {
 	w.s, w.author, w.steps = fsm.New(), &author{at: fsm.Position{Term: 1}}, nil
+	if number%4 != 3 { // the others stay at the first level, like a store that was never finalized
+		w.do("", &fsm.Raise{Level: fsm.KnownLevel()})
+	}
 	op := &fsm.FoundCluster{ClusterID: fmt.Sprint("cluster-", number), Above: uint64(number%3) * fsm.EpochSize}
 	if number == 15 {
 		op.Above = fsm.MaxNumber - 2*(fsm.MaxLocks+fsm.MaxWaitersTotal) - 40

@@ -15,7 +15,7 @@ var exceptions = map[string][]exception{
 	"0fc8240": {
 		{
 			"corrected: these fields revealed other keys",
-			[]string{"field *.fingerprint", "json fingerprint", "field Fate.versions"},
+			[]string{"field *.fingerprint", "json fingerprint", "field Fate.versions", "./httpapi/wire.Fate.Versions: removed"},
 		},
 		{
 			"corrected: the request ID of an acquire let others take over the lock",
@@ -35,6 +35,24 @@ var exceptions = map[string][]exception{
 		{
 			"deliberate: drill is an alias of demo, and prints what demo prints",
 			[]string{"json story", "json step", "json expected", "json seen", "json evidence", "json passed", "json verdict", "json problem"},
+		},
+		{
+			"conflict: 70d9d38 uses these names differently",
+			[]string{
+				"./client.Config.TLS: changed *", "./client.NewTransport: changed *", "./httpapi/wire.Limits.MaxValueBytes: changed *",
+				"./client/fencesql.Dialect.Guard: changed *", "example examples/postgres",
+			},
+		},
+		{
+			"conflict: 70d9d38 has added options and slices. Calls still compile",
+			[]string{
+				"./client.(?Client).Follow: changed *", "./client.LockOptions: old is comparable*",
+				"./httpapi/wire.Acquire: old is comparable*", "./httpapi/wire.Status: old is comparable*",
+			},
+		},
+		{
+			"impossible: these packages are the server, whose rules and formats have changed",
+			[]string{"./fsm.*", "./fsm/codec.*", "./cluster.*", "./cluster/watch.*", "./httpapi.*", "./snapshot.*"},
 		},
 	},
 }

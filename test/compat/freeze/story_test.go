@@ -165,6 +165,7 @@ func (s *story) proposeRest() {
 		wait("impatient"),
 		request("impatient", &fsm.Withdraw{Resource: "queued"}),
 		wait("patient"),
+		{Op: &fsm.SetPresence{Waits: []fsm.Wait{{Resource: "queued", RequestID: "patient"}}}},
 		request("expired", &fsm.ChangeAccess{Credentials: []fsm.Credential{{ID: "expired", Principal: "app", Sum: sha256.Sum256(nil), Expires: 1}}}),
 		{Op: &fsm.ExpireCredentials{ByMs: 2}},
 		{Op: &fsm.Audit{}},

@@ -44,7 +44,7 @@ func (e *Exchange) Check(t testing.TB, c rawclient.Client) {
 	a := e.Send(t, c)
 	var fields map[string]any
 	if a.Status != e.Status || e.Fields != nil && json.Unmarshal(a.Body, &fields) != nil {
-		t.Errorf("%s %s: the release answered %d %v, this build %s", e.Method, e.Path, e.Status, e.Fields["code"], a)
+		t.Errorf("%s %s: the release answered %d, this build %s", e.Method, e.Path, e.Status, a)
 		return
 	}
 	found := Differences("", e.Fields, fields)

@@ -1,0 +1,57 @@
+//go:build linux
+
+package compat
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const (
+	module  = "github.com/fencekv/fencekv"
+	apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f"
+)
+
+// TestGoAPI compares every importable package with each release. If this fails, somebody's program
+// does not compile any more. Keep the old name or signature, and add the new one beside it.
+func TestGoAPI(t *testing.T) {
+	Last().Source(t) // skips a quick run
+	tools := t.TempDir()
+	run(t, ".", "env", "GOBIN="+tools, "go", "install", apidiff)
+	tool := filepath.Join(tools, "apidiff")
+	exports := map[string]string{}
+	export := func(source, dir string) string {
+		from := filepath.Join(source, dir)
+		if exports[from] == "" {
+			exports[from] = filepath.Join(t.TempDir(), "api")
+			run(t, from, tool, "-m", "-w", exports[from], filepath.Join(module, dir))
+		}
+		return exports[from]
+	}
+	notForUsers := regexp.MustCompile(`^(\./|package ` + module + `/)(test|cmd|examples)[/.:]`)
+	for _, r := range Releases() {
+		for _, dir := range libraryModules(r, r.Source(t)) {
+			for line := range strings.Lines(run(t, ".", tool, "-m", "-incompatible", export(r.Source(t), dir), export(Root(t), dir))) {
+				change, listed := strings.CutPrefix(strings.TrimSpace(line), "- ") // other lines are remarks
+				if listed && !notForUsers.MatchString(change) && !excepted(r, change) {
+					t.Errorf("since %s: %s", r.Commit, change)
+				}
+			}
+		}
+	}
+}
+
+// libraryModules returns the directories of the modules that users import.
+func libraryModules(r Release, source string) []string {
+	dirs := []string{"."}
+	if r == First() {
+		return dirs // its other modules are left to TestExamples, because their dependencies take minutes to compile
+	}
+	files, _ := filepath.Glob(filepath.Join(source, "client/*/go.mod")) // the pattern is valid
+	for _, file := range files {
+		dirs = append(dirs, strings.TrimPrefix(filepath.Dir(file), source+"/"))
+	}
+	return dirs
+}

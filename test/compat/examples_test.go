@@ -1,0 +1,109 @@
+//go:build linux
+
+package compat
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/servers"
+)
+
+// TestExamples builds the examples of each release with today's packages, and runs them. They are in
+// a module of their own then, like the programs that users have made from them.
+func TestExamples(t *testing.T) {
+	for _, r := range Releases() {
+		t.Run(r.Commit, func(t *testing.T) {
+			source := r.Source(t)
+			for _, example := range findExamples(t, source) {
+				if excepted(r, "example "+example) {
+					continue
+				}
+				t.Run(example, func(t *testing.T) {
+					switch example {
+					case "examples/publish":
+						runPublishScripts(t, filepath.Join(source, example))
+					case "examples/postgres":
+						runPostgresExample(t, copyExample(t, source, example))
+					default:
+						if output := run(t, copyExample(t, source, example), "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") {
+							t.Errorf("no test runs it:\n%s", output)
+						}
+					}
+				})
+			}
+		})
+	}
+}
+
+// findExamples returns the directories with examples, and the files with those of go doc.
+func findExamples(t *testing.T, source string) (all []string) {
+	for _, pattern := range []string{"examples/*", "client/*/example", "client/example_test.go", "client/*/example_test.go"} {
+		found, err := fs.Glob(os.DirFS(source), pattern)
+		check(t, err)
+		all = append(all, found...)
+	}
+	return all
+}
+
+// copyExample returns a module with an example. Its workspace has this build's modules.
+func copyExample(t *testing.T, source, example string) string {
+	dir, from := t.TempDir(), filepath.Join(source, example)
+	if strings.HasSuffix(example, ".go") {
+		run(t, dir, "cp", from, ".")
+	} else {
+		run(t, dir, "cp", "-R", from+"/.", ".")
+	}
+	if !exists(filepath.Join(dir, "go.mod")) {
+		run(t, dir, "go", "mod", "init", "example.org/user")
+	}
+	modules := []string{".", Root(t)}
+	if owner := filepath.Dir(example); owner != "." && exists(filepath.Join(source, owner, "go.mod")) {
+		modules = append(modules, filepath.Join(Root(t), owner))
+	}
+	check(t, os.RemoveAll(filepath.Join(dir, "go.work")))
+	run(t, dir, "go", append([]string{"work", "init"}, modules...)...)
+	return dir
+}
+
+func runPublishScripts(t *testing.T, scripts string) {
+	n, bin, reports := harness.Start(t, 1).Nodes[0], t.TempDir(), t.TempDir()
+	check(t, os.Symlink(thisBuild(), filepath.Join(bin, "fencekv")))
+	fencekv := func(args ...string) string {
+		return run(t, scripts, "env", append([]string{"FENCEKV_ADDR=" + n.Endpoint(), "PATH=" + bin + ":" + os.Getenv("PATH"), "fencekv"}, args...)...)
+	}
+	var files []string
+	for range 2 {
+		fencekv("lock", "reports/daily", "--", "./publish.sh", "publish.sh", reports)
+		files = append(files, string(n.Get(t, "reports/daily").Body))
+		check(t, os.Chtimes(files[len(files)-1], time.Time{}, time.Now().AddDate(0, -2, 0)))
+	}
+	fencekv("lock", "reports/daily", "--", "./cleanup.sh", reports)
+	if exists(files[0]) || !exists(files[1]) {
+		t.Errorf("want only the second of %q to be left", files)
+	}
+}
+
+func runPostgresExample(t *testing.T, dir string) {
+	run(t, dir, "go", "build", "-o", "report", ".")
+	data, err := os.MkdirTemp("", "postgres") // not t.TempDir, which the server's user can't enter
+	check(t, err)
+	defer os.RemoveAll(data)
+	db, err := servers.PostgreSQL(data)
+	check(t, err)
+	defer db.Stop()
+	url := "postgres://postgres@" + db.Address + "/postgres"
+	psql := needTool(t, "psql")
+	harness.Await(t, "PostgreSQL", func() bool { return exec.Command(psql, url, "-c", "SELECT 1").Run() == nil })
+	n := harness.Start(t, 1).Nodes[0]
+	run(t, dir, "env", "FENCEKV_ADDR="+n.Endpoint(), "DATABASE_URL="+url, "sh", "-c", "printf done | ./report")
+	if got := run(t, dir, psql, url, "-tAc", "SELECT body FROM reports"); got != "done\n" {
+		t.Errorf("the report is %q", got)
+	}
+}

@@ -1,0 +1,113 @@
+//go:build linux
+
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// load is some workers that write new keys under one lock, and remember what was acknowledged.
+type load struct {
+	t    *testing.T
+	stop func()
+
+	mu      sync.Mutex
+	written map[string]uint64 // the revision of each key, whose value is its name; guarded by mu
+}
+
+func startLoad(t *testing.T, endpoints []string, secret string) *load {
+	c, err := client.New(client.Config{Endpoints: endpoints, AuthToken: secret, Timeout: harness.Patience})
+	check(t, err)
+	lease, err := c.Lock(context.Background(), "load/", client.LockOptions{TTL: 30 * time.Second})
+	check(t, err)
+	l := &load{t: t, written: map[string]uint64{}}
+	ctx, cancel := context.WithCancel(context.Background())
+	var workers sync.WaitGroup
+	for worker := range 3 {
+		workers.Go(func() { l.write(ctx, c, lease, worker) })
+	}
+	l.stop = sync.OnceFunc(func() {
+		cancel()
+		workers.Wait()
+		if !t.Failed() {
+			if err := lease.Release(context.Background()); err != nil {
+				t.Errorf("the workers have lost their lock: %v", err)
+			}
+			t.Logf("%d writes were acknowledged", len(l.written))
+		}
+		c.Close()
+	})
+	t.Cleanup(l.stop)
+	l.awaitMore()
+	return l
+}
+
+func (l *load) write(ctx context.Context, c *client.Client, lease *client.Lease, worker int) {
+	pace := time.NewTicker(25 * time.Millisecond)
+	defer pace.Stop()
+	for i := 0; ; i++ {
+		<-pace.C
+		key := fmt.Sprintf("load/%d/%d", worker, i)
+		done, err := c.Put(ctx, key, []byte(key), lease.Fence())
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			l.t.Errorf("put %s: %v", key, err)
+			return
+		}
+		l.mu.Lock()
+		l.written[key] = done.Revision
+		l.mu.Unlock()
+	}
+}
+
+func (l *load) acknowledged() map[string]uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.written)
+}
+
+func (l *load) awaitMore() {
+	l.t.Helper()
+	enough := len(l.acknowledged()) + 20
+	harness.Await(l.t, "more writes", func() bool { return len(l.acknowledged()) >= enough || l.t.Failed() })
+	if l.t.Failed() {
+		l.t.FailNow()
+	}
+}
+
+// check fails the test unless each node has every acknowledged write, exactly once.
+func (l *load) check(nodes []*harness.Node) {
+	l.t.Helper()
+	for _, n := range nodes {
+		missing := l.acknowledged()
+		n.AwaitReady() // then it has applied them
+		query := url.Values{"prefix": {"load/"}, "values": {"true"}, "limit": {"1000"}, "consistency": {"stale"}}
+		for more := true; more; {
+			var page wire.List
+			check(l.t, json.Unmarshal(n.Send(l.t, "GET", wire.RouteKV+"?"+query.Encode(), nil, nil).Body, &page))
+			for _, k := range page.Keys {
+				if value, _ := k.Bytes(); k.Revision == missing[k.Key] && k.Version == 1 && string(value) == k.Key {
+					delete(missing, k.Key)
+				}
+			}
+			query.Set("after", page.Next)
+			more = page.Next != ""
+		}
+		if len(missing) > 0 {
+			l.t.Fatalf("%s has lost or changed %d acknowledged writes: %.500s", n.Name, len(missing), fmt.Sprint(missing))
+		}
+	}
+}

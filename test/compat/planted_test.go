@@ -1,0 +1,129 @@
+//go:build linux
+
+package compat
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var plant = flag.Bool("plant", false, "plant incompatible builds, and run the gate on each")
+
+// edit replaces a text that occurs once in a file.
+type edit struct{ file, old, with string }
+
+// plantedBuilds are mistakes that a later build could make. Each must fail some tests of the gate,
+// with output that matches the patterns. So a test that fails for another reason has found nothing.
+var plantedBuilds = []struct {
+	name  string
+	edits []edit
+	fails map[string][]string
+}{
+	{
+		"raises the format of directories",
+		[]edit{{"cluster/identity.go", "identityFormat  = 10", "identityFormat  = 11"}},
+		map[string][]string{
+			"TestFrozenData": {"n1 ended before it was ready", "format 10"},
+			"TestUpgrade":    {"n1 ended before it was ready", "format 10"},
+		},
+	},
+	{
+		"changes a rule", // a token ends with its lease, so the write of a slow holder is lost
+		[]edit{{"fsm/lease.go", "next.Tokens[i].EndMs = d.s.clockMs + TokenLifeMs", "next.Tokens[i].EndMs = d.s.clockMs"}},
+		map[string][]string{
+			"TestStoredLog":  {`decision.Code was "written" and is "token_retired"`},
+			"TestFrozenData": {"PUT /v1/kv/lapsed: the release answered 201"},
+		},
+	},
+	{
+		"adds a field to the snapshot", // in a new format, and still reads the old ones
+		[]edit{
+			{"snapshot/write.go", "byte(s.Level()))", "99)"},
+			{"snapshot/records.go", "\te.Uint(h.AccessRevision)\n", "\te.Uint(h.AccessRevision)\n\te.Uint(h.Level)\n"},
+			{"snapshot/read.go", "format > fsm.KnownLevel()", "format > 99"},
+			{"snapshot/read.go", "h.Level = r.format\n", "if h.Level = r.format; r.format == 99 {\nh.Level = d.Uint()\n}\n"},
+		},
+		map[string][]string{
+			"TestStoredLog":            {"differs in record 0"},
+			"TestBackupsDuringUpgrade": {"newer format"},
+			"TestUpgrade":              {"n3 ended before it was ready", "newer format"},
+		},
+	},
+	{
+		"renames things",
+		[]edit{
+			{"client/clienttest/server.go", ") LoseAnswers(", ") DropAnswers("},
+			{"clients/javascript/fencekv.d.ts", "  fenced(key", "  isFenced(key"},
+			{"clients/python/src/fencekv/_lease.py", "def touch(", "def enforce("},
+			{"cluster/metrics.go", `"fencekv_elections_total"`, `"fencekv_votes_total"`},
+			{"cmd/fencekv/lock.go", "exitWaitOver   = 124", "exitWaitOver   = 122"},
+			{"cmd/fencekv/root.go", `"FENCEKV_LOCK"`, `"FENCEKV_RESOURCE"`},
+			{"cmd/fencekv/root.go", `"curl", false`, `"as-curl", false`},
+			{"cmd/fencekv/root.go", " historyCommand(a),", ""},
+			{"httpapi/wire/code.go", `"stale_owner"`, `"stale_token"`},
+			{"httpapi/wire/lock.go", `json:"continuity,omitempty"`, `json:"unbroken,omitempty"`},
+			{"httpapi/wire/route.go", `"/v1/fenced/"`, `"/v1/guarded/"`},
+		},
+		map[string][]string{
+			"TestNames": {
+				"javascript Client.fenced", "python Lease.touch", "metric fencekv_elections_total", "exit 124", "variable FENCEKV_LOCK",
+				"flag --curl", "command history", "code stale_owner", "field Granted.continuity", "route GET /v1/fenced/",
+			},
+			"TestGoAPI":    {`since 70d9d38: .*LoseAnswers: removed`},
+			"TestExamples": {"LoseAnswers undefined"},
+		},
+	},
+}
+
+// TestPlantedBuilds shows that each check of the gate can fail.
+func TestPlantedBuilds(t *testing.T) {
+	if !*plant {
+		t.Skip("only make planted-builds runs it")
+	}
+	for _, r := range Releases() {
+		r.Binary(t) // into the cache, because the copies below have no history
+	}
+	for _, planted := range plantedBuilds {
+		t.Run(planted.name, func(t *testing.T) {
+			source, built := t.TempDir(), t.TempDir()
+			run(t, Root(t), "sh", "-c", `git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t "$0"`, source)
+			for _, e := range planted.edits {
+				e.apply(t, source)
+			}
+			run(t, source, "go", "build", "-trimpath", "-o", built, "./cmd/fencekv")
+			run(t, source, "go", "test", "-trimpath", "-vet=off", "-c", "-o", built, "./test/compat")
+			for test, patterns := range planted.fails {
+				t.Run(test, func(t *testing.T) {
+					gate := exec.Command(filepath.Join(built, "compat.test"), "-releases", "-test.run=^"+test+"$")
+					gate.Dir, gate.Env = filepath.Join(source, "test/compat"), append(os.Environ(), "FENCEKV_BINARY="+filepath.Join(built, "fencekv"))
+					output, err := gate.CombinedOutput()
+					if err == nil {
+						t.Fatal("the test passes")
+					}
+					for _, pattern := range patterns {
+						found := regexp.MustCompile(".*" + pattern + ".*").Find(output)
+						if found == nil {
+							t.Fatalf("the test fails, but without %q:\n%s", pattern, output)
+						}
+						t.Logf("%.200s", strings.TrimSpace(string(found)))
+					}
+				})
+			}
+		})
+	}
+}
+
+func (e edit) apply(t *testing.T, source string) {
+	path := filepath.Join(source, e.file)
+	text, err := os.ReadFile(path)
+	check(t, err)
+	if count := strings.Count(string(text), e.old); count != 1 {
+		t.Fatalf("%s has %q %d times: adapt the planted build", e.file, e.old, count)
+	}
+	check(t, os.WriteFile(path, []byte(strings.Replace(string(text), e.old, e.with, 1)), 0o600))
+}
