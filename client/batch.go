@@ -2,12 +2,14 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -38,6 +40,8 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 	if err != nil {
 		return nil, err
 	}
+	newID := op.RequestID == ""
+	op.deadline = time.Now().Add(c.cfg.Timeout + op.Wait) // for all calls of Do together
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err
 	}
@@ -47,6 +51,9 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 		return err
 	}
 	a, err := c.Do(ctx, op)
+	for err == nil && newID && !a.resent && op.replaceOutdatedBatchBase(a, results) {
+		a, err = c.Do(ctx, op)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -57,6 +64,20 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 		}
 	}
 	return results, nil
+}
+
+// replaceOutdatedBatchBase is replaceOutdatedBase for a batch. A new ID would run all its operations
+// again, so none of them may have been applied.
+func (op *Call) replaceOutdatedBatchBase(a *Answer, results []Result) (replaced bool) {
+	if slices.ContainsFunc(results, func(r Result) bool { return r.Err == nil }) {
+		return false
+	}
+	for _, r := range results {
+		if op.replaceOutdatedBase(a, r.Err) {
+			return true
+		}
+	}
+	return false
 }
 
 func newBatch(ops []Op, opts *writeOptions) (Call, error) {
@@ -90,6 +111,8 @@ func newBatch(ops []Op, opts *writeOptions) (Call, error) {
 func readResults(answers io.Reader, count int, otherNodes bool) ([]Result, error) {
 	results := make([]Result, count)
 	lines := json.NewDecoder(answers)
+	var undecided error // of the first operation that needs another try
+	mayHaveApplied := false
 	for i := range results {
 		var line wire.BatchResult
 		var problem *Problem
@@ -105,13 +128,20 @@ func readResults(answers io.Reader, count int, otherNodes bool) ([]Result, error
 			return nil, Retryable(fmt.Errorf("read answer: %w", err))
 		}
 		if problem == nil {
-			continue
+			mayHaveApplied = true
+		} else {
+			results[i].Err = typedError(problem)
+			// After a 401, the credential has ended during the batch. The next try reads it again.
+			if retry, received := shouldRetry(problem, otherNodes); retry || line.Status == http.StatusUnauthorized {
+				undecided, mayHaveApplied = cmp.Or(undecided, results[i].Err), mayHaveApplied || received
+			}
 		}
-		results[i].Err = typedError(problem)
-		// The credential has ended during the batch. The next try reads it again.
-		if retry, _ := shouldRetry(problem, otherNodes); retry || line.Status == http.StatusUnauthorized {
-			return nil, Retryable(results[i].Err)
+		if undecided != nil && mayHaveApplied { // the other answers can't change that
+			break
 		}
+	}
+	if undecided != nil {
+		return nil, &tryError{err: undecided, sent: mayHaveApplied}
 	}
 	return results, nil
 }
