@@ -32,7 +32,11 @@ func TestExamples(t *testing.T) {
 					case "examples/postgres":
 						runPostgresExample(t, copyExample(t, source, example))
 					default:
-						if output := run(t, copyExample(t, source, example), "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") {
+						dir := copyExample(t, source, example)
+						for _, e := range conflictEdits[r.Commit+" "+example] {
+							e.apply(t, dir)
+						}
+						if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") {
 							t.Errorf("no test runs it:\n%s", output)
 						}
 					}

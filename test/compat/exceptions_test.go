@@ -56,3 +56,12 @@ var exceptions = map[string][]exception{
 		},
 	},
 }
+
+// conflictEdits are what the user of an example must change because of a conflict above. The key is
+// the commit of the release and the example.
+var conflictEdits = map[string][]edit{
+	"0fc8240 examples/payment": {{
+		"main.go", "network := &mortal{next: client.NewTransport(nil),",
+		"next, _ := client.NewTransport(client.TLSFiles{})\nnetwork := &mortal{next: next,",
+	}},
+}

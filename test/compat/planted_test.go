@@ -123,7 +123,7 @@ func (e edit) apply(t *testing.T, source string) {
 	text, err := os.ReadFile(path)
 	check(t, err)
 	if count := strings.Count(string(text), e.old); count != 1 {
-		t.Fatalf("%s has %q %d times: adapt the planted build", e.file, e.old, count)
+		t.Fatalf("%s has %q %d times: adapt the edit", e.file, e.old, count)
 	}
 	check(t, os.WriteFile(path, []byte(strings.Replace(string(text), e.old, e.with, 1)), 0o600))
 }
