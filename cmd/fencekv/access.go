@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -319,9 +318,6 @@ func (c *caller) getJSON(ctx context.Context, path string, body any) (*client.An
 	return answered, nil
 }
 
-// errNotFound ends the program with the exit code for things that do not exist.
-var errNotFound = errors.New("not found")
-
 func (now *accessNow) principal(name string) (wire.Principal, error) {
 	i := slices.IndexFunc(now.Principals, func(p wire.Principal) bool { return p.Name == name })
 	if i < 0 {
@@ -412,34 +408,4 @@ func shownPrefix(prefix string) string {
 		return "''"
 	}
 	return prefix
-}
-
-// shownTime returns a time without its fractions. The zero time stands for one that never comes.
-func shownTime(t time.Time) string {
-	if t.IsZero() {
-		return "revoked"
-	}
-	return t.UTC().Format(time.DateTime) + " UTC"
-}
-
-// adminTransport sends requests over the admin socket of the node with this data directory.
-type adminTransport string
-
-// RoundTrip implements http.RoundTripper.
-func (data adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	transport := &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			conn, err := server.DialAdmin(ctx, string(data))
-			if err != nil {
-				err = fmt.Errorf("%w\nGive the data directory of a node that runs on this machine, as its user or as root", err)
-			}
-			return conn, err
-		},
-	}
-	answer, err := transport.RoundTrip(r)
-	if err == nil {
-		answer.Header.Del(wire.HeaderLeader) // or the client would look for the leader on this machine
-	}
-	return answer, err
 }

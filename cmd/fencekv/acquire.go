@@ -1,10 +1,6 @@
 package main
 
 import (
-	"encoding/json"
-	"fmt"
-	"net/http"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,22 +8,6 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
-
-// leaseCall returns a call about a lease. Without a request ID, the client makes one and first
-// asks for the revision of the store. Renew and release pass an ID to save that: they can safely
-// happen twice.
-func leaseCall(route, resource string, body any, requestID string) (client.Call, error) {
-	data, err := json.Marshal(body)
-	if err != nil {
-		return client.Call{}, fmt.Errorf("encode request: %w", err)
-	}
-	h := http.Header{}
-	h.Set("Content-Type", wire.TypeJSON)
-	return client.Call{
-		Method: http.MethodPost, Path: route + wire.KeyPath(resource), Header: h, Body: data,
-		WithRequestID: true, RequestID: requestID,
-	}, nil
-}
 
 // acquireFlags are the flags of acquire and lock.
 type acquireFlags struct {
@@ -53,18 +33,6 @@ func (f *acquireFlags) holderName(a *app) string {
 		return f.holder
 	}
 	return defaultHolder(a)
-}
-
-// defaultHolder returns user@host:pid.
-func defaultHolder(a *app) string {
-	name := fmt.Sprintf(":%d", os.Getpid())
-	if host, err := os.Hostname(); err == nil {
-		name = host + name
-	}
-	if user := a.env("USER"); user != "" {
-		name = user + "@" + name
-	}
-	return name
 }
 
 func acquireCommand(a *app) *cobra.Command {

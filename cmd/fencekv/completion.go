@@ -23,30 +23,6 @@ const completionTime = 700 * time.Millisecond
 // people choose the names in the store, so completion offers only these.
 var plainWord = regexp.MustCompile(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
 
-func completionCommand(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "completion bash|zsh|fish",
-		Short: "Print the script that makes the Tab key work in your shell",
-		Long: `Print the script that completes commands, flags, keys, locks and members.
-The deb and rpm packages install it for you. Bash needs the package
-bash-completion. Names that would need quotes are not completed.`,
-		Example: `  fencekv completion bash > ~/.local/share/bash-completion/completions/fencekv
-  fencekv completion zsh > "${fpath[1]}/_fencekv"
-  fencekv completion fish > ~/.config/fish/completions/fencekv.fish`,
-		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
-		ValidArgs: []string{"bash", "zsh", "fish"},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			switch args[0] {
-			case "zsh":
-				return cmd.Root().GenZshCompletion(a.stdout)
-			case "fish":
-				return cmd.Root().GenFishCompletion(a.stdout, true)
-			}
-			return cmd.Root().GenBashCompletionV2(a.stdout, true)
-		},
-	}
-}
-
 // addFlagCompletions completes the flags whose value is a name in the store.
 func addFlagCompletions(a *app, root *cobra.Command) {
 	walk(root, func(cmd *cobra.Command) {
@@ -170,4 +146,14 @@ func oneLevel(prefix string, page func(url.Values) (names []string, next string)
 func getOrEmpty[T any](ctx context.Context, c *caller, path string, query url.Values) (body T) {
 	body, _ = fetch[T](ctx, c, path, query)
 	return body
+}
+
+// walk visits a command and all commands below it, except for hidden ones and help topics.
+func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			walk(sub, visit)
+		}
+	}
 }

@@ -90,7 +90,7 @@ addresses of the nodes. FILE is fencekv-debug-TIME.tar.gz by default.`,
 		if err != nil {
 			return err
 		}
-		bundle.Files["version.txt"] = fmt.Appendln(nil, "fencekv", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		bundle.Files["version.txt"] = fmt.Appendln(nil, "fencekv", a.version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 		if err := durable.WriteFile(file, 0o600, func(f *os.File) error { return bundle.Pack(f) }); err != nil {
 			return err
 		}

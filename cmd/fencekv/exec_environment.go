@@ -63,11 +63,6 @@ func childEnvironment(a *app) []string {
 	return append(slices.Clip(a.environ), envAddr+"="+strings.Join(a.flags.endpoints, ","))
 }
 
-// withoutCredential returns the environment without the credential of the caller.
-func withoutCredential(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool { return strings.HasPrefix(pair, envAuthToken+"=") })
-}
-
 // environment returns the environment of the command: the variables of the caller, and the chosen
 // keys of a tree. It returns these keys, too. If both set a variable, the key counts. If the command
 // could not start with it, or must not, environment returns an error that names the key.

@@ -260,3 +260,22 @@ func appliedAt(at *wire.AppliedAt) string {
 	}
 	return s
 }
+
+// exitWith prints err and returns code as the exit status. Verbs that run a command use special
+// codes, which differ from those that commands usually have.
+func exitWith(a *app, code int, err error) error {
+	a.explain(err)
+	return exitStatus(code)
+}
+
+// asRefusal turns a refusal from package client into a *refusal, which all commands print the same
+// way.
+func asRefusal(err error) error {
+	if problem, ok := errors.AsType[*client.Problem](err); ok {
+		return &refusal{problem, false}
+	}
+	return err
+}
+
+// errNotFound ends the program with the exit code for things that do not exist.
+var errNotFound = errors.New("not found")

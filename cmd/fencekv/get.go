@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"unicode"
@@ -70,13 +69,6 @@ prints exactly the bytes.`,
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
 	cmd.MarkFlagsMutuallyExclusive("meta", "revision")
 	return cmd
-}
-
-func consistency(stale bool) url.Values {
-	if stale {
-		return url.Values{"consistency": {"stale"}}
-	}
-	return url.Values{}
 }
 
 func (a *app) showValue(key string, answered *client.Answer) error {

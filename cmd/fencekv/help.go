@@ -79,16 +79,6 @@ func addHelp(root *cobra.Command) {
 	}
 }
 
-// walk visits a command and all commands below it, except for hidden ones and help topics.
-func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
-	visit(cmd)
-	for _, sub := range cmd.Commands() {
-		if sub.IsAvailableCommand() {
-			walk(sub, visit)
-		}
-	}
-}
-
 // subcommand returns the command with this name or alias, or nil.
 func subcommand(parent *cobra.Command, name string) *cobra.Command {
 	for _, cmd := range parent.Commands() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os/exec"
 	"slices"
 	"time"
@@ -14,16 +13,6 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-)
-
-// Exit codes of lock, in addition to those of the command.
-const (
-	exitLeaseLost  = 123
-	exitWaitOver   = 124
-	exitFailed     = 125 // fencekv itself failed
-	exitCannotRun  = 126
-	exitNoCommand  = 127
-	exitSignalBase = 128 // plus the signal that ended the command
 )
 
 // What to do with the command when the lease is lost.
@@ -104,13 +93,6 @@ such command.`,
 	return cmd
 }
 
-// exitWith prints err and returns code as the exit status. Verbs that run a command use special
-// codes, which differ from those that commands usually have.
-func exitWith(a *app, code int, err error) error {
-	a.explain(err)
-	return exitStatus(code)
-}
-
 func (a *app) lock(cmd *cobra.Command, cfg lockConfig) error {
 	if err := cfg.validate(); err != nil {
 		return exitWith(a, exitFailed, err)
@@ -174,12 +156,4 @@ func notAcquired(err error) int {
 		return exitLeaseLost
 	}
 	return exitFailed
-}
-
-// cannotRun returns the exit code for a command that could not be started.
-func cannotRun(err error) int {
-	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return exitNoCommand
-	}
-	return exitCannotRun
 }

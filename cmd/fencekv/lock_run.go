@@ -35,22 +35,6 @@ func (h *hold) release() error {
 	return err
 }
 
-// leaseOver reports whether the error says for sure that the lease has ended.
-func leaseOver(err error) bool {
-	_, ok := errors.AsType[*client.NotHolderError](err)
-	return ok
-}
-
-// forwarded returns the signals that are passed on to the command. SIGTSTP is one of them:
-// otherwise Ctrl-Z would stop fencekv, and it would no longer renew the lock while the command
-// keeps running.
-func forwarded() []os.Signal {
-	return []os.Signal{
-		syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2,
-		syscall.SIGALRM, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH,
-	}
-}
-
 // run starts the command and holds the lock until it ends. The exit code is valid even with an
 // error.
 func (h *hold) run(ctx context.Context, path string, env []string) (int, error) {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -11,8 +10,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/fencekv/fencekv/fsm"
 )
 
 // sheet is an answer as a table for people. Without a head, each row has a name and a value, and
@@ -29,27 +29,6 @@ type sheet struct {
 	rows     [][]string
 	optional []string          // heads of the columns that may be left out, the least useful first
 	colours  map[string]colour // for cells with exactly this text
-}
-
-// show prints an answer. With -o json it prints what the server sent. Otherwise it decodes the
-// answer into body and prints the sheet that view returns.
-func (a *app) show(answered []byte, body any, view func() sheet) error {
-	if a.flags.output == asJSON {
-		_, err := fmt.Fprintf(a.stdout, "%s\n", strings.TrimRight(string(answered), "\n"))
-		return err
-	}
-	if err := json.Unmarshal(answered, body); err != nil {
-		return fmt.Errorf("read answer: %w", err)
-	}
-	return view().print(a.stdout)
-}
-
-// showAs is like show for a body that does not come from the server.
-func (a *app) showAs(body any, view func() sheet) error {
-	if a.flags.output != asJSON {
-		return view().print(a.stdout)
-	}
-	return json.NewEncoder(a.stdout).Encode(body)
 }
 
 const (
@@ -183,11 +162,6 @@ func (s screen) wrap(prose string) string {
 	return strings.Join(lines, "\n")
 }
 
-// notef prints a remark on stderr, wrapped to the terminal.
-func notef(a *app, format string, args ...any) {
-	fmt.Fprint(a.stderr, a.screenOf(a.stderr).wrap(fmt.Sprintf(format, args...)))
-}
-
 // wrapAt breaks a line that starts in column indent at its spaces, and indents the new lines as far.
 // A word that is too long for that moves to the left, but stays whole.
 func (s screen) wrapAt(indent int, line string) string {
@@ -246,4 +220,12 @@ func mark(b bool, word string) string {
 		return word
 	}
 	return ""
+}
+
+// shownTime returns a time without its fractions. The zero time stands for one that never comes.
+func shownTime(t time.Time) string {
+	if t.IsZero() {
+		return "revoked"
+	}
+	return t.UTC().Format(time.DateTime) + " UTC"
 }

@@ -89,21 +89,20 @@ func (g *group) alive() bool {
 	return !errors.Is(syscall.Kill(-id, 0), syscall.ESRCH) && groupRuns(id)
 }
 
-// ownTerminal returns the terminal behind stdin if this process is in its foreground.
-func ownTerminal(stdin any) (fd int, ok bool) {
-	f, isFile := stdin.(*os.File)
-	if !isFile {
-		return 0, false
-	}
-	fd = int(f.Fd())
-	front, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-	return fd, err == nil && front == unix.Getpgrp()
-}
-
 // takeTerminal moves this process to the foreground again. It ignores SIGTTOU meanwhile, because
 // the kernel would stop it with that signal.
 func takeTerminal(fd int) {
 	signal.Ignore(syscall.SIGTTOU)
 	_ = unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, unix.Getpgrp())
 	signal.Reset(syscall.SIGTTOU)
+}
+
+// forwarded returns the signals that are passed on to the command. SIGTSTP is one of them:
+// otherwise Ctrl-Z would stop fencekv, and it would no longer renew the lock while the command
+// keeps running.
+func forwarded() []os.Signal {
+	return []os.Signal{
+		syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2,
+		syscall.SIGALRM, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH,
+	}
 }

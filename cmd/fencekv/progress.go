@@ -176,13 +176,12 @@ type outlet struct {
 	progress *progress
 }
 
-// connectOutlets sets up the progress line, and routes the output of a around it.
-func connectOutlets(a *app) {
-	if s := a.screenOf(a.stderr); s.isTerminal() && a.env("TERM") != "dumb" {
-		a.progress = &progress{to: a.stderr, screen: s}
+// connectOutlets sets up the progress line, and returns stdout and stderr routed around it.
+func connectOutlets(stdout, stderr io.Writer, env func(string) string) (out, errs io.Writer, p *progress) {
+	if s := screenOf(stderr, env); s.isTerminal() && env("TERM") != "dumb" {
+		p = &progress{to: stderr, screen: s}
 	}
-	a.stdout = &outlet{a.stdout, a.screenOf(a.stdout), a.progress}
-	a.stderr = &outlet{a.stderr, a.screenOf(a.stderr), a.progress}
+	return &outlet{stdout, screenOf(stdout, env), p}, &outlet{stderr, screenOf(stderr, env), p}, p
 }
 
 // Write implements io.Writer.

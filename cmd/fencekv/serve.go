@@ -41,6 +41,7 @@ those it was given and leaves the others as they are.`,
 			if err := a.loadServeConfig(&cfg, cmd.LocalNonPersistentFlags()); err != nil {
 				return err
 			}
+			cfg.node.Build = a.version
 			if code := runServe(cmd.Context(), cfg, handOver(a.stdout), handOver(a.stderr)); code != 0 {
 				return exitStatus(code)
 			}
@@ -116,7 +117,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	if cfg.secret != "" {
 		adminSecret = func() (wire.Secret, error) { return readSecret("--admin-secret-file", cfg.secret) }
 	}
-	o.MaxSize, o.Build, o.Logger = storeSizeFor(available), buildVersion(), logger
+	o.MaxSize, o.Logger = storeSizeFor(available), logger
 	options := server.Options{
 		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
 		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,

@@ -24,7 +24,7 @@ func TestAuditLogRotates(t *testing.T) {
 			text, _ := os.ReadFile(file) // fails until it exists
 			return string(text)
 		}
-		for end := time.Now().Add(patience); read() != want; time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(patienceB); read() != want; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%s has %q, want %q", file, read(), want)
 			}
@@ -77,3 +77,6 @@ func TestAuditLogKeepsChanges(t *testing.T) {
 		}
 	})
 }
+
+// patience limits every wait. It is generous, because the machine may be busy.
+const patienceB = time.Minute

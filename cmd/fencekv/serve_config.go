@@ -45,9 +45,6 @@ type serveConfig struct {
 	auditLog      string // file; - for stdout; empty for none
 }
 
-// leastMaxSize is the smallest --max-size: room for a few of the largest values with their history.
-const leastMaxSize = 32 << 20
-
 // define defines each setting once: its flag, which is also its key in the file and its variable in
 // the environment, its default and its description.
 func (c *serveConfig) define(f *pflag.FlagSet) {

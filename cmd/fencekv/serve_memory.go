@@ -1,5 +1,8 @@
 package main
 
+// leastMaxSize is the smallest --max-size: room for a few of the largest values with their history.
+const leastMaxSize = 32 << 20
+
 // memoryPerStore is how many times its --max-size a node needs. With locks, deleted keys and request
 // records, a store can be 1.4 times that size. A restore holds the old store, the backup file and the
 // new store at once. The rest is for requests, caches and garbage.

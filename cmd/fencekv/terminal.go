@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 
+	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 )
 
@@ -13,8 +14,8 @@ type screen struct {
 	colours bool
 }
 
-// screenOf returns the terminal behind stdin, stdout or stderr.
-func (a *app) screenOf(stream any) screen {
+// screenOf returns the terminal behind a stream. env looks up an environment variable.
+func screenOf(stream any, env func(string) string) screen {
 	if o, ok := stream.(*outlet); ok {
 		return o.screen
 	}
@@ -29,7 +30,7 @@ func (a *app) screenOf(stream any) screen {
 	if columns == 0 { // a serial line does not know its size
 		columns = 80
 	}
-	return screen{columns: columns, colours: a.env("NO_COLOR") == "" && a.env("TERM") != "dumb"}
+	return screen{columns: columns, colours: env("NO_COLOR") == "" && env("TERM") != "dumb"}
 }
 
 func (s screen) isTerminal() bool { return s.columns > 0 }
@@ -52,4 +53,15 @@ func (s screen) paint(c colour, text string) string {
 		return text
 	}
 	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
+}
+
+// ownTerminal returns the terminal behind stdin if this process is in its foreground.
+func ownTerminal(stdin any) (fd int, ok bool) {
+	f, isFile := stdin.(*os.File)
+	if !isFile {
+		return 0, false
+	}
+	fd = int(f.Fd())
+	front, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	return fd, err == nil && front == unix.Getpgrp()
 }

@@ -28,7 +28,7 @@ func TestTurns(t *testing.T) {
 		select {
 		case turn := <-r.granted:
 			r.lease = turn.lease
-		case <-time.After(patience):
+		case <-time.After(patienceA):
 			t.Fatal("the turn never came")
 		}
 		if !r.mine() {
@@ -43,7 +43,7 @@ func TestTurns(t *testing.T) {
 	awaitWaiters := func(count int) {
 		t.Helper()
 		for begun := time.Now(); len(lock().Waiters) != count; time.Sleep(5 * time.Millisecond) {
-			if time.Since(begun) > patience {
+			if time.Since(begun) > patienceA {
 				t.Fatalf("waiters: %+v, want %d", lock().Waiters, count)
 			}
 		}
@@ -71,7 +71,7 @@ func TestTurns(t *testing.T) {
 	}
 	select {
 	case <-third.lease.Context().Done():
-	case <-time.After(patience):
+	case <-time.After(patienceA):
 		t.Fatal("the turn was taken away, and the replica never noticed")
 	}
 	if third.mine() {
@@ -140,7 +140,7 @@ func TestTurnRefused(t *testing.T) {
 		if !strings.Contains(line, "can't be taken") {
 			t.Errorf("logged %q", line)
 		}
-	case <-time.After(patience):
+	case <-time.After(patienceA):
 		t.Error("the lock was refused, and nothing was logged")
 	}
 	if r.mine() {
@@ -167,3 +167,6 @@ func readJSON(t *testing.T, c *client.Client, path string, into any) {
 		t.Fatal(err)
 	}
 }
+
+// patience limits every wait. It is generous, because the machine may be busy.
+const patienceA = time.Minute

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -67,15 +66,6 @@ watch from the revision of that list.`,
 	cmd.Flags().Uint64Var(&after, "after", 0, "start after this `revision` (default: the current one)")
 	cmd.Flags().IntVar(&limit, "limit", 0, "stop after this `number` of revisions; 0 for never")
 	return cmd
-}
-
-// asRefusal turns a refusal from package client into a *refusal, which all commands print the same
-// way.
-func asRefusal(err error) error {
-	if problem, ok := errors.AsType[*client.Problem](err); ok {
-		return &refusal{problem, false}
-	}
-	return err
 }
 
 func (a *app) showEvent(e *client.Event) error {
