@@ -69,6 +69,34 @@ func listed(dir string) (string, bool) {
 	return "", false
 }
 
+// commandImports keeps the packages of the command line in layers. Those with commands import only
+// the shared ones, and never each other.
+func commandImports() rule {
+	const root = "cmd/fencekv/internal/"
+	shared := []string{"term", "safefile", "cli", "proc", "help", "trees"} // each may import those before it
+	check := func(t tree) (found []string) {
+		for _, f := range t.files {
+			user, inside := strings.CutPrefix(path.Dir(f.path), root)
+			allowed := shared
+			if i := slices.Index(shared, user); i >= 0 {
+				allowed = shared[:i]
+			}
+			for _, imported := range f.imports {
+				if used, ours := strings.CutPrefix(imported, module+"/"+root); inside && ours && !slices.Contains(allowed, used) {
+					found = append(found, fmt.Sprintf("%s: %s must not import %s", f.path, user, used))
+				}
+			}
+		}
+		return found
+	}
+	importing := func(name string) string { return fmt.Sprintf("import _ %q", module+"/"+root+name) }
+	return rule{
+		name: "imports of commands", check: check,
+		bad:  map[string]string{root + "keys/a.go": importing("locks"), root + "term/a.go": importing("cli")},
+		good: map[string]string{root + "keys/a.go": importing("cli"), "cmd/fencekv/a.go": importing("keys")},
+	}
+}
+
 func importsRule() rule {
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {

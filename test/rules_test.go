@@ -17,7 +17,7 @@ type rule struct {
 
 func rules() []rule {
 	return []rule{
-		importsRule(), standardRule(), librariesRule(), pureRule(),
+		importsRule(), commandImports(), standardRule(), librariesRule(), pureRule(),
 		commentsRule(), packageCommentRule(), initRule(), moduleRule(), sleepRule(),
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 )
 
 // If this fails, nobody has decided whether a production context asks before a command.
 func TestEveryCommandHasAnImpact(t *testing.T) {
-	walk(rootCommand(&app{}), func(cmd *cobra.Command) {
-		if impactOf(cmd) == impactUnknown {
+	cli.Walk(rootCommand(&cli.App{}), func(cmd *cobra.Command) {
+		if cli.ImpactOf(cmd) == cli.ImpactUnknown {
 			t.Errorf("add %q to impacts", cmd.CommandPath())
 		}
 	})

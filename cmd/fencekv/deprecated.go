@@ -8,25 +8,29 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // addDeprecated adds the commands and flags that keep scripts for the release 0fc8240 working. Help
 // and completion don't show them. They print no warning, because scripts read the output.
-func addDeprecated(a *app, root *cobra.Command) {
+func addDeprecated(a *cli.App, root *cobra.Command) {
 	root.AddCommand(drillCommand(a))
 	for _, name := range []string{"acquire", "lock"} {
-		addHiddenFlags(subcommand(root, name), func(f *pflag.FlagSet) { f.Bool("adopt", false, noEffect) })
+		addHiddenFlags(help.Subcommand(root, name), func(f *pflag.FlagSet) { f.Bool("adopt", false, noEffect) })
 	}
 	for _, name := range []string{"serve", "recover"} {
-		addHiddenFlags(subcommand(root, name), func(f *pflag.FlagSet) { f.String("log-store", "", noEffect) })
+		addHiddenFlags(help.Subcommand(root, name), func(f *pflag.FlagSet) { f.String("log-store", "", noEffect) })
 	}
-	addHiddenFlags(subcommand(root, "serve"), func(f *pflag.FlagSet) { f.Bool("external-tokens", false, noEffect) })
-	addHiddenFlags(subcommand(root, "exec"), func(f *pflag.FlagSet) { f.Bool("restart", false, "deprecated: --watch restarts by default") })
-	subcommand(root, "exec").MarkFlagsMutuallyExclusive("restart", "signal")
-	addDecisionsAfter(subcommand(root, "decisions"))
-	addRollbackTo(a, subcommand(root, "rollback"))
-	addCompletionForms(a, subcommand(root, "completion"))
+	addHiddenFlags(help.Subcommand(root, "serve"), func(f *pflag.FlagSet) { f.Bool("external-tokens", false, noEffect) })
+	addHiddenFlags(help.Subcommand(root, "exec"), func(f *pflag.FlagSet) { f.Bool("restart", false, "deprecated: --watch restarts by default") })
+	help.Subcommand(root, "exec").MarkFlagsMutuallyExclusive("restart", "signal")
+	addDecisionsAfter(help.Subcommand(root, "decisions"))
+	addRollbackTo(a, help.Subcommand(root, "rollback"))
+	addCompletionForms(a, help.Subcommand(root, "completion"))
 }
 
 const noEffect = "deprecated: has no effect"
@@ -39,18 +43,18 @@ func addHiddenFlags(cmd *cobra.Command, define func(*pflag.FlagSet)) {
 }
 
 // drillCommand is another name for demo.
-func drillCommand(a *app) *cobra.Command {
+func drillCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "drill", Short: "Deprecated: use fencekv demo", Hidden: true, Args: cobra.NoArgs}
-	prefix := cmd.Flags().String("prefix", demoPrefix, "`prefix` of the key that it uses")
+	prefix := cmd.Flags().String("prefix", demo.Prefix, "`prefix` of the key that it uses")
 	cmd.Flags().Int("kills", 0, noEffect)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *prefix == "" {
-			*prefix = demoPrefix
+			*prefix = demo.Prefix
 		}
-		if err := parsePrefix(*prefix); err != nil {
+		if err := trees.ParsePrefix(*prefix); err != nil {
 			return err
 		}
-		return runDemo(a, cmd, *prefix)
+		return demo.Run(a, cmd, *prefix)
 	}
 	return cmd
 }
@@ -72,7 +76,7 @@ func addDecisionsAfter(cmd *cobra.Command) {
 }
 
 // addRollbackTo lets rollback find the version by a revision of the store.
-func addRollbackTo(a *app, cmd *cobra.Command) {
+func addRollbackTo(a *cli.App, cmd *cobra.Command) {
 	var revision uint64
 	addHiddenFlags(cmd, func(f *pflag.FlagSet) { f.Uint64Var(&revision, "to", 0, "deprecated: name the version") })
 	run := cmd.RunE
@@ -85,20 +89,20 @@ func addRollbackTo(a *app, cmd *cobra.Command) {
 		case revision == 0:
 			return errors.New("--to 0 is not a revision\nName a version that fencekv history lists")
 		}
-		c, err := a.caller()
+		c, err := a.Caller()
 		if err != nil {
 			return err
 		}
 		then, err := c.Get(cmd.Context(), args[0], client.AsOf(revision))
 		if err != nil {
-			return asRefusal(err)
+			return cli.AsRefusal(err)
 		}
-		return run(cmd, []string{args[0], versionName(then.Version)})
+		return run(cmd, []string{args[0], cli.VersionName(then.Version)})
 	}
 }
 
 // addCompletionForms adds completion powershell and --no-descriptions.
-func addCompletionForms(a *app, cmd *cobra.Command) {
+func addCompletionForms(a *cli.App, cmd *cobra.Command) {
 	var bare bool
 	addHiddenFlags(cmd, func(f *pflag.FlagSet) {
 		f.BoolVar(&bare, "no-descriptions", false, "deprecated: complete only the names")
@@ -114,17 +118,17 @@ func addCompletionForms(a *app, cmd *cobra.Command) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch root, shell := cmd.Root(), args[0]; {
 		case shell == "powershell" && bare:
-			return root.GenPowerShellCompletion(a.stdout)
+			return root.GenPowerShellCompletion(a.Stdout)
 		case shell == "powershell":
-			return root.GenPowerShellCompletionWithDesc(a.stdout)
+			return root.GenPowerShellCompletionWithDesc(a.Stdout)
 		case !bare:
 			return run(cmd, args)
 		case shell == "zsh":
-			return root.GenZshCompletionNoDesc(a.stdout)
+			return root.GenZshCompletionNoDesc(a.Stdout)
 		case shell == "fish":
-			return root.GenFishCompletion(a.stdout, false)
+			return root.GenFishCompletion(a.Stdout, false)
 		default:
-			return root.GenBashCompletionV2(a.stdout, false)
+			return root.GenBashCompletionV2(a.Stdout, false)
 		}
 	}
 }

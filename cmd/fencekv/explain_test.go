@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -19,7 +20,7 @@ func TestEveryCodeIsExplained(t *testing.T) {
 	jargon := regexp.MustCompile("`|/v1/|GET|POST|Retry-After")
 	for _, info := range wire.Codes() {
 		var out strings.Builder
-		exit := (&app{stderr: &out}).explain(&wire.Problem{Code: info.Code, Detail: info.Text, Outcome: wire.NotApplied})
+		exit := (&cli.App{Stderr: &out}).Explain(&wire.Problem{Code: info.Code, Detail: info.Text, Outcome: wire.NotApplied})
 		want := "^fencekv: " + strings.ToLower(info.Title) + ": .+\n[A-Z].{15,79}\n  code +" + string(info.Code) + "\n  outcome +not_applied\n$"
 		if !regexp.MustCompile(want).MatchString(out.String()) || jargon.MatchString(out.String()) {
 			t.Errorf("%s is explained as:\n%s", info.Code, &out)
@@ -28,7 +29,7 @@ func TestEveryCodeIsExplained(t *testing.T) {
 			t.Errorf("%s: exit code %d, want %d", info.Code, exit, info.Exit)
 		}
 		for _, named := range regexp.MustCompile(`fencekv ([a-z ]+)`).FindAllStringSubmatch(info.Advice, -1) {
-			if cmd, _, err := rootCommand(&app{}).Find(strings.Fields(named[1])); err != nil || cmd.HasSubCommands() {
+			if cmd, _, err := rootCommand(&cli.App{}).Find(strings.Fields(named[1])); err != nil || cmd.HasSubCommands() {
 				t.Errorf("%s: there is no command %q", info.Code, named[0])
 			}
 		}
@@ -51,8 +52,8 @@ func TestAdviceOfNodesIsFound(t *testing.T) {
 		}
 		for _, found := range lastSentence.FindAllStringSubmatch(string(source), -1) {
 			checked++
-			e := describeRefusal(&refusal{Problem: &wire.Problem{Code: wire.CodeForbidden, Detail: "no. " + found[1]}})
-			if e.wrong != "forbidden: no" && !statement.MatchString(found[1]) {
+			e := cli.DescribeRefusal(&cli.Refusal{Problem: &wire.Problem{Code: wire.CodeForbidden, Detail: "no. " + found[1]}})
+			if e.Wrong != "forbidden: no" && !statement.MatchString(found[1]) {
 				t.Errorf("%s: if %q is advice, add its verb to ownAdvice", file, found[1])
 			}
 		}

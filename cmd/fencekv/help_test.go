@@ -10,6 +10,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 )
 
 // typeLine runs a command line that needs no cluster.
@@ -21,14 +24,14 @@ func typeLine(t *testing.T, line string) (output string, code int) {
 
 // If this fails, the help scrolls away or wraps on a terminal of 80 by 24.
 func TestHelpFits(t *testing.T) {
-	if help, _ := typeLine(t, "fencekv --help"); strings.Count(help, "\n") >= 23 {
-		t.Errorf("the overview leaves no line for the prompt:\n%s", help)
+	if shown, _ := typeLine(t, "fencekv --help"); strings.Count(shown, "\n") >= 23 {
+		t.Errorf("the overview leaves no line for the prompt:\n%s", shown)
 	}
 	lines := []string{"fencekv help commands", "fencekv help flags", "fencekv help exit-codes"}
-	walk(rootCommand(&app{}), func(cmd *cobra.Command) { lines = append(lines, cmd.CommandPath()+" --help") })
+	cli.Walk(rootCommand(&cli.App{}), func(cmd *cobra.Command) { lines = append(lines, cmd.CommandPath()+" --help") })
 	for _, typed := range lines {
-		help, _ := typeLine(t, typed)
-		for line := range strings.SplitSeq(help, "\n") {
+		shown, _ := typeLine(t, typed)
+		for line := range strings.SplitSeq(shown, "\n") {
 			if utf8.RuneCountInString(line) > 80 {
 				t.Errorf("%s is too wide: %s", typed, line)
 			}
@@ -39,13 +42,13 @@ func TestHelpFits(t *testing.T) {
 // If this fails, the overview hides a command or names one that does not exist.
 func TestHelpGroups(t *testing.T) {
 	var want, got []string
-	for _, cmd := range rootCommand(&app{}).Commands() {
+	for _, cmd := range rootCommand(&cli.App{}).Commands() {
 		if cmd.IsAvailableCommand() {
 			want = append(want, cmd.Name())
 		}
 	}
-	for _, group := range commandGroups {
-		got = append(got, strings.Fields(group.commands)...)
+	for _, group := range help.CommandGroups {
+		got = append(got, strings.Fields(group.Commands)...)
 	}
 	slices.Sort(got)
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -56,13 +59,13 @@ func TestHelpGroups(t *testing.T) {
 // If this fails, a command has no example, or one that is refused when people copy it.
 func TestHelpExamples(t *testing.T) {
 	commandLine, word := regexp.MustCompile(`fencekv ([^#|<>\n]*)`), regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
-	walk(rootCommand(&app{}), func(cmd *cobra.Command) {
-		help, _ := typeLine(t, cmd.CommandPath()+" --help")
-		if text := examplesOf(cmd); !strings.Contains(text, cmd.CommandPath()) || !strings.Contains(help, text) {
+	cli.Walk(rootCommand(&cli.App{}), func(cmd *cobra.Command) {
+		shown, _ := typeLine(t, cmd.CommandPath()+" --help")
+		if text := help.ExamplesOf(cmd); !strings.Contains(text, cmd.CommandPath()) || !strings.Contains(shown, text) {
 			t.Errorf("%s --help has no example", cmd.CommandPath())
 		}
 		for _, example := range commandLine.FindAllStringSubmatch(strings.ReplaceAll(cmd.Example, "\\\n", ""), -1) {
-			c, args, err := rootCommand(&app{stderr: t.Output()}).Find(word.FindAllString(example[1], -1))
+			c, args, err := rootCommand(&cli.App{Stderr: t.Output()}).Find(word.FindAllString(example[1], -1))
 			err = errors.Join(err, c.ParseFlags(args), c.ValidateArgs(c.Flags().Args()), c.ValidateRequiredFlags(), c.ValidateFlagGroups())
 			if err != nil {
 				t.Errorf("%s: %v", example[0], err)

@@ -9,14 +9,28 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/access"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/admin"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/config"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/contexts"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/keys"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/locks"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/publish"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/serve"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // run executes one command line and returns the exit code. When ctx ends, the command stops in
 // good order.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, environ []string) int {
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, environ: environ, version: buildVersion()}
-	a.stdout, a.stderr, a.progress = connectOutlets(stdout, stderr, a.env)
+	a := &cli.App{Stdin: stdin, Stdout: stdout, Stderr: stderr, Environ: environ, Version: buildVersion()}
+	a.Stdout, a.Stderr, a.Progress = term.ConnectOutlets(stdout, stderr, a.Env)
 	root := rootCommand(a)
 	root.SetArgs(slices.Concat([]string{}, args)) // for nil, cobra would use os.Args
 	root.SetIn(stdin)
@@ -26,66 +40,66 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if err == nil {
 		return wire.ExitOK
 	}
-	if status, ok := errors.AsType[exitStatus](err); ok {
+	if status, ok := errors.AsType[cli.ExitStatus](err); ok {
 		return int(status)
 	}
-	a.flags.command = cmd.CommandPath() // wrong arguments fail before the flags are completed
-	return a.explain(err)
+	a.Flags.Command = cmd.CommandPath() // wrong arguments fail before the flags are completed
+	return a.Explain(err)
 }
 
-func rootCommand(a *app) *cobra.Command {
+func rootCommand(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "fencekv",
 		Short: "A key-value store for workers that run under locks",
 		Long: `fencekv is a key-value store for workers that run under locks. Each lock comes
 with a fencing token. If a worker stops and somebody else takes its lock, the
 store refuses the worker's late writes.`,
-		Example:       firstSteps,
+		Example:       help.FirstSteps,
 		Version:       buildVersion(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			err := a.completeFlags(cmd)
+			err := a.CompleteFlags(cmd)
 			if err == nil {
-				err = guardProduction(a, cmd)
+				err = cli.GuardProduction(a, cmd)
 			}
 			if err != nil && (cmd.Name() == "lock" || cmd.Name() == "exec") {
-				return exitWith(a, exitFailed, err)
+				return cli.ExitWith(a, proc.ExitFailed, err)
 			}
 			return err
 		},
 	}
 	f := root.PersistentFlags()
-	f.StringVar(&a.flags.addr, "addr", defaultAddr, "`URLs` of the nodes, separated by commas; or "+envAddr)
-	f.StringVar(&a.flags.context, "context", "", "`name` of the cluster, see fencekv context; or "+envContext)
-	f.StringVar(&a.flags.fenceToken, "fence-token", "", "fencing `token` to write with, '' for none; or "+envFenceToken)
-	f.StringVar(&a.flags.authTokenFile, "auth-token-file", "", "`file` with your credential; or "+envAuthToken)
-	f.StringVar(&a.flags.tls.CA, "cacert", "", "`file` with the CA certificates to trust for https; or "+envCACert)
-	f.StringVar(&a.flags.tls.Cert, "cert", "", "`file` with your client certificate; or "+envCert)
-	f.StringVar(&a.flags.tls.Key, "key", "", "`file` with the private key of --cert; or "+envKey)
-	f.StringVarP(&a.flags.output, "output", "o", asTable, "output `format`: table, json (as the server sent it) or raw (only the value)")
-	f.DurationVar(&a.flags.timeout, "timeout", 10*time.Second, "give up after this time, including retries")
-	f.BoolVar(&a.flags.curl, "curl", false, "also print the request as a curl command on stderr, without credentials")
-	f.BoolVarP(&a.flags.yes, "yes", "y", false, "go ahead without asking")
-	forms := cobra.FixedCompletions([]string{asTable, asJSON, asRaw}, cobra.ShellCompDirectiveNoFileComp)
-	if err := errors.Join(root.RegisterFlagCompletionFunc("output", forms), root.RegisterFlagCompletionFunc("context", contextNames(a))); err != nil {
+	f.StringVar(&a.Flags.Addr, "addr", cli.DefaultAddr, "`URLs` of the nodes, separated by commas; or "+cli.EnvAddr)
+	f.StringVar(&a.Flags.Context, "context", "", "`name` of the cluster, see fencekv context; or "+cli.EnvContext)
+	f.StringVar(&a.Flags.FenceToken, "fence-token", "", "fencing `token` to write with, '' for none; or "+cli.EnvFenceToken)
+	f.StringVar(&a.Flags.AuthTokenFile, "auth-token-file", "", "`file` with your credential; or "+cli.EnvAuthToken)
+	f.StringVar(&a.Flags.Tls.CA, "cacert", "", "`file` with the CA certificates to trust for https; or "+cli.EnvCACert)
+	f.StringVar(&a.Flags.Tls.Cert, "cert", "", "`file` with your client certificate; or "+cli.EnvCert)
+	f.StringVar(&a.Flags.Tls.Key, "key", "", "`file` with the private key of --cert; or "+cli.EnvKey)
+	f.StringVarP(&a.Flags.Output, "output", "o", cli.AsTable, "output `format`: table, json (as the server sent it) or raw (only the value)")
+	f.DurationVar(&a.Flags.Timeout, "timeout", 10*time.Second, "give up after this time, including retries")
+	f.BoolVar(&a.Flags.Curl, "curl", false, "also print the request as a curl command on stderr, without credentials")
+	f.BoolVarP(&a.Flags.Yes, "yes", "y", false, "go ahead without asking")
+	forms := cobra.FixedCompletions([]string{cli.AsTable, cli.AsJSON, cli.AsRaw}, cobra.ShellCompDirectiveNoFileComp)
+	if err := errors.Join(root.RegisterFlagCompletionFunc("output", forms), root.RegisterFlagCompletionFunc("context", contexts.Names(a))); err != nil {
 		panic(err) // the flags are defined above
 	}
 	root.AddCommand(
-		serveCommand(a), readyCommand(a), devCommand(a), demoCommand(a), benchCommand(a),
-		putCommand(a), getCommand(a), deleteCommand(a), listCommand(a), historyCommand(a), watchCommand(a),
-		diffCommand(a), rollbackCommand(a), txnCommand(a), importCommand(a), exportCommand(a), applyCommand(a), execCommand(a), renderCommand(a),
-		acquireCommand(a), renewCommand(a), releaseCommand(a), lockCommand(a), locksCommand(a),
-		publishCommand(a), fetchCommand(a), gcCommand(a),
-		requestCommand(a), decisionsCommand(a), terraformCommand(a),
-		backupCommand(a), verifyCommand(a), inspectCommand(a), restoreCommand(a),
-		doctorCommand(a), debugCommand(a),
-		membersCommand(a), upgradeCommand(a), accessCommand(a), tlsCommand(a), recoverCommand(a), migrateCommand(a), statusCommand(a), versionCommand(a),
-		contextCommand(a), completionCommand(a), manCommand(),
+		serve.Command(a), admin.ReadyCommand(a), demo.DevCommand(a), demo.Command(a), admin.BenchCommand(a),
+		keys.PutCommand(a), keys.GetCommand(a), keys.DeleteCommand(a), keys.ListCommand(a), keys.HistoryCommand(a), keys.WatchCommand(a),
+		config.DiffCommand(a), config.RollbackCommand(a), keys.TxnCommand(a), config.ImportCommand(a), config.ExportCommand(a), config.ApplyCommand(a), rollout.ExecCommand(a), rollout.RenderCommand(a),
+		locks.AcquireCommand(a), locks.RenewCommand(a), locks.ReleaseCommand(a), locks.LockCommand(a), locks.LocksCommand(a),
+		publish.PublishCommand(a), publish.FetchCommand(a), publish.GcCommand(a),
+		keys.RequestCommand(a), locks.DecisionsCommand(a), config.TerraformCommand(a),
+		admin.BackupCommand(a), admin.VerifyCommand(a), admin.InspectCommand(a), admin.RestoreCommand(a),
+		admin.DoctorCommand(a), admin.DebugCommand(a),
+		admin.MembersCommand(a), admin.UpgradeCommand(a), access.Command(a), access.TlsCommand(a), admin.RecoverCommand(a), admin.MigrateCommand(a), admin.StatusCommand(a), versionCommand(a),
+		contexts.Command(a), help.CompletionCommand(a), help.ManCommand(),
 	)
-	addHelp(root)
-	addFlagCompletions(a, root)
-	explainUsage(root)
+	help.Add(root)
+	cli.AddFlagCompletions(a, root)
+	help.ExplainUsage(root)
 	addDeprecated(a, root)
 	return root
 }

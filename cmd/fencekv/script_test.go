@@ -24,6 +24,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/local"
 )
@@ -60,7 +62,7 @@ func TestScripts(t *testing.T) {
 			env.Defer(g.Close)
 			env.Setenv("NODE", n.Endpoint())
 			env.Setenv("HOST", n.Flag("--http"))
-			env.Setenv(envAddr, n.Endpoint())
+			env.Setenv(cli.EnvAddr, n.Endpoint())
 			env.Setenv("EXAMPLES", examples)
 			env.Setenv("USER", "kim")
 			env.Setenv("GORACE", "atexit_sleep_ms=10") // the default is a second for every command
@@ -73,7 +75,7 @@ func TestScripts(t *testing.T) {
 			case "root":
 				return os.Geteuid() == 0, nil
 			case "default-node":
-				return defaultNodeListens(), nil
+				return demo.DefaultNodeListens(), nil
 			}
 			return false, fmt.Errorf("unknown condition %q", name)
 		},

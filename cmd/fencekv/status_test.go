@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/internal/local"
 )
 
@@ -46,7 +47,7 @@ func TestOneAddressIsEnough(t *testing.T) {
 	says := func(pattern string, args ...string) string {
 		t.Helper()
 		return await(pattern, func() string {
-			_, stdout, stderr := runLine(t, []string{envAddr + "=" + address(0)}, args...)
+			_, stdout, stderr := runLine(t, []string{cli.EnvAddr + "=" + address(0)}, args...)
 			return stdout + stderr
 		})
 	}

@@ -6,12 +6,15 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 )
 
 // make release sets these with the linker. Other builds use what the go command has recorded.
 var releaseVersion, releaseCommit, releaseDate string
 
-func versionCommand(a *app) *cobra.Command {
+func versionCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:               "version",
 		Short:             "Print the version, commit and date of this binary",
@@ -30,8 +33,8 @@ func versionCommand(a *app) *cobra.Command {
 				buildVersion(), cmp.Or(releaseCommit, buildSetting("vcs.revision")), cmp.Or(releaseDate, buildSetting("vcs.time")),
 				runtime.Version(), runtime.GOOS, runtime.GOARCH,
 			}
-			return a.showAs(v, func() sheet {
-				return sheet{rows: [][]string{
+			return a.ShowAs(v, func() term.Sheet {
+				return term.Sheet{Rows: [][]string{
 					{"fencekv", v.Version}, {"commit", v.Commit}, {"date", v.Date}, {"go", v.Go}, {"platform", v.OS + "/" + v.Arch},
 				}}
 			})

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -117,12 +118,12 @@ func TestCurlOfBodyMadeForEachTry(t *testing.T) {
 	var out strings.Builder
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }))
 	defer server.Close()
-	r, err := http.NewRequestWithContext(shown(t.Context(), "/v1/acquire/k", ""), "POST", server.URL+"/v1/acquire/k", io.NopCloser(strings.NewReader("{}")))
+	r, err := http.NewRequestWithContext(cli.Shown(t.Context(), "/v1/acquire/k", ""), "POST", server.URL+"/v1/acquire/k", io.NopCloser(strings.NewReader("{}")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.ContentLength = 2
-	answer, err := (&curlPrinter{next: http.DefaultTransport, out: &out}).RoundTrip(r)
+	answer, err := (&cli.CurlPrinter{Next: http.DefaultTransport, Out: &out}).RoundTrip(r)
 	if err != nil {
 		t.Fatal(err)
 	}

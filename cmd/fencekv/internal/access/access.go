@@ -1,0 +1,413 @@
+package access
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/server"
+)
+
+// accessApp runs the commands of fencekv access.
+type accessApp struct {
+	*cli.App
+	data string // directory of a node to ask over its admin socket; empty to ask over the network
+}
+
+// caller returns the client of one command.
+func (a *accessApp) caller() (*cli.Caller, error) {
+	if a.data == "" {
+		return a.App.Caller()
+	}
+	var transport http.RoundTripper = cli.AdminTransport(a.data)
+	if a.Flags.Curl {
+		transport = &cli.CurlPrinter{Next: transport, Out: a.Stderr, Socket: filepath.Join(a.data, server.AdminSocketFile)}
+	}
+	c, err := client.New(client.Config{Endpoints: []string{"http://localhost"}, Timeout: a.Flags.Timeout, Transport: transport})
+	return &cli.Caller{Client: c, Progress: a.Progress}, err
+}
+
+// access returns who may do what.
+func (a *accessApp) access(ctx context.Context) (*accessNow, error) {
+	c, err := a.caller()
+	if err != nil {
+		return nil, err
+	}
+	return access(ctx, c)
+}
+
+func Command(run *cli.App) *cobra.Command {
+	a := &accessApp{App: run}
+	cmd := &cobra.Command{
+		Use:   "access",
+		Short: "Say who may do what",
+		Long: `Say who may do what. A principal is a service, a job or a person. Its grants
+give it rights on a prefix. Its secrets or certificates prove who it is.
+
+  app/bill/   everything under app/bill/
+  app/bill    only the key app/bill
+  ''          the whole store
+
+On any prefix, there are the rights read, write, lock and admin. On '', there
+are also backup, restore, members, access and metrics.
+
+Most of these commands need the right access. On the machine of a node, you can
+use --data instead.`,
+		Example: `  fencekv access grant bill app/bill/ read,write,lock
+  fencekv access secret bill bill.secret`,
+		Args: cobra.NoArgs,
+	}
+	cmd.PersistentFlags().StringVar(&a.data, "data", "", "ask the node with this data `directory` over its admin socket, without a credential")
+	cmd.AddCommand(
+		accessListCommand(a), accessShowCommand(a), accessWhoamiCommand(a), accessCanCommand(a),
+		accessGrantCommand(a), accessUngrantCommand(a), accessApplyCommand(a),
+		accessSecretCommand(a), accessNewSecretCommand(a), accessJoinSecretCommand(a), accessRevokeCommand(a),
+		accessSwitchCommand(a, true), accessSwitchCommand(a, false), accessResetCommand(a),
+	)
+	return cmd
+}
+
+func accessListCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "ls",
+		Short:             "List principals, their grants and their secrets",
+		Example:           "  fencekv access ls",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			now, err := a.access(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return a.ShowAs(&now.Access, func() term.Sheet {
+				a.warnOpen(now.AccessControl)
+				return accessSheet(now)
+			})
+		},
+	}
+}
+
+func accessSheet(now *accessNow) term.Sheet {
+	s := term.Sheet{Head: []string{"principal", "prefix", "rights", "secrets", ""}}
+	for _, p := range now.Principals {
+		grants := p.Grants
+		if len(grants) == 0 {
+			grants = []wire.Grant{{Prefix: "none"}}
+		}
+		for _, g := range grants {
+			s.Rows = append(s.Rows, []string{
+				p.Name, shownPrefix(g.Prefix), shortRights(g), term.Number(len(now.secretsOf(p.Name))), stateOf(&p),
+			})
+		}
+	}
+	for _, c := range now.Credentials {
+		if c.Join != "" {
+			s.Rows = append(s.Rows, []string{"", "", "join as " + c.Join, "1", "until " + term.ShownTime(c.Expires)})
+		}
+	}
+	return s
+}
+
+// shortRights returns the rights of a grant as people type them for accessGrantCommand.
+func shortRights(g wire.Grant) string {
+	if rights := rightsOf(g); rights != 0 && rights == rightsFor(g.Prefix) {
+		return "all"
+	}
+	return strings.Join(g.Rights, ",")
+}
+
+// warnOpen says that grants mean nothing yet.
+func (a *accessApp) warnOpen(accessControl bool) {
+	if !accessControl {
+		cli.Notef(a.App, "Access control is off, so everybody may do everything. Switch it on with: fencekv access enable --data DIR\n")
+	}
+}
+
+func accessShowCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "show NAME",
+		Short:             "Show a principal with its grants and secrets",
+		Example:           "  fencekv access show bill",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			now, err := a.access(cmd.Context())
+			if err != nil {
+				return err
+			}
+			p, err := now.principal(args[0])
+			if err != nil {
+				return err
+			}
+			secrets := now.secretsOf(p.Name)
+			body := struct {
+				wire.Principal
+				Credentials []wire.Credential `json:"credentials"`
+			}{p, secrets}
+			return a.ShowAs(body, func() term.Sheet {
+				s := principalSheet(&p)
+				for _, one := range secrets {
+					s.Rows = append(s.Rows, []string{"secret", one.ID + " until " + term.ShownTime(one.Expires)})
+				}
+				return s
+			})
+		},
+	}
+}
+
+func principalSheet(p *wire.Principal) term.Sheet {
+	s := term.Sheet{Rows: [][]string{{"principal", p.Name}, {"state", stateOf(p)}}}
+	for _, g := range p.Grants {
+		s.Rows = append(s.Rows, []string{"grant", strings.Join(g.Rights, ",") + " on " + place(g.Prefix)})
+	}
+	for _, subject := range p.Subjects {
+		s.Rows = append(s.Rows, []string{"certificates of", subject})
+	}
+	if !p.Since.IsZero() {
+		s.Rows = append(s.Rows, []string{"certificates since", term.ShownTime(p.Since)})
+	}
+	return s
+}
+
+func accessWhoamiCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "whoami",
+		Short:             "Show who you are to the nodes, and what you may do",
+		Example:           "  fencekv access whoami --auth-token-file bill.secret",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.caller()
+			if err != nil {
+				return err
+			}
+			me, err := whoami(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			return a.ShowAs(me, func() term.Sheet {
+				a.warnOpen(me.AccessControl)
+				s := principalSheet(&me.Principal)
+				s.Rows = append(s.Rows, []string{"credential", me.Credential})
+				if !me.Expires.IsZero() {
+					s.Rows = append(s.Rows, []string{"until", term.ShownTime(me.Expires)})
+				}
+				return s
+			})
+		},
+	}
+}
+
+func accessCanCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:   "can NAME RIGHT [KEY]",
+		Short: "Say whether a principal may do something, and which grant decides",
+		Long: `Say whether a principal may do something, and which grant decides. The exit code
+is 0 for yes and 3 for no. Without KEY, it is about the whole store. Everybody
+may ask about themselves.`,
+		Example:           "  fencekv access can bill write app/bill/limits",
+		Args:              cobra.RangeArgs(2, 3),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			right, key := fsm.ParseRight(args[1]), ""
+			if len(args) == 3 {
+				key = args[2]
+			}
+			if right == 0 || strings.Contains(args[1], ",") {
+				return fmt.Errorf("%q is no right\nUse one of %s", args[1], fsm.AllRights)
+			}
+			c, err := a.caller()
+			if err != nil {
+				return err
+			}
+			p, accessControl, err := principal(cmd.Context(), c, args[0])
+			if err != nil {
+				return err
+			}
+			a.warnOpen(accessControl)
+			return a.answerCan(&p, fsm.Need{Right: right, Key: key})
+		},
+	}
+}
+
+// answerCan says whether p meets a need.
+func (a *accessApp) answerCan(p *wire.Principal, need fsm.Need) error {
+	answer := struct {
+		Allowed bool        `json:"allowed"`
+		Grant   *wire.Grant `json:"grant,omitempty"` // that decides
+	}{}
+	least := need.Grant()
+	text := fmt.Sprintf("no: %s has no grant for that. It takes %s on %s\n", p.Name, least.Rights, place(least.Prefix))
+	if p.Disabled {
+		text = fmt.Sprintf("no: %s is %s\n", p.Name, stateOf(p))
+	} else if g := principalOf(p).GrantFor(need.Right, need.Key); g != nil {
+		answer.Allowed, answer.Grant = true, &wire.Grant{Prefix: g.Prefix, Rights: g.Rights.Names()}
+		text = fmt.Sprintf("yes: %s has %s on %s\n", p.Name, g.Rights, place(g.Prefix))
+	}
+	if err := a.say(answer, text); err != nil || answer.Allowed {
+		return err
+	}
+	return cli.ExitStatus(wire.ExitNotFound)
+}
+
+// accessNow is who may do what at the moment.
+type accessNow struct {
+	wire.Access
+	at time.Time // by the clock of the node, rounded up to a second
+}
+
+// access returns who may do what.
+func access(ctx context.Context, c *cli.Caller) (*accessNow, error) {
+	now := new(accessNow)
+	answered, err := getJSON(ctx, c, wire.RouteAccess, &now.Access)
+	if p, ok := errors.AsType[*cli.Refusal](err); ok && p.Code == wire.CodeForbidden {
+		p.Detail += ". Or run this on the machine of a node, with --data and its data directory"
+	}
+	if err != nil {
+		return nil, err
+	}
+	date, err := http.ParseTime(answered.Header.Get("Date"))
+	if err != nil {
+		return nil, fmt.Errorf("read the time in the answer: %w", err)
+	}
+	now.at = date.Add(time.Second)
+	return now, nil
+}
+
+// principal returns a principal, and whether access control is on. Callers who may not see the others
+// can still see themselves.
+func principal(ctx context.Context, c *cli.Caller, name string) (wire.Principal, bool, error) {
+	now, err := access(ctx, c)
+	if err == nil {
+		p, err := now.principal(name)
+		return p, now.AccessControl, err
+	}
+	me, failed := whoami(ctx, c)
+	if failed != nil || me.Name != name {
+		return wire.Principal{}, false, err
+	}
+	return me.Principal, me.AccessControl, nil
+}
+
+func whoami(ctx context.Context, c *cli.Caller) (*wire.Caller, error) {
+	me := new(wire.Caller)
+	_, err := getJSON(ctx, c, wire.RouteWhoami, me)
+	return me, err
+}
+
+// getJSON decodes the answer of a route into body.
+func getJSON(ctx context.Context, c *cli.Caller, path string, body any) (*client.Answer, error) {
+	answered, err := c.Send(ctx, client.Call{Method: http.MethodGet, Path: path})
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(answered.Body, body); err != nil {
+		return nil, fmt.Errorf("read answer: %w", err)
+	}
+	return answered, nil
+}
+
+func (now *accessNow) principal(name string) (wire.Principal, error) {
+	i := slices.IndexFunc(now.Principals, func(p wire.Principal) bool { return p.Name == name })
+	if i < 0 {
+		return wire.Principal{Name: name}, fmt.Errorf("principal %s: %w\nfencekv access grant creates it", term.Printable(name), cli.ErrNotFound)
+	}
+	return now.Principals[i], nil
+}
+
+// voidRevoked completes a change in which principals are revoked or enabled again. They never get back the
+// secrets that they had, or the certificates that a node has accepted until now.
+func (now *accessNow) voidRevoked(change *wire.AccessChange) {
+	for i := range change.Principals {
+		p := &change.Principals[i]
+		was, _ := now.principal(p.Name)
+		if isRevoked(p) && !isRevoked(&was) && p.Since.Before(now.at) {
+			p.Since = now.at
+		}
+		if isRevoked(p) || isRevoked(&was) {
+			for _, secret := range now.secretsOf(p.Name) {
+				if !slices.Contains(change.RemoveCredentials, secret.ID) {
+					change.RemoveCredentials = append(change.RemoveCredentials, secret.ID)
+				}
+			}
+		}
+	}
+}
+
+// awaitSince waits until new certificates are valid, if change has made the old ones void. A certificate
+// has its time in whole seconds, so one from the rest of this second would be void too.
+func (now *accessNow) awaitSince(change *wire.AccessChange) {
+	if slices.ContainsFunc(change.Principals, func(p wire.Principal) bool { return p.Since.Equal(now.at) }) {
+		time.Sleep(min(time.Until(now.at), time.Second)) // the clock of the node may be far ahead
+	}
+}
+
+// isRevoked reports whether a principal has nothing left but its name. The store keeps that, because its
+// certificates would count again if somebody used the name again.
+func isRevoked(p *wire.Principal) bool { return p.Disabled && len(p.Grants) == 0 }
+
+// stateOf returns a word for a principal that may do nothing, whatever its grants say.
+func stateOf(p *wire.Principal) string {
+	if isRevoked(p) {
+		return "revoked"
+	}
+	return term.Mark(p.Disabled, "disabled")
+}
+
+// secretsOf returns the secrets of a principal. Those that end first come first.
+func (now *accessNow) secretsOf(principal string) []wire.Credential {
+	secrets := slices.DeleteFunc(slices.Clone(now.Credentials), func(c wire.Credential) bool { return c.Join != "" || c.Principal != principal })
+	slices.SortStableFunc(secrets, func(a, b wire.Credential) int { return a.Expires.Compare(b.Expires) })
+	return secrets
+}
+
+// principalOf returns what package fsm needs to decide about p.
+func principalOf(p *wire.Principal) *fsm.Principal {
+	decides := &fsm.Principal{Name: p.Name}
+	for _, g := range p.Grants {
+		decides.Grants = append(decides.Grants, fsm.Grant{Prefix: g.Prefix, Rights: rightsOf(g)})
+	}
+	return decides
+}
+
+// rightsFor returns the rights that there are on a prefix. Some are only about the whole store.
+func rightsFor(prefix string) fsm.Right {
+	if prefix == "" {
+		return fsm.AllRights
+	}
+	return fsm.RightRead | fsm.RightWrite | fsm.RightLock | fsm.RightAdmin
+}
+
+func rightsOf(g wire.Grant) fsm.Right { return fsm.ParseRight(strings.Join(g.Rights, ",")) }
+
+// place says in words what a prefix covers.
+func place(prefix string) string {
+	switch {
+	case prefix == "":
+		return "the whole store"
+	case strings.HasSuffix(prefix, "/"):
+		return "everything under " + term.Printable(prefix)
+	}
+	return "the key " + term.Printable(prefix)
+}
+
+// shownPrefix returns a prefix as people type it in a shell.
+func shownPrefix(prefix string) string {
+	if prefix == "" {
+		return "''"
+	}
+	return prefix
+}

@@ -1,0 +1,242 @@
+package access
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/accessjson"
+)
+
+func accessApplyCommand(a *accessApp) *cobra.Command {
+	var dry, prune bool
+	cmd := &cobra.Command{
+		Use:   "apply FILE|-",
+		Short: "Make principals and grants those of a file",
+		Long: `Make principals and grants those of a YAML or JSON file, which has no secrets:
+
+  principals:
+    - name: bill
+      grants:
+        - {prefix: app/bill/, rights: [read, write, lock]}
+
+Each grant needs a prefix. The prefix '' is the whole store.
+
+Principals in the file get exactly the grants that are there, and keep their
+secrets. Others stay as they are, unless you give --prune, which revokes them.
+Even then, admin and you stay. The output of fencekv access ls -o json is such a
+file. With --prune, the command asks first. A script must pass --yes.`,
+		Example:           "  fencekv access apply access.yaml --dry-run",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			want, err := a.loadPrincipals(args[0])
+			if err != nil {
+				return err
+			}
+			c, err := a.caller()
+			if err != nil {
+				return err
+			}
+			me, err := whoami(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			var changes []tree.Change
+			asks := prune && !dry && !a.Flags.Yes
+			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				change := planAccess(now, want, prune, me.Name)
+				changes = tree.Compare(accessTree(now.Principals), accessTree(after(now.Principals, change)), true)
+				if dry || len(changes) == 0 {
+					return nil, nil
+				}
+				if asks { // again if somebody else changes access meanwhile
+					if err := showAccessPlan(a.App, changes); err != nil {
+						return nil, err
+					}
+					a.explainGrants(want, changes)
+					return change, cli.Confirm(cmd.Context(), a.App, "", "Apply this plan?")
+				}
+				return change, nil
+			})
+			if err != nil {
+				return err
+			}
+			for _, c := range changes {
+				if name, isState := strings.CutSuffix(c.Key, ": state"); isState && c.Kind == tree.Delete && string(c.Have.Data) == "revoked" {
+					a.adviseSecret(name, enabledAgain)
+				}
+			}
+			if !asks {
+				a.explainGrants(want, changes)
+			}
+			if asks && len(changes) > 0 {
+				return nil
+			}
+			return showAccessPlan(a.App, changes)
+		},
+	}
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what would change")
+	cmd.Flags().BoolVar(&prune, "prune", false, "revoke the principals that are not in the file")
+	return cmd
+}
+
+// explainGrants says what the new or changed grants cover, where that may be a surprise.
+func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Change) {
+	changed := map[string]bool{}
+	for _, c := range changes {
+		changed[c.Key] = true
+	}
+	for _, p := range principals {
+		for _, g := range p.Grants {
+			switch {
+			case !changed[grantKey(p.Name, g)]:
+			case g.Prefix == "":
+				cli.Notef(a.App, "The grant of %s on '' covers the whole store\n", term.Printable(p.Name))
+			default:
+				a.warnSingleKey(g.Prefix)
+			}
+		}
+	}
+}
+
+// grantKey names a grant in an accessTree.
+func grantKey(principal string, g wire.Grant) string { return principal + " " + shownPrefix(g.Prefix) }
+
+// showAccessPlan prints a line for each grant or setting that goes, and for each that comes.
+func showAccessPlan(a *cli.App, changes []tree.Change) error {
+	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
+	for _, c := range changes {
+		if c.Kind != tree.Add {
+			d.Line(term.Red, "- ", fmt.Sprintf("%s = %q", term.Printable(c.Key), c.Have.Data))
+		}
+		if c.Kind != tree.Delete {
+			d.Line(term.Green, "+ ", fmt.Sprintf("%s = %q", term.Printable(c.Key), c.Want.Data))
+		}
+	}
+	return trees.ShowChanges(a, "", changes, d)
+}
+
+// loadPrincipals reads principals from a file, or from standard input if path is -.
+func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
+	read := func() ([]byte, error) { return os.ReadFile(path) }
+	if path == "-" {
+		read = func() ([]byte, error) { return io.ReadAll(a.Stdin) }
+	}
+	text, err := read()
+	if err != nil {
+		return nil, err
+	}
+	var document any
+	documents := yaml.NewDecoder(bytes.NewReader(text))
+	if err := documents.Decode(&document); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if err := documents.Decode(new(any)); !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s has more than one YAML document", path)
+	}
+	if text, err = json.Marshal(document); err != nil { // YAML allows keys that are not text
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	var file wire.Access
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	err = d.Decode(&file)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Type.Kind() == reflect.Slice {
+		return nil, fmt.Errorf("%s: %s must be a list, such as [a, b]", path, wrong.Field)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if unset := accessjson.FindUnset(text); unset != nil {
+		return nil, fmt.Errorf("%s: %s %s", path, unset.Field, unset.Problem)
+	}
+	if len(file.Principals) == 0 {
+		return nil, fmt.Errorf("%s has no principals", path)
+	}
+	names := map[string]bool{}
+	for i := range file.Principals {
+		p := &file.Principals[i]
+		if names[p.Name] {
+			return nil, fmt.Errorf("%s has the principal %q twice", path, p.Name)
+		}
+		names[p.Name] = true
+		var grants []wire.Grant
+		for _, g := range p.Grants {
+			rights, err := parseRights(strings.Join(g.Rights, ","), g.Prefix)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %s on %q: %w", path, p.Name, g.Prefix, err)
+			}
+			grants = withRights(grants, g.Prefix, rightsOn(grants, g.Prefix)|rights)
+		}
+		p.Grants = grants
+		p.Since = p.Since.UTC().Truncate(time.Millisecond) // as the store keeps it
+	}
+	return file.Principals, nil
+}
+
+// planAccess returns the change that makes principals those of a file. The caller me stays.
+func planAccess(now *accessNow, want []wire.Principal, prune bool, me string) *wire.AccessChange {
+	change, keep := &wire.AccessChange{}, []string{adminName, me}
+	for _, p := range want {
+		keep = append(keep, p.Name)
+		if have, _ := now.principal(p.Name); have.Since.After(p.Since) {
+			p.Since = have.Since // certificates that are void stay void
+		}
+		change.Principals = append(change.Principals, p)
+	}
+	for _, p := range now.Principals {
+		if prune && !slices.Contains(keep, p.Name) && !isRevoked(&p) {
+			change.Principals = append(change.Principals, wire.Principal{Name: p.Name, Disabled: true, Since: p.Since})
+		}
+	}
+	return change
+}
+
+// after returns the principals as a change leaves them.
+func after(have []wire.Principal, change *wire.AccessChange) []wire.Principal {
+	replaced := func(p wire.Principal) bool {
+		return slices.ContainsFunc(change.Principals, func(next wire.Principal) bool { return next.Name == p.Name })
+	}
+	return append(slices.DeleteFunc(slices.Clone(have), replaced), change.Principals...)
+}
+
+// accessTree returns principals as a tree, so that they can be compared and shown like one.
+func accessTree(principals []wire.Principal) tree.Tree {
+	t := tree.Tree{}
+	for _, p := range principals {
+		for _, g := range p.Grants {
+			t[grantKey(p.Name, g)] = tree.Value{Data: []byte(rightsOn(p.Grants, g.Prefix).String())}
+		}
+		limits, err := json.Marshal(p.Limits)
+		if err != nil {
+			panic(err) // they are numbers
+		}
+		for name, value := range map[string]string{
+			"subjects": strings.Join(p.Subjects, " "), "state": stateOf(&p),
+			"limits": term.Mark(p.Limits != wire.PrincipalLimits{}, string(limits)),
+			"grants": term.Mark(len(p.Grants) == 0 && !isRevoked(&p), "none"),
+			"since":  term.Mark(!p.Since.IsZero(), p.Since.Format(time.RFC3339Nano)),
+		} {
+			if value != "" {
+				t[p.Name+": "+name] = tree.Value{Data: []byte(value)}
+			}
+		}
+	}
+	return t
+}

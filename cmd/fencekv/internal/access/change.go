@@ -1,0 +1,274 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// changeAccess changes who may do what. It calls plan with the current state to get the change. If
+// somebody else changes something at the same time, it does that again.
+func (a *accessApp) changeAccess(ctx context.Context, plan func(now *accessNow) (*wire.AccessChange, error)) error {
+	c, err := a.caller()
+	if err != nil {
+		return err
+	}
+	for {
+		now, err := access(ctx, c)
+		if err != nil {
+			return err
+		}
+		change, err := plan(now)
+		if err != nil || change == nil {
+			return err
+		}
+		now.voidRevoked(change)
+		change.IfRevision = now.AccessRevision
+		body, err := json.Marshal(change)
+		if err != nil {
+			return fmt.Errorf("encode request: %w", err)
+		}
+		header := http.Header{"Content-Type": {wire.TypeJSON}}
+		_, err = c.Send(ctx, client.Call{Method: http.MethodPost, Path: wire.RouteAccess, Header: header, Body: body, WithRequestID: true})
+		if err == nil {
+			now.awaitSince(change)
+		}
+		if p, refused := errors.AsType[*cli.Refusal](err); !refused || p.Code != wire.CodeRevisionMismatch {
+			return err
+		}
+	}
+}
+
+// say prints a sentence, or body with -o json.
+func (a *accessApp) say(body any, text string) error {
+	if a.Flags.Output == cli.AsJSON {
+		return json.NewEncoder(a.Stdout).Encode(body)
+	}
+	_, err := fmt.Fprint(a.Stdout, text)
+	return err
+}
+
+func accessGrantCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:   "grant NAME PREFIX RIGHTS",
+		Short: "Give rights on a prefix to a principal, which may be new",
+		Long: `Give rights on a prefix to a principal, which may be new. It keeps the rights
+that it has. RIGHTS are separated by commas; "all" stands for all that there are
+on the prefix. A principal that was revoked is enabled again.
+
+A prefix that ends in a slash covers everything under it. Any other covers only
+the key or lock with that name.`,
+		Example: `  fencekv access grant bill app/bill/ read,write,lock
+  fencekv access grant backup '' backup`,
+		Args:              cobra.ExactArgs(3),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, prefix := args[0], args[1]
+			rights, err := parseRights(args[2], prefix)
+			if err != nil {
+				return err
+			}
+			var p wire.Principal
+			var before string // what the principal was, if it has no secret yet
+			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				var unknown error
+				p, unknown = now.principal(name)
+				switch before = ""; {
+				case unknown != nil:
+					before = "new"
+				case isRevoked(&p):
+					before, p.Disabled = enabledAgain, false
+				}
+				p.Grants = withRights(p.Grants, prefix, rightsOn(p.Grants, prefix)|rights)
+				return &wire.AccessChange{Principals: []wire.Principal{p}}, nil
+			})
+			if err != nil {
+				return err
+			}
+			a.warnSingleKey(prefix)
+			if before != "" && name != fsm.Anonymous {
+				a.adviseSecret(name, before)
+			}
+			if p.Disabled {
+				cli.Notef(a.App, "%s is disabled, and stays so until you enable it with fencekv access apply\n", name)
+			}
+			return a.say(p, fmt.Sprintf("%s has %s on %s\n", name, rightsOn(p.Grants, prefix), place(prefix)))
+		},
+	}
+}
+
+const enabledAgain = "enabled again, but its old secrets and certificates stay void"
+
+// adviseSecret says that a principal needs a secret. It is new, or enabledAgain.
+func (a *accessApp) adviseSecret(name, state string) {
+	cli.Notef(a.App, "%[1]s is %[2]s. Make a secret for it with: fencekv access secret %[1]s FILE\n", name, state)
+}
+
+// warnSingleKey warns about a grant on a single key, because most people mean everything under it.
+func (a *accessApp) warnSingleKey(prefix string) {
+	if prefix == "" || strings.HasSuffix(prefix, "/") {
+		return
+	}
+	if strings.HasSuffix(prefix, "*") {
+		tree := prefix[:strings.LastIndexByte(prefix, '/')+1]
+		cli.Notef(a.App, "The * in %s is no wildcard. For %s, grant the rights on %s\n", term.Printable(prefix), place(tree), shownPrefix(tree))
+		return
+	}
+	cli.Notef(a.App, "The grant on %[1]s does not cover what is under %[1]s/. For that, grant the rights on %[1]s/\n", term.Printable(prefix))
+}
+
+func accessUngrantCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "ungrant NAME PREFIX [RIGHTS]",
+		Short:             "Take a grant back, or only some of its rights",
+		Example:           "  fencekv access ungrant bill app/bill/ write",
+		Args:              cobra.RangeArgs(2, 3),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, prefix, rights := args[0], args[1], fsm.AllRights
+			if len(args) == 3 {
+				var err error
+				if rights, err = parseRights(args[2], prefix); err != nil {
+					return err
+				}
+			}
+			var p wire.Principal
+			var taken fsm.Right
+			err := a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				var err error
+				if p, err = now.principal(name); err != nil {
+					return nil, err
+				}
+				had := rightsOn(p.Grants, prefix)
+				if taken = had & rights; taken == 0 {
+					return nil, fmt.Errorf("grant of %s on %s: %w\nfencekv access show %[1]s lists its grants", name, place(prefix), cli.ErrNotFound)
+				}
+				p.Grants = withRights(p.Grants, prefix, had&^taken)
+				if isRevoked(&p) { // it would lose its secrets, too, and the next grant would enable it
+					return nil, fmt.Errorf("%s is disabled, and has no other grant\nEnd it with fencekv access revoke, or enable it first with fencekv access apply", name)
+				}
+				return &wire.AccessChange{Principals: []wire.Principal{p}}, nil
+			})
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("%s has lost %s on %s\n", name, taken, place(prefix))
+			if g := principalOf(&p).GrantFor(taken, prefix); g != nil {
+				text += fmt.Sprintf("But it still has %s there, by its grant on %s\n", g.Rights&taken, place(g.Prefix))
+			}
+			return a.say(p, text)
+		},
+	}
+}
+
+func accessRevokeCommand(a *accessApp) *cobra.Command {
+	var forget bool
+	cmd := &cobra.Command{
+		Use:   "revoke SECRET|NAME",
+		Short: "End a secret, or a principal with all that it has",
+		Long: `End a secret, or a principal with all that it has. It works at once, also for
+connections that are open.
+
+SECRET is the ID of a secret, or all of its text. The principal keeps its
+grants, its other secrets, and the locks that it can still renew.
+
+NAME is a principal. Its grants, secrets and locks end, and so do the client
+certificates that were issued until now. A new grant enables it again, but all
+of these stay void.
+
+The store keeps the name for that. With --forget it does not. Only use that if
+there are no certificates, because they would count again after a new grant.`,
+		Example:           "  fencekv access revoke bill",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id := args[0]
+			if secret, _, err := wire.ParseJoinSecret(id); err == nil {
+				id = secret.ID
+			}
+			var change *wire.AccessChange
+			var text string
+			err := a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				change = &wire.AccessChange{}
+				if p, err := now.principal(id); err == nil {
+					text = fmt.Sprintf("%s may do nothing any more. It has lost its grants (%d), secrets (%d), certificates and locks\n",
+						id, len(p.Grants), len(now.secretsOf(id)))
+					if forget {
+						change.RemovePrincipals = []string{id}
+					} else {
+						change.Principals = []wire.Principal{{Name: id, Disabled: true, Since: now.at}}
+					}
+					return change, nil
+				}
+				i := slices.IndexFunc(now.Credentials, func(c wire.Credential) bool { return c.ID == id })
+				if i < 0 {
+					return nil, fmt.Errorf("principal or secret %s: %w", term.Printable(id), cli.ErrNotFound)
+				}
+				change.RemoveCredentials = []string{id}
+				text = fmt.Sprintf("The secret %s is void. No node can join with it any more\n", id)
+				if owner := now.Credentials[i].Principal; owner != "" {
+					text = fmt.Sprintf("The secret %s is void. %s keeps its grants and its other secrets (%d)\n", id, owner, len(now.secretsOf(owner))-1)
+				}
+				return change, nil
+			})
+			if err != nil {
+				return err
+			}
+			return a.say(change, text)
+		},
+	}
+	cmd.Flags().BoolVar(&forget, "forget", false, "also remove the name of the principal from the store")
+	return cmd
+}
+
+// parseRights parses rights on a prefix. "all" stands for all that there are on it.
+func parseRights(text, prefix string) (fsm.Right, error) {
+	if key := strings.TrimLeft(prefix, "/"); key != prefix {
+		return 0, fmt.Errorf("keys don't begin with a slash\nWrite %s instead of %s", shownPrefix(key), term.Printable(prefix))
+	}
+	possible := rightsFor(prefix)
+	if text == "all" {
+		return possible, nil
+	}
+	rights := fsm.ParseRight(text)
+	if rights == 0 {
+		return 0, fmt.Errorf("rights %q: use all, or some of %s, with commas between", text, possible)
+	}
+	if rest := rights &^ possible; rest != 0 {
+		return 0, fmt.Errorf("%s is about the whole store\nGrant it on the empty prefix: ''", rest)
+	}
+	return rights, nil
+}
+
+// rightsOn returns the rights that grants give on exactly this prefix.
+func rightsOn(grants []wire.Grant, prefix string) (all fsm.Right) {
+	for _, g := range grants {
+		if g.Prefix == prefix {
+			all |= rightsOf(g)
+		}
+	}
+	return all
+}
+
+// withRights returns grants with other rights on a prefix.
+func withRights(grants []wire.Grant, prefix string, rights fsm.Right) []wire.Grant {
+	grants = slices.DeleteFunc(slices.Clone(grants), func(g wire.Grant) bool { return g.Prefix == prefix })
+	if rights != 0 {
+		grants = append(grants, wire.Grant{Prefix: prefix, Rights: rights.Names()})
+	}
+	slices.SortFunc(grants, func(a, b wire.Grant) int { return cmp.Compare(a.Prefix, b.Prefix) })
+	return grants
+}

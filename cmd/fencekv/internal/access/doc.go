@@ -1,0 +1,2 @@
+// Package access has the commands for principals, secrets and certificates.
+package access

@@ -1,0 +1,201 @@
+package admin
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/snapshot"
+)
+
+// transferLimit is how long a backup or a restore may take.
+const transferLimit = 15 * time.Minute
+
+// imageInfo describes a backup.
+type imageInfo struct {
+	File      string `json:"file"`
+	Format    int    `json:"format"`
+	ClusterID string `json:"clusterId"`
+	Epoch     uint64 `json:"epoch"`
+	Index     uint64 `json:"index"`
+	Revision  uint64 `json:"revision"`
+	Token     uint64 `json:"token"`
+	ClockMs   int64  `json:"clockMs"`
+	wire.Counts
+	Bytes    int64  `json:"bytes"`    // of the file
+	Unpacked int64  `json:"unpacked"` // what a restore compares with --max-size
+	Checksum string `json:"checksum"` // CRC32C of the content, hexadecimal
+
+	Unverified bool `json:"unverified,omitempty"` // its format is too new, so only File and Bytes are known
+}
+
+func infoOf(file string, i snapshot.Info) imageInfo {
+	c := i.Counts
+	return imageInfo{
+		File: file, Format: i.Format, ClusterID: i.ClusterID, Epoch: i.Epoch, Index: i.Index,
+		Revision: i.Revision, Token: i.Token, ClockMs: i.ClockMs,
+		Counts: wire.Counts{
+			Keys: c.Keys, Tombstones: c.Tombstones, Fences: c.Fences, Locks: c.Locks,
+			Waiters: c.Waiters, Requests: c.Requests, Events: c.Events, RequestBytes: c.RequestBytes,
+		},
+		Bytes: i.Bytes, Unpacked: c.Bytes + c.DeletedBytes + c.RequestBytes, Checksum: fmt.Sprintf("%08x", i.Checksum),
+	}
+}
+
+func (i imageInfo) sheet() term.Sheet {
+	return term.Sheet{Rows: [][]string{
+		{"file", fmt.Sprintf("%s, %d bytes, checksum %s", i.File, i.Bytes, i.Checksum)},
+		{"unpacked", fmt.Sprintf("%d bytes", i.Unpacked)},
+		{"cluster", i.ClusterID},
+		{"epoch", fmt.Sprint(i.Epoch)},
+		{"revision", fmt.Sprint(i.Revision)},
+		{"newest token", fmt.Sprint(i.Token)},
+		{"keys", fmt.Sprintf("%d, and %d tombstones", i.Keys, i.Tombstones)},
+		{"fences", fmt.Sprint(i.Fences)},
+		{"requests", fmt.Sprint(i.Requests)},
+		{"decisions", fmt.Sprint(i.Events)},
+	}}
+}
+
+func BackupCommand(a *cli.App) *cobra.Command {
+	var stale bool
+	cmd := &cobra.Command{
+		Use:   "backup FILE",
+		Short: "Save the whole store to a file",
+		Long: `Save the whole store to a file: values and their history, fences, request
+records and evidence, all as of one revision. FILE must not exist. It appears
+once the backup is complete and verified. With - the backup goes to standard
+output. A backup that is too new for this build is saved without being verified.
+
+The backup contains every write acknowledged before. With --stale it contains
+what one node has, which works without a leader.`,
+		Example: "  fencekv backup monday.backup",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return backup(a, cmd, args[0], stale)
+		},
+	}
+	cmd.Flags().BoolVar(&stale, "stale", false, "save what one node has, without asking the others")
+	return cmd
+}
+
+func backup(a *cli.App, cmd *cobra.Command, path string, stale bool) error {
+	if path != "-" {
+		if _, err := os.Lstat(path); err == nil {
+			return fmt.Errorf("%s already exists\nChoose another name, or move the file away", path)
+		}
+	}
+	d := &download{app: a, path: path, stale: stale}
+	if err := d.run(cmd.Context()); err != nil {
+		return err
+	}
+	saved := infoOf(path, d.info)
+	show := saved.sheet
+	if d.tooNew {
+		saved.Unverified, saved.Checksum = true, ""
+		show = func() term.Sheet {
+			return term.Sheet{Rows: [][]string{{"file", fmt.Sprintf("%s, %d bytes, not verified", path, saved.Bytes)}}}
+		}
+		fmt.Fprintln(a.Stderr, "The backup is saved, but its format is too new for this build to verify.\nCheck it with fencekv verify of the build that the cluster runs.")
+	}
+	if path == "-" {
+		return show().Print(a.Stderr)
+	}
+	return a.ShowAs(saved, show)
+}
+
+func VerifyCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "verify FILE",
+		Short:   "Check that a backup is complete and undamaged",
+		Example: "  fencekv verify monday.backup",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			file, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer file.Close()
+			r, done := a.Progress.ShowFile("checking the backup", file)
+			info, err := format1.Verify(r, snapshot.NoLimit)
+			done()
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[0], err)
+			}
+			shown := infoOf(args[0], info)
+			return a.ShowAs(shown, shown.sheet)
+		},
+	}
+}
+
+func InspectCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "inspect FILE [PREFIX]",
+		Short: "List the keys in a backup",
+		Long: `Check a backup, and list the keys in it that begin with PREFIX. It shows the
+revision, size and tokens of each key, but not the value. No node is needed.`,
+		Example: "  fencekv inspect monday.backup app/web/",
+		Args:    cobra.RangeArgs(1, 2),
+		RunE: func(_ *cobra.Command, args []string) error {
+			file, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer file.Close()
+			r, done := a.Progress.ShowFile("reading the backup", file)
+			state, _, err := format1.Read(r, snapshot.NoLimit)
+			done()
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[0], err)
+			}
+			keys := []imageKey{}
+			for e := range state.Entries(append(args, "")[1], "") {
+				if !e.Now.Deleted {
+					keys = append(keys, keyOf(state, e))
+				}
+			}
+			return a.ShowAs(keys, func() term.Sheet { return keySheet(keys) })
+		},
+	}
+}
+
+// imageKey is one key of a backup.
+type imageKey struct {
+	Key      string `json:"key"`
+	Revision uint64 `json:"revision"`
+	Version  uint64 `json:"version"`
+	Size     int    `json:"size"`
+	Token    uint64 `json:"token,omitempty"`
+	MaxToken uint64 `json:"maxToken,omitempty"`
+	Holder   string `json:"holder,omitempty"`
+	At       string `json:"at,omitempty"`
+}
+
+func keyOf(s *fsm.State, e *fsm.Entry) imageKey {
+	enforced, _ := s.Enforced(e.Key)
+	return imageKey{
+		Key: e.Key, Revision: e.Now.Revision, Version: e.Now.Version, Size: len(e.Now.Data),
+		Token: e.Now.Token, MaxToken: enforced, Holder: e.Now.Holder, At: wire.FormatTime(e.Now.WallMs),
+	}
+}
+
+func keySheet(keys []imageKey) term.Sheet {
+	s := term.Sheet{
+		Head:     []string{"key", "revision", "version", "size", "token", "max token", "holder", "at"},
+		Optional: []string{"at", "holder", "max token", "revision"},
+	}
+	for _, k := range keys {
+		s.Rows = append(s.Rows, []string{
+			k.Key, fmt.Sprint(k.Revision), fmt.Sprint(k.Version), fmt.Sprint(k.Size),
+			term.Number(k.Token), term.Number(k.MaxToken), k.Holder, k.At,
+		})
+	}
+	return s
+}

@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/snapshot"
+)
+
+// downloadTries is how often a backup is downloaded if it breaks off, stalls or is damaged.
+const downloadTries = 3
+
+// download saves a backup to a file, or to standard output if the path is "-".
+type download struct {
+	app   *cli.App
+	path  string
+	stale bool
+
+	// Of the newest try.
+	info     snapshot.Info // only Bytes if tooNew
+	tooNew   bool          // this build cannot verify the file
+	received int64
+	broken   bool // the backup that the node sent is not whole
+}
+
+var errStalled = errors.New("the node has stopped sending the backup")
+
+func (d *download) run(ctx context.Context) error {
+	c, err := d.app.Caller()
+	if err != nil {
+		return err
+	}
+	for try := 1; ; try++ {
+		err := d.try(ctx, c)
+		if err == nil || !d.broken || ctx.Err() != nil {
+			return err
+		}
+		if try == downloadTries || d.path == "-" && d.received > 0 {
+			return cli.ExitWith(d.app, wire.ExitServer, fmt.Errorf("backup: %w\nRun fencekv doctor to see what is wrong.", err))
+		}
+	}
+}
+
+func (d *download) try(ctx context.Context, c *cli.Caller) error {
+	d.received, d.broken = 0, false
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	patience := 2 * d.app.Flags.Timeout // the client's own retries end sooner, with a better reason
+	stall := time.AfterFunc(patience, func() { cancel(errStalled) })
+	defer stall.Stop()
+	sink := func(body io.Reader) error {
+		meter, done := d.app.Progress.ShowBytes("saving the backup")
+		defer done()
+		return d.save(meter.Count(readerFunc(func(b []byte) (int, error) {
+			stall.Reset(patience)
+			defer stall.Stop() // whoever reads standard output may take any time
+			n, err := body.Read(b)
+			d.received += int64(n)
+			return n, err
+		}), 0))
+	}
+	_, err := c.Send(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteBackup, Query: cli.Consistency(d.stale), Sink: sink, Wait: transferLimit})
+	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
+		d.broken = true
+		return errStalled
+	}
+	return err
+}
+
+// save writes and verifies the backup. The file appears once it is complete and on disk.
+func (d *download) save(r io.Reader) error {
+	if d.path == "-" {
+		return d.verify(io.TeeReader(r, d.app.Stdout))
+	}
+	return durable.WriteFile(d.path, 0o600, func(file *os.File) error { return d.verify(io.TeeReader(r, file)) })
+}
+
+func (d *download) verify(r io.Reader) (err error) {
+	d.info, err = format1.Verify(r, snapshot.NoLimit)
+	if d.tooNew = errors.Is(err, snapshot.ErrNewer); d.tooNew {
+		_, err = io.Copy(io.Discard, r) // HTTP still shows whether the download is complete
+		d.info.Bytes = d.received
+	}
+	if local, ok := errors.AsType[*os.PathError](err); ok {
+		return local
+	}
+	d.broken = err != nil
+	return err
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }

@@ -1,0 +1,175 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/snapshot"
+)
+
+func RestoreCommand(a *cli.App) *cobra.Command {
+	var dryRun, access bool
+	var minEpoch uint64
+	var id string
+	cmd := &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Replace the store's contents with a backup",
+		Long: `Replace the store's contents with a backup. The cluster may be running, or new
+after the old one was lost. Everything written after the backup is lost. All
+locks end, and all tokens issued before become stale.
+
+The command shows what will change, and asks. Scripts must pass --yes.
+With --dry-run it changes nothing.
+
+New tokens are higher than all old ones, because they contain the time. If the
+clock of this cluster may be behind that of an earlier one, give the highest
+epoch you know with --min-epoch.
+
+Principals and secrets stay those of the cluster, so a revoked secret does not
+come back. If the cluster is new and replaces one that was lost, --access adds
+those of the backup. End those that were revoked after the backup again.`,
+		Example: `  fencekv restore monday.backup --dry-run
+  fencekv restore monday.backup`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return restore(a, cmd, args[0], dryRun, access, minEpoch, id)
+		},
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would change")
+	cmd.Flags().BoolVar(&access, "access", false, "also add the principals and secrets of the backup")
+	cmd.Flags().Uint64Var(&minEpoch, "min-epoch", 0, "start with a higher epoch than this `epoch`")
+	cmd.Flags().StringVar(&id, "request-id", "", "request `ID` of an earlier command, to repeat it (default: a new one)")
+	return cmd
+}
+
+func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, id string) error {
+	checked, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if err := verifyFile(a.Progress, path); err != nil {
+		return err
+	}
+	c, err := a.Caller()
+	if err != nil {
+		return err
+	}
+	query := url.Values{}
+	if minEpoch > 0 {
+		query.Set("min-epoch", wire.FormatNumber(minEpoch))
+	}
+	if dryRun {
+		query.Set("dry-run", "true")
+	}
+	if access {
+		query.Set("access", "true")
+	}
+	h := http.Header{}
+	h.Set("Content-Type", wire.TypeBytes)
+	c.BodyArg = "@" + path
+	op := client.Call{
+		Method: http.MethodPost, Path: wire.RouteRestore, Query: query, Header: h, Wait: transferLimit,
+		WithRequestID: true, RequestID: id, GetBody: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) },
+	}
+	if !dryRun {
+		if err := confirmRestore(cmd.Context(), a, c, op); err != nil {
+			return err
+		}
+	}
+	answered, err := c.Send(cmd.Context(), op)
+	if err != nil {
+		return err
+	}
+	if dryRun {
+		var plan wire.Forecast
+		return a.Show(answered.Body, &plan, func() term.Sheet { return did("nothing: this is what a restore would do", plan.Restoration) })
+	}
+	var done wire.Restored
+	return a.Show(answered.Body, &done, func() term.Sheet { return did("restored", done.Restoration) })
+}
+
+// confirmRestore says what op will change, and asks. With --yes it leaves out the counts, because they
+// cost a second upload.
+func confirmRestore(ctx context.Context, a *cli.App, c *cli.Caller, op client.Call) error {
+	effect := "This replaces the store's contents. Everything written after the backup is lost.\nAll locks end, and all tokens become stale."
+	if !a.Flags.Yes {
+		op.Query, op.RequestID = maps.Clone(op.Query), ""
+		op.Query.Set("dry-run", "true")
+		plan, err := cli.AnswerTo[wire.Forecast](ctx, c, op)
+		if err != nil {
+			return err
+		}
+		if r := plan.Restoration; r != nil {
+			effect += fmt.Sprintf("\nKeys: %d to add, %d to change, %d to remove. Locks held: %d.", r.Added, r.Changed, r.Removed, r.Locks)
+		}
+	}
+	return cli.Confirm(ctx, a, effect, "Restore the backup?")
+}
+
+// openUnchanged opens a file and returns its size. It fails if the file has changed since the check.
+// A backup job may replace it while the user reads the question.
+func openUnchanged(path string, checked os.FileInfo) (io.ReadCloser, int64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err == nil && (!os.SameFile(info, checked) || info.Size() != checked.Size() || !info.ModTime().Equal(checked.ModTime())) {
+		err = fmt.Errorf("%s has changed since it was checked\nMake sure that it is the right backup, and run the command again.", path)
+	}
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, info.Size(), nil
+}
+
+// verifyFile checks a backup before it is sent.
+func verifyFile(p *term.Progress, path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	r, done := p.ShowFile("checking the backup", file)
+	defer done()
+	if _, err := format1.Verify(r, snapshot.NoLimit); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+func did(what string, r *wire.Restoration) term.Sheet {
+	return term.Sheet{Rows: slices.Concat([][]string{{"done", what}}, restorationSheet(r).Rows)}
+}
+
+func restorationSheet(r *wire.Restoration) term.Sheet {
+	if r == nil {
+		return term.Sheet{Rows: [][]string{{"restored", "earlier, by this request; its evidence is no longer kept"}}}
+	}
+	s := term.Sheet{Rows: [][]string{
+		{"image", fmt.Sprintf("cluster %s, epoch %d, revision %d, newest token %d", r.ImageCluster, r.ImageEpoch, r.ImageRevision, r.ImageToken)},
+		{"epoch", fmt.Sprintf("%d, was %d", r.Epoch, r.EpochBefore)},
+		{"floor", fmt.Sprintf("%d, was %d: every token below is stale", r.Floor, r.FloorBefore)},
+		{"revision", fmt.Sprintf("goes on above %d, was %d", r.Above, r.RevisionBefore)},
+		{"keys", fmt.Sprintf("%d added, %d changed, %d removed", r.Added, r.Changed, r.Removed)},
+		{"locks", fmt.Sprintf("%d ended, and %d waiters", r.Locks, r.Waiters)},
+	}}
+	if r.Principals > 0 {
+		s.Rows = append(s.Rows, []string{"access", fmt.Sprintf("%d principals and %d secrets of the image added", r.Principals, r.Credentials)})
+	}
+	return s
+}

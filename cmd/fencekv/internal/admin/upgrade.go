@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+func UpgradeCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{Use: "upgrade", Short: "Finish an upgrade of the cluster", Args: cobra.NoArgs}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "finalize",
+		Short: "Switch the cluster to the rules and formats of its new build",
+		Long: `Raise the cluster's level, which switches on the rules and formats of the new
+build. Run it once every node is upgraded and you are sure to keep that build.
+
+Until then, any node can go back to the build before. Afterwards, older builds
+can't be members and can't read new backups. All members must be running.`,
+		Example:           "  fencekv backup before-finalize.backup\n  fencekv upgrade finalize",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return finalizeUpgrade(cmd.Context(), a)
+		},
+	})
+	return cmd
+}
+
+func finalizeUpgrade(ctx context.Context, a *cli.App) error {
+	c, err := a.Caller()
+	if err != nil {
+		return err
+	}
+	if err := cli.Confirm(ctx, a, "After this, no node can go back to an older build.", "Finalize the upgrade?"); err != nil {
+		return err
+	}
+	done, err := cli.AnswerTo[wire.Finalized](ctx, c, client.Call{
+		Method: http.MethodPost, Path: wire.RouteFinalize,
+		Wait: 10 * time.Second, // the leader first asks all members for their builds
+	})
+	if client.CodeOf(err) == wire.CodeRouteNotFound {
+		return cli.ExitWith(a, wire.ExitServer, errors.New("a node still runs an older build, so nothing was changed\nRun fencekv status to see the builds, and upgrade every node first."))
+	}
+	if err != nil {
+		return err
+	}
+	return a.ShowAs(done, func() term.Sheet {
+		return term.Sheet{Rows: [][]string{{"level", fmt.Sprint(done.Level)}, {"before", fmt.Sprint(done.LevelBefore)}}}
+	})
+}
+
+// upgradeHint returns a line that says how an upgrade continues, or nothing if none is under way.
+func upgradeHint(s *wire.Status) string {
+	switch {
+	case s.RaiseWaits():
+		return fmt.Sprintf("Every node knows level %d, and the cluster is at level %d.\nTo finish the upgrade, run fencekv upgrade finalize\n", s.KnownLevel, s.Level)
+	case s.KnownLevel > s.Level && s.ClusterID != "" && s.AppliedIndex > 0:
+		return fmt.Sprintf("The cluster stays at level %d until every node is upgraded.\n", s.Level)
+	}
+	return ""
+}

@@ -1,0 +1,159 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// completionTime is how long the Tab key waits for the cluster, unless --timeout is given.
+const completionTime = 700 * time.Millisecond
+
+// plainWord matches names that mean nothing special to a shell, a terminal or the flag parser. Other
+// people choose the names in the store, so completion offers only these.
+var plainWord = regexp.MustCompile(`^[\pL\pN_./][\pL\pN_./:=@+-]*$`)
+
+// AddFlagCompletions completes the flags whose value is a name in the store.
+func AddFlagCompletions(a *App, root *cobra.Command) {
+	Walk(root, func(cmd *cobra.Command) {
+		// These fail for commands without the flag.
+		_ = cmd.RegisterFlagCompletionFunc("prefix", CompleteKeys(a))
+		_ = cmd.RegisterFlagCompletionFunc("resource", CompleteLocks(a))
+	})
+}
+
+// ByPosition completes each argument with its function, and offers nothing for further ones.
+func ByPosition(each ...cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) >= len(each) {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return each[len(args)](cmd, args, typed)
+	}
+}
+
+func CompleteFiles(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return nil, cobra.ShellCompDirectiveDefault
+}
+
+// OrFiles lets the shell complete a file if complete finds nothing.
+func OrFiles(complete cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		names, directive := complete(cmd, args, typed)
+		return names, directive &^ cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+func CompleteKeys(a *App) cobra.CompletionFunc {
+	return completeNames(a, func(ctx context.Context, c *Caller, typed string) []string {
+		return oneLevel(typed, func(query url.Values) (names []string, next string) {
+			page := getOrEmpty[wire.List](ctx, c, wire.RouteKV, query)
+			for _, k := range page.Keys {
+				names = append(names, k.Key)
+			}
+			return names, page.Next
+		})
+	})
+}
+
+// CompleteLocks also offers the free locks that the store remembers.
+func CompleteLocks(a *App) cobra.CompletionFunc {
+	return completeNames(a, func(ctx context.Context, c *Caller, typed string) []string {
+		return oneLevel(typed, func(query url.Values) (names []string, next string) {
+			query.Set("all", "true")
+			page := getOrEmpty[wire.Locks](ctx, c, wire.RouteLocks, query)
+			for _, l := range page.Locks {
+				names = append(names, l.Resource)
+			}
+			return names, page.Next
+		})
+	})
+}
+
+func CompleteMembers(a *App) cobra.CompletionFunc {
+	return completeNames(a, func(ctx context.Context, c *Caller, _ string) (names []string) {
+		for _, m := range getOrEmpty[wire.Cluster](ctx, c, wire.RouteCluster, nil).Members {
+			names = append(names, m.Name)
+		}
+		return names
+	})
+}
+
+// completeNames offers the names that find gets from the cluster. It prints no errors and asks no
+// questions, because the user is in the middle of a line.
+func completeNames(a *App, find func(ctx context.Context, c *Caller, typed string) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		directive := cobra.ShellCompDirectiveNoFileComp
+		a.Stdin, a.Stderr = strings.NewReader(""), io.Discard
+		if a.CompleteFlags(cmd) != nil {
+			return nil, directive
+		}
+		if !cmd.Flag("timeout").Changed {
+			a.Flags.Timeout = completionTime
+		}
+		c, err := a.Caller()
+		if err != nil {
+			return nil, directive
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), a.Flags.Timeout)
+		defer cancel()
+		names := slices.DeleteFunc(find(ctx, c, typed), func(name string) bool {
+			return !strings.HasPrefix(name, typed) || !plainWord.MatchString(name)
+		})
+		if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "/") }) {
+			directive |= cobra.ShellCompDirectiveNoSpace
+		}
+		return names, directive
+	}
+}
+
+// oneLevel lists the names that begin with prefix, each up to its next slash. Its reads are stale, so
+// they work without a leader.
+func oneLevel(prefix string, page func(url.Values) (names []string, next string)) []string {
+	query := Consistency(true)
+	query.Set("prefix", prefix)
+	query.Set("limit", strconv.Itoa(wire.DefaultPage))
+	var level []string
+	for {
+		names, next := page(query)
+		for _, name := range names {
+			if part, _, deeper := strings.Cut(strings.TrimPrefix(name, prefix), "/"); deeper {
+				name = prefix + part + "/"
+			}
+			level = append(level, name)
+		}
+		if next == "" {
+			return slices.Compact(level)
+		}
+		if part, _, deeper := strings.Cut(strings.TrimPrefix(next, prefix), "/"); deeper {
+			next = max(next, prefix+part+"/"+string(utf8.MaxRune)) // skip the rest of this subtree
+		}
+		query.Set("after", next)
+	}
+}
+
+// getOrEmpty returns the answer to a GET, or an empty one after any error.
+func getOrEmpty[T any](ctx context.Context, c *Caller, path string, query url.Values) (body T) {
+	body, _ = Fetch[T](ctx, c, path, query)
+	return body
+}
+
+// Walk visits a command and all commands below it, except for hidden ones and help topics.
+func Walk(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			Walk(sub, visit)
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+)
+
+const (
+	EnvContext     = "FENCEKV_CONTEXT"
+	envContextFile = "FENCEKV_CONTEXT_FILE"
+	// EnvContextAddr tells a child process that the credentials in its environment come from a
+	// context, and are only for these addresses.
+	EnvContextAddr = "FENCEKV_CONTEXT_ADDR"
+	// envContextAgreed tells a child process for which production context its parent has asked.
+	envContextAgreed = "FENCEKV_CONTEXT_AGREED"
+)
+
+// impact is what a command does to the cluster at --addr.
+type impact int
+
+const (
+	ImpactUnknown impact = iota // treated as a write
+	impactNone                  // does not talk to it
+	impactRead
+	impactWrite   // also if only a child process may write
+	impactDestroy // asks in every context
+)
+
+var impacts = map[impact][]string{
+	impactNone: {
+		"serve", "dev", "verify", "inspect", "recover", "migrate", "version", "help", "completion", "man",
+		"tls init", "tls renew", "tls rotate-ca", "tls request", "access new-secret", "access enable", "access disable", "access reset-admin",
+		"context set", "context use", "context unset", "context delete", "context ls",
+		cobra.ShellCompRequestCmd,
+	},
+	impactRead: {
+		"get", "list", "history", "watch", "diff", "export", "decisions", "backup", "status", "ready", "doctor", "debug",
+		"locks ls", "locks show", "request show", "members ls", "access ls", "access show", "access whoami", "access can",
+		"terraform history", "terraform diff", "fetch",
+	},
+	impactWrite: {
+		"put", "delete", "txn", "rollback", "apply", "import", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
+		"terraform rollback", "publish", "gc",
+		"locks touch", "locks report", "locks require", "request seal", "members join", "members transfer",
+		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
+	},
+	impactDestroy: {"restore", "locks revoke", "members remove", "upgrade finalize"},
+}
+
+func ImpactOf(cmd *cobra.Command) impact {
+	if data := cmd.Flag("data"); cmd.HasSubCommands() || data != nil && data.Value.String() != "" {
+		return impactNone // it prints help, or works on a node of this machine
+	}
+	for kind, commands := range impacts {
+		if slices.Contains(commands, strings.TrimPrefix(cmd.CommandPath(), "fencekv ")) {
+			return kind
+		}
+	}
+	return ImpactUnknown
+}
+
+// selectContext puts the chosen context into the environment of a. The global flags read it there, and
+// child processes inherit it. So a child stays on this cluster if the current context changes.
+func selectContext(a *App, cmd *cobra.Command) error {
+	name, addressed := a.Flags.Context, cmd.Flag("addr").Changed
+	switch {
+	case ImpactOf(cmd) == impactNone && name != "" && cmd.Flag("data") != nil:
+		return errors.New("this command works on this machine, not on a context\nLeave out --context.")
+	case ImpactOf(cmd) == impactNone:
+		return nil
+	case name == "" && cmd.Flag("context").Changed:
+		return errors.New("--context is empty\nRun fencekv context ls to see the names.")
+	case name != "" && addressed:
+		return errors.New("--context and --addr both choose the cluster\nLeave out one of them.")
+	case name == "" && (addressed || a.Env(EnvAddr) != ""):
+		dropForeignCredentials(a, a.Given(cmd, "addr", EnvAddr))
+		return nil
+	}
+	file, err := ReadContexts(ContextPath(a))
+	if err != nil {
+		return err
+	}
+	if name = cmp.Or(name, a.Env(EnvContext), file.Current); name == "" {
+		dropForeignCredentials(a, DefaultAddr)
+		return nil
+	}
+	c, err := file.Find(name)
+	if err != nil {
+		return err
+	}
+	if c.Production && (a.Env(envContextAgreed) != name || a.Env(EnvContextAddr) != c.Addr) {
+		a.Flags.production = name
+		a.Environ = append(slices.Clip(a.Environ), envContextAgreed+"="+name)
+	}
+	if outer := a.Env(EnvAddr); outer != "" && outer != c.Addr {
+		unsetVariables(a, EnvFenceToken, EnvLock) // they belong to another cluster
+	}
+	if !cmd.Flag("auth-token-file").Changed {
+		a.Flags.AuthTokenFile = c.AuthTokenFile
+	}
+	unsetVariables(a, EnvAuthToken, EnvCACert, EnvCert, EnvKey)
+	chosen := globalFlags{Endpoints: []string{c.Addr}, Tls: client.TLSFiles{CA: c.CACert, Cert: c.Cert, Key: c.Key}}
+	a.Environ = slices.Concat(a.Environ, chosen.Variables(""), []string{EnvContextAddr + "=" + c.Addr})
+	return nil
+}
+
+// dropForeignCredentials forgets the credentials that a parent took from a context, unless all
+// addresses belong to that context.
+func dropForeignCredentials(a *App, addresses string) {
+	own := a.Env(EnvContextAddr)
+	for address := range strings.SplitSeq(addresses, ",") {
+		if own != "" && !slices.Contains(strings.Split(own, ","), address) {
+			unsetVariables(a, EnvAuthToken, EnvCert, EnvKey, EnvContextAddr)
+		}
+	}
+}
+
+func unsetVariables(a *App, names ...string) {
+	a.Environ = slices.DeleteFunc(slices.Clone(a.Environ), func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		return slices.Contains(names, name)
+	})
+}
+
+// GuardProduction asks before a command writes to a production context.
+func GuardProduction(a *App, cmd *cobra.Command) error {
+	if a.Flags.production == "" || a.Flags.Yes || ImpactOf(cmd) == impactRead || isOn(cmd, "dry-run") {
+		return nil
+	}
+	fmt.Fprintln(a.Stderr, a.ScreenOf(a.Stderr).Paint(term.Yellow, term.Printable(a.Flags.production)+" is a production context."))
+	if ImpactOf(cmd) == impactDestroy || isOn(cmd, "prune") {
+		return nil // the command asks by itself
+	}
+	return Confirm(cmd.Context(), a, "", "Run "+cmd.CommandPath()+" there?")
+}
+
+// isOn reports whether a command has this boolean flag, and it is true.
+func isOn(cmd *cobra.Command, flag string) bool {
+	on, err := cmd.Flags().GetBool(flag)
+	return err == nil && on
+}

@@ -1,0 +1,79 @@
+package config
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+)
+
+func ExportCommand(a *cli.App) *cobra.Command {
+	var format string
+	var mode safefile.Mode
+	cmd := &cobra.Command{
+		Use:   "export PREFIX/ [FILE]",
+		Short: "Write the keys under a prefix to a file",
+		Long: `Write the keys under a prefix as YAML, JSON, TOML or .env, all as of one
+revision. The name of FILE or --format says which. Without FILE the output goes
+to standard output. Only the owner can read a new file, unless --mode says
+otherwise.
+
+apply reads the file back exactly. JSON lists are written as lists, binary
+values as base64, and other content types beside their values. A .env file can
+hold none of these, so export refuses them there.`,
+		Example:           "  fencekv export app/web/ web.yaml",
+		Args:              cobra.RangeArgs(1, 2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := trees.ParsePrefix(args[0]); err != nil {
+				return err
+			}
+			f := tree.Format(format)
+			switch {
+			case f != "":
+			case len(args) == 1:
+				f = tree.YAML
+			default:
+				var err error
+				if f, err = tree.FormatOf(args[1]); err != nil {
+					return err
+				}
+			}
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			defer a.Progress.Show("exporting " + args[0])()
+			t, err := trees.Read(cmd.Context(), c.Client, args[0])
+			if err != nil {
+				return err
+			}
+			if len(t.Values) == 0 {
+				return fmt.Errorf("%w\nCheck the prefix: fencekv list shows all keys", &client.NoKeysError{Prefix: args[0]})
+			}
+			text, err := tree.Write(t.Values, f)
+			if err != nil {
+				return err
+			}
+			if len(args) == 1 {
+				_, err = a.Stdout.Write(text)
+				return err
+			}
+			if err := safefile.Replace(args[1], os.FileMode(mode), bytes.NewReader(text)); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(a.Stderr, "%s at revision %d\n", trees.CountOf(len(t.Values), "key"), t.Revision)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml or env")
+	mode.Define(cmd)
+	return cmd
+}

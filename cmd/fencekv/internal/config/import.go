@@ -1,0 +1,142 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+func ImportCommand(a *cli.App) *cobra.Command {
+	var f trees.Flags
+	cmd := &cobra.Command{
+		Use:   "import FILE|DIR|- PREFIX/",
+		Short: "Load the values of a file one by one, however many there are",
+		Long: `Load the values of a file or directory under a prefix. It reads the same formats
+as apply, and takes the lock of the prefix, or uses the token you give.
+
+Each value is a write of its own, so readers can see a part of them. A value
+that the store refuses is reported with its line, and the others are still
+written. The exit code is then that of the last refusal.
+
+Keys that already have their value are left alone, so you can run it again. To
+change keys together, or to delete those that are not in the file, use apply.`,
+		Example:           "  fencekv import customers.json customers/",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return importFile(cmd.Context(), a, args[0], args[1], &f)
+		},
+	}
+	f.DefineFormat(cmd)
+	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change")
+	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
+	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
+	return cmd
+}
+
+func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.Flags) error {
+	if err := trees.ParsePrefix(prefix); err != nil {
+		return err
+	}
+	if err := a.CheckLock(prefix); err != nil {
+		return err
+	}
+	c, err := a.Caller()
+	if err != nil {
+		return err
+	}
+	// Compare before taking the lock. It makes others wait, and from then on these keys need a token.
+	want, err := trees.Load(a, path, prefix, f)
+	if err != nil {
+		return err
+	}
+	if want.Mistakes != nil {
+		return want.Mistakes
+	}
+	defer a.Progress.Show("importing into " + prefix)()
+	p, err := want.Plan(ctx, c.Client, prefix, false)
+	if err != nil {
+		return err
+	}
+	if f.Dry || len(p.Changes) == 0 {
+		return p.Show(a, false)
+	}
+	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
+		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
+			if p, err = want.Plan(ctx, c.Client, prefix, false); err != nil {
+				return err
+			}
+		}
+		run := &importRun{app: a, plan: p}
+		for _, part := range p.Split(client.MaxBatch) {
+			results, err := c.Batch(ctx, trees.OpsOf(p.Have, part), client.Fence(token), client.Reason(f.Reason))
+			if err == nil {
+				err = run.count(part, results)
+			}
+			if err != nil {
+				cli.Notef(a, "fencekv: the import has stopped after at least %d of %d values\nRun the command again for the rest. The error below is only about the last part.\n", run.Written, len(p.Changes))
+				return explainFailure(a, err, nil)
+			}
+		}
+		return run.report()
+	}))
+}
+
+// importRun counts what an import has done. It is also the output of -o json.
+type importRun struct {
+	Written int `json:"written"`
+	Refused int `json:"refused"`
+
+	app  *cli.App
+	plan *trees.Plan
+	exit cli.ExitStatus // of the last refusal
+}
+
+// count prints the refusals among results. It returns an error if the import can't continue, because
+// an outcome is unknown or the lock is lost.
+func (r *importRun) count(changes []tree.Change, results []client.Result) (stop error) {
+	for i, result := range results {
+		problem, refused := errors.AsType[*client.Problem](result.Err)
+		_, unknown := errors.AsType[*client.UnknownError](result.Err)
+		info, _ := wire.Lookup(client.CodeOf(result.Err))
+		switch {
+		case !refused:
+			r.Written++
+		case unknown || problem.Outcome == wire.Unknown:
+			stop = result.Err
+		case info.Exit == wire.ExitStaleOwner:
+			stop = cmp.Or(stop, result.Err)
+		default:
+			r.Refused, r.exit = r.Refused+1, cli.ExitStatus(info.Exit)
+			c := changes[i]
+			cli.Notef(r.app, "%s\n", term.Printable(fmt.Sprintf("%s: %s: %s: %s", c.Want.Position, r.plan.Have.Prefix+c.Key, problem.Code, problem.Detail)))
+		}
+	}
+	return stop
+}
+
+func (r *importRun) report() (err error) {
+	for _, note := range r.plan.Want.Notes {
+		cli.Notef(r.app, "%s\n", note)
+	}
+	if r.app.Flags.Output == cli.AsJSON {
+		err = r.app.ShowAs(r, nil)
+	} else {
+		_, err = fmt.Fprintf(r.app.Stdout, "%d written, %d refused, the others are there already\n", r.Written, r.Refused)
+	}
+	if err == nil && r.Refused > 0 {
+		return r.exit
+	}
+	return err
+}

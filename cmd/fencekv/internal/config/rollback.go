@@ -1,0 +1,120 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+func RollbackCommand(a *cli.App) *cobra.Command {
+	var f cli.WriteFlags
+	cmd := &cobra.Command{
+		Use:   "rollback KEY [VERSION]",
+		Short: "Write an earlier value of a key again",
+		Long: `Write an earlier value of a key again. Name its version, such as v1, which
+fencekv history KEY lists. Without one, rollback undoes the last write or
+delete. So a second rollback undoes the first.
+
+This is a new write with the same rules as put, so the history keeps both. It is
+refused if somebody else writes the key at the same time.`,
+		Example:           "  fencekv rollback app/web/rps",
+		Args:              cobra.RangeArgs(1, 2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			key, version := cutVersion(args[0])
+			if len(args) == 2 {
+				if args[1] == "" { // probably a variable that is not set
+					return errors.New("the version is empty\nName one such as v1, or leave it out")
+				}
+				key, version = args[0], args[1]
+			}
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			defer a.Progress.Show("rolling back " + key)()
+			if key != args[0] {
+				if _, err := c.History(cmd.Context(), args[0]); err == nil {
+					return fmt.Errorf("%s is a key, and could also mean a version of %s\nGive the key and the version as two arguments", term.Printable(args[0]), term.Printable(key))
+				}
+			}
+			h, err := c.History(cmd.Context(), key)
+			if err != nil {
+				return cli.AsRefusal(err)
+			}
+			wrote := rewindHistory(h, f.RequestID)
+			to, err := rollbackTarget(h, version)
+			switch {
+			case err != nil && wrote != 0:
+				return fmt.Errorf("this request has already written v%d of %s\nTo see it, use fencekv history", wrote, term.Printable(key))
+			case err != nil:
+				return err
+			case wrote == 0 && version == "" && cmd.Flag("request-base").Changed && h.Revision > f.RequestBase:
+				return fmt.Errorf("%s was written after the first try, so this would undo another write\nCheck fencekv history, and name the version that you want", term.Printable(key))
+			}
+			e, err := c.Get(cmd.Context(), key, client.AsOf(to.Revision))
+			if err != nil {
+				return cli.AsRefusal(err)
+			}
+			op := client.Call{Method: http.MethodPut, Header: http.Header{}, Body: e.Value}
+			// Use the content type of the write. A read returns a default if there was none.
+			if to.ContentType != "" {
+				op.Header.Set("Content-Type", to.ContentType)
+			}
+			if !cmd.Flags().Changed("if-revision") {
+				current := h.Revision
+				if h.Deleted {
+					current = 0
+				}
+				op.Header.Set(wire.HeaderIfMatch, wire.FormatETag(current))
+			}
+			f.Reason = strings.TrimSuffix(fmt.Sprintf("rollback to v%d: %s", to.Version, f.Reason), ": ")
+			f.Summary = func(w wire.Written) term.Sheet {
+				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
+			}
+			return a.Write(cmd, key, op, "@-", &f)
+		},
+	}
+	f.Define(cmd)
+	return cmd
+}
+
+// rewindHistory sets e back to what the first try of a request saw, so that a repeat sends the same
+// write. It returns the version that the request wrote, or 0 if there is none.
+func rewindHistory(e *wire.Entry, requestID string) uint64 {
+	all := append([]wire.ValueMeta{e.ValueMeta}, e.History...)
+	i := slices.IndexFunc(all, func(v wire.ValueMeta) bool { return v.RequestID == requestID })
+	if requestID == "" || i < 0 {
+		return 0
+	}
+	e.ValueMeta, e.History = wire.ValueMeta{}, nil
+	if older := all[i+1:]; len(older) > 0 {
+		e.ValueMeta, e.History = older[0], older[1:]
+	}
+	return all[i].Version
+}
+
+// rollbackTarget returns the named version of a key, or the previous one if version is empty.
+func rollbackTarget(e *wire.Entry, version string) (to wire.ValueMeta, err error) {
+	switch {
+	case version != "":
+		to, err = cli.FindVersion(e, version)
+	case len(e.History) == 0:
+		err = fmt.Errorf("the store has no version of %s before v%d\nWrite the value that you want with fencekv put", term.Printable(e.Key), e.Version)
+	default:
+		to = e.History[0]
+	}
+	if to.Deleted {
+		err = fmt.Errorf("v%d of %s is a delete, so it has no value\n%s", to.Version, term.Printable(e.Key), cli.KeptVersions(e))
+	}
+	return to, err
+}

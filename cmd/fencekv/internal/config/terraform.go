@@ -1,0 +1,130 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+func TerraformCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "terraform",
+		Short: "Compare and roll back states of OpenTofu and Terraform",
+		Long: `Compare and roll back the states that OpenTofu and Terraform keep in the store.
+The name of a state is the part of the backend's address after /v1/terraform/.`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(terraformHistoryCommand(a), terraformDiffCommand(a), terraformRollbackCommand(a))
+	return cmd
+}
+
+func terraformHistoryCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "history NAME",
+		Short:   "List the newest versions of a state",
+		Example: "  fencekv terraform history shop/prod",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var h wire.TerraformHistory
+			return a.Ask(cmd, terraformCall(http.MethodGet, args[0], url.Values{"history": {"true"}}), &h, func() term.Sheet {
+				s := term.Sheet{Head: []string{"version", "written", "serial", "size", "author", "from"}}
+				for _, v := range h.Versions {
+					s.Rows = append(s.Rows, []string{
+						cli.VersionName(v.Version), v.At, fmt.Sprint(v.Serial), fmt.Sprint(v.Size), v.Author, cmp.Or(v.Who, v.Reason),
+					})
+				}
+				return s
+			})
+		},
+	}
+}
+
+func terraformDiffCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "diff NAME VERSION [VERSION]",
+		Short: "Show how two versions of a state differ",
+		Long: `Show how two versions of a state differ. If you give only one version, it is
+compared with the newest. The output can contain secrets.`,
+		Example: "  fencekv terraform diff shop/prod v1",
+		Args:    cobra.RangeArgs(2, 3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			name := args[0]
+			var queries [2]url.Values
+			for i, version := range args[1:] {
+				if queries[i], err = versionQuery("version", version); err != nil {
+					return err
+				}
+			}
+			defer a.Progress.Show("reading the versions of " + name)()
+			var sides [2]tree.Tree
+			for i, query := range queries {
+				state, err := c.Send(cmd.Context(), terraformCall(http.MethodGet, name, query))
+				if err != nil {
+					return err
+				}
+				sides[i] = tree.Tree{name: {Data: state.Body, ContentType: wire.TypeJSON, Position: "v" + state.Header.Get(wire.HeaderVersion)}}
+			}
+			_, err = showVersions(a, name, sides)
+			return err
+		},
+	}
+}
+
+func terraformRollbackCommand(a *cli.App) *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{
+		Use:   "rollback NAME VERSION",
+		Short: "Store an earlier version of a state again",
+		Long: `Store an earlier version of a state again, as a new version. That is refused
+while a run holds the lock. It changes only the state, not your infrastructure,
+so run a plan afterwards.`,
+		Example: "  fencekv terraform rollback shop/prod v1",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query, err := versionQuery("rollback", args[1])
+			if err != nil {
+				return err
+			}
+			op := terraformCall(http.MethodPost, args[0], query)
+			op.WithRequestID, op.Header = true, http.Header{wire.HeaderReason: {reason}}
+			var done wire.TerraformChanged
+			err = a.Ask(cmd, op, &done, func() term.Sheet {
+				return term.Sheet{Head: []string{"state", "version", "rolled back to"}, Rows: [][]string{{done.Name, cli.VersionName(done.Version), args[1]}}}
+			})
+			if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
+				unknown.RequestID = "" // don't advise a seal, because it does not stop this request
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "`text` kept in the history")
+	return cmd
+}
+
+func terraformCall(method, name string, query url.Values) client.Call {
+	return client.Call{Method: method, Path: wire.RouteTerraform + wire.KeyPath(name), Query: query}
+}
+
+// versionQuery returns a query whose parameter has the number of a version such as v1.
+func versionQuery(parameter, version string) (url.Values, error) {
+	digits, named := strings.CutPrefix(version, "v")
+	if n, err := wire.ParseNumber(digits); !named || err != nil || n == 0 {
+		return nil, fmt.Errorf("%q is not a version\nName one such as v1, from fencekv terraform history", version)
+	}
+	return url.Values{parameter: {digits}}, nil
+}

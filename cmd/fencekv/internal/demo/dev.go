@@ -1,0 +1,129 @@
+package demo
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/local"
+)
+
+// devConfig has the flags of `fencekv dev`.
+type devConfig struct {
+	Nodes int    // 1 to 9
+	Data  string // data directory; empty for a temporary one, removed at the end
+	Port  int    // HTTP port of the first node; 0 takes free ports
+}
+
+func (c devConfig) validate() error {
+	if c.Nodes < 1 || c.Nodes > 9 {
+		return fmt.Errorf("--nodes %d must be 1 to 9", c.Nodes)
+	}
+	if c.Port < 0 || c.Port > 65_535-10*c.Nodes {
+		return fmt.Errorf("--port %d leaves no room for %d nodes", c.Port, c.Nodes)
+	}
+	return nil
+}
+
+// runDev runs a cluster of real processes until ctx ends. It restarts a node that died, so that
+// people can kill one and watch the others continue.
+func runDev(ctx context.Context, cfg devConfig, stdout, stderr io.Writer) error {
+	if err := cfg.validate(); err != nil {
+		return err
+	}
+	dir, temporary := cfg.Data, cfg.Data == ""
+	if temporary {
+		made, err := os.MkdirTemp("", "fencekv-dev-")
+		if err != nil {
+			return fmt.Errorf("make data directory: %w", err)
+		}
+		dir = made
+		defer os.RemoveAll(dir)
+	}
+	cluster, err := local.New(local.Options{Dir: dir, Nodes: cfg.Nodes, Port: cfg.Port, Flags: []string{"--small-numbers"}})
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := cluster.Start(starting); err != nil {
+		cluster.ShowLogs(stderr)
+		_ = cluster.Stop(5 * time.Second)
+		return err
+	}
+	announceDev(cluster, dir, temporary, time.Since(began), stdout)
+	for _, node := range cluster.Nodes {
+		go keepUp(ctx, node, stdout)
+	}
+	<-ctx.Done()
+	fmt.Fprintln(stdout, "\nstopping …")
+	return cluster.Stop(20 * time.Second)
+}
+
+func announceDev(c *local.Cluster, dir string, temporary bool, took time.Duration, stdout io.Writer) {
+	fmt.Fprintf(stdout, "%d nodes ready in %s\n\n", len(c.Nodes), took.Round(10*time.Millisecond))
+	for _, n := range c.Nodes {
+		fmt.Fprintf(stdout, "  %s  %s  log %s\n", n.Name, n.Endpoint(), n.Log)
+	}
+	kept := "kept"
+	if temporary {
+		kept = "removed at the end; --data DIR keeps it"
+	}
+	first := c.Nodes[0].Endpoint()
+	fmt.Fprintf(stdout, "\n  data %s (%s)\n", dir, kept)
+	fmt.Fprint(stdout, "  tokens and revisions begin at 1; those of fencekv serve have 14 digits\n\n")
+	fmt.Fprintf(stdout, "see fencing at work in the console:\n\n  %s/ui/\n\ntry:\n\n", first)
+	fmt.Fprintf(stdout, "  curl -i -X PUT %s/v1/kv/hello -d world\n", first)
+	fmt.Fprintf(stdout, "  curl -s %s/v1/kv/hello\n", c.Nodes[len(c.Nodes)-1].Endpoint())
+	fmt.Fprintf(stdout, "  export FENCEKV_ADDR=%s\n  fencekv demo\n\nCtrl-C stops all.\n", strings.ReplaceAll(strings.Join(c.Endpoints(), ","), "http://", ""))
+}
+
+// keepUp restarts a node two seconds after its process has ended.
+func keepUp(ctx context.Context, n *local.Node, stdout io.Writer) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.Ended():
+		}
+		fmt.Fprintf(stdout, "%s ended (%s); starting it again in 2 s\n", n.Name, n.State())
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(2 * time.Second):
+		}
+		if err := n.Start(); err != nil {
+			fmt.Fprintln(stdout, err)
+			return
+		}
+	}
+}
+
+func DevCommand(a *cli.App) *cobra.Command {
+	cfg := devConfig{}
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a local cluster of real processes until Ctrl-C",
+		Long: `Run a cluster on this machine, with one process for each node. If a node dies,
+it is started again, so you can kill one and watch the others. Ctrl-C stops
+all.`,
+		Example: `  fencekv dev
+  fencekv status  # in a second terminal`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return runDev(cmd.Context(), cfg, a.Stdout, a.Stderr)
+		},
+	}
+	f := cmd.Flags()
+	f.IntVar(&cfg.Nodes, "nodes", 3, "number of nodes, 1 to 9")
+	f.StringVar(&cfg.Data, "data", "", "`directory` to keep the data in (default: a temporary one, removed at the end)")
+	f.IntVar(&cfg.Port, "port", 8700, "HTTP port of the first node; each further node adds 10; 0 chooses free ports")
+	return cmd
+}

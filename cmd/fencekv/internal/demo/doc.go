@@ -1,0 +1,2 @@
+// Package demo has dev and demo, which run a cluster on this machine.
+package demo

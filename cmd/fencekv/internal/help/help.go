@@ -1,0 +1,161 @@
+package help
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+)
+
+const helpColumns = 80
+
+// CommandGroups is the overview in fencekv --help.
+var CommandGroups = []struct{ title, Commands string }{
+	{"Try it", "dev demo"},
+	{"Keys", "get put delete list watch txn import"},
+	{"Locks", "lock acquire renew release locks"},
+	{"Configuration", "diff apply export history rollback exec render terraform"},
+	{"Files", "publish fetch gc"},
+	{"Incidents", "status decisions doctor request debug"},
+	{"Cluster", "serve ready members upgrade migrate access tls bench"},
+	{"Backups", "backup verify inspect restore recover"},
+	{"Your shell", "context completion man version"},
+}
+
+// aliases lists the other names of a command. They work in every group that has the command.
+var aliases = map[string][]string{
+	"list": {"ls"}, "ls": {"list"}, "put": {"set"}, "members": {"member"},
+	"delete": {"del", "rm"}, "remove": {"rm", "del", "delete"},
+}
+
+const FirstSteps = `  fencekv dev                     # run a cluster; go on in a second terminal
+  fencekv acquire jobs/a          # take a lock; its --help shows a late write
+  fencekv decisions --late        # find the writes that were refused
+  fencekv put app/web/rps 100     # change a setting
+  fencekv rollback app/web/rps    # go back to its previous value`
+
+const exitCodes = `  0        done
+  1        wrong usage, or a problem on this machine
+  2        a problem with the server or the network
+  3        not found
+  4        the revision does not match
+  5        the token is missing, too old, or belongs to another lock
+  6        somebody else holds the lock
+  7        nobody knows whether the write took effect; see fencekv request
+  8        doctor has warnings, or diff --exit-code found differences
+  123-127  see fencekv lock --help and fencekv exec --help`
+
+// Add adds the aliases, the help topics and the layout of --help to a finished tree of commands.
+func Add(root *cobra.Command) {
+	cli.Walk(root, func(cmd *cobra.Command) {
+		if cmd.Aliases == nil {
+			cmd.Aliases = aliases[cmd.Name()]
+		}
+	})
+	var all []section
+	for _, group := range CommandGroups {
+		var commands []*cobra.Command
+		for name := range strings.FieldsSeq(group.Commands) {
+			if cmd := Subcommand(root, name); cmd != nil {
+				commands = append(commands, cmd)
+			}
+		}
+		all = append(all, section{group.title, summaries(commands)})
+	}
+	root.AddCommand(
+		&cobra.Command{Use: "commands", Short: "What each command does", Long: joinSections(all)},
+		&cobra.Command{Use: "flags", Short: "Flags of every command", Long: "Global flags:\n" + globalFlagsHelp(root)},
+		&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: "Exit codes:\n" + exitCodes},
+	)
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), helpText(cmd)) })
+	root.InitDefaultHelpCmd()
+	Subcommand(root, "help").Args = func(_ *cobra.Command, args []string) error {
+		cmd, rest, err := root.Find(args)
+		if err != nil || !cmd.HasSubCommands() {
+			return err
+		}
+		return checkSubcommand(cmd, rest)
+	}
+}
+
+// Subcommand returns the command with this name or alias, or nil.
+func Subcommand(parent *cobra.Command, name string) *cobra.Command {
+	for _, cmd := range parent.Commands() {
+		if cmd.Name() == name || cmd.HasAlias(name) {
+			return cmd
+		}
+	}
+	return nil
+}
+
+func helpText(cmd *cobra.Command) string {
+	if cmd.IsAdditionalHelpTopicCommand() {
+		return cmd.Long
+	}
+	if !cmd.HasParent() {
+		var groups strings.Builder
+		for _, group := range CommandGroups {
+			fmt.Fprintf(&groups, "  %-15s%s\n", group.title, strings.ReplaceAll(group.Commands, " ", ", "))
+		}
+		return cmd.Long + "\n\n" + joinSections([]section{{"Commands", groups.String()}, {"Examples", cmd.Example}}) +
+			"\n\nMore: fencekv COMMAND --help, or fencekv help commands|flags|exit-codes"
+	}
+	flags := cmd.LocalFlags()
+	_ = flags.MarkHidden("help") // fails only if cobra has not added the flag yet
+	return description(cmd) + "\n\n" + joinSections([]section{
+		{"Usage", "  " + synopsis(cmd)},
+		{"Aliases", "  " + strings.Join(cmd.Aliases, ", ")},
+		{"Commands", summaries(cmd.Commands())},
+		{"Examples", ExamplesOf(cmd)},
+		{"Flags", flags.FlagUsagesWrapped(helpColumns)},
+	}) + "\n\nFor --addr, --output and the other global flags, see: fencekv help flags"
+}
+
+type section struct{ title, body string }
+
+// joinSections leaves out the empty sections.
+func joinSections(sections []section) string {
+	var parts []string
+	for _, s := range sections {
+		if body := strings.TrimRight(s.body, " \n"); body != "" {
+			parts = append(parts, s.title+":\n"+body)
+		}
+	}
+	return strings.Join(parts, "\n\n")
+}
+
+func globalFlagsHelp(root *cobra.Command) string {
+	return strings.TrimRight(root.PersistentFlags().FlagUsagesWrapped(helpColumns), "\n")
+}
+
+func description(cmd *cobra.Command) string { return cmp.Or(cmd.Long, cmd.Short+".") }
+
+// synopsis returns a line such as "fencekv release NAME LEASE".
+func synopsis(cmd *cobra.Command) string {
+	if cmd.HasSubCommands() {
+		return cmd.CommandPath() + " COMMAND"
+	}
+	return cmd.Parent().CommandPath() + " " + cmd.Use
+}
+
+func summaries(commands []*cobra.Command) string {
+	var list strings.Builder
+	for _, cmd := range commands {
+		if cmd.IsAvailableCommand() {
+			fmt.Fprintf(&list, "  %-11s %s\n", cmd.Name(), cmd.Short)
+		}
+	}
+	return list.String()
+}
+
+// ExamplesOf returns the examples of a command. A group without any shows those of its commands.
+func ExamplesOf(cmd *cobra.Command) string {
+	var below []string
+	for _, sub := range cmd.Commands() {
+		below = append(below, sub.Example)
+	}
+	return cmp.Or(cmd.Example, strings.Join(below, "\n"))
+}

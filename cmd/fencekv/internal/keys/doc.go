@@ -1,0 +1,2 @@
+// Package keys has the commands that read and write single keys, and those about requests.
+package keys

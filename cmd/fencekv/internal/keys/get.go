@@ -1,0 +1,114 @@
+package keys
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// read is the output of get -o json. The server sends the same facts in headers, with the value as
+// the body.
+type read struct {
+	Key         string `json:"key"`
+	Revision    uint64 `json:"revision"`
+	Version     uint64 `json:"version"`
+	ContentType string `json:"contentType,omitempty"`
+	Size        int    `json:"size"`
+	Token       uint64 `json:"token,omitempty"`
+	MaxToken    uint64 `json:"maxToken,omitempty"`
+	wire.Value
+	StoreRevision uint64 `json:"storeRevision"`
+	Node          string `json:"node"`
+}
+
+func GetCommand(a *cli.App) *cobra.Command {
+	var revision uint64
+	var meta, stale bool
+	cmd := &cobra.Command{
+		Use:   "get KEY",
+		Short: "Read a key",
+		Long: `Read a key. The answer includes every write acknowledged before. With --stale
+one node answers from its own data, which may be old but works without a
+leader.
+
+The value is printed with a line end, and quoted if it is not plain text. -o raw
+prints exactly the bytes.`,
+		Example: `  fencekv get app/web/rps
+  fencekv get app/web/rps --meta`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query := cli.Consistency(stale)
+			if cmd.Flags().Changed("revision") {
+				query.Set("revision", wire.FormatNumber(revision))
+			}
+			if meta {
+				return showEntry(a, cmd, args[0], query, entrySheet)
+			}
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: cli.KVPathOf(args[0]), Query: query})
+			if err != nil {
+				return err
+			}
+			return showValue(a, args[0], answered)
+		},
+	}
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "read the value that the key had at this `revision` of the store")
+	cmd.Flags().BoolVar(&meta, "meta", false, "show the revision, tokens and history of the key instead of its value")
+	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
+	cmd.MarkFlagsMutuallyExclusive("meta", "revision")
+	return cmd
+}
+
+func showValue(a *cli.App, key string, answered *client.Answer) error {
+	switch a.Flags.Output {
+	case cli.AsRaw:
+		_, err := a.Stdout.Write(answered.Body)
+		return err
+	case cli.AsTable:
+		_, err := fmt.Fprintln(a.Stdout, plainText(answered.Body))
+		return err
+	}
+	h := answered.Header
+	count := func(name string) uint64 {
+		n, err := wire.ParseNumber(h.Get(name))
+		if err != nil {
+			return 0 // absent
+		}
+		return n
+	}
+	revision, err := wire.ParseETag(h.Get(wire.HeaderETag))
+	if err != nil {
+		return fmt.Errorf("read answer: %s: %w", wire.HeaderETag, err)
+	}
+	return a.ShowAs(read{
+		Key: key, Revision: revision, Version: count(wire.HeaderVersion),
+		ContentType: h.Get("Content-Type"), Size: len(answered.Body),
+		Token: count(wire.HeaderToken), MaxToken: count(wire.HeaderMaxToken),
+		Value:         wire.MakeValue(answered.Body),
+		StoreRevision: count(wire.HeaderRevision), Node: h.Get(wire.HeaderNode),
+	}, nil)
+}
+
+// plainText returns a value for a terminal, without a line end. It quotes values with control
+// characters, which could send commands to the terminal.
+func plainText(data []byte) string {
+	s := string(data)
+	steers := func(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsGraphic(r) }
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, steers) {
+		return strconv.Quote(s)
+	}
+	return strings.TrimSuffix(s, "\n")
+}

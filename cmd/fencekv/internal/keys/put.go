@@ -1,0 +1,99 @@
+package keys
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// fileTypes are the content types of files. The system's table is not used, so that every machine
+// stores the same type.
+var fileTypes = map[string]string{".json": wire.TypeJSON, ".yaml": "application/yaml", ".yml": "application/yaml"}
+
+func PutCommand(a *cli.App) *cobra.Command {
+	var f cli.WriteFlags
+	var contentType string
+	var ifAbsent bool
+	cmd := &cobra.Command{
+		Use:   "put KEY VALUE|-|@FILE",
+		Short: "Write a key",
+		Long: `Write a key. The value is the argument, the contents of a file with @FILE, or
+standard input with -. A file that ends in .json, .yaml or .yml is stored with
+the matching content type, unless you give --content-type.
+
+A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
+uses the token of that lock. You can also give one with --fence-token. Without
+any, put takes the key's lock for the duration of the write, or refuses with
+--no-lock.`,
+		Example: `  fencekv put app/web/rps 100
+  fencekv put app/web/limits @limits.json --reason 'more traffic'
+  fencekv put jobs/report done --fence-token TOKEN  # acquire prints the token`,
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			data, curl, err := value(a, args[1])
+			if err != nil {
+				return err
+			}
+			op := client.Call{Method: http.MethodPut, Header: http.Header{}, Body: data}
+			if strings.HasPrefix(args[1], "@") && !cmd.Flags().Changed("content-type") {
+				contentType = fileTypes[strings.ToLower(filepath.Ext(args[1]))]
+			}
+			if contentType != "" {
+				op.Header.Set("Content-Type", contentType)
+			}
+			if ifAbsent {
+				op.Header.Set(wire.HeaderIfNoneMatch, "*")
+			}
+			return a.Write(cmd, args[0], op, curl, &f)
+		},
+	}
+	f.Define(cmd)
+	cmd.Flags().StringVar(&contentType, "content-type", "", "content `type` to store with the value")
+	cmd.Flags().BoolVar(&ifAbsent, "if-absent", false, "write only if the key does not exist")
+	cmd.MarkFlagsMutuallyExclusive("if-absent", "if-revision")
+	return cmd
+}
+
+// value reads the value argument: - stands for standard input, @FILE for the contents of a file,
+// and anything else for itself. The second result is how curl writes the same.
+func value(a *cli.App, arg string) (data []byte, curl string, err error) {
+	file, named := strings.CutPrefix(arg, "@")
+	switch {
+	case arg == "-":
+		data, err = readValue(a.Stdin)
+		return data, "@-", err
+	case named:
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, "", fmt.Errorf("read value: %w", err)
+		}
+		defer f.Close()
+		data, err = readValue(f)
+		return data, arg, err
+	}
+	return []byte(arg), "", nil
+}
+
+// readValue stops reading as soon as a value is too long for any store, so that a huge file does
+// not fill the memory.
+func readValue(r io.Reader) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r, fsm.MaxValueBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("read value: %w", err)
+	}
+	if len(data) > fsm.MaxValueBytes {
+		return nil, fmt.Errorf("read value: is longer than %d bytes, the limit of every store", fsm.MaxValueBytes)
+	}
+	return data, nil
+}

@@ -1,0 +1,76 @@
+package keys
+
+import (
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+func RequestCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{Use: "request", Short: "Find out what happened to a request", Args: cobra.NoArgs}
+	show := &cobra.Command{
+		Use:   "show SCOPE ID",
+		Short: "Show what happened to a request",
+		Long: `Show what happened to a request. Its scope is the key that was written, or the
+resource of the lock or transaction.`,
+		Example:           "  fencekv request show app/web/rps deploy-42",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return askFate(a, cmd, http.MethodGet, wire.RouteRequests, args, nil)
+		},
+	}
+	var base uint64
+	seal := &cobra.Command{
+		Use:   "seal SCOPE ID",
+		Short: "Make sure that a request does not take effect any more",
+		Long: `Make sure that a request does not take effect any more, or learn that it did.
+Its scope is the key that was written, or the resource of the lock or
+transaction.
+
+The store forgets requests after a while. Give the store's revision from before
+you first sent the request with --request-base. Without it, the answer can only
+be "unknown" for a request that is not on record.`,
+		Example:           "  fencekv request seal app/web/rps deploy-42",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("request-base") {
+				return askFate(a, cmd, http.MethodPost, wire.RouteSeal, args, &base)
+			}
+			return askFate(a, cmd, http.MethodPost, wire.RouteSeal, args, nil)
+		},
+	}
+	seal.Flags().Uint64Var(&base, "request-base", 0, "`revision` of the store that you knew before you first sent the request")
+	cmd.AddCommand(show, seal)
+	return cmd
+}
+
+func askFate(a *cli.App, cmd *cobra.Command, method, route string, args []string, base *uint64) error {
+	op := client.Call{
+		Method: method, Path: route + wire.KeyPath(args[0]), Query: url.Values{"id": {args[1]}}, RequestBase: base,
+	}
+	var f wire.Fate
+	return a.Ask(cmd, op, &f, func() term.Sheet {
+		return term.Sheet{Rows: [][]string{
+			{"scope", f.Scope},
+			{"request", f.RequestID},
+			{"state", f.State},
+			{"operation", f.Op},
+			{"code", string(f.Code)},
+			{"revision", term.Number(f.Revision)},
+			{"version", term.Number(f.Version)},
+			{"token", term.Number(f.Token)},
+			{"holder", f.Holder},
+			{"author", f.Author},
+			{"key", f.Key},
+			{"remaining", term.Duration(f.RemainingMs)},
+		}}
+	})
+}

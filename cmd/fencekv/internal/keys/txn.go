@@ -1,0 +1,107 @@
+package keys
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// maxTxnFile is the largest file of a transaction in bytes. The server has the same limit.
+const maxTxnFile = 3 * fsm.MaxTxnBytes
+
+func TxnCommand(a *cli.App) *cobra.Command {
+	var f cli.WriteFlags
+	cmd := &cobra.Command{
+		Use:   "txn FILE|-",
+		Short: "Make several changes at once, or none of them",
+		Long: `Make up to 4,000 puts, deletes and checks, all or none, at one revision.
+FILE is the JSON of POST /v1/txn:
+
+  {"resource": "app/", "ops": [
+    {"op": "check", "key": "app/version", "ifRevision": 17},
+    {"op": "put", "key": "app/limit", "value": "10", "ifExists": true},
+    {"op": "delete", "key": "app/old"}]}
+
+If the file has no "tokens", the transaction carries --fence-token, or the
+token of the fencekv lock it runs under. That lock must cover every key that is
+written. To write under several locks, list their tokens in the file.`,
+		Example: "  fencekv txn changes.json",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			body, err := txnBody(a, args[0])
+			if err != nil {
+				return err
+			}
+			op := client.Call{Method: http.MethodPost, Path: wire.RouteTxn, Header: http.Header{}, Body: body}
+			if err := f.Apply(cmd, &op, 0); err != nil {
+				return err
+			}
+			op.Header.Set("Content-Type", wire.TypeJSON)
+			var done wire.Committed
+			return a.Ask(cmd, op, &done, func() term.Sheet {
+				return term.Sheet{Rows: [][]string{
+					{"resource", done.Resource},
+					{"revision", term.Number(done.Revision)},
+					{"versions", fmt.Sprint(done.Versions)},
+					{"request", done.RequestID},
+					{"", term.Mark(done.Replayed, "replayed")},
+				}}
+			})
+		},
+	}
+	f.DefineRequest(cmd)
+	return cmd
+}
+
+func txnBody(a *cli.App, path string) ([]byte, error) {
+	from := a.Stdin
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		from = file
+	}
+	text, err := io.ReadAll(io.LimitReader(from, maxTxnFile+1))
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	if len(text) > maxTxnFile {
+		return nil, fmt.Errorf("%s is longer than %d bytes", path, maxTxnFile)
+	}
+	var body map[string]json.RawMessage
+	if err := json.Unmarshal(text, &body); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if body == nil {
+		return nil, fmt.Errorf("%s must be a JSON object", path)
+	}
+	if _, given := body["tokens"]; given || a.Flags.Token == 0 {
+		return text, nil
+	}
+	var ops []wire.TxnOp
+	_ = json.Unmarshal(body["ops"], &ops) // the store explains what is wrong with them
+	for _, op := range ops {
+		if op.Op == wire.OpCheck {
+			continue // needs no token
+		}
+		if err := a.CheckLock(op.Key); err != nil {
+			return nil, err
+		}
+	}
+	if body["tokens"], err = json.Marshal([]uint64{a.Flags.Token}); err != nil {
+		return nil, err
+	}
+	return json.Marshal(body)
+}

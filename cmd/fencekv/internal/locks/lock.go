@@ -1,0 +1,164 @@
+package locks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// What to do with the command when the lease is lost.
+const (
+	onLostTerm = "term"
+	onLostKeep = "keep"
+)
+
+// lockConfig has the flags of `fencekv lock`.
+type lockConfig struct {
+	acquireFlags
+	name   string
+	argv   []string
+	grace  time.Duration // time between SIGTERM and the end of the lease
+	onLost string        // onLostTerm or onLostKeep
+}
+
+func (c lockConfig) validate() error {
+	switch {
+	case c.ttl < fsm.MinTTLMs*time.Millisecond || c.ttl > fsm.MaxTTLMs*time.Millisecond:
+		return fmt.Errorf("--ttl %s must be 1s to 24h", c.ttl)
+	case c.grace < 0 || c.grace > c.ttl/2:
+		return fmt.Errorf("--grace %s must be at most half of --ttl %s, or nothing is left for a renewal that fails", c.grace, c.ttl)
+	case c.wait < 0 || c.wait > fsm.MaxWaitMs*time.Millisecond:
+		return fmt.Errorf("--wait %s must be 0 to 24h", c.wait)
+	case !slices.Contains([]string{onLostTerm, onLostKeep}, c.onLost):
+		return fmt.Errorf("--on-lost %q must be term or keep", c.onLost)
+	}
+	return nil
+}
+
+func LockCommand(a *cli.App) *cobra.Command {
+	var cfg lockConfig
+	cmd := &cobra.Command{
+		Use:   "lock NAME -- COMMAND [ARG...]",
+		Short: "Run a command under a lock",
+		Long: `Take a lock, run a command while holding it, and release it.
+
+NAME is a key, or a prefix that ends in a slash and covers all keys under it.
+The command can write what its lock covers: app/ covers app/version, deploy
+does not.
+
+The command runs without a shell, in its own process group, with this stdin and
+these variables:
+  FENCEKV_LOCK         the name of the lock
+  FENCEKV_FENCE_TOKEN  its fencing token; every fencekv command inside sends it
+  FENCEKV_ADDR         the addresses of the nodes
+Signals are passed on to the group. If the cluster can't be reached, the group
+gets SIGTERM some time (--grace) before the lease ends, and SIGKILL when it
+ends. If the lock is revoked, the next renewal notices it. Then the group gets
+SIGTERM at once, and SIGKILL after --grace. The store refuses later writes of
+processes that survive.
+
+Exit code: the command's own (128 + N if signal N ended it), else 123 lease
+lost, 124 wait over, 125 fencekv failed, 126 the command cannot run, 127 no
+such command.`,
+		Example: `  fencekv lock jobs/report -- ./report.sh
+  fencekv lock jobs/report -- fencekv put jobs/report done`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
+				return cli.ExitWith(a, proc.ExitFailed, help.CommandLineError(cmd, args))
+			}
+			return nil
+		},
+		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg.name, cfg.argv = args[0], args[1:]
+			if !cmd.Flags().Changed("grace") {
+				cfg.grace = min(cfg.grace, cfg.ttl/3)
+			}
+			return lock(a, cmd, cfg)
+		},
+	}
+	cfg.define(cmd, time.Minute)
+	cmd.Flags().DurationVar(&cfg.grace, "grace", 5*time.Second, "time between SIGTERM and the end of the lease; by default at most a third of the lease")
+	cmd.Flags().StringVar(&cfg.onLost, "on-lost", onLostTerm, "what to do with the command if the lease is lost: term ends it, keep lets it run")
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return cli.ExitWith(a, proc.ExitFailed, help.FlagError(cmd, err))
+	})
+	return cmd
+}
+
+func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
+	if err := cfg.validate(); err != nil {
+		return cli.ExitWith(a, proc.ExitFailed, err)
+	}
+	c, err := a.Caller()
+	if err != nil {
+		return cli.ExitWith(a, proc.ExitFailed, err)
+	}
+	path, err := exec.LookPath(cfg.argv[0])
+	if err != nil {
+		return cli.ExitWith(a, proc.CannotRun(err), err)
+	}
+	// While fencekv waits for the lock, a signal ends it. Later signals go to the command, and the
+	// lease continues.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
+	defer cancel()
+	held := context.AfterFunc(cmd.Context(), cancel)
+	patience := time.AfterFunc(2*time.Second, func() {
+		if a.Progress == nil { // a log gets one line instead
+			fmt.Fprintf(a.Stderr, "fencekv: waiting for the lock %s, for at most %s\n", cfg.name, cfg.wait)
+		}
+	})
+	lease, err := c.Lock(cli.Shown(ctx, wire.RouteAcquire+wire.KeyPath(cfg.name), ""), cfg.name, cfg.options(a))
+	patience.Stop()
+	held()
+	if err != nil {
+		return cli.ExitWith(a, notAcquired(err), fmt.Errorf("lock %s: %w", cfg.name, err))
+	}
+	h := &hold{app: a, cfg: cfg, lease: lease}
+	code, err := h.run(cmd.Context(), path, slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken()), []string{ // the last value of a variable counts
+		cli.EnvLock + "=" + cfg.name,
+		cli.EnvFenceToken + "=" + wire.FormatNumber(lease.Token()),
+	}))
+	if err != nil {
+		return cli.ExitWith(a, code, err)
+	}
+	if code == 0 {
+		return nil
+	}
+	return cli.ExitStatus(code)
+}
+
+// options returns the options for client.Lock.
+func (c lockConfig) options(a *cli.App) client.LockOptions {
+	o := client.LockOptions{
+		TTL: c.ttl, Wait: c.wait, Grace: c.grace, Holder: c.holderName(a),
+		Fence: client.FenceMode(c.fence), Delegates: c.delegates,
+	}
+	if o.Grace == 0 {
+		o.Grace = -1 // none; 0 would mean the default of the client
+	}
+	return o
+}
+
+// notAcquired returns the exit code for a lock that was not taken.
+func notAcquired(err error) int {
+	if _, held := errors.AsType[*client.LockHeldError](err); held {
+		return proc.ExitWaitOver
+	}
+	if _, lost := errors.AsType[*client.LeaseLostError](err); lost {
+		return proc.ExitLeaseLost
+	}
+	return proc.ExitFailed
+}

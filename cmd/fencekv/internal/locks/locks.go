@@ -1,0 +1,217 @@
+package locks
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+func LocksCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{Use: "locks", Short: "List, inspect and revoke locks", Args: cobra.NoArgs}
+	cmd.AddCommand(
+		locksListCommand(a), locksShowCommand(a),
+		locksChangeCommand(a, "revoke", wire.RouteRevoke, "Free a lock and shut its holder out at once"),
+		locksTouchCommand(a), locksReportCommand(a),
+		locksChangeCommand(a, "require", wire.RouteRequire, "Refuse writes without a token before the first lock"),
+	)
+	return cmd
+}
+
+func locksListCommand(a *cli.App) *cobra.Command {
+	var limit int
+	var stale bool
+	cmd := &cobra.Command{
+		Use:               "ls [PREFIX]",
+		Short:             "List the locks that are held",
+		Example:           "  fencekv locks ls jobs/",
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query := cli.Consistency(stale)
+			if len(args) == 1 {
+				query.Set("prefix", args[0])
+			}
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			all := wire.Locks{Locks: []wire.Lock{}}
+			var header http.Header
+			err = cli.Pages(limit, func(size int) (string, int, error) {
+				query.Set("limit", strconv.Itoa(size))
+				answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteLocks, Query: query, Header: header})
+				if err != nil {
+					return "", 0, err
+				}
+				var page wire.Locks
+				if err := json.Unmarshal(answered.Body, &page); err != nil {
+					return "", 0, fmt.Errorf("read answer: %w", err)
+				}
+				all.Locks, all.Next, all.Read = append(all.Locks, page.Locks...), page.Next, page.Read
+				query.Set("after", page.Next)
+				header = cli.SameStore(answered)
+				return page.Next, len(page.Locks), nil
+			})
+			if err != nil {
+				return err
+			}
+			return a.ShowAs(all, func() term.Sheet { return locksSheet(all) })
+		},
+	}
+	cmd.Flags().IntVar(&limit, "limit", 0, "`number` of locks to show at most; 0 for all")
+	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
+	return cmd
+}
+
+func locksSheet(l wire.Locks) term.Sheet {
+	s := term.Sheet{
+		Head:     []string{"resource", "holder", "token", "remaining", "fence", "max token", "waiting", "granted"},
+		Optional: []string{"granted", "fence", "max token"},
+	}
+	for _, k := range l.Locks {
+		s.Rows = append(s.Rows, []string{
+			k.Resource, k.Holder, term.Number(k.Token), term.Duration(k.RemainingMs), k.Fence,
+			term.Number(k.MaxToken), term.Number(k.Waiting), k.GrantedAt,
+		})
+	}
+	return s
+}
+
+func locksShowCommand(a *cli.App) *cobra.Command {
+	var stale bool
+	cmd := &cobra.Command{
+		Use:               "show NAME",
+		Short:             "Show a lock: holder, tokens issued and enforced, waiters, refusals",
+		Example:           "  fencekv locks show jobs/report",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			op := client.Call{Method: http.MethodGet, Path: wire.RouteLocks + "/" + wire.KeyPath(args[0]), Query: cli.Consistency(stale)}
+			var d wire.LockDetail
+			return a.Ask(cmd, op, &d, func() term.Sheet { return lockSheet(d) })
+		},
+	}
+	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
+	return cmd
+}
+
+func lockSheet(d wire.LockDetail) term.Sheet {
+	held := "no"
+	if d.Held {
+		held = fmt.Sprintf("by %s, %s left of %s", d.Holder, term.Duration(d.RemainingMs), term.Duration(d.TTLMs))
+		if fsm.IsEndless(d.TTLMs) {
+			held = fmt.Sprintf("by %s, with no end", d.Holder)
+		}
+	}
+	s := term.Sheet{Rows: [][]string{
+		{"resource", d.Resource},
+		{"held", held},
+		{"token", term.Number(d.Token)},
+		{"fence", d.Fence},
+		{"granted", d.GrantedAt},
+		{"issued", term.Number(d.Issued)},
+		{"max token", term.Number(d.MaxToken)},
+		{"enforced by", cli.Enforcement(d.EnforcedBy)},
+		{"required", term.Mark(d.Required, "yes")},
+	}}
+	for _, t := range d.Tokens {
+		s.Rows = append(s.Rows, []string{"token issued", fmt.Sprintf("%d to %s%s", t.Token, t.Holder, term.Mark(t.Retired, ", retired"))})
+	}
+	for _, p := range d.Points {
+		s.Rows = append(s.Rows, []string{"enforced at", fmt.Sprintf("%s: %d since %s", p.Point, p.Token, p.At)})
+	}
+	for _, w := range d.Waiters {
+		s.Rows = append(s.Rows, []string{"waiter", fmt.Sprintf("%s, for up to %s", w.Holder, term.Duration(w.RemainingMs))})
+	}
+	for _, r := range d.Refusals {
+		s.Rows = append(s.Rows, []string{"refused", fmt.Sprintf("%s %s%s, %s, request %s", r.Op, r.Code, tokenOf(r), r.At, r.RequestID)})
+	}
+	return s
+}
+
+func tokenOf(d wire.Decision) string {
+	if d.Token == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", token %d", d.Token)
+}
+
+func locksTouchCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "touch NAME",
+		Short: "Enforce --fence-token before work begins",
+		Long: `Refuse older tokens from now on, without writing a value. This is for locks
+taken with --fence=write, where older tokens work until the new holder's first
+write.`,
+		Example:           "  fencekv locks touch jobs/report --fence-token TOKEN",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return askFenced(a, cmd, http.MethodPost, wire.RouteTouch+wire.KeyPath(args[0]), new(wire.Changed))
+		},
+	}
+	return cmd
+}
+
+func locksReportCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "report NAME POINT",
+		Short: "Report that another store enforces --fence-token",
+		Long: `Report that another store, called POINT, enforces --fence-token for the lock
+NAME. fencekv locks show NAME lists what each store has reported.`,
+		Example:           "  fencekv locks report jobs/report postgres --fence-token TOKEN",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := wire.RoutePoints + wire.KeyPath(args[0]) + "/" + url.PathEscape(args[1])
+			return askFenced(a, cmd, http.MethodPut, path, new(wire.Written))
+		},
+	}
+}
+
+// askFenced sends a request that needs a token.
+func askFenced(a *cli.App, cmd *cobra.Command, method, path string, into any) error {
+	if a.Flags.Token == 0 {
+		return fmt.Errorf("give the token with --fence-token or %s", cli.EnvFenceToken)
+	}
+	op := client.Call{
+		Method: method, Path: path, WithRequestID: true,
+		Header: http.Header{wire.HeaderToken: {wire.FormatNumber(a.Flags.Token)}},
+	}
+	return a.Ask(cmd, op, into, func() term.Sheet { return term.Sheet{Rows: [][]string{{"enforced", term.Number(a.Flags.Token)}}} })
+}
+
+func locksChangeCommand(a *cli.App, verb, route, short string) *cobra.Command {
+	var reason, requestID string
+	cmd := &cobra.Command{
+		Use:               verb + " NAME",
+		Short:             short,
+		Example:           "  fencekv locks " + verb + " jobs/report",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			op := client.Call{Method: http.MethodPost, Path: route + wire.KeyPath(args[0]), Header: http.Header{}, WithRequestID: true}
+			if reason != "" {
+				op.Header.Set(wire.HeaderReason, reason)
+			}
+			op.RequestID = requestID
+			if route == wire.RouteRevoke {
+				return revokeLock(cmd, a, args[0], op)
+			}
+			return a.AskChange(cmd, op)
+		},
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "`text` kept with the decision")
+	cmd.Flags().StringVar(&requestID, "request-id", "", "request `ID` of an earlier command, to repeat it (default: a new one)")
+	return cmd
+}

@@ -1,0 +1,2 @@
+// Package proc starts and ends child processes.
+package proc

@@ -1,0 +1,25 @@
+package proc
+
+import (
+	"errors"
+	"io/fs"
+	"os/exec"
+)
+
+// Exit codes of lock, in addition to those of the command.
+const (
+	ExitLeaseLost  = 123
+	ExitWaitOver   = 124
+	ExitFailed     = 125 // fencekv itself failed
+	exitCannotRun  = 126
+	exitNoCommand  = 127
+	exitSignalBase = 128 // plus the signal that ended the command
+)
+
+// CannotRun returns the exit code for a command that could not be started.
+func CannotRun(err error) int {
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return exitNoCommand
+	}
+	return exitCannotRun
+}

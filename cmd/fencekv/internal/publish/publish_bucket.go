@@ -1,0 +1,185 @@
+package publish
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/client/publish"
+)
+
+// bucketHelper is the program that talks to object stores, so that this binary needs none of their
+// libraries. It is in the module client/buckets.
+const bucketHelper = "fencekv-bucket"
+
+// What the helper's exit codes mean beside 0.
+const (
+	helperNotExist = 3
+	helperExist    = 4
+)
+
+// parseBucket returns the bucket of a URL: a directory, or what the helper reaches.
+func parseBucket(text string) (publish.Bucket, error) {
+	if text == "" {
+		return nil, fmt.Errorf("--bucket (or %s) is missing", envBucket)
+	}
+	u, err := url.Parse(text)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("--bucket: %w", err)
+	case u.Scheme == "":
+		return nil, fmt.Errorf("--bucket %q must be a URL, such as file:///srv/reports or s3://reports", text)
+	case u.Scheme != "file":
+		program, err := exec.LookPath(bucketHelper)
+		if err != nil {
+			return nil, fmt.Errorf("--bucket %s: %w\nInstall it with: go install github.com/fencekv/fencekv/client/buckets/cmd/%s@latest", text, err, bucketHelper)
+		}
+		return &helper{program, text}, nil
+	case u.Host != "" || u.Path == "" || u.RawQuery != "":
+		return nil, fmt.Errorf("--bucket %q must have an absolute path and nothing else, such as file:///srv/reports", text)
+	}
+	if info, err := os.Stat(u.Path); err != nil {
+		return nil, fmt.Errorf("--bucket: %w", err)
+	} else if !info.IsDir() {
+		return nil, fmt.Errorf("--bucket: %s is not a directory", u.Path)
+	}
+	return publish.Dir(u.Path), nil
+}
+
+// helper is a bucket behind the helper program, one process for each call.
+type helper struct {
+	program string
+	url     string
+}
+
+func (h *helper) command(ctx context.Context, args ...string) (*exec.Cmd, *bytes.Buffer) {
+	cmd := exec.CommandContext(ctx, h.program, args...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = 5 * time.Second
+	said := &bytes.Buffer{}
+	cmd.Stderr = said
+	return cmd, said
+}
+
+// failure is what the end of a process says.
+func (h *helper) failure(err error, path string, said *bytes.Buffer) error {
+	exit, ended := errors.AsType[*exec.ExitError](err)
+	switch {
+	case err == nil:
+		return nil
+	case ended && exit.ExitCode() == helperNotExist:
+		return fmt.Errorf("%s in %s: %w", path, h.url, fs.ErrNotExist)
+	case ended && exit.ExitCode() == helperExist:
+		return fmt.Errorf("%s in %s: %w", path, h.url, fs.ErrExist)
+	}
+	return fmt.Errorf("%s: %w: %s", bucketHelper, err, bytes.TrimSpace(said.Bytes()))
+}
+
+// Create implements publish.Bucket.
+func (h *helper) Create(ctx context.Context, path string, size int64, r io.Reader) error {
+	cmd, said := h.command(ctx, "create", h.url, path, strconv.FormatInt(size, 10))
+	cmd.Stdin = r
+	return h.failure(cmd.Run(), path, said)
+}
+
+// Delete implements publish.Bucket.
+func (h *helper) Delete(ctx context.Context, path string) error {
+	cmd, said := h.command(ctx, "delete", h.url, path)
+	return h.failure(cmd.Run(), path, said)
+}
+
+// Open implements publish.Bucket. It returns when the first byte is there, or it
+// is known that there is none.
+func (h *helper) Open(ctx context.Context, path string) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	cmd, said := h.command(ctx, "open", h.url, path)
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	o := &helperOutput{content: bufio.NewReader(out), cancel: cancel, wait: func() error {
+		return errors.Join(h.failure(cmd.Wait(), path, said), ctx.Err())
+	}}
+	if _, err := o.content.Peek(1); err != nil {
+		if o.end(); !errors.Is(o.ended, io.EOF) {
+			cancel()
+			return nil, o.ended
+		}
+	}
+	return o, nil
+}
+
+// helperOutput is an object that is read from the helper.
+type helperOutput struct {
+	content *bufio.Reader
+	cancel  context.CancelFunc
+	wait    func() error
+	ended   error // io.EOF or what the helper failed with; nil while it runs
+}
+
+// end waits for the helper. The end of its output is that of the object only if it
+// says so.
+func (o *helperOutput) end() {
+	if o.ended == nil {
+		o.ended = cmp.Or(o.wait(), io.EOF)
+	}
+}
+
+// Read implements io.Reader.
+func (o *helperOutput) Read(b []byte) (int, error) {
+	if o.ended != nil {
+		return 0, o.ended
+	}
+	n, err := o.content.Read(b)
+	if errors.Is(err, io.EOF) {
+		o.end()
+		err = o.ended
+	}
+	return n, err
+}
+
+// Close implements io.Closer.
+func (o *helperOutput) Close() error {
+	o.cancel()
+	o.end()
+	return nil
+}
+
+// List implements publish.Bucket.
+func (h *helper) List(ctx context.Context, prefix string, each func(path string, size int64, modified time.Time) error) error {
+	cmd, said := h.command(ctx, "list", h.url, prefix)
+	out, err := cmd.Output()
+	if err := h.failure(err, prefix, said); err != nil {
+		return err
+	}
+	for line := range strings.Lines(string(out)) {
+		var o struct {
+			Path     string    `json:"path"`
+			Size     int64     `json:"size"`
+			Modified time.Time `json:"modified"`
+		}
+		if err := json.Unmarshal([]byte(line), &o); err != nil {
+			return fmt.Errorf("%s: list: %w", bucketHelper, err)
+		}
+		if err := each(o.Path, o.Size, o.Modified); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package rollout
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"syscall"
+	"time"
+)
+
+// healthCheck finds out in the background whether a command works. The zero value does nothing.
+type healthCheck struct {
+	result chan error // receives nil when the command is healthy, or the reason why it is not
+	cancel context.CancelFunc
+}
+
+// checkHealth begins to check the command that was started with env. It fails with the cause of ctx
+// if that ends first. It doesn't notice when the command ends.
+func (x *executor) checkHealth(ctx context.Context, env []string) healthCheck {
+	ctx, cancel := context.WithCancel(ctx)
+	h := healthCheck{make(chan error, 1), cancel}
+	go func() {
+		defer close(h.result)
+		h.result <- x.awaitHealth(ctx, env)
+	}()
+	return h
+}
+
+// stop ends the check. It discards a result that has not been read.
+func (h *healthCheck) stop() {
+	if h.cancel != nil {
+		h.cancel()
+		for range h.result { // until it is closed
+		}
+	}
+	*h = healthCheck{}
+}
+
+// awaitHealth returns nil when --check succeeds, or without --check after --healthy-after.
+func (x *executor) awaitHealth(ctx context.Context, env []string) error {
+	if x.cfg.check == "" {
+		select {
+		case <-time.After(x.cfg.healthyAfter):
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, x.cfg.checkTimeout)
+	defer cancel()
+	failure := errors.New("it did not end")
+	for limited.Err() == nil {
+		err := runCheck(limited, x.cfg.check, env)
+		if err == nil {
+			return nil
+		}
+		if limited.Err() == nil { // otherwise it was killed, which says nothing
+			failure = err
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-limited.Done():
+		}
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("--check did not succeed within %s: %w", x.cfg.checkTimeout, failure)
+}
+
+// runCheck runs a command with sh. The error has what the command printed.
+func runCheck(ctx context.Context, command string, env []string) error {
+	cmd := exec.CommandContext(ctx, "sh", "-c", command)
+	cmd.Env = env
+	// Also end the children of sh.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = time.Second
+	output, err := cmd.CombinedOutput()
+	if output = bytes.TrimSpace(output); err != nil && len(output) > 0 {
+		return fmt.Errorf("%w: %s", err, output)
+	}
+	return err
+}

@@ -1,0 +1,336 @@
+package rollout
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+)
+
+// rollout runs the command of `fencekv exec --watch` and restarts it when its values change. New
+// values are on trial until the command is healthy with them. If it does not become healthy, it
+// gets the last values that worked.
+type rollout struct {
+	*executor
+	*proc.Group // the command
+	signals     chan os.Signal
+	changes     <-chan *client.Tree
+	order       *trees.Order
+	settle      *trees.Settling
+	turns       *turns
+
+	newest  *configuration // what the store has; the running one if the command can't use that
+	running *configuration // what the command has
+	worked  *configuration // the last one with which the command was healthy; nil if none is known
+	refused string         // ID of the one that did not work here or at another replica; nobody tries it again
+	problem string         // why the command can't use the newest keys; empty if it can
+
+	health  healthCheck // of the command while its values are on trial
+	failure error       // why they don't work; nil while they may
+
+	changed  bool        // the command was restarted for a change
+	ending   bool        // somebody has asked the command to end
+	quitting bool        // the same, maybe: it got SIGQUIT
+	quit     *time.Timer // if the command still runs then, SIGQUIT did not ask it to end
+}
+
+// configuration is one version of the keys, with the environment that they make.
+type configuration struct {
+	tree *client.Tree
+	env  []string
+	id   string // of the writes that made it, so it says nothing about the values
+}
+
+// same reports whether a command would see no difference.
+func (c *configuration) same(other *configuration) bool {
+	return c != nil && other != nil && slices.Equal(c.env, other.env)
+}
+
+// rollOut runs the command until it ends. The exit code is valid even with an error.
+func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
+	r := &rollout{
+		executor: x, signals: make(chan os.Signal, 16), quit: time.NewTimer(0),
+		settle: trees.NewSettling(x.cfg.Quiescence), turns: newTurns(x.app, c, x.cfg.Prefix, filepath.Base(x.path), x.cfg.MaxParallel),
+	}
+	r.quit.Stop()
+	if err := r.readFirst(ctx, c); err != nil {
+		return proc.ExitFailed, err
+	}
+	signal.Notify(r.signals, proc.Forwarded()...)
+	defer signal.Stop(r.signals)
+	if ctx.Err() != nil {
+		return proc.ExitFailed, errInterrupted
+	}
+	defer r.turns.close()
+	defer func() { r.health.stop() }()
+	// Keep watching after a signal, because the command may continue.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	r.changes, r.order = x.cfg.Follow(ctx, x.app, c, r.newest.tree), x.cfg.NewTreeOrder(r.newest.tree)
+	return r.supervise()
+}
+
+// readFirst decides with which values to start. They come from the store, or from the cache if
+// those of the store can't be read or used.
+func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
+	store := r.cfg.ConsumerFlags
+	store.Cache = "" // values are saved when they have worked
+	err := store.First(ctx, r.app, c, func(t *client.Tree) (err error) {
+		r.newest, err = r.configure(t)
+		return err
+	})
+	if r.cfg.Cache == "" || ctx.Err() != nil {
+		return err
+	}
+	saved, at, failed := trees.LoadCache(r.cfg.Cache, r.cfg.Prefix)
+	if failed == nil {
+		r.worked, failed = r.configure(saved)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case failed != nil:
+		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
+	}
+	r.newest = r.worked
+	cli.Notef(r.app, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be used: %v\n", saved.Revision, at, err)
+	return nil
+}
+
+func (r *rollout) configure(t *client.Tree) (*configuration, error) {
+	env, keys, err := r.environment(t)
+	if err != nil {
+		return nil, err
+	}
+	hash := sha256.New()
+	for _, key := range keys {
+		fmt.Fprintf(hash, "%s\x00%d\n", key, t.Keys[key].Revision)
+	}
+	return &configuration{t, env, hex.EncodeToString(hash.Sum(nil))}, nil
+}
+
+// supervise starts the command and rolls out changes until it ends.
+func (r *rollout) supervise() (int, error) {
+	err := r.try(r.newest)
+	for err == nil {
+		switch {
+		case r.Over() && (r.ending || r.quitting || !r.onTrial() || r.worked == nil),
+			r.Over() && r.ExitCode() == 0 && !r.changed: // a job that has done its work
+			return r.ExitCode(), nil
+		// The command does not work with the values on trial.
+		case r.Over():
+			err = r.goBack(fmt.Errorf("it ended with exit code %d", r.ExitCode()))
+			continue
+		case r.failure != nil && !r.ending && !r.quitting:
+			err = r.goBack(r.failure)
+			continue
+		case r.ending || r.quitting || r.settle.Pending():
+			// Nothing may change now.
+		case r.newest.same(r.running):
+			// There is nothing to do, except to wait for the end of a trial.
+			if !r.onTrial() {
+				r.refused = ""
+				r.turns.giveBack()
+			}
+		case r.newest.id == r.refused:
+			// Keep the turn, so that no other replica tries these values.
+		case r.cfg.signal != 0:
+			r.notify(r.newest)
+		case r.missing():
+			r.turns.giveBack()
+			r.settle.Again()
+		case !r.turns.mine():
+			r.turns.request()
+		default:
+			r.changed = true
+			err = r.try(r.newest)
+			continue
+		}
+		r.wait()
+	}
+	return proc.CannotRun(err), err
+}
+
+// wait waits for the next event.
+func (r *rollout) wait() {
+	select {
+	case <-r.Ended:
+	case s := <-r.signals:
+		r.forward(s)
+	case <-r.quit.C:
+		r.quitting = false
+	case t := <-r.changes:
+		if r.order.IsReplaced(t) {
+			r.refused = "" // it names revisions of the old store
+		}
+		if r.order.AcceptFollowed(t) {
+			r.learn(t)
+		}
+	case <-r.settle.Timer.C:
+		r.settle.Done()
+	case turn := <-r.turns.granted:
+		r.turns.lease = turn.lease
+		if r.order.Accept(turn.tree) {
+			r.learn(turn.tree)
+		}
+		if r.newest.id == turn.refused && r.refused != turn.refused {
+			r.refused = turn.refused
+			cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another replica did not work with those of revision %d\n", r.newest.tree.Revision)
+		}
+	case r.failure = <-r.health.result:
+		r.health.stop()
+		if r.failure == nil && !r.Over() {
+			r.worked = r.running
+			r.cfg.Keep(r.app, r.worked.tree)
+			r.turns.giveBack() // even if there are newer values, so that everybody gets a turn
+		}
+	}
+}
+
+// onTrial reports whether it is not known yet if the command works with its values.
+func (r *rollout) onTrial() bool { return !r.running.same(r.worked) }
+
+// learn makes t the newest values. If the command can't use them, it keeps those it has.
+func (r *rollout) learn(t *client.Tree) {
+	c, err := r.configure(t)
+	problem := ""
+	if err != nil {
+		c, problem = r.running, err.Error()
+	}
+	if problem != "" && problem != r.problem {
+		cli.Notef(r.app, "fencekv: the command keeps the values it has: %s\n", problem)
+	}
+	r.problem = problem
+	if c.id != r.newest.id || !c.same(r.newest) { // another store may have other values at the same revisions
+		r.newest = c
+		r.settle.Change()
+	}
+}
+
+// missing reports whether the program is missing. That happens for a moment while it is updated.
+func (r *rollout) missing() bool {
+	_, err := exec.LookPath(r.path)
+	if err != nil {
+		cli.Notef(r.app, "fencekv: the command keeps the values it has, because it could not start again: %v\n", err)
+	}
+	return err != nil
+}
+
+// notify tells the command with --signal that its values are now those of c. There is no trial, because
+// the command reads them itself and can't be given the old ones back.
+func (r *rollout) notify(c *configuration) {
+	r.health.stop()
+	r.running, r.worked = c, c
+	r.cfg.Keep(r.app, c.tree)
+	r.Group.Signal(r.cfg.signal)
+}
+
+// try restarts the command with new values.
+func (r *rollout) try(c *configuration) error {
+	if err := r.restart(c); err != nil {
+		return r.goBack(err)
+	}
+	return nil
+}
+
+// goBack restarts the command with the last values that worked. If there are none, it ends the
+// command and returns the reason.
+func (r *rollout) goBack(reason error) error {
+	if r.worked == nil {
+		r.stop()
+		return fmt.Errorf("the command does not work with the values of revision %d: %w", r.running.tree.Revision, reason)
+	}
+	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
+		// The values may be good. Try them again in another turn.
+		cli.Notef(r.app, "fencekv: the command gets the values of revision %d again, because its turn ended before it was healthy with those of revision %d: %v\n",
+			r.worked.tree.Revision, r.running.tree.Revision, reason)
+		return r.restart(r.worked)
+	}
+	r.refused = r.running.id
+	r.turns.refuse(r.refused)
+	cli.Notef(r.app, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
+		"Correct the values. To try the same ones again, write one of them again.\n",
+		r.running.tree.Revision, r.worked.tree.Revision, reason)
+	return r.restart(r.worked)
+}
+
+// restart stops the command and starts it with the values of c, unless somebody asks it to end in
+// the meantime.
+func (r *rollout) restart(c *configuration) (err error) {
+	r.stop()
+	if r.ending {
+		return nil
+	}
+	r.running, r.quitting = c, false // the new command has not seen the signal
+	r.quit.Stop()
+	r.Group, err = proc.StartGroup(r.app, r.path, r.cfg.argv, c.env)
+	if err == nil && r.onTrial() {
+		trial := context.Background()
+		if r.worked != nil && r.turns.lease != nil {
+			// When the turn is lost, another replica may restart. This one must serve by then.
+			trial = r.turns.lease.Context()
+		}
+		r.health = r.checkHealth(trial, c.env)
+	}
+	return err
+}
+
+// stop ends the command and its children.
+func (r *rollout) stop() {
+	r.health.stop()
+	r.failure = nil
+	if r.Group == nil {
+		return
+	}
+	r.Group.Signal(syscall.SIGTERM)
+	r.Group.Signal(syscall.SIGCONT) // otherwise a stopped command would not see SIGTERM
+	kill := time.NewTimer(r.cfg.killAfter)
+	defer kill.Stop()
+	look := time.NewTicker(20 * time.Millisecond)
+	defer look.Stop()
+	ended := r.Ended
+	kills := 0
+	// Also wait for the children. Give up after the second SIGKILL, because then nothing can end
+	// them.
+	for ended != nil || !r.ending && kills < 2 && r.Alive() {
+		select {
+		case <-ended:
+			ended = nil
+		case s := <-r.signals:
+			r.forward(s)
+		case <-kill.C:
+			kills++
+			r.Group.Signal(syscall.SIGKILL)
+			kill.Reset(time.Second)
+		case <-look.C:
+		}
+	}
+}
+
+// forward passes a signal on to the command. If the signal may ask it to end, it is not restarted.
+func (r *rollout) forward(s os.Signal) {
+	switch s {
+	case syscall.SIGTERM, syscall.SIGINT:
+		r.ending = true
+		r.quit.Stop()
+		r.turns.giveBack()
+	case syscall.SIGQUIT:
+		// Some programs end, and others print their stacks and continue.
+		r.quitting = true
+		r.quit.Reset(r.cfg.killAfter)
+	}
+	r.Group.Signal(s)
+}

@@ -1,0 +1,97 @@
+package serve
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// auditLog is the file of --audit-log. Refusals have a queue of their own. So however many there are,
+// they push out no line about a change.
+type auditLog struct{ changes, refusals *logQueue }
+
+// openAuditLog opens the audit log at path, or on stdout if path is "-".
+func openAuditLog(path string, stdout io.Writer) (*auditLog, error) {
+	out := &lockedWriter{out: stdout}
+	if path != "-" {
+		file := &rotatedFile{path: path}
+		if err := file.reopen(); err != nil {
+			return nil, fmt.Errorf("--audit-log: %w", err)
+		}
+		out.out = file
+		// Programs that rotate logs often send this signal. It would end the node.
+		signal.Ignore(syscall.SIGHUP)
+	}
+	notice := func(dropped uint64) []byte {
+		return fmt.Appendf(nil, `{"at":%q,"code":"lines_dropped","lines":%d}`+"\n", time.Now().UTC().Format(time.RFC3339Nano), dropped)
+	}
+	return &auditLog{changes: newLogQueue(out, notice), refusals: newLogQueue(out, notice)}, nil
+}
+
+// Change implements httpapi.AuditLog.
+func (l *auditLog) Change(line []byte) { _, _ = l.changes.Write(line) }
+
+// Refusal implements httpapi.AuditLog.
+func (l *auditLog) Refusal(line []byte) { _, _ = l.refusals.Write(line) }
+
+// Dropped implements httpapi.AuditLog.
+func (l *auditLog) Dropped() uint64 { return l.changes.dropped.Load() + l.refusals.dropped.Load() }
+
+// Close writes what is queued, for a limited time.
+func (l *auditLog) Close() {
+	l.changes.Close()
+	l.refusals.Close()
+}
+
+// lockedWriter lets one Write after the other reach out.
+type lockedWriter struct {
+	mu  sync.Mutex
+	out io.Writer
+}
+
+// Write implements io.Writer.
+func (w *lockedWriter) Write(b []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.out.Write(b)
+}
+
+// rotatedFile appends to the file at path. It makes a new one as soon as somebody has renamed or removed
+// that, so whoever rotates the file needs to send no signal.
+type rotatedFile struct {
+	path string
+	file *os.File
+}
+
+// Write implements io.Writer.
+func (f *rotatedFile) Write(b []byte) (int, error) {
+	if err := f.reopen(); err != nil {
+		return 0, err
+	}
+	return f.file.Write(b)
+}
+
+func (f *rotatedFile) reopen() error {
+	if f.file != nil {
+		opened, err := f.file.Stat()
+		if err != nil {
+			return err
+		}
+		if current, err := os.Stat(f.path); err == nil && os.SameFile(opened, current) {
+			return nil
+		}
+	}
+	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if f.file != nil {
+		err = f.file.Close()
+	}
+	f.file = file
+	return err
+}

@@ -1,0 +1,70 @@
+package serve
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// If this fails, backups in a directory with an unusual name never leave the machine.
+func TestBackupCommandGetsFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), `it's "a" $(false) file`)
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{`test -f {}`, `test -f '{}'`, `test -f "{}"`, `cp {} {}.copy && test -f {}.copy`} {
+		if err := runBackupCommand(t.Context(), command, file, hclog.NewNullLogger()); err != nil {
+			t.Errorf("%s: %v", command, err)
+		}
+	}
+}
+
+// If this fails, nobody can see why a copy failed, or whoever reads metrics sees the tool's password.
+func TestBackupCommandFails(t *testing.T) {
+	var log strings.Builder
+	err := runBackupCommand(t.Context(), "seq 100000; echo hunter2 >&2; exit 3", "file", hclog.New(&hclog.LoggerOptions{Output: &log}))
+	if err == nil || !strings.Contains(err.Error(), "exit status 3") || strings.Contains(err.Error(), "hunter2") {
+		t.Errorf("the error is %v", err)
+	}
+	if !strings.Contains(log.String(), "hunter2") || log.Len() > 16<<10 {
+		t.Errorf("the log has %d bytes, and should have the end of the output", log.Len())
+	}
+}
+
+// If this fails, an empty upload counts as a backup.
+func TestBackupCommandFailsInPipeline(t *testing.T) {
+	if runBackupCommand(t.Context(), "false {} | cat", "file", hclog.NewNullLogger()) == nil {
+		t.Error("the pipeline counts as a success, although its first command failed")
+	}
+}
+
+// If this fails, uploads that hang pile up on the machine.
+func TestBackupCommandIsKilled(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() {
+		ended <- runBackupCommand(ctx, "(sleep 30; echo alive) >{} & wait", pipe, hclog.NewNullLogger())
+	}()
+	child, err := os.Open(pipe) // returns when the child runs
+	cancel()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer child.Close()
+	if <-ended == nil {
+		t.Error("a command that was killed counts as a success")
+	}
+	if said, _ := io.ReadAll(child); len(said) > 0 {
+		t.Error("a child of the command has survived")
+	}
+}

@@ -1,0 +1,97 @@
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+)
+
+// loadServeConfig sets the flags that are not on the command line from the environment, and those
+// that are in neither from the file. Then it checks the result.
+func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
+	var errs []error
+	flags.VisitAll(func(f *pflag.Flag) {
+		variable := "FENCEKV_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+		if value := a.Env(variable); value != "" && !f.Changed {
+			if err := flags.Set(f.Name, value); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", variable, err))
+			}
+		}
+	})
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	if cfg.file != "" {
+		if err := loadServeFile(cfg.file, flags); err != nil {
+			return fmt.Errorf("--config %s: %w", cfg.file, err)
+		}
+	}
+	if cfg.node.HTTPAddress == "" {
+		cfg.node.HTTPAddress = cfg.node.Expect[cfg.node.Name]
+	}
+	cfg.joinText = a.Env("FENCEKV_JOIN_SECRET")
+	return cfg.validate()
+}
+
+func loadServeFile(path string, flags *pflag.FlagSet) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	var settings map[string]any
+	if err := yaml.Unmarshal(text, &settings); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		f := flags.Lookup(name)
+		if f == nil || name == "config" {
+			return fmt.Errorf("serve has no setting %q", name)
+		}
+		if f.Changed || settings[name] == nil {
+			continue
+		}
+		value, err := flagText(f, settings[name])
+		if err != nil {
+			return err
+		}
+		if err := flags.Set(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// flagText returns a YAML value as it would be written on the command line. YAML reads 007 as the
+// number 7, so a text that looks like a number needs quotes.
+func flagText(f *pflag.Flag, value any) (string, error) {
+	if text, ok := value.(string); ok {
+		return text, nil
+	}
+	if peers, ok := value.(map[string]any); ok && f.Name == "peers" {
+		var pairs []string
+		for name, address := range peers {
+			pairs = append(pairs, fmt.Sprintf("%s=%v", name, address))
+		}
+		return strings.Join(pairs, ","), nil
+	}
+	if list, ok := value.([]any); ok && f.Name == "allow-hosts" {
+		var hosts []string
+		for _, host := range list {
+			hosts = append(hosts, fmt.Sprint(host))
+		}
+		return strings.Join(hosts, ","), nil
+	}
+	_, isBool := value.(bool)
+	if kind := f.Value.Type(); kind == "string" || isBool != (kind == "bool") {
+		return "", fmt.Errorf("%s can't be %v", f.Name, value)
+	}
+	return fmt.Sprint(value), nil
+}

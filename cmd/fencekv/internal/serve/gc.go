@@ -1,0 +1,83 @@
+package serve
+
+import (
+	"context"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+)
+
+// The garbage collector runs when the heap has grown by a percentage of the live data. No fixed
+// percentage fits: with 100, the default of Go, a small store would collect many times a second.
+// With 400, a large one would take five times its size. So the percentage is chosen to allow the
+// same amount of garbage at any size, and less in a heap that is large already. Near its memory
+// limit, the runtime collects earlier.
+const (
+	garbage   = 512 << 20 // bytes between two collections
+	largeHeap = 940 << 20 // bytes, garbage included, from which there is less garbage
+	maxGrowth = 400       // percent, while little is live
+	minGrowth = 35        // percent, however much is live
+	paceEvery = time.Second
+)
+
+// While a node builds its state, most of what it allocates stays, so collections would find little.
+const (
+	startGarbage   = 1536 << 20 // bytes between two collections, but at most a quarter of the memory
+	startPaceEvery = 20 * time.Millisecond
+	longestStart   = time.Minute
+	leastHeap      = 4 << 20 // bytes to which Go applies the percentage if less is live
+)
+
+// growthFor returns the percentage for a heap with this many live bytes.
+func growthFor(live int64) int {
+	percent := min(garbage, largeHeap-live) * 100 / max(live, 1)
+	return int(min(max(percent, minGrowth), maxGrowth))
+}
+
+// startGrowthFor is growthFor during the start, in a process that may use this much memory.
+func startGrowthFor(live, memory int64) int {
+	return max(growthFor(live), int(min(startGarbage, memory/4)*100/max(live, leastHeap)))
+}
+
+// adviseOnce guards adviseHugePages. A second call would touch all the memory of the first.
+var adviseOnce sync.Once
+
+// paceCollector adjusts the percentage to the heap in the background, until ctx ends. Call replayed
+// when the node has built its state. It does nothing if GOGC is set.
+func paceCollector(ctx context.Context, memory int64) (replayed func()) {
+	if os.Getenv("GOGC") != "" {
+		return func() {}
+	}
+	begin := time.Now()
+	trimAdvice := func() {}
+	adviseOnce.Do(func() { trimAdvice = adviseHugePages(min(startGarbage, memory/4)) })
+	starting, started := context.WithTimeout(ctx, longestStart)
+	go func() {
+		pace(starting, startPaceEvery, func(live int64) int { return startGrowthFor(live, memory) })
+		trimAdvice()
+		debug.FreeOSMemory() // Go would keep the garbage of the start resident for minutes
+		pace(ctx, paceEvery, growthFor)
+	}()
+	// The callers who have waited for the start are served before the first collection.
+	return func() { time.AfterFunc(time.Since(begin)/4, started) }
+}
+
+// pace keeps the percentage at what growth returns, until ctx ends.
+func pace(ctx context.Context, every time.Duration, growth func(live int64) int) {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	current := 0
+	for tick := time.Tick(every); ; {
+		metrics.Read(live)
+		if percent := growth(int64(live[0].Value.Uint64())); percent != current {
+			debug.SetGCPercent(percent)
+			current = percent
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+	}
+}

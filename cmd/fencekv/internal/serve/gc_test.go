@@ -1,0 +1,35 @@
+package serve
+
+import "testing"
+
+// If this fails, a large store needs too much memory, or a small one spends its time collecting
+// garbage.
+func TestGrowthFor(t *testing.T) {
+	for _, live := range []int64{0, 1, 4 << 20, 63 << 20, 64 << 20, 65 << 20, 200 << 20, 256 << 20, 1 << 30, 1 << 40} {
+		percent := int64(growthFor(live))
+		if percent < minGrowth || percent > maxGrowth {
+			t.Errorf("%d bytes live: %d %%", live, percent)
+		}
+		if grown := live * percent / 100; grown > max(garbage, live) {
+			t.Errorf("%d bytes live: grows by %d at %d %%", live, grown, percent)
+		}
+	}
+	if small, large := growthFor(1<<20), growthFor(1<<30); small != maxGrowth || large != minGrowth {
+		t.Errorf("little live: %d %%, much live: %d %%", small, large)
+	}
+}
+
+// If this fails, a million keys take more than 1.1 kB each, or a start is slow or runs out of memory.
+func TestGrowthForAMillionKeys(t *testing.T) {
+	const live = 700_000_000
+	grown := func(live int64, percent int) int64 { return live + live*int64(percent)/100 }
+	if heap := grown(live, growthFor(live)); heap > 1_000_000_000 {
+		t.Errorf("the heap grows to %d bytes", heap)
+	}
+	if heap := grown(leastHeap, startGrowthFor(0, 8<<30)); heap < live {
+		t.Errorf("the start is interrupted by a collection at %d bytes", heap)
+	}
+	if heap := grown(leastHeap, startGrowthFor(0, 256<<20)); heap > 128<<20 {
+		t.Errorf("with 256 MiB of memory, the first collection comes at %d bytes", heap)
+	}
+}

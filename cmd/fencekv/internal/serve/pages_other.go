@@ -1,0 +1,6 @@
+//go:build !linux || race
+
+package serve
+
+// adviseHugePages does nothing. The race detector would need memory for all addresses that it marks.
+func adviseHugePages(int64) (trim func()) { return func() {} }

@@ -1,0 +1,143 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"os/signal"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/server"
+)
+
+func Command(a *cli.App) *cobra.Command {
+	var cfg serveConfig
+	cmd := &cobra.Command{
+		Use:   "serve",
+		Short: "Run a node",
+		Long: `Run a node. Give every node of a new cluster the same --peers. To add a node to
+a cluster, give it --join. With neither, the node is a cluster by itself.
+
+Each flag can also be set by an environment variable, such as FENCEKV_RAFT_RTT
+for --raft-rtt, or by a key in the YAML file --config, such as raft-rtt. A flag
+overrides the environment, and the environment overrides the file.
+
+The settings marked as cluster-wide apply to all nodes. The leader changes
+those it was given and leaves the others as they are.`,
+		Example: `  fencekv serve --name n1 --data n1
+  fencekv serve --config fencekv.yaml`,
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := loadServeConfig(a, &cfg, cmd.LocalNonPersistentFlags()); err != nil {
+				return err
+			}
+			cfg.node.Build = a.Version
+			if code := runServe(cmd.Context(), cfg, term.HandOver(a.Stdout), term.HandOver(a.Stderr)); code != 0 {
+				return cli.ExitStatus(code)
+			}
+			return nil
+		},
+	}
+	cfg.define(cmd.Flags())
+	return cmd
+}
+
+// runServe runs a node until ctx ends. It returns the exit code: 2 if the node stopped by itself.
+func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) int {
+	// The files of a node hold values and request IDs. Only its own user may read them.
+	syscall.Umask(0o077)
+	// Without this, the node would die when the program that reads its log ends.
+	signal.Ignore(syscall.SIGPIPE)
+	newLogger := func(out io.Writer) hclog.Logger {
+		return hclog.New(&hclog.LoggerOptions{
+			Name: "fencekv", Level: hclog.LevelFromString(cfg.logLevel), JSONFormat: cfg.logJSON, Output: out,
+		})
+	}
+	queue := newLogQueue(stderr, func(dropped uint64) []byte {
+		var line bytes.Buffer
+		newLogger(&line).Error("lines of the log were dropped here, because nobody took them", "lines", dropped)
+		return line.Bytes()
+	})
+	defer queue.Close()
+	logger := newLogger(queue)
+	// Some libraries write to the standard logger of Go.
+	log.SetFlags(0)
+	log.SetOutput(logger.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}))
+	if err := serve(ctx, cfg, logger, queue, stdout); err != nil {
+		fields := []any{"error", err}
+		if advice := cli.StartAdvice(err); advice != "" {
+			fields = append(fields, "advice", advice)
+		}
+		logger.Error("stopped", fields...)
+		return wire.ExitServer
+	}
+	return wire.ExitOK
+}
+
+func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *logQueue, stdout io.Writer) error {
+	if cfg.pprof != "" {
+		bound, stop, err := serveProfiles(cfg.pprof)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		logger.Info("profiles", "address", bound)
+	}
+	o := cfg.node
+	available := memory.Available()
+	logger.Info("memory", "available", available, "runtime_limit", memory.LimitRuntime(available))
+	o.OnReplayed = paceCollector(ctx, available)
+	var err error
+	if o.HTTP, err = client.NewTransport(client.TLSFiles{CA: cfg.tlsCA}); err != nil {
+		return fmt.Errorf("--tls-ca: %w", err)
+	}
+	o.JoinSecret = func() (string, *certs.Pin, error) {
+		secret, ca, err := cfg.joinSecret()
+		if cfg.tlsCA != "" {
+			ca = nil
+		}
+		return secret.Text, (*certs.Pin)(ca), err
+	}
+	if cfg.backupCommand != "" {
+		o.Backups.Copy = func(ctx context.Context, file string) error {
+			return runBackupCommand(ctx, cfg.backupCommand, file, logger)
+		}
+	}
+	var adminSecret func() (wire.Secret, error)
+	if cfg.secret != "" {
+		adminSecret = func() (wire.Secret, error) { return readSecret("--admin-secret-file", cfg.secret) }
+	}
+	o.MaxSize, o.Logger = cli.StoreSizeFor(available), logger
+	options := server.Options{
+		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
+		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,
+		TerraformLockTTL: cfg.terraformTTL,
+		Node:             o, DroppedLogLines: queue.dropped.Load,
+	}
+	if cfg.auditLog != "" {
+		audit, err := openAuditLog(cfg.auditLog, stdout)
+		if err != nil {
+			return err
+		}
+		defer audit.Close()
+		options.AuditLog = audit
+	}
+	node, err := server.Start(options)
+	if err != nil {
+		return err
+	}
+	go reportToSystemd(node.Node, o.Dir, logger)
+	return node.Run(ctx)
+}

@@ -1,0 +1,231 @@
+package term
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// Sheet is an answer as a table for people. Without a head, each row has a name and a value, and
+// rows without a value are left out.
+//
+// A pipe gets the whole table without colours. If it is too wide for a terminal, print tries these
+// steps in turn. None of them cuts a word, because people copy keys, tokens and IDs.
+//
+//  1. Leave out empty columns, and then the optional ones.
+//  2. Wrap the last column.
+//  3. Print each row as a block of names and values.
+type Sheet struct {
+	Head     []string
+	Rows     [][]string
+	Optional []string          // heads of the columns that may be left out, the least useful first
+	colours  map[string]Colour // for cells with exactly this text
+}
+
+const (
+	columnGap      = 2
+	narrowestProse = 20 // text that is wrapped to fewer columns is hard to read
+)
+
+// Print writes the sheet. It fits the terminal if w is the stdout or stderr of the app.
+func (s Sheet) Print(w io.Writer) error {
+	var on Screen
+	if o, ok := w.(*outlet); ok {
+		on = o.screen
+	}
+	_, err := io.WriteString(w, s.Render(on))
+	return err
+}
+
+func (s Sheet) Render(on Screen) string {
+	all := s.columns()
+	if len(all) == 0 {
+		return ""
+	}
+	if !on.IsTerminal() || s.Head == nil || widthOf(all) <= on.Columns {
+		return s.table(on, all)
+	}
+	kept := slices.DeleteFunc(all, func(c column) bool { return len(c) > 1 && c[1:].width() == 0 })
+	for _, head := range s.Optional {
+		if widthOf(kept) > on.Columns {
+			kept = slices.DeleteFunc(kept, func(c column) bool { return strings.EqualFold(c[0], head) })
+		}
+	}
+	if last := len(kept) - 1; last >= 0 {
+		longestWord := column(strings.Fields(strings.Join(kept[last], " "))).width()
+		needed := min(kept[last].width(), max(longestWord, narrowestProse))
+		if widthOf(kept[:last])+columnGap+needed <= on.Columns {
+			return s.table(on, kept)
+		}
+	}
+	return s.blocks(on)
+}
+
+// column holds printable cells from top to bottom, including the head.
+type column []string
+
+func (c column) width() (n int) {
+	for _, cell := range c {
+		n = max(n, TextWidth(cell))
+	}
+	return n
+}
+
+func widthOf(columns []column) int {
+	n := -columnGap
+	for _, c := range columns {
+		n += columnGap + c.width()
+	}
+	return n
+}
+
+func (s Sheet) columns() []column {
+	var all []column
+	for _, head := range s.Head {
+		all = append(all, column{strings.ToUpper(head)})
+	}
+	for _, row := range s.Rows {
+		if s.Head == nil && row[1] == "" {
+			continue
+		}
+		if all == nil {
+			all = make([]column, len(row))
+		}
+		row = slices.Concat(row, make([]string, len(all))) // a row may be short
+		for i := range all {
+			all[i] = append(all[i], Printable(row[i]))
+		}
+	}
+	return all
+}
+
+// table aligns the columns and wraps the last one.
+func (s Sheet) table(on Screen, columns []column) string {
+	lines := make([]string, len(columns[0]))
+	indent := 0
+	for i, c := range columns {
+		width := c.width() + columnGap
+		for row, cell := range c {
+			tint := s.colours[cell]
+			if s.Head != nil && row == 0 {
+				tint = Bold
+			}
+			if i < len(columns)-1 {
+				lines[row] += on.Paint(tint, cell) + strings.Repeat(" ", width-TextWidth(cell))
+			} else {
+				lines[row] = strings.TrimRight(lines[row]+on.Paint(tint, on.WrapAt(indent, cell)), " ")
+			}
+		}
+		indent += width
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+func (s Sheet) blocks(on Screen) string {
+	var blocks []string
+	for _, row := range s.Rows {
+		block := Sheet{colours: s.colours}
+		for i, cell := range row[:min(len(row), len(s.Head))] {
+			block.Rows = append(block.Rows, []string{s.Head[i], cell})
+		}
+		blocks = append(blocks, block.Render(on))
+	}
+	return strings.Join(blocks, "\n")
+}
+
+// Wrap fits lines of prose to the screen. A line that is a command continues after a backslash, so
+// that it still works when it is pasted.
+func (s Screen) Wrap(prose string) string {
+	lines := strings.Split(prose, "\n")
+	for i, line := range lines {
+		if !s.IsTerminal() || TextWidth(line) <= s.Columns {
+			continue
+		}
+		words := strings.TrimLeft(line, " ")
+		indent := len(line) - len(words)
+		if strings.HasPrefix(words, "fencekv ") {
+			words = strings.ReplaceAll(Screen{Columns: s.Columns - 2}.WrapAt(indent, words), "\n", " \\\n")
+		} else {
+			words = s.WrapAt(indent, words)
+		}
+		lines[i] = line[:indent] + words
+	}
+	return strings.Join(lines, "\n")
+}
+
+// WrapAt breaks a line that starts in column indent at its spaces, and indents the new lines as far.
+// A word that is too long for that moves to the left, but stays whole.
+func (s Screen) WrapAt(indent int, line string) string {
+	if !s.IsTerminal() {
+		return line
+	}
+	var b strings.Builder
+	at, space := indent, ""
+	for word := range strings.SplitSeq(line, " ") {
+		width := TextWidth(word)
+		if at > 0 && at+len(space)+width > s.Columns {
+			at, space = max(0, min(indent, s.Columns-width)), ""
+			b.WriteString("\n" + strings.Repeat(" ", at))
+		}
+		b.WriteString(space + word)
+		at, space = at+len(space)+width, " "
+	}
+	return b.String()
+}
+
+// TextWidth returns how many columns of a terminal s takes.
+func TextWidth(s string) int { return text.StringWidthWithoutEscSequences(s) }
+
+// Printable returns s. It quotes s if it has control characters, which could send commands to the
+// terminal.
+func Printable(s string) string {
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return s
+	}
+	return strconv.Quote(s)
+}
+
+// Number returns n as text. For 0 it returns an empty string, because 0 means that there is no
+// value.
+func Number[N int | int64 | uint64](n N) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprint(n)
+}
+
+// Duration returns milliseconds as text, or an empty string for 0.
+func Duration(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	if fsm.IsEndless(ms) {
+		return "no end"
+	}
+	return (time.Duration(ms) * time.Millisecond).String()
+}
+
+// Mark returns word if b is true, and an empty string otherwise.
+func Mark(b bool, word string) string {
+	if b {
+		return word
+	}
+	return ""
+}
+
+// ShownTime returns a time without its fractions. The zero time stands for one that never comes.
+func ShownTime(t time.Time) string {
+	if t.IsZero() {
+		return "revoked"
+	}
+	return t.UTC().Format(time.DateTime) + " UTC"
+}

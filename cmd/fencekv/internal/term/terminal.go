@@ -1,0 +1,67 @@
+package term
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+)
+
+// Screen is the terminal behind a stream. The zero value stands for a pipe or a file, which gets plain
+// and complete output.
+type Screen struct {
+	Columns int // 0 if there is no terminal
+	colours bool
+}
+
+// ScreenOf returns the terminal behind a stream. env looks up an environment variable.
+func ScreenOf(stream any, env func(string) string) Screen {
+	if o, ok := stream.(*outlet); ok {
+		return o.screen
+	}
+	file, ok := stream.(*os.File)
+	if !ok {
+		return Screen{}
+	}
+	columns, _, err := term.GetSize(int(file.Fd()))
+	if err != nil {
+		return Screen{}
+	}
+	if columns == 0 { // a serial line does not know its size
+		columns = 80
+	}
+	return Screen{Columns: columns, colours: env("NO_COLOR") == "" && env("TERM") != "dumb"}
+}
+
+func (s Screen) IsTerminal() bool { return s.Columns > 0 }
+
+// Colour is a parameter of the terminal's command "select graphic rendition".
+type Colour string
+
+const (
+	Bold   Colour = "1"
+	Faint  Colour = "2"
+	Red    Colour = "31"
+	Green  Colour = "32"
+	Yellow Colour = "33"
+	cyan   Colour = "36"
+)
+
+// Paint returns text in a colour, if the screen shows colours.
+func (s Screen) Paint(c Colour, text string) string {
+	if !s.colours || c == "" || text == "" {
+		return text
+	}
+	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
+}
+
+// OwnTerminal returns the terminal behind stdin if this process is in its foreground.
+func OwnTerminal(stdin any) (fd int, ok bool) {
+	f, isFile := stdin.(*os.File)
+	if !isFile {
+		return 0, false
+	}
+	fd = int(f.Fd())
+	front, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	return fd, err == nil && front == unix.Getpgrp()
+}

@@ -1,0 +1,3 @@
+// Package trees reads, compares and follows trees of keys, for the commands that manage or use
+// configuration.
+package trees

@@ -1,0 +1,58 @@
+package trees
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
+)
+
+// treeCache is the file that --cache names. It holds the last values that were read.
+type treeCache struct {
+	Prefix   string                `json:"prefix"`
+	StoreID  string                `json:"storeId,omitempty"`
+	Revision uint64                `json:"revision"`
+	At       time.Time             `json:"at"`
+	Keys     map[string]shownValue `json:"keys"`
+}
+
+// saveCache saves a tree. Only the user of this process can read the file.
+func saveCache(path, prefix string, t *client.Tree) error {
+	c := treeCache{prefix, t.StoreID, t.Revision, time.Now().UTC(), map[string]shownValue{}}
+	for key, k := range t.Keys {
+		c.Keys[key] = *shownBytes(k.Value, k.ContentType)
+	}
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return safefile.Replace(path, 0o600, bytes.NewReader(text))
+}
+
+// LoadCache returns the saved tree, and when it was saved.
+func LoadCache(path, prefix string) (*client.Tree, string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, "", err
+	}
+	var c treeCache
+	if err := json.Unmarshal(text, &c); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", path, err)
+	}
+	if c.Prefix != prefix {
+		return nil, "", fmt.Errorf("%s has the values of another prefix, %q", path, c.Prefix)
+	}
+	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Keys: map[string]client.TreeKey{}}
+	for key, v := range c.Keys {
+		value, err := v.Bytes()
+		if err != nil {
+			return nil, "", fmt.Errorf("%s: value of %s %w", path, key, err)
+		}
+		t.Keys[key] = client.TreeKey{Value: value, ContentType: v.ContentType}
+	}
+	return t, c.At.Format(time.RFC3339), nil
+}

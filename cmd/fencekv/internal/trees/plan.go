@@ -1,0 +1,141 @@
+package trees
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// checkPlan returns an error if the store would refuse the changes for any other reason than the
+// lock. It says where in the files the reasons are.
+func checkPlan(ctx context.Context, c *client.Client, path string, p *Plan, f *Flags) error {
+	t, changes := p.Have, p.Changes
+	if len(changes) == 0 {
+		return nil
+	}
+	if deletesAll(t, changes) {
+		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete", path, len(changes), t.Prefix)
+	}
+	if err := CheckPlanSize(path, p, f); err != nil {
+		return err
+	}
+	var found mistakes
+	for _, part := range p.Split(fsm.MaxTxnOps) {
+		refusals, err := c.CheckTxn(ctx, t.Prefix, OpsOf(t, part), client.Reason(f.Reason))
+		if err != nil {
+			return cli.AsRefusal(err)
+		}
+		found = append(found, locateRefusals(path, part, refusals)...)
+	}
+	if found == nil {
+		return nil
+	}
+	return found
+}
+
+// locateRefusals turns the refusals of a transaction into mistakes in the files.
+func locateRefusals(path string, changes []tree.Change, refusals []client.Problem) (found mistakes) {
+	for _, p := range refusals {
+		switch {
+		case p.Code == wire.CodeRevisionMismatch || p.Code == wire.CodeKeyNotFound:
+		// Somebody has just changed the key. That is no mistake in the file.
+		case p.FailedOp == nil || changes[*p.FailedOp].Kind == tree.Delete:
+			found = append(found, &tree.Error{File: path, Text: p.Detail})
+		case len(p.Violations) == 0:
+			found.add(changes[*p.FailedOp].Want, "", "%s", p.Detail)
+		default:
+			for _, v := range p.Violations {
+				found.add(changes[*p.FailedOp].Want, v.At, "%s%s %s", p.Key, v.At, v.Message)
+			}
+		}
+	}
+	return found
+}
+
+// CheckPlanSize returns an error if the changes must fit into one transaction, and do not.
+func CheckPlanSize(path string, p *Plan, f *Flags) error {
+	if f.inParts {
+		return nil
+	}
+	t, changes := p.Have, p.Changes
+	bytes, deletes := 0, 0
+	parts := map[string]int{} // number of changes by the first segment of the key
+	largest := ""
+	for _, c := range changes {
+		bytes += p.sizeOf(c)
+		if c.Kind == tree.Delete {
+			deletes++
+		}
+		if part, _, nested := strings.Cut(c.Key, "/"); nested && c.Kind != tree.Delete {
+			if parts[part]++; parts[part] > parts[largest] {
+				largest = part
+			}
+		}
+	}
+	size, limit := fmt.Sprintf("%d changes", len(changes)), fsm.MaxTxnOps
+	if len(changes) <= fsm.MaxTxnOps {
+		size, limit = fmt.Sprintf("%d bytes of keys and values", bytes), fsm.MaxTxnBytes
+		if bytes <= fsm.MaxTxnBytes {
+			return nil
+		}
+	}
+	advice := "Apply a part of it first, without --prune, and then all of it"
+	if p.Want.imported {
+		advice = "Add --in-parts, and start the readers when it has finished. Nothing was changed"
+	} else if deletes > fsm.MaxTxnOps {
+		advice = fmt.Sprintf("Delete some of the keys first: write all to a file with fencekv export %s FILE, remove up to %d of them from it, and run fencekv apply FILE %s --prune",
+			t.Prefix, fsm.MaxTxnOps, t.Prefix)
+	} else if info, err := os.Stat(path); err == nil && info.IsDir() && largest != "" {
+		advice = fmt.Sprintf("Apply a part of it first, for example with fencekv apply %s %s, and then all of it",
+			filepath.Join(path, largest), t.Prefix+largest+"/")
+	}
+	return fmt.Errorf("%s are too much for one transaction, which can have %d\n%s", size, limit, advice)
+}
+
+// deletesAll reports whether changes delete every key. Usually that is a mistake: the file is
+// empty, because the program that should have written it has failed.
+func deletesAll(t *Tree, changes []tree.Change) bool {
+	kept := slices.ContainsFunc(changes, func(c tree.Change) bool { return c.Kind != tree.Delete })
+	return !kept && len(changes) > 0 && len(changes) == len(t.Values)
+}
+
+// OpsOf returns the operations for changes. They fail if a key has changed since t was read.
+func OpsOf(t *Tree, changes []tree.Change) []client.Op {
+	ops := make([]client.Op, 0, len(changes))
+	for _, change := range changes {
+		key, condition := t.Prefix+change.Key, client.AtRevision(t.revisions[change.Key])
+		if change.Kind == tree.Delete {
+			ops = append(ops, client.DeleteOp(key, condition))
+		} else {
+			ops = append(ops, client.PutOp(key, change.Want.Data, condition).WithContentType(change.Want.ContentType))
+		}
+	}
+	return ops
+}
+
+// Split divides the changes into parts of at most so many, with no more bytes than a transaction can
+// have. Deletes stay last.
+func (p *Plan) Split(most int) (parts [][]tree.Change) {
+	start, bytes := 0, 0
+	for i, c := range p.Changes {
+		if bytes += p.sizeOf(c); i-start == most || bytes > fsm.MaxTxnBytes {
+			parts = append(parts, p.Changes[start:i])
+			start, bytes = i, p.sizeOf(c)
+		}
+	}
+	return append(parts, p.Changes[start:])
+}
+
+// sizeOf returns the bytes that a change adds to a transaction.
+func (p *Plan) sizeOf(c tree.Change) int {
+	return len(p.Have.Prefix) + len(c.Key) + len(c.Want.ContentType) + len(c.Want.Data)
+}

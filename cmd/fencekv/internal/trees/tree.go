@@ -1,0 +1,303 @@
+package trees
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Tree has the keys under a prefix that are in the store.
+type Tree struct {
+	Prefix    string
+	Values    tree.Tree
+	revisions map[string]uint64 // by key, without the prefix
+	Revision  uint64            // of the store when it was read
+	store     string            // its ID
+}
+
+func Read(ctx context.Context, c *client.Client, prefix string) (*Tree, error) {
+	now, err := c.Tree(ctx, prefix)
+	if err != nil {
+		return nil, cli.AsRefusal(err)
+	}
+	t := &Tree{prefix, make(tree.Tree, len(now.Keys)), make(map[string]uint64, len(now.Keys)), now.Revision, now.StoreID}
+	for key, k := range now.Keys {
+		key = strings.TrimPrefix(key, prefix)
+		t.Values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}
+		t.revisions[key] = k.Revision
+	}
+	return t, nil
+}
+
+// IsCurrent reports whether it is certain that no key under the prefix has changed since t was read.
+// It asks with a watch, which begins with a bookmark if there are no changes. That is much cheaper
+// than reading many pages again. For one page it is not, so isCurrent doesn't ask.
+func (t *Tree) IsCurrent(ctx context.Context, c *client.Client) bool {
+	if len(t.Values) <= wire.MaxPage {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the node may have no room for a watch
+	defer cancel()
+	var first wire.WatchEvent
+	answer, err := c.Do(ctx, client.Call{
+		Method: http.MethodGet, Path: wire.RouteWatch,
+		Query:  url.Values{"prefix": {t.Prefix}, "after": {wire.FormatNumber(t.Revision)}},
+		Header: http.Header{"Accept": {wire.TypeLines}, wire.HeaderStore: {t.store}},
+		Sink:   func(events io.Reader) error { return json.NewDecoder(events).Decode(&first) },
+	})
+	if err != nil {
+		return false
+	}
+	now, err := wire.ParseNumber(answer.Header.Get(wire.HeaderRevision))
+	return err == nil && first.Type == wire.WatchBookmark && first.Revision >= now
+}
+
+// ParsePrefix checks that prefix is valid and ends in a slash.
+func ParsePrefix(prefix string) error {
+	if !strings.HasSuffix(prefix, "/") {
+		return fmt.Errorf("prefix %q must end in a slash", prefix)
+	}
+	if problem := fsm.ResourceProblem(prefix); problem != "" {
+		return fmt.Errorf("prefix %q %s", prefix, problem)
+	}
+	return nil
+}
+
+// wantedTree has the keys that the user wants.
+type wantedTree struct {
+	tree.Tree
+	untyped  bool     // it comes from a format without content types
+	Mistakes mistakes // the keys that they concern are not in Tree
+
+	// These are for exports of Consul and etcd.
+	imported bool
+	leftOut  map[string]bool // keys of the export that are neither written nor pruned
+	Notes    []string        // tell the user what was left out
+}
+
+// Load reads the wanted keys under prefix from a file or directory, or from standard input if
+// path is -. Mistakes in the files are part of the result, so that the store can check the rest.
+func Load(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
+	if path != "-" { // the user may be typing
+		defer a.Progress.Show("reading " + path)()
+	}
+	if info, failed := os.Stat(path); path != "-" && f.format == "" && failed == nil && info.IsDir() {
+		load := tree.Load
+		if f.keepNewline {
+			load = tree.LoadExact
+		}
+		t.untyped = true
+		t.Tree, err = load(path)
+	} else {
+		t, err = loadFile(a, path, prefix, f)
+	}
+	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
+		return t, err
+	}
+	if !t.imported && (f.from != "" || f.inParts) {
+		return t, errors.New("--from and --in-parts need an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
+	}
+	for _, key := range t.Keys() {
+		v, before := t.Tree[key], len(t.Mistakes)
+		if v.ContentType != "" && fsm.ContentTypeProblem(v.ContentType) != "" {
+			t.Mistakes.add(v, "", "the content type of %s must be visible ASCII of at most %d bytes", prefix+key, fsm.MaxContentTypeBytes)
+		}
+		if problem := fsm.KeyProblem(prefix + key); problem != "" {
+			t.Mistakes.add(v, "", "the key %q %s", prefix+key, problem)
+		}
+		if len(v.Data) > fsm.MaxValueBytes {
+			t.Mistakes.add(v, "", "the value of %s is longer than %d bytes, the limit of every store", prefix+key, fsm.MaxValueBytes)
+		}
+		if len(t.Mistakes) > before {
+			delete(t.Tree, key)
+		}
+	}
+	return t, nil
+}
+
+// loadFile reads a file of configuration or an export. It reads only once, so path can be a pipe.
+func loadFile(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
+	format := tree.Format(f.format)
+	var text []byte
+	if path == "-" {
+		path, format = "standard input", cmp.Or(format, tree.YAML)
+		text, err = io.ReadAll(a.Stdin)
+	} else {
+		text, err = os.ReadFile(path)
+	}
+	if err != nil {
+		return t, err
+	}
+	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	if named, _ := tree.FormatOf(path); cmp.Or(format, named) != tree.TOML { // a table begins like a list of Consul
+		format = cmp.Or(detectExport(text), format)
+	}
+	switch format {
+	case formatConsul, formatEtcd:
+		return importTree(path, format, text, f.from, prefix)
+	case "":
+		if format, err = tree.FormatOf(path); err != nil {
+			return t, err
+		}
+	}
+	t.untyped = format == tree.Env
+	if t.Tree, err = tree.Parse(path, format, text); errors.Is(err, tree.ErrFormat) {
+		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
+	}
+	return t, err
+}
+
+// Flags are the flags of diff, apply and import.
+type Flags struct {
+	format      string
+	keepNewline bool
+	from        string
+	inParts     bool
+	Prune       bool
+	Revisions   bool
+
+	// Only apply and import have these.
+	Dry    bool
+	Reason string
+	Wait   time.Duration
+}
+
+func (f *Flags) DefineFormat(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, consul or etcd (default: from FILE)")
+	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a newline at the end of a file is part of the value")
+}
+
+func (f *Flags) Define(cmd *cobra.Command) {
+	f.DefineFormat(cmd)
+	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
+	cmd.Flags().BoolVar(&f.inParts, "in-parts", false, "allow several transactions for a large export")
+	cmd.Flags().BoolVar(&f.Prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")
+	cmd.Flags().BoolVar(&f.Revisions, "revisions", false, "also show the store's revisions")
+}
+
+// Plan has the changes that turn the keys in the store into those of a file.
+type Plan struct {
+	Have    *Tree
+	Want    wantedTree
+	Changes []tree.Change
+	Refused error // why the store would refuse the changes; only review sets it
+}
+
+// Plan compares w with the keys under prefix.
+func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, prune bool) (*Plan, error) {
+	have, err := Read(ctx, c, prefix)
+	if err != nil {
+		return nil, err
+	}
+	want := w.Tree
+	if w.untyped {
+		want = want.FillContentTypes(have.Values)
+	}
+	changes := slices.DeleteFunc(tree.Compare(have.Values, want, prune), func(c tree.Change) bool {
+		return c.Kind == tree.Delete && w.leftOut[c.Key]
+	})
+	return &Plan{Have: have, Want: w, Changes: changes}, nil
+}
+
+// Review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,
+// the plan would be incomplete. The error then lists them, together with those that the store finds.
+func (w wantedTree) Review(ctx context.Context, c *client.Client, path, prefix string, f *Flags) (*Plan, error) {
+	if w.Mistakes != nil && len(w.Tree) == 0 {
+		return nil, w.Mistakes
+	}
+	p, err := w.Plan(ctx, c, prefix, f.Prune && w.Mistakes == nil)
+	var found mistakes
+	if err == nil {
+		p.Refused = checkPlan(ctx, c, path, p, f)
+		found, _ = errors.AsType[mistakes](p.Refused)
+	}
+	if w.Mistakes != nil {
+		return nil, append(found, w.Mistakes...)
+	}
+	return p, err
+}
+
+func (p *Plan) Count(kind tree.Kind) (n int) {
+	for _, c := range p.Changes {
+		if c.Kind == kind {
+			n++
+		}
+	}
+	return n
+}
+
+// Show prints the plan for a review.
+func (p *Plan) Show(a *cli.App, revisions bool) error {
+	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
+	for _, c := range p.Changes {
+		c.Have.Position += cli.AtRevision(revisions && c.Kind != tree.Add, p.Have.revisions[c.Key])
+		d.Change(p.Have.Prefix+c.Key, c)
+		d.WriteByte('\n')
+	}
+	if at := cli.AtRevision(revisions, p.Have.Revision); len(p.Changes) == 0 {
+		d.Line("", "", "no changes: "+p.Have.Prefix+" already matches"+at)
+	} else {
+		d.Line("", "", fmt.Sprintf("plan%s: %d to add, %d to update, %d to delete", at, p.Count(tree.Add), p.Count(tree.Update), p.Count(tree.Delete)))
+	}
+	err := ShowChanges(a, p.Have.Prefix, p.Changes, d)
+	for _, note := range p.Want.Notes { // last, so that a long plan doesn't hide them
+		cli.Notef(a, "%s\n", note)
+	}
+	return err
+}
+
+// shownChange is a change in the output of -o json.
+type shownChange struct {
+	Key  string      `json:"key"`
+	Kind tree.Kind   `json:"kind"`
+	Have *shownValue `json:"have,omitempty"`
+	Want *shownValue `json:"want,omitempty"`
+}
+
+type shownValue struct {
+	wire.Value
+	ContentType string `json:"contentType,omitempty"`
+}
+
+func shownBytes(data []byte, contentType string) *shownValue {
+	return &shownValue{wire.MakeValue(data), contentType}
+}
+
+// ShowChanges prints text, or the changes with -o json.
+func ShowChanges(a *cli.App, prefix string, changes []tree.Change, text *term.DiffText) error {
+	if a.Flags.Output != cli.AsJSON {
+		_, err := io.WriteString(a.Stdout, cmp.Or(text.String(), "no changes\n"))
+		return err
+	}
+	shown := make([]shownChange, 0, len(changes))
+	for _, c := range changes {
+		s := shownChange{Key: prefix + c.Key, Kind: c.Kind}
+		if c.Kind != tree.Add {
+			s.Have = shownBytes(c.Have.Data, c.Have.ContentType)
+		}
+		if c.Kind != tree.Delete {
+			s.Want = shownBytes(c.Want.Data, c.Want.ContentType)
+		}
+		shown = append(shown, s)
+	}
+	return a.ShowAs(shown, nil)
+}

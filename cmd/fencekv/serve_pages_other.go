@@ -1,6 +1,0 @@
-//go:build !linux || race
-
-package main
-
-// adviseHugePages does nothing. The race detector would need memory for all addresses that it marks.
-func adviseHugePages(int64) (trim func()) { return func() {} }
