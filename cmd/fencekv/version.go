@@ -2,8 +2,10 @@ package main
 
 import (
 	"cmp"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,7 @@ func versionCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error {
+			commit, date := buildCommit()
 			v := struct {
 				Version string `json:"version"`
 				Commit  string `json:"commit"`
@@ -30,7 +33,7 @@ func versionCommand(a *cli.App) *cobra.Command {
 				OS      string `json:"os"`
 				Arch    string `json:"arch"`
 			}{
-				buildVersion(), cmp.Or(releaseCommit, buildSetting("vcs.revision")), cmp.Or(releaseDate, buildSetting("vcs.time")),
+				buildVersion(), commit, date,
 				runtime.Version(), runtime.GOOS, runtime.GOARCH,
 			}
 			return a.ShowAs(v, func() term.Sheet {
@@ -52,14 +55,32 @@ func buildVersion() string {
 	return cmp.Or(releaseVersion, recorded, "(devel)")
 }
 
-// buildSetting returns a fact that the go command has recorded in the binary, or "unknown".
-func buildSetting(key string) string {
+// buildCommit returns the commit of this binary and its date. Each is "unknown" if nothing recorded it.
+func buildCommit() (commit, date string) {
 	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == key {
-				return s.Value
-			}
+		commit, date = recordedCommit(info)
+	}
+	return cmp.Or(releaseCommit, commit, "unknown"), cmp.Or(releaseDate, date, "unknown")
+}
+
+// pseudoVersion matches the time and the commit at the end of a version that has no tag.
+var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})$`)
+
+// recordedCommit returns what the go command knew about the commit. A build in a checkout has it in
+// its settings. go install PATH@COMMIT has no checkout, and names the commit only in the version.
+func recordedCommit(info *debug.BuildInfo) (commit, date string) {
+	if match := pseudoVersion.FindStringSubmatch(info.Main.Version); match != nil {
+		if at, err := time.Parse("20060102150405", match[1]); err == nil {
+			commit, date = match[2], at.Format(time.RFC3339)
 		}
 	}
-	return "unknown"
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			commit = s.Value
+		case "vcs.time":
+			date = s.Value
+		}
+	}
+	return commit, date
 }
