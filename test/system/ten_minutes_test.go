@@ -30,6 +30,9 @@ func TestTenMinutes(t *testing.T) {
 	for _, name := range []string{"workers", "configuration", "cluster"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name == "workers" {
+				needTools(t, "python3")
+			}
 			followPage(t, "ten-minutes/"+name, "")
 		})
 	}
@@ -94,7 +97,7 @@ func withFreePorts(t *testing.T, page string) string {
 	})
 }
 
-// runPage runs a script in dir. A Go workspace replaces `go get`, so Go programs use this tree's client.
+// runPage runs a script in dir. With the Go workspace, Go programs use this tree's client.
 func runPage(t *testing.T, dir, script string) {
 	const setup = `
 mkdir bin && ln -s "$1" bin/fencekv

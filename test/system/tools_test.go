@@ -40,6 +40,7 @@ var urlTools = []urlTool{
 // If this fails, a tool that is set up as in docs/tools gets no configuration, or misses a change.
 // Each page stores a configuration with the region north, and changes that to south.
 func TestToolPages(t *testing.T) {
+	needTools(t, "curl") // the replays use it
 	for _, tool := range urlTools {
 		sections := []string{"Start", "With access control and TLS"}
 		if tool.name == "otelcol" {
