@@ -18,6 +18,10 @@ image: ## the container image fencekv, or IMAGE
 	GOOS=linux $(GO) build -trimpath -o bin/image/fencekv ./cmd/fencekv
 	docker build -t $(or $(IMAGE),fencekv) -f deploy/docker/Dockerfile bin/image
 
+.PHONY: demo
+demo: build ## three temporary nodes refuse the write of a late worker
+	$(BIN) demo
+
 cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops them
 	$(BIN) dev --nodes 3
 
@@ -193,26 +197,26 @@ bin/etcd: test/bench/go.mod
 bench-build: build bin/etcd
 	cd test/bench && $(GO) build -o ../../bin/fencekv-bench .
 
-bench-peers: bench-build ## fencekv against etcd, three processes each; writes docs/performance.md
-	cd test/bench && ../../bin/fencekv-bench peers -docs ../../docs $(BENCHFLAGS)
+bench-peers: bench-build ## fencekv against etcd, three processes each; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench peers -reports ../../bin/bench $(BENCHFLAGS)
 
-bench-protection: bench-build ## what access control and TLS cost; writes docs/performance-details.md
-	cd test/bench && ../../bin/fencekv-bench protection -docs ../../docs $(BENCHFLAGS)
+bench-protection: bench-build ## what access control and TLS cost; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench protection -reports ../../bin/bench $(BENCHFLAGS)
 
-bench-overload: bench-build ## a minute of three times what the cluster can do; writes docs/performance-details.md
-	cd test/bench && ../../bin/fencekv-bench overload -docs ../../docs -duration 60s
+bench-overload: bench-build ## a minute of three times what the cluster can do; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench overload -reports ../../bin/bench -duration 60s
 
-bench-leases: bench-build ## writes beside 100,000 live leases; writes docs/performance.md
-	cd test/bench && ../../bin/fencekv-bench leases -docs ../../docs -duration 30s $(BENCHFLAGS)
+bench-leases: bench-build ## writes beside 100,000 live leases; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench leases -reports ../../bin/bench -duration 30s $(BENCHFLAGS)
 
-bench-growth: bench-build ## the cost of a write and a read as the store grows; writes docs/performance-details.md
-	cd test/bench && ../../bin/fencekv-bench growth -docs ../../docs
+bench-growth: bench-build ## the cost of a write and a read as the store grows; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench growth -reports ../../bin/bench
 
-bench-endurance: bench-build ## an hour at the full rate; writes docs/performance-details.md
-	cd test/bench && ../../bin/fencekv-bench endurance -docs ../../docs -duration $(or $(DURATION),60m)
+bench-endurance: bench-build ## an hour at the full rate; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench endurance -reports ../../bin/bench -duration $(or $(DURATION),60m)
 
-bench-restart: bench-build ## memory with a million keys, and the restart after kill -9; writes docs/performance.md
-	cd test/bench && ../../bin/fencekv-bench restart -docs ../../docs $(BENCHFLAGS)
+bench-restart: bench-build ## memory with a million keys, and the restart after kill -9; writes to bin/bench/
+	cd test/bench && ../../bin/fencekv-bench restart -reports ../../bin/bench $(BENCHFLAGS)
 
 clean:
 	rm -rf bin dist

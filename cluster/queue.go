@@ -8,7 +8,8 @@ import (
 	"github.com/fencekv/fencekv/internal/memory"
 )
 
-// Limits of the proposals that wait for Raft.
+// Limits of the proposals that wait for Raft. A longer queue lowers the rate of writes under
+// overload, see make bench-overload.
 const (
 	maxPending      = 1_024
 	maxPendingBytes = 64 << 20

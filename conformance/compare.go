@@ -157,7 +157,7 @@ func compare(ctx context.Context, o options) error {
 		return errors.New("comparison.md stays as it is, because some stores are missing")
 	}
 	return errors.Join(splice(o.docs, "conformance", text.Bytes()),
-		os.WriteFile(filepath.Join(o.docs, "comparison-history.txt"), []byte(history.String()), 0o644))
+		os.WriteFile(o.history, []byte(history.String()), 0o644))
 }
 
 // check plays the stories that can run side by side, and compares the results with the table in the docs.

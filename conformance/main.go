@@ -30,6 +30,7 @@ type options struct {
 	binaries
 	docs     string        // folder of comparison.md
 	write    bool          // the results into comparison.md
+	history  string        // file that gets every step, with write
 	only     string        // part of the names of the stores to use; empty for all
 	duration time.Duration // of each experiment
 }
@@ -60,12 +61,13 @@ func run(ctx context.Context, args []string) error {
 	f.StringVar(&o.etcd, "etcd", "../bin/etcd", "`binary` of etcd")
 	f.StringVar(&o.docs, "docs", "../docs", "`folder` of comparison.md")
 	f.BoolVar(&o.write, "write", false, "write the results into comparison.md")
+	f.StringVar(&o.history, "history", "../bin/comparison-history.txt", "`file` into which -write puts every step")
 	f.StringVar(&o.only, "only", "", "use only the stores with this `text` in their names")
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long to run each experiment")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
-	for _, path := range []*string{&o.fencekv, &o.etcd, &o.docs} {
+	for _, path := range []*string{&o.fencekv, &o.etcd, &o.docs, &o.history} {
 		absolute, err := filepath.Abs(*path)
 		if err != nil {
 			return err

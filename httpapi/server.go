@@ -23,7 +23,7 @@ const (
 	maxStreams     = 100 // requests at once on a connection of HTTP/2. RFC 9113 advises against fewer
 )
 
-// Handler serves the HTTP API of one node. It has a method for each route. Everything that
+// Handler serves the HTTP API of one node. It routes every request. Everything that
 // changes between requests belongs to the types of its fields.
 type Handler struct {
 	node     Node

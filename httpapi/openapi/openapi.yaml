@@ -1,4 +1,4 @@
-# This file is written by hand, and tests compare it with the code. docs/openapi.md says how to
+# This file is not generated, and tests compare it with the code. docs/openapi.md says how to
 # generate a client from it, and what the fields that begin with x- mean.
 openapi: 3.1.0
 info:

@@ -96,10 +96,10 @@ func endurance(ctx context.Context, o *options) error {
 		}
 	}
 	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
+	if o.reports == "" {
 		return nil
 	}
-	return splice(o.docs, "endurance", t.Bytes())
+	return saveReport(o.reports, "endurance", t.Bytes())
 }
 
 // sampleOf asks the profiles of a node for the size of its heap and the number of

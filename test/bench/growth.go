@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -61,13 +60,13 @@ func growth(ctx context.Context, o *options) error {
 		t.row(g.cells()...)
 	}
 	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
+	if o.reports == "" {
 		return nil
 	}
-	if err := plotSizes(filepath.Join(o.docs, "performance"), sizes); err != nil {
+	if err := plotSizes(o.reports, sizes); err != nil {
 		return err
 	}
-	return splice(o.docs, "growth", t.Bytes())
+	return saveReport(o.reports, "growth", t.Bytes())
 }
 
 func (g grown) cells() []string {

@@ -69,10 +69,10 @@ func leases(ctx context.Context, o *options) error {
 	t.row("share of the rate that writes keep (target: 0.8)", fmt.Sprintf("%.2f", with.PerSecond/before.PerSecond))
 	t.row("failed writes / elections with leases", fmt.Sprintf("%d / %d", with.Errors, with.Elections))
 	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
+	if o.reports == "" {
 		return nil
 	}
-	return splice(o.docs, "leases", t.Bytes())
+	return saveReport(o.reports, "leases", t.Bytes())
 }
 
 // takeLeases takes the locks. Their clients renew them until ctx ends.

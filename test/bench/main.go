@@ -9,7 +9,7 @@
 //	bench leases      what 100,000 live leases cost the writes
 //	bench restart     the memory of a large store, and its restart after kill -9
 //
-// Each writes its part of docs/performance.md or docs/performance-details.md, and its plots.
+// Each prints its tables. With -reports, it also saves them and its plots.
 package main
 
 import (
@@ -28,7 +28,7 @@ type options struct {
 	fencekv  string        // binary
 	etcd     string        // binary
 	data     string        // directory on the disk to measure
-	docs     string        // directory of performance.md; empty to print only
+	reports  string        // directory for tables and plots; empty to print only
 	rounds   int           // of each measurement
 	duration time.Duration // of one
 	keys     int64         // of the large state
@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string) error {
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.data, "data", "../../bin/bench-data", "scratch `directory`, on the disk to measure")
-	f.StringVar(&o.docs, "docs", "", "`directory` whose performance.md takes the results; empty to print them only")
+	f.StringVar(&o.reports, "reports", "", "`directory` for the tables and plots; empty to print them only")
 	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
 	f.DurationVar(&o.duration, "duration", o.duration, "how long to measure one thing")
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")

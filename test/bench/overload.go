@@ -77,10 +77,10 @@ func overload(ctx context.Context, o *options) error {
 	fmt.Fprintf(t, "\nElections meanwhile: %d. Resident memory of the three nodes: %d MB before, at most %d MB meanwhile.\n",
 		now-term, before.resident>>20, peak>>20)
 	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
+	if o.reports == "" {
 		return nil
 	}
-	return splice(o.docs, "overload", t.Bytes())
+	return saveReport(o.reports, "overload", t.Bytes())
 }
 
 // mostResident samples the memory of the members until ctx ends.

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +15,7 @@ const (
 	cpuTargetCallers    = 64
 )
 
-// report prints the tables. After a full run, it also puts them and a plot in the docs.
+// report prints the tables. After a full run, it also saves them and a plot.
 func (p *peersRun) report() error {
 	first := map[string]int{} // to keep the rows of one kind together
 	for i, c := range slices.Backward(p.comparisons) {
@@ -33,13 +32,13 @@ func (p *peersRun) report() error {
 	}
 	p.writeFailures(t)
 	os.Stdout.Write(t.Bytes())
-	if p.docs == "" || p.partial || p.quick {
+	if p.reports == "" || p.partial || p.quick {
 		return nil
 	}
-	if err := p.plot(filepath.Join(p.docs, "performance")); err != nil {
+	if err := p.plot(p.reports); err != nil {
 		return err
 	}
-	return splice(p.docs, "peers", t.Bytes())
+	return saveReport(p.reports, "peers", t.Bytes())
 }
 
 func (p *peersRun) writeRates(t *table) {

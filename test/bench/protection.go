@@ -75,10 +75,10 @@ func protection(ctx context.Context, o *options) error {
 		}
 	}
 	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
+	if o.reports == "" {
 		return nil
 	}
-	return splice(o.docs, "protection", t.Bytes())
+	return saveReport(o.reports, "protection", t.Bytes())
 }
 
 // liftRate lets admin write faster than a principal may by default.

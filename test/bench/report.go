@@ -72,26 +72,15 @@ func machine() string {
 		time.Now().UTC().Format(time.DateOnly), runtime.NumCPU(), model, memory, kernel, runtime.Version())
 }
 
-// splice puts text between the marks of a part of the docs.
-func splice(docs, part string, text []byte) error {
-	path := filepath.Join(docs, "performance.md")
-	if slices.Contains([]string{"protection", "overload", "growth", "endurance"}, part) {
-		path = filepath.Join(docs, "performance-details.md")
-	}
-	page, err := os.ReadFile(path)
-	if err != nil {
+// saveReport writes text to the file name.md in dir.
+func saveReport(dir, name string, text []byte) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	begin, end := []byte("<!-- begin "+part+" -->\n"), []byte("<!-- end "+part+" -->")
-	i, j := bytes.Index(page, begin), bytes.Index(page, end)
-	if i < 0 || j < i {
-		return fmt.Errorf("%s has no marks of %q", path, part)
-	}
-	i += len(begin)
-	return os.WriteFile(path, slices.Concat(page[:i], wrap(text), page[j:]), 0o644)
+	return os.WriteFile(filepath.Join(dir, name+".md"), wrap(text), 0o644)
 }
 
-// firstLine matches as many words as fit into a line of the docs.
+// firstLine matches as many words as fit into a line of a report.
 var firstLine = regexp.MustCompile(`(.{1,100})[ \n]`)
 
 // wrap breaks long lines, except in tables.

@@ -71,10 +71,10 @@ func restart(ctx context.Context, o *options) error {
 	t.row(fmt.Sprintf("restart to the first acknowledged write, median of %d", len(times)), fmt.Sprintf("%.2f s", median(times)))
 	t.row("slowest of those restarts", fmt.Sprintf("%.2f s", slices.Max(times)))
 	os.Stdout.Write(t.Bytes())
-	if o.docs == "" {
+	if o.reports == "" {
 		return nil
 	}
-	return splice(o.docs, "restart", t.Bytes())
+	return saveReport(o.reports, "restart", t.Bytes())
 }
 
 // killUnderLoad writes at the full rate for a while and then kills all nodes. It returns what they

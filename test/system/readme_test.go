@@ -3,7 +3,6 @@
 package system
 
 import (
-	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -15,19 +14,19 @@ import (
 // volatile matches the parts of the output that differ with each run.
 var volatile = regexp.MustCompile(`"(leaseId|requestId|at|node)":"[^"]*"|"(clockMs|remainingMs|index|seq|newest)":\d+`)
 
-// TestReadme runs the commands in the README. Each must print what the README shows.
+// If TestReadme fails, the first commands that a newcomer tries print something else than the page.
 func TestReadme(t *testing.T) {
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Fatal("the README's story needs curl")
-	}
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	needTools(t, "curl")
+	t.Run("README", func(t *testing.T) { followCurl(t, readPage(t, "../README"), 1) })
+	t.Run("guide", func(t *testing.T) { followCurl(t, readPage(t, "ten-minutes/curl"), 4) })
+}
+
+// followCurl runs the sh blocks of a page on a fresh cluster, and compares the outputs that follow them.
+func followCurl(t *testing.T, page string, wantOutputs int) {
 	c := harness.Start(t, 3, "--small-numbers") // as make cluster does
 	addresses := strings.NewReplacer(
 		"localhost:8700", c.Nodes[0].URL, "localhost:8710", c.Nodes[1].URL, "localhost:8720", c.Nodes[2].URL)
-	blocks := regexp.MustCompile("(?s)```(\\w*)\n(.*?)```").FindAllStringSubmatch(string(readme), -1)
+	blocks := regexp.MustCompile("(?s)```(\\w*)\n(.*?)```").FindAllStringSubmatch(page, -1)
 	var printed string
 	outputs := 0
 	for _, block := range blocks {
@@ -42,11 +41,11 @@ func TestReadme(t *testing.T) {
 		}
 		outputs++
 		if got, want := mask(printed), mask(text); got != want {
-			t.Errorf("the README shows\n%s\nand its commands print\n%s", want, got)
+			t.Errorf("the page shows\n%s\nand its commands print\n%s", want, got)
 		}
 	}
-	if outputs < 4 {
-		t.Errorf("found only %d outputs in the README", outputs)
+	if outputs < wantOutputs {
+		t.Errorf("found only %d outputs on the page", outputs)
 	}
 }
 

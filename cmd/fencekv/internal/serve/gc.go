@@ -15,7 +15,7 @@ import (
 // same amount of garbage at any size, and less in a heap that is large already. Near its memory
 // limit, the runtime collects earlier.
 const (
-	garbage   = 512 << 20 // bytes between two collections
+	garbage   = 512 << 20 // bytes between two collections; half as much costs writes in make bench-peers
 	largeHeap = 940 << 20 // bytes, garbage included, from which there is less garbage
 	maxGrowth = 400       // percent, while little is live
 	minGrowth = 35        // percent, however much is live

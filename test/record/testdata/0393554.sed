@@ -1,1 +1,0 @@
-s/fsm.MaxRequired/10000/

@@ -1,1 +1,0 @@
-s/net.node("n1").VoterURLs()/[]string{}/

@@ -1,4 +1,0 @@
-/^func TestHandshakePlaces/,/^}/d
-/^func TestForgottenConnection/,/^}/d
-/"net\/netip"/d
-/"testing\/synctest"/d

@@ -1,3 +1,0 @@
-# TestForgedMove needs nodes that have keys.
-/^func TestForgedMove/,/^}/d
-/hashicorp\/raft"/d
