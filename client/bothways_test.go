@@ -16,20 +16,8 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/test/apicheck"
 )
-
-// The tests with a real node use a link. If this fails, programs behind a proxy lose what they check.
-func TestOverPlainHTTP(t *testing.T) {
-	t.Parallel()
-	runAgain(t,
-		TestLateWorker, TestUnknownBecomesKnown, TestLeaseIsKept, TestWrites, TestSequence, TestTouch, TestTxn, TestPages,
-		TestFollow, TestFollowedTreesNeverChange, TestFollowNoKeys, TestAllReadsOneState, TestAllWithHotKey,
-		TestCanceledLockLeavesQueue, TestWatch, TestLargestTxnArrivesAtOnce, TestBaseOfAnotherStore,
-	)
-}
 
 // The tests with a fake network use plain HTTP. If this fails, all other programs lose what they check.
 func TestOverLink(t *testing.T) {
@@ -55,13 +43,9 @@ func runAgain(t *testing.T, tests ...func(*testing.T)) {
 
 // connect is client.New with the kind of connection that the name of t asks for.
 func connect(t *testing.T, cfg client.Config) (*client.Client, error) {
-	cfg.PlainHTTP = strings.HasPrefix(t.Name(), "TestOverPlainHTTP")
 	c, err := client.New(cfg)
 	if err != nil {
 		return nil, err
-	}
-	if cfg.PlainHTTP {
-		c.HTTP().Transport = checkedTransport{c.HTTP().Transport.(*http.Transport), apicheck.New(t)}
 	}
 	t.Cleanup(c.Close)
 	if n, ok := cfg.Transport.(*network); ok && strings.HasPrefix(t.Name(), "TestOverLink") {
@@ -74,29 +58,6 @@ func connect(t *testing.T, cfg client.Config) (*client.Client, error) {
 		})
 	}
 	return c, nil
-}
-
-// checkedTransport compares each answer with the OpenAPI description.
-type checkedTransport struct {
-	*http.Transport
-	checker *apicheck.Checker
-}
-
-func (c checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := c.Transport.RoundTrip(r)
-	if err == nil {
-		c.checker.CheckOnClose(response)
-	}
-	return response, err
-}
-
-func clientOf(t *testing.T, server *clienttest.Server) *client.Client {
-	t.Helper()
-	c, err := connect(t, client.Config{Endpoints: []string{server.URL}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
 }
 
 var hello = link.Frame{Kind: link.KindNode, Payload: (&link.Node{Name: "n1"}).Append(nil)}

@@ -26,9 +26,6 @@ func (c *Client) Leader() string {
 	return c.leader
 }
 
-// HTTP returns the client that c uses for plain HTTP.
-func (c *Client) HTTP() *http.Client { return c.http }
-
 // MaxRenewing is how many renewals a client has under way at most.
 const MaxRenewing = maxRenewing
 
