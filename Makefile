@@ -35,24 +35,19 @@ test: ## everything, with the race detector if there is a C compiler
 
 check: ## format, vet, static analysis, module file, other platforms, known vulnerabilities
 	@unformatted=$$($(GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
-	$(GO) vet ./...
-	cd test/bench && $(GO) vet ./...
-	cd test/deploy && $(GO) vet ./...
-	cd test/sql && $(GO) vet ./...
-	cd test/ui && $(GO) vet ./...
-	cd test/yaml && $(GO) vet ./...
-	cd client/buckets && $(GO) vet ./...
-	cd client/koanf && $(GO) vet ./...
-	cd conformance && $(GO) vet ./...
-	cd examples/postgres && $(GO) vet ./...
-	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+	$(GO) run ./test/lint go
 	$(GO) mod tidy -diff
-	cd deploy/release && $(GO) vet . && $(GO) test .
+	cd deploy/release && $(GO) test .
 	$(RELEASE) -licences >/dev/null
 	$(GO) test ./test
 	GOOS=darwin $(GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
 	$(GO) run ./test/vulnerabilities $(BIN)
+
+.PHONY: lint
+lint: ## shellcheck, flake8, mypy, ESLint and tsc; fails if one is not installed
+	$(GO) run ./test/lint scripts
+	$(GO) test ./test/lint -count=1 -args -tools
 
 # A release uses exactly the Go version of go.mod, because another one would give other bytes.
 RELEASE = GOTOOLCHAIN=$(shell sed -n 's/^toolchain //p' go.mod) $(GO) run -C deploy/release .
@@ -194,7 +189,7 @@ bench: ## micro-benchmarks, BENCHCOUNT times each; give two outputs to benchstat
 bin/etcd: test/bench/go.mod
 	cd test/bench && $(GO) build -o ../../bin/etcd go.etcd.io/etcd/server/v3
 
-bench-build: build bin/etcd
+bench-build: build bin/etcd ## the binaries that the benchmarks run, in bin/
 	cd test/bench && $(GO) build -o ../../bin/fencekv-bench .
 
 bench-peers: bench-build ## fencekv against etcd, three processes each; writes to bin/bench/
@@ -218,5 +213,28 @@ bench-endurance: bench-build ## an hour at the full rate; writes to bin/bench/
 bench-restart: bench-build ## memory with a million keys, and the restart after kill -9; writes to bin/bench/
 	cd test/bench && ../../bin/fencekv-bench restart -reports ../../bin/bench $(BENCHFLAGS)
 
-clean:
+clean: ## removes bin/ and dist/
 	rm -rf bin dist
+
+EVERYDAY := build demo cluster test check lint test-compat chaos bench-peers release clean help
+
+.PHONY: help
+help: ## this list
+	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' ' \
+		function show(target,   words, count, i, line) { \
+			line = sprintf("  %-20s", target); \
+			count = split(about[target], words, " "); \
+			for (i = 1; i <= count; i++) { \
+				if (length(line " " words[i]) > 80) { print line; line = sprintf("%22s", "") } \
+				line = line " " words[i]; \
+			} \
+			print line; shown[target] = 1; \
+		} \
+		/^[a-z0-9-]+:.*## / { about[$$1] = $$2; targets[++total] = $$1 } \
+		END { \
+			print "Everyday targets:"; \
+			count = split(everyday, first, " "); \
+			for (i = 1; i <= count; i++) show(first[i]); \
+			print "\nOther targets:"; \
+			for (i = 1; i <= total; i++) if (!shown[targets[i]]) show(targets[i]); \
+		}' Makefile

@@ -1,3 +1,4 @@
+#!/bin/sh
 # Uses the command line as a script would. The argument is a prefix. The other workers do the same.
 set -eu
 p=$1
@@ -26,9 +27,10 @@ fails 4 fencekv put "${p}tree/a" 3 --if-absent
 echo revision_mismatch
 fails 3 fencekv get "${p}missing"
 echo key_not_found
-echo "$(fencekv get "${p}job" -o raw)"
+printf '%s\n' "$(fencekv get "${p}job" -o raw)"
 fencekv export "${p}tree/" --format json | jq -r 'keys | join(" ")'
 
 for command in status 'members list' 'access list' 'locks list' "list $p" "history ${p}job"; do
+	# shellcheck disable=SC2086 # a command has several words
 	fencekv $command >/dev/null
 done

@@ -1,0 +1,38 @@
+package test
+
+import (
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// If this fails, make help hides a target, leaves one unexplained, or is too wide for a terminal.
+func TestMakeHelp(t *testing.T) {
+	if _, err := exec.LookPath("make"); err != nil {
+		t.Skip("needs make")
+	}
+	help, err := exec.Command("make", "--no-print-directory", "-C", "..", "help").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(help)) {
+		if len(strings.TrimSuffix(line, "\n")) > 80 {
+			t.Errorf("wider than 80 columns: %s", line)
+		}
+	}
+	names := func(pattern, text string) (found []string) {
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+			found = append(found, match[1])
+		}
+		slices.Sort(found)
+		return found
+	}
+	targets := names(`(?m)^([a-z0-9-]+):`, contents(t, "../Makefile"))
+	if diff := cmp.Diff(targets, names(`(?m)^  (\S+)`, string(help))); diff != "" {
+		t.Errorf("each target needs a description after ## (-Makefile +help):\n%s", diff)
+	}
+}
