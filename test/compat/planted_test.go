@@ -74,8 +74,8 @@ var plantedBuilds = []struct {
 				"javascript Client.fenced", "python Lease.touch", "metric fencekv_elections_total", "exit 124", "variable FENCEKV_LOCK",
 				"flag --curl", "command history", "code stale_owner", "field Granted.continuity", "route GET /v1/fenced/",
 			},
-			"TestGoAPI":    {`since 70d9d38: .*LoseAnswers: removed`},
-			"TestExamples": {"LoseAnswers undefined"},
+			"TestGoAPI": {`since 70d9d38: .*LoseAnswers: removed`},
+			"TestExamples/70d9d38/client/example_test.go": {"LoseAnswers undefined"},
 		},
 	},
 }
