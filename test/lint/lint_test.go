@@ -140,3 +140,15 @@ func TestEachCheckCanFail(t *testing.T) {
 		t.Errorf("want findings in each bad file and in no other, got:\n%s", found)
 	}
 }
+
+// If this fails, the result of make check depends on what another checkout left in a cache.
+func TestFindingsInExemptFiles(t *testing.T) {
+	planted := tree{exempt: map[string]bool{"m/old.go": true}}
+	const (
+		dropped = "old.go:1: a\n\tcontinued\nold.go(1,2): b\n/other/m/old.go:1: c\n../../other/m/old.go:1: d\n"
+		kept    = "new.go:1: e\n\tcontinued\nm/old.go:1: f\n/other/m/new.go:1: g\nthe tool crashed\n"
+	)
+	if diff := cmp.Diff(kept, planted.dropExempt("m", dropped+kept)); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -89,11 +89,23 @@ func (t tree) dropExempt(dir, output string) string {
 	for line := range strings.Lines(output) {
 		if line[0] != ' ' && line[0] != '\t' {
 			end := strings.IndexAny(line, ":(")
-			dropping = end > 0 && t.exempt[path.Join(dir, line[:end])]
+			dropping = end > 0 && t.namesExempt(dir, line[:end])
 		}
 		if !dropping {
 			kept.WriteString(line)
 		}
 	}
 	return kept.String()
+}
+
+// namesExempt reports whether a tool that ran in dir means an exempt file. With -trimpath, checkouts
+// share staticcheck's cache, so a finding may have the file's path in another checkout.
+func (t tree) namesExempt(dir, name string) bool {
+	if !path.IsAbs(name) && !strings.HasPrefix(name, "../") {
+		return t.exempt[path.Join(dir, name)]
+	}
+	for more := true; more && !t.exempt[name]; {
+		_, name, more = strings.Cut(name, "/")
+	}
+	return name != ""
 }
