@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"maps"
 	"mime"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -116,23 +117,66 @@ func (p *Config) follow(ctx context.Context, stopped chan struct{}, cb func(even
 	p.mu.Lock()
 	known := p.read
 	p.mu.Unlock()
-	for t, err := range p.client.Follow(ctx, p.options.Prefix) {
-		if ctx.Err() != nil {
-			return
+	show := func(t *client.Tree) {
+		p.setTree(t)
+		// After an interruption, the keys may be those that are known already.
+		if ctx.Err() == nil && (known == nil || !maps.EqualFunc(known.Keys, t.Keys, same)) {
+			cb(t.Revision, nil)
 		}
-		if err != nil {
+		known = t
+	}
+	for {
+		err := p.readChanges(ctx, show)
+		if ctx.Err() == nil && !isTemporary(err) {
 			p.setTree(nil)
 			cb(nil, err)
 			return
 		}
-		newest := &client.Tree{Revision: t.Revision, Keys: maps.Clone(t.Keys)}
-		p.setTree(newest)
-		// A list made anew, after a fault, may be of the keys that are known.
-		if known == nil || !maps.EqualFunc(known.Keys, newest.Keys, same) {
-			cb(newest.Revision, nil)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(retryPause):
 		}
-		known = newest
 	}
+}
+
+// retryPause is the time before a watch reads all keys again.
+const retryPause = 250 * time.Millisecond
+
+// readChanges shows the keys now and after each change, until an error. It doesn't use
+// client.Follow, which skips changes while the caller is busy.
+func (p *Config) readChanges(ctx context.Context, show func(*client.Tree)) error {
+	t, err := p.client.Tree(ctx, p.options.Prefix)
+	if err != nil {
+		return err
+	}
+	show(t)
+	for event, err := range p.client.Watch(ctx, p.options.Prefix, t.Revision) {
+		if err != nil {
+			return err
+		}
+		t = &client.Tree{Revision: event.Revision, Keys: maps.Clone(t.Keys)}
+		for _, k := range event.Changes {
+			if k.Deleted {
+				delete(t.Keys, k.Key)
+				continue
+			}
+			value, err := k.Bytes()
+			if err != nil {
+				return fmt.Errorf("koanf: %s: %w", k.Key, err)
+			}
+			t.Keys[k.Key] = client.TreeKey{Value: value, ContentType: k.ContentType, Revision: k.Revision, Version: k.Version}
+		}
+		show(t)
+	}
+	return ctx.Err()
+}
+
+// isTemporary reports whether reading the keys again can help.
+func isTemporary(err error) bool {
+	_, unavailable := errors.AsType[*client.UnavailableError](err)
+	problem, refused := errors.AsType[*client.Problem](err)
+	return unavailable || refused && (problem.Code == wire.CodeCompacted || problem.Status >= http.StatusTooManyRequests)
 }
 
 func (p *Config) setTree(t *client.Tree) {

@@ -164,7 +164,7 @@ func TestWatchTellsOnlyChanges(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the first tree, told or not", func() bool { return runs("client.(*Client).changeTree(") })
+	await(t, "the first tree, told or not", func() bool { return runs("client.(*watch).readStream(") })
 	gone, err := c.Delete(t.Context(), "app/b")
 	if err != nil {
 		t.Fatal(err)
@@ -259,6 +259,24 @@ func TestWatchRefused(t *testing.T) {
 	}
 	if err := p.Unwatch(); err != nil {
 		t.Error(err)
+	}
+}
+
+// If this fails, a watch ends for good if its prefix has no keys.
+func TestWatchEmpty(t *testing.T) {
+	c := clienttest.New(t).Client()
+	p := koanf.Provider(c, koanf.Options{Prefix: "app/"})
+	told := make(chan error, 10)
+	if err := p.Watch(func(_ any, err error) { told <- err }); err != nil {
+		t.Fatal(err)
+	}
+	defer p.Unwatch()
+	if err := <-told; err != nil {
+		t.Fatal(err)
+	}
+	put(t, c, "app/a", "1")
+	if err := <-told; err != nil {
+		t.Fatal(err)
 	}
 }
 
