@@ -16,19 +16,20 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// TestReferenceOfCodes holds docs/http.md to the one table of codes: every code
+// TestReferenceOfCodes holds docs/errors.md to the one table of codes: every code
 // with its status and exit code, and none that does not exist.
 func TestReferenceOfCodes(t *testing.T) {
-	page, err := os.ReadFile("../docs/http.md")
+	page, err := os.ReadFile("../docs/errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, table, found := strings.Cut(string(page), "\n## Codes\n")
 	if !found {
-		t.Fatal("docs/http.md has no section of codes")
+		t.Fatal("docs/errors.md has no section of codes")
 	}
 	table, _, _ = strings.Cut(table, "\n## ")
 	rows := 0
@@ -39,11 +40,30 @@ func TestReferenceOfCodes(t *testing.T) {
 	}
 	for _, info := range wire.Codes() {
 		if row := fmt.Sprintf("\n| `%s` | %d | %d | ", info.Code, info.Status, info.Exit); !strings.Contains(table, row) {
-			t.Errorf("docs/http.md lacks the row%s…", row)
+			t.Errorf("docs/errors.md lacks the row%s…", row)
 		}
 	}
 	if rows != len(wire.Codes()) {
-		t.Errorf("docs/http.md lists %d codes, there are %d", rows, len(wire.Codes()))
+		t.Errorf("docs/errors.md lists %d codes, there are %d", rows, len(wire.Codes()))
+	}
+}
+
+// If this fails, docs/limits.md promises another limit than the store has.
+func TestReferenceOfLimits(t *testing.T) {
+	page := regexp.MustCompile(`(\d),(\d)`).ReplaceAllString(pages(t)["docs/limits.md"], "$1$2")
+	for row, limit := range map[string]int{
+		"| key, resource | %d bytes":                       fsm.MaxKeyBytes,
+		"| request ID | %d bytes":                          fsm.MaxRequestIDBytes,
+		"| holder, reason, content type | %d bytes":        fsm.MaxHolderBytes,
+		"| transaction | %d operations":                    fsm.MaxTxnOps,
+		"| locks | %d |":                                   fsm.MaxLocks,
+		"for one resource, %d for all":                     fsm.MaxWaitersTotal,
+		"| `waiters`, callers waiting for a lock | %d |":   fsm.DefaultPrincipalWaits,
+		"| `inFlight`, requests at once to one node | %d.": fsm.DefaultPrincipalInFlight,
+	} {
+		if want := fmt.Sprintf(row, limit); !strings.Contains(page, want) {
+			t.Errorf("docs/limits.md lacks %q", want)
+		}
 	}
 }
 
@@ -67,21 +87,41 @@ func pages(t *testing.T) map[string]string {
 	return found
 }
 
-// TestLinks follows the links between the pages.
+// TestLinks follows the links between the pages, down to their headings.
 func TestLinks(t *testing.T) {
 	code := regexp.MustCompile("(?s)```.*?```") // a generic function looks like a link
-	for page, text := range pages(t) {
+	all := pages(t)
+	for page, text := range all {
 		for _, part := range strings.Split(code.ReplaceAllString(text, ""), "](")[1:] {
 			target, _, _ := strings.Cut(part, ")")
-			file, _, _ := strings.Cut(target, "#")
-			if strings.Contains(file, "://") || file == "" {
+			file, anchor, _ := strings.Cut(target, "#")
+			if strings.Contains(file, "://") {
 				continue
 			}
-			if _, err := os.Stat(filepath.Join("..", path.Dir(page), file)); err != nil {
+			if file == "" {
+				file = path.Base(page)
+			}
+			file = path.Join(path.Dir(page), file)
+			if _, err := os.Stat(filepath.Join("..", file)); err != nil {
 				t.Errorf("%s links to %s, which is not there", page, target)
+			} else if linked, ok := all[file]; ok && anchor != "" && !slices.Contains(anchors(linked), anchor) {
+				t.Errorf("%s links to %s, which has no such heading", page, target)
 			}
 		}
 	}
+}
+
+var (
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
+	punctuation = regexp.MustCompile(`[^\w -]`)
+)
+
+// anchors returns the names by which links reach the headings of a page.
+func anchors(page string) (names []string) {
+	for _, match := range heading.FindAllStringSubmatch(page, -1) {
+		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-"))
+	}
+	return names
 }
 
 // TestWidth wants prose that fits into a terminal or half a screen. Tables and examples may
