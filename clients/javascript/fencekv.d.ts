@@ -1,4 +1,4 @@
-// The reference of the fencekv client. docs/javascript.md is the guide, and docs/errors.md explains
+// The reference of the fencekv client. docs/javascript.md is the guide, and docs/http.md explains
 // the fields of the answers.
 
 /** Talks to one cluster. Share it in your program. It does not need to be closed. */

@@ -19,8 +19,6 @@ info:
       don't know, because later versions add some.
     - Tokens and revisions have up to 15 digits, so they need 64 bits.
     - `HEAD` is answered like `GET`, without the body.
-externalDocs:
-  url: https://github.com/fencekv/fencekv/blob/main/docs/http.md
 servers:
   - {url: 'http://localhost:8700', description: The first node of `fencekv dev`}
 security:
