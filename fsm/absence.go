@@ -13,7 +13,8 @@ import (
 //
 //  1. Only an acquire that waits can be marked as absent. The mark stays when it gets the lock.
 //  2. Nobody is told of a lock that has the mark: a resend removes the mark in the entry that answers
-//     it, and whoever calls WaitResult checks IsAbsent first.
+//     it, and whoever calls WaitResult checks IsAbsent first. A request record only says that the
+//     lock was granted once, also after its lease has ended.
 //  3. If the mark is still there after AbsenceMs, the acquire leaves its queue or loses its lock.
 
 // AbsenceMs is how long a waiting acquire keeps its place without a caller. If the leader has
