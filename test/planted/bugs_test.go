@@ -128,7 +128,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a snapshot that arrives late replaces a newer state",
-		file: "cluster/store.go", old: "if next.Index() < s.head.Load().Index {", new: "if next == nil {",
+		file: "cluster/storesnapshot.go", old: "if next.Index() < s.head.Load().Index {", new: "if next == nil {",
 	},
 	{
 		what: "a node that received a snapshot as a candidate never votes again",
