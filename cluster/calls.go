@@ -79,7 +79,7 @@ func (n *Node) ServePeer(ctx context.Context, from raft.ServerID, method byte, p
 	case methodStorage:
 		return n.disk.serve(), nil
 	case methodAudit:
-		return n.auditor.serve(), nil
+		return n.comparer.serve(), nil
 	}
 	return nil, fmt.Errorf("method %d: %w", method, errMethod)
 }

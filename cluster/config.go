@@ -151,7 +151,7 @@ func (c Config) raftConfig() *raft.Config {
 	rc.MaxAppendEntries = maxGroup
 	rc.BatchApplyCh = true
 	rc.ShutdownOnRemove = true
-	rc.SnapshotThreshold = math.MaxUint64 // the node decides, see compactor
+	rc.SnapshotThreshold = math.MaxUint64 // the node decides, see snapshotter
 	rc.SnapshotInterval = 24 * time.Hour
 	rc.TrailingLogs = c.TrailingEntries
 	rc.Logger = c.Logger.Named("raft")

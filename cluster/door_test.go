@@ -58,7 +58,7 @@ func (n *Node) ForceTransfer(name string) {
 }
 
 // TakeSnapshot takes a snapshot although none is due.
-func (n *Node) TakeSnapshot() { _ = n.compactor.takeSnapshot() }
+func (n *Node) TakeSnapshot() { _ = n.snapshotter.takeSnapshot() }
 
 // LastIndex returns where Raft believes that its log and snapshots end.
 func (n *Node) LastIndex() uint64 { return n.members.raft.Load().LastIndex() }

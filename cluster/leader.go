@@ -25,7 +25,7 @@ type leader struct {
 	members  *membership
 	store    *store
 	proposer *proposer
-	auditor  *auditor
+	comparer *comparer
 	expirer  *expirer
 	waiters  *waiters
 	changes  *memberChanges
@@ -206,7 +206,7 @@ func (l *leader) doDuties(lead *leadership) {
 			l.proposer.tryCommit(2*l.cfg.heartbeat(), &fsm.Command{Op: &fsm.Configure{Settings: wanted}})
 		}
 		l.changes.promote()
-		if now := l.cfg.Elapsed(); auditDue(l.store.head.Load(), now-audited) && l.auditor.audit(l.life.ctx) {
+		if now := l.cfg.Elapsed(); auditDue(l.store.head.Load(), now-audited) && l.comparer.audit(l.life.ctx) {
 			audited = now
 		}
 		if now := l.cfg.Elapsed(); now-expired >= expireEvery {

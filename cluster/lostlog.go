@@ -11,7 +11,7 @@ var errLogReplaced = errors.New("a snapshot has replaced log entries that raft s
 // the leader sends the snapshot again, for ever (hashicorp/raft #697). Only at its start does Raft
 // look how long its log is. The same happens if it has removed conflicting entries, and the disk is too
 // full for the new ones.
-func (c *compactor) watchLog() {
+func (c *snapshotter) watchLog() {
 	for before, ticks := uint64(0), 0; c.life.pause(tickEvery); ticks++ {
 		last := c.removedEntry()
 		if last == 0 || last != before { // once may be in the middle of a change
@@ -29,7 +29,7 @@ const slowWriteTicks = 5
 
 // removedEntry returns the index of the last entry that Raft believes to have, if that entry was
 // removed. Otherwise it returns 0.
-func (c *compactor) removedEntry() uint64 {
+func (c *snapshotter) removedEntry() uint64 {
 	last := c.members.raft.Load().LastIndex()
 	if stored, err := c.cfg.Stores.Log.LastIndex(); err != nil || stored >= last {
 		return 0

@@ -62,6 +62,6 @@ func TestShortenedLogIsNoticed(t *testing.T) {
 	await(t, "the node to announce itself", func() bool { return n.store.head.Load().Member("n1") != nil })
 	await(t, "the node to miss its last entry", func() bool {
 		last := n.members.raft.Load().AppliedIndex()
-		return log.DeleteRange(last, last) == nil && n.compactor.removedEntry() == last
+		return log.DeleteRange(last, last) == nil && n.snapshotter.removedEntry() == last
 	})
 }

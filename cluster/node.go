@@ -41,16 +41,16 @@ type Node struct {
 	transfers  *transfers
 
 	// What it does by itself.
-	leader    *leader
-	commits   *commitWatch
-	auditor   *auditor
-	announcer *announcer
-	compactor *compactor
-	disk      *diskGuard
-	writes    *recentWrites
-	clock     *clockWatch
-	voterURLs *voterURLs
-	backups   *backups // nil if the node makes none
+	leader      *leader
+	commits     *commitWatch
+	comparer    *comparer
+	announcer   *announcer
+	snapshotter *snapshotter
+	disk        *diskGuard
+	writes      *recentWrites
+	clock       *clockWatch
+	voterURLs   *voterURLs
+	backups     *backups // nil if the node makes none
 
 	failOnce sync.Once
 	err      error // why the node stopped by itself; set before life.done closes
@@ -104,14 +104,14 @@ func newNode(cfg Config) *Node {
 
 	n.commits = &commitWatch{life: life, members: members, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
 	n.metrics.flag("fencekv_can_commit", "1 if this node leads, unless it has been failing to commit for two seconds.", n.commits.canCommit)
-	n.auditor = &auditor{members: members, peers: peers, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
+	n.comparer = &comparer{members: members, peers: peers, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
 	expirer := &expirer{
 		members: members, peers: peers, store: store, proposer: n.proposer,
 		heartbeat: heartbeat, wall: cfg.Wall, log: log,
 	}
 	n.leader = &leader{
 		cfg: cfg, life: life, members: members, store: store, proposer: n.proposer,
-		auditor: n.auditor, expirer: expirer, waiters: n.waiters, changes: n.changes, log: log, fail: n.fail,
+		comparer: n.comparer, expirer: expirer, waiters: n.waiters, changes: n.changes, log: log, fail: n.fail,
 	}
 	n.announcer = &announcer{
 		life: life, members: members, peers: peers, store: store, proposer: n.proposer,
@@ -121,7 +121,7 @@ func newNode(cfg Config) *Node {
 		cfg: cfg, life: life, members: members, announcer: n.announcer,
 		transport: n.transport, log: log, identity: onDisk, waits: make(map[string]wait),
 	}
-	n.compactor = &compactor{cfg: cfg, life: life, members: members, store: store, tuning: n.tuning, log: log, fail: n.fail}
+	n.snapshotter = &snapshotter{cfg: cfg, life: life, members: members, store: store, tuning: n.tuning, log: log, fail: n.fail}
 	n.writes = &recentWrites{elapsed: cfg.Elapsed}
 	n.clock = &clockWatch{wall: cfg.Wall, elapsed: cfg.Elapsed, log: log}
 	n.voterURLs = &voterURLs{life: life, members: members, store: store, greet: cfg.Greet}

@@ -74,7 +74,7 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.run(n.announcer.run)
 	n.life.run(n.voterURLs.run)
 	n.life.run(func() { n.clock.run(n.life) })
-	n.life.run(n.compactor.watchLog)
+	n.life.run(n.snapshotter.watchLog)
 	n.life.run(func() {
 		if time.Since(began) >= n.cfg.heartbeat() {
 			n.hastenElection()
@@ -87,7 +87,7 @@ func (n *Node) begin(form func(*formation) error) {
 		if n.backups != nil {
 			n.life.run(func() { n.backups.run(n.life.ctx) })
 		}
-		n.compactor.run()
+		n.snapshotter.run()
 	})
 	if n.cfg.StorageLow > 0 {
 		n.life.run(n.disk.run)
@@ -148,7 +148,7 @@ func (n *Node) startRaft() error {
 	checked := checkedTransport{
 		NetworkTransport: n.transport, entries: n.cfg.Stores.Log, members: n.members, peers: n.peers,
 		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
-		turn: &n.compactor.turn, installed: new(atomic.Uint64),
+		slot: &n.snapshotter.slot, installed: new(atomic.Uint64),
 	}
 	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.cfg.heartbeat()}
 	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}

@@ -28,7 +28,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		Name: n.cfg.Identity.Name, ServerID: string(n.members.self), ClusterID: n.ClusterID(),
 		Role: "forming", Build: n.cfg.Build,
-		AppliedIndex: n.store.head.Load().Index, SnapshotFailures: n.compactor.failures.Load(),
+		AppliedIndex: n.store.head.Load().Index, SnapshotFailures: n.snapshotter.failures.Load(),
 		AppliedBytes: n.store.backlog.written.Load(),
 	}
 	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.mark, n.writes.summary(), n.clock.steps()

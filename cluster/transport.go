@@ -23,7 +23,7 @@ type checkedTransport struct {
 	watch   *storage.Watchdog // nil for none
 	log     hclog.Logger
 
-	turn      *snapshotTurn
+	slot      *snapshotSlot
 	installed *atomic.Uint64 // index of the newest snapshot that Raft has installed in this process
 	calls     chan raft.RPC  // that passed the checks, to Raft
 	heartbeat func(raft.RPC) // handles a heartbeat that passed them
@@ -52,7 +52,7 @@ func (t checkedTransport) deliver() {
 					go skipSnapshot(call, q.Term, nil)
 					continue
 				}
-				if !t.turn.begin() {
+				if !t.slot.begin() {
 					go skipSnapshot(call, q.Term, errors.New("this node is busy with another snapshot"))
 					continue
 				}
@@ -282,7 +282,7 @@ func (t checkedTransport) watchInstall(q *raft.InstallSnapshotRequest, to chan<-
 			if a, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && a.Success {
 				t.installed.Store(q.LastLogIndex)
 			}
-			t.turn.end()
+			t.slot.end()
 			to <- answer
 		case <-t.down:
 		}

@@ -42,7 +42,7 @@ func transportPair(t *testing.T, watch *storage.Watchdog) (checkedTransport, *ra
 	receiver := checkedTransport{
 		NetworkTransport: receiving, entries: raft.NewInmemStore(), members: members, peers: peersBehind(members, nil),
 		down: down, watch: watch, log: hclog.NewNullLogger(), calls: make(chan raft.RPC),
-		turn: new(snapshotTurn), installed: new(atomic.Uint64),
+		slot: new(snapshotSlot), installed: new(atomic.Uint64),
 	}
 	go receiver.deliver()
 	t.Cleanup(func() { close(down) })

@@ -12,9 +12,9 @@ import (
 
 const snapshotMaxAge = time.Hour // after which there is a new snapshot if anything changed
 
-// compactor takes a snapshot whenever one is due, after which Raft removes the log behind it. It
+// snapshotter takes a snapshot whenever one is due, after which Raft removes the log behind it. It
 // also notices if that leaves Raft with a log it cannot use, see lostlog.go.
-type compactor struct {
+type snapshotter struct {
 	cfg     Config
 	life    *lifetime
 	members *membership
@@ -24,20 +24,20 @@ type compactor struct {
 	fail    func(error) // ends the node
 
 	failures atomic.Uint64 // snapshots that could not be taken
-	turn     snapshotTurn
+	slot     snapshotSlot
 }
 
-// snapshotTurn keeps a node from taking a snapshot and installing one at the same time. Raft records its
+// snapshotSlot keeps a node from taking a snapshot and installing one at the same time. Raft records its
 // own snapshot as the newest outside its main loop, even if it has installed a later one meanwhile.
-type snapshotTurn struct{ taken atomic.Bool }
+type snapshotSlot struct{ taken atomic.Bool }
 
-func (t *snapshotTurn) begin() bool { return t.taken.CompareAndSwap(false, true) }
-func (t *snapshotTurn) end()        { t.taken.Store(false) }
+func (t *snapshotSlot) begin() bool { return t.taken.CompareAndSwap(false, true) }
+func (t *snapshotSlot) end()        { t.taken.Store(false) }
 
 // run takes snapshots until the node stops. With few writes the size of the log never asks for
 // one, so one is also taken by age if anything was applied. All nodes apply the same entries, so
 // each stretches its limits by chance. Otherwise all would be busy with a snapshot at once.
-func (c *compactor) run() {
+func (c *snapshotter) run() {
 	tick := time.NewTicker(c.cfg.SnapshotInterval)
 	defer tick.Stop()
 	newest, stretch := c.cfg.Elapsed(), 1+rand.Float64()/2
@@ -66,11 +66,11 @@ func (c *compactor) run() {
 
 // takeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
 // followers may still need.
-func (c *compactor) takeSnapshot() error {
-	if !c.turn.begin() {
+func (c *snapshotter) takeSnapshot() error {
+	if !c.slot.begin() {
 		return raft.ErrNothingNewToSnapshot // the leader's is being installed
 	}
-	defer c.turn.end()
+	defer c.slot.end()
 	trailing := min(c.cfg.TrailingEntries, c.store.backlog.trailing(c.store.head.Load().Index))
 	c.tuning.change(func(settings *raft.ReloadableConfig) { settings.TrailingLogs = trailing })
 	return c.members.raft.Load().Snapshot().Error()

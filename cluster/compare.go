@@ -18,13 +18,13 @@ const (
 	auditAge     = time.Minute // time after which one is due if there was any entry
 )
 
-// auditor compares the replicas. All apply the same entries, so all hold the same, unless one has
+// comparer compares the replicas. All apply the same entries, so all hold the same, unless one has
 // a bug or a memory error.
 //
 // An audit is an entry in the log at which each replica notes a checksum of all its decisions.
 // Before the next audit, the leader asks the voters for their checksums and puts that of the
 // majority into the entry. A replica that finds another one there stops.
-type auditor struct {
+type comparer struct {
 	members   *membership
 	peers     *peers
 	store     *store
@@ -50,7 +50,7 @@ func auditDue(head *fsm.Head, ago time.Duration) bool {
 }
 
 // audit commits the next audit, and reports whether it did.
-func (a *auditor) audit(ctx context.Context) bool {
+func (a *comparer) audit(ctx context.Context) bool {
 	last := a.store.head.Load().Audit
 	op := &fsm.Audit{}
 	if last.Index != 0 {
@@ -65,7 +65,7 @@ func (a *auditor) audit(ctx context.Context) bool {
 
 // majoritySum returns the checksum that a majority of the voters noted at the last audit. Without
 // a majority there is none: if two replicas differ, nobody knows which of them is right.
-func (a *auditor) majoritySum(ctx context.Context, last fsm.AuditedSum) (sum [32]byte, agreed bool) {
+func (a *comparer) majoritySum(ctx context.Context, last fsm.AuditedSum) (sum [32]byte, agreed bool) {
 	voters := a.members.voters()
 	answers := askAll(voters, func(v raft.Server) fsm.AuditedSum {
 		if v.ID == a.members.self {
@@ -89,7 +89,7 @@ func (a *auditor) majoritySum(ctx context.Context, last fsm.AuditedSum) (sum [32
 }
 
 // sumOf asks another voter for the checksum it noted last. It is zero if there is no answer.
-func (a *auditor) sumOf(ctx context.Context, v raft.Server) fsm.AuditedSum {
+func (a *comparer) sumOf(ctx context.Context, v raft.Server) fsm.AuditedSum {
 	ctx, cancel := context.WithTimeout(ctx, a.heartbeat)
 	defer cancel()
 	reply, err := a.peers.call(ctx, v, methodAudit, nil)
@@ -105,7 +105,7 @@ func (a *auditor) sumOf(ctx context.Context, v raft.Server) fsm.AuditedSum {
 }
 
 // serve answers sumOf.
-func (a *auditor) serve() []byte {
+func (a *comparer) serve() []byte {
 	last := a.store.head.Load().Audit
 	var e codec.Encoder
 	e.Uint(last.Index)
