@@ -23,6 +23,10 @@ import (
 // votes, and must not vote again.
 const keyFirstMembers = "fencekv/first-members"
 
+// keyFoundingLevel is the key of the stable store for membership.foundingLevel. A node may restart
+// between forming the cluster and founding the store. Builds of level 1 don't write it.
+const keyFoundingLevel = "fencekv/founding-level"
+
 // ErrNotExpected means that an existing cluster does not list this node. The node may have lost
 // its data directory, and a wiped node that votes again under its old name would lose acknowledged
 // writes. So it gets a new instance ID, which the cluster does not know.
@@ -81,6 +85,11 @@ func (f *formation) resume() error {
 		return err
 	}
 	f.members.first.Store(&first)
+	level := uint64(fsm.Level1)
+	if err := loadRecord(f.cfg.Stores.Stable, keyFoundingLevel, &level); err != nil {
+		return err
+	}
+	f.members.foundingLevel.Store(min(level, fsm.KnownLevel()))
 	return f.announcer.checkReplaced()
 }
 
@@ -99,6 +108,9 @@ func (f *formation) formWithPeers() error {
 			return err
 		}
 		level := fsm.KnownLevel()
+		if len(hellos) < len(names)-1 { // a silent peer may have any build
+			level = fsm.Level1
+		}
 		for _, h := range hellos {
 			level = min(level, h.Level())
 		}
@@ -226,6 +238,9 @@ func (f *formation) found(peers []Hello) error {
 
 // adopt records on disk that this node belongs to a cluster, and who its members are now.
 func (f *formation) adopt(clusterID string, servers []string) error {
+	if err := saveRecord(f.cfg.Stores.Stable, keyFoundingLevel, f.members.foundingLevel.Load()); err != nil {
+		return err
+	}
 	if err := saveRecord(f.cfg.Stores.Stable, keyFirstMembers, servers); err != nil {
 		return err
 	}

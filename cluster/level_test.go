@@ -99,3 +99,21 @@ func TestNewClusterHasNewestLevel(t *testing.T) {
 		return true
 	})
 }
+
+// If this fails, a node that restarts while the cluster forms writes an entry at which older peers stop.
+func TestFoundingLevelSurvivesRestart(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		net.oldHellos.Store(true)
+		for len(net.node("n1").Hello().Servers) == 0 {
+			<-time.After(time.Millisecond)
+		}
+		if state, _ := net.node("n1").Stale(); state.ClusterID() != "" {
+			return false
+		}
+		net.crash("n1")
+		net.start("n1")
+		leader := w.awaitLeader("")
+		w.isAtLevel(leader, fsm.Level1)
+		return leader == "n1"
+	})
+}

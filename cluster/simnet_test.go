@@ -44,6 +44,8 @@ type simNet struct {
 	heldKinds map[simKind]int // how many packets were held back
 
 	invariants atomic.Pointer[raftInvariants] // nil if they are not checked
+
+	oldHellos atomic.Bool // hellos come without a level, like those of a build of level 1
 }
 
 // simLink is the fault of one direction between two nodes.
@@ -289,7 +291,11 @@ func (net *simNet) greet(from string) func(context.Context, string, raft.ServerI
 		if err := errors.Join(net.deliver(ctx, simMessage{from: from, to: to}), net.deliver(ctx, simMessage{from: to, to: from, answer: true})); err != nil || node == nil {
 			return cluster.Hello{}, errCut
 		}
-		return node.Hello().For(string(self)), nil
+		hello := node.Hello().For(string(self))
+		if net.oldHellos.Load() {
+			hello.KnownLevel = 0
+		}
+		return hello, nil
 	}
 }
 
