@@ -2,25 +2,18 @@ package snapshot_test
 
 import (
 	"bytes"
-	"flag"
 	"os"
 	"testing"
 
 	"github.com/fencekv/fencekv/snapshot"
 )
 
-var update = flag.Bool("update", false, "write the golden file anew; only ever for a format no release has written")
-
 // TestGolden: a file that an earlier build wrote must still be readable, and the same state must
-// still give the same records. Only their compression may change.
+// still give the same records. Only their compression may change. The file is never written
+// again, because its format is released.
 func TestGolden(t *testing.T) {
 	const path = "testdata/format1.fksnap"
 	state := sample(t)
-	if *update {
-		if err := os.WriteFile(path, written(t, state), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
 	golden, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
