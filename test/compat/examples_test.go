@@ -26,19 +26,18 @@ func TestExamples(t *testing.T) {
 					continue
 				}
 				t.Run(example, func(t *testing.T) {
-					switch example {
-					case "examples/publish":
+					if example == "examples/publish" {
 						runPublishScripts(t, filepath.Join(source, example))
-					case "examples/postgres":
-						runPostgresExample(t, copyExample(t, source, example))
-					default:
-						dir := copyExample(t, source, example)
-						for _, e := range conflictEdits[r.Commit+" "+example] {
-							e.apply(t, dir)
-						}
-						if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") {
-							t.Errorf("no test runs it:\n%s", output)
-						}
+						return
+					}
+					dir := copyExample(t, source, example)
+					for _, e := range conflictEdits[r.Commit+" "+example] {
+						e.apply(t, dir)
+					}
+					if example == "examples/postgres" {
+						runPostgresExample(t, r, dir)
+					} else if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") {
+						t.Errorf("no test runs it:\n%s", output)
 					}
 				})
 			}
@@ -94,7 +93,7 @@ func runPublishScripts(t *testing.T, scripts string) {
 	}
 }
 
-func runPostgresExample(t *testing.T, dir string) {
+func runPostgresExample(t *testing.T, r Release, dir string) {
 	run(t, dir, "go", "build", "-o", "report", ".")
 	data, err := os.MkdirTemp("", "postgres") // not t.TempDir, which the server's user can't enter
 	check(t, err)
@@ -106,6 +105,10 @@ func runPostgresExample(t *testing.T, dir string) {
 	psql := needTool(t, "psql")
 	harness.Await(t, "PostgreSQL", func() bool { return exec.Command(psql, url, "-c", "SELECT 1").Run() == nil })
 	n := harness.Start(t, 1).Nodes[0]
+	if r == First() { // it tells a story, and fails if that goes differently
+		t.Log(run(t, dir, "./report", "-addr", n.Endpoint(), "-db", url))
+		return
+	}
 	run(t, dir, "env", "FENCEKV_ADDR="+n.Endpoint(), "DATABASE_URL="+url, "sh", "-c", "printf done | ./report")
 	if got := run(t, dir, psql, url, "-tAc", "SELECT body FROM reports"); got != "done\n" {
 		t.Errorf("the report is %q", got)

@@ -40,7 +40,7 @@ var exceptions = map[string][]exception{
 			"conflict: 70d9d38 uses these names differently",
 			[]string{
 				"./client.Config.TLS: changed *", "./client.NewTransport: changed *", "./httpapi/wire.Limits.MaxValueBytes: changed *",
-				"./client/fencesql.Dialect.Guard: changed *", "example examples/postgres",
+				"./client/fencesql.Dialect.Guard: changed *",
 			},
 		},
 		{
@@ -60,8 +60,6 @@ var exceptions = map[string][]exception{
 // conflictEdits are what the user of an example must change because of a conflict above. The key is
 // the commit of the release and the example.
 var conflictEdits = map[string][]edit{
-	"0fc8240 examples/payment": {{
-		"main.go", "network := &mortal{next: client.NewTransport(nil),",
-		"next, _ := client.NewTransport(client.TLSFiles{})\nnetwork := &mortal{next: next,",
-	}},
+	"0fc8240 examples/payment":  {{"main.go", "client.NewTransport(nil)", "client.NewTLSTransport(nil)"}},
+	"0fc8240 examples/postgres": {{"main.go", "PostgreSQL.Guard(", "PostgreSQL.GuardToken("}},
 }

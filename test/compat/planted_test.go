@@ -61,10 +61,10 @@ var plantedBuilds = []struct {
 			{"clients/javascript/fencekv.d.ts", "  fenced(key", "  isFenced(key"},
 			{"clients/python/src/fencekv/_lease.py", "def touch(", "def enforce("},
 			{"cluster/metrics.go", `"fencekv_elections_total"`, `"fencekv_votes_total"`},
-			{"cmd/fencekv/lock.go", "exitWaitOver   = 124", "exitWaitOver   = 122"},
-			{"cmd/fencekv/root.go", `"FENCEKV_LOCK"`, `"FENCEKV_RESOURCE"`},
+			{"cmd/fencekv/internal/cli/app.go", `"FENCEKV_LOCK"`, `"FENCEKV_RESOURCE"`},
+			{"cmd/fencekv/internal/proc/exitcodes.go", "ExitWaitOver   = 124", "ExitWaitOver   = 122"},
 			{"cmd/fencekv/root.go", `"curl", false`, `"as-curl", false`},
-			{"cmd/fencekv/root.go", " historyCommand(a),", ""},
+			{"cmd/fencekv/root.go", " keys.HistoryCommand(a),", ""},
 			{"httpapi/wire/code.go", `"stale_owner"`, `"stale_token"`},
 			{"httpapi/wire/lock.go", `json:"continuity,omitempty"`, `json:"unbroken,omitempty"`},
 			{"httpapi/wire/route.go", `"/v1/fenced/"`, `"/v1/guarded/"`},
@@ -118,12 +118,26 @@ func TestPlantedBuilds(t *testing.T) {
 	}
 }
 
+// TestPlantedEditsFit notices in a quick run that a change to the source has outdated a planted build.
+func TestPlantedEditsFit(t *testing.T) {
+	root := Root(t)
+	for _, planted := range plantedBuilds {
+		for _, e := range planted.edits {
+			t.Run(e.file, func(t *testing.T) { e.result(t, root) })
+		}
+	}
+}
+
 func (e edit) apply(t *testing.T, source string) {
-	path := filepath.Join(source, e.file)
-	text, err := os.ReadFile(path)
+	check(t, os.WriteFile(filepath.Join(source, e.file), e.result(t, source), 0o600))
+}
+
+// result returns the edited file.
+func (e edit) result(t *testing.T, source string) []byte {
+	text, err := os.ReadFile(filepath.Join(source, e.file))
 	check(t, err)
 	if count := strings.Count(string(text), e.old); count != 1 {
 		t.Fatalf("%s has %q %d times: adapt the edit", e.file, e.old, count)
 	}
-	check(t, os.WriteFile(path, []byte(strings.Replace(string(text), e.old, e.with, 1)), 0o600))
+	return []byte(strings.Replace(string(text), e.old, e.with, 1))
 }
