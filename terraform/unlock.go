@@ -10,6 +10,9 @@ import (
 	"github.com/fencekv/fencekv/internal/randomid"
 )
 
+// maxRevokes is how often a force-unlock tries while other programs keep taking the lock.
+const maxRevokes = 5
+
 // Unlock ends the lock that body names, and its run can't write afterwards. An empty body names the
 // newest lock. The holder releases the lock, and anybody else revokes it. It is no error if the run
 // is shut out already.
@@ -52,20 +55,50 @@ func (b Backend) unlock(ctx context.Context, r run) (Result, error) {
 		return Result{}, nil
 	}
 	switch t := tokens[i]; {
-	case f.Lock != nil && f.Lock.Token != t.Token: // another program has the lock, and has not written yet
-		if forced {
-			return Result{}, ErrWrongID
-		}
-		return Result{}, nil
+	case f.Lock != nil && f.Lock.Token != t.Token:
+		return Result{}, lockedByOther(r)
 	case !b.owns(r, t):
-		b.Request.Reason = "force-unlock"
-		err = b.propose(ctx, &fsm.Revoke{Resource: b.Resource, Token: f.Issued, HasToken: true})
+		return b.revoke(ctx, r, t.Token, f.Issued)
 	case f.Lock != nil:
 		err = b.propose(ctx, &fsm.Release{Resource: b.Resource, LeaseID: f.Lock.LeaseID})
 	default:
 		err = b.retire(ctx, t)
 	}
 	return Result{Changed: true, Token: tokens[i].Token}, err
+}
+
+// revoke ends the token of somebody else. issued is the newest token of the state. If another program is
+// faster and gets a newer one, the old token may stay valid until that program writes. So revoke looks again.
+func (b Backend) revoke(ctx context.Context, r run, token, issued uint64) (Result, error) {
+	b.Request.Reason = "force-unlock"
+	for range maxRevokes {
+		err := b.propose(ctx, &fsm.Revoke{Resource: b.Resource, Token: issued, HasToken: true})
+		if refusalCode(err) != fsm.LockChanged {
+			return Result{Changed: true, Token: token}, err
+		}
+		s, err := b.Store.Read(ctx)
+		if err != nil {
+			return Result{}, err
+		}
+		f := s.Fence(b.Resource)
+		if !slices.ContainsFunc(b.validTokens(s, f), func(t fsm.IssuedToken) bool { return t.Token == token }) {
+			return Result{}, nil
+		}
+		if f.Lock != nil {
+			return Result{}, lockedByOther(r)
+		}
+		issued = f.Issued
+	}
+	return Result{}, ErrBusy
+}
+
+// lockedByOther returns the error for r if another program has the lock and has not written yet. Only a
+// force-unlock fails. A run that unlocks by itself has finished.
+func lockedByOther(r run) error {
+	if r.Who == "" {
+		return ErrWrongID
+	}
+	return nil
 }
 
 // validTokens returns the tokens of f that can still replace the state, the newest first. f may be nil.
