@@ -25,7 +25,7 @@ type announcer struct {
 	members   *membership
 	peers     *peers
 	store     *store
-	proposer  *proposer
+	changes   *memberChanges
 	heartbeat time.Duration
 	log       hclog.Logger
 	fail      func(error) // ends the node
@@ -96,7 +96,9 @@ func (a *announcer) run() {
 		_, heard := a.members.otherLeader()
 		switch leads := a.members.leads(); {
 		case leads && !recorded:
-			a.proposer.tryCommit(2*a.heartbeat, &fsm.Command{Op: &fsm.SetMember{Member: own}})
+			if err := a.changes.updateRecord(a.life.ctx, 2*a.heartbeat, own); err != nil {
+				a.log.Debug("own record not committed", "error", err)
+			}
 		case !leads && (!heard || !recorded):
 			clear(told)
 		}
@@ -175,7 +177,7 @@ func (a *announcer) serveAnnounce(ctx context.Context, from raft.ServerID, paylo
 	known, leads := string(a.peers.addressOf(from)), a.members.leads()
 	m := a.store.head.Load().Member(found.Name)
 	if leads && known == found.RaftAddress && (m == nil || *m != *found) {
-		if _, err := a.proposer.commit(ctx, a.heartbeat, &fsm.Command{Op: &fsm.SetMember{Member: *found}}); err != nil {
+		if err := a.changes.updateRecord(ctx, a.heartbeat, *found); err != nil {
 			return nil, err
 		}
 	}

@@ -34,6 +34,9 @@ type memberChanges struct {
 	// turn holds a value while a member is added or removed. Two removals at once could leave no majority,
 	// and a node could join while it is removed.
 	turn chan struct{}
+	// responded is closed when Raft has responded to the change of this turn. It is nil before that change.
+	// Guarded by turn.
+	responded chan struct{}
 }
 
 // awaitTurn waits until no other change of members is under way. Call endTurn after the change.
@@ -46,7 +49,34 @@ func (c *memberChanges) awaitTurn(ctx context.Context) error {
 	}
 }
 
-func (c *memberChanges) endTurn() { <-c.turn }
+// endTurn frees the turn once Raft has responded, even if the caller has given up. Raft shows a new
+// configuration only after it has stored it, so the next change would be decided on the old one.
+func (c *memberChanges) endTurn() {
+	responded := c.responded
+	if c.responded = nil; responded == nil {
+		<-c.turn
+		return
+	}
+	go func() {
+		select {
+		case <-responded:
+		case <-c.life.down:
+		}
+		<-c.turn
+	}()
+}
+
+// awaitConfiguration waits for the change of Raft's configuration that this turn has asked for.
+//
+// The changes have no prevIndex, because the index that Raft's GetConfiguration returns is always 0.
+func (c *memberChanges) awaitConfiguration(ctx context.Context, change raft.Future) error {
+	responded := make(chan struct{})
+	c.responded = responded
+	return changeError(waitFor(ctx, func() error {
+		defer close(responded)
+		return change.Error()
+	}))
+}
 
 // join does what Node.Join promises.
 func (c *memberChanges) join(ctx context.Context, j Joiner, by fsm.Who) (Joined, error) {
@@ -64,7 +94,7 @@ func (c *memberChanges) join(ctx context.Context, j Joiner, by fsm.Who) (Joined,
 			return Joined{}, err
 		}
 		added := c.members.raft.Load().AddNonvoter(id, address, 0, c.heartbeat)
-		if err := awaitChange(ctx, added); err != nil {
+		if err := c.awaitConfiguration(ctx, added); err != nil {
 			return Joined{}, err
 		}
 	}
@@ -96,6 +126,21 @@ func (c *memberChanges) record(ctx context.Context, j Joiner, by fsm.Who) error 
 		return &Error{Reason: Forbidden, Err: fmt.Errorf("the join secret is not for %s, or %s has joined already as another node", j.Name, j.Name)}
 	}
 	return &Error{Reason: Conflict, Err: fmt.Errorf("the store refuses the new member: %s", d.Code)}
+}
+
+// updateRecord commits the record that a member has announced, unless it was removed meanwhile.
+func (c *memberChanges) updateRecord(ctx context.Context, patience time.Duration, m fsm.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := c.awaitTurn(ctx); err != nil {
+		return err
+	}
+	defer c.endTurn()
+	if !c.members.has(raft.ServerID(m.ServerID)) {
+		return fmt.Errorf("%s is no member any more", m.ServerID)
+	}
+	_, err := c.proposer.commit(ctx, patience, &fsm.Command{Op: &fsm.SetMember{Member: m}})
+	return err
 }
 
 // commandBy returns a command of the cluster itself that somebody has asked for.
@@ -171,7 +216,7 @@ func (c *memberChanges) giveVote(ctx context.Context, s raft.Server) error {
 	if !c.members.has(s.ID) {
 		return nil
 	}
-	return awaitChange(ctx, c.members.raft.Load().AddVoter(s.ID, s.Address, 0, c.heartbeat))
+	return c.awaitConfiguration(ctx, c.members.raft.Load().AddVoter(s.ID, s.Address, 0, c.heartbeat))
 }
 
 // remove does what Node.Remove promises. The record goes first. If this leader dies in between, the node
@@ -206,7 +251,7 @@ func (c *memberChanges) remove(ctx context.Context, name string, by fsm.Who) err
 	if err != nil || !ok {
 		return err
 	}
-	return awaitChange(ctx, c.members.raft.Load().RemoveServer(server.ID, 0, c.heartbeat))
+	return c.awaitConfiguration(ctx, c.members.raft.Load().RemoveServer(server.ID, 0, c.heartbeat))
 }
 
 // checkRemaining refuses to remove a member if a majority of the remaining voters does not
@@ -224,7 +269,7 @@ func (c *memberChanges) checkRemaining(ctx context.Context, removed raft.ServerI
 		NameOf(removed), len(remaining), there)}
 }
 
-// awaitChange waits for a change of members.
+// awaitChange waits until Raft has responded, or ctx ends.
 func awaitChange(ctx context.Context, change raft.Future) error {
 	return changeError(waitFor(ctx, change.Error))
 }

@@ -114,7 +114,7 @@ func newNode(cfg Config) *Node {
 		comparer: n.comparer, expirer: expirer, waiters: n.waiters, changes: n.changes, log: log, fail: n.fail,
 	}
 	n.announcer = &announcer{
-		life: life, members: members, peers: peers, store: store, proposer: n.proposer,
+		life: life, members: members, peers: peers, store: store, changes: n.changes,
 		heartbeat: heartbeat, log: log, fail: n.fail, record: cfg.memberRecord(),
 	}
 	n.formation = &formation{
