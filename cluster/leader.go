@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/epoch"
 )
 
 const (
@@ -120,7 +121,7 @@ func (l *leader) foundStore(r *raft.Raft, term uint64) error {
 	}
 	op := &fsm.FoundCluster{ClusterID: l.members.clusterID(), MaxSize: l.cfg.MaxSize, Access: access}
 	if !l.cfg.SmallNumbers {
-		op.Above = leastNumber(l.cfg.Wall(), 0)
+		op.Above = epoch.Least(l.cfg.Wall(), 0)
 	}
 	if level := l.members.foundingLevel.Load(); level > fsm.Level1 { // first, so that the next leader repeats what is missing
 		if err := commitFirst(r, l.firstStamp(term), &fsm.Raise{Level: level}); err != nil {

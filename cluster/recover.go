@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/datadir"
+	"github.com/fencekv/fencekv/internal/epoch"
 	"github.com/fencekv/fencekv/internal/randomid"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -94,7 +95,7 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 		return r, fmt.Errorf("%s is no member of its cluster any more: it was removed", identity.ServerID())
 	}
 	r = Recovery{Lost: was.others(self.ID), Index: was.index, Term: was.term, Cluster: randomid.New()}
-	next, facts, err := restoreInto(was, self, r.Cluster, leastNumber(o.Wall, o.MinEpoch), o.Wall)
+	next, facts, err := restoreInto(was, self, r.Cluster, epoch.Least(o.Wall, o.MinEpoch), o.Wall)
 	if err != nil {
 		return r, err
 	}

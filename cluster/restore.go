@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/epoch"
 	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/snapshot"
@@ -26,7 +27,7 @@ type RestoreOrder struct {
 }
 
 // MaxMinEpoch bounds RestoreOrder.MinEpoch, so that enough numbers remain above it.
-const MaxMinEpoch = 900_000
+const MaxMinEpoch = epoch.Max
 
 // restorer replaces the contents of the store with an uploaded image. The image goes through the
 // log in parts, like any write, and one last entry makes every node switch to it. So whichever node
@@ -67,7 +68,7 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 		return *refused, nil
 	}
 	op := &fsm.Restore{
-		Upload: o.Request.ID, Parts: parts, Sum: image.sum, Least: leastNumber(r.wall(), o.MinEpoch), Access: o.Access,
+		Upload: o.Request.ID, Parts: parts, Sum: image.sum, Least: epoch.Least(r.wall(), o.MinEpoch), Access: o.Access,
 	}
 	d, err := r.proposeUntilDecided(ctx, fsm.NewCommand(o.Request, op))
 	switch {
@@ -101,7 +102,7 @@ func (r *restorer) forecast(ctx context.Context, from io.Reader, o RestoreOrder)
 	if err != nil {
 		return nil, imageError(err)
 	}
-	_, facts := state.Restored(image, leastNumber(r.wall(), o.MinEpoch), o.Access, fsm.Enforcement{})
+	_, facts := state.Restored(image, epoch.Least(r.wall(), o.MinEpoch), o.Access, fsm.Enforcement{})
 	return facts, nil
 }
 
@@ -267,20 +268,4 @@ func imageError(err error) error {
 		return &Error{Reason: BadImage, Err: err}
 	}
 	return err
-}
-
-// leastNumber returns the number above which tokens and revisions must continue after a restore.
-//
-// It follows the wall clock, so that two clusters restored from one file do not issue the same
-// tokens, although they cannot know of each other. The epoch is the hour, counted from 2025-01-01
-// UTC, and each millisecond within the hour has a hundred numbers. If the clock is wrong, only this
-// protection is lost: numbers always continue above all that the image and the store contain.
-func leastNumber(wall time.Time, minEpoch uint64) uint64 {
-	least := (minEpoch + 1) * fsm.EpochSize
-	since := wall.Sub(time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC))
-	hour := since / time.Hour
-	if hour < 0 || hour > MaxMinEpoch {
-		return least
-	}
-	return max(least, uint64(hour+1)*fsm.EpochSize+uint64(since%time.Hour/time.Millisecond)*100)
 }

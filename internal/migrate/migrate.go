@@ -16,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/datadir"
+	"github.com/fencekv/fencekv/internal/epoch"
 	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/internal/randomid"
 	"github.com/fencekv/fencekv/snapshot"
@@ -93,7 +95,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	state, err := newState(store, o.MaxSize)
+	state, err := newState(store, o.MaxSize, time.Now())
 	if err != nil {
 		return r, fmt.Errorf("convert the data: %w", err)
 	}
@@ -166,7 +168,7 @@ func lockDirectory(dir string) (*os.File, error) {
 }
 
 // newState returns the first state of the new cluster.
-func newState(store *format1.Store, maxSize int64) (*fsm.State, error) {
+func newState(store *format1.Store, maxSize int64, now time.Time) (*fsm.State, error) {
 	state, err := store.State()
 	if err != nil {
 		return nil, err
@@ -174,10 +176,10 @@ func newState(store *format1.Store, maxSize int64) (*fsm.State, error) {
 	h := &store.Header
 	h.ClusterID, h.Level = randomid.New(), fsm.KnownLevel()
 	h.Settings.MaxSize = max(maxSize, sizeNeeded(state.Counts()))
-	// New tokens begin in the next epoch. So no token is issued twice, even if another node had a
-	// newer log.
-	h.Epoch = max(h.Epoch, h.Token/fsm.EpochSize+1)
-	h.Token = (h.Token/fsm.EpochSize + 1) * fsm.EpochSize
+	// New tokens begin in a later epoch, which follows the clock. So no token is issued twice, even if
+	// another node had a newer log, or the same data is migrated again.
+	h.Token = epoch.Least(now, h.Token/fsm.EpochSize)
+	h.Epoch = max(h.Epoch, h.Token/fsm.EpochSize)
 	return store.State()
 }
 
