@@ -148,8 +148,8 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeImageNewer, 422, ExitUsage, "Backup of a newer build",
-		"A newer build of fencekv wrote this backup. Nothing was changed. Upgrade every node first, then restore.",
-		"Upgrade every node first, then restore.",
+		"A newer build of fencekv wrote this backup. Nothing was changed. Upgrade every node, run fencekv upgrade finalize, then restore.",
+		"Upgrade every node, run fencekv upgrade finalize, then restore.",
 	},
 	{
 		CodeRequestMismatch, 422, ExitUsage, "Request mismatch",

@@ -201,8 +201,13 @@ func backupAge(s *wire.Status) (age time.Duration, fresh bool) {
 
 func checkVersions(c *Check, f *facts) string {
 	users := make(map[string][]string)
+	oneLevel := !slices.ContainsFunc(f.seen, func(n node) bool { return n.Status.KnownLevel != f.seen[0].Status.KnownLevel })
 	for _, n := range f.seen {
-		users[n.Status.Build] = append(users[n.Status.Build], n.Name)
+		build := n.Status.Build
+		if !oneLevel { // builds without a version look the same
+			build += fmt.Sprintf(" with level %d", max(n.Status.KnownLevel, 1))
+		}
+		users[build] = append(users[build], n.Name)
 	}
 	builds := slices.Sorted(maps.Keys(users))
 	for _, n := range f.seen {

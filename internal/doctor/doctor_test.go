@@ -77,6 +77,11 @@ func TestChecks(t *testing.T) {
 		{"backups", Warn, "1h0m0s old", 2, oldBackup},
 		{"backups", Fail, "--backup-command", 3, oldBackup},
 		{"backups", Warn, "failed: full", 3, func(n *node) { n.Status.Backup.Failed = "full" }},
+		{"versions", Warn, "level 1 runs on n2, n3", 1, func(n *node) { n.Status.Level, n.Status.KnownLevel = 1, 2 }},
+		{"versions", Warn, "upgrade finalize", 3, func(n *node) {
+			n.Status.Level, n.Status.KnownLevel = 1, 2
+			n.Status.Members = []wire.Member{{Name: "n1", Voter: true, KnownLevel: 2}, {Name: "n2", Voter: true, KnownLevel: 2}, {Name: "n3", Voter: true, KnownLevel: 2}}
+		}},
 		{"versions", Warn, "v1 runs on n2, n3", 1, func(n *node) { n.Status.Build = "v2" }},
 		{"protection", Part, "protection Found no problem on 2 of 3", 1, func(n *node) { n.Status.AccessControl, n.Status.AppliedIndex = false, 0 }},
 		{"protection", Warn, "access enable", 3, func(n *node) { n.Status.AccessControl = false }},

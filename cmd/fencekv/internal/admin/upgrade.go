@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -53,6 +54,9 @@ func finalizeUpgrade(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
+	if done.Level == done.LevelBefore {
+		cli.Notef(a, "The cluster is at level %d already.\n", done.Level)
+	}
 	return a.ShowAs(done, func() term.Sheet {
 		return term.Sheet{Rows: [][]string{{"level", fmt.Sprint(done.Level)}, {"before", fmt.Sprint(done.LevelBefore)}}}
 	})
@@ -64,7 +68,13 @@ func upgradeHint(s *wire.Status) string {
 	case s.RaiseWaits():
 		return fmt.Sprintf("Every node knows level %d, and the cluster is at level %d.\nTo finish the upgrade, run fencekv upgrade finalize\n", s.KnownLevel, s.Level)
 	case s.KnownLevel > s.Level && s.ClusterID != "" && s.AppliedIndex > 0:
-		return fmt.Sprintf("The cluster stays at level %d until every node is upgraded.\n", s.Level)
+		var old []string
+		for _, m := range s.Members {
+			if m.KnownLevel <= s.Level {
+				old = append(old, term.Printable(m.Name))
+			}
+		}
+		return fmt.Sprintf("The cluster stays at level %d until these are upgraded: %s\n", s.Level, strings.Join(old, ", "))
 	}
 	return ""
 }
