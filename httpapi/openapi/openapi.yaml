@@ -2535,7 +2535,7 @@ components:
     ShortStatus:
       description: The part of the status that everybody may see.
       type: object
-      required: [name, revision, clockMs, limits]
+      required: [name, revision, clockMs, floor, limits]
       properties:
         floor: {type: integer, format: int64, description: Tokens below it are stale. 0 until the first restore.}
         name: {type: string}

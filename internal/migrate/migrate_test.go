@@ -3,6 +3,7 @@ package migrate
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -23,7 +24,7 @@ func TestContentsFitTheSizeLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	state, err := newState(store, 1000)
+	state, err := newState(store, 1000, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
