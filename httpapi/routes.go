@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -160,35 +159,4 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, route string, e 
 		err = e.serve(w, c)
 	}
 	h.answers.endCall(w, c, e.method, start, err)
-}
-
-// parse checks the headers and the query, reads the rest of the path, and finds out what the caller
-// must be allowed to do.
-func (c *call) parse(w http.ResponseWriter, e *endpoint) error {
-	if err := checkOrigin(c.Request); err != nil {
-		return err
-	}
-	if err := checkFraming(w, c.Request); err != nil {
-		return err
-	}
-	if err := checkNodeHeaders(c.Request); err != nil {
-		return err
-	}
-	if err := checkHeaders(c.Header, e.headers); err != nil {
-		return err
-	}
-	var err error
-	if c.query, err = parseQuery(c.URL.RawQuery, e.params); err != nil {
-		return err
-	}
-	if c.arg, err = url.PathUnescape(mux.Vars(c.Request)["arg"]); err != nil {
-		return invalid("path", "is not percent-encoded UTF-8")
-	}
-	if slices.Contains(e.headers, wire.HeaderIdempotencyKey) {
-		if err := c.setRequestID(w); err != nil {
-			return err
-		}
-	}
-	c.needs, err = e.needs(c)
-	return err
 }
