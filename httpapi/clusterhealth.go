@@ -21,19 +21,17 @@ const (
 	maxHealthBytes = 1 << 20
 )
 
-// healthReader asks all members how they are doing. The console needs that, because a browser can
+// getClusterHealth asks all members how they are doing. The console needs that, because a browser can
 // only call the node that served the page.
-type healthReader struct{ h *Handler }
-
-// get answers a client for all members, and another member for this node only. Like getStatus, it
+//
+// It answers a client for all members, and another member for this node only. Like getStatus, it
 // needs no leader.
-func (r healthReader) get(w http.ResponseWriter, c *call) error {
-	h := r.h
+func (h *Handler) getClusterHealth(w http.ResponseWriter, c *call) error {
 	allowed := h.access.mayDiagnose(c, h.node.Access())
 	if forwardedBy(c.Request) != "" {
 		own := wire.MemberHealth{Health: wire.HealthUnknown}
 		if allowed {
-			own = r.own(c.Context())
+			own = h.ownHealth(c.Context())
 		}
 		sendOK(w, &own)
 		return nil
@@ -49,8 +47,8 @@ func (r healthReader) get(w http.ResponseWriter, c *call) error {
 	for i, m := range members {
 		asking.Go(func() {
 			if m.Name == h.name {
-				all[i] = r.own(c.Context())
-			} else if err := r.ask(c, m.Name, &all[i]); err != nil {
+				all[i] = h.ownHealth(c.Context())
+			} else if err := h.askHealth(c, m.Name, &all[i]); err != nil {
 				h.log.Debug("ask for health", "member", m.Name, "error", err)
 				all[i] = wire.MemberHealth{Health: wire.HealthUnreachable}
 			}
@@ -62,8 +60,8 @@ func (r healthReader) get(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// ask uses the connection for forwarded requests, so the caller's secret stays on this node.
-func (r healthReader) ask(c *call, member string, into *wire.MemberHealth) error {
+// askHealth uses the connection for forwarded requests, so the caller's secret stays on this node.
+func (h *Handler) askHealth(c *call, member string, into *wire.MemberHealth) error {
 	ctx, cancel := context.WithTimeout(c.Context(), healthTimeout)
 	defer cancel()
 	caller, err := json.Marshal(c.who)
@@ -75,7 +73,7 @@ func (r healthReader) ask(c *call, member string, into *wire.MemberHealth) error
 		return err
 	}
 	request.Header.Set(headerCaller, string(caller))
-	answer, err := r.h.forwarder.proxy.Transport.RoundTrip(request)
+	answer, err := h.forwarder.proxy.Transport.RoundTrip(request)
 	if err != nil {
 		return err
 	}
@@ -87,16 +85,16 @@ func (r healthReader) ask(c *call, member string, into *wire.MemberHealth) error
 	return json.NewDecoder(io.LimitReader(answer.Body, maxHealthBytes)).Decode(into)
 }
 
-func (r healthReader) own(ctx context.Context) wire.MemberHealth {
+func (h *Handler) ownHealth(ctx context.Context) wire.MemberHealth {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	own := wire.MemberHealth{Health: wire.HealthReady}
-	if r.h.node.Ready(ctx) != nil {
+	if h.node.Ready(ctx) != nil {
 		own.Health = wire.HealthNotReady
 	}
-	state, _ := r.h.node.Stale()
-	own.Status = fullStatus(r.h, state)
-	own.Traffic, own.Lag = r.h.metrics.summarize()
+	state, _ := h.node.Stale()
+	own.Status = h.fullStatus(state)
+	own.Traffic, own.Lag = h.metrics.summarize()
 	return own
 }
 

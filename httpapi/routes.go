@@ -68,11 +68,11 @@ func (h *Handler) router() http.Handler {
 
 	changesState := onTerraform(fsm.RightRead, fsm.RightWrite, fsm.RightLock)
 	h.route(m, wire.RouteTerraform+"{arg:.*}",
-		endpoint{"GET", []string{"version", "history"}, nil, onTerraform(fsm.RightRead), withTerraform(h, (*terraformCall).get)},
-		endpoint{"POST", []string{"ID", "rollback"}, append(slices.Clone(identified), wire.HeaderContentMD5), changesState, withTerraform(h, (*terraformCall).post)},
-		endpoint{"DELETE", nil, identified, changesState, withTerraform(h, (*terraformCall).delete)},
-		endpoint{wire.MethodLock, nil, nil, changesState, withTerraform(h, (*terraformCall).lock)},
-		endpoint{wire.MethodUnlock, nil, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), withTerraform(h, (*terraformCall).unlock)})
+		endpoint{"GET", []string{"version", "history"}, nil, onTerraform(fsm.RightRead), h.withTerraform((*terraformCall).get)},
+		endpoint{"POST", []string{"ID", "rollback"}, append(slices.Clone(identified), wire.HeaderContentMD5), changesState, h.withTerraform((*terraformCall).post)},
+		endpoint{"DELETE", nil, identified, changesState, h.withTerraform((*terraformCall).delete)},
+		endpoint{wire.MethodLock, nil, nil, changesState, h.withTerraform((*terraformCall).lock)},
+		endpoint{wire.MethodUnlock, nil, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), h.withTerraform((*terraformCall).unlock)})
 
 	h.route(m, wire.RouteBackup, endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightBackup), h.backup})
 	h.route(m, wire.RouteRestore, endpoint{"POST", []string{"dry-run", "min-epoch", "access"}, identified, onRestore, h.restore})
@@ -83,7 +83,7 @@ func (h *Handler) router() http.Handler {
 	h.route(m, wire.RouteWhoami, endpoint{"GET", []string{consistency}, nil, authenticated, h.whoami})
 
 	h.route(m, wire.RouteCluster, endpoint{"GET", nil, nil, onStore(fsm.RightMembers | fsm.RightMetrics), h.getCluster})
-	h.route(m, wire.RouteClusterHealth, endpoint{"GET", nil, nil, nothing, healthReader{h}.get}) // checks the right itself
+	h.route(m, wire.RouteClusterHealth, endpoint{"GET", nil, nil, nothing, h.getClusterHealth}) // checks the right itself
 	h.route(m, wire.RouteMembers, endpoint{"POST", nil, nil, nothing, h.joinMember})
 	h.route(m, wire.RouteMembers+"/{arg:[^/]*}", endpoint{"DELETE", nil, nil, onStore(fsm.RightMembers), h.removeMember})
 	h.route(m, wire.RouteTransfer, endpoint{"POST", nil, nil, onStore(fsm.RightMembers), h.transferLeadership})

@@ -30,11 +30,11 @@ func (h *Handler) getStatus(w http.ResponseWriter, c *call) error {
 		sendOK(w, &wire.ShortStatus{Name: h.name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state)})
 		return nil
 	}
-	sendOK(w, fullStatus(h, state))
+	sendOK(w, h.fullStatus(state))
 	return nil
 }
 
-func fullStatus(h *Handler, state *fsm.State) *wire.Status {
+func (h *Handler) fullStatus(state *fsm.State) *wire.Status {
 	s := h.node.Status()
 	counts, settings := state.Counts(), state.Settings()
 	floor, _ := state.Floor()

@@ -29,7 +29,7 @@ type terraformCall struct {
 }
 
 // withTerraform returns the handler for a request about the Terraform state in the path.
-func withTerraform(h *Handler, serve func(*terraformCall) error) handler {
+func (h *Handler) withTerraform(serve func(*terraformCall) error) handler {
 	return func(w http.ResponseWriter, c *call) (err error) {
 		t := &terraformCall{call: c, h: h, w: w}
 		t.backend.Store = t
