@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"crypto/subtle"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // access finds out who sends a request, and whether they may. The rules are those of package fsm.
@@ -68,7 +70,7 @@ func (a *access) require(c *call) error {
 		return nil
 	}
 	if !c.permission.granted {
-		if err := c.limits.quotas.startStranger(c); err != nil {
+		if err := c.ticket.StartStranger(c.network()); err != nil {
 			return err
 		}
 	}
@@ -79,7 +81,18 @@ func (a *access) require(c *call) error {
 	if err := a.check(c, fsm.AccessOf(state)); err != nil {
 		return err
 	}
-	c.limits.quotas.endStranger(c)
+	c.ticket.EndStranger()
+	return nil
+}
+
+// errNotAtOnce says that only require can decide on a call.
+var errNotAtOnce = errors.New("this node's own state does not allow the call")
+
+// requireAtOnce is require without the wait for a newer state. It counts nothing.
+func (a *access) requireAtOnce(c *call) error {
+	if !a.allowsAtOnce(c) {
+		return errNotAtOnce
+	}
 	return nil
 }
 
@@ -117,7 +130,7 @@ func (a *access) mayDiagnose(c *call, rules *fsm.Access) bool {
 func (a *access) requireJoin(c *call, j *cluster.Joiner) error {
 	c.needs = []fsm.Need{{Right: fsm.RightMembers}}
 	refusal := a.require(c)
-	if refusal == nil || refusal == errStrangers {
+	if refusal == nil || refusal == admit.ErrStrangers {
 		return refusal
 	}
 	state, err := a.newest.read(c.Context())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // answerer turns decisions and errors into answers.
@@ -21,7 +22,7 @@ type answerer struct {
 	log        hclog.Logger
 	metrics    *metrics
 	audit      auditor
-	limits     *limits
+	gate       *admit.Gate
 }
 
 // setCommonHeaders sets the headers that every answer has.
@@ -46,14 +47,12 @@ func (a *answerer) setCommonHeaders(w http.ResponseWriter, method string) {
 // endCall answers with that.
 func (a *answerer) endCall(w http.ResponseWriter, c *call, method string, start time.Time, err error) {
 	if err != nil {
-		c.endBuilding() // others must not wait until the caller has read the error
-		err = a.limits.quotas.limitFailure(c.Request, err)
+		c.ticket.EndBuilding() // others must not wait until the caller has read the error
+		err = a.limitFailure(c, err)
 		a.audit.addProblem(c, asProblem(err))
 		if isDelayed(err) {
 			c.release()
-			a.limits.endRequest()
 			a.refuseLater(w, c.Request, err)
-			a.limits.requests.Add(1)
 			return
 		}
 		a.sendProblem(w, c.Request, err)
@@ -62,18 +61,41 @@ func (a *answerer) endCall(w http.ResponseWriter, c *call, method string, start 
 	c.finish(w)
 }
 
+// limitFailure returns what to answer instead of err. Callers who fail to authenticate are told so only
+// a few times a second. Those with a valid credential don't notice, even at the same address.
+func (a *answerer) limitFailure(c *call, err error) error {
+	if asProblem(err).code != wire.CodeUnauthenticated {
+		return err
+	}
+	return cmp.Or(a.gate.CountFailure(c.network()), err)
+}
+
+// isDelayed reports whether err says that the caller sends too much, or that all do.
+func isDelayed(err error) bool {
+	code := asProblem(err).code
+	return code == wire.CodeOverloaded || code == wire.CodeTooManyRequests
+}
+
 // refuse answers a request that reaches no endpoint.
-func (a *answerer) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	c := &call{Request: r, limits: a.limits}
-	defer c.release()
-	a.sendProblem(w, r, err)
+func (a *answerer) refuse(w http.ResponseWriter, c *call, err error) {
+	a.sendProblem(w, c.Request, err)
 	c.finish(w)
 }
 
-// refuseLater answers a request that exceeds a limit.
+// refuseLater answers a request that exceeds a limit, and for which nothing is counted any more.
+//
+// The delay slows the caller down. A connection of HTTP/1.1 brings no other request until its answer is
+// out, and one of HTTP/2 at most maxStreams.
 func (a *answerer) refuseLater(w http.ResponseWriter, r *http.Request, err error) {
-	delayed, done := a.limits.delayRefusal(w, r, err)
+	delayed, done := a.gate.DelayRefusal(err, func() {
+		if r.ProtoMajor == 2 {
+			r.Body.Close() // frees the part that has arrived, up to 1 MiB
+		}
+	})
 	defer done()
+	if !delayed && forwardedBy(r) == "" {
+		w.Header().Set("Connection", "close") // over HTTP/2, other requests of the connection still end well
+	}
 	fromClient := r.ProtoMajor == 2 && forwardedBy(r) == ""
 	if fromClient && !delayed {
 		w.WriteHeader(http.StatusTooManyRequests) // without a body, because the caller could refuse to read it

@@ -15,10 +15,10 @@ import (
 
 // backup sends the whole store, all at one revision.
 func (h *Handler) backup(w http.ResponseWriter, c *call) error {
-	if err := h.limits.startBackup(); err != nil {
+	if err := h.gate.StartBackup(); err != nil {
 		return err
 	}
-	defer h.limits.endBackup()
+	defer h.gate.EndBackup()
 	state, _, err := h.states.read(w, c)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (h *Handler) restore(w http.ResponseWriter, c *call) error {
 	ctx, cancel := context.WithTimeout(c.Context(), restoreTimeout)
 	defer cancel()
 	extendAnswerTime(w, restoreTimeout)
-	upload := &uploadReader{r: c.Body, control: http.NewResponseController(w), timeout: h.limits.bodyTimeout}
+	upload := &uploadReader{r: c.Body, control: http.NewResponseController(w), timeout: h.bodyTimeout}
 	order := cluster.RestoreOrder{Request: request, MinEpoch: minEpoch, Access: access}
 	if dryRun {
 		changes, err := h.node.Forecast(ctx, upload, order)
@@ -90,7 +90,7 @@ func (h *Handler) restore(w http.ResponseWriter, c *call) error {
 func (h *Handler) restoreError(w http.ResponseWriter, r *http.Request, upload *uploadReader, err error) error {
 	if upload.err != nil {
 		closeAfter(w, r)
-		return invalid("body", "ended early or stopped for %s", h.limits.bodyTimeout)
+		return invalid("body", "ended early or stopped for %s", h.bodyTimeout)
 	}
 	if _, ok := errors.AsType[*fsm.InvalidError](err); ok {
 		return err

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -51,14 +50,14 @@ func (h *Handler) serveBatch(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	closeAfter(w, c.Request)
-	more, giveBack := h.limits.quotas.borrowRequests(c, batchWindow-1)
+	more, giveBack := c.ticket.Borrow(c.permission.limits, batchWindow-1)
 	defer giveBack()
 	b := &batch{
 		h: h, call: c, window: 1 + int(more), toAnswer: make(chan *batchLine, batchWindow),
 		// A read that times out ends the context of the request, but must not end lines that are under way.
 		request: c.WithContext(context.WithoutCancel(c.Context())),
 	}
-	lines := newLineReader(w, c)
+	lines := newLineReader(h.draining, w, c)
 	defer lines.close()
 
 	header := w.Header()
@@ -110,7 +109,7 @@ func (b *batch) startLines(lines *lineReader) {
 	for {
 		b.awaitRoom()
 		l := &batchLine{done: make(chan struct{}), header: http.Header{}, call: &call{
-			Request: b.request, route: b.call.route, limits: b.h.limits, principal: b.call.principal, who: b.call.who,
+			Request: b.request, route: b.call.route, who: b.call.who, ticket: b.call.ticket.Part(),
 		}}
 		err := lines.read(l.call, 2*b.h.node.Settings().MaxValue+maxJSONBody)
 		if errors.Is(err, io.EOF) {
@@ -146,16 +145,16 @@ func (b *batch) awaitRoom() {
 // start applies l in the background, or returns why not.
 func (b *batch) start(l *batchLine) error {
 	if p := b.stopped.Load(); p != nil {
-		_ = sleep(b.h.limits.draining, b.h.limits.refusals.delay(time.Now())) // see delayRefusal
+		b.h.gate.PaceRefusal()
 		return p
 	}
-	if err := b.h.limits.quotas.awaitWrite(b.call); err != nil {
+	if err := b.h.awaitAdmission(b.call); err != nil { // one more write of the batch
 		return err
 	}
 	if err := l.parse(); err != nil {
 		return err
 	}
-	if err := b.h.limits.startRequest(wire.RouteBatch); err != nil {
+	if err := l.call.ticket.Enter(); err != nil {
 		return err
 	}
 	var earlier []chan struct{}
@@ -170,9 +169,7 @@ func (b *batch) start(l *batchLine) error {
 		for _, done := range earlier {
 			<-done
 		}
-		err := b.apply(l)
-		b.h.limits.endRequest()
-		b.finish(l, err)
+		b.finish(l, b.apply(l))
 	}()
 	return nil
 }
@@ -231,7 +228,6 @@ func (b *batch) finish(l *batchLine, err error) {
 			b.stopped.CompareAndSwap(nil, stop)
 		}
 	}
-	l.call.principal = "" // the batch has counted the request
 	l.call.release()
 	l.op = nil
 	close(l.done)
@@ -270,33 +266,4 @@ func (b *batch) sendAnswers(w http.ResponseWriter) {
 		}
 		sender.write(appendJSON(nil, &wire.BatchResult{Line: l.number, Status: l.status, Answer: l.answer.Bytes()}))
 	}
-}
-
-// borrowRequests counts up to most further requests for the principal of c, until giveBack. It leaves half
-// of the principal's limit to other calls.
-func (q *quotas) borrowRequests(c *call, most int64) (count int64, giveBack func()) {
-	who := c.principal
-	if who == "" {
-		return most, func() {}
-	}
-	for ; count < most; count++ {
-		if q.requests.add(who, 1) > c.permission.limits.InFlight/2 {
-			q.requests.add(who, -1)
-			break
-		}
-	}
-	return count, func() { q.requests.add(who, -count) }
-}
-
-// awaitWrite waits until the rate of the principal of c allows one more write.
-func (q *quotas) awaitWrite(c *call) error {
-	if c.principal == "" || c.permission.limits.Rate == 0 { // no access control
-		return nil
-	}
-	rate := c.permission.limits.Rate
-	delay := q.writes.delay(c.principal, rate, time.Now())
-	if delay > maxWriteDelay {
-		return q.refuse(c.principal, "rate", rate, "writes per second")
-	}
-	return sleep(c.Context(), delay)
 }

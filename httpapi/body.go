@@ -13,6 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 const (
@@ -65,7 +66,7 @@ func (c *call) readBody(w http.ResponseWriter, most int64) error {
 		closeAfter(w, c.Request)
 		return tooLarge(most)
 	}
-	patience := c.limits.bodyTimeout
+	patience := c.bodyTimeout
 	if c.needs == nil { // a stranger, and the body is short
 		patience = min(patience, headerTimeout)
 	}
@@ -80,7 +81,7 @@ func (c *call) readBody(w http.ResponseWriter, most int64) error {
 		return tooLarge(most)
 	}
 	closeAfter(w, c.Request)
-	if refusal, ok := errors.AsType[*problem](err); ok {
+	if refusal, ok := errors.AsType[*admit.Refusal](err); ok {
 		return refusal
 	}
 	return invalid("body", "ended early or did not arrive within %s", patience)
@@ -97,7 +98,7 @@ func (c *call) readAll(r io.Reader, most int64) error {
 		have, room := int64(len(c.body)), int64(cap(c.body))
 		if have == room {
 			room = min(length, max(2*have, firstBodyPart))
-			if err := c.limits.bodies.reserve(c, &c.bodyMemory, room); err != nil {
+			if err := c.ticket.HoldBody(room); err != nil {
 				return err
 			}
 			c.body = withCapacity(c.body, room)
@@ -126,7 +127,7 @@ func withCapacity(body []byte, capacity int64) []byte {
 }
 
 func (c *call) releaseBody() {
-	c.limits.bodies.reserve(c, &c.bodyMemory, 0)
+	c.ticket.HoldBody(0)
 	c.body = nil
 }
 

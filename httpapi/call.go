@@ -2,15 +2,15 @@ package httpapi
 
 import (
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
-	"sync/atomic"
+	"time"
 
 	"github.com/gorilla/mux"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // call is a request and what was read from it so far.
@@ -31,15 +31,8 @@ type call struct {
 
 	answerHeaders headerValues
 
-	// What is counted for the call until release.
-	limits       *limits
-	principal    string        // see quotas.countOf; empty for none
-	stranger     netip.Prefix  // in quotas.strangers; not valid for none
-	watcher      string        // the principal in quotas.watches
-	waiting      *atomic.Int64 // limits.waiters, limits.watchers or links.open, instead of limits.requests
-	bodyMemory   memoryShare
-	answerMemory memoryShare
-	endTurn      func() // ends the turn to build a long list; nil without one
+	ticket      admit.Ticket  // what is counted for the call until release
+	bodyTimeout time.Duration // Config.BodyTimeout
 }
 
 // parse checks the headers and the query, reads the rest of the path, and finds out what the caller

@@ -9,38 +9,42 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/admit"
 	"github.com/fencekv/fencekv/schema"
 )
 
 // This file is the shortcut for compact calls that succeed. It needs no goroutine, timer, header or
-// JSON. It calls the same checks as Handler.serve, but never words a refusal. A call that fails a
-// check, or has to wait, continues in the code for HTTP.
+// JSON, and never words a refusal. A call that Handler.admit refuses, or that has to wait, continues
+// in the code for HTTP.
 
 // startCompact starts a call. It returns false if the call must begin again as an HTTP request.
 // Then nothing was counted for it.
 func (c *linkCall) startCompact(compact *link.Call) bool {
-	h, r, call := c.conn.h, c.conn.requests[compact.Op], &c.call
+	h, call := c.conn.h, &c.call
 	c.op, c.start = compact.Op, time.Now()
-	call.Request, call.route, call.arg, call.requestID, call.limits = r, r.URL.Path, compact.Key, compact.RequestID, h.limits
+	*call = h.newCall(c.conn.requests[c.op])
+	call.route, call.arg, call.requestID = call.URL.Path, compact.Key, compact.RequestID
 	var err error
-	if call.needs, err = h.links.routes[c.op].needs(call); err != nil || !h.access.allowsAtOnce(call) {
+	if call.needs, err = h.links.routes[c.op].needs(call); err != nil {
 		return false
 	}
+	var op fsm.Op
 	if c.op != link.Get {
-		op := c.operation(compact)
-		request, err := call.newRequest(compact.Base, compact.HasBase, compact.Reason)
-		if op == nil || err != nil {
+		if op = c.operation(compact); op == nil || !isReason(compact.Reason) {
 			return false
 		}
-		c.command = fsm.NewCommand(request, op)
-	}
-	if h.limits.startRequest(call.route) != nil {
-		return false
 	}
 	c.counted.Store(true)
-	delay, err := h.limits.quotas.countRequest(call)
+	delay, err := h.admit(call, h.access.requireAtOnce)
+	if !call.ticket.Entered() {
+		c.release()
+		return false
+	}
+	if op != nil {
+		c.command = fsm.NewCommand(call.newRequest(compact.Base, compact.HasBase, compact.Reason), op)
+	}
 	if err == nil {
-		err = h.limits.bodies.reserve(call, &call.bodyMemory, int64(len(compact.Value)))
+		err = call.ticket.HoldBody(int64(len(compact.Value)))
 	}
 	switch {
 	case err != nil:
@@ -173,7 +177,7 @@ func (c *linkCall) changeResult(r *link.Result) bool {
 // proposeAfter continues a change that must wait for its principal's rate, or for a schema.
 func (c *linkCall) proposeAfter(delay time.Duration) {
 	c.continueInHTTP(func(w http.ResponseWriter, call *call) error {
-		if err := sleep(call.Context(), delay); err != nil {
+		if err := admit.Sleep(call.Context(), delay); err != nil {
 			return err
 		}
 		return c.conn.h.propose(w, call, c.command)
@@ -198,7 +202,6 @@ func (c *linkCall) continueInHTTP(serve handler) {
 func (c *linkCall) release() {
 	if c.counted.Swap(false) {
 		c.call.release()
-		c.call.limits.endRequest()
 	}
 }
 

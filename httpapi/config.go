@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/admit"
 	"github.com/fencekv/fencekv/internal/memory"
 )
 
@@ -147,6 +148,13 @@ func (c Config) withDefaults() Config {
 		c.MaxFailures = 10
 	}
 	return c
+}
+
+func (c Config) limits() admit.Limits {
+	return admit.Limits{
+		Requests: c.MaxRequests, Waiters: c.MaxWaiters, Failures: c.MaxFailures,
+		Bodies: c.MaxBodies, SmallBody: firstBodyPart, Answers: c.MaxAnswers, Lists: c.MaxLists,
+	}
 }
 
 func (c Config) validate() error {

@@ -8,11 +8,11 @@ import (
 )
 
 // Watchers returns the number of watches and long polls.
-func (h *Handler) Watchers() int { return int(h.limits.watchers.Load()) }
+func (h *Handler) Watchers() int { return int(h.gate.Usage().Watchers) }
 
 // Routes returns the templates of all paths that h serves.
 func (h *Handler) Routes() (paths []string) {
-	h.routes.(*mux.Router).Walk(func(r *mux.Route, _ *mux.Router, _ []*mux.Route) error {
+	h.routes.Walk(func(r *mux.Route, _ *mux.Router, _ []*mux.Route) error {
 		path, err := r.GetPathTemplate()
 		paths = append(paths, path)
 		return err
@@ -23,12 +23,12 @@ func (h *Handler) Routes() (paths []string) {
 // Endpoints returns the sorted query parameters and headers of each endpoint, by names like "GET /v1/kv/*".
 func (h *Handler) Endpoints() map[string][]string {
 	all := map[string][]string{}
-	h.routes.(*mux.Router).Walk(func(r *mux.Route, _ *mux.Router, _ []*mux.Route) error {
+	h.routes.Walk(func(r *mux.Route, _ *mux.Router, _ []*mux.Route) error {
 		path, err := r.GetPathTemplate()
 		if route, _, ok := strings.Cut(path, "{"); ok {
 			path = route + "*"
 		}
-		for _, e := range r.GetHandler().(pathHandler).endpoints {
+		for _, e := range h.paths[r].endpoints {
 			var inputs []string
 			for _, name := range e.params {
 				inputs = append(inputs, "query "+name)
@@ -48,4 +48,4 @@ func (h *Handler) Endpoints() map[string][]string {
 func (h *Handler) CaughtUp() bool { return h.access.caughtUp.Load() }
 
 // Requests returns the number of requests that are being handled.
-func (h *Handler) Requests() int { return int(h.limits.requests.Load()) }
+func (h *Handler) Requests() int { return int(h.gate.Usage().Requests) }

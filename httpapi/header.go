@@ -111,18 +111,22 @@ func (c *call) request() (fsm.Request, error) {
 		return fsm.Request{}, err
 	}
 	reason, _ := headerValue(c.Header, wire.HeaderReason)
-	return c.newRequest(base, hasBase, reason)
+	if !isReason(reason) {
+		return fsm.Request{}, invalid(wire.HeaderReason, "must be UTF-8 without control characters")
+	}
+	return c.newRequest(base, hasBase, reason), nil
+}
+
+func isReason(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
 
 // newRequest returns what the command of c says about its request and its caller.
-func (c *call) newRequest(base uint64, hasBase bool, reason string) (fsm.Request, error) {
-	if !utf8.ValidString(reason) || strings.ContainsFunc(reason, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return fsm.Request{}, invalid(wire.HeaderReason, "must be UTF-8 without control characters")
-	}
+func (c *call) newRequest(base uint64, hasBase bool, reason string) fsm.Request {
 	return fsm.Request{
 		ID: c.requestID, Base: base, HasBase: hasBase, Reason: reason,
 		Author: c.who.Principal, Credential: c.who.Credential, Issued: c.who.Issued,
-	}, nil
+	}
 }
 
 // token returns the fencing token of a request that must have one.

@@ -19,9 +19,6 @@ type jsonList struct {
 
 // reserve makes sure that there is memory for a list of so many bytes. Call it before work on long items,
 // so that a refused caller costs little.
-//
-// Long lists may use only a quarter of the processors, or one of them. If each of a thousand callers built
-// its own list at once, Raft would have to wait.
 func (l *jsonList) reserve(bytes int) error {
 	if bytes <= l.reserved {
 		return nil
@@ -57,7 +54,7 @@ func (l *jsonList) add(item any) error {
 // send answers with page. The first field of page must be an empty list, and the items go
 // there.
 func (l *jsonList) send(w http.ResponseWriter, page any) {
-	l.call.endBuilding()
+	l.call.ticket.EndBuilding()
 	start, end, _ := bytes.Cut(appendJSON(nil, page), []byte("[]"))
 	start, end = append(start, '['), append([]byte("]"), end...)
 	header := w.Header()
@@ -67,31 +64,8 @@ func (l *jsonList) send(w http.ResponseWriter, page any) {
 	sendInPieces(w, slices.Concat([][]byte{start}, l.chunks, [][]byte{end})...)
 }
 
-// startBuilding waits until c may build a long list. Its turn ends with endBuilding.
-func (c *call) startBuilding() error {
-	if c.endTurn != nil {
-		return nil
-	}
-	end, err := c.limits.reads.begin(c.Context(), c.who.Principal)
-	if err != nil {
-		return err
-	}
-	select {
-	case c.limits.builders <- struct{}{}:
-		c.endTurn = func() { <-c.limits.builders; end() }
-		return nil
-	case <-c.Context().Done():
-		end()
-		return c.Context().Err()
-	}
-}
-
-func (c *call) endBuilding() {
-	if c.endTurn != nil {
-		c.endTurn()
-		c.endTurn = nil
-	}
-}
+// startBuilding waits until c may build a long list.
+func (c *call) startBuilding() error { return c.ticket.StartBuilding(c.Context(), c.who.Principal) }
 
 // holdAnswer sets how much memory the answer to c uses.
 //
@@ -101,5 +75,5 @@ func (c *call) holdAnswer(bytes int) error {
 	if bytes <= pieceSize {
 		bytes = 0
 	}
-	return c.limits.answers.reserve(c, &c.answerMemory, int64(bytes))
+	return c.ticket.HoldAnswer(int64(bytes))
 }

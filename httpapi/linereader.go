@@ -17,19 +17,20 @@ import (
 // lineReader reads a body of any length line by line, while the answer is being sent. The caller has as
 // long for each line as for a whole body otherwise.
 type lineReader struct {
-	lines  *bufio.Reader
-	body   *timedBody
-	limits *limits
-	stop   func() bool // ends the wait for a shutdown
-	number int         // of the last line that was read, from 1
-	failed bool        // the rest of the body can't be read
+	lines    *bufio.Reader
+	body     *timedBody
+	timeout  time.Duration // for a line
+	draining context.Context
+	stop     func() bool // ends the wait for a shutdown
+	number   int         // of the last line that was read, from 1
+	failed   bool        // the rest of the body can't be read
 }
 
 // newLineReader returns a reader for the body of c. Call it before the answer begins.
-func newLineReader(w http.ResponseWriter, c *call) *lineReader {
+func newLineReader(draining context.Context, w http.ResponseWriter, c *call) *lineReader {
 	body := &timedBody{body: c.Body, control: http.NewResponseController(w), ended: c.ContentLength == 0}
-	r := &lineReader{lines: bufio.NewReader(body), body: body, limits: c.limits}
-	r.stop = context.AfterFunc(c.limits.draining, body.interrupt) // a shutdown must not wait for more lines
+	r := &lineReader{lines: bufio.NewReader(body), body: body, timeout: c.bodyTimeout, draining: draining}
+	r.stop = context.AfterFunc(draining, body.interrupt) // a shutdown must not wait for more lines
 	if c.Header.Get("Expect") != "" {
 		r.lines.Peek(1) // sends 100 Continue, which is too late once the answer has begun
 	}
@@ -40,7 +41,7 @@ func newLineReader(w http.ResponseWriter, c *call) *lineReader {
 // needs no newline. It skips a line that is longer than most, or for which there is no memory, and
 // returns why.
 func (r *lineReader) read(into *call, most int64) error {
-	r.body.allow(r.limits.bodyTimeout)
+	r.body.allow(r.timeout)
 	for {
 		r.number++
 		if err := r.readAny(into, most); err != nil || len(bytes.TrimSpace(into.body)) > 0 {
@@ -58,7 +59,7 @@ func (r *lineReader) readAny(into *call, most int64) (refusal error) {
 			refusal = tooLarge(most)
 		}
 		if refusal == nil {
-			refusal = r.limits.bodies.reserve(into, &into.bodyMemory, length)
+			refusal = into.ticket.HoldBody(length)
 		}
 		if refusal == nil {
 			into.body = append(into.body, piece...)
@@ -74,10 +75,10 @@ func (r *lineReader) readAny(into *call, most int64) (refusal error) {
 			return refusal
 		}
 		r.failed = true
-		if r.limits.draining.Err() != nil {
+		if r.draining.Err() != nil {
 			return errDraining
 		}
-		return &problem{code: wire.CodeNotReady, detail: fmt.Sprintf("the line ended early or did not arrive within %s", r.limits.bodyTimeout)}
+		return &problem{code: wire.CodeNotReady, detail: fmt.Sprintf("the line ended early or did not arrive within %s", r.timeout)}
 	}
 }
 

@@ -82,7 +82,9 @@ func (c *linkCall) startRequest(head link.Request, body []byte) {
 		if err != nil || !link.Carries(target.EscapedPath()) {
 			c.conn.noise.Add(1)
 			h.answers.setCommonHeaders(w, r.Method)
-			h.answers.refuse(w, r, &problem{code: wire.CodeRouteNotFound, detail: "a link does not carry this route. Use plain HTTP"})
+			refused := h.newCall(r)
+			defer refused.release()
+			h.answers.refuse(w, &refused, &problem{code: wire.CodeRouteNotFound, detail: "a link does not carry this route. Use plain HTTP"})
 			return
 		}
 		h.ServeHTTP(w, r)

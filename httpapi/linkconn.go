@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // lingerTime is how long a closing link waits for its client to hang up, after the last answer. If
@@ -36,8 +37,8 @@ type linkConn struct {
 	// again, because it may be about to cancel one.
 	spare sync.Pool
 
-	noise     atomic.Int64 // pings and invalid calls that paceNoise has not waited for
-	nextNoise time.Time    // owned by the goroutine that reads frames
+	noise      atomic.Int64 // pings and invalid calls that paceNoise has not waited for
+	noisePacer admit.Pacer  // owned by the goroutine that reads frames
 
 	mu       sync.Mutex // guards the fields below
 	calls    map[uint32]*linkCall
@@ -76,7 +77,7 @@ func (l *linkConn) serve() error {
 	l.frames.Flush()
 	go l.answerLoop()
 	defer l.cancelAll()
-	defer context.AfterFunc(l.h.limits.draining, l.beginClosing)()
+	defer context.AfterFunc(l.h.draining, l.beginClosing)()
 	for {
 		f, err := l.frames.Read()
 		if err == nil {
@@ -94,8 +95,8 @@ func (l *linkConn) serve() error {
 func (l *linkConn) paceNoise() {
 	if l.noise.Load() >= maxNoise {
 		l.noise.Add(-maxNoise)
-		_ = sleep(l.h.links.closed, time.Until(l.nextNoise)) // if this fails, so does the next read
-		l.nextNoise = time.Now().Add(noiseInterval)
+		delay, _ := l.noisePacer.Reserve(admit.Pace{Interval: noiseInterval}, time.Now())
+		_ = admit.Sleep(l.h.links.closed, delay) // if this fails, so does the next read
 	}
 }
 

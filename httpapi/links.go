@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // links turns connections into links, and ends them when the node stops. net/http forgets a
@@ -19,7 +19,6 @@ import (
 type links struct {
 	handler *Handler
 	routes  [link.Ops]compactRoute
-	open    atomic.Int64
 
 	closed context.Context // ends with Handler.Close
 	close  context.CancelFunc
@@ -36,7 +35,7 @@ func newLinks(h *Handler) *links {
 	l.closed, l.close = context.WithCancel(context.Background())
 	h.metrics.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "fencekv_links", Help: "Connections over which a Go client sends many calls at once.",
-	}, func() float64 { return float64(l.open.Load()) }))
+	}, func() float64 { return float64(h.gate.Usage().Links) }))
 	return l
 }
 
@@ -57,10 +56,10 @@ func (l *links) upgrade(w http.ResponseWriter, c *call) error {
 		return invalid("Upgrade", "must be %s, in a GET over HTTP/1.1 with Connection: Upgrade", link.Protocol)
 	}
 	h := l.handler
-	if err := h.limits.startWaiting(c, &l.open, maxLinks, "links"); err != nil {
+	if err := c.ticket.StartWaiting(admit.ForCalls); err != nil {
 		return err
 	}
-	if h.limits.draining.Err() != nil {
+	if h.draining.Err() != nil {
 		return errDraining
 	}
 	store := h.store.value() // compact calls and answers name none, so the client needs it now
@@ -86,8 +85,8 @@ func (l *links) upgrade(w http.ResponseWriter, c *call) error {
 
 // await waits until all links have ended.
 func (l *links) await(ctx context.Context) error {
-	for l.open.Load() > 0 {
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+	for l.handler.gate.Usage().Links > 0 {
+		if err := admit.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
 		}
 	}

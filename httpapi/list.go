@@ -15,7 +15,7 @@ const (
 	// maxSkipped is how many keys a page passes over, because they are deleted, newer than its revision
 	// or not searched for. Then the page ends, even if it is empty.
 	maxSkipped = 10_000
-	// freeSkipped is how many of them a page passes over before it must wait for its turn.
+	// freeSkipped is how many of them a page passes over before it counts as a long list.
 	freeSkipped = 500
 )
 

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // metrics are the numbers that Prometheus reads from a node. The code that answers requests
@@ -29,7 +30,7 @@ type metrics struct {
 	decisions   decisionCounter
 }
 
-func newMetrics(cfg *Config, limits *limits) *metrics {
+func newMetrics(cfg *Config, gate *admit.Gate) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -70,7 +71,7 @@ func newMetrics(cfg *Config, limits *limits) *metrics {
 		}, func() float64 { return float64(cfg.AuditLog.Dropped()) }))
 	}
 	m.registry.MustRegister(
-		limits.quotas.refusals, m.requests, m.refusals, m.replays, m.problems, m.watchEnds, m.watchEvents, dropped, nodeCollector{cfg.Node, limits},
+		gate.Metrics(), m.requests, m.refusals, m.replays, m.problems, m.watchEnds, m.watchEvents, dropped, nodeCollector{cfg.Node, gate},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -88,7 +89,7 @@ func newMetrics(cfg *Config, limits *limits) *metrics {
 
 // observeRequest measures a call, unless the caller asked to wait or another node measures it.
 func (m *metrics) observeRequest(c *call, method, route string, start time.Time) {
-	if c.waiting == nil && forwardedBy(c.Request) == "" {
+	if c.ticket.Waiting() == admit.NotWaiting && forwardedBy(c.Request) == "" {
 		m.requests.WithLabelValues(method, route).Observe(time.Since(start).Seconds())
 	}
 }
@@ -182,7 +183,7 @@ func gauges() []gauge {
 		newGauge("storage_low", "1 if storage_free_bytes is below --storage-low.", func(s sample) float64 { return map[bool]float64{true: 1}[s.low] }),
 		newGauge("http_requests_in_flight", "HTTP requests that are being handled.", func(s sample) float64 { return float64(s.requests) }),
 		newGauge("watchers", "Open watches and long polls.", func(s sample) float64 { return float64(s.watchers) }),
-		newGauge("watchers_limit", "Most watches and long polls that can be open.", func(sample) float64 { return maxWatchers }),
+		newGauge("watchers_limit", "Most watches and long polls that can be open.", func(sample) float64 { return admit.MaxWatchers }),
 		newGauge("http_body_bytes", "Memory for request bodies.", func(s sample) float64 { return float64(s.bodies) }),
 		newGauge("http_list_bytes", "Most memory that old states may take, because callers read lists from them page by page.", func(s sample) float64 { return float64(s.lists) }),
 	}
@@ -199,8 +200,8 @@ var (
 
 // nodeCollector reads the numbers of a node for each scrape.
 type nodeCollector struct {
-	node   Node
-	limits *limits
+	node Node
+	gate *admit.Gate
 }
 
 // Describe implements prometheus.Collector.
@@ -217,10 +218,11 @@ func (nodeCollector) Describe(to chan<- *prometheus.Desc) {
 func (c nodeCollector) Collect(to chan<- prometheus.Metric) {
 	status := c.node.Status()
 	state, age := c.node.Stale()
+	used := c.gate.Usage()
 	s := sample{
 		state: state, counts: state.Counts(), term: status.Term, applied: status.AppliedIndex, commit: status.CommitIndex,
 		leads: c.node.IsLeader(), contact: status.LastContact.Seconds(), age: age, free: status.FreeSpace, low: status.StorageLow,
-		requests: c.limits.requests.Load(), bodies: c.limits.bodies.used.Load(), lists: c.limits.lists.Load(), watchers: c.limits.watchers.Load(),
+		requests: used.Requests, bodies: used.BodyBytes, lists: used.ListBytes, watchers: used.Watchers,
 		window: c.node.RequestWindow().Seconds(),
 	}
 	for _, g := range gauges() {

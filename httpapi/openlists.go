@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 const (
@@ -27,8 +28,8 @@ const (
 // take at most as much memory as was written since the oldest one was opened. If that is too much,
 // the oldest one is dropped. Its caller may then get "compacted" and has to start again.
 type openLists struct {
-	node   Node
-	limits *limits
+	node Node
+	gate *admit.Gate
 
 	timer *time.Timer // calls check
 
@@ -36,8 +37,8 @@ type openLists struct {
 	lists []*openList // the oldest first
 }
 
-func newOpenLists(node Node, limits *limits) *openLists {
-	o := &openLists{node: node, limits: limits}
+func newOpenLists(node Node, gate *admit.Gate) *openLists {
+	o := &openLists{node: node, gate: gate}
 	o.timer = time.AfterFunc(listCheckInterval, o.check)
 	return o
 }
@@ -99,14 +100,12 @@ func (o *openLists) check() {
 // too much memory. Callers hold mu.
 func (o *openLists) drop() {
 	o.lists = slices.DeleteFunc(o.lists, func(l *openList) bool { return time.Since(l.lastPage) > listIdleTime })
-	written, bytes := o.node.Status().AppliedBytes, int64(0)
+	written := o.node.Status().AppliedBytes
 	for len(o.lists) > 0 {
-		bytes = written - o.lists[0].written + int64(len(o.lists))*listOverhead
-		if bytes <= o.limits.maxLists {
-			break
+		if o.gate.HoldLists(written - o.lists[0].written + int64(len(o.lists))*listOverhead) {
+			return
 		}
 		o.lists = slices.Delete(o.lists, 0, 1)
-		bytes = 0
 	}
-	o.limits.lists.Store(bytes)
+	o.gate.HoldLists(0)
 }

@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
-// pacedInterval is the least time between two reads of a pacedReader.
+// pacedInterval is the time between two reads of a pacedReader.
 const pacedInterval = 100 * time.Millisecond
 
 // pacedReader reads the newest state for callers that the node is about to refuse. Those who ask at the
@@ -16,9 +17,9 @@ const pacedInterval = 100 * time.Millisecond
 type pacedReader struct {
 	node Node
 
-	mu   sync.Mutex   // guards the fields below
-	next *sharedState // of the read that begins next; nil if nobody waits for it
-	last time.Time    // when the last one began
+	mu    sync.Mutex   // guards the fields below
+	next  *sharedState // of the read that begins next; nil if nobody waits for it
+	pacer admit.Pacer
 }
 
 // sharedState is the result of a read.
@@ -35,7 +36,8 @@ func (p *pacedReader) read(ctx context.Context) (*fsm.State, error) {
 	if shared == nil {
 		shared = &sharedState{done: make(chan struct{})}
 		p.next = shared
-		time.AfterFunc(time.Until(p.last.Add(pacedInterval)), p.readNext)
+		delay, _ := p.pacer.Reserve(admit.Pace{Interval: pacedInterval}, time.Now())
+		time.AfterFunc(delay, p.readNext)
 	}
 	p.mu.Unlock()
 	select {
@@ -49,7 +51,7 @@ func (p *pacedReader) read(ctx context.Context) (*fsm.State, error) {
 func (p *pacedReader) readNext() {
 	p.mu.Lock()
 	shared := p.next
-	p.next, p.last = nil, time.Now()
+	p.next = nil
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()

@@ -9,6 +9,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -42,6 +43,9 @@ func overloaded() *problem {
 func asProblem(err error) *problem {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p
+	}
+	if refusal, ok := errors.AsType[*admit.Refusal](err); ok {
+		return &problem{code: refusal.Code, detail: refusal.Detail, retryAfter: time.Second, facts: wire.Facts{Limit: refusal.Limit, Bound: refusal.Bound}}
 	}
 	if invalid, ok := errors.AsType[*fsm.InvalidError](err); ok {
 		return &problem{code: wire.CodeInvalidRequest, field: invalid.Field, detail: err.Error()}

@@ -31,7 +31,8 @@ type handler = func(w http.ResponseWriter, c *call) error
 // Paths are matched as they were sent. If mux cleaned them, it would answer PUT /v1/kv/a//b
 // with a redirect, and clients lose the write when they follow it (gorilla/mux #142). The
 // part after the route is decoded only once it has been cut out.
-func (h *Handler) router() http.Handler {
+func (h *Handler) router() *mux.Router {
+	h.paths = make(map[*mux.Route]*routePath)
 	m := mux.NewRouter().SkipClean(true).UseEncodedPath()
 	repeatable := []string{wire.HeaderIdempotencyKey, wire.HeaderRequestID, wire.HeaderRequestBase}
 	identified := append(slices.Clone(repeatable), wire.HeaderReason)
@@ -98,9 +99,6 @@ func (h *Handler) router() http.Handler {
 	h.route(m, routeConsole+"{arg:.*}", endpoint{"GET", nil, nil, nothing, getConsoleFile})
 	h.route(m, "/ui", endpoint{"GET", nil, nil, nothing, redirectToConsole})
 	h.routeDeprecated(m, identified)
-	m.NotFoundHandler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.answers.refuse(w, r, refuse(wire.CodeRouteNotFound))
-	})
 	return m
 }
 
@@ -120,37 +118,40 @@ func (h *Handler) route(m *mux.Router, path string, endpoints ...endpoint) {
 			allow = append(allow, http.MethodHead)
 		}
 	}
-	m.Handle(path, pathHandler{endpoints, func(w http.ResponseWriter, r *http.Request) {
-		for i := range endpoints {
-			method := endpoints[i].method
-			if r.Method == method || r.Method == http.MethodHead && method == http.MethodGet {
-				h.serve(w, r, route, &endpoints[i])
-				return
-			}
-		}
-		w.Header().Set("Allow", strings.Join(allow, ", "))
-		h.answers.refuse(w, r, refuse(wire.CodeMethodNotAllowed))
-	}})
+	h.paths[m.Path(path)] = &routePath{route: route, endpoints: endpoints, allow: strings.Join(allow, ", ")}
 }
 
-// pathHandler serves one path. It keeps its endpoints, so that tests can compare them with the description.
-type pathHandler struct {
+// routePath is what the node serves at one path.
+type routePath struct {
+	route     string // the path up to its argument
 	endpoints []endpoint
-	http.HandlerFunc
+	allow     string // their methods, for the header Allow
 }
 
-// serve checks what all endpoints have in common, and calls the handler of e. A new check
-// also belongs in linkCall.startCompact.
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, route string, e *endpoint) {
-	c := &call{Request: r, route: route, accepted: e.headers, limits: h.limits}
-	defer c.release()
+// findEndpoint returns the endpoint that serves c, and tells c its route.
+func (h *Handler) findEndpoint(w http.ResponseWriter, c *call) (*endpoint, error) {
+	var match mux.RouteMatch
+	if !h.routes.Match(c.Request, &match) {
+		return nil, refuse(wire.CodeRouteNotFound)
+	}
+	path := h.paths[match.Route]
+	for i := range path.endpoints {
+		if e := &path.endpoints[i]; c.Method == e.method || c.Method == http.MethodHead && e.method == http.MethodGet {
+			c.Request = mux.SetURLVars(c.Request, match.Vars) // a copy, which handlers may change
+			c.route, c.accepted = path.route, e.headers
+			return e, nil
+		}
+	}
+	w.Header().Set("Allow", path.allow)
+	return nil, refuse(wire.CodeMethodNotAllowed)
+}
+
+// serve checks what all endpoints have in common, and calls the handler of e.
+func (h *Handler) serve(w http.ResponseWriter, c *call, e *endpoint) {
 	start := time.Now()
 	err := c.parse(w, e)
 	if err == nil {
-		err = h.access.require(c)
-	}
-	if err == nil {
-		err = h.limits.quotas.startRequest(c)
+		err = h.awaitAdmission(c)
 	}
 	if err == nil {
 		err = h.store.check(w, c)

@@ -7,8 +7,10 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/gorilla/mux"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/internal/admit"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -30,14 +32,16 @@ type Handler struct {
 	name     string // of the node
 	insecure bool   // Config.Insecure
 	log      hclog.Logger
-	routes   http.Handler
+	routes   *mux.Router
+	paths    map[*mux.Route]*routePath
 
 	certificates map[string]func() time.Time // Config.CertificateEnds
 	terraformTTL time.Duration               // Config.TerraformLockTTL
+	bodyTimeout  time.Duration               // Config.BodyTimeout
 
 	hosts     hostCheck
 	access    *access
-	limits    *limits
+	gate      *admit.Gate
 	schemas   *schema.Checker
 	store     *storeID
 	states    stateReader
@@ -48,7 +52,8 @@ type Handler struct {
 	links     *links
 	metrics   *metrics
 
-	drain context.CancelFunc
+	draining context.Context // ends with Drain
+	drain    context.CancelFunc
 }
 
 // New returns the handler for cfg.
@@ -61,20 +66,20 @@ func New(cfg Config) (*Handler, error) {
 	draining, drain := context.WithCancel(context.Background())
 	h := &Handler{
 		node: cfg.Node, name: self.Name, insecure: cfg.Insecure, certificates: cfg.CertificateEnds, log: cfg.Logger.Named("http"),
-		hosts:   hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, voterURLs: cfg.Node.VoterURLs},
-		limits:  newLimits(cfg, draining),
-		schemas: schema.NewChecker(),
-		drain:   drain,
-		access:  &access{node: cfg.Node, required: cfg.RequireAccess, limit: cfg.RevocationLimit, newest: pacedReader{node: cfg.Node}},
+		hosts:    hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, voterURLs: cfg.Node.VoterURLs},
+		gate:     admit.NewGate(draining, cfg.limits()),
+		schemas:  schema.NewChecker(),
+		draining: draining, drain: drain,
+		access: &access{node: cfg.Node, required: cfg.RequireAccess, limit: cfg.RevocationLimit, newest: pacedReader{node: cfg.Node}},
 	}
-	h.terraformTTL = cfg.TerraformLockTTL
-	h.lists = newOpenLists(cfg.Node, h.limits)
+	h.terraformTTL, h.bodyTimeout = cfg.TerraformLockTTL, cfg.BodyTimeout
+	h.lists = newOpenLists(cfg.Node, h.gate)
 	h.store = &storeID{node: cfg.Node}
 	h.states = stateReader{node: cfg.Node, store: h.store, name: self.Name, access: h.access}
-	h.metrics = newMetrics(&cfg, h.limits)
-	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, limits: h.limits}
+	h.metrics = newMetrics(&cfg, h.gate)
+	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, gate: h.gate}
 	h.forwarder = newForwarder(cfg.Node, self.Name, h.log, h.answers)
-	h.watches = newWatches(cfg.Node, h.states, h.limits, h.metrics, draining)
+	h.watches = newWatches(cfg.Node, h.states, h.gate, h.metrics, draining)
 	h.links = newLinks(h)
 	h.routes = h.router()
 	go h.access.catchUp(draining)
@@ -84,16 +89,22 @@ func New(cfg Config) (*Handler, error) {
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.answers.setCommonHeaders(w, r.Method)
-	if err := h.limits.startRequest(r.URL.Path); err != nil {
+	c := h.newCall(r)
+	defer c.release()
+	if err := c.ticket.Enter(); err != nil { // before routing, so that a refusal costs little
 		h.answers.refuseLater(w, r, err)
 		return
 	}
-	defer h.limits.endRequest()
 	if err := h.hosts.check(r); err != nil {
-		h.answers.refuse(w, r, err)
+		h.answers.refuse(w, &c, err)
 		return
 	}
-	h.routes.ServeHTTP(w, r)
+	e, err := h.findEndpoint(w, &c)
+	if err != nil {
+		h.answers.refuse(w, &c, err)
+		return
+	}
+	h.serve(w, &c, e)
 }
 
 // Drain ends all watches and long polls, and refuses new ones. It sends all delayed refusals, and links

@@ -8,6 +8,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 func limitsOf(state *fsm.State) wire.Limits {
@@ -17,7 +18,7 @@ func limitsOf(state *fsm.State) wire.Limits {
 		MaxPastBytes:   fsm.MaxEarlierBytes,
 		MaxReasonBytes: fsm.MaxReasonBytes, MaxHolderBytes: fsm.MaxHolderBytes,
 		MinTTLMs: fsm.MinTTLMs, MaxTTLMs: fsm.MaxTTLMs, MaxWaitMs: fsm.MaxWaitMs, MaxPage: wire.MaxPage,
-		MaxWatchers: maxWatchers,
+		MaxWatchers: admit.MaxWatchers,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -41,7 +42,7 @@ func (h *Handler) propose(w http.ResponseWriter, c *call, command *fsm.Command) 
 // A follower forwards the request to the leader. There the caller's connection keeps the
 // place in the queue, so the leader must notice when the caller hangs up.
 func (h *Handler) submitWaiting(w http.ResponseWriter, c *call, acquire *fsm.Command, wait time.Duration) error {
-	if err := h.limits.startWaiting(c, &h.limits.waiters, h.limits.maxWaiters, "acquires that wait"); err != nil {
+	if err := c.ticket.StartWaiting(admit.ForLock); err != nil {
 		return err
 	}
 	patience := wait + proposeTimeout
@@ -85,8 +86,9 @@ func withOutcome(err error) error {
 	var invalid *fsm.InvalidError
 	var failed *cluster.Error
 	var refused *schema.Error
+	var limited *admit.Refusal
 	var p *problem
-	if errors.As(err, &invalid) || errors.As(err, &failed) || errors.As(err, &refused) || errors.As(err, &p) {
+	if errors.As(err, &invalid) || errors.As(err, &failed) || errors.As(err, &refused) || errors.As(err, &limited) || errors.As(err, &p) {
 		return err
 	}
 	return &cluster.Error{Reason: cluster.Lost, Unknown: true, Err: err}

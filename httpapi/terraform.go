@@ -196,7 +196,7 @@ func (t *terraformCall) readState() error {
 	}
 	extendAnswerTime(t.w, 2*patience)
 	t.Body = io.NopCloser(&uploadReader{
-		r: t.Body, control: http.NewResponseController(t.w), timeout: t.limits.bodyTimeout, end: time.Now().Add(patience),
+		r: t.Body, control: http.NewResponseController(t.w), timeout: t.bodyTimeout, end: time.Now().Add(patience),
 	})
 	return t.readChecked(terraform.MaxStateBytes)
 }

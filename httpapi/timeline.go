@@ -74,7 +74,7 @@ func (r lockReader) getTimeline(w http.ResponseWriter, c *call) error {
 	if err := c.startBuilding(); err != nil {
 		return err
 	}
-	defer c.endBuilding()
+	defer c.ticket.EndBuilding()
 	t := newTimeline(state, c.who, resource)
 	end, _ := slices.BinarySearchFunc(t.moments, before, moment.compare)
 	for timed && end > 0 && t.moments[end-1].wallMs > int64(until) {

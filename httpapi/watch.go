@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/admit"
 )
 
 const (
@@ -24,14 +25,14 @@ type watches struct {
 	node    Node
 	access  *access
 	states  stateReader
-	limits  *limits
+	gate    *admit.Gate
 	metrics *metrics
 
 	draining context.Context // ends with Handler.Drain
 }
 
-func newWatches(node Node, states stateReader, limits *limits, metrics *metrics, draining context.Context) *watches {
-	return &watches{node: node, access: states.access, states: states, limits: limits, metrics: metrics, draining: draining}
+func newWatches(node Node, states stateReader, gate *admit.Gate, metrics *metrics, draining context.Context) *watches {
+	return &watches{node: node, access: states.access, states: states, gate: gate, metrics: metrics, draining: draining}
 }
 
 var errDraining = &problem{code: wire.CodeNotReady, detail: "the node is shutting down"}
@@ -41,10 +42,7 @@ func (s *watches) start(c *call) error {
 	if s.draining.Err() != nil {
 		return errDraining
 	}
-	if err := s.limits.quotas.startWatch(c); err != nil {
-		return err
-	}
-	return s.limits.startWaiting(c, &s.limits.watchers, maxWatchers, "watches and long polls")
+	return c.ticket.StartWatch(c.who.Principal, c.permission.limits)
 }
 
 // watch sends every change under a prefix, as soon as this node applies it.
@@ -74,7 +72,7 @@ func (s *watches) watch(w http.ResponseWriter, c *call) error {
 	if !given {
 		after = now
 	}
-	end, err := c.limits.reads.begin(c.Context(), c.who.Principal) // to read old changes
+	end, err := s.gate.StartScan(c.Context(), c.who.Principal) // to read old changes
 	if err != nil {
 		return err
 	}
@@ -117,7 +115,7 @@ func (s *watches) revisionFrom(w http.ResponseWriter, c *call, least uint64) (ui
 		if state.Revision() >= least || time.Now().After(deadline) {
 			return state.Revision(), nil
 		}
-		if err := sleep(c.Context(), 20*time.Millisecond); err != nil {
+		if err := admit.Sleep(c.Context(), 20*time.Millisecond); err != nil {
 			return 0, err
 		}
 	}
