@@ -93,6 +93,10 @@ func (c *memberChanges) join(ctx context.Context, j Joiner, by fsm.Who) (Joined,
 		if err := c.record(ctx, j, by); err != nil {
 			return Joined{}, err
 		}
+		// A raise whose caller gave up may have come just before the record. None can come after it.
+		if err := checkJoinerLevel(j, c.store.head.Load().Level); err != nil {
+			return Joined{}, err
+		}
 		added := c.members.raft.Load().AddNonvoter(id, address, 0, c.heartbeat)
 		if err := c.awaitConfiguration(ctx, added); err != nil {
 			return Joined{}, err

@@ -5,6 +5,8 @@ package system
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -97,7 +99,9 @@ func TestJoinSecret(t *testing.T) {
 			"again, for an administrator":       {again, bearer(admin), ""},
 			"as a member, for an administrator": {moved, bearer(admin), wire.CodeClusterConflict},
 		} {
-			if a := n.Send(t, "POST", wire.RouteMembers, try.header, try.joiner); a.Problem().Code != try.want {
+			header := harness.Header{cluster.HeaderKnownLevel: fmt.Sprint(fsm.KnownLevel())}
+			maps.Copy(header, try.header)
+			if a := n.Send(t, "POST", wire.RouteMembers, header, try.joiner); a.Problem().Code != try.want {
 				t.Errorf("join %s at %s: %s, want %q", what, n.Name, a, try.want)
 			}
 		}
