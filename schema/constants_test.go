@@ -19,7 +19,9 @@ func TestLongListsOfConstants(t *testing.T) {
 	checker := NewChecker()
 	for key, item := range map[string]string{"enum": "[2]", "unique": "[1]"} {
 		refused := make(chan *Error, 1)
-		go func() { refused <- checker.checkPut(newBudget(t.Context(), maxSteps), state, &fsm.Put{Key: key, Value: []byte(list(item))}) }()
+		go func() {
+			refused <- checker.checkPut(newBudget(t.Context(), maxSteps), state, &fsm.Put{Key: key, Value: []byte(list(item))})
+		}()
 		select {
 		case refusal := <-refused:
 			if refusal == nil {
