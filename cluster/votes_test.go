@@ -64,7 +64,8 @@ func TestCrashInMidVote(t *testing.T) {
 		last, disk := net.lastEntry(voter), net.nodes[voter].stores.Stable
 		term := last.Term + 1
 		net.restartWith(voter, &crashingVotes{StableStore: disk, left: 3})
-		if !earlier.askForVote(voter, term, last) || !earlier.askForVote(voter, term, last) || later.askForVote(voter, term+1, last) {
+		first, again := earlier.askForVote(voter, term, last), earlier.askForVote(voter, term, last)
+		if !first || !again || later.askForVote(voter, term+1, last) {
 			t.Fatal("only the first candidate should get the vote, as often as it asks")
 		}
 		if stored, _ := disk.GetUint64([]byte("LastVoteTerm")); stored != term {

@@ -70,7 +70,7 @@ func TestHead(t *testing.T) {
 		"other magic":    {func(b []byte) []byte { b[0] = 'F'; return b }, snapshot.ErrNotSnapshot},
 		"line endings":   {func(b []byte) []byte { return bytes.Replace(b, []byte("\r\n"), []byte("\n"), 1) }, snapshot.ErrNotSnapshot},
 		"format 0":       {func(b []byte) []byte { b[8] = 0; return b }, snapshot.ErrNotSnapshot},
-		"format 2":       {func(b []byte) []byte { b[8] = 2; return b }, snapshot.ErrNewer},
+		"format 250":     {func(b []byte) []byte { b[8] = 250; return b }, snapshot.ErrNewer},
 		"format 250 cut": {func(b []byte) []byte { b[8] = 250; return b[:9] }, snapshot.ErrNewer},
 	} {
 		if _, err := snapshot.Verify(bytes.NewReader(c.change(bytes.Clone(file))), snapshot.NoLimit); !errors.Is(err, c.want) {

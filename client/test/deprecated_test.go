@@ -1,5 +1,7 @@
 package client_test
 
+//lint:file-ignore SA1019 This file tests the deprecated names.
+
 import (
 	"testing"
 

@@ -23,27 +23,28 @@ class Stores(Story):
 
     def test_watch(self) -> None:
         """Go: TestWatchOfAnotherStore."""
-        for old, new in clusters(), clusters()[::-1]:
+        for i, (old, new) in enumerate((clusters(), clusters()[::-1])):
+            key = f"{self.key}/{i}"  # a watch from 0 must get only one event
             self.begin_at(old)
-            tree = self.kv.tree(self.key)
-            fencekv.Client(new.endpoints).put(self.key, "new")
-            running = self.kv.watch(self.key, after=0)
-            self.kv.put(self.key, "old")
+            tree = self.kv.tree(key)
+            fencekv.Client(new.endpoints).put(key, "new")
+            running = self.kv.watch(key, after=0)
+            self.kv.put(key, "old")
             next(running)
             self.gate.do("reroute", {"endpoints": new.endpoints})
             saved = fencekv.Client(self.gate.endpoints)
             for watch in (
                 running,
-                self.kv.watch(self.key, after=tree.revision),
-                saved.watch(self.key, after=tree.revision, store_id=tree.store_id),
+                self.kv.watch(key, after=tree.revision),
+                saved.watch(key, after=tree.revision, store_id=tree.store_id),
             ):
                 error = self.raises(fencekv.CompactedError, next, watch)
                 self.assertIn("was replaced", str(error))
-            again = self.kv.tree(self.key)
-            self.assertEqual(again[self.key].text, "new")
+            again = self.kv.tree(key)
+            self.assertEqual(again[key].text, "new")
             self.assertNotEqual(again.store_id, tree.store_id)
-            written = self.kv.put(self.key, "newer")
-            with self.kv.watch(self.key, after=again.revision) as watch:
+            written = self.kv.put(key, "newer")
+            with self.kv.watch(key, after=again.revision) as watch:
                 self.assertEqual(next(watch).revision, written.revision)
 
     def test_tree(self) -> None:
