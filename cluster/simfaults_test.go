@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -95,6 +96,10 @@ func (w *simWorld) recover() {
 func (w *simWorld) readmit() {
 	for _, name := range w.net.names {
 		node := w.net.node(name)
+		if node != nil && w.removedUnaware(node) {
+			w.rejoin(name)
+			continue
+		}
 		if node == nil || node.Err() == nil {
 			continue
 		}
@@ -107,9 +112,23 @@ func (w *simWorld) readmit() {
 		if known, ok := errors.AsType[*cluster.Error](node.Err()); !ok || known.Reason != cluster.Removed {
 			w.t.Errorf("%s stopped: %v", name, node.Err())
 		}
-		w.net.crash(name)
-		w.net.wipe(name)
-		w.net.nodes[name].join = true
-		w.net.start(name)
+		w.rejoin(name)
 	}
+}
+
+// removedUnaware reports whether a new member was removed before it had received anything. It knows no
+// address at which it could learn that, so only its operator can stop it.
+func (w *simWorld) removedUnaware(node *cluster.Node) bool {
+	own, leader := node.Status(), w.net.node(w.leader())
+	if own.Role != "follower" || len(node.Members()) > 0 || leader == nil || !leader.IsLeader() {
+		return false
+	}
+	return !slices.ContainsFunc(leader.Members(), func(m cluster.MemberStatus) bool { return m.ServerID == own.ServerID })
+}
+
+func (w *simWorld) rejoin(name string) {
+	w.net.crash(name)
+	w.net.wipe(name)
+	w.net.nodes[name].join = true
+	w.net.start(name)
 }
