@@ -149,10 +149,12 @@ func TestFormat1ClusterIsUpgraded(t *testing.T) {
 			others = append(others, n.Endpoint())
 		}
 	}
-	harness.Await(t, "three voters", func() bool {
-		_, members := exchange{Method: http.MethodGet, Path: "/v1/cluster"}.send(t, newest)
-		return strings.Count(string(members), `"voter":true`) == 3
-	})
+	for _, n := range c.Nodes { // the leader lists a new voter before the others have stored that
+		harness.Await(t, n.Name+" to know three voters", func() bool {
+			_, members := exchange{Method: http.MethodGet, Path: "/v1/cluster"}.send(t, n)
+			return strings.Count(string(members), `"voter":true`) == 3
+		})
+	}
 	newest.Kill()
 	endpoints := "--addr=" + strings.Join(others, ",")
 	if got := strings.TrimSpace(string(mustRunNew(t, "get", "job", endpoints))); got != "before" {
