@@ -20,7 +20,7 @@ func imports() map[string][]string {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
 			"internal/accessjson", "internal/datadir", "internal/format1", "internal/migrate",
-			"internal/doctor", "internal/server", "internal/survey",
+			"internal/doctor", "internal/server", "internal/survey", "internal/textfile",
 		},
 		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/admit", "internal/randomid", "internal/memory"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
@@ -33,14 +33,14 @@ func imports() map[string][]string {
 		"schema":             {"fsm"},
 		"snapshot":           {"fsm"},
 		"fsm":                {},
-		"client":             {"httpapi/wire", "internal/certs", "internal/randomid", "internal/socket"},
+		"client":             {"httpapi/wire", "internal/certs", "internal/randomid", "internal/socket", "internal/textfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":   {"client", "cluster", "httpapi/wire", "internal/server"},
 		"examples":            {"client", "httpapi/wire"},
 		"internal/accessjson": {},
 		"internal/admit":      {"fsm", "httpapi/wire", "internal/memory"},
-		"internal/authority":  {"fsm", "internal/certs", "internal/durable"},
-		"internal/certs":      {},
+		"internal/authority":  {"fsm", "internal/certs", "internal/durable", "internal/textfile"},
+		"internal/certs":      {"internal/textfile"},
 		"internal/doctor":     {"httpapi/wire", "internal/survey"},
 		"internal/survey":     {"client", "httpapi/wire"},
 		"internal/durable":    {},
@@ -55,6 +55,7 @@ func imports() map[string][]string {
 		"internal/rawclient":  {"httpapi/wire"},
 		"internal/server":     {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket"},
 		"internal/socket":     {},
+		"internal/textfile":   {},
 		"test":                {"fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/authority", "internal/durable", "internal/local", "internal/rawclient"},
 		// It has only tests, which read the Raft log of a release.
 		"test/compat/freeze": {},
@@ -151,10 +152,11 @@ func importsRule() rule {
 // user's binary depend on, except for the few that are named.
 func standardRule() rule {
 	bound := map[string][]string{
-		"httpapi/wire/":   {},
-		"fsm/codec/":      {},
-		"internal/certs/": {},
-		"client/":         {"github.com/cenkalti/backoff/v5"},
+		"httpapi/wire/":      {},
+		"fsm/codec/":         {},
+		"internal/certs/":    {},
+		"internal/textfile/": {},
+		"client/":            {"github.com/cenkalti/backoff/v5"},
 	}
 	free := []string{"client/tree/", "client/buckets/", "client/koanf/"} // only their users carry what they import
 	check := func(t tree) (found []string) {
