@@ -5,9 +5,10 @@
         lease.put("app/report", make_report())
 
 A call that fails raises RefusedError or UnavailableError if it was not applied, and
-UnknownOutcomeError if it may have been. All times are in seconds.
+UnknownOutcomeError if it may have been. All times are in seconds. For asyncio, use AsyncClient.
 """
 
+from ._async import AsyncClient, AsyncLease, AsyncLock, AsyncWatch
 from ._client import Client
 from ._errors import (
     AccessError,
@@ -33,6 +34,10 @@ from ._watch import Watch
 
 __all__ = [
     "AccessError",
+    "AsyncClient",
+    "AsyncLease",
+    "AsyncLock",
+    "AsyncWatch",
     "Check",
     "Client",
     "CompactedError",

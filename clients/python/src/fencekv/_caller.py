@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
+from . import _cancel
 from ._errors import Error, UnavailableError, UnknownOutcomeError
 from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
 from ._transport import Endpoint
@@ -75,7 +76,7 @@ class Caller:
                 if no_leader and not failure.code:
                     failure = no_leader  # explains more than the silence of the other nodes
                 break
-            time.sleep(pause)
+            _cancel.sleep(pause)
         raise final_error(failure, call.request if may_have_applied else None)
 
     def _recent_revision(self, deadline: float) -> Seen:

@@ -10,7 +10,9 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from typing import NoReturn
 
+from . import _cancel
 from ._caller import Caller, backoff, new_request
 from ._errors import (
     AccessError,
@@ -126,6 +128,13 @@ class Lease(Writer):
         if not held and not raised:
             self.check()
 
+    async def __aenter__(self) -> NoReturn:
+        with self:  # nobody else would release the lock
+            raise TypeError("this client blocks\nUse fencekv.AsyncClient, or leave out async.")
+
+    async def __aexit__(self, *_: object) -> None:
+        """Do nothing. Python calls __aenter__ only if this exists."""
+
     def __repr__(self) -> str:
         return f"<Lease of {self.resource!r} with token {self.token}>"
 
@@ -220,6 +229,7 @@ def _await_grant(caller: Caller, call: Call) -> Answer:
         time.sleep(pause)
 
 
+@_cancel.postponed()
 def _undo(caller: Caller, resource: str, call: Call) -> bool:
     """Report whether an acquire has been made to hold no lock, now and later."""
     if call.request is None:

@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any, NamedTuple, Optional, Union, cast
 from urllib.parse import urlsplit
 
+from . import _cancel
+
 File = Optional[Union[str, "os.PathLike[str]"]]
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
@@ -66,7 +68,8 @@ class _TimedSocket(io.RawIOBase):
         rest = memoryview(data)
         while rest:
             self._sock.settimeout(_time_until(self.deadline))
-            rest = rest[self._sock.send(rest) :]
+            with _cancel.breaking(self._sock):
+                rest = rest[self._sock.send(rest) :]
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -76,7 +79,8 @@ class _TimedSocket(io.RawIOBase):
 
     def readinto(self, buffer: Any) -> int:
         self._sock.settimeout(_time_until(self.deadline))
-        return self._sock.recv_into(buffer)
+        with _cancel.breaking(self._sock):
+            return self._sock.recv_into(buffer)
 
     def close(self) -> None:
         """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""

@@ -1,0 +1,282 @@
+"""The API for asyncio. It runs the blocking client in threads, and has none of its rules."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import math
+import os
+import threading
+import time
+from collections.abc import Callable, Coroutine, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from ._cancel import Scope
+from ._client import Client
+from ._errors import Error
+from ._jobs import Job, in_new_thread
+from ._lease import Lease
+from ._types import Event
+from ._watch import Watch
+
+if TYPE_CHECKING:  # Python 3.9 lacks these
+    from typing_extensions import Concatenate, ParamSpec
+
+    _P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+_MAX_CALLS = 64  # of one client at once; the others wait for their turn
+_TICK = 0.05  # how often a sleeping task looks at its lease
+
+
+class _Calls:
+    """The threads for the short calls of a client and its leases."""
+
+    def __init__(self) -> None:
+        self._pools: dict[int, ThreadPoolExecutor] = {}  # by process, because a fork has no threads
+
+    async def run(self, function: Callable[[], _T]) -> _T:
+        if (pid := os.getpid()) not in self._pools:
+            self._pools[pid] = ThreadPoolExecutor(_MAX_CALLS, "fencekv")
+        scope = Scope()
+        job = Job[Any]().start(partial(scope.run, function), self._pools[pid].submit)
+        try:
+            result: _T = await job.result()
+            return result
+        finally:
+            scope.cancel()
+
+
+def _awaitable(
+    method: Callable[Concatenate[Any, _P], _T]
+) -> Callable[Concatenate[Any, _P], Coroutine[Any, Any, _T]]:
+    """Return a method of the blocking API as a coroutine, with the same arguments and help."""
+
+    @wraps(method)
+    async def call(self: Any, /, *args: _P.args, **options: _P.kwargs) -> _T:
+        calls: _Calls = self._calls
+        return await calls.run(partial(method, self._blocking, *args, **options))
+
+    return call
+
+
+def _deferred(
+    method: Callable[Concatenate[Any, _P], Any], kind: Callable[[Callable[[], Any], _Calls], _T]
+) -> Callable[Concatenate[Any, _P], _T]:
+    """Return a method that only remembers its arguments. The result calls it when it is used."""
+
+    def call(self: Any, /, *args: _P.args, **options: _P.kwargs) -> _T:
+        return kind(partial(method, self._blocking, *args, **options), self._calls)
+
+    signature = inspect.signature(method).replace(return_annotation=kind)
+    vars(call).update(__signature__=signature)
+    call.__name__ = method.__name__
+    call.__doc__ = f"Like {method.__qualname__}. Use the result in an async with statement."
+    return call
+
+
+class AsyncLease:
+    """A Lease for asyncio. A thread renews it, so a busy event loop doesn't lose it."""
+
+    def __init__(self, lease: Lease, calls: _Calls) -> None:
+        self._blocking = lease
+        self._calls = calls
+        self.resource = lease.resource
+        self.token = lease.token
+
+    put = _awaitable(Lease.put)
+    delete = _awaitable(Lease.delete)
+    txn = _awaitable(Lease.txn)
+    touch = _awaitable(Lease.touch)
+
+    @property
+    def deadline(self) -> float:
+        """The time.monotonic() before which nobody else gets the lock, unless it is revoked."""
+        return self._blocking.deadline
+
+    @property
+    def remaining(self) -> float:
+        """The seconds until the deadline, or 0."""
+        return self._blocking.remaining
+
+    @property
+    def held(self) -> bool:
+        """Whether the work may continue. Once it is False, it stays False."""
+        return self._blocking.held
+
+    def check(self) -> None:
+        """Raise LeaseLostError unless the lease is held. This sends no request."""
+        self._blocking.check()
+
+    async def sleep(self, seconds: float = math.inf) -> None:
+        """Sleep like asyncio.sleep, but raise LeaseLostError when the lease is no longer held."""
+        end = time.monotonic() + seconds
+        while self.held:
+            await asyncio.sleep(max(0, min(end - time.monotonic(), _TICK)))
+            if time.monotonic() >= end:
+                break
+        self.check()
+
+    async def release(self) -> None:
+        """Give the lock back before the block ends, like Lease.release."""
+        await Job[None]().start(self._blocking.release, in_new_thread).finish()
+
+    def __repr__(self) -> str:
+        return repr(self._blocking)
+
+
+class AsyncLock:
+    """What AsyncClient.lock returns. async with takes the lock, and gives it back in any case.
+
+    It can't be awaited. asyncio may drop the result of a cancelled await, and nobody would release
+    that lease.
+    """
+
+    def __init__(self, take: Callable[[], Lease], calls: _Calls) -> None:
+        self._take = take
+        self._calls = calls
+        self._leave = threading.Event()
+        self._holding: Job[None] | None = None
+
+    async def __aenter__(self) -> AsyncLease:
+        if self._holding:
+            raise RuntimeError("this lock was used before\nCall lock for each async with.")
+        scope, grant = Scope(), Job[Lease]()
+        self._holding = Job[None]().start(partial(self._hold, scope, grant), in_new_thread)
+        try:
+            return AsyncLease(await grant.result(), self._calls)
+        except BaseException as error:
+            scope.cancel()
+            self._leave.set()
+            if isinstance(error, asyncio.CancelledError):
+                await self._holding.linger()
+            raise
+
+    async def __aexit__(self, raised: type[BaseException] | None, *_: object) -> None:
+        self._leave.set()
+        if self._holding and raised is not GeneratorExit:  # a destroyed task can't wait
+            with suppress(*([Error] if raised else [])):  # the block's own error says more
+                await self._holding.finish()
+
+    def _hold(self, scope: Scope, grant: Job[Lease]) -> None:
+        # One thread takes the lock and gives it back, so the release needs nothing from the loop.
+        try:
+            lease = scope.run(self._take)
+        except BaseException as error:
+            grant.future.set_exception(error)
+            return
+        with lease:
+            grant.future.set_result(lease)
+            self._leave.wait()
+
+
+class AsyncWatch:
+    """A Watch for asyncio. If the wait for an event is cancelled, the next wait gets that event.
+
+    Attributes:
+        revision: All changes up to here were returned. Pass it as `after` to continue later.
+        store_id: The store that revision comes from.
+    """
+
+    def __init__(self, start: Callable[[], Watch], calls: _Calls) -> None:
+        self.revision = 0
+        self.store_id = ""
+        self._start = start
+        self._calls = calls
+        self._blocking: Watch | None = None
+        self._next: Job[Event | None] | None = None  # outlasts a cancelled wait
+        self._waiting = False
+        self._closed = False
+
+    async def __aenter__(self) -> AsyncWatch:
+        await self._begin()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def __aiter__(self) -> AsyncWatch:
+        return self
+
+    async def __anext__(self) -> Event:
+        if self._waiting:
+            raise RuntimeError("another task reads this watch\nGive each task its own.")
+        self._waiting = True
+        try:
+            event = await self._read(await self._begin())
+        finally:
+            self._waiting = False
+        if event is None:
+            raise StopAsyncIteration
+        return event
+
+    async def close(self) -> None:
+        """End the iteration. Another task may call this."""
+        self._stop()
+
+    async def _begin(self) -> Watch:
+        if not self._blocking:
+            self._blocking = await self._calls.run(self._start)
+            self.revision, self.store_id = self._blocking.revision, self._blocking.store_id
+        return self._blocking
+
+    async def _read(self, watch: Watch) -> Event | None:
+        if self._closed:
+            return None
+        job = self._next or Job[Any]().start(lambda: next(watch, None), in_new_thread)
+        self._next = job
+        try:
+            event = await job.result()
+        except Exception:
+            self._advance(watch)
+            raise
+        self._advance(watch)
+        return event
+
+    def _advance(self, watch: Watch) -> None:
+        self._next, self.revision, self.store_id = None, watch.revision, watch.store_id
+
+    def _stop(self) -> None:
+        self._closed = True
+        if self._blocking:
+            self._blocking.close()
+
+    __del__ = _stop  # a cancelled async for leaves a thread that waits for the next event
+
+
+class AsyncClient:
+    """A Client for asyncio. It takes the same arguments, and raises the same errors.
+
+        async with kv.lock("app/report", wait=60) as lease:
+            await lease.put("app/report", await make_report())
+
+    A cancelled task leaves the queue of a lock, or gives the lock back. A cancelled write is not
+    tried again, and its outcome is unknown.
+    """
+
+    def __init__(self, endpoints: str | Iterable[str] | None = None, **options: Any) -> None:
+        self._blocking = Client(endpoints, **options)
+        self._calls = _Calls()
+
+    lock = _deferred(Client.lock, AsyncLock)
+    watch = _deferred(Client.watch, AsyncWatch)
+    get = _awaitable(Client.get)
+    tree = _awaitable(Client.tree)
+    put = _awaitable(Client.put)
+    delete = _awaitable(Client.delete)
+    txn = _awaitable(Client.txn)
+    fate = _awaitable(Client.fate)
+    seal = _awaitable(Client.seal)
+
+    async def close(self) -> None:
+        """Close the idle connections. This doesn't end leases or watches."""
+        self._blocking.close()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,0 +1,91 @@
+"""Lets one thread interrupt the call of another. The call handles that as it handles Ctrl-C."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import TypeVar
+
+_T = TypeVar("_T")
+
+_thread = threading.local()  # its attribute scope is the Scope of the running call, if any
+
+
+class Cancelled(BaseException):
+    """Is raised once in a cancelled call, where it sleeps or uses a socket."""
+
+
+class Scope:
+    """Runs one call, which any thread can cancel."""
+
+    def __init__(self) -> None:
+        self._cancelled = threading.Event()
+        self._mutex = threading.Lock()
+        self._socket: socket.socket | None = None  # that the call uses now; guarded by _mutex
+
+    def run(self, function: Callable[[], _T]) -> _T:
+        with _within(self):
+            self._check()
+            return function()
+
+    def cancel(self) -> None:
+        self._cancelled.set()
+        with self._mutex, suppress(OSError):
+            if self._socket:  # SSLSocket.shutdown would switch the encryption off
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
+    def _use(self, sock: socket.socket | None) -> None:
+        with self._mutex:
+            self._socket = sock
+
+    def _check(self) -> None:
+        if self._cancelled.is_set():
+            _thread.scope = None  # the call may need the network to clean up
+            raise Cancelled
+
+
+def sleep(seconds: float) -> None:
+    """Sleep, unless the call is cancelled."""
+    if scope := _current():
+        scope._cancelled.wait(seconds)
+        scope._check()
+    else:
+        time.sleep(seconds)
+
+
+@contextmanager
+def breaking(sock: socket.socket) -> Iterator[None]:
+    """Break the socket and raise Cancelled, if the call is cancelled before the block ends."""
+    if not (scope := _current()):
+        yield
+        return
+    scope._use(sock)
+    try:
+        if not scope._cancelled.is_set():
+            yield
+    finally:
+        scope._use(None)
+        scope._check()
+
+
+@contextmanager
+def postponed() -> Iterator[None]:
+    """Let a block or a function finish, even if the call is cancelled meanwhile."""
+    with _within(None):
+        yield
+
+
+@contextmanager
+def _within(scope: Scope | None) -> Iterator[None]:
+    outer, _thread.scope = _current(), scope
+    try:
+        yield
+    finally:
+        _thread.scope = outer
+
+
+def _current() -> Scope | None:
+    return getattr(_thread, "scope", None)

@@ -1,0 +1,69 @@
+"""Blocking calls that run in threads while a task waits for them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from typing import Generic, TypeVar
+
+_T = TypeVar("_T")
+
+_CLEANUP_TIMEOUT = 5  # the longest that a cancelled task waits; the thread continues after that
+
+
+class Job(Generic[_T]):
+    """A result that a thread sets. Cancelling a task that waits for it doesn't lose it."""
+
+    def __init__(self) -> None:
+        self.future: Future[_T] = Future()
+        self._loop = asyncio.get_running_loop()
+        self._done = asyncio.Event()
+        self.future.add_done_callback(self._wake)
+
+    def start(
+        self, function: Callable[[], _T], submit: Callable[[Callable[[], None]], object]
+    ) -> Job[_T]:
+        """Have submit run function, with the context variables of the task."""
+        context = contextvars.copy_context()
+
+        def run() -> None:
+            try:
+                self.future.set_result(context.run(function))
+            except BaseException as error:
+                self.future.set_exception(error)
+
+        submit(run)
+        return self
+
+    async def result(self) -> _T:
+        await self._done.wait()
+        return self.future.result()
+
+    async def finish(self) -> _T:
+        """Like result, but a cancellation takes effect only after a wait for the job."""
+        try:
+            return await self.result()
+        except asyncio.CancelledError:
+            await self.linger()
+            raise
+
+    async def linger(self) -> None:
+        """Wait for the job in a cancelled task, because the program may exit when the task ends."""
+        timer = self._loop.call_later(_CLEANUP_TIMEOUT, self._done.set)
+        while not self._done.is_set():
+            with suppress(asyncio.CancelledError):  # the caller raises the first one
+                await self._done.wait()
+        timer.cancel()
+
+    def _wake(self, _: object) -> None:
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._done.set)
+
+
+def in_new_thread(function: Callable[[], None]) -> None:
+    """Run a call that may wait for long. In a pool it would hold up the call that it waits for."""
+    threading.Thread(target=function, name="fencekv", daemon=True).start()
