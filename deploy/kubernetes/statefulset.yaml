@@ -10,7 +10,6 @@ spec:
   podManagementPolicy: Parallel # no node becomes ready alone
   updateStrategy:
     type: RollingUpdate
-  minReadySeconds: 30 # lets DNS caches forget a pod's old address before the next pod stops
   selector:
     matchLabels:
       app.kubernetes.io/name: fencekv
@@ -92,6 +91,9 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {scheme: HTTPS, port: https, path: /readyz}
+            # Lets DNS caches forget a pod's old address before the next pod stops. Evictions ignore
+            # minReadySeconds, and so do Parallel updates before Kubernetes 1.34.
+            initialDelaySeconds: 30
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3

@@ -38,6 +38,33 @@ groups:
           summary: "{{ $labels.instance }} does not answer Prometheus."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeDown.md
 
+      # With service discovery, a node that is gone has no series, not even "up". A node that keeps
+      # coming back at new addresses has none that lasts for FencekvNodeDown.
+      - alert: FencekvNodeMissing
+        expr: |
+          max by (cluster) (fencekv_voters) - count by (cluster) (up{job=~"fencekv.*"} == 1) > 0
+          unless on (cluster) ALERTS{alertname="FencekvNodeDown", alertstate="firing"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus does not find {{ $value }} of the voters of cluster {{ $labels.cluster }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeMissing.md
+
+      # Only the past knows the name of a cluster that is gone. The last line needs no past.
+      - alert: FencekvClusterMissing
+        expr: |
+          group by (cluster) (last_over_time(up{job=~"fencekv.*"}[1d]))
+          unless on (cluster) up{job=~"fencekv.*"} == 1
+          unless on (cluster) ALERTS{alertname="FencekvNoLeader", alertstate="firing"}
+          or on () absent(up{job=~"fencekv.*"})
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus finds no node of {{ with $labels.cluster }}cluster {{ . }}{{ else }}fencekv{{ end }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvClusterMissing.md
+
       - alert: FencekvNodeCutOff
         expr: |
           fencekv_has_leader == 0

@@ -85,6 +85,7 @@ func TestManifests(t *testing.T) {
 		"the budget selects the pods":           selects(m.budget.Spec.Selector.MatchLabels),
 		"the budget allows one eviction":        m.budget.Spec.MaxUnavailable.IntValue() == 1,
 		"readiness needs a majority":            node.ReadinessProbe.HTTPGet.Path == "/readyz",
+		"each pod waits out DNS caches":         node.ReadinessProbe.InitialDelaySeconds >= 30, // Parallel ignores minReadySeconds
 		"liveness needs no majority":            node.LivenessProbe.HTTPGet.Path == "/healthz",
 		"the store fits into the memory limit":  4*maxSize <= node.Resources.Limits.Memory().Value(),
 	}

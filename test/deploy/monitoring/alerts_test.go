@@ -34,7 +34,10 @@ func faults() map[string]fault {
 	set := func(value float64) func(*series) { return func(s *series) { s.start, s.step = value, 0 } }
 	rise := func(perMinute float64) func(*series) { return func(s *series) { s.step = perMinute } }
 	remove := func(s *series) { s.absent = true }
+	vanish := func(s *series) { s.vanishes = true }
 	return map[string]fault{
+		"a pod vanishes":     {"NodeMissing warning", 1, ".", vanish},
+		"all pods vanish":    {"ClusterMissing critical", 3, ".", vanish},
 		"healthy":            {},
 		"no quorum":          {"NoLeader critical", 3, "has_leader|can_commit", set(0)},
 		"no commits":         {"CannotCommit critical", 3, "can_commit", set(0)},
@@ -86,7 +89,7 @@ func checkAlerts(t *testing.T, healthy []series) {
 				continue // thousands of idle counters would only slow promtool down
 			}
 			s.labels["cluster"] = cluster
-			input = append(input, object{"series": selector(s.labels), "values": fmt.Sprintf("%f%+fx%d", s.start, s.step, minutes)})
+			input = append(input, object{"series": selector(s.labels), "values": s.values()})
 		}
 		var firing []object
 		if name, severity, fires := strings.Cut("Fencekv"+f.alert, " "); fires {
@@ -107,7 +110,13 @@ func checkAlerts(t *testing.T, healthy []series) {
 	text, err := json.Marshal(object{
 		"rule_files":          []string{machine.Path(t, rulesFile)},
 		"evaluation_interval": "5m",
-		"tests":               []object{{"interval": "1m", "input_series": input, "promql_expr_test": checks}},
+		"tests": []object{
+			{"interval": "1m", "input_series": input, "promql_expr_test": checks},
+			{"name": "no node has ever been a target", "interval": "1m", "promql_expr_test": []object{{
+				"expr": `count by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": "10m",
+				"exp_samples": []object{{"labels": `{alertname="FencekvClusterMissing"}`, "value": 1}},
+			}}},
+		},
 	})
 	must(t, err)
 	file := filepath.Join(t.TempDir(), "test.json")
@@ -139,6 +148,14 @@ type series struct {
 	labels      map[string]string
 	start, step float64
 	absent      bool
+	vanishes    bool // after a while, as when service discovery drops its target
+}
+
+func (s series) values() string {
+	if s.vanishes {
+		return fmt.Sprintf("%f%+fx%d stale", s.start, s.step, minutes/3)
+	}
+	return fmt.Sprintf("%f%+fx%d", s.start, s.step, minutes)
 }
 
 func (s series) name() string { return s.labels["__name__"] }
