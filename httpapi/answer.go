@@ -223,6 +223,9 @@ func (a *answerer) sendProblem(w http.ResponseWriter, r *http.Request, err error
 		seconds := max(1, int64((p.retryAfter+time.Second-1)/time.Second))
 		w.Header().Set("Retry-After", strconv.FormatInt(seconds, 10))
 	}
+	if obeysBlindly(r, info.Status) {
+		w.Header().Del("Retry-After")
+	}
 	sendJSON(w, typeProblem, info.Status, body)
 }
 

@@ -73,7 +73,7 @@ func (h *Handler) router() *mux.Router {
 		endpoint{"POST", []string{"ID", "rollback"}, append(slices.Clone(identified), wire.HeaderContentMD5), changesState, h.withTerraform((*terraformCall).post)},
 		endpoint{"DELETE", nil, identified, changesState, h.withTerraform((*terraformCall).delete)},
 		endpoint{wire.MethodLock, nil, nil, changesState, h.withTerraform((*terraformCall).lock)},
-		endpoint{wire.MethodUnlock, nil, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), h.withTerraform((*terraformCall).unlock)})
+		endpoint{wire.MethodUnlock, []string{"require-id"}, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), h.withTerraform((*terraformCall).unlock)})
 
 	h.route(m, wire.RouteBackup, endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightBackup), h.backup})
 	h.route(m, wire.RouteRestore, endpoint{"POST", []string{"dry-run", "min-epoch", "access"}, identified, onRestore, h.restore})

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -139,7 +140,7 @@ func (t *terraformCall) lock() error {
 	t.w.Header()["Content-Type"] = typeJSON
 	t.w.Header()[wire.HeaderOutcome] = outcomes[wire.Refused]
 	t.w.WriteHeader(info.Status)
-	sendBody(t.w, held.Document)
+	sendBody(t.w, held.WithWarning(t.body))
 	return nil
 }
 
@@ -147,7 +148,25 @@ func (t *terraformCall) unlock() error {
 	if err := t.readChecked(terraform.MaxDocumentBytes); err != nil {
 		return err
 	}
+	requireID, err := t.queryFlag("require-id")
+	if err != nil {
+		return err
+	}
+	if requireID && len(t.body) == 0 {
+		return &problem{
+			code:   wire.CodeTokenRequired,
+			detail: "the request names no lock, so it could break that of any run. Use fencekv locks revoke, which shows the holder",
+		}
+	}
 	return t.answer(t.backend.Unlock(t.Context(), t.body))
+}
+
+// obeysBlindly reports whether r comes from a tool that would replace its own backoff with a
+// Retry-After in a response with this status. It has only a few tries, so that would shorten its
+// patience from minutes to seconds.
+func obeysBlindly(r *http.Request, status int) bool {
+	retried := status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
+	return retried && strings.HasPrefix(r.URL.Path, wire.RouteTerraform)
 }
 
 // Read returns the newest state of the store, if the caller still has its rights there.

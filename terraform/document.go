@@ -41,8 +41,13 @@ func parseDocument(body []byte) (run, error) {
 	if json.Unmarshal(body, &d) != nil || !utf8.Valid(body) {
 		return run{}, invalid("body", "is not a lock document of OpenTofu or Terraform")
 	}
-	who := strings.Join(strings.FieldsFunc(d.Who, unicode.IsControl), " ")
-	return run{ID: d.ID, Who: strings.ToValidUTF8(who[:min(len(who), maxWhoBytes)], "")}, checkID(d.ID)
+	return run{ID: d.ID, Who: oneLine(d.Who)}, checkID(d.ID)
+}
+
+// oneLine makes the Who of a document short, and safe to print.
+func oneLine(who string) string {
+	who = strings.Join(strings.FieldsFunc(who, unicode.IsControl), " ")
+	return strings.ToValidUTF8(who[:min(len(who), maxWhoBytes)], "")
 }
 
 func checkID(id string) error {
