@@ -24,6 +24,13 @@ const (
 	onLostKeep = "keep"
 )
 
+// What to do with the processes that are left when the command exits.
+const (
+	leftoversWait = "wait"
+	leftoversTerm = "term"
+	leftoversKeep = "keep"
+)
+
 // lockConfig has the flags of `fencekv lock`.
 type lockConfig struct {
 	acquireFlags
@@ -31,6 +38,8 @@ type lockConfig struct {
 	argv   []string
 	grace  time.Duration // time between SIGTERM and the end of the lease
 	onLost string        // onLostTerm or onLostKeep
+
+	leftovers string // leftoversWait, leftoversTerm or leftoversKeep
 }
 
 func (c lockConfig) validate() error {
@@ -43,8 +52,10 @@ func (c lockConfig) validate() error {
 		return fmt.Errorf("--wait %s must be 0 to 24h", c.wait)
 	case !slices.Contains([]string{onLostTerm, onLostKeep}, c.onLost):
 		return fmt.Errorf("--on-lost %q must be term or keep", c.onLost)
+	case !slices.Contains([]string{leftoversWait, leftoversTerm, leftoversKeep}, c.leftovers):
+		return fmt.Errorf("--leftovers %q must be wait, term or keep", c.leftovers)
 	}
-	return nil
+	return proc.Supported()
 }
 
 func LockCommand(a *cli.App) *cobra.Command {
@@ -58,16 +69,18 @@ NAME is a key, or a prefix that ends in a slash and covers all keys under it.
 The command can write what its lock covers: app/ covers app/version, deploy
 does not.
 
-The command runs without a shell, in its own process group, with this stdin and
-these variables:
+The command runs without a shell, with this stdin and these variables:
   FENCEKV_LOCK         the name of the lock
   FENCEKV_FENCE_TOKEN  its fencing token; every fencekv command inside sends it
   FENCEKV_ADDR         the addresses of the nodes
-Signals are passed on to the group. If the cluster can't be reached, the group
-gets SIGTERM some time (--grace) before the lease ends, and SIGKILL when it
-ends. If the lock is revoked, the next renewal notices it. Then the group gets
-SIGTERM at once, and SIGKILL after --grace. The store refuses later writes of
-processes that survive.
+
+Signals are passed on. The lock is held until the command and all processes that
+it has started have exited, except daemons in their own session.
+
+If the cluster can't be reached, they all get SIGTERM some time (--grace) before
+the lease ends, and SIGKILL when it ends. If the lock is revoked, the next
+renewal notices it. Then they get SIGTERM at once, and SIGKILL after --grace.
+They also end if fencekv is killed.
 
 Exit code: the command's own (128 + N if signal N ended it), else 123 lease
 lost, 124 wait over, 125 fencekv failed, 126 the command cannot run, 127 no
@@ -92,6 +105,7 @@ such command.`,
 	cfg.define(cmd, time.Minute)
 	cmd.Flags().DurationVar(&cfg.grace, "grace", 5*time.Second, "time between SIGTERM and the end of the lease; by default at most a third of the lease")
 	cmd.Flags().StringVar(&cfg.onLost, "on-lost", onLostTerm, "what to do with the command if the lease is lost: term ends it, keep lets it run")
+	cmd.Flags().StringVar(&cfg.leftovers, "leftovers", leftoversWait, "what to do with processes that outlive the command: wait holds the lock for them, term ends them, keep lets them run without it")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return cli.ExitWith(a, proc.ExitFailed, help.FlagError(cmd, err))
 	})

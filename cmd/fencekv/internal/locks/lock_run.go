@@ -4,26 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"syscall"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // hold is a lock with a command that runs under it. --grace before the lease ends, the command
 // gets SIGTERM. When the lease ends, it gets SIGKILL.
 type hold struct {
-	app    *cli.App
-	cfg    lockConfig
-	lease  *client.Lease
-	lost   bool
-	killed bool
-	kill   *time.Timer
+	app   *cli.App
+	cfg   lockConfig
+	lease *client.Lease
 }
 
 // release releases the lock. It returns an error only if the lease had already ended.
@@ -37,28 +33,31 @@ func (h *hold) release() error {
 	return err
 }
 
-// run starts the command and holds the lock until it ends. The exit code is valid even with an
-// error.
+// run starts the command and holds the lock until its work is over. The exit code is valid even with
+// an error.
 func (h *hold) run(ctx context.Context, path string, env []string) (int, error) {
-	signals := make(chan os.Signal, 16)
-	signal.Notify(signals, proc.Forwarded()...)
-	defer signal.Stop(signals)
+	proc.ReapOrphans()
+	signals := proc.CatchSignals(h.stopWarning())
+	defer signals.Stop()
 	if ctx.Err() != nil { // a signal came before the command was running
 		_ = h.release()
 		return proc.ExitFailed, fmt.Errorf("lock %s: interrupted before the command started", h.cfg.name)
 	}
-	g, err := proc.StartGroup(h.app, path, h.cfg.argv, env)
+	w, err := proc.Start(h.command(path, env))
 	if err != nil {
 		_ = h.release()
 		return proc.CannotRun(err), err
 	}
-	h.supervise(g, signals)
-	code := g.ExitCode()
+	lost := h.supervise(w, signals)
+	w.Close()
+	// The work is over.
+	code := w.ExitCode()
 	switch {
-	case h.lost && h.cfg.onLost == onLostTerm:
-		h.endGroup(g)
+	case w.Survivors():
+		return proc.ExitLeaseLost, fmt.Errorf("lock %s was not released, because processes of the command can't be killed\nEnd them yourself. The lock ends with its lease", h.cfg.name)
+	case lost && h.cfg.onLost == onLostTerm:
 		return proc.ExitLeaseLost, nil
-	case h.lost:
+	case lost:
 		return code, nil
 	}
 	if err := h.release(); err != nil && code == 0 {
@@ -67,55 +66,90 @@ func (h *hold) run(ctx context.Context, path string, env []string) (int, error) 
 	return code, nil
 }
 
-// supervise waits until the command ends. If the lease is lost, it stops the command.
-func (h *hold) supervise(g *proc.Group, signals <-chan os.Signal) {
-	h.kill = time.NewTimer(time.Until(h.lease.Deadline()))
-	h.kill.Stop()
-	for lost := h.lease.Context().Done(); ; {
-		select {
-		case <-g.Ended:
-			return
-		case s := <-signals:
-			g.Signal(s)
-		case <-lost:
-			lost = nil
-			h.lose(g)
-		case <-h.kill.C:
-			h.killed = true
-			g.Signal(syscall.SIGKILL)
-		}
-	}
-}
-
-// lose stops the command. If somebody took the lease away, --grace begins now. SIGCONT is sent as
-// well, because a stopped command would not see SIGTERM.
-func (h *hold) lose(g *proc.Group) {
-	h.lost = true
-	cause := context.Cause(h.lease.Context())
-	kill := h.lease.Deadline()
-	if cli.LeaseOver(cause) {
-		kill = time.Now().Add(h.cfg.grace)
-	}
-	cli.Notef(h.app, "fencekv: lock %s: the lease is lost: %v\n", h.cfg.name, errors.Unwrap(cause))
+// stopWarning says what Ctrl-Z means for the lock.
+func (h *hold) stopWarning() string {
+	consequence := "the command is ended"
 	if h.cfg.onLost == onLostKeep {
-		return
+		consequence = "the lock is lost"
 	}
-	g.Signal(syscall.SIGTERM)
-	g.Signal(syscall.SIGCONT)
-	h.kill.Reset(time.Until(kill))
+	// At worst, the next renewal was just due.
+	left := (h.cfg.ttl*2/3 - h.cfg.grace).Truncate(100 * time.Millisecond)
+	text := fmt.Sprintf("\nfencekv: lock %s is not renewed while the job is stopped. Continue it within %s, or %s\n", h.cfg.name, left, consequence)
+	return h.app.ScreenOf(h.app.Stderr).Wrap(text)
 }
 
-// endGroup waits for the processes that the command has left behind, and kills them when the time
-// is up.
-func (h *hold) endGroup(g *proc.Group) {
-	look := time.NewTicker(20 * time.Millisecond)
-	defer look.Stop()
-	for !h.killed && g.Alive() {
+func (h *hold) command(path string, env []string) proc.Command {
+	c := proc.Command{
+		Path: path, Argv: h.cfg.argv, Env: env, Grace: h.cfg.grace, MayBeScript: true,
+		Stdin: h.app.Stdin, Stdout: term.HandOver(h.app.Stdout), Stderr: term.HandOver(h.app.Stderr),
+	}
+	if h.cfg.onLost == onLostTerm {
+		c.Lease = h.lease
+	}
+	return c
+}
+
+// supervise passes signals on until the work is over, and reports whether the lease was lost. Package
+// proc ends the work in that case.
+func (h *hold) supervise(w *proc.Work, signals *proc.Signals) (lost bool) {
+	var (
+		ended, leaseOver = w.Ended, h.lease.Context().Done()
+		over             <-chan struct{}  // nil while the command runs
+		patience         <-chan time.Time // until the wait for leftovers is explained
+		told, hinted     bool             // a signal has asked the work to exit, or may have
+	)
+	for {
 		select {
-		case <-h.kill.C:
-			h.killed = true
-			g.Signal(syscall.SIGKILL)
-		case <-look.C:
+		case <-ended:
+			ended, patience = nil, time.After(2*time.Second)
+			over = h.leftovers(w, told || hinted && w.ExitCode() != 0)
+		case s := <-signals.C:
+			w.Signal(s)
+			if s.AsksToExit() && !s.Ignored() {
+				told, hinted = told || s.Number == syscall.SIGTERM, true
+				if ended == nil {
+					over = h.leftovers(w, true)
+				}
+			}
+		case <-leaseOver:
+			leaseOver = nil
+			h.noteLoss()
+		case <-patience:
+			if !w.Lost() {
+				cli.Notef(h.app, "fencekv: lock %s: the command has exited, but the lock is held until the processes that it left have exited, too. See --leftovers\n", h.cfg.name)
+			}
+		case <-over:
+			if w.Lost() {
+				<-w.Gone
+				if leaseOver != nil {
+					h.noteLoss()
+				}
+			}
+			return w.Lost() || leaseOver == nil
 		}
 	}
+}
+
+// leftovers deals with the processes that are left after the command has exited. It returns a channel
+// that is closed when they no longer need the lock. If the work was aborted, none of them may stay.
+func (h *hold) leftovers(w *proc.Work, aborted bool) <-chan struct{} {
+	switch {
+	case h.cfg.leftovers == leftoversTerm:
+		w.End(h.cfg.grace)
+		return w.Gone
+	case aborted:
+		w.Dismiss()
+		return w.Gone
+	case h.cfg.leftovers == leftoversKeep:
+		return w.Ended
+	}
+	return w.Finished
+}
+
+func (h *hold) noteLoss() {
+	reason := errors.Unwrap(context.Cause(h.lease.Context()))
+	if reason == nil { // the keeper has noticed it first
+		reason = errors.New("no renewal was answered")
+	}
+	cli.Notef(h.app, "fencekv: lock %s: the lease is lost: %v\n", h.cfg.name, reason)
 }

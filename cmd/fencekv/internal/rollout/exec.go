@@ -8,12 +8,10 @@ import (
 	"os/signal"
 	"path"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -51,16 +49,16 @@ app/, the key app/db/host becomes DB_HOST. All values are of one revision.
 
 fencekv replaces itself with the command, which keeps its process ID. With
 --watch, fencekv keeps running and restarts the command when the values have
-changed: the command gets SIGTERM, and after --kill-after SIGKILL. It then runs
-in its own process group, and gets the signals that fencekv gets.
+changed: the command gets SIGTERM, and after --kill-after SIGKILL. Signals for
+fencekv are passed on to it.
 
 Replicas with the same prefix restart one after another, each when the one
 before is healthy. If the command does not work with new values, it gets the old
 ones back, and the other replicas don't try the new ones.
 
-With --signal, a change sends that signal to the process group instead of
-restarting the command, at all replicas at once. The command's environment stays
-as it was, so the command must read the new values itself.
+With --signal, a change sends that signal to the command and its children
+instead of restarting it, at all replicas at once. Its environment stays as it
+was, so the command must read the new values itself.
 
 --keys and --exclude choose the keys, for example --exclude 'tls/*'. The pattern
 is compared with the key without the prefix. * stands for any text, also with
@@ -124,6 +122,9 @@ failed, 126 the command cannot run, 127 no such command.`,
 }
 
 func (c *execConfig) complete(cmd *cobra.Command) error {
+	if err := proc.Supported(); err != nil {
+		return err
+	}
 	for _, pattern := range slices.Concat(c.keys, c.exclude) {
 		if _, err := path.Match(pattern, ""); err != nil {
 			return fmt.Errorf("--keys or --exclude %q: %w", pattern, err)
@@ -147,7 +148,7 @@ func (c *execConfig) completeSignal(cmd *cobra.Command) error {
 			return fmt.Errorf("--%s is only for restarts, so it can't be combined with --signal", flag)
 		}
 	}
-	if c.signal = unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(c.signalName), "SIG")); c.signal == 0 {
+	if c.signal = proc.SignalNamed(c.signalName); c.signal == 0 {
 		return fmt.Errorf("--signal %q is not a signal\nGive a name such as HUP or USR1", c.signalName)
 	}
 	return nil
@@ -196,6 +197,6 @@ func (x *executor) replace(ctx context.Context, env []string) (int, error) {
 	if ctx.Err() != nil {
 		return proc.ExitFailed, errInterrupted
 	}
-	err := syscall.Exec(x.path, x.cfg.argv, env)
-	return proc.CannotRun(err), fmt.Errorf("start command: %s: %w", x.path, err)
+	err := proc.Replace(x.path, x.cfg.argv, env)
+	return proc.CannotRun(err), err
 }

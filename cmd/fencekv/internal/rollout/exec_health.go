@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
-	"syscall"
 	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 
 // healthCheck finds out in the background whether a command works. The zero value does nothing.
@@ -70,17 +70,14 @@ func (x *executor) awaitHealth(ctx context.Context, env []string) error {
 	return fmt.Errorf("--check did not succeed within %s: %w", x.cfg.checkTimeout, failure)
 }
 
-// runCheck runs a command with sh. The error has what the command printed.
+// runCheck runs a command with sh. The error has the end of what the command printed.
 func runCheck(ctx context.Context, command string, env []string) error {
-	cmd := exec.CommandContext(ctx, "sh", "-c", command)
-	cmd.Env = env
-	// Also end the children of sh.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second
-	output, err := cmd.CombinedOutput()
-	if output = bytes.TrimSpace(output); err != nil && len(output) > 0 {
-		return fmt.Errorf("%w: %s", err, output)
+	var output proc.Tail
+	c := proc.Shell(command)
+	c.Env, c.Stdout, c.Stderr, c.Background = env, &output, &output, true
+	err := proc.Run(ctx, c)
+	if said := bytes.TrimSpace(output); err != nil && len(said) > 0 {
+		return fmt.Errorf("%w: %s", err, said)
 	}
 	return err
 }

@@ -6,9 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -17,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
@@ -25,12 +24,12 @@ import (
 // gets the last values that worked.
 type rollout struct {
 	*executor
-	*proc.Group // the command
-	signals     chan os.Signal
-	changes     <-chan *client.Tree
-	order       *trees.Order
-	settle      *trees.Settling
-	turns       *turns
+	*proc.Work // the command
+	signals    *proc.Signals
+	changes    <-chan *client.Tree
+	order      *trees.Order
+	settle     *trees.Settling
+	turns      *turns
 
 	newest  *configuration // what the store has; the running one if the command can't use that
 	running *configuration // what the command has
@@ -62,15 +61,16 @@ func (c *configuration) same(other *configuration) bool {
 // rollOut runs the command until it ends. The exit code is valid even with an error.
 func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	r := &rollout{
-		executor: x, signals: make(chan os.Signal, 16), quit: time.NewTimer(0),
+		executor: x, quit: time.NewTimer(0),
 		settle: trees.NewSettling(x.cfg.Quiescence), turns: newTurns(x.app, c, x.cfg.Prefix, filepath.Base(x.path), x.cfg.MaxParallel),
 	}
 	r.quit.Stop()
 	if err := r.readFirst(ctx, c); err != nil {
 		return proc.ExitFailed, err
 	}
-	signal.Notify(r.signals, proc.Forwarded()...)
-	defer signal.Stop(r.signals)
+	proc.ReapOrphans()
+	r.signals = proc.CatchSignals("")
+	defer r.signals.Stop()
 	if ctx.Err() != nil {
 		return proc.ExitFailed, errInterrupted
 	}
@@ -129,6 +129,7 @@ func (r *rollout) supervise() (int, error) {
 		switch {
 		case r.Over() && (r.ending || r.quitting || !r.onTrial() || r.worked == nil),
 			r.Over() && r.ExitCode() == 0 && !r.changed: // a job that has done its work
+			r.finish()
 			return r.ExitCode(), nil
 		// The command does not work with the values on trial.
 		case r.Over():
@@ -168,7 +169,7 @@ func (r *rollout) supervise() (int, error) {
 func (r *rollout) wait() {
 	select {
 	case <-r.Ended:
-	case s := <-r.signals:
+	case s := <-r.signals.C:
 		r.forward(s)
 	case <-r.quit.C:
 		r.quitting = false
@@ -235,7 +236,7 @@ func (r *rollout) notify(c *configuration) {
 	r.health.stop()
 	r.running, r.worked = c, c
 	r.cfg.Keep(r.app, c.tree)
-	r.Group.Signal(r.cfg.signal)
+	r.Signal(proc.Signal{Number: r.cfg.signal})
 }
 
 // try restarts the command with new values.
@@ -276,7 +277,10 @@ func (r *rollout) restart(c *configuration) (err error) {
 	}
 	r.running, r.quitting = c, false // the new command has not seen the signal
 	r.quit.Stop()
-	r.Group, err = proc.StartGroup(r.app, r.path, r.cfg.argv, c.env)
+	r.Work, err = proc.Start(proc.Command{
+		Path: r.path, Argv: r.cfg.argv, Env: c.env, Grace: r.cfg.killAfter,
+		Stdin: r.app.Stdin, Stdout: term.HandOver(r.app.Stdout), Stderr: term.HandOver(r.app.Stderr),
+	})
 	if err == nil && r.onTrial() {
 		trial := context.Background()
 		if r.worked != nil && r.turns.lease != nil {
@@ -292,45 +296,50 @@ func (r *rollout) restart(c *configuration) (err error) {
 func (r *rollout) stop() {
 	r.health.stop()
 	r.failure = nil
-	if r.Group == nil {
+	if r.Work == nil {
 		return
 	}
-	r.Group.Signal(syscall.SIGTERM)
-	r.Group.Signal(syscall.SIGCONT) // otherwise a stopped command would not see SIGTERM
-	kill := time.NewTimer(r.cfg.killAfter)
+	r.End(r.cfg.killAfter)
+	r.awaitGone()
+}
+
+// finish ends the supervision of a command that has exited for good. If it was asked to, the processes
+// that it has left get --kill-after to follow.
+func (r *rollout) finish() {
+	if !r.ending && !r.quitting {
+		r.Close()
+		return
+	}
+	r.Dismiss()
+	kill := time.AfterFunc(r.cfg.killAfter, func() { r.End(0) })
 	defer kill.Stop()
-	look := time.NewTicker(20 * time.Millisecond)
-	defer look.Stop()
-	ended := r.Ended
-	kills := 0
-	// Also wait for the children. Give up after the second SIGKILL, because then nothing can end
-	// them.
-	for ended != nil || !r.ending && kills < 2 && r.Alive() {
+	r.awaitGone()
+}
+
+// awaitGone passes signals on until the command and all its children have exited.
+func (r *rollout) awaitGone() {
+	for {
 		select {
-		case <-ended:
-			ended = nil
-		case s := <-r.signals:
+		case <-r.Gone:
+			r.Close()
+			return
+		case s := <-r.signals.C:
 			r.forward(s)
-		case <-kill.C:
-			kills++
-			r.Group.Signal(syscall.SIGKILL)
-			kill.Reset(time.Second)
-		case <-look.C:
 		}
 	}
 }
 
 // forward passes a signal on to the command. If the signal may ask it to end, it is not restarted.
-func (r *rollout) forward(s os.Signal) {
-	switch s {
-	case syscall.SIGTERM, syscall.SIGINT:
+func (r *rollout) forward(s proc.Signal) {
+	switch {
+	case s.Number == syscall.SIGTERM, s.Number == syscall.SIGINT && !s.Ignored():
 		r.ending = true
 		r.quit.Stop()
 		r.turns.giveBack()
-	case syscall.SIGQUIT:
-		// Some programs end, and others print their stacks and continue.
+	case s.Number == syscall.SIGQUIT, s.Number == syscall.SIGINT:
+		// Some programs end, and others print their stacks or ignore the signal.
 		r.quitting = true
 		r.quit.Reset(r.cfg.killAfter)
 	}
-	r.Group.Signal(s)
+	r.Signal(s)
 }

@@ -2,17 +2,20 @@ package rollout
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
 	"strings"
 	"text/template"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
@@ -20,10 +23,13 @@ import (
 // renderConfig has the flags of `fencekv render`.
 type renderConfig struct {
 	trees.ConsumerFlags
+	pairs []string // TEMPLATE:FILE
 	files []renderedFile
 	check string
 	exec  string
 	mode  safefile.Mode
+
+	checkTimeout, execTimeout time.Duration // 0 for no limit
 }
 
 // renderedFile is a template and the path of its output.
@@ -56,7 +62,8 @@ there is a hidden file .FILE.reload beside FILE. Neither command sees the
 credential in ` + cli.EnvAuthToken + `.
 
 With --watch this happens again for every change that has settled. What fails
-then is reported and tried again, as often as the MAX of --wait says.
+then is reported and tried again, as often as the MAX of --wait says. SIGHUP
+makes it read the templates again.
 
 With --watch and --exec, replicas with the same prefix replace their files one
 after another. If --exec fails at one, the others wait until it succeeds there.`,
@@ -73,23 +80,20 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 			if err != nil {
 				return err
 			}
+			proc.ReapOrphans()
 			r := &renderer{app: a, cfg: &cfg}
 			if cfg.Watch {
 				return r.watch(cmd.Context(), c)
 			}
-			return cfg.First(cmd.Context(), a, c, func(t *client.Tree) error {
-				changes, err := r.compare(cmd.Context(), t)
-				if err != nil {
-					return err
-				}
-				return r.apply(cmd.Context(), changes)
-			})
+			return r.once(cmd.Context(), c)
 		},
 	}
 	cfg.Define(cmd)
 	cfg.mode.Define(cmd)
 	cmd.Flags().StringVar(&cfg.check, "check", "", "`command` that checks the new file $1, and fails if it must not be used")
 	cmd.Flags().StringVar(&cfg.exec, "exec", "", "`command` to run after a file was replaced")
+	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "end --check after this time; 0 for no limit")
+	cmd.Flags().DurationVar(&cfg.execTimeout, "exec-timeout", 5*time.Minute, "end --exec after this time; 0 for no limit")
 	return cmd
 }
 
@@ -97,10 +101,27 @@ func (c *renderConfig) complete(args []string) error {
 	if err := c.ConsumerFlags.Complete(); err != nil {
 		return err
 	}
-	for _, arg := range args {
+	if c.checkTimeout < 0 || c.execTimeout < 0 {
+		return errors.New("--check-timeout and --exec-timeout must not be negative")
+	}
+	if err := proc.Supported(); err != nil && c.check+c.exec != "" {
+		return err
+	}
+	c.pairs = args
+	return c.readTemplates()
+}
+
+// readTemplates sets c.files. After an error they stay as they were.
+func (c *renderConfig) readTemplates() error {
+	var files []renderedFile
+	for i, arg := range c.pairs {
 		path, out, both := strings.Cut(arg, ":")
 		if !both || path == "" || out == "" {
 			return fmt.Errorf("%q must be TEMPLATE:FILE", arg)
+		}
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() && c.files != nil {
+			files = append(files, c.files[i]) // a pipe can be read only once
+			continue
 		}
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -110,8 +131,9 @@ func (c *renderConfig) complete(args []string) error {
 		if err != nil {
 			return err
 		}
-		c.files = append(c.files, renderedFile{t, out})
+		files = append(files, renderedFile{t, out})
 	}
+	c.files = files
 	return nil
 }
 

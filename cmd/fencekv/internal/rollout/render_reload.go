@@ -6,23 +6,32 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
-	"strings"
+	"syscall"
+	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/durable"
 )
 
 // renderer replaces the files of `fencekv render` when their contents change, and then runs --exec.
 type renderer struct {
 	app *cli.App
 	cfg *renderConfig
+
+	turn     proc.Lease // under which --exec runs; nil if it needs none
+	turnLost bool       // --exec was ended with its turn, and must wait for the next one
 }
+
+// scriptGrace is the time between SIGTERM and SIGKILL for --check and --exec. It is shorter than the
+// grace of a turn's lease.
+const scriptGrace = time.Second
 
 // fileChange is the new content of a file.
 type fileChange struct {
@@ -63,7 +72,7 @@ func (r *renderer) check(ctx context.Context, out string, content []byte) (err e
 	}
 	// The temporary file is in the same directory, because the content may have relative paths. It
 	// has the same extension, because some programs need that.
-	file, err := os.CreateTemp(filepath.Dir(out), ".*."+filepath.Base(out))
+	file, err := os.CreateTemp(filepath.Dir(safefile.Beside(out)), ".*."+filepath.Base(out))
 	if err != nil {
 		return err
 	}
@@ -72,16 +81,22 @@ func (r *renderer) check(ctx context.Context, out string, content []byte) (err e
 	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	if err := r.shell(ctx, r.cfg.check, file.Name()); err != nil {
+	if err := r.run(ctx, proc.Shell(r.cfg.check, file.Name()), "--check-timeout", r.cfg.checkTimeout); err != nil {
 		return fmt.Errorf("%s was not changed: --check: %w", out, err)
 	}
 	return nil
 }
 
-func (r *renderer) shell(ctx context.Context, command string, args ...string) error {
-	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", command, "sh"}, args...)...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = r.app.Stdout, r.app.Stderr, cli.WithoutCredential(childEnvironment(r.app))
-	return cmd.Run()
+// run runs --check or --exec, for at most the time that a flag allows.
+func (r *renderer) run(ctx context.Context, c proc.Command, flag string, limit time.Duration) error {
+	if limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("it was ended after %s %s", flag, limit))
+		defer cancel()
+	}
+	c.Stdout, c.Stderr = term.HandOver(r.app.Stdout), term.HandOver(r.app.Stderr)
+	c.Env, c.Grace = cli.WithoutCredential(childEnvironment(r.app)), scriptGrace
+	return proc.Run(ctx, c)
 }
 
 // apply replaces files and runs --exec. It also runs --exec if that is still due for a file that
@@ -94,7 +109,11 @@ func (r *renderer) apply(ctx context.Context, changes []fileChange) error {
 	if len(due) == 0 {
 		return nil
 	}
-	if err := r.shell(ctx, r.cfg.exec); err != nil {
+	reload := proc.Shell(r.cfg.exec)
+	reload.Lease = r.turn
+	err := r.run(ctx, reload, "--exec-timeout", r.cfg.execTimeout)
+	r.turnLost = errors.Is(err, proc.ErrLeaseLost)
+	if err != nil {
 		return fmt.Errorf("--exec: %w", err)
 	}
 	for _, note := range due {
@@ -105,36 +124,20 @@ func (r *renderer) apply(ctx context.Context, changes []fileChange) error {
 	return nil
 }
 
-// replace replaces all files or none. First it writes everything that needs space on the disk.
-func (r *renderer) replace(changes []fileChange) (err error) {
-	var files []*durable.File
-	defer func() {
-		for _, file := range files { // those that were not used
-			err = errors.Join(err, file.Discard())
-		}
-	}()
+// replace replaces all files or none. The notes for --exec come first.
+func (r *renderer) replace(changes []fileChange) error {
+	var notes, files []safefile.Content
 	for _, c := range changes {
-		file, err := safefile.New(c.out, os.FileMode(r.cfg.mode), false, bytes.NewReader(c.content))
-		if err != nil {
-			return err
-		}
-		files = append(files, file)
-	}
-	for _, c := range changes {
-		if r.cfg.exec == "" {
-			break
-		}
-		text := fmt.Sprintf("fencekv render has replaced %s, and --exec has not succeeded since then.\n", filepath.Base(c.out))
-		if err := safefile.Replace(reloadNote(c.out), 0o600, strings.NewReader(text)); err != nil {
-			return err
+		files = append(files, safefile.Content{Path: c.out, Mode: os.FileMode(r.cfg.mode), Bytes: c.content})
+		if r.cfg.exec != "" {
+			text := fmt.Appendf(nil, "fencekv render has replaced %s, and --exec has not succeeded since then.\n", filepath.Base(c.out))
+			notes = append(notes, safefile.Content{Path: reloadNote(c.out), Mode: 0o600, Bytes: text})
 		}
 	}
+	if err := safefile.ReplaceAll(append(notes, files...)...); err != nil {
+		return err
+	}
 	for _, c := range changes {
-		err := files[0].Replace()
-		files = files[1:]
-		if err != nil {
-			return err
-		}
 		fmt.Fprintf(r.app.Stderr, "wrote %s at revision %d\n", c.out, c.revision)
 	}
 	return nil
@@ -144,6 +147,7 @@ func (r *renderer) replace(changes []fileChange) (err error) {
 // succeeded. Without it, a program would keep its old configuration if --exec failed and render was
 // restarted, because then nothing changes any more.
 func reloadNote(out string) string {
+	out = safefile.Beside(out)
 	return filepath.Join(filepath.Dir(out), "."+filepath.Base(out)+".reload")
 }
 
@@ -158,10 +162,31 @@ func (r *renderer) reloadsDue() (notes []string) {
 	return notes
 }
 
+// once makes the files one time.
+func (r *renderer) once(ctx context.Context, c *cli.Caller) error {
+	err := r.cfg.First(ctx, r.app, c, func(t *client.Tree) error {
+		changes, err := r.compare(ctx, t)
+		if err != nil {
+			return err
+		}
+		return r.apply(ctx, changes)
+	})
+	switch {
+	case errors.Is(err, proc.ErrKeeperKilled):
+		return cli.ExitWith(r.app, proc.ExitKilled, err)
+	case err != nil && proc.CtrlC():
+		return cli.ExitWith(r.app, proc.ExitInterrupted, err)
+	}
+	return err
+}
+
 // watch keeps the files up to date until ctx ends. With --exec, it takes a turn before it replaces
 // files, and keeps the turn until --exec has succeeded. So values with which the program does not
 // work reach only one replica.
 func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	var newest *client.Tree
 	var changes []fileChange
 	err := r.cfg.First(ctx, r.app, c, func(t *client.Tree) (err error) {
@@ -208,9 +233,23 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 			}
 		case <-settle.Timer.C:
 			settle.Done()
+		case <-hangups:
+			r.reread()
+			if settle.Pending() {
+				continue
+			}
 		}
 		update(r.compare(ctx, newest))
 	}
+}
+
+// reread reads the templates again. If one of them is wrong, all stay as they were.
+func (r *renderer) reread() {
+	if err := r.cfg.readTemplates(); err != nil {
+		cli.Notef(r.app, "fencekv: SIGHUP: the old templates stay in use: %v\n", err)
+		return
+	}
+	cli.Notef(r.app, "fencekv: SIGHUP: read the templates again\n")
 }
 
 // update applies what compare has returned for the values of a tree, or requests a turn if it needs one
@@ -218,9 +257,13 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 func (r *renderer) update(ctx context.Context, t *client.Tree, changes []fileChange, refused error, turns *turns) error {
 	// A new file is for a program that does not run yet, so it does not have to wait.
 	replaces := slices.ContainsFunc(changes, func(c fileChange) bool { return !c.create })
-	if replaces && !turns.mine() {
+	if (replaces || r.turnLost) && !turns.mine() {
 		turns.request()
 		return nil
+	}
+	r.turn = nil
+	if turns.lease != nil && (replaces || r.turnLost || turns.mine()) {
+		r.turn = turns.lease
 	}
 	if err := r.apply(ctx, changes); err != nil {
 		turns.request() // it may have none yet, or have lost it

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -39,11 +38,11 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 		if old := info.Mode().Perm(); !secret || !IsPublic(old) {
 			mode = old
 		}
-		if stat, ok := info.Sys().(*syscall.Stat_t); ok {
-			if secret && isPlanted(path, stat.Uid) {
+		if user, users, ok := ownerOf(info); ok {
+			if secret && isPlanted(path, user) {
 				return nil, fmt.Errorf("%s belongs to another user, who could read the secret\nRemove it, or give another path", path)
 			}
-			owner, group = int(stat.Uid), int(stat.Gid)
+			owner, group = user, users
 		}
 	}
 	return durable.NewFile(path, mode, func(file *os.File) error {
@@ -60,13 +59,13 @@ func IsPublic(mode os.FileMode) bool { return mode&0o004 != 0 }
 
 // isPlanted reports whether the owner of a file may have made it to read what is written there: it is a
 // stranger, in a directory where others can make files.
-func isPlanted(path string, owner uint32) bool {
+func isPlanted(path string, owner int) bool {
 	info, err := os.Stat(filepath.Dir(path))
 	if err != nil || info.Mode()&0o022 == 0 || isOurs(path) {
 		return false
 	}
-	dir, ok := info.Sys().(*syscall.Stat_t)
-	return ok && dir.Uid != owner
+	dirOwner, _, ok := ownerOf(info)
+	return ok && dirOwner != owner
 }
 
 // fileBehind returns path without symbolic links. It follows only links that nobody but root and this
@@ -78,7 +77,7 @@ func fileBehind(path string) (string, error) {
 		if _, err := os.Stat(dir); err != nil { // such as links in a circle
 			return "", fmt.Errorf("%s: %w", path, err)
 		}
-		if dir != "." && dir != "/" {
+		if dir != filepath.Dir(dir) {
 			var err error
 			if dir, err = fileBehind(dir); err != nil {
 				return "", err
@@ -105,8 +104,8 @@ func isOurs(path string) bool {
 	if err != nil {
 		return false
 	}
-	stat, ok := info.Sys().(*syscall.Stat_t)
-	return ok && (stat.Uid == 0 || int(stat.Uid) == os.Geteuid())
+	owner, _, ok := ownerOf(info)
+	return ok && (owner == 0 || owner == os.Geteuid())
 }
 
 // Mode is the flag --mode. Files with values from the store may contain secrets, so by default

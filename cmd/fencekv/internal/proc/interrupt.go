@@ -1,0 +1,50 @@
+package proc
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"sync/atomic"
+	"syscall"
+)
+
+// Exit codes that stand for a signal.
+const (
+	ExitInterrupted = exitSignalBase + int(syscall.SIGINT)
+	ExitKilled      = exitSignalBase + int(syscall.SIGKILL)
+)
+
+var interrupted atomic.Bool // this process got SIGINT
+
+// Main runs the program and exits with its exit code. The context ends at SIGINT or SIGTERM.
+func Main(run func(context.Context) int) {
+	runHelper()
+	ignoredAtStart() // before that changes
+	ctx, cancel := context.WithCancelCause(context.Background())
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		for s := range signals {
+			if s == os.Interrupt {
+				interrupted.Store(true)
+			}
+			cancel(signalError{s})
+		}
+	}()
+	code := run(ctx)
+	// A shell ends its loop or script after Ctrl-C only if the program died of the signal.
+	if code == ExitInterrupted && interrupted.Load() || code == ExitFailed && CtrlC() {
+		dieOfInterrupt()
+	}
+	os.Exit(code)
+}
+
+// signalError is the cause with which the context of Main ends.
+type signalError struct{ os.Signal }
+
+func (e signalError) Error() string { return e.String() + " signal received" }
+
+func (signalError) Is(target error) bool { return target == context.Canceled }
+
+// CtrlC reports whether this process has a terminal and got SIGINT.
+func CtrlC() bool { return interrupted.Load() && hasTerminal() }

@@ -1,0 +1,106 @@
+//go:build unix
+
+package proc
+
+import (
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// forwarded returns the signals that are always passed on to the command.
+func forwarded() []os.Signal {
+	return append(systemSignals(), syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM,
+		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGCONT, syscall.SIGWINCH)
+}
+
+// catch sends the signals for the command to c. On a terminal SIGTSTP must stop fencekv, or the shell
+// would not come back after Ctrl-Z.
+func catch(c chan<- os.Signal, terminal bool) {
+	ignoredAtStart() // before that changes
+	signal.Notify(c, forwarded()...)
+	if !terminal {
+		signal.Notify(c, syscall.SIGTSTP)
+	}
+	// A message to a pager that has exited must not end fencekv.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+}
+
+// SignalNamed returns the signal with a name such as HUP or sigusr1, or 0 if there is none.
+func SignalNamed(name string) syscall.Signal {
+	return unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(name), "SIG"))
+}
+
+// witnessPatience is how long the witness waits for a signal that fencekv already has. The kernel
+// has sent both at once, so this only covers the way through the Go runtime.
+const witnessPatience = 100 * time.Millisecond
+
+// runWitness answers whether it got a signal since it was last asked about it, until fencekv exits.
+func runWitness(l *line) {
+	signal.Ignore(syscall.SIGTTOU)
+	stops := make(chan os.Signal, 1)
+	signal.Notify(stops, syscall.SIGTSTP, syscall.SIGTTIN)
+	seen := map[os.Signal]chan os.Signal{}
+	for _, s := range forwarded() {
+		seen[s] = make(chan os.Signal, 2)
+		signal.Notify(seen[s], s)
+	}
+	var warning string
+	if l.receive(&warning) != nil {
+		return
+	}
+	go func() {
+		for range stops { // fencekv can't say anything now
+			_ = os.WriteFile("/dev/tty", []byte(warning), 0)
+		}
+	}()
+	for {
+		var asked syscall.Signal
+		if l.receive(&asked) != nil {
+			return
+		}
+		if seen[asked] == nil {
+			l.send(false)
+			continue
+		}
+		select {
+		case <-seen[asked]:
+			l.send(true)
+		case <-time.After(witnessPatience):
+			l.send(len(seen[asked]) > 0 && <-seen[asked] != nil) // both may be ready after a pause
+		}
+	}
+}
+
+// dieOfInterrupt ends this process with SIGINT. It returns if that is not possible.
+func dieOfInterrupt() {
+	if os.Getpid() == 1 || (Signal{Number: syscall.SIGINT}).Ignored() {
+		return
+	}
+	signal.Reset(syscall.SIGINT)
+	if syscall.Kill(os.Getpid(), syscall.SIGINT) == nil {
+		time.Sleep(time.Second) // another thread may get the signal
+	}
+}
+
+// ReapOrphans collects the orphans of a container if this is its process 1, so that they don't stay
+// zombies. It takes the exit status of every child. So from now on, start children only with this
+// package.
+func ReapOrphans() {
+	if os.Getpid() != 1 {
+		return
+	}
+	exits := make(chan os.Signal, 1)
+	signal.Notify(exits, syscall.SIGCHLD)
+	go func() {
+		for {
+			if pid, _ := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); pid <= 0 {
+				<-exits
+			}
+		}
+	}()
+}

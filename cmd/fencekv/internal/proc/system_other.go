@@ -1,0 +1,16 @@
+//go:build unix && !linux
+
+package proc
+
+import (
+	"os"
+	"syscall"
+)
+
+// See system_linux.go for what these do where the system allows it.
+
+func executable() (string, error)             { return os.Executable() }
+func setName(string)                          {}
+func adoptOrphans(bool) bool                  { return false }
+func commandAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
+func systemSignals() []os.Signal              { return nil }

@@ -1,0 +1,37 @@
+package proc
+
+import (
+	"errors"
+	"io"
+	"os"
+	"syscall"
+)
+
+// Supported returns an error if this system can't supervise commands.
+func Supported() error {
+	return errors.New("fencekv can't run commands on Windows, because it could not stop them reliably\nUse the Linux binary in WSL, or a client library")
+}
+
+// Replace is refused.
+func Replace(string, []string, []string) error { return Supported() }
+
+// SignalNamed knows no signals.
+func SignalNamed(string) syscall.Signal { return 0 }
+
+// runHelper does nothing, because no helper is ever started.
+func runHelper() {}
+
+// ReapOrphans does nothing, because Windows has no zombies.
+func ReapOrphans() {}
+
+func startHelper(string, bool, io.Reader, io.Writer, io.Writer) (*helper, error) {
+	return nil, Supported()
+}
+
+func adoptOrphans(bool) bool           { return false }
+func killStrays(*helper, int) bool     { return true }
+func hasTerminal() bool                { return false }
+func now() moment                      { return 0 }
+func ignoredAtStart() []syscall.Signal { return nil }
+func catch(chan<- os.Signal, bool)     {}
+func dieOfInterrupt()                  {}

@@ -1,0 +1,117 @@
+//go:build linux
+
+package system
+
+import (
+	"strings"
+	"syscall"
+)
+
+// Commands that follow the key $NAME/value.
+const (
+	renderValue = "fencekv render --prefix $NAME/ --wait 10ms:100ms "
+	execValue   = "fencekv exec --prefix $NAME/ "
+)
+
+// setValue writes the key, and a template for it.
+func (s *shellStory) setValue(value string) {
+	s.Helper()
+	s.write("template", `{{key "value"}}`)
+	s.exits(0, "fencekv put $NAME/value "+value)
+}
+
+// rolloutStories has the stories of exec and render.
+var rolloutStories = map[string]func(*shellStory){
+	"exec inherits": func(s *shellStory) {
+		s.setValue("one")
+		s.inherits(execValue + "--")
+		s.inherits(execValue + "--watch --")
+	},
+	"exec waits for workers": func(s *shellStory) {
+		s.setValue("one")
+		wrapper := s.start("exec " + execValue + "--watch --kill-after 100ms -- " + family)
+		workers := s.familyStarted()
+		s.kill(wrapper.Process.Pid, syscall.SIGTERM)
+		s.wait(wrapper)
+		for _, worker := range workers {
+			s.runs(worker, false)
+		}
+	},
+	"exec is killed during a check": func(s *shellStory) {
+		s.setValue("one")
+		wrapper := s.start("exec " + execValue + "--watch --check 'stubborn check; :' -- " + family)
+		workers := s.familyStarted()
+		s.pid("check")
+		s.kill(wrapper.Process.Pid, syscall.SIGKILL)
+		s.wait(wrapper)
+		s.gone(append(workers, "check")...)
+	},
+	"a reload starts a service": func(s *shellStory) {
+		s.setValue("one")
+		s.start(renderValue + "template:out --watch --exec 'worker service-$(cat out) &'")
+		s.pid("service-one")
+		s.setValue("two")
+		s.pid("service-two")
+		s.runs("service-one", true)
+	},
+	"time limits": func(s *shellStory) {
+		s.setValue("one")
+		s.exits(1, renderValue+"template:out --check 'sleep 1000' --check-timeout 50ms")
+		s.until("log", "out was not changed: --check: it was ended after --check-timeout 50ms")
+		s.exits(1, renderValue+"template:out --exec 'sleep 1000' --exec-timeout 50ms")
+		s.until("log", "--exec: it was ended after --exec-timeout 50ms")
+		s.until(".out.reload", "has not succeeded")
+	},
+	"SIGTERM during a reload": func(s *shellStory) {
+		s.setValue("one")
+		render := s.start("exec " + renderValue + "template:out --watch --exec 'stubborn job; :'")
+		s.pid("job")
+		s.kill(render.Process.Pid, syscall.SIGTERM)
+		s.wait(render)
+		s.runs("job", false)
+	},
+	"SIGHUP": func(s *shellStory) {
+		s.setValue("one")
+		render := s.start("exec " + renderValue + "template:out <(cat template):piped --watch")
+		s.until("piped", "one")
+		s.write("template", `new {{key "value"}}`)
+		s.kill(render.Process.Pid, syscall.SIGHUP)
+		s.until("out", "new one")
+		s.write("template", `{{broken`)
+		s.kill(render.Process.Pid, syscall.SIGHUP)
+		s.until("log", "the old templates stay in use")
+		s.exits(0, "fencekv put $NAME/value two")
+		s.until("out", "new two")
+		s.until("piped", "two")
+	},
+	"render as process 1": func(s *shellStory) {
+		s.setValue("one")
+		s.write("reaped", "await go; "+orphanIsReaped+"; echo reaped >result")
+		s.start(s.processOne() + renderValue + "template:out --watch --exec 'sh reaped &'")
+		s.exits(0, "await out; while [ -e .out.reload ]; do sleep 0.03; done; touch go")
+		s.until("result", "reaped")
+	},
+	"mounted files": func(s *shellStory) {
+		s.setValue("new")
+		s.write("mounts", `mkdir locked small; echo old | tee plain host1 host2 mounted locked/out >/dev/null
+			mount --bind host1 mounted; mount -o bind,ro locked locked; mount --bind host2 locked/out`)
+		s.exits(0, "TMPDIR=$PWD "+s.processOne()+"sh -ec '. ./mounts; "+renderValue+
+			`template:plain template:mounted template:locked/out --check "grep new \$1" --exec "echo ran >reloaded"'`)
+		for _, file := range []string{"plain", "host1", "host2"} {
+			s.has(file, "new")
+		}
+		s.has("reloaded", "ran\n")
+	},
+	"a mounted file fails": func(s *shellStory) {
+		s.setValue("new")
+		s.write("large", strings.Repeat("x", 100_000))
+		s.write("mounts", `mkdir small; mount -t tmpfs -o size=64k small small; echo old | tee plain host readonly full small/file >/dev/null
+			mount -o bind,ro host readonly; mount --bind small/file full`)
+		render := renderValue + "--exec true template:plain template:fresh "
+		s.exits(0, s.processOne()+"sh -ec '. ./mounts; "+render+"template:readonly && exit 1; "+render+"large:full && exit 1; cp full after'")
+		s.has("plain", "old\n")
+		s.has("after", "old\n")
+		s.until("log", "No file was changed")
+		s.exits(0, `test "$(ls -A | grep -E '^\.|fresh')" = ""`)
+	},
+}
