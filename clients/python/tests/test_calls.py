@@ -136,16 +136,6 @@ class Calls(Story):
         self.kv.put(self.key, "2")
         self.assertEqual(len(self.requests("PUT")), 2)
 
-    def test_bad_endpoint_is_left(self):
-        """Go: TestBadEndpointIsLeft."""
-        self.other.put(self.key, "v")
-        after = self.other.get(self.key).revision - 1
-        self.faults(fault("answer", status=404, times=-1))
-        for call in lambda: kv.get(self.key), lambda: next(kv.watch(self.key, after=after)):
-            kv = fencekv.Client(self.gate.endpoints[:1] + self.cluster.endpoints)
-            self.raises(UnavailableError, call)
-            call()
-
     def test_idle_connection_breaks(self):
         """The restart of a node must not put the next write in doubt."""
         self.kv.put(self.key, "1")

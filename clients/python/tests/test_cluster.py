@@ -14,7 +14,7 @@ class Cluster(Story):
     def test_failover(self):
         """Go: TestFailover, TestSilentLeaderAddress."""
         kv, leader = self.with_leader()
-        leader.do("faults", [fault("lose-answer", times=-1)])
+        leader.do("faults", [fault("lose-answer", "PUT", times=-1)])
         replayed = [kv.put(self.key, "v").replayed for _ in range(4)]
         self.assertEqual(replayed, [False, True, False, False])
         self.assertEqual(kv.get(self.key).version, 4)

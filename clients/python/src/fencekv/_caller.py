@@ -12,8 +12,10 @@ from . import _cancel
 from ._errors import Error, UnavailableError, UnknownOutcomeError
 from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
 from ._transport import Endpoint
+from ._turns import Turns
 from ._types import Fate, Request
 
+_MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for minutes
 
 # These refusals also settle the earlier tries of a request. Any other one is only about its own
@@ -50,10 +52,10 @@ class Caller:
             seen = self._recent_revision(deadline)
             call.request = new_request(seen.revision, seen.store_id)
         may_have_applied = call.request is not None and call.request.sent
-        endpoint, tries, pauses = first or self.nodes.current, 0, backoff(0.1, 2)
-        no_leader = None
+        endpoint, turns, pauses = first or self.nodes.current, Turns(), backoff(0.1, 2)
         while True:
             try:
+                self._probe(call, endpoint, turns, deadline)
                 limit = time.monotonic() + self.try_timeout + call.wait()
                 return self.nodes.send(call, endpoint, min(limit, deadline))
             except Failure as error:
@@ -63,21 +65,35 @@ class Caller:
                 call.request = new_request(base, failure.store_id)
                 continue
             may_have_applied |= writes and failure.received
-            if not failure.retry:
-                if not failure.refusal:  # the endpoint is at fault, so spare the next call
-                    self.nodes.switch_from(endpoint)
+            if not failure.retry and not failure.lasting:
                 break
-            if failure.code == "no_leader":
-                no_leader = failure
-            endpoint, tries, pause = self.nodes.switch_from(endpoint), tries + 1, 0.0
-            if tries % len(self.nodes.endpoints) == 0:  # each node has had its turn
+            turns.add(endpoint, failure)
+            endpoint, pause = self.nodes.switch_from(endpoint), 0.0
+            if not turns.left(self.nodes.endpoints):
+                if fault := turns.end_round():
+                    failure = fault
+                    break
                 pause = max(next(pauses), failure.pause)
             if time.monotonic() + pause >= deadline:
-                if no_leader and not failure.code:
-                    failure = no_leader  # explains more than the silence of the other nodes
+                failure = turns.report or turns.fault or failure
+                failure.refusal = None  # the endpoints that are down might have served the call
                 break
             _cancel.sleep(pause)
         raise final_error(failure, call.request if may_have_applied else None)
+
+    def _probe(self, call: Call, endpoint: Endpoint, turns: Turns, deadline: float) -> None:
+        """Make sure that an endpoint works, if the call could suffer from finding that out.
+
+        A write must not go to another cluster, nor be put in doubt by a server that is no node.
+        And an endpoint that hangs must leave time for the next one.
+        """
+        nodes, now, limit = self.nodes, time.monotonic(), self.try_timeout
+        if endpoint in nodes.store.confirmed or not nodes.may_have_several():
+            return
+        if turns.left(nodes.endpoints) > 1 or len(nodes.endpoints) == 1:
+            limit = min(limit, max((deadline - now) / 2, _MIN_CONTACT))
+        if limit < self.try_timeout or (call.method != "GET" and nodes.store.id):
+            nodes.probe(endpoint, min(now + limit, deadline))
 
     def _recent_revision(self, deadline: float) -> Seen:
         seen = self.nodes.seen

@@ -58,9 +58,9 @@ class Client(Writer):
         cacert, cert, key = _setting(cacert, "CACERT"), _setting(cert, "CERT"), _setting(key, "KEY")
         if key and not cert:
             raise ValueError("there is a key, but no certificate\nPass cert as well.")
-        listed = _parse_endpoints(
-            _setting(endpoints, "ADDR"), "https" if cacert or cert else "http"
-        )
+        if endpoints is None:
+            endpoints = os.environ.get("FENCEKV_ADDR") or "http://127.0.0.1:8700"
+        listed = _parse_endpoints(endpoints, "https" if cacert or cert else "http")
         plaintext = _setting(allow_plaintext, "INSECURE_ALLOW_PLAINTEXT") in (True, "true")
         for endpoint in listed:
             if (secret or auth_token_file) and not plaintext and not endpoint.is_private():
@@ -69,7 +69,7 @@ class Client(Writer):
                     "Use https://. If a service mesh encrypts the traffic, pass allow_plaintext."
                 )
         tls = any(endpoint.tls for endpoint in listed)
-        self._pool = Pool(listed, Certificates(cacert, cert, key) if tls else None)
+        self._pool = Pool(Certificates(cacert, cert, key) if tls else None)
         nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file))
         super().__init__(Caller(nodes, timeout))
 

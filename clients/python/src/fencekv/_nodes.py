@@ -14,12 +14,16 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from ._errors import describe, typed_refusal
+from ._store import OwnStore
 from ._transport import NETWORK_ERRORS, Connection, Endpoint, File, Pool
 from ._types import Request
 
 _MAX_ANSWER = 64 << 20  # far more than any node sends
 _MAX_CREDENTIAL = 8 << 10
-_AVOID_SILENT_FOR = 300  # meanwhile the other nodes forward calls to that leader
+_AVOID_FAULTY_FOR = 300  # meanwhile the other nodes forward calls to that leader
+
+# These refusals are about one node. Another one may serve the call.
+_NODE_FAULTS = {"internal", "removed_from_cluster", "route_not_found", "wrong_host"}
 
 
 class Moment(NamedTuple):
@@ -105,12 +109,14 @@ class Failure(Exception):
         *,
         retry: bool,
         received: bool,
+        lasting: bool = False,
         problem: dict[str, Any] | None = None,
         pause: float = 0,
         store_id: str = "",
     ) -> None:
         super().__init__(f"{endpoint.url}: {why}")
         self.retry = retry  # another try is useful
+        self.lasting = lasting  # it is not useful at this endpoint, but may be at another one
         self.received = received  # this one may have taken effect
         self.code: str = problem["code"] if problem else ""
         self.refusal = typed_refusal(problem) if problem and not retry else None
@@ -145,12 +151,22 @@ class Nodes:
     """
 
     def __init__(self, endpoints: list[Endpoint], pool: Pool, credential: Credential) -> None:
-        self.endpoints = endpoints
+        self._listed = endpoints
+        self.store = OwnStore()
         self.current = endpoints[0]  # gets the next try
         self.seen: Seen | None = None  # a recent revision of the store
         self._pool = pool
         self._credential = credential
-        self._avoid_until = dict.fromkeys(endpoints, -math.inf)
+        self._avoid_until: dict[Endpoint, float] = {}
+
+    @property
+    def endpoints(self) -> list[Endpoint]:
+        """The listed endpoints, once for each address of their names."""
+        return [each for listed in self._listed for each in self._addresses_of(listed)]
+
+    def may_have_several(self) -> bool:
+        """Report whether there are several endpoints, or a name that is not resolved yet."""
+        return len(self._listed) > 1 or self._pool.names.count(self._listed[0].host) != 1
 
     def latest_store(self) -> str:
         """Return the ID of the store that the last revision came from."""
@@ -159,10 +175,21 @@ class Nodes:
 
     def switch_from(self, failed: Endpoint) -> Endpoint:
         """Return the node after failed. Later calls go there, unless they have already moved."""
-        following = self.endpoints[(self.endpoints.index(failed) + 1) % len(self.endpoints)]
+        endpoints = self.endpoints  # a name may have lost the address of failed
+        index = endpoints.index(failed) + 1 if failed in endpoints else 0
+        following = endpoints[index % len(endpoints)]
         if self.current == failed:
             self.current = following
         return following
+
+    def probe(self, endpoint: Endpoint, deadline: float) -> None:
+        """Raise Failure unless a node of the client's store answers at endpoint."""
+        try:
+            self.send(Call("GET", "/v1/status"), endpoint, deadline)
+        except Failure as failure:
+            failure.received = False
+            if not failure.code or failure.lasting:
+                raise
 
     def send(self, call: Call, endpoint: Endpoint, deadline: float) -> Answer:
         """Return the complete answer to a successful try, or raise Failure."""
@@ -180,22 +207,45 @@ class Nodes:
         self, call: Call, endpoint: Endpoint, deadline: float
     ) -> tuple[Connection, HTTPResponse]:
         """Like send, but the caller reads the body and closes the connection."""
+        try:
+            return self._open(call, endpoint, deadline)
+        except Failure as failure:
+            if failure.lasting or not failure.code:
+                self._avoid_until[endpoint] = time.monotonic() + _AVOID_FAULTY_FOR
+                self.store.mark_faulty(endpoint)
+                self._pool.drop(endpoint)
+            raise
+
+    def _open(
+        self, call: Call, endpoint: Endpoint, deadline: float
+    ) -> tuple[Connection, HTTPResponse]:
         secret = self._credential.secret
         connection, response = self._exchange(call, secret, endpoint, deadline)
         if "Fencekv-Node" in response.headers:
-            self._learn(endpoint, response)
-            if response.status // 100 == 2:
+            named, status = response.headers.get("Fence-Store", ""), response.status
+            if not self.store.accepts(endpoint, named, self.endpoints):
+                connection.close()
+                why = "the node belongs to another cluster than the one that this client uses"
+                raise Failure(endpoint, why, retry=True, received=status < 300 or status == 504)
+            if status // 100 == 2:
+                self._learn(endpoint, response)
                 return connection, response
         failure = self._explain(endpoint, response, self._read(connection, response))
+        if failure.code and not failure.lasting:
+            self._learn(endpoint, response)
         if response.status == 401:
             try:
                 self._credential.reload()
             except (OSError, ValueError) as error:
                 why = f"the credential was refused, and can't be read again: {error}"
-                raise Failure(endpoint, why, retry=False, received=False) from error
+                raise Failure(endpoint, why, retry=False, received=False, lasting=True) from error
             if self._credential.secret != secret:
-                return self.open(call, endpoint, deadline)
+                return self._open(call, endpoint, deadline)
         raise failure
+
+    def _addresses_of(self, listed: Endpoint) -> list[Endpoint]:
+        count = max(self._pool.names.count(listed.host), 1)
+        return [listed._replace(address=address) for address in range(count)]
 
     def _exchange(
         self, call: Call, secret: str, endpoint: Endpoint, deadline: float
@@ -210,9 +260,10 @@ class Nodes:
                 connection.close()
             if not isinstance(error, NETWORK_ERRORS):
                 raise
-            self._avoid_until[endpoint] = time.monotonic() + _AVOID_SILENT_FOR
-            retry = not isinstance(error, ssl.SSLCertVerificationError)
-            raise Failure(endpoint, error, retry=retry, received=bool(connection)) from error
+            untrusted = isinstance(error, ssl.SSLCertVerificationError)
+            raise Failure(
+                endpoint, error, retry=not untrusted, received=bool(connection), lasting=untrusted
+            ) from error
 
     def _read(self, connection: Connection, response: HTTPResponse) -> bytes:
         body = bytearray()
@@ -235,13 +286,16 @@ class Nodes:
             seen, store_id = self.seen, response.headers.get("Fence-Store", self.latest_store())
             if not seen or store_id != seen.store_id or int(revision) >= seen.revision:
                 self.seen = Seen(int(revision), store_id, Moment.now())
-        if response.status >= 500:
+        if response.status >= 500 or response.status == 429:
             return  # this node may be wrong about the leader, too
-        self._avoid_until[endpoint] = -math.inf
+        self.store.learn(endpoint, response.headers.get("Fence-Store", ""))
+        self._avoid_until.pop(endpoint, None)
+        leader = response.headers["Fencekv-Leader"]
         # An answer can name any address, so secrets and data go only to the listed ones.
-        for listed, avoid_until in self._avoid_until.items():
-            if listed.url == response.headers["Fencekv-Leader"] and time.monotonic() > avoid_until:
+        for listed in [endpoint] if leader == endpoint.url else self.endpoints:
+            if listed.url == leader and time.monotonic() > self._avoid_until.get(listed, -math.inf):
                 self.current = listed
+                return
 
     def _explain(self, endpoint: Endpoint, response: HTTPResponse, body: bytes) -> Failure:
         status, problem = response.status, _parse_problem(response, body)
@@ -249,15 +303,18 @@ class Nodes:
             why = f"got {status} {response.reason} from a server that is not a fencekv node"
             if b"HTTP request to an HTTPS server" in body:
                 why = "the server speaks only HTTPS, so its address must begin with https://"
-            return Failure(endpoint, why, retry=status >= 500, received=not 300 <= status < 500)
+            retry, received = status >= 500 or status in (408, 429), not 300 <= status < 500
+            return Failure(endpoint, why, retry=retry, received=received, lasting=not retry)
         received = problem.get("outcome") == "unknown"
-        removed = problem["code"] == "removed_from_cluster" and len(self.endpoints) > 1
+        # A node of another cluster doesn't know the credential.
+        lasting = problem["code"] in _NODE_FAULTS or (status == 401 and not self.store.id)
         pause = response.headers.get("Retry-After", "")
         return Failure(
             endpoint,
             describe(problem),
-            retry=status in (429, 503) or (received and status >= 500) or removed,
+            retry=status in (429, 503) or (received and status >= 500),
             received=received,
+            lasting=lasting and not received,
             problem=problem,
             pause=min(int(pause), 60) if pause.isdecimal() else 0,
             store_id=response.headers.get("Fence-Store", ""),

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple, Optional, Union, cast
 from urllib.parse import urlsplit
 
 from . import _cancel
+from ._names import Names
 
 File = Optional[Union[str, "os.PathLike[str]"]]
 
@@ -32,15 +33,18 @@ class Endpoint(NamedTuple):
     host: str
     port: int
     tls: bool
+    address: int = 0  # index into the addresses of host
 
     @staticmethod
     def parse(text: str, scheme: str) -> Endpoint:
-        url = (text if "://" in text else f"{scheme}://{text}").removesuffix("/")
+        if "://" in text:
+            scheme, text = text.split("://", 1)
+        url = f"{scheme.lower()}://{text}".removesuffix("/")
         parts = urlsplit(url)
         if "@" in url:  # don't show the password
             raise ValueError("an endpoint contains a user name\nPass the secret as auth_token.")
         if not parts.hostname or url not in (f"http://{parts.netloc}", f"https://{parts.netloc}"):
-            raise ValueError(f"{text!r} is no endpoint\nUse a URL like http://127.0.0.1:8700.")
+            raise ValueError(f"{url!r} is no endpoint\nUse a URL like http://127.0.0.1:8700.")
         tls = parts.scheme == "https"
         host = parts.hostname.encode("idna").decode()  # fails now, and not between two tries
         return Endpoint(url, host, parts.port or (443 if tls else 80), tls)
@@ -172,18 +176,22 @@ class Certificates:
 class Pool:
     """Opens connections, and keeps idle ones for later."""
 
-    def __init__(self, endpoints: list[Endpoint], certificates: Certificates | None) -> None:
+    def __init__(self, certificates: Certificates | None) -> None:
+        self.names = Names()
         self._certificates = certificates
-        self._idle = {endpoint: deque[Connection](maxlen=_MAX_IDLE) for endpoint in endpoints}
+        self._idle: dict[Endpoint, deque[Connection]] = {}
 
     def connect(self, endpoint: Endpoint, deadline: float) -> Connection:
         tls = self._certificates.context() if self._certificates and endpoint.tls else None
-        with suppress(IndexError):
+        with suppress(LookupError):
             while not (connection := self._idle[endpoint].pop()).is_reusable(tls):
                 connection.close()
             return connection
         timeout = min(_time_until(deadline), _CONNECT_TIMEOUT)
-        sock = socket.create_connection((endpoint.host, endpoint.port), timeout)
+        addresses = self.names.resolve(endpoint.host, endpoint.port, timeout)
+        address = addresses[endpoint.address % len(addresses)]
+        timeout = min(_time_until(deadline), _CONNECT_TIMEOUT)
+        sock = socket.create_connection((address, endpoint.port), timeout)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # A caller that waits for a lock hears nothing for minutes. Probes notice within 4 s that
         # its node has vanished, which is before the caller loses its place in the queue.
@@ -197,10 +205,14 @@ class Pool:
         return Connection(endpoint, sock, tls)
 
     def put_back(self, connection: Connection) -> None:
-        self._idle[connection.endpoint].append(connection)
+        self._idle.setdefault(connection.endpoint, deque(maxlen=_MAX_IDLE)).append(connection)
+
+    def drop(self, endpoint: Endpoint) -> None:
+        """Make the next try at endpoint look its name up, and not reuse a connection."""
+        self._idle.pop(endpoint, None)
 
     def close(self) -> None:
-        for idle in self._idle.values():
+        for idle in list(self._idle.values()):
             with suppress(IndexError):
                 while True:
                     idle.pop().close()
