@@ -5,6 +5,8 @@
 export class Client {
   /** List all nodes, so that the client still works when one is down. It does not connect yet. */
   constructor(endpoints: string | readonly string[], options?: ClientOptions);
+  /** Reads FENCEKV_ADDR and the other variables of the command line. `options` override them. */
+  static fromEnv(options?: ClientOptions, env?: Record<string, string | undefined>): Client;
 
   /**
    * The ID of the store that the client last read from or wrote to. Revisions of different stores
@@ -157,7 +159,12 @@ export interface ClientOptions {
   timeoutMs?: number;
   /** With false, a read fails after one attempt. For pages that poll. Default: true. */
   retryReads?: boolean;
-  /** Replaces the global fetch, for example to add a client certificate. It must not retry. */
+  /** A file with the CAs to trust instead of the system's. Like the next two, it may change. */
+  cacert?: string;
+  /** The files with your client certificate and its private key. */
+  cert?: string;
+  key?: string;
+  /** Replaces the global fetch. Certificates and addresses are then its job. It must not retry. */
   fetch?: (url: string, init: any) => Promise<unknown>;
 }
 

@@ -5,10 +5,11 @@
 //     await lock.put("app/report", await makeReport(lock.signal));
 //   });
 //
-// fencekv.d.ts describes every method. This file has three parts:
+// fencekv.d.ts describes every method. This file has four parts:
 // - Client turns methods into requests.
 // - Lock keeps a lease alive, and knows how long it lasts.
 // - Nodes sends and resends requests, and works out what became of them.
+// - Endpoints chooses where each attempt goes.
 
 const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
 const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
@@ -16,7 +17,13 @@ const MAX_BASE_AGE_MS = 1000; // with an old base, the store takes a new request
 const MAX_SILENCE_MS = 25_000; // of a watch or a wait. Then the node may have stopped
 const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that long
 const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last page
+const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that it works
+const MAX_ADDRESSES = 32; // of one name
 
+// These errors are about one endpoint. Another one may serve the request.
+const ENDPOINT_CODES = [
+  "bad_endpoint", "internal", "removed_from_cluster", "route_not_found", "wrong_host",
+];
 const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
 // These refusals hold for every copy of a request. Others are only about the last one.
 const CONCLUSIVE_CODES = [
@@ -55,6 +62,17 @@ export class Client {
 
   constructor(endpoints, options = {}) {
     this.#nodes = new Nodes([endpoints].flat(), options);
+  }
+
+  static fromEnv(options = {}, env = process?.env ?? {}) {
+    const { FENCEKV_CACERT: cacert, FENCEKV_CERT: cert, FENCEKV_KEY: key } = env;
+    const allowPlaintext = env.FENCEKV_INSECURE_ALLOW_PLAINTEXT === "true";
+    options = { secret: env.FENCEKV_AUTH_TOKEN, cacert, cert, key, allowPlaintext, ...options };
+    const scheme = options.cacert || options.cert ? "https://" : "http://";
+    const endpoints = (env.FENCEKV_ADDR || "http://127.0.0.1:8700").split(",")
+      .map((text) => text.trim()).filter(Boolean)
+      .map((text) => (/^[^/]+:\d+\/?$/.test(text) ? scheme + text : text));
+    return new Client(endpoints, options);
   }
 
   get storeId() {
@@ -113,17 +131,19 @@ export class Client {
     checkNoOptions(unknown);
     const source = { storeId };
     let failures = 0;
+    const turns = new Turns();
     while (!signal?.aborted) {
       try {
-        for await (const event of this.#nodes.events({ prefix, after }, source, signal)) {
+        for await (const event of this.#nodes.events({ prefix, after }, source, turns, signal)) {
           if (signal?.aborted) return;
           after = Math.max(after ?? 0, event.revision);
           failures = 0;
+          turns.reset();
           yield event;
         }
       } catch (error) {
         if (signal?.aborted) return;
-        if (!this.#nodes.shouldRetry(error)) throw error;
+        if (turns.final) throw turns.final;
         onRetry?.(error);
       }
       await sleep(backoff(failures++, 2000), signal);
@@ -421,6 +441,7 @@ class Lock {
       deadline: performance.now() + ttlMs,
       attemptMs: Math.max(ttlMs / 6, 250),
       maxPauseMs: Math.min(ttlMs / 20, 1000),
+      probes: false, // a renewal does no harm anywhere
       shouldRetry: (error) => {
         this.#renewalError = error;
         return !endsLease(error);
@@ -475,12 +496,12 @@ class Stopwatch {
   }
 }
 
-// Requests go to one endpoint until it fails, and then to the next. Nodes forward them to the
-// leader, so the secret never goes to an address that the caller has not listed.
+// Nodes forward requests to the leader, so the secret never goes to an address that the caller has
+// not listed.
 class Nodes {
   #endpoints;
-  #current = 0;
   #fetch;
+  #direct; // replaces fetch where that can't do the job
   #timeoutMs;
   #retryReads;
   #readSecret;
@@ -490,14 +511,17 @@ class Nodes {
 
   constructor(endpoints, options) {
     const { secret, allowPlaintext, timeoutMs = 10_000, ...others } = options;
-    const { retryReads = true, fetch, ...unknown } = others;
+    const { retryReads = true, fetch, cacert, cert, key, ...unknown } = others;
     checkNoOptions(unknown);
     if (endpoints.length === 0) throw invalid("There is no endpoint.\nList the URLs of the nodes.");
     if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) {
       throw invalid(`timeoutMs is ${timeoutMs}.\nUse a number from 1 to ${2 ** 31 - 1}.`);
     }
-    this.#endpoints = [...new Set(endpoints.map(parseEndpoint))];
-    if (secret && !allowPlaintext && !this.#endpoints.every(isConfidential)) {
+    if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
+    const urls = [...new Set(endpoints.map(parseEndpoint))];
+    this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
+    this.#direct = new DirectHttp({ ca: cacert, cert, key });
+    if (secret && !allowPlaintext && !urls.every(isConfidential)) {
       throw invalid("A secret must not cross the network unencrypted.\nUse an https:// address.");
     }
     if (typeof secret === "function") this.#readSecret = secret;
@@ -508,7 +532,7 @@ class Nodes {
   }
 
   read(request) {
-    const once = !this.#retryReads && { attemptMs: this.#timeoutMs, shouldRetry: () => false };
+    const once = !this.#retryReads && { attemptMs: this.#timeoutMs, once: true };
     const storeId = request.query?.revision ? this.storeId : undefined;
     return this.send({ method: "GET", storeId, ...request, ...once });
   }
@@ -538,17 +562,21 @@ class Nodes {
     waitEnd = 0, // until then the node may wait for a lock before it answers
     attemptMs = Math.max(this.#timeoutMs / 3, 1000),
     maxPauseMs = 1000,
-    shouldRetry = (error) => this.shouldRetry(error),
+    shouldRetry = isPassing,
+    once = false,
+    probes = !once,
     inDoubt = false, // an earlier attempt may have taken effect, or still may
     newId = false, // nobody else knows the request ID
     ...request
   }) {
     const { signal } = request;
+    const turns = new Turns();
     let failure;
-    for (let attempts = 1; !signal?.aborted; attempts++) {
-      const endpoint = this.#endpoints[this.#current];
-      const limitMs = attemptMs + Math.min(until(waitEnd), MAX_SILENCE_MS);
+    while (!signal?.aborted) {
+      const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(turns.tried);
       try {
+        if (probes) await this.#probe(endpoint, spare, request, attemptMs, deadline);
+        const limitMs = attemptMs + Math.min(until(waitEnd), MAX_SILENCE_MS);
         return await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
       } catch (error) {
         const unapplied = newId && !inDoubt && !RESENDS_SILENTLY;
@@ -562,13 +590,16 @@ class Nodes {
         inDoubt ||= request.method !== "GET" && mayHaveApplied(error);
         if (signal?.aborted) break;
         const retry = shouldRetry(error);
-        if (retry || error.temporary || error.code === "bad_endpoint") this.#leave(endpoint);
-        if (!retry) throw finalError(request, error, inDoubt);
-        // A node's report explains more than the silence of the others.
-        if (error.status || !failure?.status) failure = error;
+        if (!retry && !this.#isLasting(error)) throw finalError(request, error, inDoubt);
+        await this.#leave(endpoint, error, Math.min(attemptMs, until(deadline)) / 4);
+        if (once) throw finalError(request, error, inDoubt);
+        turns.add(endpoint, error, !retry);
+        failure = turns.report ?? turns.fault ?? error;
       }
-      const rounds = attempts / this.#endpoints.length; // pause only after each node had its turn
-      const pauseMs = Number.isInteger(rounds) ? backoff(rounds - 1, maxPauseMs) : 0;
+      const roundIsOver = this.#endpoints.untried(turns.tried).length === 0;
+      const pauseMs = roundIsOver ? backoff(turns.rounds, maxPauseMs) : 0;
+      if (roundIsOver) turns.endRound();
+      if (turns.final) throw finalError(request, turns.final, inDoubt);
       // An attempt without time for an answer would only put the outcome in doubt.
       const spareMs = until(deadline) - Math.min(attemptMs, this.#timeoutMs) / 3;
       if (spareMs <= 0) throw finalError(request, failure, inDoubt);
@@ -580,21 +611,18 @@ class Nodes {
     throw finalError(request, error, inDoubt);
   }
 
-  shouldRetry({ temporary, status, outcome, code }) {
-    if (code === "removed_from_cluster") return this.#endpoints.length > 1;
-    return temporary || (status >= 500 && outcome === "unknown");
-  }
-
-  // Yields the events of one connection, and throws the reason for its end. The first node that
-  // names its store sets source.storeId, and other stores then refuse the watch.
-  async *events(query, source, signal) {
-    const endpoint = this.#endpoints[this.#current];
+  // Yields the events of one connection, and throws the reason for its end. If no other connection
+  // can succeed, it sets turns.final. The first node that names its store sets source.storeId, and
+  // other stores then refuse the watch.
+  async *events(query, source, turns, signal) {
+    const [endpoint = this.#endpoints.current] = this.#endpoints.untried(turns.tried);
     const headers = { Accept: "application/x-ndjson" };
     const request = { method: "GET", path: "/v1/watch", query, headers, ...source };
     const exchange = new Exchange(signal);
     try {
       const response = this.#open(endpoint, request, exchange);
-      const storeId = storeIdOf(await exchange.limit(this.#timeoutMs, response));
+      const attemptMs = Math.max(this.#timeoutMs / 3, 1000);
+      const storeId = storeIdOf(await exchange.limit(attemptMs, response));
       source.storeId ||= storeId;
       const lines = linesOf(exchange.chunks());
       for (;;) {
@@ -606,10 +634,32 @@ class Nodes {
         if (event.type === "change" || event.type === "bookmark") yield event;
       }
     } catch (cause) {
-      if (!signal?.aborted) this.#leave(endpoint);
-      throw finalError(request, failureOf(endpoint, cause), false);
+      const error = finalError(request, failureOf(endpoint.url, cause), false);
+      if (signal?.aborted) throw error;
+      await this.#leave(endpoint, error, this.#timeoutMs / 3);
+      if (!isPassing(error) && !this.#isLasting(error)) turns.final = error;
+      turns.add(endpoint, error, !isPassing(error));
+      if (this.#endpoints.untried(turns.tried).length === 0) turns.endRound();
+      throw error;
     } finally {
       exchange.close();
+    }
+  }
+
+  // Makes sure that an endpoint works, if the request could suffer from finding that out. A write
+  // must not go to another cluster, nor be put in doubt by a server that is no node. And an
+  // endpoint that hangs must leave time for the next one.
+  async #probe(endpoint, spare, { method, signal }, attemptMs, deadline) {
+    if (endpoint.confirmed || !(this.#endpoints.several || endpoint.unresolved)) return;
+    const shareMs = Math.max(until(deadline) / 2, MIN_CONTACT_MS);
+    const hurried = (spare || endpoint.unresolved) && shareMs < attemptMs;
+    if (!hurried && (method === "GET" || !this.#endpoints.storeId)) return;
+    const limitMs = Math.min(hurried ? shareMs : attemptMs, until(deadline));
+    try {
+      await this.#attempt(endpoint, { method: "GET", path: "/v1/status", signal }, limitMs);
+    } catch (error) {
+      if (error.status && !this.#isLasting(error)) return; // a node of the store has answered
+      throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
     }
   }
 
@@ -621,7 +671,7 @@ class Nodes {
         ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
       return await exchange.limit(limitMs, answer);
     } catch (cause) {
-      throw failureOf(endpoint, cause);
+      throw failureOf(endpoint.url, cause);
     } finally {
       exchange.close();
     }
@@ -631,9 +681,10 @@ class Nodes {
   async #open(endpoint, request, exchange, mayRefresh = Boolean(this.#readSecret)) {
     const { method, path, query = {}, body } = request;
     const secret = this.#secret ?? (await this.#refreshSecret());
-    const url = new URL(endpoint + path);
+    const url = new URL(endpoint.url + path);
     url.search = new URLSearchParams(present(query));
-    const response = await (this.#fetch ?? fetch)(url.href, {
+    const send = this.#fetch ?? this.#direct.fetchFor(endpoint) ?? fetch;
+    const response = await send(url.href, {
       method,
       headers: headersOf(request, secret),
       body: typeof body === "function" ? body() : body,
@@ -641,11 +692,17 @@ class Nodes {
       redirect: "manual",
     });
     exchange.adopt(response);
-    if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint, response);
+    if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint.url, response);
+    if (!this.#endpoints.accepts(endpoint, storeIdOf(response))) {
+      throw otherStoreError(endpoint.url, response);
+    }
+    if (response.ok || [409, 412, 423].includes(response.status)) {
+      this.#endpoints.learn(endpoint, storeIdOf(response));
+    }
     if (response.headers.has("Fence-Revision")) this.storeId = storeIdOf(response) ?? this.storeId;
     if (response.ok) return response;
     const problem = jsonOf({ bytes: await exchange.bytes() });
-    if (!problem.code || !problem.outcome) throw strangerError(endpoint, response);
+    if (!problem.code || !problem.outcome) throw strangerError(endpoint.url, response);
     if (response.status === 401 && mayRefresh && (await this.#refreshSecret()) !== secret) {
       return this.#open(endpoint, request, exchange, false);
     }
@@ -665,10 +722,211 @@ class Nodes {
     this.#base = { revision, storeId: storeIdOf({ headers }), age: sent };
   }
 
-  // Does nothing if another request has already moved on.
-  #leave(endpoint) {
-    if (this.#endpoints[this.#current] !== endpoint) return;
-    this.#current = (this.#current + 1) % this.#endpoints.length;
+  // Reports whether another attempt would fail in the same way at this endpoint, but may succeed
+  // at another one. A node of another cluster doesn't know the secret.
+  #isLasting({ code }) {
+    if (code === "unauthenticated") return !this.#endpoints.storeId;
+    return ENDPOINT_CODES.includes(code);
+  }
+
+  #leave(endpoint, error, lookupMs) {
+    return this.#endpoints.leave(endpoint, !error.status || this.#isLasting(error), lookupMs);
+  }
+}
+
+// Reports whether another attempt may succeed, even at the same endpoint.
+function isPassing({ temporary, status, outcome }) {
+  return temporary || (status >= 500 && outcome === "unknown");
+}
+
+// Follows the failed attempts of a request or a watch. In each round, every endpoint has one turn.
+class Turns {
+  tried = new Map(); // the endpoints of this round, with their errors if those may pass
+  rounds = 0;
+  report; // of the last node that can't serve at the moment
+  fault; // the lasting one that says most
+  final; // the error to give up with
+
+  add(endpoint, error, lasting) {
+    const weightOf = ({ status }) => Math.sign(status) + Number(status === 401);
+    this.tried.set(endpoint, lasting ? undefined : error);
+    if (!lasting && error.status) this.report = error;
+    if (lasting && weightOf(error) >= weightOf(this.fault ?? error)) this.fault = error;
+  }
+
+  // A refused secret is final even if some nodes are down. Each further attempt would be a guess.
+  endRound() {
+    const passing = [...this.tried.values()].filter(Boolean);
+    const refused = this.fault?.status === 401 && !passing.some(({ status }) => status);
+    if (passing.length === 0 || refused) this.final ??= this.fault;
+    this.tried.clear();
+    this.rounds++;
+  }
+
+  reset() {
+    this.tried.clear();
+    this.fault = undefined;
+  }
+}
+
+// Requests go to one endpoint until it fails, and then to the next. They stay with the first store
+// that serves them, until that is replaced. client/DESIGN.md gives the reasons for the rules.
+class Endpoints {
+  // Each has a url. These fields may be missing:
+  // - address: one of several that its name has
+  // - unresolved: it has a name that may turn out to have several
+  // - confirmed, served: it has answered for the store since its last failure, or at any time
+  #all;
+  #resolves;
+  #missing = new Map(); // were asked in vain since the store last answered, and named this one
+  current;
+  storeId;
+
+  constructor(urls, resolves) {
+    this.#resolves = resolves;
+    this.#all = urls.map((url) => ({ url, unresolved: resolves && hasName(url) }));
+    [this.current] = this.#all;
+  }
+
+  get several() {
+    return this.#all.length > 1;
+  }
+
+  // Returns the endpoints that are not in `tried`, the best one first.
+  untried(tried) {
+    const first = Math.max(0, this.#all.indexOf(this.current));
+    const inOrder = [...this.#all.slice(first), ...this.#all.slice(0, first)];
+    return inOrder.filter((endpoint) => !tried.has(endpoint));
+  }
+
+  // Moves on, unless another request has already done so.
+  async leave(endpoint, faulty, lookupMs) {
+    if (faulty) {
+      endpoint.confirmed = false;
+      if (!this.#missing.has(endpoint)) this.#missing.set(endpoint, undefined);
+    }
+    if (this.#resolves && hasName(endpoint.url)) {
+      const done = new AbortController();
+      this.#addAddresses(endpoint.url).then(() => done.abort());
+      await sleep(lookupMs, done.signal);
+    }
+    if (this.current !== endpoint) return;
+    this.current = this.#all[(this.#all.indexOf(endpoint) + 1) % this.#all.length];
+  }
+
+  // Reports whether a node that has named a store may serve the client.
+  accepts(endpoint, storeId) {
+    if (this.storeId && storeId && storeId !== this.storeId) {
+      this.#missing.set(endpoint, storeId);
+      if (!this.#isReplacedBy(storeId)) return false;
+      this.storeId = undefined;
+      this.learn(endpoint, storeId);
+    }
+    if (storeId !== this.storeId) return true;
+    for (const [other, named] of this.#missing) if (named) other.served = false;
+    this.#missing.clear();
+    endpoint.confirmed = endpoint.served = true;
+    return true;
+  }
+
+  // Notes that a node has served a request.
+  learn(endpoint, storeId) {
+    if (this.storeId || !storeId) return;
+    this.storeId = storeId;
+    this.#missing.clear();
+    for (const other of this.#all) other.confirmed = other.served = other === endpoint;
+  }
+
+  #isReplacedBy(storeId) {
+    if (!this.#all.every((endpoint) => this.#missing.has(endpoint))) return false;
+    const votes = this.#all.filter((endpoint) => this.#missing.get(endpoint) === storeId);
+    return 2 * votes.length > this.#all.length || votes.some(({ served }) => served);
+  }
+
+  // fetch would choose the first address that accepts a connection, even if the node there hangs.
+  // So after a failure each address becomes an endpoint, that first one last.
+  async #addAddresses(url) {
+    const named = this.#all.find((endpoint) => endpoint.url === url && !endpoint.address);
+    const found = await (named.lookup ??= addressesOf(url).finally(() => delete named.lookup));
+    named.unresolved = false;
+    if (found.length === 0) return;
+    const isAddress = (endpoint) => endpoint.url === url && endpoint.address;
+    const wanted = found.length > 1 ? [...found.slice(1), found[0]] : [];
+    const kept = this.#all.filter((each) => isAddress(each) && wanted.includes(each.address));
+    const added = wanted.filter((address) => !kept.some((each) => each.address === address))
+      .map((address) => ({ url, address }));
+    this.#all = this.#all.filter((endpoint) => !isAddress(endpoint))
+      .flatMap((endpoint) => (endpoint === named ? [named, ...kept, ...added] : endpoint));
+    if (!this.#all.includes(this.current)) this.current = named;
+  }
+}
+
+function hasName(url) {
+  return !/^\[|^[\d.]+$/.test(new URL(url).hostname);
+}
+
+async function addressesOf(url) {
+  const { lookup } = (await import("node:dns")).default;
+  const found = await new Promise((resolve) =>
+    lookup(new URL(url).hostname, { all: true }, (_, all) => resolve(all ?? [])));
+  return [...new Set(found.map(({ address }) => address))].slice(0, MAX_ADDRESSES);
+}
+
+// Sends requests with node:http, because fetch can choose neither an address nor certificates.
+class DirectHttp {
+  #files; // the names of those for TLS, by their option in node:tls
+  #contents;
+  #read; // a Stopwatch, started when the files were last read
+  #agents = {};
+
+  constructor(files) {
+    this.#files = present(files);
+  }
+
+  // Returns a function like fetch, unless fetch itself will do.
+  fetchFor({ url, address }) {
+    if (!address && !(this.#files.length > 0 && url.startsWith("https:"))) return undefined;
+    return (href, init) => this.#send(new URL(href), address, init);
+  }
+
+  async #send(url, address, { method, headers, body, signal }) {
+    const secure = url.protocol === "https:";
+    const http = await (secure ? import("node:https") : import("node:http"));
+    const options = {
+      ...(secure && (await this.#certificates())),
+      ...(address && { hostname: address, servername: url.hostname }),
+      agent: (this.#agents[url.protocol] ??= new http.Agent({ keepAlive: true, timeout: 60_000 })),
+      method,
+      headers: { ...headers, Host: url.host },
+    };
+    signal.throwIfAborted();
+    const response = await new Promise((resolve, reject) => {
+      const request = http.request(url, options, resolve).on("error", reject);
+      onAbort(signal, () => request.res?.complete || request.destroy());
+      request.end(body === undefined ? undefined : encode(body));
+    });
+    const chunks = response[Symbol.asyncIterator]();
+    const reader = { read: () => chunks.next(), cancel: async () => response.destroy() };
+    const { statusCode: status } = response;
+    const head = { status, ok: status >= 200 && status < 300 };
+    return { ...head, headers: new Headers(response.headers), body: { getReader: () => reader } };
+  }
+
+  // The files may be replaced while the program runs. Meanwhile the old contents stay in use.
+  async #certificates() {
+    if (this.#contents && this.#read.elapsedMs < 1000) return this.#contents;
+    this.#read = new Stopwatch();
+    try {
+      const { readFileSync } = await import("node:fs");
+      const contents = Object.fromEntries(
+        this.#files.map(([option, file]) => [option, readFileSync(file, "utf8")]));
+      (await import("node:tls")).createSecureContext(contents); // does the key fit?
+      this.#contents = contents;
+    } catch (cause) {
+      const detail = `The files for TLS can't be used: ${cause}\nCheck cacert, cert and key.`;
+      if (!this.#contents) throw invalid(detail, { cause });
+    }
+    return this.#contents;
   }
 }
 
@@ -764,7 +1022,7 @@ function failureOf(endpoint, cause) {
   const why = reason?.code ?? reason?.message;
   if (/^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT|^ERR_TLS_CERT_ALTNAME/.test(reason?.code)) {
     const detail = `The certificate of ${endpoint} is not trusted (${why}).\n` +
-      "Check the address, and set NODE_EXTRA_CA_CERTS to the file of your CA.";
+      "Check the address, and pass the file of your CA as cacert or in FENCEKV_CACERT.";
     return errorOf({ code: "bad_endpoint", title: "Not trusted", detail }, { cause });
   }
   const unsent = (reason?.errors ?? [reason]).every((error) =>
@@ -777,11 +1035,21 @@ function failureOf(endpoint, cause) {
 // A proxy or another server has answered.
 function strangerError(endpoint, { ok, status }) {
   return errorOf({
-    code: status >= 500 ? "unreachable" : "bad_endpoint",
+    code: status >= 500 || status === 408 || status === 429 ? "unreachable" : "bad_endpoint",
     title: "No answer from a node",
     detail: `${endpoint} answers with status ${status}, but not as a fencekv node.\n` +
       "Check the address, whether it needs https://, and any proxy in between.",
     outcome: ok || status >= 500 ? "unknown" : "not_applied",
+  });
+}
+
+function otherStoreError(endpoint, { ok, status }) {
+  return errorOf({
+    code: "unreachable",
+    title: "Another cluster",
+    detail: `${endpoint} belongs to another cluster than the one that this client uses.\n` +
+      "Remove it from the endpoints.",
+    outcome: ok || status === 504 ? "unknown" : "not_applied",
   });
 }
 

@@ -9,8 +9,6 @@ import { Client } from "fencekv";
 import { fails, run, shared, startCluster, until } from "./driver.js";
 import { valuesOf } from "./watches.js";
 
-const UNDICI = "/usr/share/nodejs/undici";
-
 function access({ endpoints, secret, tlsDir }, ...words) {
   const flags = ["--addr", endpoints[0], ...(tlsDir ? ["--cacert", `${tlsDir}/ca.pem`] : [])];
   const options = { env: { ...env, FENCEKV_AUTH_TOKEN: secret } };
@@ -61,17 +59,14 @@ export default {
     }
 
     fs.symlinkSync(cluster.tlsDir, "tls");
-    fs.symlinkSync(UNDICI, "node_modules/undici");
-    const variables = { ...env, NODE_EXTRA_CA_CERTS: "tls/ca.pem", NODE_PATH: `${UNDICI}/..` };
     for (const name of fs.readdirSync("examples").filter((name) => name.endsWith(".js"))) {
       const file = `examples/${name}`;
       const code = fs.readFileSync(file, "utf8")
         .replaceAll("https://127.0.0.1:8700", endpoint)
         .replace(/http:\/\/127.0.0.1:87(\d)0/g, (_, node) => shared.endpoints[node]);
       fs.writeFileSync(file, code);
-      const skip = code.includes("undici") && !fs.existsSync(UNDICI) && "needs node-undici";
-      await t.test(file, { skip }, async () => {
-        const { stdout } = await run(execPath, [file], { env: variables });
+      await t.test(file, async () => {
+        const { stdout } = await run(execPath, [file]);
         assert.equal(stdout, fs.readFileSync(`${file}.out`, "utf8"));
       });
     }

@@ -41,7 +41,7 @@ export async function setUp(options = {}, cluster = shared) {
     decided: (match) => until(async () => (await gate.requests(match))[0]?.status),
   };
   gates.push(gate);
-  return { kv: new Client(endpoints, options), gate, key: `story-${gates.length}` };
+  return { kv: new Client(endpoints, options), endpoints, gate, key: `story-${gates.length}` };
 }
 
 /** Returns a fault that answers like a node. */

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { setTimeout } from "node:timers";
 import cluster from "./cluster.js";
 import { gates } from "./driver.js";
+import endpoints from "./endpoints.js";
 import locks from "./locks.js";
 import requests from "./requests.js";
 import stores from "./stores.js";
@@ -15,7 +16,9 @@ Reflect.deleteProperty(globalThis, "crypto");
 Reflect.deleteProperty(AbortSignal, "any");
 
 // The stories with short leases begin after the rush of starting the clusters.
-const stories = Object.entries({ ...cluster, ...requests, ...stores, ...watches, ...locks });
+const stories = Object.entries({
+  ...cluster, ...endpoints, ...requests, ...stores, ...watches, ...locks,
+});
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 60_000 }, story)));
   // Node.js 18 may keep the connection of an aborted request until its answer comes.

@@ -10,6 +10,7 @@ const dropped = { do: "lose-request" };
 const noLeader = problem(503, "no_leader");
 const limit = problem(409, "limit_exceeded");
 const always = (fault) => ({ ...fault, times: -1 });
+const thrice = (fault) => [fault, fault, fault]; // once for each node
 const stranger = (status) => ({ do: "answer", status, header: { Location: "/healthz" } });
 
 // Returns a story in which the attempts of one write suffer these faults.
@@ -56,8 +57,9 @@ export default {
   "only the copy is refused": write([lost, limit], "OutcomeUnknownError limit_exceeded unknown"),
   "the store has forgotten": write(
     [problem(409, "stale_owner", "unknown")], "LockLostError stale_owner unknown"),
-  "no redirects": write([stranger(307)], "FencekvError bad_endpoint not_applied"),
-  "another server says 200": write([stranger(200)], "OutcomeUnknownError bad_endpoint unknown"),
+  "no redirects": write(thrice(stranger(307)), "FencekvError bad_endpoint not_applied"),
+  "another server says 200": write(
+    thrice(stranger(200)), "OutcomeUnknownError bad_endpoint unknown"),
 
   async "a lost refusal is still a refusal"() {
     const { kv, gate, key } = await setUp();
