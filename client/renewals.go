@@ -33,7 +33,7 @@ var spareRenewals = sync.Pool{New: func() any { return new(renewal) }}
 
 // renewTogether renews the leases with one goroutine and one system call. It only handles prompt
 // successes on a link. Any other renewal continues in its own goroutine.
-func renewTogether(c *Client, leases []*Lease) {
+func (c *Client) renewTogether(leases []*Lease) {
 	// In the order of their grants, leases are close in memory, here and in the store.
 	slices.SortFunc(leases, func(a, b *Lease) int { return cmp.Compare(a.Token(), b.Token()) })
 	wait, late := sharedWait(leases), make(chan struct{})
@@ -65,7 +65,7 @@ func renewTogether(c *Client, leases []*Lease) {
 	}
 	if len(started) > 0 {
 		conn.frames.FlushSoon()
-		awaitRenewals(c, started, late)
+		c.awaitRenewals(started, late)
 	}
 }
 
@@ -83,7 +83,7 @@ func (r *renewal) queue(conn *linkConn, endpoint, id string, sent time.Time) boo
 	return conn.tryQueue(r.call, payload)
 }
 
-func awaitRenewals(c *Client, started []*renewal, late <-chan struct{}) {
+func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 	for i, r := range started {
 		switch l, call := r.lease, r.call; {
 		case !receive(call.done, late):

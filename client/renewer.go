@@ -99,7 +99,7 @@ func (r *renewer) run(wall func(time.Time) time.Time) {
 func (r *renewer) startOverdue() {
 	if n := min(len(r.overdue), maxRenewing-r.renewing); n > 0 {
 		r.renewing += n
-		go renewTogether(r.overdue[0].client, r.overdue[:n])
+		go r.overdue[0].client.renewTogether(r.overdue[:n])
 		r.overdue = r.overdue[n:]
 	}
 }

@@ -41,10 +41,10 @@ func (c *memberChanges) finalize(ctx context.Context, by fsm.Who) (before uint64
 	if !c.members.leads() {
 		return 0, c.members.noLeader()
 	}
-	if err := c.awaitTurn(ctx); err != nil { // no node may join meanwhile
+	if err := c.beginChange(ctx); err != nil { // no node may join meanwhile
 		return 0, err
 	}
-	defer c.endTurn()
+	defer c.endChange()
 	before, level := c.store.head.Load().Level, fsm.KnownLevel()
 	if before >= level {
 		return before, nil

@@ -31,30 +31,30 @@ type memberChanges struct {
 	heartbeat time.Duration
 	log       hclog.Logger
 
-	// turn holds a value while a member is added or removed. Two removals at once could leave no majority,
+	// underWay holds a value while a member is added or removed. Two removals at once could leave no majority,
 	// and a node could join while it is removed.
-	turn chan struct{}
-	// responded is closed when Raft has responded to the change of this turn. It is nil before that change.
-	// Guarded by turn.
+	underWay chan struct{}
+	// responded is closed when Raft has responded to the change under way. It is nil until Raft is asked.
+	// Guarded by underWay.
 	responded chan struct{}
 }
 
-// awaitTurn waits until no other change of members is under way. Call endTurn after the change.
-func (c *memberChanges) awaitTurn(ctx context.Context) error {
+// beginChange waits until no other change of members is under way. Call endChange after the change.
+func (c *memberChanges) beginChange(ctx context.Context) error {
 	select {
-	case c.turn <- struct{}{}:
+	case c.underWay <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return &Error{Reason: TimedOut, Err: ctx.Err()}
 	}
 }
 
-// endTurn frees the turn once Raft has responded, even if the caller has given up. Raft shows a new
+// endChange allows the next change once Raft has responded, even if the caller has given up. Raft shows a new
 // configuration only after it has stored it, so the next change would be decided on the old one.
-func (c *memberChanges) endTurn() {
+func (c *memberChanges) endChange() {
 	responded := c.responded
 	if c.responded = nil; responded == nil {
-		<-c.turn
+		<-c.underWay
 		return
 	}
 	go func() {
@@ -62,11 +62,11 @@ func (c *memberChanges) endTurn() {
 		case <-responded:
 		case <-c.life.down:
 		}
-		<-c.turn
+		<-c.underWay
 	}()
 }
 
-// awaitConfiguration waits for the change of Raft's configuration that this turn has asked for.
+// awaitConfiguration waits for the change of Raft's configuration that is under way.
 //
 // The changes have no prevIndex, because the index that Raft's GetConfiguration returns is always 0.
 func (c *memberChanges) awaitConfiguration(ctx context.Context, change raft.Future) error {
@@ -80,10 +80,10 @@ func (c *memberChanges) awaitConfiguration(ctx context.Context, change raft.Futu
 
 // join does what Node.Join promises.
 func (c *memberChanges) join(ctx context.Context, j Joiner, by fsm.Who) (Joined, error) {
-	if err := c.awaitTurn(ctx); err != nil {
+	if err := c.beginChange(ctx); err != nil {
 		return Joined{}, err
 	}
-	defer c.endTurn()
+	defer c.endChange()
 	if err := c.checkJoiner(j); err != nil {
 		return Joined{}, err
 	}
@@ -136,10 +136,10 @@ func (c *memberChanges) record(ctx context.Context, j Joiner, by fsm.Who) error 
 func (c *memberChanges) updateRecord(ctx context.Context, patience time.Duration, m fsm.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := c.awaitTurn(ctx); err != nil {
+	if err := c.beginChange(ctx); err != nil {
 		return err
 	}
-	defer c.endTurn()
+	defer c.endChange()
 	if !c.members.has(raft.ServerID(m.ServerID)) {
 		return fmt.Errorf("%s is no member any more", m.ServerID)
 	}
@@ -213,10 +213,10 @@ func (c *memberChanges) promote() {
 
 // giveVote makes s a voter, unless it was removed meanwhile. Raft would add it again.
 func (c *memberChanges) giveVote(ctx context.Context, s raft.Server) error {
-	if err := c.awaitTurn(ctx); err != nil {
+	if err := c.beginChange(ctx); err != nil {
 		return err
 	}
-	defer c.endTurn()
+	defer c.endChange()
 	if !c.members.has(s.ID) {
 		return nil
 	}
@@ -230,10 +230,10 @@ func (c *memberChanges) remove(ctx context.Context, name string, by fsm.Who) err
 	if !c.members.leads() {
 		return c.members.noLeader()
 	}
-	if err := c.awaitTurn(ctx); err != nil {
+	if err := c.beginChange(ctx); err != nil {
 		return err
 	}
-	defer c.endTurn()
+	defer c.endChange()
 	command := commandBy(by, &fsm.RemoveMember{Name: name})
 	server, ok := c.members.named(name)
 	if !ok && c.store.head.Load().Member(name) == nil {

@@ -97,7 +97,7 @@ func newNode(cfg Config) *Node {
 		heartbeat: heartbeat, wall: cfg.Wall, log: log,
 	}
 	n.changes = &memberChanges{
-		turn: make(chan struct{}, 1),
+		underWay: make(chan struct{}, 1),
 		life: life, members: members, peers: peers, store: store, proposer: n.proposer,
 		heartbeat: heartbeat, log: log,
 	}

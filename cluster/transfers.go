@@ -34,7 +34,7 @@ type transfers struct {
 	members   *membership
 	heartbeat time.Duration
 
-	turn chan struct{} // holds a value during a transfer
+	underWay chan struct{} // holds a value during a transfer
 
 	// Guarded by mu.
 	mu        sync.Mutex
@@ -49,7 +49,7 @@ type memberInTerm struct {
 }
 
 func newTransfers(life *lifetime, members *membership, heartbeat time.Duration) *transfers {
-	return &transfers{life: life, members: members, heartbeat: heartbeat, turn: make(chan struct{}, 1), draining: map[memberInTerm]int{}}
+	return &transfers{life: life, members: members, heartbeat: heartbeat, underWay: make(chan struct{}, 1), draining: map[memberInTerm]int{}}
 }
 
 // toName does what Node.Transfer promises.
@@ -74,8 +74,8 @@ func (t *transfers) handOver() error {
 	ctx, cancel := context.WithTimeout(t.life.ctx, 6*t.heartbeat)
 	defer cancel()
 	select {
-	case t.turn <- struct{}{}:
-		<-t.turn
+	case t.underWay <- struct{}{}:
+		<-t.underWay
 	case <-ctx.Done():
 	}
 	if to := t.otherVoters(); t.members.leads() && len(to) > 0 {
@@ -94,19 +94,19 @@ func (t *transfers) toOneOf(ctx context.Context, voters []raft.Server) error {
 		return &Error{Reason: Conflict, Err: errors.New("there is no other voter that could lead")}
 	}
 	select {
-	case t.turn <- struct{}{}:
+	case t.underWay <- struct{}{}:
 	default:
 		return &Error{Reason: Conflict, Err: errors.New("another transfer of leadership is under way")}
 	}
 	to, err := t.awaitFit(ctx, voters)
 	if err != nil {
-		<-t.turn
+		<-t.underWay
 		return err
 	}
 	ended := make(chan error, 1)
-	go func() { // keeps the turn even if the caller gives up
+	go func() { // counts as under way even if the caller gives up
 		err := t.ask(to)
-		<-t.turn
+		<-t.underWay
 		ended <- err
 	}()
 	select {

@@ -31,7 +31,7 @@ func (w *waiters) await(ctx context.Context, wait fsm.Wait) (fsm.Decision, error
 		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: errNotLeading}
 	}
 	for {
-		if err := w.awaitChange(ctx, lead, wait); err != nil {
+		if err := w.awaitLeftOrAbsent(ctx, lead, wait); err != nil {
 			return fsm.Decision{}, err
 		}
 		switch state := w.store.state(); {
@@ -46,8 +46,8 @@ func (w *waiters) await(ctx context.Context, wait fsm.Wait) (fsm.Decision, error
 	}
 }
 
-// awaitChange waits until the acquire has left its queue or is marked as absent.
-func (w *waiters) awaitChange(ctx context.Context, lead *leadership, wait fsm.Wait) error {
+// awaitLeftOrAbsent waits until the acquire has left its queue or is marked as absent.
+func (w *waiters) awaitLeftOrAbsent(ctx context.Context, lead *leadership, wait fsm.Wait) error {
 	changed, stop := w.store.decided(wait)
 	w.absent.remove(wait)
 	select {
