@@ -13,8 +13,9 @@ import (
 )
 
 // A story is a test of a situation that random faults rarely cause. It reports whether the
-// situation came about. If not, it is tried again.
-const tries = 20
+// situation came about. If not, it is tried again. The seed doesn't decide Raft's timeouts, and some
+// situations come about only in a few tries of twenty.
+const tries = 300
 
 // runStory runs a story in simulated time, until its situation has come about.
 func runStory(t *testing.T, story func(w *simWorld, net *simNet) bool) {
@@ -27,6 +28,7 @@ func runStory(t *testing.T, story func(w *simWorld, net *simNet) bool) {
 			happened = story(newSimWorld(t, net), net)
 		})
 		if happened || t.Failed() {
+			t.Logf("%d tries", seed+1)
 			return
 		}
 	}

@@ -122,9 +122,9 @@ func costly() map[string][2]string {
 
 // If this fails, a kind of work is not counted, and a schema can keep a processor busy with it.
 func TestEachKindOfWorkCounts(t *testing.T) {
-	checker := NewChecker()
-	checker.maxSteps = maxSteps / 100
 	for name, test := range costly() {
+		checker := NewChecker() // it caches schemas by key and revision, which are the same in each case
+		checker.maxSteps = maxSteps / 100
 		err := checker.check(t.Context(), stateWith(t, map[string]string{"app": test[0]}), &fsm.Put{Key: "app", Value: []byte(test[1])})
 		if err == nil || !strings.Contains(err.Error(), "steps") {
 			t.Errorf("%s: %.200v", name, err)
