@@ -29,6 +29,16 @@ func (a *App) ShowAs(body any, view func() term.Sheet) error {
 	return json.NewEncoder(a.Stdout).Encode(body)
 }
 
+// ShowResult is Show for the result of a typed call. Like a node, it doesn't escape HTML in JSON.
+func (a *App) ShowResult(result any, view func() term.Sheet) error {
+	if a.Flags.Output != AsJSON {
+		return view().Print(a.Stdout)
+	}
+	encoder := json.NewEncoder(a.Stdout)
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(result)
+}
+
 // Notef prints a remark on stderr, wrapped to the terminal.
 func Notef(a *App, format string, args ...any) {
 	fmt.Fprint(a.Stderr, a.ScreenOf(a.Stderr).Wrap(fmt.Sprintf(format, args...)))

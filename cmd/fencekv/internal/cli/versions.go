@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -16,6 +17,14 @@ func Consistency(stale bool) url.Values {
 		return url.Values{"consistency": {"stale"}}
 	}
 	return url.Values{}
+}
+
+// ReadOptions is Consistency for the typed calls of the client.
+func ReadOptions(stale bool) []client.ReadOption {
+	if stale {
+		return []client.ReadOption{client.Stale()}
+	}
+	return nil
 }
 
 // AtRevision names a revision, if the user has asked for revisions.

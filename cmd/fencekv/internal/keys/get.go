@@ -2,7 +2,6 @@ package keys
 
 import (
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"unicode"
@@ -47,22 +46,22 @@ prints exactly the bytes.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			query := cli.Consistency(stale)
+			options := cli.ReadOptions(stale)
 			if cmd.Flags().Changed("revision") {
-				query.Set("revision", wire.FormatNumber(revision))
+				options = append(options, client.AsOf(revision))
 			}
 			if meta {
-				return showEntry(a, cmd, args[0], query, entrySheet)
+				return showEntry(a, cmd, args[0], options, entrySheet)
 			}
 			c, err := a.Caller()
 			if err != nil {
 				return err
 			}
-			answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: cli.KVPathOf(args[0]), Query: query})
+			entry, err := c.Get(cli.Shown(cmd.Context(), cli.KVPathOf(args[0]), ""), args[0], options...)
 			if err != nil {
-				return err
+				return cli.AsRefusal(err)
 			}
-			return showValue(a, args[0], answered)
+			return showValue(a, entry)
 		},
 	}
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "read the value that the key had at this `revision` of the store")
@@ -72,33 +71,18 @@ prints exactly the bytes.`,
 	return cmd
 }
 
-func showValue(a *cli.App, key string, answered *client.Answer) error {
+func showValue(a *cli.App, e *client.Entry) error {
 	switch a.Flags.Output {
 	case cli.AsRaw:
-		_, err := a.Stdout.Write(answered.Body)
+		_, err := a.Stdout.Write(e.Value)
 		return err
 	case cli.AsTable:
-		_, err := fmt.Fprintln(a.Stdout, plainText(answered.Body))
+		_, err := fmt.Fprintln(a.Stdout, plainText(e.Value))
 		return err
 	}
-	h := answered.Header
-	count := func(name string) uint64 {
-		n, err := wire.ParseNumber(h.Get(name))
-		if err != nil {
-			return 0 // absent
-		}
-		return n
-	}
-	revision, err := wire.ParseETag(h.Get(wire.HeaderETag))
-	if err != nil {
-		return fmt.Errorf("read answer: %s: %w", wire.HeaderETag, err)
-	}
 	return a.ShowAs(read{
-		Key: key, Revision: revision, Version: count(wire.HeaderVersion),
-		ContentType: h.Get("Content-Type"), Size: len(answered.Body),
-		Token: count(wire.HeaderToken), MaxToken: count(wire.HeaderMaxToken),
-		Value:         wire.MakeValue(answered.Body),
-		StoreRevision: count(wire.HeaderRevision), Node: h.Get(wire.HeaderNode),
+		Key: e.Key, Revision: e.Revision, Version: e.Version, ContentType: e.ContentType, Size: len(e.Value),
+		Token: e.Token, MaxToken: e.MaxToken, Value: wire.MakeValue(e.Value), StoreRevision: e.StoreRevision, Node: e.Node,
 	}, nil)
 }
 

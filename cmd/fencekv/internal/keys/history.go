@@ -3,8 +3,6 @@ package keys
 import (
 	"cmp"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -27,7 +25,7 @@ fencekv rollback KEY v1.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showEntry(a, cmd, args[0], cli.Consistency(stale), func(e wire.Entry) term.Sheet { return historySheet(e, revisions) })
+			return showEntry(a, cmd, args[0], cli.ReadOptions(stale), func(e wire.Entry) term.Sheet { return historySheet(e, revisions) })
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
@@ -36,18 +34,16 @@ fencekv rollback KEY v1.`,
 }
 
 // showEntry prints the description of a key, without its value.
-func showEntry(a *cli.App, cmd *cobra.Command, key string, query url.Values, view func(wire.Entry) term.Sheet) error {
+func showEntry(a *cli.App, cmd *cobra.Command, key string, options []client.ReadOption, view func(wire.Entry) term.Sheet) error {
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
-	query.Set("meta", "true")
-	answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: cli.KVPathOf(key), Query: query})
+	e, err := c.History(cli.Shown(cmd.Context(), cli.KVPathOf(key), ""), key, options...)
 	if err != nil {
-		return err
+		return cli.AsRefusal(err)
 	}
-	var e wire.Entry
-	return a.Show(answered.Body, &e, func() term.Sheet { return view(e) })
+	return a.ShowResult(e, func() term.Sheet { return view(*e) })
 }
 
 func entrySheet(e wire.Entry) term.Sheet {

@@ -1,9 +1,6 @@
 package keys
 
 import (
-	"net/http"
-	"net/url"
-
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
@@ -23,7 +20,15 @@ resource of the lock or transaction.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askFate(a, cmd, http.MethodGet, wire.RouteRequests, args, nil)
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			fate, err := c.RequestFate(cli.Shown(cmd.Context(), wire.RouteRequests+wire.KeyPath(args[0]), ""), args[0], args[1])
+			if err != nil {
+				return cli.AsRefusal(err)
+			}
+			return showFate(a, fate)
 		},
 	}
 	var base uint64
@@ -41,10 +46,19 @@ be "unknown" for a request that is not on record.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			var given *uint64
 			if cmd.Flags().Changed("request-base") {
-				return askFate(a, cmd, http.MethodPost, wire.RouteSeal, args, &base)
+				given = &base
 			}
-			return askFate(a, cmd, http.MethodPost, wire.RouteSeal, args, nil)
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			fate, err := c.Seal(cli.Shown(cmd.Context(), wire.RouteSeal+wire.KeyPath(args[0]), ""), args[0], args[1], given)
+			if err != nil {
+				return err
+			}
+			return showFate(a, fate)
 		},
 	}
 	seal.Flags().Uint64Var(&base, "request-base", 0, "`revision` of the store that you knew before you first sent the request")
@@ -52,12 +66,8 @@ be "unknown" for a request that is not on record.`,
 	return cmd
 }
 
-func askFate(a *cli.App, cmd *cobra.Command, method, route string, args []string, base *uint64) error {
-	op := client.Call{
-		Method: method, Path: route + wire.KeyPath(args[0]), Query: url.Values{"id": {args[1]}}, RequestBase: base,
-	}
-	var f wire.Fate
-	return a.Ask(cmd, op, &f, func() term.Sheet {
+func showFate(a *cli.App, f *client.Fate) error {
+	return a.ShowResult(f, func() term.Sheet {
 		return term.Sheet{Rows: [][]string{
 			{"scope", f.Scope},
 			{"request", f.RequestID},
