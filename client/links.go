@@ -13,7 +13,6 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/socket"
 )
 
 const (
@@ -178,10 +177,6 @@ func (u *upgrade) run(c *Client, endpoint string) {
 		return
 	}
 	transport := onlyHTTP1(u.transport)
-	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := u.transport.DialContext(ctx, network, address)
-		return socket.Direct(conn), err
-	}
 	defer transport.CloseIdleConnections()
 	response, err := transport.RoundTrip(request)
 	if conn == nil {

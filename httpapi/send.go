@@ -39,12 +39,8 @@ func sendJSON(w http.ResponseWriter, contentType []string, status int, body any)
 	}
 }
 
-// appendJSON appends body and a newline. The most frequent answers have an AppendJSON, which
-// is faster than encoding/json.
+// appendJSON appends body and a newline.
 func appendJSON(to []byte, body any) []byte {
-	if fast, ok := body.(interface{ AppendJSON(to []byte) []byte }); ok {
-		return append(fast.AppendJSON(to), '\n')
-	}
 	buffer := bytes.NewBuffer(to)
 	encoder := json.NewEncoder(buffer)
 	encoder.SetEscapeHTML(false) // people read keys and values in a terminal, and browsers get nosniff

@@ -33,7 +33,7 @@ func imports() map[string][]string {
 		"schema":             {"fsm"},
 		"snapshot":           {"fsm"},
 		"fsm":                {},
-		"client":             {"httpapi/wire", "internal/certs", "internal/randomid", "internal/socket", "internal/textfile"},
+		"client":             {"httpapi/wire", "internal/certs", "internal/randomid", "internal/textfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":   {"client", "cluster", "httpapi/wire", "internal/server"},
 		"examples":            {"client", "httpapi/wire"},

@@ -1,7 +1,5 @@
 package wire
 
-import "strconv"
-
 // This file keeps programs working that were written for the release 0fc8240. Deprecated fields
 // are at the end of their structs.
 
@@ -34,16 +32,3 @@ const HeaderForwarded = "Fencekv-Forwarded"
 //
 // Deprecated: The store accepts only its own tokens, so no other issuer can fence a resource.
 const CodeExternallyFenced Code = "externally_fenced"
-
-func (c *Changed) appendDeprecated(to []byte) []byte {
-	if c.Key != "" {
-		to = appendString(append(to, `,"key":`...), c.Key)
-	}
-	if c.Version != 0 {
-		to = strconv.AppendUint(append(to, `,"version":`...), c.Version, 10)
-	}
-	if c.Created != nil {
-		to = strconv.AppendBool(append(to, `,"created":`...), *c.Created)
-	}
-	return to
-}

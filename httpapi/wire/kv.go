@@ -3,7 +3,6 @@ package wire
 import (
 	"errors"
 	"unicode/utf8"
-	"unsafe"
 )
 
 // Receipt is part of every answer to an operation that took effect.
@@ -42,10 +41,10 @@ type Value struct {
 // ErrValue says that a value is missing or given twice.
 var ErrValue = errors.New("must be given once: as text, or as base64")
 
-// MakeValue returns data as a Value. It doesn't copy data, which must not change any more.
+// MakeValue returns data as a Value. It may keep data, which must not change any more.
 func MakeValue(data []byte) Value {
 	if utf8.Valid(data) && maxEscapedLength(data) <= 2*len(data) {
-		text := unsafe.String(unsafe.SliceData(data), len(data))
+		text := string(data)
 		return Value{Value: &text}
 	}
 	return Value{ValueBase64: &data}

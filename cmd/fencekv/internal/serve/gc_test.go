@@ -19,17 +19,11 @@ func TestGrowthFor(t *testing.T) {
 	}
 }
 
-// If this fails, a million keys take more than 1.1 kB each, or a start is slow or runs out of memory.
+// If this fails, a million keys take more than 1.1 kB each.
 func TestGrowthForAMillionKeys(t *testing.T) {
 	const live = 700_000_000
 	grown := func(live int64, percent int) int64 { return live + live*int64(percent)/100 }
 	if heap := grown(live, growthFor(live)); heap > 1_000_000_000 {
 		t.Errorf("the heap grows to %d bytes", heap)
-	}
-	if heap := grown(leastHeap, startGrowthFor(0, 8<<30)); heap < live {
-		t.Errorf("the start is interrupted by a collection at %d bytes", heap)
-	}
-	if heap := grown(leastHeap, startGrowthFor(0, 256<<20)); heap > 128<<20 {
-		t.Errorf("with 256 MiB of memory, the first collection comes at %d bytes", heap)
 	}
 }
