@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,13 +16,13 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // If this fails, programs can't work behind a proxy, nobody learns why they are slow, or a custom
 // transport misses calls.
 func TestProxies(t *testing.T) {
-	target, _ := url.Parse(clienttest.New(t).URL)
-	proxy := httputil.NewSingleHostReverseProxy(target)
+	forward := proxy.HTTP(clienttest.New(t).URL)
 	defer log.SetOutput(log.Writer())
 	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelDebug))
 	for name, test := range map[string]struct {
@@ -32,14 +30,14 @@ func TestProxies(t *testing.T) {
 		transport     http.RoundTripper
 		plain, logged bool
 	}{
-		"passes":  {upgrade: proxy.ServeHTTP},
+		"passes":  {upgrade: forward.ServeHTTP},
 		"refuses": {upgrade: http.NotFound, plain: true, logged: true},
 		"strips": {upgrade: func(w http.ResponseWriter, r *http.Request) {
 			r.Header.Del("Connection")
-			proxy.ServeHTTP(w, r)
+			forward.ServeHTTP(w, r)
 		}, plain: true, logged: true},
 		"hangs up":         {upgrade: func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, plain: true, logged: true},
-		"custom transport": {upgrade: proxy.ServeHTTP, transport: http.DefaultTransport, plain: true},
+		"custom transport": {upgrade: forward.ServeHTTP, transport: http.DefaultTransport, plain: true},
 	} {
 		var debug bytes.Buffer
 		var requests atomic.Int64
@@ -48,7 +46,7 @@ func TestProxies(t *testing.T) {
 			if requests.Add(1); r.URL.Path == wire.RouteLink {
 				test.upgrade(w, r)
 			} else {
-				proxy.ServeHTTP(w, r)
+				forward.ServeHTTP(w, r)
 			}
 		}))
 		defer front.Close()

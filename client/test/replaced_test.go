@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -17,51 +14,23 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // address is a port that leads to one cluster, and later to another one.
-type address struct {
-	url string
-
-	mu    sync.Mutex // guards the fields below
-	to    string
-	conns []net.Conn
-}
+type address struct{ *proxy.TCP }
 
 func newAddress(t *testing.T, first *clienttest.Server) *address {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := &address{url: "http://" + listener.Addr().String()}
-	a.leadTo(first)
-	t.Cleanup(func() { listener.Close(); a.leadTo(first) })
-	go func() {
-		for in, err := listener.Accept(); err == nil; in, err = listener.Accept() {
-			a.mu.Lock()
-			if out, err := net.Dial("tcp", a.to); err == nil {
-				a.conns = append(a.conns, in, out)
-				go io.Copy(in, out)
-				go io.Copy(out, in)
-			}
-			a.mu.Unlock()
-		}
-	}()
-	return a
+	return &address{proxy.NewTCP(t, strings.TrimPrefix(first.URL, "http://"))}
 }
 
 // leadTo breaks all connections. New ones reach server.
 func (a *address) leadTo(server *clienttest.Server) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, conn := range a.conns {
-		conn.Close()
-	}
-	a.to, a.conns = strings.TrimPrefix(server.URL, "http://"), nil
+	a.LeadTo(strings.TrimPrefix(server.URL, "http://"))
 }
 
 func (a *address) client(t *testing.T) *client.Client {
-	c, err := connect(t, client.Config{Endpoints: []string{a.url}, OnlyEndpoints: true})
+	c, err := connect(t, client.Config{Endpoints: []string{"http://" + a.Address()}, OnlyEndpoints: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +167,7 @@ func TestBaseOfAnotherStore(t *testing.T) {
 	restoreOwnBackup(t, next.Client())
 	restoreOwnBackup(t, old.Client()) // later, so its revisions are higher
 	at := newAddress(t, old)
-	c, err := connect(t, client.Config{Endpoints: []string{at.url}, OnlyEndpoints: true, Timeout: 3 * time.Second})
+	c, err := connect(t, client.Config{Endpoints: []string{"http://" + at.Address()}, OnlyEndpoints: true, Timeout: 3 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

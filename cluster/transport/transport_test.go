@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // testNode accepts connections from a and b, and answers calls with serve.
@@ -381,37 +383,12 @@ func TestCallsShareALine(t *testing.T) {
 // one attempt to connect, and so do later callers.
 func TestSilentPeer(t *testing.T) {
 	to := listen(t, b, "c1", echo)
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	speak := make(chan struct{})
-	var dials atomic.Int32
-	go func() {
-		for {
-			conn, err := silent.Accept()
-			if err != nil {
-				return
-			}
-			dials.Add(1)
-			go func() {
-				defer conn.Close()
-				<-speak
-				node, err := net.Dial("tcp", to.Addr().String())
-				if err != nil {
-					return
-				}
-				defer node.Close()
-				go io.Copy(node, conn)
-				_, _ = io.Copy(conn, node)
-			}()
-		}
-	}()
+	silent := proxy.NewTCP(t, to.Addr().String())
+	silent.Hold(proxy.Requests)
 	peers := NewPeers(listen(t, a, "c1", echo), time.Minute)
 	defer peers.Close()
 	call := func(ctx context.Context) error {
-		_, err := peers.Call(ctx, b, raft.ServerAddress(silent.Addr().String()), 1, nil)
+		_, err := peers.Call(ctx, b, raft.ServerAddress(silent.Address()), 1, nil)
 		return err
 	}
 	impatient, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -430,11 +407,11 @@ func TestSilentPeer(t *testing.T) {
 			t.Fatal("callers wait longer than their timeout")
 		}
 	}
-	close(speak)
+	silent.Heal()
 	if err := call(t.Context()); err != nil {
 		t.Errorf("when the host is back: %v", err)
 	}
-	if n := dials.Load(); n != 1 {
+	if n := silent.Accepted(); n != 1 {
 		t.Errorf("101 callers dialed %d times", n)
 	}
 }

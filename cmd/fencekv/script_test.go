@@ -6,12 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,6 +24,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // patience limits every wait. It is generous, because the machine may be busy.
@@ -137,22 +134,7 @@ type guard struct {
 }
 
 func newGuard(node string) *guard {
-	to, err := url.Parse(node)
-	if err != nil {
-		panic(err) // local made it
-	}
-	proxy := &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(to)
-			r.Out.Header.Del("Upgrade") // or it could not check each call
-		},
-		ModifyResponse: func(r *http.Response) error {
-			r.Header.Del(wire.HeaderLeader) // or clients would go past the proxy
-			return nil
-		},
-		FlushInterval: -1,
-		ErrorLog:      log.New(io.Discard, "", 0),
-	}
+	forward := proxy.WithoutLinks(proxy.HTTP(node))
 	g := &guard{}
 	g.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != fmt.Sprint("Bearer ", g.accepted.Load()) {
@@ -163,7 +145,7 @@ func newGuard(node string) *guard {
 			_ = json.NewEncoder(w).Encode(refusal) // the caller may be gone
 			return
 		}
-		proxy.ServeHTTP(w, r)
+		forward.ServeHTTP(w, r)
 	}))
 	return g
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/deploy/machine"
+	"github.com/fencekv/fencekv/test/page"
 )
 
 // unitProperty is the start of a command that prints a property of the unit.
@@ -77,10 +78,10 @@ func (c *installedCluster) commandsOf(name string) func(text string) string {
 	for i, n := range c.nodes {
 		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), n.address)
 	}
-	page := strings.NewReplacer(addresses...).Replace(machine.Run(c.t, "cat", machine.Path(c.t, name)))
+	guide := strings.NewReplacer(addresses...).Replace(machine.Run(c.t, "cat", machine.Path(c.t, name)))
 	return func(text string) string {
-		for _, rest := range strings.Split(page, "```sh\n")[1:] {
-			if block, _, _ := strings.Cut(rest, "```"); strings.Contains(block, text) {
+		for _, block := range page.Code(guide, "sh") {
+			if strings.Contains(block, text) {
 				return block
 			}
 		}

@@ -85,7 +85,7 @@ var attacks = []struct {
 // processors with the nodes.
 func TestAttacks(t *testing.T) {
 	if *attackTime == 0 || *attackOn != "" {
-		t.Skip("only measures; make attacks runs it")
+		t.Skip("only measures; make campaign NAME=attacks runs it")
 	}
 	p99, grown := map[string][]time.Duration{}, map[string][]int64{}
 	for range attackRounds {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/page"
 	"github.com/fencekv/fencekv/test/servers"
 )
 
@@ -28,7 +29,7 @@ func TestMigrate(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(redis.Stop)
-		script := pageBlock.FindStringSubmatch(readPage(t, "other-stores"))[3]
+		script := page.Code(readPage(t, "other-stores"), "lua")[0]
 		followPage(t, "migrate/redlock", fmt.Sprintf("REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
 	})
 }

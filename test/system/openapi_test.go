@@ -12,7 +12,7 @@ var generate = flag.Bool("generate", false, "run TestGeneratedClient, which down
 // If TestGeneratedClient fails, users can't generate a working client from the OpenAPI description.
 func TestGeneratedClient(t *testing.T) {
 	if !*generate {
-		t.Skip("it takes long to build the generator. Run make test-openapi")
+		t.Skip("it takes long to build the generator. Run make suite NAME=openapi")
 	}
 	followPage(t, "openapi", "export GOWORK=off\n") // the client must need nothing from this tree
 }

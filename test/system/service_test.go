@@ -10,8 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -21,9 +19,9 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // fleet is a service whose replicas run under fencekv exec --watch. It knows at every moment which
@@ -94,22 +92,7 @@ func startFleet(t *testing.T) *fleet {
 
 // addProxy starts a proxy in front of a node.
 func (f *fleet) addProxy(node string) {
-	to, err := url.Parse(node)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	forward := &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(to)
-			r.Out.Header.Del("Upgrade") // or it could not refuse each call
-		},
-		ModifyResponse: func(r *http.Response) error {
-			r.Header.Del(wire.HeaderLeader) // or clients would go past the proxy
-			return nil
-		},
-		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
-		ErrorLog:     log.New(io.Discard, "", 0),
-	}
+	forward := proxy.WithoutLinks(proxy.HTTP(node))
 	p := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
 		refusing := f.refusing

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/page"
 )
 
 // terraformAsTofu makes the commands of the page run Terraform, without a request to its maker.
@@ -22,8 +23,8 @@ func TestTerraformItself(t *testing.T) {
 	needTools(t, "terraform")
 	address := harness.Start(t, 1).Nodes[0].URL
 	blocks := map[string][]string{} // by language
-	for _, block := range pageBlock.FindAllStringSubmatch(readPage(t, "terraform"), -1) {
-		blocks[block[2]] = append(blocks[block[2]], strings.ReplaceAll(block[3], "http://127.0.0.1:8700", address))
+	for _, block := range page.Blocks(readPage(t, "terraform")) {
+		blocks[block.Language] = append(blocks[block.Language], strings.ReplaceAll(block.Text, "http://127.0.0.1:8700", address))
 	}
 	setup := terraformAsTofu + "exec >all.out 2>&1\nset -x\nexport FENCEKV_ADDR=" + address + "\n"
 	backend := func(state string) string {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/page"
 )
 
 // The lock documents, in the form in which the tools send them.
@@ -120,7 +121,7 @@ var tofu = flag.String("tofu", "", "absolute path of OpenTofu for TestTofu")
 // If this fails, docs/terraform.md does not work with the real tool.
 func TestTofu(t *testing.T) {
 	if *tofu == "" {
-		t.Skip("needs OpenTofu: make test-tofu TOFU=/path/to/tofu")
+		t.Skip("needs OpenTofu: make suite NAME=tofu TOFU=/path/to/tofu")
 	}
 	setup := fmt.Sprintf("ln -s %q bin/tofu\ntouch tofurc\nexport TF_CLI_CONFIG_FILE=$PWD/tofurc\n", *tofu)
 	t.Run("late apply", func(t *testing.T) { followPage(t, "terraform", setup) })
@@ -135,8 +136,8 @@ fencekv access enable --data n1
 export FENCEKV_AUTH_TOKEN=$(cat n1/admin.secret)
 `
 		var applies string // one for each kind of credential
-		for i, block := range pageBlock.FindAllStringSubmatch(readPage(t, "terraform"), -1) {
-			switch language, text := block[2], block[3]; language {
+		for i, block := range page.Blocks(readPage(t, "terraform")) {
+			switch language, text := block.Language, block.Text; language {
 			case "hcl":
 				script += fmt.Sprintf("cat >%d.tf <<'END'\n%sEND\n", i, strings.ReplaceAll(text, "http://", "https://"))
 			case "bash":

@@ -21,6 +21,7 @@ import (
 	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/internal/rawclient"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/page"
 )
 
 // urlTool is a tool that reads its configuration from a URL.
@@ -141,10 +142,8 @@ func (r *toolRun) startNode(protected bool) *local.Node {
 
 // commands saves the files in a section of the page, and returns its sh blocks.
 func (r *toolRun) commands(section string) (commands []string) {
-	_, text, _ := strings.Cut(r.page, "\n## "+section+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
-	for _, block := range pageBlock.FindAllStringSubmatch(text, -1) {
-		if saveAs, language, text := block[1], block[2], block[3]; saveAs != "" {
+	for _, block := range page.Blocks(page.Section(r.page, section)) {
+		if saveAs, language, text := block.SaveAs, block.Language, block.Text; saveAs != "" {
 			r.check(os.WriteFile(filepath.Join(r.dir, saveAs), []byte(text), 0o600))
 		} else if language == "sh" {
 			commands = append(commands, text)

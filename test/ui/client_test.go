@@ -6,13 +6,12 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // If this fails, a write from JavaScript is applied twice, or its caller gets the wrong outcome.
@@ -77,13 +76,9 @@ func TestJavaScriptClient(t *testing.T) {
 func TestHiddenResend(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t, 1).Leader()
-	target, err := url.Parse(n.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node := httputil.NewSingleHostReverseProxy(target)
+	node := proxy.HTTP(n.URL)
 	var applied atomic.Bool
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == "PUT" && !applied.Swap(true):
 			node.ServeHTTP(httptest.NewRecorder(), r)
@@ -99,8 +94,8 @@ func TestHiddenResend(t *testing.T) {
 			node.ServeHTTP(w, r)
 		}
 	}))
-	t.Cleanup(proxy.Close)
-	p := open(t, proxy.URL+"/ui/#/nothing")
+	t.Cleanup(front.Close)
+	p := open(t, front.URL+"/ui/#/nothing")
 	for _, c := range []struct{ write, want string }{
 		{`kv.put("job", "v", {token: (await kv.acquire("job", {holder: "kim", ttlMs: 60000})).token})`, "stale_owner,applied"},
 		{`kv.put("outage", "v")`, "no_leader,unknown"},

@@ -7,8 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // If this fails, a rollback overwrites what the user has not seen, or reports the wrong outcome.
@@ -114,11 +113,7 @@ type rollbackNetwork struct {
 }
 
 func newRollbackNetwork(t *testing.T, n *harness.Node) *rollbackNetwork {
-	target, err := url.Parse(n.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node := httputil.NewSingleHostReverseProxy(target)
+	node := proxy.HTTP(n.URL)
 	network := &rollbackNetwork{delayed: make(chan func() string, 1)}
 	network.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -12,7 +12,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,6 +21,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/deploy/machine"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/page"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
@@ -99,14 +99,12 @@ func (o *operator) run(commands string) string {
 // follow runs the examples in a section of the page.
 func (o *operator) follow(heading string) {
 	o.t.Helper()
-	_, section, _ := strings.Cut(o.page, "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	examples := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
+	examples := page.Code(page.Section(o.page, heading), "sh")
 	if len(examples) == 0 {
 		o.t.Fatalf("the page has no examples under %q", heading)
 	}
 	for _, example := range examples {
-		o.run(example[1])
+		o.run(example)
 	}
 }
 

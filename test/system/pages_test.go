@@ -1,0 +1,134 @@
+//go:build linux
+
+package system
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/page"
+)
+
+var (
+	pagePort = regexp.MustCompile(`127\.0\.0\.1:87[012][01]`)
+	// volatile matches the fields of a response that differ with each run.
+	volatile = regexp.MustCompile(`"(leaseId|requestId|at|node)":"[^"]*"|"(clockMs|remainingMs|index|seq|newest)":\d+`)
+	// varying matches IDs, holders, times, the line numbers of decisions and the names of nodes.
+	varying = regexp.MustCompile(`[0-9a-f-]{32,}|\d{4}-\d\d-\d\d|\S+:\d\d+\S*|(?m:^\d+  )|\bn\d\b`)
+)
+
+// followPage runs setup and the sh blocks of a page in one shell. A command must fail if and only if it
+// ends in "# fails". A block without a language, or with JSON from curl, must match the output. A text
+// block is only an example.
+func followPage(t *testing.T, name, setup string) {
+	text, dir, script, mask := readPage(t, name), t.TempDir(), setup, stableWords
+	curl := strings.Contains(text, "localhost:8700") && strings.Contains(text, "make cluster")
+	switch {
+	case curl:
+		c := harness.Start(t, 3, "--small-numbers") // as make cluster does
+		text = strings.NewReplacer("localhost:8700", c.Nodes[0].URL, "localhost:8710", c.Nodes[1].URL, "localhost:8720", c.Nodes[2].URL).Replace(text)
+		mask = stableFields
+	case strings.Contains(text, "\n    fencekv dev\n"):
+		address := harness.Start(t, 1, "--small-numbers").Nodes[0].URL
+		script += "export FENCEKV_ADDR=" + address + "\n"
+		text = strings.ReplaceAll(text, "http://127.0.0.1:8700", address)
+	default:
+		text = withFreePorts(t, text)
+	}
+	shown := map[string]string{} // by the file that gets the real output
+	for i, block := range page.Blocks(text) {
+		switch saveAs, language, text := block.SaveAs, block.Language, block.Text; {
+		case saveAs != "":
+			script += fmt.Sprintf("cat >%s <<'END'\n%sEND\n", saveAs, text)
+		case language == "sh":
+			script += fmt.Sprintf("{\n%s} >%02d.out 2>&1\n", strings.ReplaceAll(text, "# fails", "&& exit 1"), i)
+		case language == "" || curl && language == "json":
+			shown[fmt.Sprintf("%02d.out", i-1)] = text
+		}
+	}
+	if len(shown) == 0 {
+		t.Fatal("found no output on the page")
+	}
+	runPage(t, dir, script)
+	for file, want := range shown {
+		got, err := os.ReadFile(filepath.Join(dir, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if mask(string(got)) != mask(want) {
+			t.Errorf("the page shows\n%s\nand its commands print\n%s", want, got)
+		}
+	}
+}
+
+func readPage(t *testing.T, name string) string {
+	text, err := os.ReadFile("../../docs/" + name + ".md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func withFreePorts(t *testing.T, text string) string {
+	free, err := local.FreeAddresses(6)
+	if err != nil {
+		t.Fatal(err)
+	}
+	chosen := map[string]string{}
+	return pagePort.ReplaceAllStringFunc(text, func(address string) string {
+		if chosen[address] == "" {
+			chosen[address] = free[len(chosen)]
+		}
+		return chosen[address]
+	})
+}
+
+// runPage runs a script in dir. With the Go workspace, Go programs use this tree's client.
+func runPage(t *testing.T, dir, script string) {
+	const setup = `
+mkdir bin && ln -s "$1" bin/fencekv
+export PATH=$PWD/bin:$PATH XDG_CONFIG_HOME=$PWD CGO_ENABLED=0 GOFLAGS=-trimpath
+go work init "$2"
+`
+	tree, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	shell := exec.CommandContext(ctx, "bash", "-ec", setup+script, "bash", os.Getenv(harness.BinaryVariable), tree)
+	shell.Dir, shell.SysProcAttr = dir, local.ChildAttributes()
+	if err := shell.Start(); err != nil {
+		t.Fatal(err)
+	}
+	err = shell.Wait()
+	_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // a page that fails leaves its nodes running
+	if err != nil {
+		files, _ := filepath.Glob(filepath.Join(dir, "*.out")) // the pattern is valid
+		printed, _ := exec.Command("cat", files...).CombinedOutput()
+		t.Fatalf("%v after this output:\n%s", err, printed)
+	}
+}
+
+// stableWords returns the part of an output that is the same in every run. It drops the shell's notice
+// about a killed process, and the notice about a long wait.
+func stableWords(output string) string {
+	output = regexp.MustCompile(`(bash|environment): .* Killed .*|fencekv: waiting for the lock .*`).ReplaceAllString(output, "")
+	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "…")), " ")
+}
+
+// stableFields is stableWords for curl. It also removes line breaks, because curl prints none after a
+// value.
+func stableFields(output string) string {
+	return strings.ReplaceAll(volatile.ReplaceAllString(output, `"$1$2":…`), "\n", "")
+}
