@@ -98,7 +98,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.changes = &memberChanges{
 		underWay: make(chan struct{}, 1),
-		life: life, members: members, peers: peers, store: store, proposer: n.proposer,
+		life:     life, members: members, peers: peers, store: store, proposer: n.proposer,
 		heartbeat: heartbeat, log: log,
 	}
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Limits of the proposals that wait for Raft. A longer queue lowers the rate of writes under
-// overload, see make bench-overload.
+// overload, see make bench NAME=overload.
 const (
 	maxPending      = 1_024
 	maxPendingBytes = 64 << 20

@@ -148,7 +148,7 @@ func compare(ctx context.Context, o options) error {
 	for _, s := range stories() {
 		text.WriteString(wrap("- **"+s.name+"**: "+s.what, "  "))
 	}
-	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make conformance` on %s, with %s.", today(), strings.Join(versions, ", ")), ""))
+	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make campaign NAME=comparison` on %s, with %s.", today(), strings.Join(versions, ", ")), ""))
 	os.Stdout.Write(text.Bytes())
 	if failed != nil || !o.write {
 		return failed

@@ -50,7 +50,7 @@ func experiment(ctx context.Context, o options) error {
 	for _, t := range found {
 		fmt.Fprintf(&text, "| **%s**, %s | %d | %d | %d | %d |\n", t.way.Store, t.way.How, t.paused, t.refused, t.acknowledged, len(t.lost))
 	}
-	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make lock-experiment` on %s: %s for each row, with %d workers.",
+	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make campaign NAME=comparison` on %s: %s for each row, with %d workers.",
 		today(), found[0].ran.Round(time.Second), workers), ""))
 	os.Stdout.Write(text.Bytes())
 	if !o.write {

@@ -15,13 +15,13 @@ import (
 	"github.com/fencekv/fencekv/test/compat/frozen"
 )
 
-var freezeTo = flag.String("freeze.to", "", "`directory` for the stored log of a release; make freeze sets it")
+var freezeTo = flag.String("freeze.to", "", "`directory` for the stored log of a release; make campaign NAME=freeze sets it")
 
 // TestFreezeLog writes random histories and their decisions. In test/compat, every later build must
 // decide the same. It fails if the histories lack an operation, a refusal or a kind of record.
 func TestFreezeLog(t *testing.T) {
 	if *freezeTo == "" {
-		t.Skip("only make freeze runs it")
+		t.Skip("only make campaign NAME=freeze runs it")
 	}
 	var log frozen.Log
 	w := &logWriter{t: t, random: rand.NewChaCha8([32]byte{}), codes: map[fsm.Code]bool{}}

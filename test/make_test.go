@@ -15,7 +15,14 @@ func TestMakeHelp(t *testing.T) {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("needs make")
 	}
-	help, err := exec.Command("make", "--no-print-directory", "-C", "..", "help").Output()
+	for target, file := range map[string]string{"help": "../Makefile", "suite": "suites.mk", "campaign": "campaigns.mk"} {
+		t.Run(target, func(t *testing.T) { checkList(t, target, file) })
+	}
+}
+
+// checkList compares the list that a target prints with the targets in a file.
+func checkList(t *testing.T, target, file string) {
+	help, err := exec.Command("make", "--no-print-directory", "-C", "..", target, "NAME=").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,8 +38,8 @@ func TestMakeHelp(t *testing.T) {
 		slices.Sort(found)
 		return found
 	}
-	targets := names(`(?m)^([a-z0-9-]+):`, contents(t, "../Makefile"))
+	targets := names(`(?m)^([a-z0-9-]+):`, contents(t, file))
 	if diff := cmp.Diff(targets, names(`(?m)^  (\S+)`, string(help))); diff != "" {
-		t.Errorf("each target needs a description after ## (-Makefile +help):\n%s", diff)
+		t.Errorf("each target needs a description after ## (-file +list):\n%s", diff)
 	}
 }

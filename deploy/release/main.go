@@ -1,5 +1,5 @@
 // Command release builds the archives, packages, SBOMs and checksums of a release. Run it with
-// make release or make licences.
+// make release and make check.
 //
 // The same commit and version always give the same bytes. Every time stamp is that of the commit, and
 // nothing records a path, a user or a host.

@@ -14,11 +14,11 @@ import (
 
 var freeze = flag.Bool("freeze", false, "write the frozen files of the releases that have none")
 
-// TestFreeze is make freeze. It never overwrites anything: frozen files stand for what users have on
+// TestFreeze is make campaign NAME=freeze. It never overwrites anything: frozen files stand for what users have on
 // their disks, and no change to fencekv changes that.
 func TestFreeze(t *testing.T) {
 	if !*freeze {
-		t.Skip("only make freeze runs it")
+		t.Skip("only make campaign NAME=freeze runs it")
 	}
 	added := slices.DeleteFunc(Releases(), func(r Release) bool { return exists(r.namesFile()) })
 	if len(added) == 0 {

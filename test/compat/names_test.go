@@ -46,7 +46,7 @@ func TestNames(t *testing.T) {
 	for _, r := range Releases() {
 		text, err := os.ReadFile(r.namesFile())
 		if err != nil {
-			t.Fatalf("%v. For a new release, run make freeze", err)
+			t.Fatalf("%v. For a new release, run make campaign NAME=freeze", err)
 		}
 		for name := range lines(string(text)) {
 			newest[name] = r

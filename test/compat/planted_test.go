@@ -83,7 +83,7 @@ var plantedBuilds = []struct {
 // TestPlantedBuilds shows that each check of the gate can fail.
 func TestPlantedBuilds(t *testing.T) {
 	if !*plant {
-		t.Skip("only make planted-builds runs it")
+		t.Skip("only make campaign NAME=planted-builds runs it")
 	}
 	for _, r := range Releases() {
 		r.Binary(t) // into the cache, because the copies below have no history

@@ -20,7 +20,7 @@ type Release struct {
 	Format int    // of its data directories
 }
 
-// Releases returns all releases, oldest first. After adding one, run make freeze.
+// Releases returns all releases, oldest first. After adding one, run make campaign NAME=freeze.
 func Releases() []Release {
 	return []Release{
 		{Commit: "0fc8240", Format: 1},
@@ -65,7 +65,7 @@ func (r Release) Binary(t testing.TB) string {
 func (r Release) cached(t testing.TB, name string, fill func(dir string)) string {
 	t.Helper()
 	if !*useHistory {
-		t.Skip("builds a release from the Git history: run make test-compat")
+		t.Skip("builds a release from the Git history: run make suite NAME=compat")
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {

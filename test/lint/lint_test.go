@@ -77,7 +77,7 @@ func TestWhatIsChecked(t *testing.T) {
 	}
 }
 
-// If this fails, make lint passes on a machine that cannot run it.
+// If this fails, make suite NAME=lint passes on a machine that cannot run it.
 func TestMissingToolFails(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	err := checkScripts(plant(t, nil))
@@ -92,7 +92,7 @@ func TestMissingToolFails(t *testing.T) {
 // has one mistake for each tool. The exempt files have them too, and the new files import them.
 func TestEachCheckCanFail(t *testing.T) {
 	if !*tools {
-		t.Skip("make lint runs this")
+		t.Skip("make suite NAME=lint runs this")
 	}
 	const (
 		python     = "import os\n\nnumber: int = 'text'\n"

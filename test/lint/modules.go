@@ -16,7 +16,7 @@ const heavyModule = "test/otelcol"
 func checkModules(t tree) error {
 	return checkEach(t.modules(), func(module string) error {
 		if module == heavyModule {
-			fmt.Printf("skipping %s: it is too heavy to compile in CI. make test-otelcol vets it\n", module)
+			fmt.Printf("skipping %s: it is too heavy to compile in CI. make suite NAME=otelcol vets it\n", module)
 			return nil
 		}
 		fmt.Println("go vet and staticcheck in", module)

@@ -65,7 +65,7 @@ func TestBugsFit(t *testing.T) {
 // a layer finds none of all the bugs. It writes what it learns to reportFile after each bug.
 func TestPlantedBugs(t *testing.T) {
 	if *plant == "" {
-		t.Skip("takes an hour: run it with make planted-bugs")
+		t.Skip("takes an hour: run it with make campaign NAME=planted-bugs")
 	}
 	chosen, found := regexp.MustCompile(*plant), map[string]int{}
 	var rows []string
@@ -138,7 +138,7 @@ func writeReport(t *testing.T, rows []string, found map[string]int) {
 
 const reportIntro = `# Which tests find planted bugs
 
-` + "`make planted-bugs`" + ` writes this table. It plants one bug after the other in the product, and runs
+` + "`make campaign NAME=planted-bugs`" + ` writes this table. It plants one bug after the other in the product, and runs
 each layer of tests that could find it. A cell says how long the layer took until it failed. A dash
 means that it found nothing, and an empty cell that it did not run for that bug. Each layer must
 first pass without a bug. The layers run in their short forms, so a long run may find more.

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package freeze writes the data directories and the backup of a release. make freeze copies it into
+// Package freeze writes the data directories and the backup of a release. make campaign NAME=freeze copies it into
 // the source of that release, so that all of it is written by the release's own code.
 package freeze
 
@@ -18,7 +18,7 @@ import (
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-var freezeTo = flag.String("freeze.to", "", "`directory` for the data of a release; make freeze sets it")
+var freezeTo = flag.String("freeze.to", "", "`directory` for the data of a release; make campaign NAME=freeze sets it")
 
 func TestMain(m *testing.M) {
 	if flag.Parse(); *freezeTo != "" {

@@ -56,7 +56,7 @@ func UniqueName() string {
 	return "fencekv-test-" + strings.ToLower(rand.Text()[:8])
 }
 
-// Skip skips the test because it needs something. make test-deploy repeats these lines at its end.
+// Skip skips the test because it needs something. make suite NAME=deploy repeats these lines at its end.
 func Skip(t testing.TB, needs string) {
 	t.Helper()
 	t.Skipf("SKIPPED %s needs %s", t.Name(), needs)

@@ -1,0 +1,57 @@
+# For make campaign NAME=….
+.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks fleet watchers comparison freeze
+
+# Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
+simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
+	rm -rf bin/simulations
+	$(GO) test -c -o bin/simulations/cluster.test ./cluster
+	@cd bin/simulations && seq $(or $(SEEDS),200) | GOGC=200 GOMAXPROCS=1 xargs -n 1 -P $(or $(JOBS),$(shell getconf _NPROCESSORS_ONLN)) sh -c \
+		'./cluster.test -test.run "^TestSimulation$$" -test.v -test.timeout 5m -sim.seeds 1 -sim.seed $$0 >$$0.log 2>&1 && rm $$0.log || \
+		{ echo "seed $$0 failed: see bin/simulations/$$0.log"; exit 1; }'
+	@echo 'all $(or $(SEEDS),200) seeds passed'
+
+explore: ## every history of small stores, as long as an hour allows; DEPTH=4 for short ones only
+	GOGC=400 $(GO) test ./fsm -run EveryShortHistory -count=1 -v -timeout 24h -args $(if $(DEPTH),-explore.depth=$(DEPTH),-explore.time=$(or $(TIME),12m))
+
+histories: ## 10,000 random histories against the reference model, the promises, the replicas
+	$(GO) test ./fsm -run 'AgreesWithModel|Promises|NothingStays|ReplicasAgree|RestoreLowersNothing' -rapid.checks=10000 -timeout 30m
+
+soak: ## an hour of faults (DURATION); then each node must use no more than before. Prints memory, goroutines, files and disk
+	$(GO) test ./test/fault -run Soak -count=1 -v -timeout 0 -args -soak $(or $(DURATION),1h)
+
+fuzz: ## each fuzz target for FUZZTIME
+	@for target in $$(grep -rhoE '^func Fuzz[A-Za-z]+' --include='*_test.go' . | cut -c6- | sort -u); do \
+		package=$$(grep -rlE "^func $$target\(" --include='*_test.go' . | head -1 | xargs dirname); \
+		echo "$$package $$target"; $(GO) test $$package -run '^$$' -fuzz "^$$target$$" -fuzztime $(or $(FUZZTIME),30s) || exit 1; done
+
+planted-bugs: ## plants bugs in the product, and writes into bin/planted-bugs.md which tests find them, and how soon; BUG=text for some
+	$(GO) test ./test/planted -count=1 -v -timeout 24h -args -plant '$(or $(BUG),.)'
+
+planted-builds: ## shows that each check of the suite compat fails for a build that breaks it
+	$(GO) test ./test/compat -run PlantedBuilds -count=1 -v -timeout 60m -args -releases -plant
+
+durability: ## restores, members, disks, flipped bits; prints what was checked. ROUNDS=10 does each drill ten times; root for all of it
+	$(GO) test ./test/durability -count=1 -v -timeout 90m -args -rounds $(or $(ROUNDS),10)
+
+memory: ## full stores in containers of SIZES=256,512,1024 MiB; PREVIOUS=binary of 70d9d38 also tests its stores
+	cd test/deploy && $(GO) test -count=1 -v -timeout 60m ./memory -sizes $(or $(SIZES),256,512,1024) $(if $(PREVIOUS),-previous '$(abspath $(PREVIOUS))')
+
+access-checks: ## 100,000 requests against the rules, 1,000 sequences against two stores, revocations in 1,000 simulated runs; takes half an hour
+	$(GO) test ./httpapi -run 'AccessMatrix|NonInterference' -count=1 -v -timeout 60m -args -access.cases=100000 -access.sequences=1000
+	$(MAKE) campaign NAME=simulations SEEDS=1334 # every fourth is without access control
+
+attacks: ## tries to exhaust a node in several ways; prints what others notice
+	$(GO) test ./test/system -run 'TestAttacks$$' -count=1 -v -timeout 30m -args -attack 8s
+
+fleet: ## a service of REPLICAS replicas, and all that goes wrong with a configuration; prints what served
+	$(GO) test ./test/system -run Fleet -count=1 -v -timeout 30m -args -replicas $(or $(REPLICAS),8) -outage $(or $(OUTAGE),1m)
+
+watchers: ## ten thousand watches of one node, and what they cost writers; prints both
+	$(GO) test ./test/system -run ManyWatchers -count=1 -v -args -watchers 10000
+
+comparison: build bin/etcd ## late writes and lost updates in fencekv, etcd, Redis and SQL databases; writes docs/comparison.md
+	cd conformance && $(GO) run . compare -write
+	cd conformance && $(GO) run . experiment -write -duration $(or $(DURATION),1m)
+
+freeze: ## writes the frozen files of a release that is new in test/compat/release.go; never overwrites any
+	$(GO) test ./test/compat -run 'TestFreeze$$' -count=1 -v -timeout 30m -args -releases -freeze
