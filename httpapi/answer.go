@@ -23,6 +23,7 @@ type answerer struct {
 	metrics    *metrics
 	audit      auditor
 	gate       *admit.Gate
+	proxies    *proxies
 }
 
 // setCommonHeaders sets the headers that every answer has.
@@ -214,6 +215,7 @@ func (a *answerer) sendProblem(w http.ResponseWriter, r *http.Request, err error
 		a.log.Debug("request failed", "method", r.Method, "path", truncate(r.URL.Path), "error", err)
 	}
 	if header := w.Header(); mutates(r.Method) && len(header[wire.HeaderOutcome]) == 0 {
+		a.proxies.doubtOutcome(r, body)
 		header[wire.HeaderOutcome] = outcomes[body.Outcome]
 	}
 	if info.Status == http.StatusUnauthorized {

@@ -79,8 +79,8 @@ func badHeaders() []bad {
 	put("Content-Type", "Content-Type: "+strings.Repeat("x", 257))
 	put("Content-Type", "Content-Type: text/ü")
 	rows = append(rows,
-		bad{method: "GET", target: "/v1/kv/k", headers: []string{"If-None-Match: *"}, status: 400, field: "If-None-Match"},
-		bad{method: "GET", target: "/v1/kv/k", headers: []string{`If-None-Match: W/"1"`}, status: 400, field: "If-None-Match"},
+		bad{method: "GET", target: "/v1/kv/k", headers: []string{"If-None-Match: 1"}, status: 400, field: "If-None-Match"},
+		bad{method: "GET", target: "/v1/kv/k", headers: []string{`If-None-Match: "1" "2"`}, status: 400, field: "If-None-Match"},
 		bad{method: "GET", target: "/v1/kv/k", headers: []string{"Fence-Token: 1"}, status: 400, field: "Fence-Token"},
 		bad{method: "POST", target: "/v1/acquire/k", body: goodAcquire + "}", headers: []string{"Fence-Token: 1"}, status: 400, field: "Fence-Token"},
 		bad{method: "POST", target: "/v1/acquire/k", body: goodAcquire + "}", headers: []string{`If-Match: "1"`}, status: 400, field: "If-Match"},
@@ -176,7 +176,7 @@ func badBodies() []bad {
 	for _, media := range []string{"application/x-www-form-urlencoded", "text/plain", "multipart/form-data; boundary=x", "application/jsonx", ";"} {
 		rows = append(rows, bad{method: "POST", target: "/v1/acquire/k", body: goodAcquire + "}", headers: []string{"Content-Type: " + media}, status: 415})
 	}
-	for _, header := range []string{"Content-Encoding: gzip", "Content-Encoding: identity", "Content-Range: bytes 0-1/2", "Upgrade: h2c"} {
+	for _, header := range []string{"Content-Encoding: gzip", "Content-Encoding: identity", "Content-Range: bytes 0-1/2"} {
 		rows = append(rows, bad{method: "PUT", target: "/v1/kv/k", body: "v", headers: []string{header}, status: 415})
 	}
 	return rows

@@ -44,6 +44,13 @@ func (h *Handler) serveBatch(w http.ResponseWriter, c *call) error {
 	if _, err := c.request(); err != nil {
 		return err
 	}
+	if c.ContentLength > 0 && c.ContentLength <= h.wholeBatch && h.proxies.mayHaveCarried(c.Request) {
+		// nginx stops sending a body when the answer begins.
+		if err := c.readBody(w, h.wholeBatch); err != nil {
+			return err
+		}
+		c.Body = io.NopCloser(bytes.NewReader(c.body))
+	}
 	// Without this, HTTP/1.1 does not answer before it has read the body. With it, the unread rest of a
 	// body would be taken for the next request.
 	if err := http.NewResponseController(w).EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {

@@ -28,7 +28,7 @@ func BenchmarkHeaders(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		c := &call{Request: r}
-		if err := checkHeaders(r.Header, accepted); err != nil {
+		if err := checkHeaders(r.Method, r.Header, accepted); err != nil {
 			b.Fatal(err)
 		}
 		if err := c.setRequestID(w); err != nil {

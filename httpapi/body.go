@@ -25,6 +25,9 @@ const (
 
 	// firstBodyPart is how much memory a body gets before any of it has arrived.
 	firstBodyPart = 64 << 10
+
+	// discardTime is how long a caller may take to send the rest of a body that was refused.
+	discardTime = time.Second
 )
 
 // checkFraming refuses encodings, and bodies where there must be none. It closes the
@@ -35,8 +38,8 @@ func checkFraming(w http.ResponseWriter, r *http.Request) error {
 	if len(r.TransferEncoding) > 0 && r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
 	}
-	for _, name := range []string{"Content-Encoding", "Content-Range", "Upgrade"} {
-		if len(r.Header[name]) > 0 && (name != "Upgrade" || r.URL.Path != wire.RouteLink) {
+	for _, name := range []string{"Content-Encoding", "Content-Range"} {
+		if len(r.Header[name]) > 0 {
 			return refuse(wire.CodeUnsupportedMedia)
 		}
 	}
@@ -52,6 +55,16 @@ func checkFraming(w http.ResponseWriter, r *http.Request) error {
 func closeAfter(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close")
+	}
+}
+
+// discardBody reads what is left of a refused body, for a moment, if the caller wants the connection closed
+// after the answer. net/http would close it at once, and the kernel would reset it because of the unread
+// bytes. The caller may then never see the answer, and nginx takes the node for broken.
+func discardBody(w http.ResponseWriter, r *http.Request) {
+	if r.Close && r.ProtoMajor == 1 && r.ContentLength != 0 && r.Header.Get("Expect") == "" {
+		http.NewResponseController(w).SetReadDeadline(time.Now().Add(discardTime))
+		io.Copy(io.Discard, r.Body)
 	}
 }
 

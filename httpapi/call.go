@@ -47,7 +47,7 @@ func (c *call) parse(w http.ResponseWriter, e *endpoint) error {
 	if err := checkNodeHeaders(c.Request); err != nil {
 		return err
 	}
-	if err := checkHeaders(c.Header, e.headers); err != nil {
+	if err := checkHeaders(c.Method, c.Header, e.headers); err != nil {
 		return err
 	}
 	var err error

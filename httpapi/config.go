@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -71,6 +72,10 @@ type Config struct {
 	// Hosts are more names under which clients reach the node, such as that of a load balancer.
 	// Default: only loopback and the addresses of the members.
 	Hosts []string
+
+	// TrustedProxies are the networks of proxies that name their client in X-Forwarded-For. Limits and logs
+	// then use that address. Default: none.
+	TrustedProxies []netip.Prefix
 
 	// RequireAccess refuses clients while access control is off, because strangers can reach the node.
 	RequireAccess bool

@@ -39,9 +39,10 @@ func checkNodeHeaders(r *http.Request) error {
 	return nil
 }
 
-func checkHeaders(header http.Header, accepted []string) error {
+func checkHeaders(method string, header http.Header, accepted []string) error {
 	for _, name := range singleHeaders {
-		if n := len(header[name]); n > 1 {
+		isList := name == wire.HeaderIfNoneMatch && !mutates(method)
+		if n := len(header[name]); n > 1 && !isList {
 			return invalid(name, "appears %d times, but may appear only once", n)
 		}
 	}
@@ -173,6 +174,9 @@ func (c *call) precondition() (fsm.Condition, error) {
 		return fsm.Condition{}, nil
 	case match == "*":
 		return fsm.Condition{Exists: true}, nil
+	}
+	if strings.HasPrefix(match, "W/") {
+		return fsm.Condition{}, invalid(wire.HeaderIfMatch, "can't have a weak ETag. If a proxy has added W/ to the revision, leave that out")
 	}
 	revision, err := wire.ParseETag(match)
 	if err != nil {

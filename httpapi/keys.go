@@ -54,9 +54,8 @@ type keyQuery struct {
 	revision uint64 // read the value at this revision
 	past     bool   // revision is given
 	meta     bool   // describe the key instead of returning its value
-	known    uint64 // revision of the key that the caller has; 0 if it has none
-	hasKnown bool
-	wait     time.Duration // for a revision other than known
+	known    knownRevisions
+	wait     time.Duration // for a revision that is not known
 }
 
 func (c *call) keyQuery() (q keyQuery, err error) {
@@ -72,16 +71,13 @@ func (c *call) keyQuery() (q keyQuery, err error) {
 	if q.meta && q.past {
 		return q, invalid("revision", "can't be combined with meta")
 	}
-	known, hasKnown := headerValue(c.Header, wire.HeaderIfNoneMatch)
-	if q.hasKnown = hasKnown; hasKnown {
-		if q.known, err = wire.ParseETag(known); err != nil {
-			return q, invalid(wire.HeaderIfNoneMatch, "%v", err)
-		}
+	if q.known, err = parseKnownRevisions(c.Header); err != nil {
+		return q, err
 	}
 	if q.wait, err = c.queryDuration("wait", maxKeyWait); err != nil {
 		return q, err
 	}
-	if q.wait > 0 && (!hasKnown || q.past) {
+	if q.wait > 0 && (!q.known.given || q.past) {
 		return q, invalid("wait", "needs the header %s, and can't be combined with revision", wire.HeaderIfNoneMatch)
 	}
 	return q, nil
@@ -130,7 +126,7 @@ func (c *call) sendKey(w http.ResponseWriter, q keyQuery, state *fsm.State, read
 	c.answerHeaders.setNumber(w.Header(), wire.HeaderToken, value.Token)
 	c.answerHeaders.setNumber(w.Header(), wire.HeaderMaxToken, maxToken)
 	switch {
-	case q.hasKnown && q.known == value.Revision:
+	case q.known.has(value.Revision):
 		w.WriteHeader(http.StatusNotModified)
 	case q.meta:
 		sendOK(w, entryOf(entry, maxToken, by, read))

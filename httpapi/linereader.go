@@ -28,7 +28,7 @@ type lineReader struct {
 
 // newLineReader returns a reader for the body of c. Call it before the answer begins.
 func newLineReader(draining context.Context, w http.ResponseWriter, c *call) *lineReader {
-	body := &timedBody{body: c.Body, control: http.NewResponseController(w), ended: c.ContentLength == 0}
+	body := &timedBody{body: c.Body, control: http.NewResponseController(w), ended: c.ContentLength == int64(len(c.body))}
 	r := &lineReader{lines: bufio.NewReader(body), body: body, timeout: c.bodyTimeout, draining: draining}
 	r.stop = context.AfterFunc(draining, body.interrupt) // a shutdown must not wait for more lines
 	if c.Header.Get("Expect") != "" {

@@ -77,11 +77,16 @@ func (l *links) upgrade(w http.ResponseWriter, c *call) error {
 	fmt.Fprintf(buffered, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n%s: %s\r\n\r\n",
 		link.Protocol, wire.HeaderNode, h.name, wire.HeaderStore, store[0])
 	if err = buffered.Flush(); err == nil {
-		err = newLinkConn(h, c.Request, frames).serve()
+		err = newLinkConn(h, c.WithContext(context.WithValue(c.Context(), linkKey{}, true)), frames).serve()
 	}
 	h.log.Debug("link ended", "address", c.RemoteAddr, "reason", err)
 	return nil
 }
+
+type linkKey struct{}
+
+// isOnLink reports whether r is a call on a link.
+func isOnLink(r *http.Request) bool { return r.Context().Value(linkKey{}) != nil }
 
 // await waits until all links have ended.
 func (l *links) await(ctx context.Context) error {

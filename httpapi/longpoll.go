@@ -34,7 +34,7 @@ func (s *watches) waitForKey(w http.ResponseWriter, c *call, q keyQuery) error {
 		if err != nil {
 			return err
 		}
-		if over || q.currentRevision(state) != q.known {
+		if over || !q.known.has(q.currentRevision(state)) {
 			return c.sendKey(w, q, state, read)
 		}
 		over = !s.waitForChange(ctx, c, q.key, state.Revision(), expired)

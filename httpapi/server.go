@@ -38,8 +38,10 @@ type Handler struct {
 	certificates map[string]func() time.Time // Config.CertificateEnds
 	terraformTTL time.Duration               // Config.TerraformLockTTL
 	bodyTimeout  time.Duration               // Config.BodyTimeout
+	wholeBatch   int64                       // bytes up to which the batch of a proxy is read before it is answered
 
 	hosts     hostCheck
+	proxies   *proxies
 	access    *access
 	gate      *admit.Gate
 	schemas   *schema.Checker
@@ -73,11 +75,12 @@ func New(cfg Config) (*Handler, error) {
 		access: &access{node: cfg.Node, required: cfg.RequireAccess, limit: cfg.RevocationLimit, newest: pacedReader{node: cfg.Node}},
 	}
 	h.terraformTTL, h.bodyTimeout = cfg.TerraformLockTTL, cfg.BodyTimeout
+	h.proxies, h.wholeBatch = newProxies(&cfg, self.HTTPAddress), cfg.MaxBodies/8
 	h.lists = newOpenLists(cfg.Node, h.gate)
 	h.store = &storeID{node: cfg.Node}
 	h.states = stateReader{node: cfg.Node, store: h.store, name: self.Name, access: h.access}
 	h.metrics = newMetrics(&cfg, h.gate)
-	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, gate: h.gate}
+	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, gate: h.gate, proxies: h.proxies}
 	h.forwarder = newForwarder(cfg.Node, self.Name, h.log, h.answers)
 	h.watches = newWatches(cfg.Node, h.states, h.gate, h.metrics, draining)
 	h.links = newLinks(h)
@@ -89,6 +92,13 @@ func New(cfg Config) (*Handler, error) {
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.answers.setCommonHeaders(w, r.Method)
+	r = h.proxies.withClientAddress(r)
+	defer discardBody(w, r)
+	if isSurplus(r) {
+		w.Header().Set("Connection", "close")
+		h.answers.refuseLater(w, r, errSurplus)
+		return
+	}
 	c := h.newCall(r)
 	defer c.release()
 	if err := c.ticket.Enter(); err != nil { // before routing, so that a refusal costs little
@@ -134,6 +144,7 @@ func NewHTTPServer(addr string, handler http.Handler) *http.Server {
 		Addr:              addr,
 		Handler:           handler,
 		Protocols:         &protocols,
+		ConnContext:       withSurplus,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       requestTimeout,
 		WriteTimeout:      answerTimeout,

@@ -540,8 +540,8 @@ func (s *site) checkConnectionLimit(node *server.Server) {
 		if err == nil {
 			answer.Body.Close()
 		}
-		if (err == nil) != (i < maxFromAddress) {
-			s.t.Errorf("connection %d of %d to %s: %v", i+1, maxFromAddress, node.URL, err)
+		if served := err == nil && answer.StatusCode == http.StatusOK; served != (i < maxFromAddress) {
+			s.t.Errorf("connection %d of %d to %s: %v, %v", i+1, maxFromAddress, node.URL, answer, err)
 		}
 	}
 }

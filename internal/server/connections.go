@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -13,52 +12,53 @@ import (
 	"github.com/fencekv/fencekv/internal/socket"
 )
 
-// boundedListener closes new connections at once while too many are open. A process without
-// free file descriptors can't write its log, so idle clients could end one leader after the other.
+const (
+	// maxSurplus limits the connections above the limits that stay open to get a refusal. One address
+	// may have a quarter of them. Others are closed at once.
+	maxSurplus = 128
+	// surplusTime is how long such a connection stays open. A refusal may be delayed for two seconds.
+	surplusTime = 3 * time.Second
+)
+
+// boundedListener refuses new connections while too many are open. A process without free file
+// descriptors can't write its log, so idle clients could end one leader after the other.
 //
-// When a connection has sent its first bytes, it waits for its turn among those from the same address. A
-// client that opens thousands at once would otherwise leave Raft no time, even more so with TLS. Idle
-// connections take no turn, so they keep nobody waiting.
+// It doesn't limit how fast they come. Many clients and proxies open one for each request.
 type boundedListener struct {
 	net.Listener
-	most, mostFrom int // of all addresses, and of one; 0 for no limit
+	most, mostFrom int            // of all addresses, and of one; 0 for no limit
+	proxies        []netip.Prefix // speak for many clients, so mostFrom does not apply to them
 
-	mu   sync.Mutex
-	open int
-	from map[netip.Prefix]*client
+	mu  sync.Mutex // guards the fields below, and the counts of each client
+	all openConns
+	of  map[netip.Prefix]*client
+}
+
+type openConns struct{ served, surplus int }
+
+func (o *openConns) add(surplus bool, change int) {
+	if surplus {
+		o.surplus += change
+	} else {
+		o.served += change
+	}
 }
 
 // client is an address with open connections. For IPv6, it is a /64 network.
 type client struct {
-	open int
-
-	mu      sync.Mutex   // guards the fields below
-	busy    bool         // a new connection has its turn
-	waiting []chan error // those that wait for theirs, the newest last
+	openConns
+	network    netip.Prefix
+	handshakes turns
 }
 
-const (
-	// turnLength is the least time between the turns of two connections from one address.
-	turnLength = time.Millisecond
-
-	// maxWaiting limits the connections from one address that wait. If there are more, the oldest is closed.
-	// The server gives a connection 5 s for its first request, so more could not have their turn in time.
-	maxWaiting = 4000
-
-	// turnTimeout ends a little before the 5 s. With a turn after that, the server would answer 400 to a
-	// request that it has read only in part.
-	turnTimeout = 4500 * time.Millisecond
-)
-
-var errNoTurn = errors.New("too many new connections from this address")
-
-// newBoundedListener leaves a quarter of the file descriptors to the node, whatever most is.
-func newBoundedListener(l net.Listener, most, mostFrom int) *boundedListener {
+// newBoundedListener leaves a quarter of the file descriptors to the node and to surplus connections,
+// whatever most is.
+func newBoundedListener(l net.Listener, most, mostFrom int, proxies []netip.Prefix) *boundedListener {
 	var files syscall.Rlimit
 	if most > 0 && syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		most = int(min(uint64(most), files.Cur/4*3))
 	}
-	return &boundedListener{Listener: l, most: most, mostFrom: mostFrom, from: make(map[netip.Prefix]*client)}
+	return &boundedListener{Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, of: make(map[netip.Prefix]*client)}
 }
 
 // Accept implements net.Listener.
@@ -69,99 +69,71 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
-		from := httpapi.NetworkOf(remote.Addr().Unmap())
-		if c := l.enter(from); c != nil {
-			return &countedConn{Conn: socket.Direct(conn), begin: sync.OnceValue(c.awaitTurn), leave: sync.OnceFunc(func() { l.leave(from) })}, nil
+		from, surplus := l.enter(remote.Addr().Unmap().WithZone(""))
+		if from == nil {
+			_ = conn.Close()
+			continue
 		}
-		_ = conn.Close()
+		counted := &countedConn{Conn: socket.Direct(conn), from: from, surplus: surplus, leave: sync.OnceFunc(func() { l.leave(from, surplus) })}
+		if surplus {
+			time.AfterFunc(surplusTime, func() { _ = counted.Close() })
+		}
+		return counted, nil
 	}
 }
 
-// enter counts a connection until leave. It returns nil if there are too many.
-func (l *boundedListener) enter(from netip.Prefix) *client {
+// enter counts a connection until leave. It returns nil if there is not even room to refuse it.
+func (l *boundedListener) enter(address netip.Addr) (c *client, surplus bool) {
+	network := httpapi.NetworkOf(address)
+	isProxy := slices.ContainsFunc(l.proxies, func(p netip.Prefix) bool { return p.Contains(address) })
+	if isProxy {
+		network = netip.PrefixFrom(address, address.BitLen()) // so that it uses up nothing of its neighbours
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.from[from]
-	if c == nil {
-		c = new(client)
+	if c = l.of[network]; c == nil {
+		c = &client{network: network, handshakes: newTurns()}
 	}
-	if l.most > 0 && l.open >= l.most || l.mostFrom > 0 && c.open >= l.mostFrom {
-		return nil
+	surplus = l.most > 0 && l.all.served >= l.most || l.mostFrom > 0 && c.served >= l.mostFrom && !isProxy
+	if surplus && (l.all.surplus >= maxSurplus || c.surplus >= maxSurplus/4 && !isProxy) {
+		return nil, true
 	}
-	l.open++
-	c.open++
-	l.from[from] = c
-	return c
+	l.all.add(surplus, 1)
+	c.add(surplus, 1)
+	l.of[network] = c
+	return c, surplus
 }
 
-func (l *boundedListener) leave(from netip.Prefix) {
+func (l *boundedListener) leave(c *client, surplus bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.open--
-	c := l.from[from]
-	if c.open--; c.open == 0 {
-		delete(l.from, from)
-	}
-}
-
-// awaitTurn returns when a new connection has its turn. The newest is next. While somebody floods the
-// node, FIFO order would make all others wait until they give up.
-func (c *client) awaitTurn() error {
-	c.mu.Lock()
-	if !c.busy {
-		c.busy = true
-		time.AfterFunc(turnLength, c.next)
-		c.mu.Unlock()
-		return nil
-	}
-	turn := make(chan error, 1)
-	if c.waiting = append(c.waiting, turn); len(c.waiting) > maxWaiting {
-		c.waiting[0] <- errNoTurn
-		c.waiting = slices.Delete(c.waiting, 0, 1)
-	}
-	c.mu.Unlock()
-	timeout := time.NewTimer(turnTimeout)
-	defer timeout.Stop()
-	select {
-	case err := <-turn:
-		return err
-	case <-timeout.C: // the turn is still in waiting, and passes unused
-		return errNoTurn
-	}
-}
-
-func (c *client) next() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	newest := len(c.waiting) - 1
-	if c.busy = newest >= 0; c.busy {
-		c.waiting[newest] <- nil
-		c.waiting = c.waiting[:newest]
-		time.AfterFunc(turnLength, c.next)
+	l.all.add(surplus, -1)
+	if c.add(surplus, -1); c.openConns == (openConns{}) {
+		delete(l.of, c.network)
 	}
 }
 
 // countedConn tells the listener when it closes.
 type countedConn struct {
 	net.Conn
-	begin func() error // waits for the turn of the connection, once
-	leave func()
+	from    *client
+	surplus bool
+	leave   func()
+	turn    turn
 }
 
-// Read implements net.Conn.
-func (c *countedConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if err != nil {
-		return n, err
-	}
-	if err := c.begin(); err != nil {
-		return 0, errors.Join(err, c.Close()) // or the server would answer that the request is malformed
-	}
-	return n, nil
+// Write implements net.Conn.
+func (c *countedConn) Write(b []byte) (int, error) {
+	c.turn.end()
+	return c.Conn.Write(b)
 }
 
 // Close implements net.Conn.
 func (c *countedConn) Close() error {
 	defer c.leave()
+	c.turn.end()
 	return c.Conn.Close()
 }
+
+// IsSurplus tells package httpapi to refuse the requests on c.
+func (c *countedConn) IsSurplus() bool { return c.surplus }

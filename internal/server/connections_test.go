@@ -1,11 +1,17 @@
 package server
 
 import (
+	"bufio"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -14,21 +20,22 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi"
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // If this fails, clients that open connections and do nothing can end one leader after the
 // other, or one client can keep out all others.
 func TestConnectionsAreBounded(t *testing.T) {
 	s, err := Start(Options{
-		HTTP: "127.0.0.1:0", MaxConnections: 3, MaxFromAddress: 2,
+		HTTP: "127.0.0.1:0", MaxConnections: 6, MaxFromAddress: 2, TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.9/32")},
 		Node: cluster.Config{Name: "n1", Dir: t.TempDir(), RaftBind: "127.0.0.1:0", Build: "test"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close(time.Minute)
-	// connect returns a connection that gets answers, or nil if the server has closed it.
-	connect := func(from string) net.Conn {
+	// connect returns a new connection, and the status of its first answer.
+	connect := func(from string) (net.Conn, int) {
 		t.Helper()
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 		conn, err := dialer.Dial("tcp", strings.TrimPrefix(s.URL, "http://"))
@@ -37,27 +44,38 @@ func TestConnectionsAreBounded(t *testing.T) {
 		}
 		t.Cleanup(func() { conn.Close() })
 		_, _ = io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		if n, _ := conn.Read(make([]byte, 1)); n == 0 {
-			return nil
+		answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatalf("from %s: %v", from, err)
 		}
-		return conn
+		var p wire.Problem
+		if answer.StatusCode != http.StatusOK && (json.NewDecoder(answer.Body).Decode(&p) != nil || p.Outcome != wire.NotApplied || !answer.Close) {
+			t.Errorf("from %s: %s, %+v, closed: %t", from, answer.Status, p, answer.Close)
+		}
+		return conn, answer.StatusCode
 	}
-	first := connect("127.0.0.1")
-	if first == nil || connect("127.0.0.1") == nil {
-		t.Fatal("a connection is refused below the limits")
-	}
-	if connect("127.0.0.1") != nil {
-		t.Error("one address has three connections, want two")
-	}
-	if connect("127.0.0.2") == nil {
-		t.Error("the first address keeps out another")
-	}
-	if connect("127.0.0.3") != nil {
-		t.Error("there are four connections, want three")
+	first, _ := connect("127.0.0.1")
+	for _, step := range []struct {
+		what, from string
+		status     int
+	}{
+		{"the second of an address", "127.0.0.1", 200},
+		{"its third", "127.0.0.1", 503},
+		{"another address", "127.0.0.2", 200},
+		{"the first of a proxy", "127.0.0.9", 200},
+		{"its second", "127.0.0.9", 200},
+		{"its third", "127.0.0.9", 200},
+		{"the seventh of all", "127.0.0.9", 503},
+	} {
+		if _, status := connect(step.from); status != step.status {
+			t.Errorf("%s: %d, want %d", step.what, status, step.status)
+		}
 	}
 	first.Close()
-	for deadline := time.Now().Add(10 * time.Second); connect("127.0.0.3") == nil; {
-		if time.Now().After(deadline) {
+	for deadline := time.Now().Add(time.Minute); ; {
+		if _, status := connect("127.0.0.3"); status == http.StatusOK {
+			break
+		} else if time.Now().After(deadline) {
 			t.Fatal("a closed connection makes no room for another")
 		}
 	}
@@ -69,49 +87,84 @@ func TestConnectionsLeaveDescriptors(t *testing.T) {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		t.Fatal(err)
 	}
-	if l := newBoundedListener(nil, 1<<62, 0); uint64(l.most) >= files.Cur {
+	if l := newBoundedListener(nil, 1<<62, 0, nil); uint64(l.most) >= files.Cur {
 		t.Errorf("%d connections may be open, but only %d files", l.most, files.Cur)
 	}
 }
 
-// If this fails, a client that opens thousands of connections at once keeps the node busy until it loses
-// its leadership, or makes other clients wait.
-func TestNewConnectionsTakeTurns(t *testing.T) {
+// If this fails, curl scripts, PHP and nginx are slow, because they open a connection for each request.
+func TestNewConnectionsDoNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newBoundedListener(nil, 0, 0)
-		handshakeLimit := httpapi.NewHTTPServer("", nil).ReadHeaderTimeout
+		l := newBoundedListener(&oneByOne{from: slices.Repeat([]string{"192.0.2.1:1"}, 100)}, 0, 0, nil)
+		start := time.Now()
+		var all sync.WaitGroup
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			all.Go(func() {
+				if _, err := conn.Read(make([]byte, 1)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if all.Wait(); time.Since(start) != 0 {
+			t.Errorf("the connections waited %s", time.Since(start))
+		}
+	})
+}
+
+// If this fails, a client that begins thousands of TLS handshakes at once keeps the node busy until it loses
+// its leadership, or makes other clients wait.
+func TestHandshakesTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		most := cap(newTurns())
+		l := newBoundedListener(&oneByOne{from: append(slices.Repeat([]string{"192.0.2.1:1"}, most+3), "192.0.2.2:1")}, 0, 0, nil)
+		config := takingTurns(&tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }})
+		var conns []net.Conn
 		var begun, refused atomic.Int64
-		busy := l.enter(netip.MustParsePrefix("192.0.2.1/32"))
-		for range 6000 {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			conns = append(conns, conn)
 			go func() {
-				if busy.awaitTurn() == nil {
+				if _, err := config.GetConfigForClient(&tls.ClientHelloInfo{Conn: conn}); err == nil {
 					begun.Add(1)
 				} else {
 					refused.Add(1)
 				}
 			}()
-		}
-		for _, want := range []int64{1, 101} {
 			synctest.Wait()
-			if got := begun.Load(); got != want {
-				t.Errorf("%d connections have had their turn, want %d", got, want)
-			}
-			start := time.Now()
-			_ = l.enter(netip.MustParsePrefix("192.0.2.2/32")).awaitTurn()
-			if waited := time.Since(start); waited != 0 {
-				t.Errorf("another client waited %s", waited)
-			}
-			time.Sleep(100 * turnLength)
 		}
-		start := time.Now()
-		if err := busy.awaitTurn(); err != nil || time.Since(start) > turnLength {
-			t.Errorf("during a flood, a new connection got %v after %s", err, time.Since(start))
+		check := func(when string, want ...int) {
+			synctest.Wait()
+			if got := []int{int(begun.Load()), int(refused.Load())}; !slices.Equal(got, want) {
+				t.Errorf("%s: begun and refused are %d, want %d", when, got, want)
+			}
 		}
+		check("at first", most+1, 0)
+		conns[0].Write([]byte("hello"))
+		check("after one has answered", most+2, 0)
+		conns[0].Close()
+		conns[most].Close()
+		check("after one has closed", most+3, 0)
+		time.Sleep(httpapi.NewHTTPServer("", nil).ReadHeaderTimeout)
+		check("in the end", most+3, 1)
+	})
+}
 
-		// Later turns would come when the server has given the connection up already.
-		time.Sleep(handshakeLimit - 200*turnLength)
-		if begun, refused := begun.Load(), refused.Load(); begun < 3000 || begun+refused != 6000 {
-			t.Errorf("within %s, %d connections had their turn and %d were refused", handshakeLimit, begun, refused)
+// If this fails, connections that only wait for their refusal use up the file descriptors.
+func TestSurplusIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var from []string
+		for i := range 8 {
+			from = append(from, slices.Repeat([]string{fmt.Sprintf("192.0.2.%d:1", i)}, maxSurplus)...)
+		}
+		l := newBoundedListener(&oneByOne{from: from}, 1, 0, nil)
+		for _, err := l.Accept(); err == nil; _, err = l.Accept() {
+		}
+		if want := (openConns{1, maxSurplus}); l.all != want || len(l.of) != 4 {
+			t.Errorf("%+v of %d addresses, want %+v of 4", l.all, len(l.of), want)
+		}
+		time.Sleep(surplusTime)
+		synctest.Wait()
+		if want := (openConns{1, 0}); l.all != want || len(l.of) != 1 {
+			t.Errorf("later: %+v of %d addresses, want %+v of 1", l.all, len(l.of), want)
 		}
 	})
 }
@@ -128,27 +181,32 @@ func (l *oneByOne) Accept() (net.Conn, error) {
 	}
 	address := net.TCPAddrFromAddrPort(netip.MustParseAddrPort(l.from[0]))
 	l.from = l.from[1:]
-	conn, _ := net.Pipe()
-	return connFrom{conn, address}, nil
+	return connFrom{address: address}, nil
 }
 
+// connFrom can always be read and written.
 type connFrom struct {
 	net.Conn
 	address net.Addr
 }
 
-func (c connFrom) RemoteAddr() net.Addr { return c.address }
+func (c connFrom) RemoteAddr() net.Addr      { return c.address }
+func (connFrom) Read(b []byte) (int, error)  { return len(b), nil }
+func (connFrom) Write(b []byte) (int, error) { return len(b), nil }
+func (connFrom) Close() error                { return nil }
 
 // If this fails, one client with IPv6 can use up all connections, because it has a whole network of addresses.
 func TestConnectionsOfIPv6NetworkAreBounded(t *testing.T) {
-	l := newBoundedListener(&oneByOne{from: []string{"[2001:db8::1]:1", "[2001:db8::2]:1", "[2001:db8:0:1::1]:1"}}, 0, 1)
+	l := newBoundedListener(&oneByOne{from: []string{"[2001:db8::1]:1", "[2001:db8::2]:1", "[2001:db8:0:1::1]:1"}}, 0, 1, nil)
 	var accepted []string
 	for {
 		conn, err := l.Accept()
 		if err != nil {
 			break
 		}
-		accepted = append(accepted, conn.RemoteAddr().String())
+		if !conn.(*countedConn).surplus {
+			accepted = append(accepted, conn.RemoteAddr().String())
+		}
 	}
 	if want := []string{"[2001:db8::1]:1", "[2001:db8:0:1::1]:1"}; !slices.Equal(accepted, want) {
 		t.Errorf("accepted %v, want %v", accepted, want)

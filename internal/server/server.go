@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/signal"
 	"syscall"
@@ -33,6 +34,7 @@ type Options struct {
 	Hosts            []string                        // see httpapi.Config
 	MaxConnections   int                             // of clients; 0 for no limit
 	MaxFromAddress   int                             // the same for clients at one address
+	TrustedProxies   []netip.Prefix                  // see httpapi.Config
 	TLS              certs.Files                     // of HTTP; CA is for certificates of clients. No TLS without Cert
 	NodeTLS          certs.Files                     // between nodes, for the node's own key. Without Cert, they need no authority
 	AdminSecret      func() (wire.Secret, error)     // returns the first secret of a new cluster; nil to make one if it needs access control
@@ -80,7 +82,7 @@ func Start(o Options) (*Server, error) {
 	log := s.log.Named("http")
 	cfg := httpapi.Config{
 		Logger: s.log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog,
-		RevocationLimit: o.RevocationLimit, TerraformLockTTL: o.TerraformLockTTL,
+		RevocationLimit: o.RevocationLimit, TerraformLockTTL: o.TerraformLockTTL, TrustedProxies: o.TrustedProxies,
 	}
 	cfg.CertificateEnds = make(map[string]func() time.Time)
 	cfg.Insecure, cfg.RequireAccess = o.Insecure && !IsLoopback(o.HTTP), !o.Insecure && !IsLoopback(o.HTTP)
@@ -124,7 +126,7 @@ func Start(o Options) (*Server, error) {
 	s.http.ErrorLog = log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})
 	s.forwarded = httpapi.NewForwardedServer(api)
 	s.forwarded.ErrorLog = s.http.ErrorLog
-	s.serve(newBoundedListener(listener, o.MaxConnections, o.MaxFromAddress))
+	s.serve(newBoundedListener(listener, o.MaxConnections, o.MaxFromAddress, o.TrustedProxies))
 	go func() { s.served <- s.forwarded.Serve(s.Node.ForwardedHTTP()) }()
 	s.admin = httpapi.NewHTTPServer("", api)
 	s.admin.ErrorLog = s.http.ErrorLog
@@ -193,13 +195,15 @@ func IsLoopback(address string) bool {
 }
 
 // serve begins to answer clients, with TLS if there are certificates for it.
-func (s *Server) serve(listener net.Listener) {
+func (s *Server) serve(listener *boundedListener) {
 	if s.certificates == nil {
 		go func() { s.served <- s.http.Serve(listener) }()
 		return
 	}
-	s.http.TLSConfig = s.certificates.serverConfig()
-	s.http.Handler, s.http.ConnContext = s.certificates.forgetUntrusted(s.http.Handler), withConn
+	s.http.TLSConfig = takingTurns(s.certificates.serverConfig())
+	s.http.Handler = s.certificates.forgetUntrusted(s.http.Handler)
+	usual := s.http.ConnContext
+	s.http.ConnContext = func(ctx context.Context, conn net.Conn) context.Context { return withConn(usual(ctx, conn), conn) }
 	s.follow(s.certificates, s.certificates.log)
 	go func() { s.served <- s.http.ServeTLS(listener, "", "") }()
 }

@@ -1,0 +1,44 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// knownRevisions are the revisions of a key that a reader has already.
+type knownRevisions struct {
+	given  bool
+	any    bool     // *
+	listed []uint64 // 0 stands for a key that does not exist
+}
+
+// has reports whether the reader needs no answer about the key at this revision.
+func (k knownRevisions) has(revision uint64) bool {
+	return k.any && revision != 0 || slices.Contains(k.listed, revision)
+}
+
+// parseKnownRevisions reads the If-None-Match of a read (RFC 9110, 13.1.2). A weak tag counts like a strong
+// one, because proxies weaken the tags of what they compress. A tag that is no revision matches nothing.
+func parseKnownRevisions(header http.Header) (knownRevisions, error) {
+	lines := header[wire.HeaderIfNoneMatch]
+	rest := strings.Join(lines, ",")
+	known := knownRevisions{given: len(lines) > 0, any: rest == "*"}
+	for !known.any {
+		if rest = strings.TrimLeft(rest, ", \t"); rest == "" {
+			break
+		}
+		inner, opened := strings.CutPrefix(strings.TrimPrefix(rest, "W/"), `"`)
+		tag, after, closed := strings.Cut(inner, `"`)
+		rest = strings.TrimLeft(after, " \t")
+		if !opened || !closed || rest != "" && rest[0] != ',' {
+			return known, invalid(wire.HeaderIfNoneMatch, `must be * or a list of ETags in double quotes, like "12"`)
+		}
+		if revision, err := wire.ParseNumber(tag); err == nil {
+			known.listed = append(known.listed, revision)
+		}
+	}
+	return known, nil
+}

@@ -1,0 +1,106 @@
+package httpapi
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const (
+	headerForwardedFor = "X-Forwarded-For"
+	headerVia          = "Via"
+)
+
+// proxies knows what stands between a client and this node.
+type proxies struct {
+	trusted    []netip.Prefix // Config.TrustedProxies
+	hosts      []string       // Config.Hosts
+	advertised *url.URL       // of the node
+}
+
+func newProxies(cfg *Config, advertised string) *proxies {
+	own, _ := wire.ParseEndpoint(advertised)
+	return &proxies{trusted: cfg.TrustedProxies, hosts: cfg.Hosts, advertised: cmp.Or(own, new(url.URL))}
+}
+
+// withClientAddress returns r with the address of the client in place of that of a trusted proxy.
+//
+// Each proxy appends the address that called it. So the client is the last one that is no trusted proxy.
+// It may have made up all that comes before.
+func (p *proxies) withClientAddress(r *http.Request) *http.Request {
+	if len(p.trusted) == 0 || len(r.Header[headerForwardedFor]) == 0 || isOnLink(r) {
+		return r
+	}
+	client := parseHop(r.RemoteAddr)
+	for _, text := range slices.Backward(strings.Split(strings.Join(r.Header[headerForwardedFor], ","), ",")) {
+		hop := parseHop(strings.TrimSpace(text))
+		if !hop.IsValid() || !slices.ContainsFunc(p.trusted, func(n netip.Prefix) bool { return n.Contains(client) }) {
+			break
+		}
+		client = hop
+	}
+	if !client.IsValid() {
+		return r
+	}
+	r = r.WithContext(r.Context()) // a copy
+	r.RemoteAddr = netip.AddrPortFrom(client, 0).String()
+	return r
+}
+
+// parseHop reads an address with or without a port. The result is not valid for any other text.
+func parseHop(text string) netip.Addr {
+	address, _ := netip.ParseAddr(hostOnly(text))
+	return address.Unmap().WithZone("")
+}
+
+// mayHaveCarried reports whether r may have come through a proxy that reads HTTP. It needs no trust,
+// because a wrong yes only makes the node more careful. No proxy sees the calls on a link.
+func (p *proxies) mayHaveCarried(r *http.Request) bool {
+	switch {
+	case isOnLink(r):
+		return false
+	case len(r.Header[headerVia])+len(r.Header[headerForwardedFor])+len(r.Header["Forwarded"]) > 0:
+		return true
+	case forwardedBy(r) != "": // that node would have added Via
+		return false
+	}
+	// By default, neither nginx nor HAProxy adds a header. But nginx speaks HTTP/1.0, and HAProxy passes
+	// on the address under which it was called.
+	return !r.ProtoAtLeast(1, 1) || p.namesOtherAddress(r)
+}
+
+// namesOtherAddress reports whether the Host of r has a port that is not the node's, or a load balancer's name.
+func (p *proxies) namesOtherAddress(r *http.Request) bool {
+	called := url.URL{Host: r.Host}
+	local, isTCP := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	if port := called.Port(); isTCP && port != p.advertised.Port() && port != strconv.Itoa(local.Port) {
+		return true
+	}
+	host := hostOnly(r.Host)
+	return host != hostOnly(p.advertised.Host) && slices.ContainsFunc(p.hosts, func(name string) bool { return hostOnly(name) == host })
+}
+
+// noEffect matches the sentence of a problem that says that the request had no effect.
+var noEffect = regexp.MustCompile(` Nothing was \w+\.`)
+
+// doubtOutcome corrects the answer to a write that a proxy may have sent to another node before. The caller
+// doesn't learn of that copy, and would take "not applied" for the outcome of both. The store knows about
+// earlier copies when it refuses a request, but a node that can't ask the store doesn't.
+func (p *proxies) doubtOutcome(r *http.Request, body *wire.Problem) {
+	undecided := body.Status == http.StatusServiceUnavailable || body.Status == http.StatusTooManyRequests ||
+		body.Code == wire.CodeRemovedFromCluster || body.Code == wire.CodeWrongHost ||
+		body.Code == wire.CodeMemberNotFound && r.Method == http.MethodDelete // a removal has no request ID
+	if undecided && mutates(r.Method) && !isDryRun(r) && p.mayHaveCarried(r) {
+		body.Outcome = wire.Unknown
+		body.Detail = strings.TrimSuffix(noEffect.ReplaceAllString(body.Detail, ""), ".") +
+			". This node changed nothing, but a proxy may have sent the request to another one before."
+	}
+}
