@@ -70,6 +70,18 @@ var rolloutStories = map[string]func(*shellStory){
 		s.wait(render)
 		s.runs("job", false)
 	},
+	"a reload loses its turn": func(s *shellStory) {
+		s.setValue("one")
+		s.write("reload", `test $(cat out) = one || test -e finish || stubborn job; cp out loaded`)
+		s.start(renderValue + "template:out --watch --exec 'sh reload'")
+		s.until("loaded", "one")
+		s.setValue("two")
+		s.pid("job")
+		s.exits(0, "fencekv locks revoke --yes rollouts/$NAME/render/1")
+		s.gone("job")
+		s.write("finish", "")
+		s.until("loaded", "two")
+	},
 	"SIGHUP": func(s *shellStory) {
 		s.setValue("one")
 		render := s.start("exec " + renderValue + "template:out <(cat template):piped --watch")
@@ -93,13 +105,14 @@ var rolloutStories = map[string]func(*shellStory){
 	},
 	"mounted files": func(s *shellStory) {
 		s.setValue("new")
-		s.write("mounts", `mkdir locked small; echo old | tee plain host1 host2 mounted locked/out >/dev/null
-			mount --bind host1 mounted; mount -o bind,ro locked locked; mount --bind host2 locked/out`)
+		s.write("mounts", `mkdir locked; echo old | tee plain host1 host2 host3 mounted cache locked/out >/dev/null
+			mount --bind host1 mounted; mount --bind host3 cache; mount -o bind,ro locked locked; mount --bind host2 locked/out`)
 		s.exits(0, "TMPDIR=$PWD "+s.processOne()+"sh -ec '. ./mounts; "+renderValue+
-			`template:plain template:mounted template:locked/out --check "grep new \$1" --exec "echo ran >reloaded"'`)
+			`template:plain template:mounted template:locked/out --cache cache --check "grep new \$1" --exec "echo ran >reloaded"'`)
 		for _, file := range []string{"plain", "host1", "host2"} {
 			s.has(file, "new")
 		}
+		s.until("host3", "value")
 		s.has("reloaded", "ran\n")
 	},
 	"a mounted file fails": func(s *shellStory) {

@@ -261,3 +261,17 @@ var beyondFlock = map[string]func(*shellStory){
 		s.exits(0, s.processOne()+"$LOCK sh -c '"+orphanIsReaped+"'")
 	},
 }
+
+// If this fails, a reload of the service or a rotation of logs ends a node.
+func TestNodeSurvivesHangup(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	if err := n.Signal(syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	harness.Await(t, "a line in the log", func() bool { return strings.Contains(n.LogEnd(), "got SIGHUP") || !isRunning(n.Pid()) })
+	if !isRunning(n.Pid()) {
+		t.Fatal("the node has exited")
+	}
+	n.AwaitReady()
+}

@@ -18,6 +18,9 @@ const (
 
 // CannotRun returns the exit code for a command that could not be started.
 func CannotRun(err error) int {
+	if errors.Is(err, ErrLeaseLost) {
+		return ExitLeaseLost
+	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return exitNoCommand
 	}

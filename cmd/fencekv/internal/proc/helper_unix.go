@@ -3,6 +3,7 @@
 package proc
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -24,9 +25,10 @@ var helpers = struct {
 // Supported returns an error if this system can't supervise commands.
 func Supported() error { return nil }
 
-// runHelper does not return if this process was started as a keeper or a witness.
-func runHelper() {
-	if len(os.Args) != 3 || os.Args[1] != roleKeeper && os.Args[1] != roleWitness {
+// RunHelper does not return if this process was started as a keeper or a witness. Main calls it, and so
+// must the TestMain of a package that runs commands.
+func RunHelper() {
+	if !isHelper() {
 		return
 	}
 	fd, err := strconv.Atoi(os.Args[2])
@@ -45,8 +47,15 @@ func runHelper() {
 	syscall.Exit(0) // os.Exit would pause for a second under the race detector
 }
 
+func isHelper() bool {
+	return len(os.Args) == 3 && (os.Args[1] == roleKeeper || os.Args[1] == roleWitness)
+}
+
 // startHelper starts this binary in a role.
 func startHelper(role string, shareGroup bool, stdin io.Reader, stdout, stderr io.Writer) (*helper, error) {
+	if isHelper() { // or a test binary would start itself without end
+		return nil, errors.New("this binary does not call proc.RunHelper")
+	}
 	path, err := executable()
 	if err != nil {
 		return nil, fmt.Errorf("find the binary of fencekv: %w", err)

@@ -18,7 +18,7 @@ var interrupted atomic.Bool // this process got SIGINT
 
 // Main runs the program and exits with its exit code. The context ends at SIGINT or SIGTERM.
 func Main(run func(context.Context) int) {
-	runHelper()
+	RunHelper()
 	ignoredAtStart() // before that changes
 	ctx, cancel := context.WithCancelCause(context.Background())
 	signals := make(chan os.Signal, 1)
@@ -33,7 +33,7 @@ func Main(run func(context.Context) int) {
 	}()
 	code := run(ctx)
 	// A shell ends its loop or script after Ctrl-C only if the program died of the signal.
-	if code == ExitInterrupted && interrupted.Load() || code == ExitFailed && CtrlC() {
+	if (code == ExitInterrupted || code == ExitFailed) && CtrlC() {
 		dieOfInterrupt()
 	}
 	os.Exit(code)

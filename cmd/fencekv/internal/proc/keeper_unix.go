@@ -42,6 +42,10 @@ func runKeeper(l *line) {
 	if l.receive(&p) != nil {
 		return
 	}
+	if p.Deadline != 0 && now() >= p.Deadline.add(-p.Grace) { // fencekv was paused after it got the lock
+		l.send(report{Expired: true})
+		return
+	}
 	k := &keeper{line: l, grace: p.Grace, deadline: p.Deadline}
 	var err error
 	if k.family, err = startFamily(p); err != nil {

@@ -18,8 +18,8 @@ func Replace(string, []string, []string) error { return Supported() }
 // SignalNamed knows no signals.
 func SignalNamed(string) syscall.Signal { return 0 }
 
-// runHelper does nothing, because no helper is ever started.
-func runHelper() {}
+// RunHelper does nothing, because no helper is ever started.
+func RunHelper() {}
 
 // ReapOrphans does nothing, because Windows has no zombies.
 func ReapOrphans() {}

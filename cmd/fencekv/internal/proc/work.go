@@ -49,7 +49,7 @@ type Work struct {
 	state  atomic.Pointer[report] // the latest one
 }
 
-// Start starts a command.
+// Start starts a command, unless its lease is lost.
 func Start(c Command) (*Work, error) {
 	if err := Supported(); err != nil {
 		return nil, err
@@ -59,6 +59,9 @@ func Start(c Command) (*Work, error) {
 		Ignored: ignoredAtStart(), ShareGroup: !c.Background && hasTerminal(), Grace: c.Grace, MayBeScript: c.MayBeScript,
 	}
 	if c.Lease != nil {
+		if c.Lease.Context().Err() != nil {
+			return nil, fmt.Errorf("start command: %w", ErrLeaseLost)
+		}
 		p.Deadline = momentOf(c.Lease.Deadline())
 	}
 	adoptOrphans(true) // in case the keeper is killed
@@ -72,6 +75,10 @@ func Start(c Command) (*Work, error) {
 		killStrays(keeper, 0)
 		keeper.close()
 		return nil, fmt.Errorf("start command: %w", ErrKeeperKilled)
+	}
+	if first.Expired {
+		keeper.close()
+		return nil, fmt.Errorf("start command: %w", ErrLeaseLost)
 	}
 	if first.Errno != 0 {
 		keeper.close()

@@ -336,7 +336,7 @@ func (r *rollout) forward(s proc.Signal) {
 		r.ending = true
 		r.quit.Stop()
 		r.turns.giveBack()
-	case s.Number == syscall.SIGQUIT, s.Number == syscall.SIGINT:
+	case s.Number == syscall.SIGQUIT, s.Number == syscall.SIGINT, s.Number == syscall.SIGHUP && s.ToGroup:
 		// Some programs end, and others print their stacks or ignore the signal.
 		r.quitting = true
 		r.quit.Reset(r.cfg.killAfter)

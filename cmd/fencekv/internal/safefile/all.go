@@ -32,10 +32,10 @@ func ReplaceAll(files ...Content) error {
 			s.discard()
 		}
 	}()
-	for _, c := range files {
+	for i, c := range files {
 		s := &swap{Content: c}
 		swaps = append(swaps, s)
-		if err := s.prepare(); err != nil {
+		if err := s.prepare(i < len(files)-1); err != nil {
 			return err
 		}
 	}
@@ -68,7 +68,8 @@ type swap struct {
 	next, previous *durable.File // both contents on disk; nil if the file is mounted, and once used
 }
 
-func (s *swap) prepare() (err error) {
+// prepare writes the new content to disk. If other files follow, it also copies the old content.
+func (s *swap) prepare(followed bool) (err error) {
 	if s.Path, err = fileBehind(s.Path); err != nil {
 		return err
 	}
@@ -87,6 +88,8 @@ func (s *swap) prepare() (err error) {
 			}
 			return file.Close()
 		}
+	}
+	if s.existed && followed {
 		if s.previous, err = New(s.Path, s.Mode, false, bytes.NewReader(s.old)); err != nil {
 			return err
 		}

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -23,8 +21,6 @@ func openAuditLog(path string, stdout io.Writer) (*auditLog, error) {
 			return nil, fmt.Errorf("--audit-log: %w", err)
 		}
 		out.out = file
-		// Programs that rotate logs often send this signal. It would end the node.
-		signal.Ignore(syscall.SIGHUP)
 	}
 	notice := func(dropped uint64) []byte {
 		return fmt.Appendf(nil, `{"at":%q,"code":"lines_dropped","lines":%d}`+"\n", time.Now().UTC().Format(time.RFC3339Nano), dropped)

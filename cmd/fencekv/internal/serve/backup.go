@@ -7,26 +7,28 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"strings"
-	"syscall"
-	"time"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 
 // backupShell returns the shell for --backup-command, with its options. It prefers one with pipefail.
 // Without that, "encrypt {} | upload" succeeds even if encrypt fails and the upload is empty.
-func backupShell() (path string, options []string) {
+//
+// The answer is kept from validateBackupCommand, because package exec can't be used after
+// proc.ReapOrphans.
+var backupShell = sync.OnceValues(func() (path string, options []string) {
 	for _, path := range []string{"/bin/sh", "/bin/bash"} {
 		if exec.Command(path, "-o", "pipefail", "-c", ":").Run() == nil {
 			return path, []string{"-o", "pipefail"}
 		}
 	}
 	return "/bin/sh", nil
-}
+})
 
 // validateBackupCommand finds the mistakes that would otherwise show only at the next backup.
 func (c *serveConfig) validateBackupCommand() error {
@@ -59,16 +61,12 @@ func runBackupCommand(ctx context.Context, command, file string, log hclog.Logge
 	// The file is an argument, so the shell never reads its name as code.
 	script := strings.NewReplacer(`'{}'`, `"$1"`, `"{}"`, `"$1"`, `{}`, `"$1"`).Replace(command)
 	shell, options := backupShell()
-	cmd := exec.CommandContext(ctx, shell, append(options, "-c", script, "sh", file)...)
-	var output lastBytes
-	cmd.Stdout, cmd.Stderr = &output, &output
-	cmd.SysProcAttr = local.ChildAttributes()
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second
-	runtime.LockOSThread() // the kernel ties the death signal of ChildAttributes to this thread
-	defer runtime.UnlockOSThread()
-	err = cmd.Run()
-	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // ssh may leave a process that keeps the output open
+	var output proc.Tail
+	err = proc.Run(ctx, proc.Command{
+		Path: shell, Argv: slices.Concat([]string{shell}, options, []string{"-c", script, "sh", file}), Env: os.Environ(),
+		Stdout: &output, Stderr: &output, Background: true,
+	})
+	if err == nil {
 		return nil
 	}
 	log.Error("output of --backup-command", "file", file, "output", strings.TrimSpace(string(output)))
@@ -76,13 +74,4 @@ func runBackupCommand(ctx context.Context, command, file string, log hclog.Logge
 		return errors.New("--backup-command took too long and was killed. The node's log has its output")
 	}
 	return fmt.Errorf("--backup-command failed (%w). The node's log has its output", err)
-}
-
-// lastBytes keeps the last 4 KiB that were written to it.
-type lastBytes []byte
-
-func (l *lastBytes) Write(p []byte) (int, error) {
-	all := append(*l, p...)
-	*l = all[max(0, len(all)-4<<10):]
-	return len(p), nil
 }

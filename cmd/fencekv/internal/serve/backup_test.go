@@ -10,7 +10,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
+
+func TestMain(m *testing.M) {
+	proc.RunHelper()
+	m.Run()
+}
 
 // If this fails, backups in a directory with an unusual name never leave the machine.
 func TestBackupCommandGetsFile(t *testing.T) {

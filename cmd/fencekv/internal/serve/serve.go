@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"os"
 	"os/signal"
 	"syscall"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
@@ -72,6 +74,8 @@ func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) in
 	})
 	defer queue.Close()
 	logger := newLogger(queue)
+	defer noteHangups(logger)()
+	proc.ReapOrphans()
 	// Some libraries write to the standard logger of Go.
 	log.SetFlags(0)
 	log.SetOutput(logger.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}))
@@ -84,6 +88,22 @@ func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) in
 		return wire.ExitServer
 	}
 	return wire.ExitOK
+}
+
+// noteHangups keeps SIGHUP from ending the node, until stop is called. Service managers and programs
+// that rotate logs send it. Package server reads the certificates then, if there are any.
+func noteHangups(logger hclog.Logger) (stop func()) {
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	go func() {
+		for range hangups {
+			logger.Info("got SIGHUP: only certificates are read again, other settings need a restart")
+		}
+	}()
+	return func() {
+		signal.Stop(hangups)
+		close(hangups)
+	}
 }
 
 func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *logQueue, stdout io.Writer) error {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -26,8 +24,6 @@ func reportToSystemd(node *cluster.Node, dir string, log hclog.Logger) {
 	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return
 	}
-	// A reload sends SIGHUP, which would end a node that has no certificates to read.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	notify := func(state string) {
 		if _, err := daemon.SdNotify(false, state+"\nSTATUS="+describeRole(node.Status())); err != nil {
 			log.Warn("can't notify systemd", "error", err)

@@ -1,7 +1,6 @@
 package trees
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -30,7 +29,7 @@ func saveCache(path, prefix string, t *client.Tree) error {
 	if err != nil {
 		return err
 	}
-	return safefile.Replace(path, 0o600, bytes.NewReader(text))
+	return safefile.ReplaceAll(safefile.Content{Path: path, Mode: 0o600, Bytes: text})
 }
 
 // LoadCache returns the saved tree, and when it was saved.
