@@ -124,6 +124,7 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 	if err != nil {
 		return cli.ExitWith(a, proc.CannotRun(err), err)
 	}
+	proc.ReapOrphans()
 	// While fencekv waits for the lock, a signal ends it. Later signals go to the command, and the
 	// lease continues.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))

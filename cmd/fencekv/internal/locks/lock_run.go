@@ -36,7 +36,6 @@ func (h *hold) release() error {
 // run starts the command and holds the lock until its work is over. The exit code is valid even with
 // an error.
 func (h *hold) run(ctx context.Context, path string, env []string) (int, error) {
-	proc.ReapOrphans()
 	signals := proc.CatchSignals(h.stopWarning())
 	defer signals.Stop()
 	if ctx.Err() != nil { // a signal came before the command was running

@@ -65,10 +65,10 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 		settle: trees.NewSettling(x.cfg.Quiescence), turns: newTurns(x.app, c, x.cfg.Prefix, filepath.Base(x.path), x.cfg.MaxParallel),
 	}
 	r.quit.Stop()
+	proc.ReapOrphans()
 	if err := r.readFirst(ctx, c); err != nil {
 		return proc.ExitFailed, err
 	}
-	proc.ReapOrphans()
 	r.signals = proc.CatchSignals("")
 	defer r.signals.Stop()
 	if ctx.Err() != nil {
