@@ -60,7 +60,7 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 	for i, r := range results {
 		if r.Err != nil { // the refusal may not hold for an earlier try
 			line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase}
-			results[i].Err = line.finalError(a.endpoint, r.Err, false, a.resent)
+			results[i].Err = line.finalError(a.endpoint.url, r.Err, false, a.resent)
 		}
 	}
 	return results, nil

@@ -69,7 +69,9 @@ type Call struct {
 	// store is the ID of the store that the revisions in the call come from; empty if it is not known.
 	store string
 	// first is where to send the first try. Default: as for all others.
-	first string
+	first target
+	// hasSpare means that another target is left if this try fails.
+	hasSpare bool
 	// compact replaces Path, Query, Header and Body, see newCompact.
 	compact *link.Call
 	// deadline ends all tries. Zero means that only the time of one try is limited.
@@ -83,7 +85,7 @@ type Answer struct {
 	Body   []byte
 	Sent   time.Time // when the try that got this answer was sent, with its monotonic reading
 
-	endpoint string    // that answered
+	endpoint target    // that answered
 	resent   bool      // an earlier try may have taken effect
 	compact  *linkCall // has a result, which replaces Status, Header and Body; may be nil
 }
@@ -111,23 +113,16 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	}
 	pause := newBackoff(100*time.Millisecond, 2*time.Second)
 	mayHaveApplied := op.resent // true once a try may have taken effect, or may still do so
-	nodes := len(c.cfg.Endpoints)
-	if op.Endpoint != "" {
-		nodes = 1
-	}
 	patience := c.cfg.Timeout
 	if op.RetryDuringWait {
 		patience += op.Wait
 	}
 	until := earlier(start.Add(patience), op.deadline)
-	var noLeader error // a node's report of this explains more than the silence of the others
+	var turns turns
 	for tries := 1; ; tries++ {
-		endpoint := op.Endpoint
-		if tries == 1 {
-			endpoint = cmp.Or(endpoint, op.first)
-		}
-		if endpoint == "" {
-			endpoint = c.nextEndpoint()
+		var endpoint target
+		if endpoint, op.hasSpare = c.endpoints.next(op.Endpoint, turns.tried); tries == 1 {
+			endpoint = cmp.Or(op.first, endpoint)
 		}
 		a, err := c.try(ctx, &op, endpoint)
 		if err == nil {
@@ -137,7 +132,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		if newID && !mayHaveApplied && op.replaceOutdatedBase(a, err) {
 			continue
 		}
-		retry, received := shouldRetry(err, nodes > 1)
+		retry, received := shouldRetry(err, false)
 		if a != nil && a.Status/100 == 2 && !retry {
 			return a, err // the call succeeded, but Sink failed
 		}
@@ -145,21 +140,24 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 			mayHaveApplied = mayHaveApplied || op.mutates()
 			until = earlier(time.Now().Add(patience), op.deadline)
 		}
-		if _, unanswered := errors.AsType[*tryError](err); retry || unanswered {
-			c.switchEndpoint(endpoint) // also for the next call, if this one ends here
+		lasting := c.isLastingFault(a, err)
+		if !retry && !lasting {
+			return a, op.finalError(endpoint.url, err, false, mayHaveApplied)
 		}
-		if CodeOf(err) == wire.CodeNoLeader {
-			noLeader = &UnavailableError{Endpoint: endpoint, Err: err}
+		c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
+		last := &failure{endpoint, a, err}
+		turns.add(*last, lasting)
+		triedAll := c.endpoints.allTried(op.Endpoint, turns.tried) // pause only after each had its turn
+		switch {
+		case triedAll && turns.endRound():
+			return turns.fault.answer, op.finalError(turns.fault.endpoint.url, turns.fault.err, false, mayHaveApplied)
+		case mayHaveApplied && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
+		case !triedAll || sleep(ctx, until, max(pause.NextBackOff(), retryAfter(a))):
+			continue
+		case !mayHaveApplied:
+			last = cmp.Or(turns.report, turns.fault, last)
 		}
-		late := ctx.Err() != nil || !time.Now().Before(op.deadline)
-		triedAll := tries%nodes == 0 // pause only after each node had its turn
-		if !retry || mayHaveApplied && op.AtMostOnce || late ||
-			triedAll && !sleep(ctx, until, max(pause.NextBackOff(), retryAfter(a))) {
-			if noLeader != nil && a == nil && retry && !mayHaveApplied && !late {
-				return nil, noLeader
-			}
-			return a, op.finalError(endpoint, err, retry, mayHaveApplied)
-		}
+		return last.answer, op.finalError(last.endpoint.url, last.err, true, mayHaveApplied)
 	}
 }
 

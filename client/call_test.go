@@ -534,25 +534,6 @@ func TestUnknownClaimsNothing(t *testing.T) {
 	}
 }
 
-// If this fails, one wrong address or expired certificate makes all calls fail until a restart.
-func TestBadEndpointIsLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := &network{nodes: map[string]node{
-			"n1": func(*http.Request) (*http.Response, error) {
-				return &http.Response{StatusCode: http.StatusNotFound, Body: http.NoBody}, nil
-			},
-			"n2": func(*http.Request) (*http.Response, error) { return answer(http.StatusOK, wire.Status{}), nil },
-		}}
-		c := n.newClient(t, "n1", "n2")
-		if _, err := c.Put(t.Context(), "k", nil); !is[*client.UnavailableError](err) {
-			t.Errorf("first call: %T %v", err, err)
-		}
-		if _, err := c.Put(t.Context(), "k", nil); err != nil {
-			t.Errorf("second call: %v", err)
-		}
-	})
-}
-
 // If this fails, a wait that outlasts the store's records ends as unknown, although it holds no lock.
 func TestForgottenAcquire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

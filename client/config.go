@@ -22,7 +22,8 @@ const DefaultTimeout = 10 * time.Second
 type Config struct {
 	// Endpoints are the base URLs of the nodes, for example https://n1.example:8700. List all nodes,
 	// so that the client still finds the cluster when some are down. It also sends writes directly
-	// to the leader then, which is faster.
+	// to the leader then, which is faster. A name with several addresses counts as several endpoints,
+	// unless you set Transport.
 	Endpoints []string
 
 	// OnlyEndpoints keeps the client from going to a leader that is not in Endpoints. The listed
@@ -66,6 +67,8 @@ type Client struct {
 	cfg        Config
 	http       *http.Client
 	links      *links
+	endpoints  *endpoints
+	dialer     *dialer // nil if the caller has set Config.Transport
 	credential *credential
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
 	// suspend the machine.
@@ -74,19 +77,14 @@ type Client struct {
 
 	mu sync.Mutex // guards the fields below
 
-	leader  string // endpoint of the leader; empty if it is not known
-	current int    // index in cfg.Endpoints of the one to use while leader is empty
-	// named is the leader in the last answer, and trusted is its endpoint if calls may go there.
-	named, trusted string
-	// silentSince holds the endpoints that did not answer, with the time of the last try.
-	silentSince map[string]time.Time
-	seen        seenRevision
-	asking      chan struct{} // closed when the call that asks for the revision ends; nil without one
+	seen   seenRevision
+	asking chan struct{} // closed when the call that asks for the revision ends; nil without one
 }
 
 // New returns a client for the cluster that cfg describes. It does not connect yet, so it also
 // succeeds while the cluster is down.
 func New(cfg Config) (*Client, error) {
+	isDefault := cfg.Transport == nil
 	if err := cfg.normalize(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
@@ -105,7 +103,16 @@ func New(cfg Config) (*Client, error) {
 		},
 		wallTime: func(t time.Time) time.Time { return t.Round(0) }, // drops the monotonic reading
 	}
-	c.links = &links{client: c, to: make(map[string]*upgrade)}
+	c.links = &links{client: c, to: make(map[target]*upgrade)}
+	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)
+	if isDefault {
+		c.dialer = newDialer(c.endpoints)
+	}
+	for _, endpoint := range cfg.Endpoints {
+		if !isDefault || !hasName(endpoint) {
+			c.endpoints.setAddresses(endpoint, 1)
+		}
+	}
 	return c, nil
 }
 
@@ -119,13 +126,21 @@ func (c *Client) CheckPrivate(endpoint *url.URL) error {
 	if c.cfg.AllowPlaintext || wire.IsPrivate(endpoint) {
 		return nil
 	}
-	return fmt.Errorf("your credential would cross the network unencrypted on its way to %s\nUse an https:// address. For a node on this machine, use localhost. If a service mesh encrypts the traffic, allow it with FENCEKV_INSECURE_ALLOW_PLAINTEXT=true or Config.AllowPlaintext", endpoint.Host)
+	return plaintextError{endpoint.Host}
+}
+
+type plaintextError struct{ host string }
+
+func (e plaintextError) Error() string {
+	return "your credential would cross the network unencrypted on its way to " + e.host +
+		"\nUse an https:// address. For a node on this machine, use localhost. If a service mesh encrypts the traffic, allow it with FENCEKV_INSECURE_ALLOW_PLAINTEXT=true or Config.AllowPlaintext"
 }
 
 // Close closes idle connections. It does not interrupt calls, and leases are still renewed.
 func (c *Client) Close() {
 	c.links.close()
 	c.http.CloseIdleConnections()
+	c.dialer.closeIdleConnections()
 }
 
 // tryTimeout returns how long one try may take, apart from waiting for a lock or for changes.
@@ -167,66 +182,18 @@ func (cfg *Config) normalize() error {
 	return nil
 }
 
-// nextEndpoint returns where to send the next try: the leader if it is known.
-func (c *Client) nextEndpoint() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.leader != "" {
-		return c.leader
-	}
-	return c.cfg.Endpoints[c.current]
+// nextEndpoint returns where to send a single try: the leader if it is known.
+func (c *Client) nextEndpoint() target {
+	next, _ := c.endpoints.next("", nil)
+	return next
 }
 
-// switchEndpoint makes later tries use another endpoint than failed. It does nothing if another
-// call has already switched.
-func (c *Client) switchEndpoint(failed string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.leader == failed:
-		c.leader = ""
-		if c.cfg.Endpoints[c.current] == failed {
-			c.current = (c.current + 1) % len(c.cfg.Endpoints)
-		}
-	case c.leader == "" && c.cfg.Endpoints[c.current] == failed:
-		c.current = (c.current + 1) % len(c.cfg.Endpoints)
+// trustedURL returns the base URL of a leader that a node has named. It is empty if calls must not go there.
+func (c *Client) trustedURL(leader string) string {
+	if to, err := wire.ParseEndpoint(leader); err == nil && c.Trusts(to) {
+		return to.String()
 	}
-}
-
-// avoidSilentFor is how long the client avoids a leader that did not answer at its address.
-// Meanwhile the other nodes forward the calls, which costs little. Trying the address again can
-// cost seconds, and some clients can never reach it, for example because only the nodes can resolve
-// its name.
-const avoidSilentFor = 5 * time.Minute
-
-// markSilent remembers that endpoint did not answer.
-func (c *Client) markSilent(endpoint string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.silentSince == nil {
-		c.silentSince = make(map[string]time.Time)
-	}
-	c.silentSince[endpoint] = time.Now()
-}
-
-// learnLeader remembers the leader that endpoint named in its answer, so that the next call goes
-// there directly.
-func (c *Client) learnLeader(endpoint, leader string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if leader != c.named {
-		c.named, c.trusted = leader, ""
-		if to, err := wire.ParseEndpoint(leader); err == nil && c.Trusts(to) {
-			c.trusted = to.String()
-		}
-	}
-	if c.trusted == "" {
-		return
-	}
-	delete(c.silentSince, endpoint)
-	if since, silent := c.silentSince[c.trusted]; !silent || time.Since(since) > avoidSilentFor {
-		c.leader = c.trusted
-	}
+	return ""
 }
 
 // Trusts reports whether calls may go to an address that a node has named. A node can name any

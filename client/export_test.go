@@ -21,9 +21,14 @@ func (c *Client) StepWallClock(at time.Time, step time.Duration) {
 
 // Leader returns the endpoint of the leader that c has learned, or an empty string.
 func (c *Client) Leader() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.leader
+	c.endpoints.mu.Lock()
+	defer c.endpoints.mu.Unlock()
+	return c.endpoints.leader.url
+}
+
+// Resolve makes c ask lookup instead of DNS.
+func (c *Client) Resolve(lookup func(host string) []string) {
+	c.dialer.lookup = func(_ context.Context, host string) ([]string, error) { return lookup(host), nil }
 }
 
 // MaxRenewing is how many renewals a client has under way at most.

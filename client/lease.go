@@ -177,14 +177,14 @@ func (l *Lease) renew(ctx context.Context) error {
 func (l *Lease) renewTimeout() time.Duration { return max(l.ttl/6, 250*time.Millisecond) }
 
 // noteRenewal notes how a renewal that was sent to node has ended, and recycles a.
-func (l *Lease) noteRenewal(node string, a *Answer, err error) error {
+func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 	defer a.recycle()
 	var remainingMs int64
 	if err == nil {
 		remainingMs, err = decodeRemainingMs(a)
 	}
 	if err != nil && !leaseEnded(err) {
-		l.client.switchEndpoint(node)
+		l.client.endpoints.switchFrom(node)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -32,8 +32,8 @@ var (
 type links struct {
 	client *Client
 
-	mu sync.Mutex          // guards to
-	to map[string]*upgrade // by endpoint
+	mu sync.Mutex // guards to
+	to map[target]*upgrade
 }
 
 // upgrade is one attempt to open a link.
@@ -50,12 +50,17 @@ type upgrade struct {
 
 // send sends op over the link to endpoint, and waits for the beginning of the answer. It returns
 // errUseHTTP if it has sent nothing, and op must be an HTTP request instead.
-func (l *links) send(ctx context.Context, op *Call, endpoint, token string, sent, deadline time.Time) (*linkCall, error) {
+func (l *links) send(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time) (*linkCall, error) {
 	if l.client.cfg.PlainHTTP || !op.fitsLink() {
 		return nil, errUseHTTP
 	}
 	for again := true; ; again = false {
-		conn, err := l.connect(ctx, endpoint, token, deadline)
+		conn, err := l.connect(ctx, endpoint, token, l.client.contactDeadline(ctx, op, sent, deadline))
+		if err == nil && op.Endpoint == "" {
+			if err = l.client.endpoints.checkStore(endpoint, conn.store); err != nil {
+				conn.retire()
+			}
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -63,7 +68,7 @@ func (l *links) send(ctx context.Context, op *Call, endpoint, token string, sent
 		*call = linkCall{conn: conn, done: call.done, deadline: deadline, answer: Answer{Sent: sent, endpoint: endpoint}}
 		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
 			var request *http.Request
-			if request, err = l.client.request(ctx, op, endpoint, ""); err == nil {
+			if request, err = l.client.request(ctx, op, endpoint.url, ""); err == nil {
 				err = call.sendRequest(request, op.Wait > 0)
 			}
 		}
@@ -79,8 +84,8 @@ func (op *Call) fitsLink() bool {
 }
 
 // connect returns the link to endpoint. Calls that need a new one at the same time share it.
-func (l *links) connect(ctx context.Context, endpoint, token string, deadline time.Time) (*linkConn, error) {
-	transport := currentTransport(l.client.cfg.Transport)
+func (l *links) connect(ctx context.Context, endpoint target, token string, deadline time.Time) (*linkConn, error) {
+	transport := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint)
 	l.mu.Lock()
 	u := l.to[endpoint]
 	if !u.isReusable(token, transport) {
@@ -106,11 +111,11 @@ func (l *links) connect(ctx context.Context, endpoint, token string, deadline ti
 }
 
 // current returns the link to endpoint, or nil if connect would have to open one.
-func (l *links) current(endpoint, token string) *linkConn {
+func (l *links) current(endpoint target, token string) *linkConn {
 	if l.client.cfg.PlainHTTP {
 		return nil
 	}
-	transport := currentTransport(l.client.cfg.Transport)
+	transport := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if u := l.to[endpoint]; u.isReusable(token, transport) && u.isDone() {
@@ -161,7 +166,7 @@ func (u *upgrade) retire() {
 }
 
 // run connects to endpoint and asks for a link. It doesn't depend on any one caller's context.
-func (u *upgrade) run(c *Client, endpoint string) {
+func (u *upgrade) run(c *Client, endpoint target) {
 	defer close(u.done)
 	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.tryTimeout()+upgradeTimeout)
 	defer cancel()
@@ -171,7 +176,7 @@ func (u *upgrade) run(c *Client, endpoint string) {
 		conn, late = info.Conn, time.AfterFunc(upgradeTimeout, func() { _ = info.Conn.Close() })
 	}})
 	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {link.Protocol}}
-	request, err := c.request(ctx, &Call{Method: http.MethodGet, Path: wire.RouteLink, Header: header}, endpoint, u.token)
+	request, err := c.request(ctx, &Call{Method: http.MethodGet, Path: wire.RouteLink, Header: header}, endpoint.url, u.token)
 	if err != nil {
 		u.err = err
 		return
@@ -198,7 +203,7 @@ func (u *upgrade) run(c *Client, endpoint string) {
 			pause = retryRefusedUpgrade
 		}
 	}
-	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint, "reason", err)
+	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.url, "reason", err)
 	u.err, u.retryAt = errUseHTTP, time.Now().Add(pause)
 }
 

@@ -70,7 +70,7 @@ func (c *Client) renewTogether(leases []*Lease) {
 }
 
 // queue queues the renewal on conn, if that needs no waiting.
-func (r *renewal) queue(conn *linkConn, endpoint, id string, sent time.Time) bool {
+func (r *renewal) queue(conn *linkConn, endpoint target, id string, sent time.Time) bool {
 	l := r.lease
 	r.request = link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID, RequestID: id}
 	payload := r.request.Append(make([]byte, 0, 256))
@@ -93,7 +93,7 @@ func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 		default:
 			if i == len(started)-1 {
 				c.learnRevision(call.conn.store, call.result.Revision)
-				c.learnLeader(call.answer.endpoint, call.node.Leader)
+				c.endpoints.learn(call.answer.endpoint, call.conn.store, call.node.Leader)
 			}
 			l.scheduleRenewal(l.noteRenewal(call.answer.endpoint, &call.answer, nil))
 			spareRenewals.Put(r)

@@ -22,11 +22,14 @@ import (
 // values on a page, so more than this cannot be a fencekv answer.
 const maxAnswer = 64 << 20
 
+// minContact is the least time that a target gets to show that it works.
+const minContact = 250 * time.Millisecond
+
 // tryError says why a try got no answer from a fencekv node.
 type tryError struct {
 	err   error
 	sent  bool // the request may have reached the store
-	final bool // another try would fail in the same way
+	final bool // another try at this target would fail in the same way
 }
 
 func (e *tryError) Error() string { return e.err.Error() }
@@ -38,12 +41,16 @@ func Retryable(err error) error { return &tryError{err: err, sent: true} }
 
 // try sends op to endpoint once. If the node answers with a problem, try returns both the problem
 // and the answer.
-func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, error) {
+func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, &tryError{err: err}
 	}
 	token, sent := c.credential.current(), time.Now()
-	deadline := earlier(sent.Add(op.Wait+c.cfg.tryTimeout()), op.deadline)
+	limit := c.cfg.tryTimeout()
+	if op.Path != wire.RouteStatus { // that shares the Wait of its write, but a node answers it at once
+		limit += op.Wait
+	}
+	deadline := earlier(sent.Add(limit), op.deadline)
 	if !sent.Before(deadline) {
 		return nil, &tryError{err: context.DeadlineExceeded}
 	}
@@ -51,28 +58,82 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint string) (*Answer, e
 	return c.finishTry(ctx, op, endpoint, token, sent, deadline, call, err)
 }
 
+// contactDeadline returns when a try gives up on a target that shows no sign of life. If another target
+// is left, that one gets at least half of the caller's time.
+func (c *Client) contactDeadline(ctx context.Context, op *Call, sent, deadline time.Time) time.Time {
+	limit := c.cfg.tryTimeout()
+	if !op.hasSpare {
+		return earlier(sent.Add(limit), deadline)
+	}
+	end, _ := ctx.Deadline()
+	if end = earlier(op.deadline, end); !end.IsZero() {
+		limit = min(limit, max(end.Sub(sent)/2, minContact))
+	}
+	return earlier(sent.Add(limit), deadline)
+}
+
+// probe asks a doubtful target for its status before op is sent there as an HTTP request. A link needs
+// none, because its Upgrade shows the same. There are two reasons to ask:
+//
+//  1. A write must not go to another cluster, nor be put in doubt by a server that is no node.
+//  2. The caller has too little time to wait for a whole try at a node that hangs.
+func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time) error {
+	if op.Endpoint != "" || !c.endpoints.isDoubtful(endpoint) {
+		return nil
+	}
+	contact := c.contactDeadline(ctx, op, sent, deadline)
+	hurried := contact.Before(earlier(sent.Add(c.cfg.tryTimeout()), deadline))
+	if !hurried && !(op.mutates() && (op.AtMostOnce && op.hasSpare || c.endpoints.ownStore() != "")) {
+		return nil
+	}
+	ctx, cancel := context.WithDeadline(ctx, contact)
+	defer cancel()
+	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus}, endpoint, token)
+	if err == nil {
+		defer response.Body.Close()
+		err = c.checkSender(op, endpoint, response)
+		_, _ = io.CopyN(io.Discard, response.Body, 1<<20) // so that op can use the connection
+	}
+	if t, ok := errors.AsType[*tryError](err); ok {
+		t.sent = false
+	}
+	return err
+}
+
 // finishTry continues a try with what the link has returned.
-func (c *Client) finishTry(ctx context.Context, op *Call, endpoint, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
+func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
+	a, err := c.receive(ctx, op, endpoint, token, sent, deadline, call, err)
+	if err == nil || errors.Is(err, context.Canceled) { // the caller may have given up early
+		return a, err
+	}
+	if _, unanswered := errors.AsType[*tryError](err); unanswered && a == nil || c.isLastingFault(a, err) {
+		c.endpoints.markFaulty(endpoint)
+		c.dialer.resolveAgain(endpoint)
+	}
+	return a, err
+}
+
+// receive reads the answer from the link, or gets it over plain HTTP.
+func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
 	var response *http.Response
 	switch {
 	case err == nil && call.answer.compact != nil:
 		c.learnRevision(call.conn.store, call.result.Revision)
-		c.learnLeader(endpoint, call.node.Leader)
+		c.endpoints.learn(endpoint, call.conn.store, call.node.Leader)
 		return &call.answer, nil
 	case err == nil:
 		var done func()
 		response, done = call.response(ctx)
 		defer done()
 	case errors.Is(err, errUseHTTP):
+		if err := c.probe(ctx, op, endpoint, token, sent, deadline); err != nil {
+			return nil, err
+		}
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		response, err = c.sendHTTP(ctx, op, endpoint, token)
 	}
 	if err != nil {
-		// The caller may have given up early.
-		if _, silent := errors.AsType[*tryError](err); silent && !errors.Is(err, context.Canceled) {
-			c.markSilent(endpoint)
-		}
 		return nil, err
 	}
 	defer response.Body.Close()
@@ -90,14 +151,13 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint, token string
 			return c.try(ctx, &again, endpoint)
 		}
 	}
-	if a.Header.Get(wire.HeaderNode) == "" { // a proxy or another server answered
-		err := fmt.Errorf("got %s from a server that is not a fencekv node", response.Status)
-		if text, _ := io.ReadAll(io.LimitReader(response.Body, 100)); bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
-			err = errors.New("the server speaks only HTTPS\nUse an https:// address")
-		}
-		return nil, &tryError{err: err, sent: a.Status/100 == 2 || a.Status >= 500, final: a.Status < 500}
+	if err := c.checkSender(op, endpoint, response); err != nil {
+		return nil, err
 	}
 	if op.Sink != nil && a.Status/100 == 2 {
+		if op.Endpoint == "" {
+			c.endpoints.learn(endpoint, a.Header.Get(wire.HeaderStore), "")
+		}
 		return a, op.Sink(response.Body)
 	}
 	a.Body, err = io.ReadAll(io.LimitReader(response.Body, maxAnswer+1))
@@ -114,6 +174,28 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint, token string
 	return a, err
 }
 
+// checkSender returns an error unless response comes from a node of the client's store.
+func (c *Client) checkSender(op *Call, endpoint target, response *http.Response) error {
+	status := response.StatusCode
+	if response.Header.Get(wire.HeaderNode) == "" { // a proxy or another server answered
+		err := fmt.Errorf("got %s from a server that is not a fencekv node", response.Status)
+		if text, _ := io.ReadAll(io.LimitReader(response.Body, 100)); bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
+			err = errors.New("the server speaks only HTTPS\nUse an https:// address")
+		}
+		passing := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+		return &tryError{err: err, sent: status/100 == 2 || status >= 500, final: !passing}
+	}
+	if op.Endpoint != "" { // the caller may be asking a node that has not joined yet
+		return nil
+	}
+	store := response.Header.Get(wire.HeaderStore)
+	if c.endpoints.checkStore(endpoint, store) != nil {
+		return &tryError{err: errOtherStore, sent: status/100 == 2 || status == http.StatusGatewayTimeout}
+	}
+	c.endpoints.confirm(endpoint, store)
+	return nil
+}
+
 // isCutOff reports whether err says that the node has no contact with a leader.
 func isCutOff(err error) bool {
 	code := CodeOf(err)
@@ -121,7 +203,7 @@ func isCutOff(err error) bool {
 }
 
 // sendHTTP sends op as a plain HTTP request.
-func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint, token string) (*http.Response, error) {
+func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token string) (*http.Response, error) {
 	// A request was certainly not sent if the transport asked for a connection and got none. If the
 	// transport does not report its connections, assume that the request was sent.
 	var wanted, connected atomic.Bool
@@ -129,11 +211,15 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint, token string)
 		GetConn: func(string) { wanted.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
-	request, err := c.request(ctx, op, endpoint, token)
+	request, err := c.request(ctx, op, endpoint.url, token)
 	if err != nil {
 		return nil, err
 	}
-	response, err := c.http.Do(request)
+	sender := *c.http
+	if c.dialer != nil {
+		sender.Transport = c.dialer.transport(currentTransport(c.cfg.Transport), endpoint)
+	}
+	response, err := sender.Do(request)
 	if err != nil {
 		return nil, connectionError(err, connected.Load() || !wanted.Load())
 	}
@@ -154,17 +240,26 @@ func connectionError(err error, sent bool) error {
 
 // checkAnswer returns nil for a success, and otherwise the problem that the node reported. It also
 // remembers the revision and the leader that the answer names.
-func (c *Client) checkAnswer(op *Call, a *Answer, endpoint string) error {
+func (c *Client) checkAnswer(op *Call, a *Answer, endpoint target) error {
 	if revision, err := wire.ParseNumber(a.Header.Get(wire.HeaderRevision)); err == nil && a.Header.Get(wire.HeaderReplayed) != "true" {
 		c.learnRevision(a.Header.Get(wire.HeaderStore), revision) // a replayed answer names an old one
 	}
-	// Ignore the leader in two cases:
-	//  1. A node that cannot serve the call may be wrong about the leader, too.
-	//  2. A client asks for the status before its first write. This node answers, but the leader's
-	//     address may not. A short program should not have to find that out.
-	if a.Status < http.StatusInternalServerError && op.Path != wire.RouteStatus {
-		c.learnLeader(endpoint, a.Header.Get(wire.HeaderLeader))
+	err := problemIn(a)
+	// A node that cannot serve the call may be wrong about the leader, or belong to another cluster.
+	if op.Endpoint == "" && a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests && !c.isLastingFault(a, err) {
+		leader := a.Header.Get(wire.HeaderLeader)
+		// A client asks for the status before its first write. This node answers, but the leader's
+		// address may not. A short program should not have to find that out.
+		if op.Path == wire.RouteStatus {
+			leader = ""
+		}
+		c.endpoints.learn(endpoint, a.Header.Get(wire.HeaderStore), leader)
 	}
+	return err
+}
+
+// problemIn returns the problem that a node has answered with, or nil for a success.
+func problemIn(a *Answer) error {
 	if a.Status/100 == 2 {
 		return nil
 	}

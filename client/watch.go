@@ -76,13 +76,11 @@ func (c *Client) WatchStore(ctx context.Context, storeID, prefix string, after u
 		for ctx.Err() == nil {
 			before := w.after
 			err := w.readStream(ctx)
-			_, refused := errors.AsType[*Problem](err)
-			retry, _ := shouldRetry(err, len(c.cfg.Endpoints) > 1)
-			switch {
-			case errors.Is(err, errStopped):
+			if errors.Is(err, errStopped) {
 				return
-			case refused && !retry:
-				yield(nil, err)
+			}
+			if w.refusal != nil {
+				yield(nil, w.refusal)
 				return
 			}
 			if w.after != before {
@@ -110,6 +108,9 @@ type watch struct {
 	after  uint64             // all changes up to this revision were handled
 	handle func(*Event) error // an error ends the stream
 
+	turns   turns
+	refusal error // of the last stream, if no node would serve another one
+
 	// live reports whether the last stream was in contact with the cluster until it broke. A node
 	// sends a bookmark only if it has heard the leader lately. Changes alone prove nothing, because
 	// a node that is cut off still sends old ones.
@@ -122,13 +123,16 @@ func (w *watch) readStream(ctx context.Context) error {
 	w.live = false
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(maxSilence, func() { cancel(errSilent) })
+	// A node begins its answer at once.
+	silence := time.AfterFunc(min(w.client.cfg.tryTimeout()+upgradeTimeout, maxSilence), func() { cancel(errSilent) })
 	defer silence.Stop()
 	op := &Call{
 		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store,
 		Query:  url.Values{"prefix": {w.prefix}, "after": {wire.FormatNumber(w.after)}},
 		Header: http.Header{"Accept": {wire.TypeLines}},
 		Sink: func(stream io.Reader) error {
+			silence.Reset(maxSilence)
+			w.turns = turns{}
 			lines := bufio.NewScanner(stream)
 			lines.Buffer(nil, maxEvent)
 			for lines.Scan() {
@@ -141,18 +145,34 @@ func (w *watch) readStream(ctx context.Context) error {
 			return lines.Err()
 		},
 	}
-	endpoint := w.client.nextEndpoint()
+	endpoint, _ := w.client.endpoints.next("", w.turns.tried)
 	a, err := w.client.try(ctx, op, endpoint)
 	if a != nil && a.Status == http.StatusOK {
 		w.store = cmp.Or(w.store, a.Header.Get(wire.HeaderStore))
 	}
-	if !errors.Is(err, errStopped) {
-		w.client.switchEndpoint(endpoint)
-	}
 	if errors.Is(context.Cause(ctx), errSilent) {
 		w.live = false
+		w.client.endpoints.markFaulty(endpoint)
+	}
+	if !errors.Is(err, errStopped) {
+		w.client.endpoints.switchFrom(endpoint)
+		w.refusal = w.finalRefusal(failure{endpoint, a, err})
 	}
 	return err
+}
+
+// finalRefusal notes how a stream has ended. It returns a refusal if no other stream can succeed.
+func (w *watch) finalRefusal(f failure) error {
+	retry, _ := shouldRetry(f.err, false)
+	lasting := w.client.isLastingFault(f.answer, f.err)
+	if CodeOf(f.err) != "" && !retry && !lasting {
+		return f.err
+	}
+	w.turns.add(f, lasting)
+	if w.client.endpoints.allTried("", w.turns.tried) && w.turns.endRound() && CodeOf(w.turns.fault.err) != "" {
+		return w.turns.fault.err
+	}
+	return nil
 }
 
 // handleLine processes one line of the stream, which is an event in JSON.

@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -126,19 +124,5 @@ func changedSheet(ch wire.Changed) term.Sheet {
 // ParseEndpoints parses base URLs that are separated by commas. HOST:PORT means http, or https if
 // there are certificates to use.
 func ParseEndpoints(list string, tls client.TLSFiles) ([]string, error) {
-	var endpoints []string
-	for text := range strings.SplitSeq(list, ",") {
-		text = strings.TrimSpace(text)
-		if host, _, err := net.SplitHostPort(text); err == nil && host != "" && !strings.Contains(text, "/") {
-			text = "http" + term.Mark(tls.CA != "" || tls.Cert != "", "s") + "://" + text
-		}
-		endpoint, err := wire.ParseEndpoint(text)
-		if err != nil {
-			return nil, err
-		}
-		if base := endpoint.String(); !slices.Contains(endpoints, base) {
-			endpoints = append(endpoints, base)
-		}
-	}
-	return endpoints, nil
+	return wire.ParseEndpoints(list, tls.CA != "" || tls.Cert != "")
 }

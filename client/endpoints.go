@@ -1,0 +1,244 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+)
+
+// avoidFaultyFor is how long the client avoids a leader whose address has failed. Meanwhile the other
+// nodes forward the calls, which costs little. Trying the address again can cost seconds, and some
+// clients can never reach it, for example because only the nodes can resolve its name.
+const avoidFaultyFor = 5 * time.Minute
+
+var errOtherStore = errors.New("the node belongs to another cluster than the one that this client uses")
+
+// target is where a try goes. A name with several addresses has one target for each.
+type target struct {
+	url     string
+	address int // index into the addresses of the name, see dialer
+}
+
+// health is what the client knows about a target.
+type health struct {
+	confirmed bool      // it has answered for the client's store, and has not failed since
+	served    bool      // it has done so at some time, and the store was not found to live on without it
+	failed    time.Time // zero if it is confirmed
+}
+
+// endpoints chooses the target of each try. It keeps the client with one store: the first that serves
+// it, until that is replaced.
+type endpoints struct {
+	urls   []string
+	trusts func(leader string) (url string) // empty if calls must not go there
+
+	mu sync.Mutex // guards the fields below
+
+	addresses map[string]int // how many each URL has; missing until its name is resolved
+	listed    []target       // those of urls
+	current   target         // the listed one to use while there is no leader
+	leader    target         // zero if it is not known
+	// named is the leader in the last answer, and trusted is its URL if calls may go there.
+	named, trusted string
+	health         map[target]health
+	store          string // empty until a node that names its store has served the client
+	// missing has the targets that were asked in vain since the store last answered, with the store
+	// that they named instead, if any.
+	missing map[target]string
+}
+
+func newEndpoints(urls []string, trusts func(string) string) *endpoints {
+	e := &endpoints{
+		urls: urls, trusts: trusts, current: target{url: urls[0]},
+		addresses: map[string]int{}, health: map[target]health{}, missing: map[target]string{},
+	}
+	e.listed = e.targetsOf(urls...)
+	return e
+}
+
+// setAddresses notes how many addresses the name in url has.
+func (e *endpoints) setAddresses(url string, count int) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.addresses[url] = count
+	e.listed = e.targetsOf(e.urls...)
+	if !slices.Contains(e.listed, e.current) {
+		e.current.address = 0
+	}
+}
+
+// targetsOf needs e.mu.
+func (e *endpoints) targetsOf(urls ...string) (all []target) {
+	for _, url := range urls {
+		for address := range max(e.addresses[url], 1) {
+			all = append(all, target{url, address})
+		}
+	}
+	return all
+}
+
+// next returns where to send a try: the leader if it is known, but none of tried. If only is not
+// empty, it chooses among the addresses of that URL. It also reports whether more targets may be left.
+func (e *endpoints) next(only string, tried []target) (next target, more bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if only == "" && len(tried) == 0 { // the usual case, without allocations
+		if next = e.current; e.leader != (target{}) {
+			next = e.leader
+		}
+		return next, len(e.listed) > 1 || next != e.current || e.addresses[next.url] == 0
+	}
+	left := e.untried(only, tried)
+	if len(left) == 0 { // a name has just lost an address
+		return tried[0], false
+	}
+	return left[0], len(left) > 1
+}
+
+// allTried reports whether every target has had its turn.
+func (e *endpoints) allTried(only string, tried []target) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.untried(only, tried)) == 0
+}
+
+// untried returns the targets that are left, the best one first. It needs e.mu.
+func (e *endpoints) untried(only string, tried []target) []target {
+	var all []target
+	if only != "" {
+		all = e.targetsOf(only)
+		slices.SortStableFunc(all, func(a, b target) int { return e.health[a].failed.Compare(e.health[b].failed) })
+	} else {
+		i := slices.Index(e.listed, e.current)
+		all = slices.Concat(e.listed[i:], e.listed[:i])
+		if e.leader != (target{}) {
+			all = slices.Insert(slices.DeleteFunc(all, func(t target) bool { return t == e.leader }), 0, e.leader)
+		}
+	}
+	return slices.DeleteFunc(all, func(t target) bool { return slices.Contains(tried, t) })
+}
+
+// switchFrom makes later tries use another target. It does nothing if another call has already switched.
+func (e *endpoints) switchFrom(failed target) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.leader == failed {
+		e.leader = target{}
+	}
+	if e.leader == (target{}) && e.current == failed {
+		e.current = e.listed[(slices.Index(e.listed, failed)+1)%len(e.listed)]
+	}
+}
+
+// markFaulty notes that t is silent, or can't serve this client.
+func (e *endpoints) markFaulty(t target) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.health[t] = health{served: e.health[t].served, failed: time.Now()}
+	if _, known := e.missing[t]; !known {
+		e.missing[t] = ""
+	}
+}
+
+// isDoubtful reports whether t has yet to show that it is a node of the client's store, although
+// there is another target to use.
+func (e *endpoints) isDoubtful(t target) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return !e.health[t].confirmed && (len(e.listed) > 1 || t != e.current || e.addresses[t.url] == 0)
+}
+
+// ownStore returns the ID of the store that the client uses. It is empty if that is not known.
+func (e *endpoints) ownStore() string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.store
+}
+
+// checkStore returns an error if the node at t belongs to another store, unless that one has replaced
+// the client's.
+func (e *endpoints) checkStore(t target, store string) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !differentStores(e.store, store) {
+		return nil
+	}
+	e.missing[t] = store
+	if !e.isReplacedBy(store) {
+		return &tryError{err: errOtherStore}
+	}
+	e.store, e.leader = store, target{}
+	clear(e.health)
+	clear(e.missing)
+	return nil
+}
+
+// isReplacedBy reports whether the client's store is gone from all listed targets, and the other store
+// has taken its place: at most of them, or at one that has served the client. A stray node in the list
+// does neither, so an outage doesn't send the client there. It needs e.mu.
+func (e *endpoints) isReplacedBy(store string) bool {
+	votes, tookOver := 0, false
+	for _, t := range e.listed {
+		named, asked := e.missing[t]
+		if !asked {
+			return false
+		}
+		if named == store {
+			votes++
+			tookOver = tookOver || e.health[t].served
+		}
+	}
+	return tookOver || 2*votes > len(e.listed)
+}
+
+// confirm notes that a node has answered at t, and has passed checkStore.
+func (e *endpoints) confirm(t target, store string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.confirmLocked(t, store)
+}
+
+func (e *endpoints) confirmLocked(t target, store string) {
+	if store != e.store {
+		return
+	}
+	if !e.health[t].confirmed {
+		e.health[t] = health{confirmed: true, served: true}
+	}
+	for other, named := range e.missing {
+		if named != "" && other != t {
+			e.health[other] = health{failed: time.Now()}
+		}
+		delete(e.missing, other)
+	}
+}
+
+// learn notes that the node at t has served a call. The next call goes directly to the leader that it
+// has named, if any.
+func (e *endpoints) learn(t target, store, leader string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if differentStores(e.store, store) {
+		return // another call has just found the client's store
+	}
+	if e.store == "" && store != "" {
+		e.store = store
+		clear(e.health)
+	}
+	e.confirmLocked(t, e.store)
+	if leader != e.named {
+		e.named, e.trusted = leader, e.trusts(leader)
+	}
+	if e.trusted == t.url {
+		e.leader = t
+	} else if e.trusted != "" && e.trusted != e.leader.url {
+		for address := range max(e.addresses[e.trusted], 1) {
+			to := target{e.trusted, address}
+			if failed := e.health[to].failed; failed.IsZero() || time.Since(failed) > avoidFaultyFor {
+				e.leader = to
+				return
+			}
+		}
+	}
+}
