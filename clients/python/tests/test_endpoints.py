@@ -1,12 +1,14 @@
 """If these fail, one bad endpoint stops a program although the cluster works."""
 
+import select
 import socket
 import threading
+from contextlib import suppress
 from typing import Any
 from unittest import mock
 
 import fencekv
-from support import PATIENCE, Remote, Story, fault, problem
+from support import PATIENCE, Remote, Story, fault, problem, wait_for
 
 
 def always(status: int, **more: Any) -> Any:
@@ -14,6 +16,15 @@ def always(status: int, **more: Any) -> Any:
 
 
 OTHER_CLUSTER = always(200, header={"Fencekv-Node": "n1", "Fence-Store": "other"})
+
+
+def forward(listener: socket.socket, port: int, dark: threading.Event) -> None:
+    """Lead one connection to port. Once dark is set, its data gets lost."""
+    with suppress(OSError), listener.accept()[0] as near:
+        with socket.create_connection(("127.0.0.1", port)) as far:
+            while data := (source := select.select([near, far], [], [])[0][0]).recv(1 << 16):
+                if not dark.is_set():
+                    (far if source is near else near).sendall(data)
 
 
 class Endpoints(Story):
@@ -77,6 +88,18 @@ class Endpoints(Story):
         self.resolve(nodes=["127.0.0.2", "127.0.0.1"])
         self.other.put(self.key, "v")
         self.assertEqual(self.connect(f"nodes:{port}", timeout=9).get(self.key).text, "v")
+
+    def test_lease_outlives_an_address(self) -> None:
+        port, dark = int(self.gate.endpoints[0].rpartition(":")[2]), threading.Event()
+        first = socket.create_server(("127.0.0.2", port))
+        self.addCleanup(first.close)
+        threading.Thread(target=forward, args=(first, port, dark), daemon=True).start()
+        self.resolve(nodes=["127.0.0.2", "127.0.0.1"])
+        with self.connect(f"nodes:{port}").lock(self.key, ttl=9) as lease:
+            dark.set()
+            end = lease.deadline
+            wait_for(lambda: lease.deadline > end + 1 or not lease.held)
+            lease.check()
 
     def test_lookup_hangs(self) -> None:
         self.resolve(nodes=[])
