@@ -114,9 +114,6 @@ func uses() map[string]func(context.Context, *client.Client) error {
 func TestBadEndpoint(t *testing.T) {
 	for fault, bad := range badEndpoints() {
 		for name, use := range uses() {
-			if fault == "hangs" && name == "write without an ID" && strings.HasPrefix(t.Name(), "TestOverLink") {
-				continue // this node accepts the link, so it hangs only when it has the write
-			}
 			synctest.Test(t, func(t *testing.T) {
 				n := &network{nodes: map[string]node{"bad": bad, "n2": nodeOf("ours", "")}}
 				if err := use(t.Context(), n.newClient(t, "bad", "n2")); err != nil {
