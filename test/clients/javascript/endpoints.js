@@ -16,7 +16,7 @@ const stranger = (status) => ({ do: "answer", status, body: "{}" });
 async function faulty(fault) {
   const { gate, endpoints, key } = await setUp();
   if (fault) await gate.faults({ ...fault, times: -1 });
-  return { url: endpoints[0], gate, key };
+  return { url: endpoints[0], gate, key: `${key}/k` }; // no prefix of the key of another story
 }
 
 const { lookup } = dns;
