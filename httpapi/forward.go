@@ -101,8 +101,9 @@ type forwarding struct {
 	leader    string // its name
 	caller    string // headerCaller
 	requestID string
-	sendID    bool        // as a header
-	maybeSent atomic.Bool // the leader may have received something
+	sendID    bool          // as a header
+	original  *http.Request // as the caller sent it
+	maybeSent atomic.Bool   // the leader may have received something
 }
 
 type forwardingKey struct{}
@@ -120,7 +121,7 @@ func (f *forwarder) toLeader(w http.ResponseWriter, c *call, patience time.Durat
 	if err != nil {
 		return err
 	}
-	request := &forwarding{leader: leader.Name, caller: string(caller), requestID: c.requestID, sendID: slices.Contains(c.accepted, wire.HeaderRequestID)}
+	request := &forwarding{original: c.Request, leader: leader.Name, caller: string(caller), requestID: c.requestID, sendID: slices.Contains(c.accepted, wire.HeaderRequestID)}
 	ctx, stop := f.node.WhileLeads(c.Context(), leader.Name)
 	defer stop()
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, forwardingKey{}, request), patience)
@@ -162,6 +163,12 @@ func (f *forwarder) rewrite(p *httputil.ProxyRequest) {
 	if request.requestID != "" && request.sendID {
 		header.Set(wire.HeaderRequestID, wire.FormatRequestID(request.requestID))
 	}
+	if prefer := p.In.Header[wire.HeaderPrefer]; prefer != nil && !isOnLink(p.In) {
+		header[wire.HeaderPrefer] = prefer
+	}
+	if f.answers.proxies.mayHaveCarried(p.In) {
+		header.Set(headerVia, "1.1 proxy")
+	}
 	header.Set(headerCaller, request.caller)
 	header.Set(headerAddress, p.In.RemoteAddr)
 	p.Out.Header = header
@@ -179,7 +186,7 @@ func (f *forwarder) sendFailure(w http.ResponseWriter, r *http.Request, err erro
 		f.answers.sendProblem(w, r, &problem{code: wire.CodeOutcomeUnknown, unknown: true})
 		return
 	}
-	f.answers.sendProblem(w, r, refuse(wire.CodeNoLeader))
+	f.answers.sendProblem(w, request.original, refuse(wire.CodeNoLeader))
 }
 
 func (f *forwarder) closeIdle() {

@@ -1,7 +1,11 @@
 package httpapi_test
 
 import (
+	"bufio"
 	"encoding/json"
+	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -11,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -96,6 +101,71 @@ func TestTrustedProxies(t *testing.T) {
 	})
 }
 
+// If this fails, a caller hears "not applied" about a write that its proxy has sent to another node before.
+// Or callers without a proxy never hear it.
+func TestOutcomeThroughProxy(t *testing.T) {
+	leader, follower := pair(t, func(c *httpapi.Config, _ *http.Server) { c.Hosts = []string{"kv.example"} })
+	leader.do("PUT", "/v1/kv/k", "v", "Request-Id: first").is(201, wire.Applied)
+	fail := func(reason cluster.Reason) {
+		leader.node.mu.Lock()
+		defer leader.node.mu.Unlock()
+		leader.node.err = &cluster.Error{Reason: reason}
+	}
+	own := strings.TrimPrefix(follower.url, "http://")
+	_, port, _ := net.SplitHostPort(own)
+	const wait = `{"holder":"A","ttlMs":1000,"waitMs":1000}`
+	direct, proxied := "HTTP/1.1\r\nHost: "+own, "HTTP/1.1\r\nVia: 1.1 x\r\nHost: "+own
+	for _, row := range []struct {
+		reason              cluster.Reason
+		request, head, body string
+		want                wire.Outcome
+	}{
+		{cluster.NoLeader, "PUT /v1/kv/k", direct, "", wire.NotApplied},
+		{cluster.NoLeader, "PUT /v1/kv/k", "HTTP/1.1\r\nHost: localhost:" + port, "", wire.NotApplied},
+		{cluster.NoLeader, "PUT /v1/kv/k", proxied, "", wire.Unknown},
+		{cluster.NoLeader, "PUT /v1/kv/k", direct + "\r\nX-Forwarded-For: 192.0.2.1", "", wire.Unknown},
+		{cluster.NoLeader, "PUT /v1/kv/k", "HTTP/1.0\r\nHost: " + own, "", wire.Unknown},
+		{cluster.NoLeader, "PUT /v1/kv/k", "HTTP/1.1\r\nHost: 127.0.0.1:1", "", wire.Unknown},
+		{cluster.NoLeader, "PUT /v1/kv/k", "HTTP/1.1\r\nHost: kv.example:" + port, "", wire.Unknown},
+		{cluster.NoLeader, "PUT /v1/kv/k", "HTTP/1.1\r\nHost: forgotten.example", "", wire.Unknown},
+		{cluster.NoLeader, "PUT /v1/kv/k?wrong", proxied, "", wire.NotApplied},
+		{cluster.Removed, "DELETE /v1/kv/k", proxied, "", wire.Unknown},
+		{cluster.Overloaded, "POST /v1/acquire/k", direct, wait, wire.NotApplied},
+		{cluster.Overloaded, "POST /v1/acquire/k", proxied, wait, wire.Unknown},
+		{cluster.NoSuchMember, "DELETE /v1/cluster/members/n9", direct, "", wire.NotApplied},
+		{cluster.NoSuchMember, "DELETE /v1/cluster/members/n9", proxied, "", wire.Unknown},
+		{cluster.StorageLow, "PUT /v1/kv/k", proxied + "\r\nRequest-Id: second", "v", wire.NotApplied},
+	} {
+		fail(row.reason)
+		answer := sendText(t, follower, fmt.Sprintf("%s %s\r\nContent-Length: %d\r\n\r\n%s", row.request, row.head, len(row.body), row.body))
+		var p wire.Problem
+		json.NewDecoder(answer.Body).Decode(&p)
+		if p.Outcome != row.want || answer.Header.Get(wire.HeaderOutcome) != string(row.want) ||
+			row.want == wire.Unknown && strings.Contains(p.Detail, "Nothing was") {
+			t.Errorf("%s %q: %+v, want %s", row.request, row.head, p, row.want)
+		}
+	}
+	leader.do("PUT", "/v1/kv/k", "v", "Request-Id: first", "Via: 1.1 x").is(504, wire.Unknown)
+}
+
+// sendText sends all of a request before it reads the answer.
+func sendText(t *testing.T, h *house, request string) *http.Response {
+	t.Helper()
+	conn, err := net.Dial("tcp", strings.TrimPrefix(h.url, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	if _, err := io.WriteString(conn, request); err != nil {
+		t.Fatal(err)
+	}
+	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return answer
+}
+
 // If this fails, a caller with a connection for each request gets a reset instead of its refusal.
 func TestRefusedBodyIsRead(t *testing.T) {
 	body := strings.NewReader(strings.Repeat("x", 1<<20))
@@ -104,4 +174,25 @@ func TestRefusedBodyIsRead(t *testing.T) {
 	if newSite(t).handler.ServeHTTP(w, r); w.Code != http.StatusRequestEntityTooLarge || body.Len() > 0 {
 		t.Errorf("%d, with %d bytes unread", w.Code, body.Len())
 	}
+}
+
+// If this fails, a proxy takes a node for dead because somebody waits there for a lock.
+func TestWaitIsAnsweredInBetween(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.acquire("k", "holder")
+		for prefer, want := range map[string]time.Duration{
+			"respond-async, wait=5": 5 * time.Second, `Wait = "5"; x, other,RESPOND-ASYNC`: 5 * time.Second,
+			"respond-async": 20 * time.Second, "respond-async, wait=soon": 20 * time.Second, "respond-async, wait=0": time.Second,
+		} {
+			a := s.do("POST", "/v1/acquire/k", `{"holder":"A","ttlMs":1000,"waitMs":60000}`, "Prefer: "+prefer, "Request-Id: a")
+			equal(t, prefer, wire.Fate{
+				Scope: "k", RequestID: "a", State: wire.RequestWaiting, Op: "acquire", Holder: "A", RemainingMs: (time.Minute - want).Milliseconds(),
+			}, decode[wire.Fate](a.is(202, wire.Unknown)), "Read")
+		}
+		for _, prefer := range []string{"wait=5", "respond-async, wait=58"} {
+			// The clock of the fake node stands still, so the wait ends only with the node's patience.
+			s.do("POST", "/v1/acquire/k", `{"holder":"A","ttlMs":1000,"waitMs":60000}`, "Prefer: "+prefer).fails(wire.CodeOutcomeUnknown)
+		}
+	})
 }

@@ -31,9 +31,20 @@ func (h *Handler) submit(w http.ResponseWriter, c *call, op fsm.Op) error {
 func (h *Handler) propose(w http.ResponseWriter, c *call, command *fsm.Command) error {
 	decision, err := h.schemas.Propose(c.Context(), h.node, proposeTimeout, command)
 	if err != nil {
-		return withOutcome(err)
+		return withOutcome(h.doubtFullDisk(c, command, err))
 	}
 	return h.answers.sendDecision(w, c, &decision)
+}
+
+// doubtFullDisk returns err, unless a full disk has kept out the resend of a proxy, and the store knows the
+// first copy. The caller doesn't know that there was one.
+func (h *Handler) doubtFullDisk(c *call, command *fsm.Command, err error) error {
+	if asProblem(err).code == wire.CodeStorageLow && h.proxies.mayHaveCarried(c.Request) {
+		if state, _ := h.node.Stale(); state.Record(fsm.Scope(command.Op), c.requestID) != nil {
+			return &problem{code: wire.CodeOutcomeUnknown, unknown: true}
+		}
+	}
+	return err
 }
 
 // submitWaiting proposes an acquire that may wait for its lock, and answers once it has the
@@ -41,6 +52,9 @@ func (h *Handler) propose(w http.ResponseWriter, c *call, command *fsm.Command) 
 //
 // A follower forwards the request to the leader. There the caller's connection keeps the
 // place in the queue, so the leader must notice when the caller hangs up.
+//
+// Proxies take a long silence for a failure, so the caller may ask for an answer in between. That
+// counts as hanging up: the caller keeps its place if it is back within fsm.AbsenceMs.
 func (h *Handler) submitWaiting(w http.ResponseWriter, c *call, acquire *fsm.Command, wait time.Duration) error {
 	if err := c.ticket.StartWaiting(admit.ForLock); err != nil {
 		return err
@@ -53,9 +67,22 @@ func (h *Handler) submitWaiting(w http.ResponseWriter, c *call, acquire *fsm.Com
 		return h.forwarder.toLeader(w, c, patience)
 	}
 	extendAnswerTime(w, patience)
+	start := time.Now()
+	ctx := c.Context()
+	// A wait that is nearly over is not interrupted, because it could end before the caller is back.
+	if silence := c.preferredSilence(); silence > 0 && wait > silence+silence/10 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, silence, errStillWaiting)
+		defer cancel()
+	}
 	decision, err := h.node.Propose(c.Context(), proposeTimeout, acquire)
 	if err == nil && decision.Outcome == fsm.OutcomeWaiting {
-		decision, err = h.awaitLock(c, patience, &decision)
+		waiting := decision
+		decision, err = h.awaitLock(ctx, c, patience, &waiting)
+		if errors.Is(err, errStillWaiting) {
+			h.sendStillWaiting(w, &waiting, wait-time.Since(start))
+			return nil
+		}
 	}
 	if err != nil {
 		return withOutcome(err)
@@ -63,12 +90,28 @@ func (h *Handler) submitWaiting(w http.ResponseWriter, c *call, acquire *fsm.Com
 	return h.answers.sendDecision(w, c, &decision)
 }
 
+var errStillWaiting = errors.New("the caller wants to hear that it still waits")
+
+// sendStillWaiting tells the caller of an acquire to send it again.
+func (h *Handler) sendStillWaiting(w http.ResponseWriter, waiting *fsm.Decision, rest time.Duration) {
+	state, _ := h.node.Stale()
+	w.Header()[wire.HeaderOutcome] = outcomes[wire.Unknown]
+	sendJSON(w, typeJSON, http.StatusAccepted, &wire.Fate{
+		Scope: waiting.Resource, RequestID: waiting.RequestID, State: wire.RequestWaiting, Op: fsm.KindAcquire.String(),
+		Holder: waiting.Holder, RemainingMs: max(1, rest.Milliseconds()),
+		Read: wire.Read{StoreRevision: state.Revision(), ClockMs: state.ClockMs(), Node: h.name},
+	})
+}
+
 // awaitLock returns the final decision on an acquire that waits. The wait also ends when the caller
 // may not have the lock any more.
-func (h *Handler) awaitLock(c *call, patience time.Duration, waiting *fsm.Decision) (fsm.Decision, error) {
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
+func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration, waiting *fsm.Decision) (fsm.Decision, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	decision, err := h.node.Await(ctx, waiting.Resource, waiting.RequestID)
+	if err != nil && errors.Is(context.Cause(ctx), errStillWaiting) {
+		return decision, errStillWaiting
+	}
 	if err != nil || decision.Outcome != fsm.OutcomeRefused {
 		return decision, err
 	}

@@ -106,7 +106,7 @@ paths:
           schema: {type: string}
         - name: If-None-Match
           in: header
-          description: The `ETag` that you have, with its quotes.
+          description: The `ETag` that you have, with its quotes, or a list of them. They may be weak.
           schema: {type: string}
         - $ref: '#/components/parameters/Consistency'
       responses:
@@ -319,6 +319,10 @@ paths:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
+        - name: Prefer
+          in: header
+          description: With `respond-async, wait=20`, the status is 202 after 20 seconds of waiting.
+          schema: {type: string}
       requestBody:
         required: true
         content:
@@ -331,6 +335,13 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Granted'}
+        '202':
+          description: >-
+            Only with `Prefer`: you still wait. Send the request again within 10 seconds, with the
+            same ID and the rest of the wait. The body is a `Fate`.
+          headers: *writeHeaders
+          content:
+            application/json: {}
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [lock_held, not_holder, stale_owner]
 

@@ -1,6 +1,6 @@
 package wire
 
-// Headers of requests. Each may appear only once. ParseNumber reads the numbers.
+// Headers of requests. Each may appear only once, unless it is a list. ParseNumber reads the numbers.
 const (
 	HeaderToken          = "Fence-Token"     // fencing token of a write
 	HeaderIdempotencyKey = "Idempotency-Key" // request ID; see ParseRequestID
@@ -8,9 +8,10 @@ const (
 	HeaderRequestBase    = "Request-Base"    // revision of the store that the caller knew when it first sent the request
 	HeaderSequence       = "Fence-Sequence"  // position of the write among those with the same token
 	HeaderIfMatch        = "If-Match"        // "<revision>" of the key, or * if it must exist
-	HeaderIfNoneMatch    = "If-None-Match"   // * if the key must not exist; on a read, the "<revision>" that the caller has
+	HeaderIfNoneMatch    = "If-None-Match"   // * if the key must not exist; on a read, the ETags that the caller has
 	HeaderReason         = "Change-Reason"   // kept in the history, at most 256 bytes
 	HeaderContentMD5     = "Content-MD5"     // of a Terraform state or lock document, in base64
+	HeaderPrefer         = "Prefer"          // "respond-async, wait=20" on an acquire: answer with 202 after 20 s of waiting
 	HeaderLastEventID    = "Last-Event-Id"   // revision up to which a watcher has all changes
 )
 

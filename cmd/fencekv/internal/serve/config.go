@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -30,17 +31,18 @@ type serveConfig struct {
 	most          int    // connections to http
 	mostFrom      int    // connections to http from one address
 	tls           certs.Files
-	hosts         []string      // more names under which clients reach http
-	tlsCA         string        // file; empty for the CAs of the system
-	nodeTLS       certs.Files   // between nodes
-	insecure      bool          // serve a network without TLS or access control
-	revoked       time.Duration // for which credentials count at a node that is out of date
-	terraformTTL  time.Duration // of the locks of Terraform states; 0 for no end
-	secret        string        // file with the first secret of a new cluster; empty to make one
-	joinFile      string        // file with the secret with which the node joins
-	joinText      string        // that secret itself, from the environment
-	pprof         string        // loopback host:port to listen on; empty for none
-	backupCommand string        // runs after each backup; empty for none
+	hosts         []string       // more names under which clients reach http
+	proxies       []netip.Prefix // whose X-Forwarded-For counts
+	tlsCA         string         // file; empty for the CAs of the system
+	nodeTLS       certs.Files    // between nodes
+	insecure      bool           // serve a network without TLS or access control
+	revoked       time.Duration  // for which credentials count at a node that is out of date
+	terraformTTL  time.Duration  // of the locks of Terraform states; 0 for no end
+	secret        string         // file with the first secret of a new cluster; empty to make one
+	joinFile      string         // file with the secret with which the node joins
+	joinText      string         // that secret itself, from the environment
+	pprof         string         // loopback host:port to listen on; empty for none
+	backupCommand string         // runs after each backup; empty for none
 	logLevel      string
 	logJSON       bool
 	auditLog      string // file; - for stdout; empty for none
@@ -55,7 +57,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.node.Name, "name", "n1", "`name` of this node, which can't change later")
 	f.StringVar(&c.node.Dir, "data", "data", "`directory` for everything the node stores")
 	f.StringVar(&c.http, "http", "127.0.0.1:8700", "`address` to listen on for clients")
-	f.IntVar(&c.most, "max-connections", 20_000, "`number` of connections from clients; others are closed at once")
+	f.IntVar(&c.most, "max-connections", 20_000, "`number` of connections from clients; others are refused")
 	f.IntVar(&c.mostFrom, "max-per-address", 10_000, "`number` of them from one address")
 	f.StringVar(&c.tls.Cert, "tls-cert", "", "`file` with the certificate for --http, which then speaks only HTTPS")
 	f.StringVar(&c.tls.Key, "tls-key", "", "`file` with the private key of --tls-cert")
@@ -65,6 +67,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.node.RaftBind, "raft", "127.0.0.1:8701", "`address` to listen on for other nodes")
 	f.StringVar(&c.node.HTTPAddress, "advertise-http", "", "`URL` where others reach --http (default: from --peers, or --http itself)")
 	f.Func("allow-hosts", "more `names` or IP addresses that clients use for --http, such as a load balancer's, separated by commas", c.addHosts)
+	f.Func("trusted-proxies", "`networks` or IP addresses of proxies whose X-Forwarded-For names the client, separated by commas", c.addProxies)
 	f.StringVar(&c.node.RaftAdvertise, "advertise-raft", "", "`address` where others reach --raft (default: --raft itself)")
 	f.StringVar(&c.nodeTLS.Cert, "peer-cert", "", "`file` with a certificate for --raft, if your company must issue it; see fencekv tls request")
 	f.StringVar(&c.nodeTLS.CA, "peer-ca", "", "`file` with the CAs that other nodes' --peer-cert must come from")
@@ -128,6 +131,25 @@ func (c *serveConfig) addHosts(text string) error {
 			return fmt.Errorf("%q is not a host name or an IP address\nGive names such as kv.example, without scheme, port or wildcard", host)
 		}
 		c.hosts = append(c.hosts, host)
+	}
+	return nil
+}
+
+// addProxies parses 10.0.0.9,10.1.0.0/16
+func (c *serveConfig) addProxies(list string) error {
+	if strings.TrimSpace(list) == "" {
+		return nil
+	}
+	for text := range strings.SplitSeq(list, ",") {
+		text = strings.TrimSpace(text)
+		network, err := netip.ParsePrefix(text)
+		if address, notOne := netip.ParseAddr(text); notOne == nil {
+			network, err = address.Unmap().Prefix(address.Unmap().BitLen())
+		}
+		if err != nil || network.Addr().Is4In6() {
+			return fmt.Errorf("%q is not an IP address or a network\nGive addresses such as 10.0.0.9 or 10.1.0.0/16, without port", text)
+		}
+		c.proxies = append(c.proxies, network)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func flagText(f *pflag.Flag, value any) (string, error) {
 		}
 		return strings.Join(pairs, ","), nil
 	}
-	if list, ok := value.([]any); ok && f.Name == "allow-hosts" {
+	if list, ok := value.([]any); ok && (f.Name == "allow-hosts" || f.Name == "trusted-proxies") {
 		var hosts []string
 		for _, host := range list {
 			hosts = append(hosts, fmt.Sprint(host))

@@ -143,8 +143,8 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	options := server.Options{
 		HTTP: cfg.http, MaxConnections: cfg.most, MaxFromAddress: cfg.mostFrom, TLS: cfg.tls, NodeTLS: cfg.nodeTLS,
 		Hosts: cfg.hosts, AdminSecret: adminSecret, Insecure: cfg.insecure, RevocationLimit: cfg.revoked,
-		TerraformLockTTL: cfg.terraformTTL,
-		Node:             o, DroppedLogLines: queue.dropped.Load,
+		TerraformLockTTL: cfg.terraformTTL, TrustedProxies: cfg.proxies,
+		Node: o, DroppedLogLines: queue.dropped.Load,
 	}
 	if cfg.auditLog != "" {
 		audit, err := openAuditLog(cfg.auditLog, stdout)

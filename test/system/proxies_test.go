@@ -1,0 +1,266 @@
+//go:build linux
+
+package system
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/authority"
+	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// If this fails, programs that offer HTTP/2 without TLS can't use a node.
+func TestClientsThatOfferAnUpgrade(t *testing.T) {
+	t.Parallel()
+	node := harness.Start(t, 1).Nodes[0]
+	for program, args := range map[string][]string{
+		"curl": {"-s", "--http2", "-XPUT", "-dv", "-o", os.DevNull, "-w", "%{http_code}"},
+		"java": {"-XX:TieredStopAtLevel=1", "testdata/proxies/Put.java"},
+	} {
+		t.Run(program, func(t *testing.T) {
+			if needPrograms(t, program); program == "java" {
+				needPrograms(t, "javac")
+			}
+			if status := printedBy(t, program, append(args, node.URL+harness.KV(program))...); !strings.HasSuffix(status, "201") {
+				t.Error(status)
+			}
+		})
+	}
+}
+
+// If this fails, somebody who copies a configuration from deploy can't use a part of the API through it, or
+// loses the service with one node.
+func TestShippedProxies(t *testing.T) {
+	for program, file := range map[string]string{"nginx": "nginx/fencekv.conf", "haproxy": "haproxy/haproxy.cfg"} {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			p := startShipped(t, program, "../../deploy/"+file)
+			p.checkBodies()
+			p.checkStreams()
+			p.checkClientAddress()
+
+			p.cluster.Nodes[0].Kill()
+			harness.Await(t, "a leader", p.cluster.Nodes[1].Ready)
+			harness.Await(t, "writes in a row", func() bool {
+				for range 6 {
+					if status, _ := p.try("PUT", "/v1/kv/after", "v"); status/100 != 2 {
+						return false
+					}
+				}
+				return true
+			})
+			p.cluster.Nodes[1].Kill()
+			harness.Await(t, "the last node to have no leader", func() bool { return !p.cluster.Nodes[2].Ready() })
+			harness.Await(t, "a stale read", func() bool {
+				status, _ := p.try("GET", "/v1/kv/k?consistency=stale", "")
+				return status == http.StatusOK
+			})
+		})
+	}
+}
+
+// shipped is a configuration from deploy in front of three nodes with TLS.
+type shipped struct {
+	t       *testing.T
+	cluster *local.Cluster
+	url     string
+	ca      string // file
+	web     *http.Transport
+}
+
+func startShipped(t *testing.T, program, file string) *shipped {
+	needPrograms(t, program)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func(file string) []byte {
+		text, err := os.ReadFile(file)
+		must(err)
+		return text
+	}
+	dir := t.TempDir()
+	ca, err := authority.Create(filepath.Join(dir, "tls"))
+	must(err)
+	issued, err := ca.Node("n1", []string{"127.0.0.1", "127.0.0.77", "kv.example"})
+	must(err)
+	files := issued.Files()
+	must(os.WriteFile(filepath.Join(filepath.Dir(files.Cert), "cert-and-key.pem"), append(read(files.Cert), read(files.Key)...), 0o600))
+	cluster, err := local.New(local.Options{Dir: dir, Nodes: 3, Binary: os.Getenv(harness.BinaryVariable), Flags: []string{
+		"--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA,
+		"--trusted-proxies", "127.0.0.1", "--audit-log", "-",
+	}})
+	must(err)
+	t.Cleanup(func() {
+		if cluster.Kill(); t.Failed() {
+			cluster.ShowLogs(t.Output())
+		}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	must(cluster.Start(ctx))
+
+	edits := []string{"listen 443", "listen LISTEN", "bind :443", "bind LISTEN", "/etc/fencekv/proxy", filepath.Dir(files.Cert)}
+	for i, n := range cluster.Nodes {
+		edits = append(edits, fmt.Sprintf("10.0.0.%d:8700", i+1), n.Flag("--http"))
+	}
+	b := startBalancer(t, program, strings.NewReplacer(edits...).Replace(string(read(file))))
+	trust, err := certs.Files{CA: files.CA}.Load(nil)
+	must(err)
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 79)}}
+	web := &http.Transport{TLSClientConfig: trust.ClientConfig(), DialContext: dialer.DialContext, ForceAttemptHTTP2: true}
+	t.Cleanup(web.CloseIdleConnections)
+	return &shipped{t, cluster, "https://" + b.address, files.CA, web}
+}
+
+// open sends a request. headers are "Name: value" lines.
+func (p *shipped) open(method, path, body string, headers ...string) *http.Response {
+	p.t.Helper()
+	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, strings.NewReader(body))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	for _, line := range headers {
+		name, value, _ := strings.Cut(line, ": ")
+		r.Header.Set(name, value)
+	}
+	answer, err := p.web.RoundTrip(r)
+	if err != nil {
+		p.t.Fatalf("%s %s: %v", method, path, err)
+	}
+	return answer
+}
+
+func (p *shipped) try(method, path, body string, headers ...string) (status int, text string) {
+	p.t.Helper()
+	answer := p.open(method, path, body, headers...)
+	defer answer.Body.Close()
+	all, _ := io.ReadAll(answer.Body)
+	return answer.StatusCode, string(all)
+}
+
+// want repeats a request while there is no leader, and returns an answer that must contain part.
+func (p *shipped) want(part, method, path, body string, headers ...string) (text string) {
+	p.t.Helper()
+	var status int
+	harness.Await(p.t, method+" "+path, func() bool {
+		status, text = p.try(method, path, body, headers...)
+		return status < http.StatusInternalServerError && !strings.Contains(text, `"status":50`)
+	})
+	if status/100 != 2 || !strings.Contains(text, part) {
+		p.t.Fatalf("%s %s: %d %.300s, want %s", method, path, status, text, part)
+	}
+	return text
+}
+
+func (p *shipped) checkBodies() {
+	p.want(`"requestId":"own"`, "PUT", "/v1/kv/k", "v", "Idempotency-Key: own", "Origin: "+p.url)
+	p.want(`"requestId":"alias"`, "PUT", "/v1/kv/a%2Fb%20c", "v", "Request-Id: alias")
+	p.want(`"key":"a/b c"`, "PUT", "/v1/kv/a/b%20c", "v")
+
+	var noise bytes.Buffer
+	for noise.Len() < 2<<20 {
+		noise.WriteString(rand.Text())
+	}
+	state := `{"serial":1,"noise":"` + noise.String() + `"}`
+	p.want("", "LOCK", "/v1/terraform/shop", `{"ID":"run","Who":"me"}`)
+	p.want("", "POST", "/v1/terraform/shop?ID=run", state)
+	p.want("", "UNLOCK", "/v1/terraform/shop", `{"ID":"run","Who":"me"}`)
+	if p.want("", "GET", "/v1/terraform/shop", "") != state {
+		p.t.Error("the Terraform state has changed")
+	}
+	p.want(`"dryRun":true`, "POST", "/v1/restore?dry-run", p.want("", "GET", "/v1/backup", ""))
+
+	// More than the sockets can buffer. The spaces spare the store the work.
+	line := `{"op":"put","key":"batch","value":"v"}` + strings.Repeat(" ", 400_000) + "\n"
+	p.want(`"line":40,"status":200`, "POST", "/v1/batch", strings.Repeat(line, 40), "Content-Type: "+wire.TypeLines, "Request-Id: batch")
+}
+
+func (p *shipped) checkStreams() {
+	t := p.t
+	c := dialWith(t, client.Config{Endpoints: []string{p.url}, OnlyEndpoints: true, TLS: client.TLSFiles{CA: p.ca}, Timeout: harness.Patience})
+	harness.Await(t, "a link", func() bool {
+		a, err := c.Do(t.Context(), client.Call{Method: "GET", Path: wire.RouteStatus})
+		return err == nil && a.Header.Get("Date") == "" // only answers over HTTP have one
+	})
+	watch := p.open("GET", "/v1/watch?prefix=news", "")
+	defer watch.Body.Close()
+	if _, err := c.Put(t.Context(), "news", []byte("today")); err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(watch.Body); !strings.Contains(lines.Text(), "today"); {
+		if !lines.Scan() {
+			t.Fatalf("the watch has ended without the change: %s, %v", watch.Status, lines.Err())
+		}
+	}
+	p.want("today", "GET", "/v1/kv/news?wait=10m", "", `If-None-Match: "1"`)
+}
+
+func (p *shipped) checkClientAddress() {
+	p.want("", "POST", "/v1/require/audited", "", "X-Forwarded-For: 192.0.2.1")
+	harness.Await(p.t, "the client's address in the audit log", func() bool {
+		for _, n := range p.cluster.Nodes {
+			if log, _ := os.ReadFile(n.Log); bytes.Contains(log, []byte(`"address":"127.0.0.79"`)) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// BenchmarkConnections compares reads over kept connections with a new connection for each. 64 callers share
+// one address, and any failure ends the benchmark.
+func BenchmarkConnections(b *testing.B) {
+	cluster, err := local.New(local.Options{Dir: b.TempDir(), Nodes: 1, Binary: os.Getenv(harness.BinaryVariable)})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer cluster.Kill()
+	if err := cluster.Start(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	url := cluster.Endpoints()[0] + "/v1/kv"
+	for _, kind := range []string{"kept", "new"} {
+		b.Run(kind, func(b *testing.B) {
+			const callers = 64
+			web := &http.Client{Transport: &http.Transport{DisableKeepAlives: kind == "new", MaxIdleConnsPerHost: callers}}
+			defer web.CloseIdleConnections()
+			var all sync.WaitGroup
+			for caller := range callers {
+				all.Go(func() {
+					for i := caller; i < b.N; i += callers {
+						answer, err := web.Get(url)
+						if err == nil {
+							_, err = io.Copy(io.Discard, answer.Body)
+							answer.Body.Close()
+						}
+						if err != nil || answer.StatusCode != http.StatusOK {
+							b.Error(answer, err)
+							return
+						}
+					}
+				})
+			}
+			all.Wait()
+			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "reads/s")
+		})
+	}
+}

@@ -1,0 +1,168 @@
+//go:build linux
+
+package system
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// needPrograms skips the test unless the programs are installed, and returns the path of the first.
+func needPrograms(t *testing.T, names ...string) (path string) {
+	t.Helper()
+	for i, name := range names {
+		found, err := exec.LookPath(name)
+		if err != nil {
+			if found, err = exec.LookPath("/usr/sbin/" + name); err != nil {
+				t.Skip(name + " is not installed")
+			}
+		}
+		if i == 0 {
+			path = found
+		}
+	}
+	return path
+}
+
+// balancer is a running nginx or HAProxy.
+type balancer struct {
+	address string // has another host than the nodes, so that no client goes to the leader directly
+	dir     string
+}
+
+// startBalancer runs a program with a configuration, in which LISTEN stands for its address and DIR for its
+// directory. For nginx, it is the inside of the block http.
+func startBalancer(t *testing.T, program, config string) balancer {
+	t.Helper()
+	binary := needPrograms(t, program)
+	free, err := net.Listen("tcp", "127.0.0.77:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := balancer{free.Addr().String(), t.TempDir()}
+	free.Close()
+	file := filepath.Join(b.dir, "config")
+	args := []string{"-db", "-f", file}
+	if program == "nginx" {
+		args = []string{"-e", "stderr", "-c", file}
+		config = `daemon off; master_process off; pid DIR/pid; events {}
+http {
+	log_format ids '$status $http_request_id'; access_log DIR/access.log ids;
+	client_body_temp_path DIR/body; proxy_temp_path DIR/proxy;
+	fastcgi_temp_path DIR/fastcgi; uwsgi_temp_path DIR/uwsgi; scgi_temp_path DIR/scgi;
+` + config + "\n}"
+	}
+	if err := os.WriteFile(file, []byte(strings.NewReplacer("LISTEN", b.address, "DIR/", b.dir+"/").Replace(config)+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := &local.Process{Name: program, Binary: binary, Args: args, Log: filepath.Join(b.dir, "log")}
+	if err := p.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if p.Kill(); t.Failed() {
+			t.Logf("%s:\n%s", program, p.LogEnd())
+		}
+	})
+	harness.Await(t, program+" to listen", func() bool {
+		if !p.Runs() {
+			t.Fatal(program + " has ended")
+		}
+		conn, err := net.Dial("tcp", b.address)
+		return err == nil && conn.Close() == nil
+	})
+	return b
+}
+
+// ourClients are the names that callWith takes.
+var ourClients = []string{"go", "python", "javascript", "cli"}
+
+// callWith lets one of our clients put or lock a key. It returns the token of a lock, the code of a refusal,
+// or an outcome.
+func callWith(t *testing.T, name, url, action, key string, wait time.Duration) string {
+	seconds := fmt.Sprint(wait.Seconds())
+	switch name {
+	case "go":
+		return callWithGo(t, url, action, key, wait)
+	case "python":
+		return printedBy(t, "env", "PYTHONPATH=../../clients/python/src", "python3", "-B", "testdata/proxies/client.py", url, action, key, seconds)
+	case "javascript":
+		return printedBy(t, "node", "--no-warnings", "testdata/proxies/client.mjs", url, action, key, seconds)
+	}
+	args := []string{"put", key, "v", "--timeout", "2s"}
+	if action == "lock" {
+		args = []string{"acquire", key, "--wait", wait.String(), "--timeout", "60s"}
+	}
+	text := printedBy(t, os.Getenv(harness.BinaryVariable), append(args, "--addr", url, "--output", "json")...)
+	var printed struct {
+		Token   uint64
+		Code    wire.Code
+		Outcome wire.Outcome
+	}
+	_ = json.Unmarshal([]byte(text), &printed)
+	switch {
+	case strings.HasPrefix(text, "fencekv: outcome unknown"):
+		return string(wire.Unknown)
+	case printed.Code != "":
+		return string(printed.Code)
+	case printed.Token != 0:
+		return strconv.FormatUint(printed.Token, 10)
+	}
+	return cmp.Or(string(printed.Outcome), text)
+}
+
+func callWithGo(t *testing.T, url, action, key string, wait time.Duration) string {
+	cfg := client.Config{Endpoints: []string{url}, Timeout: harness.Patience, PlainHTTP: true}
+	if action == "put" {
+		cfg.Timeout = 2 * time.Second
+	}
+	c, err := client.New(cfg)
+	if err != nil {
+		return err.Error()
+	}
+	defer c.Close()
+	switch action {
+	case "put":
+		_, err = c.Put(t.Context(), key, []byte("v"))
+	case "lock":
+		var lease *client.Lease
+		if lease, err = c.Lock(t.Context(), key, client.LockOptions{Wait: wait}); err == nil {
+			defer lease.Release(t.Context())
+			return strconv.FormatUint(lease.Token(), 10)
+		}
+	}
+	_, unknown := errors.AsType[*client.UnknownError](err)
+	_, unavailable := errors.AsType[*client.UnavailableError](err)
+	switch {
+	case err == nil:
+		return string(wire.Applied)
+	case unknown:
+		return string(wire.Unknown)
+	case unavailable:
+		return string(wire.NotApplied)
+	case client.CodeOf(err) != "":
+		return string(client.CodeOf(err))
+	}
+	return err.Error()
+}
+
+// printedBy returns what a program prints. Its callers learn from that whether it has failed.
+func printedBy(t *testing.T, program string, args ...string) string {
+	text, _ := exec.CommandContext(t.Context(), program, args...).CombinedOutput()
+	return strings.TrimSpace(string(text))
+}

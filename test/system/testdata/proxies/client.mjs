@@ -1,0 +1,15 @@
+// Usage: client.mjs URL put|lock KEY [SECONDS TO WAIT]. Prints the verdict.
+
+import process from "node:process";
+
+import { Client } from "../../../../clients/javascript/fencekv.js";
+
+const [url, action, key, wait] = process.argv.slice(2);
+const kv = new Client(url, { timeoutMs: action === "put" ? 2000 : 60_000 });
+const actions = {
+  put: async () => (await kv.put(key, "v")).outcome,
+  lock: () => kv.withLock(key, { waitMs: wait * 1000 }, (lock) => lock.token),
+};
+actions[action]()
+  .catch((error) => (error.temporary || error.outcome === "unknown" ? error.outcome : error.code))
+  .then((verdict) => process.stdout.write(`${verdict}\n`));
