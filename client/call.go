@@ -72,6 +72,8 @@ type Call struct {
 	first target
 	// hasSpare means that another target is left if this try fails.
 	hasSpare bool
+	// inParts means that the call is an acquire that waits, see splitWait.
+	inParts bool
 	// compact replaces Path, Query, Header and Body, see newCompact.
 	compact *link.Call
 	// deadline ends all tries. Zero means that only the time of one try is limited.
@@ -111,6 +113,8 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	if op.store == "" && op.Query.Has("revision") {
 		op.store = c.latestStore()
 	}
+	op.splitWait(time.Now())
+	queued := false // a node has said that the acquire still waits
 	pause := newBackoff(100*time.Millisecond, 2*time.Second)
 	mayHaveApplied := op.resent // true once a try may have taken effect, or may still do so
 	patience := c.cfg.Timeout
@@ -125,9 +129,17 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 			endpoint = cmp.Or(op.first, endpoint)
 		}
 		a, err := c.try(ctx, &op, endpoint)
+		if err == nil && op.inParts && a.Status == http.StatusAccepted {
+			queued, until = true, earlier(time.Now().Add(patience), op.deadline)
+			pause.Reset()
+			continue
+		}
 		if err == nil {
 			a.resent = mayHaveApplied
 			return a, nil
+		}
+		if queued && CodeOf(err) != wire.CodeLockHeld || op.mutates() && mayHideCopy(a, err, newID) {
+			mayHaveApplied = true
 		}
 		if newID && !mayHaveApplied && op.replaceOutdatedBase(a, err) {
 			continue
@@ -166,7 +178,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 // try can have taken effect, and nobody else knows the request ID.
 func (op *Call) replaceOutdatedBase(a *Answer, err error) (replaced bool) {
 	p, refused := errors.AsType[*Problem](err)
-	if !refused || a == nil || p.Horizon == 0 {
+	if !refused || a == nil || p.Horizon == 0 || a.passedProxy() {
 		return false
 	}
 	store := a.Header.Get(wire.HeaderStore)

@@ -1,11 +1,9 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"time"
@@ -122,6 +120,9 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 		granted, a, err = c.acquire(ctx, resource, request, "", nil)
 	}
 	if unknown, ok := errors.AsType[*UnknownError](err); ok && c.undoAcquire(ctx, resource, request, unknown) == nil {
+		if held, ok := errors.AsType[*LockHeldError](unknown.Err); ok {
+			return nil, held
+		}
 		return nil, &UnavailableError{Endpoint: unknown.Endpoint, Err: unknown.Err}
 	}
 	if err != nil {
@@ -154,16 +155,7 @@ func (c *Client) acquire(ctx context.Context, resource string, request wire.Acqu
 		return nil, nil, err
 	}
 	op.WithRequestID, op.RequestID, op.RequestBase = true, id, base
-	if request.WaitMs > 0 {
-		// After a lost connection, the next try asks only for the rest of the wait.
-		op.Wait, op.RetryDuringWait = time.Duration(request.WaitMs)*time.Millisecond, true
-		end := time.Now().Add(op.Wait)
-		op.GetBody = func() (io.ReadCloser, int64, error) {
-			request.WaitMs = max(1, time.Until(end).Milliseconds())
-			next, err := newPost(op.Path, request)
-			return io.NopCloser(bytes.NewReader(next.Body)), int64(len(next.Body)), err
-		}
-	}
+	op.Wait, op.RetryDuringWait = time.Duration(request.WaitMs)*time.Millisecond, true
 	return doJSON[Granted](ctx, c, op)
 }
 

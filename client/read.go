@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -73,7 +74,7 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	e := &Entry{
 		Key: key, Value: a.Body, ContentType: a.Header.Get("Content-Type"), Node: a.Header.Get(wire.HeaderNode),
 	}
-	if e.Revision, err = wire.ParseETag(a.Header.Get(wire.HeaderETag)); err != nil {
+	if e.Revision, err = wire.ParseETag(strings.TrimPrefix(a.Header.Get(wire.HeaderETag), "W/")); err != nil { // a proxy may add W/
 		return nil, fmt.Errorf("read answer: %s: %w", wire.HeaderETag, err)
 	}
 	var ageMs uint64

@@ -129,6 +129,9 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		if err := c.probe(ctx, op, endpoint, token, sent, deadline); err != nil {
 			return nil, err
 		}
+		if op.inParts { // a link is never silent, because it has pings
+			deadline = earlier(time.Now().Add(maxPart), deadline)
+		}
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		response, err = c.sendHTTP(ctx, op, endpoint, token)

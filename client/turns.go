@@ -24,12 +24,14 @@ func (c *Client) isLastingFault(a *Answer, err error) bool {
 		return true
 	}
 	p, ok := errors.AsType[*Problem](err)
-	if !ok || p.Outcome == wire.Unknown {
+	if !ok {
 		return false
 	}
 	switch p.Code {
-	case wire.CodeWrongHost, wire.CodeRemovedFromCluster, wire.CodeRouteNotFound, wire.CodeInternal:
+	case wire.CodeWrongHost, wire.CodeRemovedFromCluster, wire.CodeRouteNotFound:
 		return true
+	case wire.CodeInternal:
+		return p.Outcome != wire.Unknown
 	case wire.CodeUnauthenticated: // a node of another cluster doesn't know the credential
 		return a != nil && a.Status == http.StatusUnauthorized && c.endpoints.ownStore() == ""
 	}

@@ -36,6 +36,10 @@ const CONCLUSIVE_CODES = [
 const { process } = globalThis;
 const RESENDS_SILENTLY = !process?.versions?.node || "location" in globalThis || process.isBun;
 
+// The refusals that came through a proxy, which may resend, too. Nodes notice more proxies and
+// then say "unknown", but older ones don't.
+const proxied = new WeakSet();
+
 export class FencekvError extends Error {
   constructor(problem, { requestBase, ...options } = {}) {
     super(problem.detail || problem.title, options);
@@ -280,9 +284,11 @@ export class Client {
     // Each attempt asks only for the rest of the wait.
     const body = () =>
       JSON.stringify({ ...fields, waitMs: waitMs && Math.max(1, Math.floor(until(waitEnd))) });
+    // Proxies take a long silence for a failure of the node.
+    const headers = { ...request.headers, Prefer: waitMs > 0 && "respond-async, wait=20" };
     for (let failures = 0; ; failures++) {
       try {
-        return await this.#nodes.write({ ...request, body, waitEnd, signal });
+        return await this.#nodes.write({ ...request, headers, body, waitEnd, signal });
       } catch (error) {
         // No answer arrived for so long that the place in the queue, or even the lease, is gone.
         if (["not_holder", "request_expired"].includes(error?.code) && until(waitEnd) > 0) {
@@ -571,15 +577,21 @@ class Nodes {
   }) {
     const { signal } = request;
     const turns = new Turns();
+    let queued = false; // a node has said that the acquire still waits
     let failure;
     while (!signal?.aborted) {
       const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(turns.tried);
       try {
         if (probes) await this.#probe(endpoint, spare, request, attemptMs, deadline);
-        const limitMs = attemptMs + Math.min(until(waitEnd), MAX_SILENCE_MS);
-        return await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
+        const waitMs = until(waitEnd);
+        const limitMs = waitMs ? Math.min(attemptMs + waitMs, MAX_SILENCE_MS) : attemptMs;
+        const answer = await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
+        if (!waitEnd || answer.headers.get("Fence-Outcome") !== "unknown") return answer;
+        queued = true;
+        continue;
       } catch (error) {
-        const unapplied = newId && !inDoubt && !RESENDS_SILENTLY;
+        inDoubt ||= queued && error.code !== "lock_held";
+        const unapplied = newId && !inDoubt && !mayHideCopy(error);
         if (unapplied && hasOutdatedBase(request, error, this.storeId)) {
           const { horizon, revision = 0 } = error.problem;
           const base = { requestBase: Math.max(horizon, revision), storeId: this.storeId };
@@ -605,6 +617,7 @@ class Nodes {
       if (spareMs <= 0) throw finalError(request, failure, inDoubt);
       await sleep(Math.min(pauseMs, spareMs), signal);
     }
+    inDoubt ||= queued;
     if (!inDoubt) throw signal.reason;
     const detail = "The request was aborted after it was sent.\nResend or seal it.";
     const error = errorOf({ code: "aborted", title: "Aborted", detail }, { cause: signal.reason });
@@ -706,7 +719,9 @@ class Nodes {
     if (response.status === 401 && mayRefresh && (await this.#refreshSecret()) !== secret) {
       return this.#open(endpoint, request, exchange, false);
     }
-    throw errorOf(problem);
+    const error = errorOf(problem);
+    if (response.headers.has("Server") || response.headers.has("Via")) proxied.add(error);
+    throw error;
   }
 
   async #refreshSecret() {
@@ -987,8 +1002,14 @@ class Exchange {
 
 // After a silent resend, even the first answer can be about a second copy. The store notices that,
 // but a node that is unavailable can't, and neither can a proxy.
-function mayHaveApplied({ outcome, temporary, code }) {
-  return outcome === "unknown" || (RESENDS_SILENTLY && (temporary || code === "bad_endpoint"));
+function mayHaveApplied(error) {
+  const undecided =
+    error.temporary || ["bad_endpoint", "removed_from_cluster"].includes(error.code);
+  return error.outcome === "unknown" || (undecided && mayHideCopy(error));
+}
+
+function mayHideCopy(error) {
+  return RESENDS_SILENTLY || proxied.has(error);
 }
 
 // Reports whether the store has refused a request, and can't tell whether it has run before. Its

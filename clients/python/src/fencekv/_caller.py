@@ -16,6 +16,7 @@ from ._turns import Turns
 from ._types import Fate, Request
 
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
+_MAX_PART = 25  # of a wait, at a node that doesn't answer in between
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for minutes
 
 # These refusals also settle the earlier tries of a request. Any other one is only about its own
@@ -53,13 +54,21 @@ class Caller:
             call.request = new_request(seen.revision, seen.store_id)
         may_have_applied = call.request is not None and call.request.sent
         endpoint, turns, pauses = first or self.nodes.current, Turns(), backoff(0.1, 2)
+        queued = False  # a node has said that the acquire still waits
         while True:
             try:
                 self._probe(call, endpoint, turns, deadline)
-                limit = time.monotonic() + self.try_timeout + call.wait()
-                return self.nodes.send(call, endpoint, min(limit, deadline))
+                limit = self.try_timeout
+                if call.wait():
+                    limit = min(limit + call.wait(), _MAX_PART)
+                answer = self.nodes.send(call, endpoint, min(time.monotonic() + limit, deadline))
+                if not call.wait() or answer.headers["Fence-Outcome"] != "unknown":
+                    return answer
+                queued, pauses = True, backoff(0.1, 2)
+                continue
             except Failure as error:
                 failure = error
+            may_have_applied |= queued and failure.code != "lock_held"
             if new_id and not may_have_applied and _has_outdated_base(call.request, failure):
                 base = max(failure.problem.get(name, 0) for name in ("horizon", "revision"))
                 call.request = new_request(base, failure.store_id)
@@ -111,7 +120,7 @@ def _has_outdated_base(request: Request | None, failure: Failure) -> bool:
     Its base may come from a node that is behind, or from another store.
     """
     horizon: int = failure.problem.get("horizon", 0)
-    if not request or not horizon:
+    if not request or not horizon or failure.proxied:
         return False
     return horizon > (request.base or 0) or len({request.store_id, failure.store_id} - {""}) == 2
 

@@ -122,7 +122,7 @@ class Client(Writer):
             key=key,
             value=answer.body,
             content_type=answer.headers["Content-Type"],
-            revision=int(answer.headers["ETag"].strip('"')),
+            revision=int(answer.headers["ETag"].strip('W/"')),
             version=int(answer.headers["Fence-Version"]),
             token=int(answer.headers.get("Fence-Token", 0)),
         )

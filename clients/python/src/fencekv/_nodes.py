@@ -64,6 +64,8 @@ class Call:
                 query["id"] = _format_id(self.request.id)
             else:
                 headers["Request-Id"] = _format_id(self.request.id)
+        if self.wait_until is not None:  # proxies take a long silence for a failure of the node
+            headers["Prefer"] = "respond-async, wait=20"
         if secret:
             headers["Authorization"] = "Bearer " + secret
         if isinstance(body, dict):
@@ -113,6 +115,7 @@ class Failure(Exception):
         problem: dict[str, Any] | None = None,
         pause: float = 0,
         store_id: str = "",
+        proxied: bool = False,
     ) -> None:
         super().__init__(f"{endpoint.url}: {why}")
         self.retry = retry  # another try is useful
@@ -123,6 +126,7 @@ class Failure(Exception):
         self.pause = pause  # that the node has asked for
         self.problem = problem or {}
         self.store_id = store_id  # that has refused
+        self.proxied = proxied  # a proxy may have sent an earlier copy without telling us
 
 
 class Credential:
@@ -305,7 +309,10 @@ class Nodes:
                 why = "the server speaks only HTTPS, so its address must begin with https://"
             retry, received = status >= 500 or status in (408, 429), not 300 <= status < 500
             return Failure(endpoint, why, retry=retry, received=received, lasting=not retry)
-        received = problem.get("outcome") == "unknown"
+        # Nodes notice more proxies than this and then say unknown, but older ones don't.
+        proxied = "Server" in response.headers or "Via" in response.headers
+        undecided = status in (429, 503) or problem["code"] == "removed_from_cluster"
+        received = problem.get("outcome") == "unknown" or (proxied and undecided)
         # A node of another cluster doesn't know the credential.
         lasting = problem["code"] in _NODE_FAULTS or (status == 401 and not self.store.id)
         pause = response.headers.get("Retry-After", "")
@@ -314,10 +321,11 @@ class Nodes:
             describe(problem),
             retry=status in (429, 503) or (received and status >= 500),
             received=received,
-            lasting=lasting and not received,
+            lasting=lasting and not (received and status >= 500),
             problem=problem,
             pause=min(int(pause), 60) if pause.isdecimal() else 0,
             store_id=response.headers.get("Fence-Store", ""),
+            proxied=proxied,
         )
 
 
