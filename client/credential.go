@@ -3,10 +3,10 @@ package client
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 	"sync"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // credential is what the client presents to the nodes.
@@ -17,8 +17,8 @@ type credential struct {
 	token string     // empty if there is none
 }
 
-// maxCredential is the size in bytes up to which a credential is read from a file.
-const maxCredential = 8 << 10
+// maxCredential is the largest file with a credential, in bytes.
+const maxCredential = 64 << 10
 
 func newCredential(token, file string) (*credential, error) {
 	c := &credential{token: token, file: file}
@@ -30,12 +30,7 @@ func newCredential(token, file string) (*credential, error) {
 
 // read reads the file. If that fails, the token stays as it is.
 func (c *credential) read() error {
-	file, err := os.Open(c.file)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxCredential))
+	text, err := textfile.Read(c.file, maxCredential)
 	if err != nil {
 		return err
 	}
@@ -48,6 +43,9 @@ func (c *credential) read() error {
 }
 
 func checkCredential(token string) error {
+	if invisible := textfile.FindInvisible(token); invisible != "" {
+		return fmt.Errorf("the credential must be one word of visible ASCII, but has %s", invisible)
+	}
 	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return errors.New("the credential must be one word of visible ASCII")
 	}

@@ -98,7 +98,7 @@ func txnOp(o *wire.TxnOp, path string) (fsm.Op, error) {
 	case o.IfExists != nil:
 		condition = fsm.Condition{Exists: *o.IfExists, Absent: !*o.IfExists}
 	}
-	if o.Op != wire.OpPut && (o.Value != wire.Value{} || o.ContentType != "") {
+	if (o.Op == wire.OpDelete || o.Op == wire.OpCheck) && (o.Value != wire.Value{} || o.ContentType != "") {
 		return nil, invalid(path+"value", "and contentType are only for put")
 	}
 	switch o.Op {

@@ -2,90 +2,185 @@ package tree
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
-	"unicode/utf8"
+	"strings"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
-// Load reads a tree from a file or a directory. The ending of a file's name says its format.
+// Load reads a tree from a file or a directory. The name of a file says its format.
 //
-// In a directory, each file holds the value of one key, and its path is the key. A newline at the
-// end of a text is not part of the value. Load skips files and directories that are hidden or that
-// editors leave as backups, such as limits~ and limits.bak.
-func Load(path string) (Tree, error) { return load(path, trimNewline) }
+// In a directory, each file holds the value of one key, and its path is the key. A text becomes UTF-8
+// with line feeds, and a newline at its end is not part of the value. Binary files stay as they are.
+// Load skips files and directories that are hidden or that editors leave as backups, such as limits~
+// and limits.bak.
+func Load(path string) (Tree, error) { return load(path, dirReader{}) }
 
-// LoadExact is like Load, but a value in a directory is its whole file, including a newline at the end.
-func LoadExact(path string) (Tree, error) {
-	return load(path, func(data []byte) []byte { return data })
-}
+// LoadExact is like Load, but a value in a directory is its whole file, byte for byte.
+func LoadExact(path string) (Tree, error) { return load(path, dirReader{exact: true}) }
 
-func load(path string, valueOf func(file []byte) []byte) (Tree, error) {
+// LoadSections is like Load, but parses the files of a directory whose names say a format. Each is a
+// section with the name of the file: host in eu/db.yaml is the key eu/db/host.
+func LoadSections(path string) (Tree, error) { return load(path, dirReader{parses: true, named: true}) }
+
+// LoadMerged is like LoadSections, but the name of a parsed file is not part of its keys: host in
+// eu/db.yaml is the key eu/host. A key that is in two files is a mistake.
+func LoadMerged(path string) (Tree, error) { return load(path, dirReader{parses: true}) }
+
+func load(path string, r dirReader) (Tree, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if info.IsDir() {
-		return loadDir(path, valueOf)
+		return r.read(path)
 	}
 	f, err := FormatOf(path)
 	if err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(path)
+	data, err := textfile.ReadBytes(path, textfile.MaxData)
+	if mistake, ok := errors.AsType[*textfile.Error](err); ok {
+		return nil, (*Error)(mistake)
+	} else if err != nil {
+		return nil, err
+	}
+	return Parse(path, f, data)
+}
+
+// Limits for a directory. The files that are parsed count as one file.
+const (
+	maxValueFile = 4<<20 + 4 // the largest value of any store, saved as UTF-32
+	maxDirBytes  = 1 << 30
+)
+
+// dirReader reads a directory.
+type dirReader struct {
+	exact  bool // text is not changed
+	parses bool // files with a format have many keys
+	named  bool // those keys begin with the name of their file
+}
+
+// dirFile is a file that is to be read.
+type dirFile struct {
+	path   string
+	key    string // or the section of its keys
+	format Format // empty if it is one value
+}
+
+func (r dirReader) read(dir string) (Tree, error) {
+	p := newParser()
+	files, err := r.list(p, dir)
 	if err != nil {
 		return nil, err
 	}
-	return Parse(path, f, text)
-}
-
-// notAKey matches the names of hidden files and of backups.
-var notAKey = regexp.MustCompile(`^\.|~$|^#.*#$|\.(bak|orig)$`)
-
-// trimNewline returns text without one newline at its end. It does not change binary data.
-func trimNewline(data []byte) []byte {
-	text, found := bytes.CutSuffix(data, []byte("\n"))
-	if !found || !utf8.Valid(data) {
-		return data
+	for _, f := range files {
+		if p.stopped {
+			break
+		}
+		data, err := textfile.ReadBytes(f.path, textfile.MaxData)
+		if err != nil {
+			return nil, err
+		}
+		if f.format != "" {
+			p.section = f.key
+			p.parseFile(f.path, f.format, data)
+		} else if before, twice := p.tree[f.key]; twice {
+			p.report(&textfile.Error{File: f.path, Text: fmt.Sprintf("%s already has a value, at %s", textfile.Quote(f.key), before.Position)})
+		} else {
+			p.tree[f.key] = Value{Data: r.valueOf(data), Position: f.path}
+		}
 	}
-	return bytes.TrimSuffix(text, []byte("\r"))
+	return p.result()
 }
 
-func loadDir(dir string, valueOf func(file []byte) []byte) (Tree, error) {
-	t := Tree{}
+func (r dirReader) valueOf(data []byte) []byte {
+	if !r.exact {
+		if text, isText := textfile.DecodeValue(data); isText {
+			data = bytes.TrimSuffix(text, []byte("\n"))
+		}
+	}
+	return bytes.Clone(data) // a small file is in a much larger buffer
+}
+
+// list returns the files to read. It checks their sizes before any is read, and reports mistakes to p.
+func (r dirReader) list(p *parser, dir string) (files []dirFile, err error) {
 	top, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return nil, err
 	}
+	var all, parsed int64 // bytes
 	err = filepath.WalkDir(top, func(path string, entry fs.DirEntry, err error) error {
 		switch {
-		case err != nil:
+		case err != nil || path == top:
 			return err
-		case path == top:
-			return nil
-		case notAKey.MatchString(entry.Name()) && entry.IsDir():
+		case p.stopped:
+			return filepath.SkipAll
+		case entry.IsDir() && notAKey.MatchString(entry.Name()):
 			return filepath.SkipDir
-		case notAKey.MatchString(entry.Name()) || entry.IsDir():
+		case entry.IsDir() || r.skips(entry.Name()):
 			return nil
 		}
 		info, err := os.Stat(path) // follows symbolic links
 		if err != nil {
 			return err
 		}
-		if !info.Mode().IsRegular() {
-			return &Error{path, 0, "is not a regular file"}
-		}
-		data, err := os.ReadFile(path)
+		relative, err := filepath.Rel(top, path)
 		if err != nil {
 			return err
 		}
-		key, err := filepath.Rel(top, path)
-		if err != nil {
-			return err
+		f := r.fileAt(path, filepath.ToSlash(relative))
+		if all += info.Size(); f.format != "" {
+			parsed += info.Size()
 		}
-		t[filepath.ToSlash(key)] = Value{Data: valueOf(data), Position: path}
+		switch {
+		case !info.Mode().IsRegular():
+			p.report(&textfile.Error{File: path, Text: "is not a regular file"})
+		case f.format == "" && info.Size() > maxValueFile:
+			all -= info.Size()
+			p.report(&textfile.Error{File: path, Text: fmt.Sprintf("has %d bytes, but a value can have at most 1 MiB. Move it out of the directory", info.Size())})
+		case parsed > textfile.MaxData:
+			p.stop(&textfile.Error{File: path, Text: fmt.Sprintf("with this one, the files to parse have more than %d MiB, the limit for a directory", textfile.MaxData>>20)})
+		case all > maxDirBytes:
+			p.stop(textfile.TooLarge(dir, maxDirBytes))
+		case len(files) == textfile.MaxEntries:
+			p.stop(textfile.TooMany(dir))
+		default:
+			files = append(files, f)
+		}
 		return nil
 	})
-	return t, err
+	return files, err
+}
+
+var (
+	// notAKey matches the names of hidden files and of backups.
+	notAKey = regexp.MustCompile(`^\.|~$|^#.*#$|(?i:\.(bak|orig))$`)
+	// hiddenEnv matches the hidden files that hold configuration.
+	hiddenEnv = regexp.MustCompile(`(?i)^\.env([._-][a-z0-9_.-]+)?$`)
+)
+
+func (r dirReader) skips(name string) bool {
+	if r.parses && hiddenEnv.MatchString(name) && !strings.HasSuffix(name, ".swp") {
+		name = name[1:]
+	}
+	return notAKey.MatchString(name)
+}
+
+func (r dirReader) fileAt(file, relative string) dirFile {
+	section, name := path.Split(relative)
+	format, rest := splitName(name)
+	if !r.parses || format == "" || !strings.Contains(name, ".") {
+		return dirFile{path: file, key: relative}
+	}
+	if r.named && rest != "" {
+		section += rest + "/"
+	}
+	return dirFile{file, section, format}
 }

@@ -1,70 +1,93 @@
 package tree
 
 import (
-	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
-// FormatOf returns the format of a file by the ending of its name.
-func FormatOf(name string) (Format, error) {
-	dot := strings.LastIndexByte(name, '.')
-	switch f := Format(name[dot+1:]); f {
-	case YAML, JSON, TOML, Env:
-		return f, nil
-	case "yml":
-		return YAML, nil
-	}
-	return "", fmt.Errorf("the format of %q %w", name, ErrFormat)
+var formatsByEnding = map[string]Format{
+	"yaml": YAML, "yml": YAML, "json": JSON, "jsonc": JSON, "toml": TOML, "env": Env, "properties": Properties,
 }
 
-// byteOrderMark is written by some editors at the start of a UTF-8 file.
-var byteOrderMark = []byte("\ufeff")
+// envFile matches the start of names such as .env.production and .env-local.
+var envFile = regexp.MustCompile(`(?i)^\.env[._-]`)
 
-// Parse reads text, the content of a file. The name in file is only used in errors. It reports all
-// mistakes that it finds, joined into one error. Each is an *Error. The tree then has the keys that
-// could be read.
-func Parse(file string, f Format, text []byte) (Tree, error) {
-	text = bytes.TrimPrefix(text, byteOrderMark)
-	p := &parser{file: file, tree: Tree{}, valueObjects: map[string]*valueObject{}}
-	for i, line := range bytes.Split(text, []byte("\n")) {
-		if !utf8.Valid(line) {
-			p.fail(i+1, "is not UTF-8")
-			return nil, errors.Join(p.errs...)
-		}
+// FormatOf returns the format of a file by the ending of its name, in any letter case. Other names that
+// begin with .env, such as .env.production, are .env files.
+func FormatOf(name string) (Format, error) {
+	f, _ := splitName(filepath.Base(name))
+	if f == "" {
+		return "", fmt.Errorf("the format of %q %w", name, ErrFormat)
 	}
-	switch f {
-	case YAML:
-		p.parseYAML(unixLines(text))
-	case JSON:
-		p.parseJSON(text)
-	case TOML:
-		p.parseTOML(unixLines(text))
-	case Env:
-		p.parseEnv(unixLines(text))
-	default:
+	return f, nil
+}
+
+// splitName returns the format that a name stands for, or "", and the rest of the name.
+func splitName(name string) (f Format, rest string) {
+	dot := strings.LastIndexByte(name, '.')
+	if f := formatsByEnding[strings.ToLower(name[dot+1:])]; f != "" {
+		return f, name[:max(dot, 0)]
+	}
+	if start := envFile.FindString(name); start != "" {
+		return Env, name[len(start):]
+	}
+	return "", name
+}
+
+// Parse reads text, the content of a file in UTF-8 or UTF-16 with any line ending. The name in file is
+// only used in errors. It reports the mistakes that it finds, joined into one error. Each is an *Error.
+// The tree then has the keys that could be read.
+//
+// All documents of a YAML file make one tree. A key that is in two of them is a mistake.
+func Parse(file string, f Format, text []byte) (Tree, error) {
+	p := newParser()
+	if !p.parseFile(file, f, text) {
 		return nil, ErrFormat
 	}
-	p.addValueObjects()
-	return p.tree, errors.Join(p.errs...)
+	return p.result()
 }
 
-// unixLines replaces Windows line ends by plain ones.
-func unixLines(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) }
+// ParseDocument is like Parse, but reads only one document of a YAML file. The first has the number 1,
+// and empty ones don't count.
+func ParseDocument(file string, number int, text []byte) (Tree, error) {
+	if number < 1 {
+		return nil, fmt.Errorf("there is no document %d: the first one is 1", number)
+	}
+	p := newParser()
+	p.document = number
+	p.parseFile(file, YAML, text)
+	return p.result()
+}
 
-// parser collects the keys of a file, and the mistakes in it.
+// Limits that keep the result in proportion to the file. Each key repeats the names of its sections.
+const (
+	maxKeyBytes  = 4 << 10 // eight times what a store accepts
+	maxTreeBytes = 2 * textfile.MaxData
+	maxMistakes  = 1_000
+)
+
+// parser collects the keys of files, and the mistakes in them.
 type parser struct {
-	file string
-	tree Tree
+	tree    Tree
+	bytes   int // of all keys and values
+	errs    []error
+	stopped bool // a limit was reached, so the rest is not read
+
+	// These are about the current file.
+	file     string
+	section  string // begins each of its keys; empty, or ends in a slash
+	document int    // the only one to read; 0 for all
 	// valueObjects are the values that are objects, by key. They join the tree at the end of the
 	// file, when all their fields are known.
 	valueObjects map[string]*valueObject
-	errs         []error
 }
 
 // valueObject is a value in the form {$value: ..., $type: ...}.
@@ -73,18 +96,80 @@ type valueObject struct {
 	fields map[string]string
 }
 
+func newParser() *parser { return &parser{tree: Tree{}} }
+
+func (p *parser) result() (Tree, error) { return p.tree, errors.Join(p.errs...) }
+
+// parseFile adds the keys of a file. It reports whether it knows the format.
+func (p *parser) parseFile(file string, f Format, data []byte) bool {
+	parse := map[Format]func([]byte){
+		YAML: p.parseYAML, JSON: p.parseJSON, TOML: p.parseTOML, Env: p.parseEnv, Properties: p.parseProperties,
+	}[f]
+	if parse == nil {
+		return false
+	}
+	p.file, p.valueObjects = file, map[string]*valueObject{}
+	if len(data) > textfile.MaxData {
+		p.stop(textfile.TooLarge(file, textfile.MaxData))
+		return true
+	}
+	text, err := textfile.Decode(file, data)
+	if mistake, ok := errors.AsType[*textfile.Error](err); ok {
+		p.report(mistake)
+		return true
+	}
+	parse(text)
+	p.addValueObjects()
+	return true
+}
+
 func (p *parser) fail(line int, format string, args ...any) {
-	p.errs = append(p.errs, &Error{p.file, line, fmt.Sprintf(format, args...)})
+	p.report(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf(format, args...)})
+}
+
+func (p *parser) report(mistake *textfile.Error) {
+	if p.stopped {
+		return
+	}
+	if p.stopped = len(p.errs) == maxMistakes; p.stopped {
+		mistake = &textfile.Error{File: p.file, Line: mistake.Line, Text: "has more mistakes from here on"}
+	}
+	p.errs = append(p.errs, (*Error)(mistake))
+}
+
+// stop reports that a limit is reached.
+func (p *parser) stop(mistake *textfile.Error) {
+	p.report(mistake)
+	p.stopped = true
+	clear(p.tree) // nobody should check them
 }
 
 // add adds a key to the tree.
 func (p *parser) add(line int, key string, v Value) {
-	if before, twice := p.tree[key]; twice {
-		p.fail(line, "%s already has a value, at %s", key, before.Position)
-		return
+	key = p.section + key
+	before, twice := p.tree[key]
+	switch p.bytes += len(key) + len(v.Data); {
+	case p.stopped || !p.checkKey(line, key):
+	case twice:
+		p.fail(line, "%s already has a value, at %s", textfile.Quote(key), before.Position)
+	case len(p.tree) == textfile.MaxEntries:
+		p.stop(textfile.TooMany(p.file))
+	default:
+		v.Position = position(p.file, line)
+		p.tree[key] = v
 	}
-	v.Position = position(p.file, line)
-	p.tree[key] = v
+}
+
+// checkKey reports whether a key, or the path of a section, is within the limits.
+func (p *parser) checkKey(line int, key string) bool {
+	if len(key) > maxKeyBytes {
+		p.fail(line, "the key that begins with %.40q is longer than any store accepts", key)
+		return false
+	}
+	if p.bytes > maxTreeBytes {
+		p.stop(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf("the keys and values up to here have more than %d MiB, the limit for a file", maxTreeBytes>>20)})
+	}
+	return !p.stopped
 }
 
 // joinKey returns the key for a name inside path. Path is empty at the top of the file.

@@ -3,50 +3,67 @@ package tree
 import (
 	"regexp"
 	"strings"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
-// parseEnv reads lines of the form NAME=value. It accepts only what shells and dotenv libraries all
-// read in the same way. Text in single quotes is taken literally, and text in double quotes can
-// have escapes. Variables are not expanded, so $ and ` are refused unless they are quoted.
+// parseEnv reads lines of the form NAME=value. Text in single quotes is taken literally, and text in
+// double quotes can have escapes. A variable such as ${HOME} stays text. It refuses what only a shell
+// can read, and what dotenv libraries read in different ways.
 func (p *parser) parseEnv(text []byte) {
-	rest, line := string(text), 1
-	for rest != "" {
-		at := line
-		statement, next, _ := strings.Cut(rest, "\n")
-		name, _, assigned := strings.Cut(statement, "=")
-		name = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(name), "export "))
-		switch trimmed := strings.TrimSpace(statement); {
-		case trimmed == "" || strings.HasPrefix(trimmed, "#"):
-			rest, line = next, line+1
-			continue
-		case !assigned || !envName.MatchString(name):
-			p.fail(at, "must be NAME=value")
-			rest, line = next, line+1
-			continue
-		}
-		_, from, _ := strings.Cut(rest, "=")
-		value, left, problem := parseEnvValue(from)
-		if problem != "" {
-			p.fail(at, "%s %s", name, problem)
-			rest, line = next, line+1
-			continue
-		}
-		p.add(at, strings.ReplaceAll(name, envSlash, "/"), Value{Data: []byte(value)})
+	if !p.checkLines(text, "#") {
+		return
+	}
+	for rest, line := string(text), 1; rest != "" && !p.stopped; {
+		left := p.addEnvStatement(line, rest)
 		line += strings.Count(rest[:len(rest)-len(left)], "\n")
 		rest = left
 	}
 }
 
-var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+// addEnvStatement adds the variable that text begins with, if any, and returns the lines after it.
+func (p *parser) addEnvStatement(line int, text string) (left string) {
+	statement, next, _ := strings.Cut(text, "\n")
+	if trimmed := strings.TrimSpace(statement); trimmed == "" || trimmed[0] == '#' {
+		return next
+	}
+	before, _, assigned := strings.Cut(statement, "=")
+	name := envName.FindStringSubmatch(strings.TrimSpace(before))
+	if !assigned || name == nil {
+		if invisible := textfile.FindInvisible(before); invisible != "" {
+			p.fail(line, "the name has %s. Delete it", invisible)
+		} else {
+			p.fail(line, "must be NAME=value")
+		}
+		return next
+	}
+	value, left, problem := parseEnvValue(text[len(before)+1:])
+	if problem != "" {
+		p.fail(line, "%s %s", name[1], problem)
+		return next
+	}
+	p.add(line, strings.ReplaceAll(name[1], envSlash, "/"), Value{Data: []byte(value)})
+	return left
+}
+
+var envName = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)$`)
+
+// envShellSyntax matches quotes, escapes, a command, or a second statement in a value without quotes.
+var envShellSyntax = regexp.MustCompile("[\"'\\\\`]|\\$\\(|[;&|][ \t]|;$")
+
+const envUnclosed = "has no closing quote, or the file is cut off"
 
 // parseEnvValue reads a value, which can have several lines if it is quoted. It returns the lines
 // after it in left, and in problem what is wrong with it.
 func parseEnvValue(from string) (value, left, problem string) {
+	if trimmed := strings.TrimLeft(from, " \t"); strings.HasPrefix(trimmed, "'") || strings.HasPrefix(trimmed, `"`) {
+		from = trimmed
+	}
 	switch {
 	case strings.HasPrefix(from, "'"):
 		value, left, closed := strings.Cut(from[1:], "'")
 		if !closed {
-			return "", "", "has no closing quote"
+			return "", "", envUnclosed
 		}
 		return value, skipLine(left), checkAfterQuote(left)
 	case !strings.HasPrefix(from, `"`):
@@ -55,7 +72,16 @@ func parseEnvValue(from string) (value, left, problem string) {
 			value = value[:i[0]]
 		}
 		value = strings.TrimSpace(value)
-		if strings.ContainsAny(value, "$`\"'\\;&|<>()") {
+		if invisible := textfile.InvisibleEdge(value); invisible != "" {
+			return "", "", "has " + invisible + ". Delete it, or put the value in single quotes"
+		}
+		if strings.ContainsRune(value, 0) {
+			return "", "", "has " + textfile.Describe(0) + ", so the file is damaged or not text"
+		}
+		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
+			return "", "", "begins with a curly quote. Type straight quotes instead"
+		}
+		if envShellSyntax.MatchString(value) {
 			return "", "", "has a character with a special meaning in a shell: put the value in single quotes"
 		}
 		return value, left, ""
@@ -66,8 +92,8 @@ func parseEnvValue(from string) (value, left, problem string) {
 		case c == '"':
 			left = from[i+1:]
 			return b.String(), skipLine(left), checkAfterQuote(left)
-		case c == '$' || c == '`':
-			return "", "", "has a " + string(c) + ", which a shell would expand: put a backslash before it"
+		case c == '`' || strings.HasPrefix(from[i:], "$("):
+			return "", "", "has a " + string(c) + " that begins a command in a shell: put a backslash before it"
 		case c == '\\' && i+1 < len(from):
 			i++
 			c, known := envEscapes[from[i]]
@@ -79,7 +105,7 @@ func parseEnvValue(from string) (value, left, problem string) {
 			b.WriteByte(c)
 		}
 	}
-	return "", "", "has no closing quote"
+	return "", "", envUnclosed
 }
 
 // envComment matches the start of a comment after a value.

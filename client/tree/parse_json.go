@@ -4,73 +4,120 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
+	"strconv"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 func (p *parser) parseJSON(text []byte) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	current, counted := 1, 0 // counting from the start for each key would take quadratic time
-	line := func() int {
-		if offset := min(int(d.InputOffset()), len(text)); offset > counted {
-			current, counted = current+bytes.Count(text[counted:offset], []byte("\n")), offset
-		}
-		return current
+	text, mistake := textfile.PlainJSON(p.file, text)
+	if mistake != nil {
+		p.report(mistake)
+		return
 	}
-	first, err := d.Token()
+	w := &jsonWalk{parser: p, decoder: json.NewDecoder(bytes.NewReader(text)), lines: lineCounter{text: text}}
+	w.decoder.UseNumber()
+	first, err := w.decoder.Token()
 	switch {
-	case errors.Is(err, io.EOF):
+	case len(bytes.Trim(text, " \t\n")) == 0:
 		return // an empty file is an empty tree
-	case err != nil:
-		p.fail(line(), "%v", err)
+	case err == nil && first != json.Delim('{'):
+		p.fail(w.line(), "must be an object of keys")
 		return
-	case first != json.Delim('{'):
-		p.fail(line(), "must be an object of keys")
-		return
+	case err == nil:
+		err = w.addObject("")
 	}
-	if err := p.parseJSONObject(d, line, ""); err != nil {
-		p.fail(line(), "%v", err)
-		return
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		p.fail(line(), "there is more text after the object")
+	if err == nil {
+		if _, err := w.decoder.Token(); !errors.Is(err, io.EOF) {
+			p.fail(textfile.LineAt(text, len(text)-len(bytes.TrimLeft(text[w.end:], " \t\n"))), "there is more text after the object")
+		}
+	} else if mistake := textfile.CheckJSONSyntax(p.file, text); mistake != nil {
+		p.report(mistake)
+	} else {
+		p.fail(w.line(), "%v", err)
 	}
 }
 
-// parseJSONObject reads the object at path, whose opening brace has been read. Line returns the
-// current line.
-func (p *parser) parseJSONObject(d *json.Decoder, line func() int, path string) error {
-	for d.More() {
-		token, err := d.Token()
+// lineCounter finds the lines of offsets that never decrease. Counting from the start for each key
+// would take quadratic time.
+type lineCounter struct {
+	text            []byte
+	counted, breaks int
+}
+
+func (c *lineCounter) lineAt(offset int) int {
+	if offset = min(offset, len(c.text)); offset > c.counted {
+		c.counted, c.breaks = offset, c.breaks+bytes.Count(c.text[c.counted:offset], []byte("\n"))
+	}
+	return c.breaks + 1
+}
+
+// jsonWalk adds the keys of a JSON file, up to the first mistake in its syntax.
+type jsonWalk struct {
+	*parser
+	decoder *json.Decoder
+	lines   lineCounter
+	end     int // the offset after the last object that has ended
+}
+
+func (w *jsonWalk) line() int { return w.lines.lineAt(int(w.decoder.InputOffset())) }
+
+// readFields calls read with each name of an object and the first token of its value. The opening brace
+// has been read.
+func (w *jsonWalk) readFields(read func(line int, name string, first json.Token) error) error {
+	lines := map[string]int{}
+	for w.decoder.More() {
+		token, err := w.decoder.Token()
 		if err != nil {
 			return err
 		}
-		name := token.(string) // the decoder accepts no other type here
-		nameLine := line()
-		if token, err = d.Token(); err != nil {
+		name, _ := token.(string) // the decoder accepts no other type here
+		line := w.line()
+		if token, err = w.decoder.Token(); err != nil {
 			return err
 		}
-		text, scalar := jsonScalar(token)
-		switch {
-		case name == "":
-			return errors.New("a name is empty")
-		case scalar:
-			p.addScalar(nameLine, path, name, text)
-		case token == json.Delim('{') && d.More() && !isValueField(name):
-			if err := p.parseJSONObject(d, line, joinKey(path, name)); err != nil {
-				return err
-			}
-		default:
-			v, err := readJSON(d, token)
-			if err != nil {
-				return err
-			}
-			p.addJSON(nameLine, path, name, v)
+		if first, twice := lines[name]; twice {
+			w.report(textfile.Twice(w.file, name, line, first))
+			_, err = w.readValue(token)
+		} else {
+			lines[name] = line
+			err = read(line, name, token)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	_, err := d.Token()
+	_, err := w.decoder.Token()
+	w.end = int(w.decoder.InputOffset())
 	return err
+}
+
+// addObject adds the keys of the object at path.
+func (w *jsonWalk) addObject(path string) error {
+	return w.readFields(func(line int, name string, first json.Token) error {
+		if name == "" {
+			w.fail(line, "a name is empty")
+			_, err := w.readValue(first)
+			return err
+		}
+		if text, scalar := jsonScalar(first); scalar {
+			w.addScalar(line, path, name, text)
+			return nil
+		}
+		if first == json.Delim('{') && w.decoder.More() && !isValueField(name) {
+			if key := joinKey(path, name); w.checkKey(line, key) {
+				return w.addObject(key)
+			}
+			_, err := w.readValue(first)
+			return err
+		}
+		v, err := w.readValue(first)
+		if err == nil {
+			w.addJSON(line, path, name, v)
+		}
+		return err
+	})
 }
 
 // jsonScalar returns the text of a string, number or boolean.
@@ -81,51 +128,40 @@ func jsonScalar(token json.Token) (string, bool) {
 	case json.Number:
 		return v.String(), true
 	case bool:
-		return fmt.Sprint(v), true
+		return strconv.FormatBool(v), true
 	}
 	return "", false
 }
 
-// readJSON returns the value that begins with token.
-func readJSON(d *json.Decoder, token json.Token) (any, error) {
-	switch token {
+// readValue returns the value that begins with this token.
+func (w *jsonWalk) readValue(first json.Token) (any, error) {
+	if w.stopped {
+		return nil, io.ErrUnexpectedEOF // never reported
+	}
+	switch first {
 	case json.Delim('['):
 		list := []any{}
-		for d.More() {
-			v, err := readNextJSON(d)
+		for w.decoder.More() {
+			token, err := w.decoder.Token()
+			if err != nil {
+				return nil, err
+			}
+			v, err := w.readValue(token)
 			if err != nil {
 				return nil, err
 			}
 			list = append(list, v)
 		}
-		_, err := d.Token()
+		_, err := w.decoder.Token()
 		return list, err
 	case json.Delim('{'):
 		fields := map[string]any{}
-		for d.More() {
-			name, err := d.Token()
-			if err != nil {
-				return nil, err
-			}
-			if _, twice := fields[name.(string)]; twice {
-				return nil, fmt.Errorf("%s is there twice", name)
-			}
-			if fields[name.(string)], err = readNextJSON(d); err != nil {
-				return nil, err
-			}
-		}
-		_, err := d.Token()
-		return fields, err
+		return fields, w.readFields(func(_ int, name string, first json.Token) (err error) {
+			fields[name], err = w.readValue(first)
+			return err
+		})
 	}
-	return token, nil
-}
-
-func readNextJSON(d *json.Decoder) (any, error) {
-	token, err := d.Token()
-	if err != nil {
-		return nil, err
-	}
-	return readJSON(d, token)
+	return first, nil
 }
 
 // addJSON adds a list, a null or an empty object under a name inside path.

@@ -1,116 +1,243 @@
 package tree
 
 import (
+	"bytes"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
-// parseTOML reads text twice. The decoder finds all mistakes and builds the lists. The parser below it
-// knows the lines, and how a number was written.
+// parseTOML builds the tables from the expressions of the library's parser. Its decoder knows neither
+// the lines nor how a number was written, and takes quadratic time to find repeated names.
 func (p *parser) parseTOML(text []byte) {
-	w := &tomlWalk{parser: p}
-	if err := toml.Unmarshal(text, &w.decoded); err != nil {
-		line := 0
-		if located, ok := errors.AsType[*toml.DecodeError](err); ok {
-			line, _ = located.Position()
-		}
-		p.fail(line, "%s", strings.TrimPrefix(err.Error(), "toml: "))
+	if len(text) > textfile.MaxEntries && countTOMLEntries(text) > textfile.MaxEntries {
+		p.stop(textfile.TooMany(p.file))
 		return
 	}
-	for i, c := range text {
-		if c == '\n' {
-			w.lineEnds = append(w.lineEnds, i)
+	b := &tomlBuilder{parser: p, lines: lineCounter{text: text}}
+	b.expressions.Reset(text)
+	top := &tomlValue{kind: tomlHeaded}
+	for table := top; b.expressions.NextExpression(); {
+		if n := b.expressions.Expression(); n.Kind == unstable.KeyValue {
+			b.setPair(table, n)
+		} else {
+			table = b.openTable(top, n)
+		}
+		if p.stopped {
+			return
 		}
 	}
-	var expressions unstable.Parser
-	expressions.Reset(text)
-	var table []string
-	lists := map[string]bool{} // the keys of the lists of tables that were added
-	for expressions.NextExpression() {
-		n := expressions.Expression()
-		if n.Kind == unstable.KeyValue {
-			w.addPair(table, n)
-			continue
-		}
-		var line int
-		table, line = w.names(nil, n)
-		if _, inList := w.lookup(table); n.Kind == unstable.ArrayTable && !inList && !lists[pathOf(table)] {
-			lists[pathOf(table)] = true
-			w.addList(line, table)
-		}
+	if err := b.expressions.Error(); err != nil {
+		b.explain(text, err)
 	}
+	p.addTOMLTable("", top)
 }
 
-// tomlWalk adds the keys of a valid TOML file.
-type tomlWalk struct {
+type tomlKind int
+
+const (
+	tomlScalar  tomlKind = iota
+	tomlArray            // [1, 2]
+	tomlTables           // [[a]]
+	tomlInline           // {b = 1}
+	tomlHeaded           // [a]
+	tomlImplied          // the a of [a.b], which can still get a header
+	tomlDotted           // the a of a.b = 1
+)
+
+// tomlValue is a value or table of a TOML file.
+type tomlValue struct {
+	kind        tomlKind
+	name        string
+	line, depth int
+	text        string                // of a scalar, as it is written
+	decoded     any                   // a scalar
+	children    []*tomlValue          // in the order of the file
+	byName      map[string]*tomlValue // the children of a table
+}
+
+func (v *tomlValue) isTable() bool { return v.kind >= tomlInline }
+
+// tomlBuilder applies TOML's rules about which table can be extended where.
+type tomlBuilder struct {
 	*parser
-	decoded  map[string]any
-	lineEnds []int // offsets
+	expressions unstable.Parser
+	lines       lineCounter
 }
 
-// names returns the names of table, followed by those in the dotted key of n, and the line of n.
-func (w *tomlWalk) names(table []string, n *unstable.Node) (names []string, line int) {
-	names = slices.Clone(table)
-	for key := n.Key(); key.Next(); {
-		before, _ := slices.BinarySearch(w.lineEnds, int(key.Node().Raw.Offset))
-		name := string(key.Node().Data)
-		names, line = append(names, name), before+1
-		if _, inList := w.lookup(names); inList {
-			continue // part of a JSON value, which can have any name
-		}
-		if name == "" {
-			w.fail(line, "a name is empty")
-		} else if isValueField(name) && (!key.IsLast() || n.Kind == unstable.Table) {
-			w.fail(line, "%s must be text", name)
-		}
+func (b *tomlBuilder) newChild(parent *tomlValue, kind tomlKind, name string, line int) *tomlValue {
+	v := &tomlValue{kind: kind, name: name, line: line, depth: parent.depth + 1}
+	if v.depth > textfile.MaxDepth {
+		b.stop(textfile.TooDeep(b.file, line))
 	}
-	return names, line
+	parent.children = append(parent.children, v)
+	if parent.isTable() {
+		if parent.byName == nil {
+			parent.byName = map[string]*tomlValue{}
+		}
+		parent.byName[name] = v
+	}
+	return v
 }
 
-// lookup returns the decoded value with these names, or reports that it is inside a list of tables.
-func (w *tomlWalk) lookup(names []string) (value any, inList bool) {
-	value = w.decoded
-	for _, name := range names {
-		table, ok := value.(map[string]any)
-		if !ok {
-			return nil, true
+// openTable returns the table that a header begins.
+func (b *tomlBuilder) openTable(table *tomlValue, header *unstable.Node) *tomlValue {
+	for key := header.Key(); key.Next() && !b.stopped; {
+		name, line := string(key.Node().Data), b.lines.lineAt(int(key.Node().Raw.Offset))
+		isItem := key.IsLast() && header.Kind == unstable.ArrayTable
+		next := table.byName[name]
+		if next == nil && isItem {
+			next = b.newChild(table, tomlTables, name, line)
+		} else if next == nil {
+			next = b.newChild(table, tomlImplied, name, line)
 		}
-		value = table[name]
+		switch {
+		case isItem && next.kind == tomlTables:
+			table = b.newChild(next, tomlHeaded, "", line)
+		case !isItem && key.IsLast() && next.kind == tomlImplied:
+			table, next.kind = next, tomlHeaded
+		case !key.IsLast() && next.kind == tomlTables:
+			table = next.children[len(next.children)-1]
+		case !key.IsLast() && next.kind > tomlInline:
+			table = next
+		default:
+			b.report(textfile.Twice(b.file, name, line, next.line))
+			return &tomlValue{kind: tomlHeaded} // belongs to nothing
+		}
 	}
-	return value, false
+	return table
 }
 
-func (w *tomlWalk) addPair(table []string, pair *unstable.Node) {
-	names, line := w.names(table, pair)
-	if _, inList := w.lookup(names); inList {
-		return
-	}
-	last := len(names) - 1
-	switch value := pair.Value(); {
-	case value.Kind == unstable.InlineTable && !isValueField(names[last]):
-		for inner := value.Children(); inner.Next(); {
-			w.addPair(names, inner.Node())
+func (b *tomlBuilder) setPair(table *tomlValue, pair *unstable.Node) {
+	for key := pair.Key(); key.Next() && !b.stopped; {
+		name, line := string(key.Node().Data), b.lines.lineAt(int(key.Node().Raw.Offset))
+		switch next := table.byName[name]; {
+		case next == nil && key.IsLast():
+			b.setValue(b.newChild(table, tomlScalar, name, line), pair.Value())
+		case next == nil:
+			table = b.newChild(table, tomlDotted, name, line)
+		case next.kind == tomlDotted && !key.IsLast():
+			table = next
+		default:
+			b.report(textfile.Twice(b.file, name, line, next.line))
+			return
 		}
-	case value.Kind == unstable.InlineTable || value.Kind == unstable.Array:
-		w.addList(line, names)
+	}
+}
+
+func (b *tomlBuilder) setValue(v *tomlValue, n *unstable.Node) {
+	switch n.Kind {
+	case unstable.Array:
+		v.kind = tomlArray
+		for item := n.Children(); item.Next() && !b.stopped; {
+			b.setValue(b.newChild(v, tomlScalar, "", v.line), item.Node())
+		}
+	case unstable.InlineTable:
+		v.kind = tomlInline
+		for pair := n.Children(); pair.Next(); {
+			b.setPair(v, pair.Node())
+		}
+	case unstable.String:
+		v.text = string(n.Data)
+		v.decoded = v.text
+	default: // only the decoder knows whether a number or date is valid
+		v.text = string(n.Data)
+		var pair struct{ V any }
+		if err := toml.Unmarshal([]byte("V="+v.text), &pair); err != nil {
+			b.fail(v.line, "%s", strings.TrimPrefix(err.Error(), "toml: "))
+		}
+		v.decoded = pair.V
+	}
+}
+
+// explain reports a mistake in the syntax.
+func (b *tomlBuilder) explain(text []byte, err error) {
+	at := len(text)
+	if located, ok := errors.AsType[*unstable.ParserError](err); ok && len(located.Highlight) > 0 {
+		at = int(b.expressions.Range(located.Highlight).Offset)
+	}
+	end := len(bytes.TrimRight(text, " \t\n"))
+	line := textfile.LineAt(text, min(at, end))
+	switch invisible := textfile.FindInvisible(textfile.Line(text, line)); {
+	case strings.Contains(err.Error(), "nested"):
+		b.stop(textfile.TooDeep(b.file, line))
+	case invisible != "":
+		b.fail(line, "has %s, which may be why the line can't be read", invisible)
+	case at >= end-1:
+		b.fail(line, "%v. The file may be cut off", err)
 	default:
-		w.addScalar(line, pathOf(names[:last]), names[last], string(value.Data))
+		b.fail(line, "%v", err)
 	}
 }
 
-func (w *tomlWalk) addList(line int, names []string) {
-	list, _ := w.lookup(names)
-	last := len(names) - 1
-	w.addJSON(line, pathOf(names[:last]), names[last], list)
+// addTOMLTable adds the keys below path.
+func (p *parser) addTOMLTable(path string, table *tomlValue) {
+	for _, v := range table.children {
+		switch {
+		case v.name == "":
+			p.fail(v.line, "a name is empty")
+		case v.kind == tomlScalar:
+			p.addScalar(v.line, path, v.name, v.text)
+		case !v.isTable() || isValueField(v.name):
+			p.addJSON(v.line, path, v.name, v.toJSON())
+		default:
+			if key := joinKey(path, v.name); p.checkKey(v.line, key) {
+				p.addTOMLTable(key, v)
+			}
+		}
+	}
 }
 
-func pathOf(names []string) (path string) {
-	for _, name := range names {
-		path = joinKey(path, name)
+func (v *tomlValue) toJSON() any {
+	if v.kind == tomlScalar {
+		return v.decoded
 	}
-	return path
+	if v.isTable() {
+		fields := make(map[string]any, len(v.children))
+		for _, child := range v.children {
+			fields[child.name] = child.toJSON()
+		}
+		return fields
+	}
+	list := make([]any, len(v.children))
+	for i, child := range v.children {
+		list[i] = child.toJSON()
+	}
+	return list
+}
+
+// countTOMLEntries estimates the number of names and list items, before the parser uses memory for them.
+func countTOMLEntries(text []byte) (entries int) {
+	inName := true // where a dot separates names, and is not part of a number
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; c {
+		case '=', ',', '[':
+			entries, inName = entries+1, inName && c == '['
+		case '.':
+			if inName {
+				entries++
+			}
+		case '\n', '{':
+			inName = true
+		case '#':
+			comment, _, _ := bytes.Cut(text[i:], []byte("\n"))
+			i += len(comment) - 1
+		case '"', '\'':
+			quote := text[i : i+1]
+			if i+2 < len(text) && text[i+1] == c && text[i+2] == c {
+				quote = text[i : i+3]
+			}
+			for i += len(quote); i < len(text) && (text[i] != c || !bytes.HasPrefix(text[i:], quote)); i++ {
+				if text[i] == '\\' && c == '"' {
+					i++
+				}
+			}
+			i += len(quote) - 1
+		}
+	}
+	return entries
 }

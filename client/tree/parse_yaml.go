@@ -1,46 +1,33 @@
 package tree
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/fencekv/fencekv/internal/yamlfile"
 )
 
 func (p *parser) parseYAML(text []byte) {
-	if i := bytes.IndexFunc(text, needsEscape); i >= 0 {
-		r, _ := utf8.DecodeRune(text[i:])
-		p.fail(1+bytes.Count(text[:i], []byte("\n")), `contains %U, which not all programs read as text: write \u%04x in double quotes`, r, r)
+	documents, mistakes := yamlfile.Parse(p.file, text)
+	for _, mistake := range mistakes {
+		p.report(mistake)
+	}
+	if p.document > len(documents) {
+		if len(mistakes) == 0 {
+			p.fail(0, "has no document %d, only %d", p.document, len(documents))
+		}
 		return
 	}
-	documents := yaml.NewDecoder(bytes.NewReader(versionLine.ReplaceAll(text, []byte("$1#YAML 1.2"))))
-	for first := true; ; first = false {
-		var document yaml.Node
-		err := documents.Decode(&document)
-		located, isLocated := errors.AsType[*yaml.LoadError](err)
-		switch {
-		case errors.Is(err, io.EOF):
-			return
-		case isLocated:
-			p.fail(errorLine(located), "%s", located.Message)
-			return
-		case err != nil:
-			p.fail(0, "%v", err)
-			return
-		case !first:
-			p.fail(document.Line, "starts a second document, but a file can only have one")
-			return
-		}
-		top := document.Content[0]
-		switch {
-		case top.Tag == nullTag || !p.checkNode(top):
+	if p.document > 0 {
+		documents = documents[p.document-1 : p.document]
+	}
+	for _, top := range documents {
+		switch top = yamlfile.Follow(top); {
+		case !p.checkTag(top):
 		case top.Kind == yaml.MappingNode:
 			p.addMapping("", top)
 		default:
@@ -49,45 +36,27 @@ func (p *parser) parseYAML(text []byte) {
 	}
 }
 
-// versionLine matches the start of a file up to "%YAML 1.2". The parser can read such files, but
-// refuses that line unless it is a comment.
-var versionLine = regexp.MustCompile(`^((?:[ \t]*(?:#.*)?\n)*)%YAML 1\.2`)
-
-// needsEscape reports whether r must be escaped. Control characters are not allowed in YAML, and the
-// others end a line in YAML 1.1, but not in YAML 1.2.
-func needsEscape(r rune) bool {
-	return unicode.IsControl(r) && !strings.ContainsRune("\t\n\r", r) || r == '\u2028' || r == '\u2029'
-}
-
-// errorLine returns the line of a mistake. If a quote or a colon is missing, that is where the text
-// begins, because the parser notices it only later.
-func errorLine(err *yaml.LoadError) int {
-	switch err.ContextMsg {
-	case "while scanning a quoted scalar", "while scanning a simple key":
-		return err.ContextMark.Line
-	}
-	return err.Mark.Line
-}
-
 // The tags that the parser gives to scalars without quotes that are not text.
 const (
-	nullTag  = "!!null"
+	nullTag  = yamlfile.NullTag
 	boolTag  = "!!bool"
 	intTag   = "!!int"
 	floatTag = "!!float"
-	mergeTag = "!!merge"
 )
 
-// addMapping adds the keys below path.
-func (p *parser) addMapping(path string, mapping *yaml.Node) {
-	for i := 0; i < len(mapping.Content); i += 2 {
-		name, n := mapping.Content[i], mapping.Content[i+1]
-		switch {
-		case !p.checkName(name) || !p.checkNode(n):
+// addMapping adds the keys below path. It reports whether the mapping has any names.
+func (p *parser) addMapping(path string, mapping *yaml.Node) (hasNames bool) {
+	for name, n := range yamlfile.Pairs(mapping) {
+		switch hasNames = true; {
+		case p.stopped:
+			return true
+		case !p.checkName(name) || !p.checkTag(n):
 		case name.Value == "":
 			p.fail(name.Line, "a name is empty")
-		case n.Kind == yaml.MappingNode && len(n.Content) > 0 && !isValueField(name.Value):
-			p.addMapping(joinKey(path, name.Value), n)
+		case n.Kind == yaml.MappingNode && !isValueField(name.Value):
+			if key := joinKey(path, name.Value); p.checkKey(name.Line, key) && !p.addMapping(key, n) {
+				p.addJSON(name.Line, path, name.Value, map[string]any{})
+			}
 		case n.Kind == yaml.ScalarNode && n.Tag != nullTag:
 			p.addScalar(name.Line, path, name.Value, n.Value)
 		default:
@@ -96,63 +65,53 @@ func (p *parser) addMapping(path string, mapping *yaml.Node) {
 			}
 		}
 	}
+	return hasNames
 }
 
 // checkName reports whether a name in a mapping is text. If not, it adds an error.
 func (p *parser) checkName(name *yaml.Node) bool {
-	if !p.checkNode(name) {
-		return false
-	}
-	if name.Kind != yaml.ScalarNode || name.Tag == nullTag || name.Tag == mergeTag {
-		p.fail(name.Line, "%q cannot be a key", name.Value)
-		return false
-	}
-	return true
-}
-
-// checkNode reports whether n means what is written there. If it has a tag, an anchor or an alias,
-// checkNode adds an error.
-func (p *parser) checkNode(n *yaml.Node) bool {
 	switch {
-	case n.Kind == yaml.AliasNode || n.Anchor != "":
-		p.fail(n.Line, "has an anchor (&) or is an alias (*): write the value in each place instead")
-	case n.Style&yaml.TaggedStyle != 0 || n.Tag == "!":
-		p.fail(n.Line, "has the tag %s: write the value without it", n.Tag)
+	case !p.checkTag(name):
+	case name.Kind != yaml.ScalarNode:
+		p.fail(name.Line, "has a list or mapping as a name. If it is text such as {{ x }}, put it in quotes")
+	case name.Tag == nullTag:
+		p.fail(name.Line, "%q cannot be a key", name.Value)
 	default:
 		return true
 	}
 	return false
 }
 
+// checkTag reports whether n means what is written there. If it has a tag, checkTag adds an error.
+func (p *parser) checkTag(n *yaml.Node) bool {
+	if n.Style&yaml.TaggedStyle != 0 || n.Tag == "!" {
+		p.fail(n.Line, "has the tag %s: write the value without it", n.Tag)
+		return false
+	}
+	return true
+}
+
 // yamlToJSON returns n as encoding/json would decode it. If n has no exact counterpart in JSON, it
 // adds an error and returns false.
 func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
-	if !p.checkNode(n) {
+	if !p.checkTag(n) {
 		return nil, false
 	}
 	ok = true
 	switch n.Kind {
 	case yaml.SequenceNode:
-		list := []any{}
+		list := make([]any, 0, len(n.Content))
 		for _, item := range n.Content {
-			v, valid := p.yamlToJSON(item)
+			v, valid := p.yamlToJSON(yamlfile.Follow(item))
 			list, ok = append(list, v), ok && valid
 		}
 		return list, ok
 	case yaml.MappingNode:
 		fields := map[string]any{}
-		for i := 0; i < len(n.Content); i += 2 {
-			name := n.Content[i]
-			if !p.checkName(name) {
-				ok = false
-				continue
-			}
-			if _, twice := fields[name.Value]; twice {
-				p.fail(name.Line, "%s is there twice", name.Value)
-				ok = false
-			}
-			v, valid := p.yamlToJSON(n.Content[i+1])
-			fields[name.Value], ok = v, ok && valid
+		for name, value := range yamlfile.Pairs(n) {
+			validName := p.checkName(name)
+			v, valid := p.yamlToJSON(value)
+			fields[name.Value], ok = v, ok && valid && validName
 		}
 		return fields, ok
 	}

@@ -77,7 +77,7 @@ func position(file string, line int) string {
 }
 
 // ErrFormat means that the package does not know a format.
-var ErrFormat = errors.New("must be yaml, json, toml or env")
+var ErrFormat = errors.New("must be yaml, json, toml, env or properties")
 
 // Format is a file format.
 type Format string
@@ -88,6 +88,8 @@ const (
 	JSON Format = "json"
 	TOML Format = "toml"
 	Env  Format = "env"
+
+	Properties Format = "properties" // of Java
 )
 
 // Write returns t as the content of a file. It fails if the format cannot hold t: .env has no

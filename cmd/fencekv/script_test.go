@@ -77,10 +77,11 @@ func TestScripts(t *testing.T) {
 			return false, fmt.Errorf("unknown condition %q", name)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"node":  nodeScript,
-			"guard": guardScript,
-			"exits": exitsScript,
-			"until": untilScript,
+			"node":    nodeScript,
+			"guard":   guardScript,
+			"exits":   exitsScript,
+			"until":   untilScript,
+			"windows": windowsScript,
 		},
 	})
 }

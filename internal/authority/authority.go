@@ -81,7 +81,7 @@ var ErrNone = errors.New("there is no CA")
 // Open reads the authority in dir.
 func Open(dir string) (*Authority, error) {
 	a := &Authority{dir: dir}
-	text, err := os.ReadFile(a.path(caKeyFile))
+	text, err := certs.ReadPEM(a.path(caKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w in %s", ErrNone, dir)
 	}

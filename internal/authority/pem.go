@@ -50,7 +50,7 @@ func parseCAs(text []byte) (all []ca, err error) {
 }
 
 func readCertificate(path string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(path)
+	text, err := certs.ReadPEM(path)
 	if err != nil {
 		return nil, err
 	}

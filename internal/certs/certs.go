@@ -9,7 +9,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 )
 
 // Files are the PEM files of one side of a TLS connection. Each may be missing.
@@ -47,7 +46,7 @@ func (f Files) LoadWithKey(key crypto.PrivateKey, last *Content) (*Content, erro
 		if file.path == "" {
 			continue
 		}
-		text, err := os.ReadFile(file.path)
+		text, err := ReadPEM(file.path)
 		if err != nil {
 			return nil, err
 		}

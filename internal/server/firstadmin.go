@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // AdminSecretFile is in the data directory of the node that founded the store.
@@ -68,7 +69,7 @@ func (a firstAdmin) checkFile(node *cluster.Node, log hclog.Logger) {
 		case <-every.C:
 		}
 	}
-	text, err := os.ReadFile(a.file())
+	text, err := textfile.Read(a.file(), textfile.MaxSettings)
 	if errors.Is(err, os.ErrNotExist) {
 		return
 	}

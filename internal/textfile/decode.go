@@ -64,7 +64,9 @@ func isBinary(r rune) bool {
 // but random ones give no ASCII, and characters that don't exist.
 func isPlausible(text []byte) bool {
 	isASCII := func(r rune) bool { return r < utf8.RuneSelf }
-	isUnassigned := func(r rune) bool { return !isASCII(r) && !unicode.IsGraphic(r) && !unicode.Is(unicode.Cf, r) }
+	isUnassigned := func(r rune) bool {
+		return !isASCII(r) && r <= 0xffff && !unicode.IsGraphic(r) && !unicode.Is(unicode.Cf, r)
+	}
 	return len(text) == 0 || bytes.ContainsFunc(text, isASCII) && !bytes.ContainsFunc(text, isUnassigned)
 }
 

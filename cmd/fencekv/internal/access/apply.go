@@ -2,13 +2,13 @@ package access
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +21,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/accessjson"
+	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/yamlfile"
 )
 
 func accessApplyCommand(a *accessApp) *cobra.Command {
@@ -134,21 +136,21 @@ func showAccessPlan(a *cli.App, changes []tree.Change) error {
 
 // loadPrincipals reads principals from a file, or from standard input if path is -.
 func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
-	read := func() ([]byte, error) { return os.ReadFile(path) }
-	if path == "-" {
-		read = func() ([]byte, error) { return io.ReadAll(a.Stdin) }
-	}
-	text, err := read()
+	path, text, err := textfile.ReadArg(path, a.Stdin, textfile.MaxSettings)
 	if err != nil {
 		return nil, err
 	}
-	var document any
-	documents := yaml.NewDecoder(bytes.NewReader(text))
-	if err := documents.Decode(&document); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	top, err := yamlfile.ParseOne(path, text)
+	if err != nil {
+		return nil, err
 	}
-	if err := documents.Decode(new(any)); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s has more than one YAML document", path)
+	lines := map[string]int{}
+	if err := checkFields(path, top, lines); err != nil {
+		return nil, err
+	}
+	var document any
+	if err := top.Decode(&document); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if text, err = json.Marshal(document); err != nil { // YAML allows keys that are not text
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -161,6 +163,9 @@ func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
 		return nil, fmt.Errorf("%s: %s must be a list, such as [a, b]", path, wrong.Field)
 	}
 	if err != nil {
+		if line := lines[strings.TrimPrefix(err.Error(), "json: unknown field ")]; line > 0 {
+			return nil, &textfile.Error{File: path, Line: line, Text: "has an " + strings.TrimPrefix(err.Error(), "json: ")}
+		}
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if unset := accessjson.FindUnset(text); unset != nil {
@@ -239,4 +244,25 @@ func accessTree(principals []wire.Principal) tree.Tree {
 		}
 	}
 	return t
+}
+
+// checkFields refuses names that differ only in their case, of which encoding/json would keep one. It
+// notes the first line of each name, in quotes, in lines.
+func checkFields(path string, n *yaml.Node, lines map[string]int) error {
+	if n.Kind == yaml.MappingNode {
+		seen := map[string]int{}
+		for name := range yamlfile.Pairs(n) {
+			folded, quoted := strings.ToLower(name.Value), strconv.Quote(name.Value)
+			if first, twice := seen[folded]; twice {
+				return textfile.Twice(path, name.Value, name.Line, first)
+			}
+			seen[folded], lines[quoted] = name.Line, cmp.Or(lines[quoted], name.Line)
+		}
+	}
+	for _, child := range n.Content {
+		if err := checkFields(path, child, lines); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,16 +1,15 @@
 package cli
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/yamlfile"
 )
 
 // ClusterContext says how to reach one cluster. It names files, and holds no secret itself.
@@ -51,16 +50,26 @@ func ReadContexts(path string) (*ContextFile, error) {
 	if info.Mode().Perm()&0o022 != 0 { // they could point a credential at their own server
 		return nil, fmt.Errorf("other users can change your contexts\nCheck the addresses in the file, then run: chmod 600 %s", path)
 	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	decoder.KnownFields(true) // a typo in "production" must not switch the question off
-	if err := decoder.Decode(file); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s: %w\nCorrect the file, or use --addr.", path, err)
+	if err := file.read(path); err != nil {
+		return nil, fmt.Errorf("%w\nCorrect the file, or use --addr.", err)
 	}
 	return file, nil
+}
+
+func (f *ContextFile) read(path string) error {
+	text, err := textfile.Read(path, textfile.MaxSettings)
+	if err != nil {
+		return err
+	}
+	top, err := yamlfile.ParseOne(path, text)
+	if err != nil {
+		return err
+	}
+	// A typo in "production" must not switch the question off.
+	if err := top.Load(f, yaml.WithKnownFields()); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
 }
 
 func (f *ContextFile) Find(name string) (ClusterContext, error) {

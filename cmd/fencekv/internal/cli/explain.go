@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // explanation is an error as people read it.
@@ -113,7 +113,7 @@ func exitCodeOf(err error) int {
 func (a *App) sentCredential(advice string) string {
 	from, text := EnvAuthToken, a.Env(EnvAuthToken)
 	if file := a.Flags.AuthTokenFile; file != "" {
-		content, _ := os.ReadFile(file) // empty if it is gone
+		content, _ := textfile.Read(file, textfile.MaxSettings) // empty if it is gone
 		from, text = file, string(content)
 	}
 	text = strings.TrimSpace(text)

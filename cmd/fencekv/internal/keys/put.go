@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // fileTypes are the content types of files. The system's table is not used, so that every machine
@@ -49,6 +51,14 @@ any, put takes the key's lock for the duration of the write, or refuses with
 			if strings.HasPrefix(args[1], "@") && !cmd.Flags().Changed("content-type") {
 				contentType = fileTypes[strings.ToLower(filepath.Ext(args[1]))]
 			}
+			if curl != "" {
+				if op.Body, err = cleanValue(args[0], args[1], data, cmd.Flags().Changed("content-type")); err != nil {
+					return err
+				}
+				if !bytes.Equal(op.Body, data) {
+					curl = "" // the file has other bytes
+				}
+			}
 			if contentType != "" {
 				op.Header.Set("Content-Type", contentType)
 			}
@@ -83,6 +93,26 @@ func value(a *cli.App, arg string) (data []byte, curl string, err error) {
 		return data, arg, err
 	}
 	return []byte(arg), "", nil
+}
+
+// cleanValue returns what to store for the bytes of the file that arg names. Those stay as they are, unless
+// the file is known to be text: a schema, or JSON or YAML by its name, with a byte order mark.
+func cleanValue(key, arg string, data []byte, typeGiven bool) ([]byte, error) {
+	name, isFile := strings.CutPrefix(arg, "@")
+	if !isFile {
+		name = textfile.Stdin
+	}
+	if strings.HasPrefix(key, fsm.SchemaPrefix) {
+		text, err := textfile.Decode(name, data)
+		if err != nil {
+			return nil, err
+		}
+		return textfile.JSON(name, text)
+	}
+	if !typeGiven && fileTypes[strings.ToLower(filepath.Ext(name))] != "" && textfile.HasByteOrderMark(data) {
+		return textfile.Decode(name, data)
+	}
+	return data, nil
 }
 
 // readValue stops reading as soon as a value is too long for any store, so that a huge file does

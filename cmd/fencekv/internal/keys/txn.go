@@ -3,9 +3,7 @@ package keys
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // maxTxnFile is the largest file of a transaction in bytes. The server has the same limit.
@@ -64,28 +63,16 @@ written. To write under several locks, list their tokens in the file.`,
 }
 
 func txnBody(a *cli.App, path string) ([]byte, error) {
-	from := a.Stdin
-	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer file.Close()
-		from = file
+	name, text, err := textfile.ReadArg(path, a.Stdin, maxTxnFile)
+	if err == nil {
+		text, err = textfile.JSON(name, text)
 	}
-	text, err := io.ReadAll(io.LimitReader(from, maxTxnFile+1))
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	}
-	if len(text) > maxTxnFile {
-		return nil, fmt.Errorf("%s is longer than %d bytes", path, maxTxnFile)
+		return nil, err
 	}
 	var body map[string]json.RawMessage
-	if err := json.Unmarshal(text, &body); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if body == nil {
-		return nil, fmt.Errorf("%s must be a JSON object", path)
+	if err := json.Unmarshal(text, &body); err != nil || body == nil {
+		return nil, fmt.Errorf("%s must be a JSON object", name)
 	}
 	if _, given := body["tokens"]; given || a.Flags.Token == 0 {
 		return text, nil

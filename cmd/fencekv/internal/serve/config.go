@@ -21,6 +21,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // serveConfig is the configuration of `fencekv serve`.
@@ -80,7 +81,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.DurationVar(&c.node.RTT, "raft-rtt", node.RTT, "unit of time between nodes; a leader is replaced after 50 of them without a heartbeat")
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")
 	f.Uint64Var(&c.node.SnapshotEntries, "snapshot-entries", node.SnapshotEntries, "least `number` of log entries between snapshots")
-	f.Uint64Var(&c.node.StorageLow, "storage-low", 128<<20, "free `bytes` on disk below which the node counts as full; 0 for never")
+	f.Var(newSizeFlag(&c.node.StorageLow, 128<<20), "storage-low", "free `bytes` on disk below which the node counts as full; 0 for never")
 	f.StringVar(&c.node.Backups.Dir, "backup-dir", "", "`directory` for automatic backups; none if empty")
 	f.DurationVar(&c.node.Backups.Interval, "backup-interval", node.Backups.Interval, "time between automatic backups, at least 1s")
 	f.IntVar(&c.node.Backups.Keep, "backup-keep", node.Backups.Keep, "`number` of automatic backups to keep")
@@ -90,8 +91,8 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.Func("request-retention", fmt.Sprintf("`duration` for which answers stay recorded (cluster-wide, default %s)", retention), c.setting(&settings.RequestRetentionMs, parseMilliseconds))
 	f.Func("max-requests", fmt.Sprintf("`number` of answers that stay recorded at most (cluster-wide, default %d)", standard.MaxRequests), c.setting(&settings.MaxRequests, parseNumber))
 	f.Func("history", fmt.Sprintf("`number` of earlier values kept of each key (cluster-wide, default %d)", standard.History), c.setting(&settings.History, parseNumber))
-	f.Func("max-value", fmt.Sprintf("`bytes` that a value may have (cluster-wide, default %d)", standard.MaxValue), c.setting(&settings.MaxValue, parseNumber))
-	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a seventh of the founding node's memory)", cli.LeastMaxSize), c.setting(&settings.MaxSize, parseNumber))
+	f.Func("max-value", fmt.Sprintf("`bytes` that a value may have (cluster-wide, default %d)", standard.MaxValue), c.setting(&settings.MaxValue, parseSize))
+	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a seventh of the founding node's memory)", cli.LeastMaxSize), c.setting(&settings.MaxSize, parseSize))
 	f.BoolVar(&c.node.SmallNumbers, "small-numbers", false, "let the tokens of a new cluster begin at 1; for trying things out")
 	_ = f.MarkHidden("small-numbers")
 	f.StringVar(&c.logLevel, "log-level", "info", "`level` of the log: trace, debug, info, warn, error or off")
@@ -263,7 +264,7 @@ func (c *serveConfig) validateAdminSecret() error {
 // readSecret reads a file with a secret. Nodes do that only when they need it, so the file may be deleted
 // afterwards.
 func readSecret(flag, file string) (secret wire.Secret, err error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file, textfile.MaxSettings)
 	if err != nil {
 		return secret, fmt.Errorf("%s: %w", flag, err)
 	}
@@ -277,7 +278,7 @@ func readSecret(flag, file string) (secret wire.Secret, err error) {
 func (c *serveConfig) joinSecret() (secret wire.Secret, ca *[32]byte, err error) {
 	from, text := "FENCEKV_JOIN_SECRET", c.joinText
 	if c.joinFile != "" {
-		content, err := os.ReadFile(c.joinFile)
+		content, err := textfile.Read(c.joinFile, textfile.MaxSettings)
 		if err != nil {
 			return secret, nil, fmt.Errorf("--join-secret-file: %w", err)
 		}

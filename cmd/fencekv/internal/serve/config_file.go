@@ -3,15 +3,15 @@ package serve
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"os"
-	"slices"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/yamlfile"
 )
 
 // loadServeConfig sets the flags that are not on the command line from the environment, and those
@@ -31,7 +31,7 @@ func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 	}
 	if cfg.file != "" {
 		if err := loadServeFile(cfg.file, flags); err != nil {
-			return fmt.Errorf("--config %s: %w", cfg.file, err)
+			return fmt.Errorf("--config: %w", err)
 		}
 	}
 	if cfg.node.HTTPAddress == "" {
@@ -42,31 +42,42 @@ func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 }
 
 func loadServeFile(path string, flags *pflag.FlagSet) error {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.MaxSettings)
 	if err != nil {
 		return err
 	}
-	var settings map[string]any
-	if err := yaml.Unmarshal(text, &settings); err != nil {
+	settings, err := yamlfile.ParseOne(path, text)
+	if err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		f := flags.Lookup(name)
-		if f == nil || name == "config" {
-			return fmt.Errorf("serve has no setting %q", name)
-		}
-		if f.Changed || settings[name] == nil {
-			continue
-		}
-		value, err := flagText(f, settings[name])
-		if err != nil {
-			return err
-		}
-		if err := flags.Set(name, value); err != nil {
-			return err
+	for name, value := range yamlfile.Pairs(settings) {
+		if err := setFromFile(flags, name.Value, value); err != nil {
+			return fmt.Errorf("%s:%d: %w", path, name.Line, err)
 		}
 	}
 	return nil
+}
+
+// leadingZero matches numbers that are octal for some YAML parsers, and decimal for others.
+var leadingZero = regexp.MustCompile(`^0[0-9]+$`)
+
+func setFromFile(flags *pflag.FlagSet, name string, node *yaml.Node) error {
+	f := flags.Lookup(name)
+	if f == nil || name == "config" {
+		return fmt.Errorf("serve has no setting %+q", name)
+	}
+	var value any
+	if err := node.Decode(&value); err != nil || f.Changed || value == nil {
+		return err
+	}
+	if node.Style == 0 && leadingZero.MatchString(node.Value) {
+		return fmt.Errorf("%s can't be %s. Remove the zero at its start, or put text in quotes", name, node.Value)
+	}
+	text, err := flagText(f, value)
+	if err != nil {
+		return err
+	}
+	return flags.Set(name, text)
 }
 
 // flagText returns a YAML value as it would be written on the command line. YAML reads 007 as the

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // The formats of other stores' exports.
@@ -37,7 +38,7 @@ type exportedKey struct {
 // of etcd would pass for configuration with the keys header/… and kvs.
 func detectExport(text []byte) tree.Format {
 	switch text = bytes.TrimSpace(text); {
-	case bytes.HasPrefix(text, []byte("[")) && bytes.Contains(text, []byte(`"flags"`)):
+	case bytes.HasPrefix(text, []byte("[")) && bytes.HasPrefix(bytes.TrimSpace(text[1:]), []byte("{")) && bytes.Contains(text, []byte(`"flags"`)):
 		return formatConsul // configuration is never a list
 	case bytes.HasPrefix(text, []byte(`{"header":{"cluster_id":`)):
 		return formatEtcd // even if it is cut off
@@ -74,7 +75,7 @@ func importTree(path string, format tree.Format, text []byte, from, prefix strin
 			t.leftOut[key] = true
 			t.Notes = append(t.Notes, fmt.Sprintf("left out %q: %s", e.key, e.leftOut))
 		case names[key] != "":
-			t.Mistakes.add(v, "", "%q and %q would both become %q", names[key], e.key, prefix+key)
+			t.Mistakes.add(v, 0, "%q and %q would both become %q", names[key], e.key, prefix+key)
 		default:
 			t.Tree[key], names[key] = v, e.key
 			if e.flags != "" {
@@ -96,6 +97,10 @@ func parseExport(path string, format tree.Format, text []byte) ([]exportedKey, e
 	parse, command := parseConsul, "consul kv export PREFIX/"
 	if format == formatEtcd {
 		parse, command = parseEtcd, "etcdctl get --prefix PREFIX/ -w json"
+	}
+	text, mistake := textfile.PlainJSON(path, text)
+	if mistake != nil {
+		return nil, mistake
 	}
 	entries, err := parse(text)
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its text names Go types

@@ -29,12 +29,13 @@ func checkPlan(ctx context.Context, c *client.Client, path string, p *Plan, f *F
 		return err
 	}
 	var found mistakes
+	lines := partLines{}
 	for _, part := range p.Split(fsm.MaxTxnOps) {
 		refusals, err := c.CheckTxn(ctx, t.Prefix, OpsOf(t, part), client.Reason(f.Reason))
 		if err != nil {
 			return cli.AsRefusal(err)
 		}
-		found = append(found, locateRefusals(path, part, refusals)...)
+		found = append(found, locateRefusals(path, part, refusals, lines)...)
 	}
 	if found == nil {
 		return nil
@@ -43,7 +44,7 @@ func checkPlan(ctx context.Context, c *client.Client, path string, p *Plan, f *F
 }
 
 // locateRefusals turns the refusals of a transaction into mistakes in the files.
-func locateRefusals(path string, changes []tree.Change, refusals []client.Problem) (found mistakes) {
+func locateRefusals(path string, changes []tree.Change, refusals []client.Problem, lines partLines) (found mistakes) {
 	for _, p := range refusals {
 		switch {
 		case p.Code == wire.CodeRevisionMismatch || p.Code == wire.CodeKeyNotFound:
@@ -51,10 +52,11 @@ func locateRefusals(path string, changes []tree.Change, refusals []client.Proble
 		case p.FailedOp == nil || changes[*p.FailedOp].Kind == tree.Delete:
 			found = append(found, &tree.Error{File: path, Text: p.Detail})
 		case len(p.Violations) == 0:
-			found.add(changes[*p.FailedOp].Want, "", "%s", p.Detail)
+			found.add(changes[*p.FailedOp].Want, 0, "%s", p.Detail)
 		default:
 			for _, v := range p.Violations {
-				found.add(changes[*p.FailedOp].Want, v.At, "%s%s %s", p.Key, v.At, v.Message)
+				want := changes[*p.FailedOp].Want
+				found.add(want, lines.find(want, v.At), "%s%s %s", p.Key, v.At, v.Message)
 			}
 		}
 	}

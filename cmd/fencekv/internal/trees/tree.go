@@ -1,7 +1,6 @@
 package trees
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -10,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -86,6 +84,7 @@ func ParsePrefix(prefix string) error {
 type wantedTree struct {
 	tree.Tree
 	untyped  bool     // it comes from a format without content types
+	typed    []string // those keys of an untyped directory whose files have content types
 	Mistakes mistakes // the keys that they concern are not in Tree
 
 	// These are for exports of Consul and etcd.
@@ -100,16 +99,7 @@ func Load(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
 	if path != "-" { // the user may be typing
 		defer a.Progress.Show("reading " + path)()
 	}
-	if info, failed := os.Stat(path); path != "-" && f.format == "" && failed == nil && info.IsDir() {
-		load := tree.Load
-		if f.keepNewline {
-			load = tree.LoadExact
-		}
-		t.untyped = true
-		t.Tree, err = load(path)
-	} else {
-		t, err = loadFile(a, path, prefix, f)
-	}
+	t, err = loadPath(a, path, prefix, f)
 	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
 		return t, err
 	}
@@ -119,13 +109,13 @@ func Load(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
 	for _, key := range t.Keys() {
 		v, before := t.Tree[key], len(t.Mistakes)
 		if v.ContentType != "" && fsm.ContentTypeProblem(v.ContentType) != "" {
-			t.Mistakes.add(v, "", "the content type of %s must be visible ASCII of at most %d bytes", prefix+key, fsm.MaxContentTypeBytes)
+			t.Mistakes.add(v, 0, "the content type of %s must be visible ASCII of at most %d bytes", prefix+key, fsm.MaxContentTypeBytes)
 		}
 		if problem := fsm.KeyProblem(prefix + key); problem != "" {
-			t.Mistakes.add(v, "", "the key %q %s", prefix+key, problem)
+			t.Mistakes.add(v, 0, "the key %q %s", prefix+key, problem)
 		}
 		if len(v.Data) > fsm.MaxValueBytes {
-			t.Mistakes.add(v, "", "the value of %s is longer than %d bytes, the limit of every store", prefix+key, fsm.MaxValueBytes)
+			t.Mistakes.add(v, 0, "the value of %s is longer than %d bytes, the limit of every store", prefix+key, fsm.MaxValueBytes)
 		}
 		if len(t.Mistakes) > before {
 			delete(t.Tree, key)
@@ -134,41 +124,11 @@ func Load(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
 	return t, nil
 }
 
-// loadFile reads a file of configuration or an export. It reads only once, so path can be a pipe.
-func loadFile(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
-	format := tree.Format(f.format)
-	var text []byte
-	if path == "-" {
-		path, format = "standard input", cmp.Or(format, tree.YAML)
-		text, err = io.ReadAll(a.Stdin)
-	} else {
-		text, err = os.ReadFile(path)
-	}
-	if err != nil {
-		return t, err
-	}
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
-	if named, _ := tree.FormatOf(path); cmp.Or(format, named) != tree.TOML { // a table begins like a list of Consul
-		format = cmp.Or(detectExport(text), format)
-	}
-	switch format {
-	case formatConsul, formatEtcd:
-		return importTree(path, format, text, f.from, prefix)
-	case "":
-		if format, err = tree.FormatOf(path); err != nil {
-			return t, err
-		}
-	}
-	t.untyped = format == tree.Env
-	if t.Tree, err = tree.Parse(path, format, text); errors.Is(err, tree.ErrFormat) {
-		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
-	}
-	return t, err
-}
-
 // Flags are the flags of diff, apply and import.
 type Flags struct {
 	format      string
+	document    int
+	files       string
 	keepNewline bool
 	from        string
 	inParts     bool
@@ -182,8 +142,10 @@ type Flags struct {
 }
 
 func (f *Flags) DefineFormat(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, consul or etcd (default: from FILE)")
-	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a newline at the end of a file is part of the value")
+	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, properties, consul or etcd (default: from FILE)")
+	cmd.Flags().IntVar(&f.document, "document", 0, "read only the YAML document with this `number` (default: all)")
+	cmd.Flags().StringVar(&f.files, "files", "", "`how` to read the files in DIR: as values (default), as sections named after them, or merged")
+	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a value is its file byte for byte, with the newline at its end")
 }
 
 func (f *Flags) Define(cmd *cobra.Command) {
@@ -211,10 +173,16 @@ func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, p
 	want := w.Tree
 	if w.untyped {
 		want = want.FillContentTypes(have.Values)
+		for _, key := range w.typed {
+			if v, kept := w.Tree[key]; kept {
+				want[key] = v
+			}
+		}
 	}
 	changes := slices.DeleteFunc(tree.Compare(have.Values, want, prune), func(c tree.Change) bool {
 		return c.Kind == tree.Delete && w.leftOut[c.Key]
 	})
+	w.Notes = slices.Concat(w.Notes, lookalikes(have, changes))
 	return &Plan{Have: have, Want: w, Changes: changes}, nil
 }
 

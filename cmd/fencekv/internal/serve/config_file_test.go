@@ -1,0 +1,55 @@
+package serve
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/internal/textfile/saved"
+)
+
+// If this fails, a node starts with other settings than its file has.
+func TestSettingsAsPeopleSaveThem(t *testing.T) {
+	want := cluster.SettingsChange{History: set(5), MaxSize: set(3 << 29), MaxValue: set(500_000)}
+	for _, file := range []string{
+		"---\n# first node\n---\nhistory: 5\nmax-size: 1.5GiB\n<<: {max-value: 500 kB, storage-low: 1Gi}\n",
+		"{\"history\": 5, // few\n\"max-size\": \"1536MiB\", \"max-value\": 500000, \"storage-low\": 1073741824,}",
+	} {
+		for _, form := range saved.Forms(file) {
+			got, err := loadLine(t, string(form.Data), nil)
+			if diff := cmp.Diff(want, got.node.Settings); err != nil || diff != "" || got.node.StorageLow != 1<<30 {
+				t.Fatalf("%s: %v, storage-low %d\n%s", form.Name, err, got.node.StorageLow, diff)
+			}
+		}
+	}
+}
+
+func TestUnclearSettings(t *testing.T) {
+	for file, want := range map[string]string{
+		"name: a\n---\nhistory: 5\n":       ":3: is in a second document",
+		"history: 5\nhistory: 6\n":         ":2: history is there twice",
+		"peers:\n\tn1: x\n":                ":2: is indented with a tab",
+		"name: a\nhistоry: 5\n":            `:2: serve has no setting "hist\u043ery"`,
+		"history: 010\n":                   ":1: history can't be 010",
+		"name: a\nmax-size: 2G\n":          "such as 512KiB, 500MB or 2GiB",
+		"max-size: 99999999999999999TiB\n": "is too large",
+		"storage-low: -1\n":                "must not be negative",
+	} {
+		if _, err := loadLine(t, file, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", file, err, want)
+		}
+	}
+}
+
+func FuzzParseSize(f *testing.F) {
+	f.Add("1.5 GiB")
+	f.Fuzz(func(t *testing.T, text string) {
+		n, err := parseSize(text)
+		if again, _ := parseSize(strconv.FormatInt(n, 10) + "B"); err == nil && text[0] != '-' && again != n {
+			t.Errorf("%q is %d bytes, but that is %d", text, n, again)
+		}
+	})
+}

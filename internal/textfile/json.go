@@ -1,0 +1,196 @@
+package textfile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// JSON returns text as standard JSON, without comments and trailing commas. It refuses what
+// encoding/json would silently change, such as a name that an object has twice.
+func JSON(name string, text []byte) ([]byte, error) {
+	text, mistake := PlainJSON(name, text)
+	if mistake != nil {
+		return nil, mistake
+	}
+	if err := CheckJSONSyntax(name, text); err != nil {
+		return nil, err
+	}
+	if err := checkJSONNames(name, text); err != nil {
+		return nil, err
+	}
+	return text, nil
+}
+
+// PlainJSON replaces comments and trailing commas by spaces, so that everything else keeps its line.
+// It checks the limits before a parser uses memory, but not the syntax. It does not change text.
+func PlainJSON(name string, text []byte) ([]byte, *Error) {
+	copied := false
+	blank := func(from, to int) {
+		if !copied {
+			text, copied = slices.Clone(text), true
+		}
+		for i := from; i < to; i++ {
+			if text[i] != '\n' {
+				text[i] = ' '
+			}
+		}
+	}
+	depth, entries := 0, 0
+	last, comma := byte('['), -1 // the last byte that counts, and its offset if it is a comma after a value
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c == ' ' || c == '\n' || c == '\t' {
+			continue
+		}
+		if end, closed := commentEnd(text, i); end > i {
+			if !closed {
+				return nil, &Error{name, LineAt(text, i), "is cut off: this comment has no end"}
+			}
+			blank(i, end)
+			i = end - 1
+			continue
+		}
+		opens := last == '[' || last == '{' || last == ','
+		switch c {
+		case '"':
+			end := stringEnd(text, i)
+			if hasHalfCharacter(text[i:end]) {
+				return nil, &Error{name, LineAt(text, i), `has a \u escape that is only half of a character`}
+			}
+			i = end - 1
+		case '[', '{':
+			if depth++; depth > MaxDepth {
+				return nil, TooDeep(name, LineAt(text, i))
+			}
+		case ']', '}':
+			if depth, opens = depth-1, false; comma >= 0 {
+				blank(comma, comma+1)
+			}
+		}
+		if opens && depth > 0 {
+			if entries++; entries > MaxEntries+1 { // the file itself counts as one
+				return nil, TooMany(name)
+			}
+		}
+		if last, comma = c, -1; c == ',' && !opens {
+			comma = i
+		}
+	}
+	return text, nil
+}
+
+// commentEnd returns the offset after the comment at start, or start if there is none.
+func commentEnd(text []byte, start int) (end int, closed bool) {
+	if text[start] != '/' || start+1 == len(text) {
+		return start, false
+	}
+	switch rest := text[start+2:]; text[start+1] {
+	case '/':
+		comment, _, _ := bytes.Cut(rest, []byte("\n"))
+		return start + 2 + len(comment), true
+	case '*':
+		comment, _, closed := bytes.Cut(rest, []byte("*/"))
+		return start + 4 + len(comment), closed
+	}
+	return start, false
+}
+
+// stringEnd returns the offset after the string at start. One without a closing quote ends with its line.
+func stringEnd(text []byte, start int) int {
+	for i := start + 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"', '\n':
+			return i + 1
+		}
+	}
+	return len(text)
+}
+
+// hasHalfCharacter reports whether a string has the escape of a surrogate without its partner.
+func hasHalfCharacter(quoted []byte) bool {
+	for {
+		i := bytes.IndexByte(quoted, '\\')
+		if i < 0 || i+1 == len(quoted) {
+			return false
+		}
+		first := escapedUnit(quoted[i:])
+		if !utf16.IsSurrogate(first) {
+			quoted = quoted[i+2:]
+		} else if utf16.DecodeRune(first, escapedUnit(quoted[i+6:])) != utf8.RuneError {
+			quoted = quoted[i+12:]
+		} else {
+			return true
+		}
+	}
+}
+
+// escapedUnit returns the number of the \uXXXX at the start of text, or 0.
+func escapedUnit(text []byte) rune {
+	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
+		return 0
+	}
+	n, _ := strconv.ParseUint(string(text[2:6]), 16, 16) // 0 if they are no digits
+	return rune(n)
+}
+
+// CheckJSONSyntax returns the first mistake in standard JSON, with its line and cause.
+func CheckJSONSyntax(name string, text []byte) *Error {
+	if json.Valid(text) {
+		return nil
+	}
+	content := bytes.TrimRight(text, " \t\n")
+	if len(content) == 0 {
+		return &Error{name, 0, "is empty"}
+	}
+	// The zero byte is wrong everywhere, so a mistake there means that all before it is right.
+	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(append(slices.Clip(content), 0), new(json.RawMessage)))
+	if !ok || int(syntax.Offset) > len(content) {
+		return &Error{name, LineAt(content, len(content)), "is cut off: the JSON ends before all its quotes and brackets are closed"}
+	}
+	at := max(int(syntax.Offset)-1, 0)
+	mistake := &Error{name, LineAt(text, at), syntax.Error()}
+	switch r, _ := utf8.DecodeRune(text[at:]); {
+	case r == '\n' && strings.Contains(mistake.Text, "in string"):
+		mistake.Text = `has a text without a closing quote. Write a line break as \n`
+	case r == '\t' && strings.Contains(mistake.Text, "in string"):
+		mistake.Text = `has a tab inside quotes. Write it as \t`
+	case r == '\'':
+		mistake.Text = "has a single quote, but JSON needs double quotes"
+	case r >= utf8.RuneSelf || r == 0:
+		mistake.Text = "has " + Describe(r) + ", which JSON does not allow here"
+	}
+	return mistake
+}
+
+// checkJSONNames finds the first name that an object has twice. The text is valid JSON.
+func checkJSONNames(name string, text []byte) *Error {
+	var open []map[string]int // the offsets of the names in each object that is open
+	var last []byte           // the last string
+	for i, lastAt := 0, 0; i < len(text); i++ {
+		switch text[i] {
+		case '{':
+			open = append(open, map[string]int{})
+		case '}':
+			open = open[:len(open)-1]
+		case '"':
+			last, lastAt = text[i:stringEnd(text, i)], i
+			i += len(last) - 1
+		case ':':
+			var field string
+			_ = json.Unmarshal(last, &field) // it is valid
+			if first, twice := open[len(open)-1][field]; twice {
+				return Twice(name, field, LineAt(text, lastAt), LineAt(text, first))
+			}
+			open[len(open)-1][field] = lastAt
+		}
+	}
+	return nil
+}

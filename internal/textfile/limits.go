@@ -1,0 +1,19 @@
+package textfile
+
+import "fmt"
+
+// Limits for the structure of a file.
+const (
+	MaxDepth   = 1_000     // levels of sections and lists
+	MaxEntries = 2_000_000 // names and list items
+)
+
+// TooDeep returns the error for a file with more than MaxDepth levels.
+func TooDeep(name string, line int) *Error {
+	return &Error{name, line, fmt.Sprintf("is nested more than %d levels deep, the limit for a file", MaxDepth)}
+}
+
+// TooMany returns the error for a file with more than MaxEntries entries.
+func TooMany(name string) *Error {
+	return &Error{name, 0, fmt.Sprintf("has more than %d keys and list items, the limit for a file. Split it", MaxEntries)}
+}
