@@ -55,12 +55,15 @@ func sortByKey(changes []Change) {
 
 // FillContentTypes returns t with the content types from have for the keys that have none. Use it
 // before Compare if t comes from a directory or a .env file, because those cannot express content
-// types.
+// types. Nor can they express a null, so an empty value leaves one as it is.
 func (t Tree) FillContentTypes(have Tree) Tree {
 	filled := make(Tree, len(t))
 	for key, v := range t {
 		if v.ContentType == "" {
 			v.ContentType = have[key].ContentType
+		}
+		if len(v.Data) == 0 && v.ContentType == jsonType && have[key].isNull() {
+			v.Data = have[key].Data
 		}
 		filled[key] = v
 	}

@@ -10,9 +10,9 @@ import (
 const jsonType = "application/json"
 
 // decodeJSON returns the list, null or empty object in v. It returns false if v is something else,
-// or if addJSON would not write it in exactly this way.
+// if it is too deep to indent, or if addJSON would not write it in exactly this way.
 func (v Value) decodeJSON() (decoded any, ok bool) {
-	if v.ContentType != jsonType {
+	if v.ContentType != jsonType || isDeep(v.Data) {
 		return nil, false
 	}
 	d := json.NewDecoder(bytes.NewReader(v.Data))
@@ -31,6 +31,25 @@ func (v Value) decodeJSON() (decoded any, ok bool) {
 	}
 	again, err := encodeJSON(decoded, "")
 	return decoded, err == nil && bytes.Equal(again, append(slices.Clone(v.Data), '\n'))
+}
+
+// isDeep reports whether JSON has more than maxLevels levels.
+func isDeep(data []byte) bool {
+	depth, inString := 0, false
+	for i := 0; i < len(data) && depth <= maxLevels; i++ {
+		switch c := data[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '[' || c == '{':
+			depth++
+		case c == ']' || c == '}':
+			depth--
+		}
+	}
+	return depth > maxLevels
 }
 
 // encodeJSON returns v with a newline at the end.

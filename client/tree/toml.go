@@ -1,12 +1,17 @@
 package tree
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/pelletier/go-toml/v2"
 )
 
-func writeTOML(t Tree) ([]byte, error) { return toml.Marshal(t.nested(encodeTOMLValue)) }
+func writeTOML(top object) ([]byte, error) {
+	var b bytes.Buffer
+	err := toml.NewEncoder(&b).EnableMarshalerInterface().Encode(top) // for literal
+	return b.Bytes(), err
+}
 
 // encodeTOMLValue is like encodeValue, but writes only lists of strings as lists. TOML has no null, and
 // would not keep how a number in a list is written.

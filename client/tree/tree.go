@@ -37,13 +37,10 @@ package tree
 
 import (
 	"bytes"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"unicode/utf8"
 )
 
 // Value is the value of a key.
@@ -92,22 +89,6 @@ const (
 	Properties Format = "properties" // of Java
 )
 
-// Write returns t as the content of a file. It fails if the format cannot hold t: .env has no
-// binary values and no content types, and only simple keys.
-func Write(t Tree, f Format) ([]byte, error) {
-	switch f {
-	case YAML:
-		return writeYAML(t.nested(encodeValue)), nil
-	case JSON:
-		return encodeJSON(t.nested(encodeValue), "  ")
-	case TOML:
-		return writeTOML(t)
-	case Env:
-		return writeEnv(t)
-	}
-	return nil, ErrFormat
-}
-
 // Fields of the object for a value that is binary or has a content type.
 const (
 	fieldValue  = "$value"
@@ -121,81 +102,18 @@ func isValueField(name string) bool {
 	return name == fieldValue || name == fieldBase64 || name == fieldType
 }
 
-// object is one level of a YAML, JSON or TOML file. Its values are further objects and the results of
-// encodeValue.
-type object map[string]any
-
-// nested returns t as it is written to a file, with a level for each slash.
-func (t Tree) nested(encode func(Value) any) object {
-	top := object{}
-	for _, key := range t.Keys() {
-		level := top
-		segments := strings.Split(key, "/")
-		for i, s := range segments {
-			segments[i] = escapeDollar(s)
-		}
-		for len(segments) > 1 {
-			next, exists := level[segments[0]]
-			if !exists {
-				next = object{}
-				level[segments[0]] = next
-			}
-			inner, isObject := next.(object)
-			if !isObject || isValueObject(inner) {
-				break // a shorter key has its value here, so write the rest of this key with slashes
-			}
-			level, segments = inner, segments[1:]
-		}
-		level[strings.Join(segments, "/")] = encode(t[key])
-	}
-	return top
-}
-
-// escapeDollar doubles the dollar sign at the start of a part of a key, so that it is not taken for
-// a field of a value object.
-func escapeDollar(segment string) string {
-	if strings.HasPrefix(segment, "$") {
-		return "$" + segment
-	}
-	return segment
-}
-
-// encodeValue returns a value as it is written to YAML and JSON: a string, a value object, or
-// the list, null or empty object that it holds.
-func encodeValue(v Value) any {
-	if decoded, ok := v.decodeJSON(); ok {
-		return decoded
-	}
-	return encodeBytes(v)
-}
-
-// encodeBytes returns a value as a string or a value object.
-func encodeBytes(v Value) any {
-	isText := utf8.Valid(v.Data)
-	if isText && v.ContentType == "" {
-		return string(v.Data)
-	}
-	o := object{}
-	if isText {
-		o[fieldValue] = string(v.Data)
-	} else {
-		o[fieldBase64] = base64.StdEncoding.EncodeToString(v.Data)
-	}
-	if v.ContentType != "" {
-		o[fieldType] = v.ContentType
-	}
-	return o
-}
-
-// isValueObject reports whether o is a value, and not a level with more keys.
-func isValueObject(o object) bool {
-	for name := range o {
-		return isValueField(name)
-	}
-	return false
-}
-
 // Equal reports whether two values have the same data and content type. It ignores Position.
 func (v Value) Equal(other Value) bool {
 	return bytes.Equal(v.Data, other.Data) && v.ContentType == other.ContentType
 }
+
+// Text returns the value for a program that only knows text. A null, such as an empty "password:" in
+// YAML, is empty.
+func (v Value) Text() string {
+	if v.isNull() {
+		return ""
+	}
+	return string(v.Data)
+}
+
+func (v Value) isNull() bool { return v.ContentType == jsonType && string(v.Data) == "null" }

@@ -28,7 +28,11 @@ func writeYAML(top object) []byte {
 // writeYAMLObject writes the names and values of o in lines that begin with indent.
 func writeYAMLObject(b *bytes.Buffer, o map[string]any, indent string) {
 	for _, name := range slices.Sorted(maps.Keys(o)) {
-		b.WriteString(indent + quoteIfNeeded(name) + ":")
+		written := quoteIfNeeded(name)
+		if len(written) > 1000 { // YAML looks only this far for the colon
+			written = "? " + written + "\n" + indent
+		}
+		b.WriteString(indent + written + ":")
 		writeYAMLValue(b, o[name], indent+"  ")
 	}
 }

@@ -31,14 +31,14 @@ shows the plan and asks first. A script must pass --yes. An empty file is
 refused, because it would delete everything.
 
 All changes are one transaction, so readers see all of them or none. It can
-have 4,000 changes and 4 MiB. If the store would refuse the changes, apply says
-why and writes nothing. Otherwise it takes the lock of the prefix, or uses the
-token you give.
+have 4,000 changes and 4 MiB. --in-parts allows more, in several transactions.
+If the store would refuse the changes, apply says why and writes nothing.
+Otherwise it takes the lock of the prefix, or uses the token you give.
 
 FILE can also be the output of consul kv export, or of etcdctl get --prefix
 -w json. Its keys keep their names, without a leading slash, and must be under
 PREFIX/ unless you give --from. The plan lists what is left out: locks, keys
-with a lease, folders and flags. A large export needs --in-parts.`,
+with a lease, folders and flags.`,
 		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
@@ -68,22 +68,22 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
-	want, err := trees.Load(a, path, prefix, f)
+	want, err := trees.LoadUnlessInterrupted(cmd.Context(), a, path, prefix, f)
 	if err != nil {
 		return err
 	}
 	compared := a.Progress.Show("comparing with " + prefix)
-	p, err := want.Review(cmd.Context(), c.Client, path, prefix, f)
+	p, err := want.Review(cmd.Context(), c, path, prefix, f)
 	compared()
 	if err != nil {
 		return err
 	}
 	if p.Refused != nil || f.Dry || len(p.Changes) == 0 {
-		return cmp.Or(p.Show(a, f.Revisions), p.Refused)
+		return cmp.Or(p.Show(a, f), p.Refused)
 	}
 	asks := f.Prune && !a.Flags.Yes
 	if asks {
-		if err := p.Show(a, f.Revisions); err != nil {
+		if err := p.Show(a, f); err != nil {
 			return err
 		}
 		if err := cli.Confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+trees.CountOf(p.Count(tree.Delete), "key")+"?"); err != nil {
@@ -100,7 +100,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 			}
 		}
 		if !asks {
-			if err := cmp.Or(p.Show(a, f.Revisions), trees.CheckPlanSize(path, p, f)); err != nil || len(p.Changes) == 0 {
+			if err := cmp.Or(p.Show(a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 {
 				return err
 			}
 		}
@@ -111,8 +111,15 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 // commitPlan writes the changes. Only a plan with --in-parts can have several transactions.
 func commitPlan(ctx context.Context, a *cli.App, c *client.Client, p *trees.Plan, token uint64, f *trees.Flags) error {
 	applied, revision := 0, uint64(0)
+	count, hide := a.Progress.ShowCount("applying the changes", len(p.Changes))
+	defer hide()
+	calls, cancel := withGrace(ctx)
+	defer cancel()
 	for _, changes := range p.Split(fsm.MaxTxnOps) {
-		done, err := c.Txn(ctx, p.Have.Prefix, trees.OpsOf(p.Have, changes), client.Fence(token), client.Reason(f.Reason))
+		if ctx.Err() != nil {
+			return fmt.Errorf("stopped after %d of %d changes: %w\nThe others were not applied. Run the command again for the rest", applied, len(p.Changes), context.Cause(ctx))
+		}
+		done, err := c.Txn(calls, p.Have.Prefix, trees.OpsOf(p.Have, changes), client.Fence(token), client.Reason(f.Reason))
 		if err != nil {
 			if applied > 0 {
 				cli.Notef(a, "fencekv: %d of %d changes were applied, then a part failed\nRun the command again for the rest. The error below is only about that part.\n", applied, len(p.Changes))
@@ -120,9 +127,21 @@ func commitPlan(ctx context.Context, a *cli.App, c *client.Client, p *trees.Plan
 			return explainFailure(a, err, changes)
 		}
 		applied, revision = applied+len(changes), done.Revision
+		count.Store(int64(applied))
 	}
 	fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(applied, "change"), cli.AtRevision(f.Revisions, revision))
 	return nil
+}
+
+// withGrace returns a context that ends half a second after ctx. So a write that is under way at
+// Ctrl-C usually gets its response, and its outcome is known.
+func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })
+	return calls, func() {
+		stop()
+		cancel()
+	}
 }
 
 // valueRefusals are the refusals that are about a value in the file, not about the token.

@@ -23,7 +23,7 @@ const exitDifferent = cli.ExitStatus(8)
 var versioned = regexp.MustCompile(`^(.+)@(v[0-9]+)$`)
 
 func DiffCommand(a *cli.App) *cobra.Command {
-	var f trees.Flags
+	f := trees.Flags{Dry: true}
 	var exitCode bool
 	cmd := &cobra.Command{
 		Use:   "diff FILE|DIR|- PREFIX/  |  diff KEY@vN [KEY@vM]",
@@ -49,7 +49,7 @@ also with --exit-code.`,
 			case len(args) != 2:
 				return fmt.Errorf("diff needs a file and a prefix, or a version of a key such as app/web@v3")
 			default:
-				changes, err = diffFile(cmd.Context(), a, c.Client, args[0], args[1], &f)
+				changes, err = diffFile(cmd.Context(), a, c, args[0], args[1], &f)
 			}
 			if err != nil {
 				return cli.AsRefusal(err)
@@ -66,11 +66,11 @@ also with --exit-code.`,
 }
 
 // diffFile prints and returns the changes that apply would make.
-func diffFile(ctx context.Context, a *cli.App, c *client.Client, path, prefix string, f *trees.Flags) ([]tree.Change, error) {
+func diffFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix string, f *trees.Flags) ([]tree.Change, error) {
 	if err := trees.ParsePrefix(prefix); err != nil {
 		return nil, err
 	}
-	want, err := trees.Load(a, path, prefix, f)
+	want, err := trees.LoadUnlessInterrupted(ctx, a, path, prefix, f)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func diffFile(ctx context.Context, a *cli.App, c *client.Client, path, prefix st
 	if err != nil {
 		return nil, err
 	}
-	return p.Changes, cmp.Or(p.Show(a, f.Revisions), p.Refused)
+	return p.Changes, cmp.Or(p.Show(a, f), p.Refused)
 }
 
 // diffVersions prints and returns the difference between two versions, which may be of two keys.

@@ -12,13 +12,15 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 func ExportCommand(a *cli.App) *cobra.Command {
 	var format string
+	var typed bool
 	var mode safefile.Mode
 	cmd := &cobra.Command{
-		Use:   "export PREFIX/ [FILE]",
+		Use:   "export PREFIX/ [FILE|-]",
 		Short: "Write the keys under a prefix to a file",
 		Long: `Write the keys under a prefix as YAML, JSON, TOML or .env, all as of one
 revision. The name of FILE or --format says which. Without FILE the output goes
@@ -27,13 +29,17 @@ otherwise.
 
 apply reads the file back exactly. JSON lists are written as lists, binary
 values as base64, and other content types beside their values. A .env file can
-hold none of these, so export refuses them there.`,
+hold none of these. It only gets text that sh, python-dotenv and Node.js read in
+the same way, and export names each value that they would not.`,
 		Example:           "  fencekv export app/web/ web.yaml",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := trees.ParsePrefix(args[0]); err != nil {
 				return err
+			}
+			if args[len(args)-1] == "-" {
+				args = args[:1]
 			}
 			f := tree.Format(format)
 			switch {
@@ -58,10 +64,16 @@ hold none of these, so export refuses them there.`,
 			if len(t.Values) == 0 {
 				return fmt.Errorf("%w\nCheck the prefix: fencekv list shows all keys", &client.NoKeysError{Prefix: args[0]})
 			}
-			text, err := tree.Write(t.Values, f)
+			write := tree.Write
+			if typed {
+				write = tree.WriteTyped
+			}
+			defer a.Progress.Show("writing " + trees.CountOf(len(t.Values), "key"))()
+			text, err := cli.Interruptible(cmd.Context(), func() ([]byte, error) { return write(t.Values, f) })
 			if err != nil {
 				return err
 			}
+			warnIfTooLarge(a, text)
 			if len(args) == 1 {
 				_, err = a.Stdout.Write(text)
 				return err
@@ -74,6 +86,15 @@ hold none of these, so export refuses them there.`,
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml or env")
+	cmd.Flags().BoolVar(&typed, "typed", false, "write numbers and booleans without quotes")
 	mode.Define(cmd)
 	return cmd
+}
+
+// warnIfTooLarge warns if an export is beyond the limits of apply. Other programs can still use it.
+func warnIfTooLarge(a *cli.App, text []byte) {
+	if len(text) > textfile.MaxData {
+		cli.Notef(a, "fencekv: apply can't read back more than %d MiB, and this export is too large for that\nExport the prefixes below this one, or use fencekv backup.\n",
+			textfile.MaxData>>20)
+	}
 }

@@ -39,6 +39,7 @@ change keys together, or to delete those that are not in the file, use apply.`,
 		},
 	}
 	f.DefineFormat(cmd)
+	f.DefineFull(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
@@ -57,7 +58,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 		return err
 	}
 	// Compare before taking the lock. It makes others wait, and from then on these keys need a token.
-	want, err := trees.Load(a, path, prefix, f)
+	want, err := trees.LoadUnlessInterrupted(ctx, a, path, prefix, f)
 	if err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 		return err
 	}
 	if f.Dry || len(p.Changes) == 0 {
-		return p.Show(a, false)
+		return p.Show(a, f)
 	}
 	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
@@ -79,6 +80,8 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 			}
 		}
 		run := &importRun{app: a, plan: p}
+		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
+		defer hide()
 		for _, part := range p.Split(client.MaxBatch) {
 			results, err := c.Batch(ctx, trees.OpsOf(p.Have, part), client.Fence(token), client.Reason(f.Reason))
 			if err == nil {
@@ -88,6 +91,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 				cli.Notef(a, "fencekv: the import has stopped after at least %d of %d values\nRun the command again for the rest. The error below is only about the last part.\n", run.Written, len(p.Changes))
 				return explainFailure(a, err, nil)
 			}
+			sent.Add(int64(len(part)))
 		}
 		return run.report()
 	}))

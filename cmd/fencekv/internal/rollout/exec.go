@@ -45,7 +45,8 @@ func ExecCommand(a *cli.App) *cobra.Command {
 		Use:   "exec --prefix PREFIX/ [--watch] -- COMMAND [ARG...]",
 		Short: "Run a command with the keys under a prefix in its environment",
 		Long: `Run a command with the keys under a prefix in its environment. With the prefix
-app/, the key app/db/host becomes DB_HOST. All values are of one revision.
+app/, the key app/db/host becomes DB_HOST, and also db__host as in a .env file.
+All values are of one revision. A null is empty.
 
 fencekv replaces itself with the command, which keeps its process ID. With
 --watch, fencekv keeps running and restarts the command when the values have
@@ -71,6 +72,7 @@ current ones.
 If a key can't be a variable, the command is not started, and a running one
 stays as it is. The error names the key. This happens if
 - the value is too long for the system (128 KiB on Linux),
+- its name has no ASCII letters or digits,
 - two keys have the same variable, such as db-host and db/host,
 - the variable controls the loader, shells or interpreters, such as PATH,
   LD_PRELOAD or PYTHONPATH. --allow-env NAME allows a name.

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"os"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 // reservedVariables lists variables that make programs load code or run commands, by the program
@@ -68,10 +68,7 @@ func childEnvironment(a *cli.App) []string {
 // keys of a tree. It returns these keys, too. If both set a variable, the key counts. If the command
 // could not start with it, or must not, environment returns an error that names the key.
 func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
-	if keys, err = x.cfg.chosen(t); err != nil {
-		return nil, nil, err
-	}
-	fromKeys, err := variables(t, keys, x.cfg.Prefix, x.cfg.allowed)
+	set, keys, err := x.cfg.variables(t)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -88,9 +85,16 @@ func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 			env = append(env, cli.EnvAuthToken+"="+strings.TrimSpace(string(secret)))
 		}
 	}
-	// Environ removes all but the last variable of each name.
-	env = (&exec.Cmd{Env: append(env, fromKeys...)}).Environ()
-	needed, accepted := argumentBytes(x.path, x.cfg.argv, env), maxArguments()
+	inherited, accepted := env, maxArguments()
+	env = withVariables(inherited, set)
+	if argumentBytes(x.path, x.cfg.argv, env) > accepted {
+		// The command may still fit with one name for each key.
+		maps.DeleteFunc(set, func(_ string, v variable) bool { return v.second })
+		if env = withVariables(inherited, set); argumentBytes(x.path, x.cfg.argv, env) <= accepted {
+			cli.Notef(x.app, "fencekv: the keys under %s get only their names in capitals, because there is no room for both names\n", x.cfg.Prefix)
+		}
+	}
+	needed := argumentBytes(x.path, x.cfg.argv, env)
 	if needed > accepted && len(keys) > 0 {
 		longest := slices.MaxFunc(keys, func(a, b string) int { return len(t.Keys[a].Value) - len(t.Keys[b].Value) })
 		return nil, nil, fmt.Errorf("the keys under %s are too long together: variables and arguments would have %d bytes, and can have %d; the longest value is that of %s",
@@ -99,17 +103,76 @@ func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 	return env, keys, nil
 }
 
-// chosen returns the keys of a tree that the command gets, in order.
-func (c *execConfig) chosen(t *client.Tree) ([]string, error) {
-	keys := slices.Sorted(maps.Keys(t.Keys))
-	keys = slices.DeleteFunc(keys, func(key string) bool {
-		name := strings.TrimPrefix(key, c.Prefix)
-		return len(c.keys) > 0 && !matchesAny(c.keys, name) || matchesAny(c.exclude, name)
-	})
-	if len(keys) == 0 && len(t.Keys) > 0 && !c.AllowEmpty {
-		return nil, fmt.Errorf("--keys and --exclude leave none of the %d keys under %s", len(t.Keys), c.Prefix)
+// variable is what a key gives to the command under one name.
+type variable struct {
+	key, value string
+	second     bool // the key also arrives under its capital name
+}
+
+// withVariables returns an environment in which the variables replace those of the same name.
+func withVariables(env []string, set map[string]variable) []string {
+	env = slices.Clone(env)
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		env = append(env, name+"="+set[name].value)
 	}
-	return keys, nil
+	return (&exec.Cmd{Env: env}).Environ() // removes all but the last variable of each name
+}
+
+// variables returns the variables by name, and the keys that they come from, in order. A later
+// prefix overrides the variables of an earlier one.
+func (c *execConfig) variables(t *client.Tree) (set map[string]variable, keys []string, err error) {
+	set = map[string]variable{}
+	all := slices.Sorted(maps.Keys(t.Keys))
+	for _, prefix := range c.Prefix {
+		keyOf, err := nameVariables(c.chosen(all, prefix), prefix)
+		if err != nil {
+			return nil, nil, err
+		}
+		for name, key := range keyOf {
+			capital := capitalName(strings.TrimPrefix(key, prefix))
+			set[name] = variable{key, trees.ValueOf(t.Keys[key]).Text(), name != capital && keyOf[capital] == key}
+		}
+	}
+	if len(set) == 0 && len(all) > 0 && !c.AllowEmpty {
+		return nil, nil, fmt.Errorf("--keys and --exclude leave none of the %d keys under %s", len(all), c.Prefix)
+	}
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		v := set[name]
+		if v.second && len(name+"="+v.value) >= maxArgument() {
+			delete(set, name) // the capital name is shorter, and may still fit
+			continue
+		}
+		if err := c.checkVariable(name, v); err != nil {
+			return nil, nil, err
+		}
+		keys = append(keys, v.key)
+	}
+	slices.Sort(keys)
+	return set, slices.Compact(keys), nil
+}
+
+// checkVariable returns an error if the command can't get a variable, or must not.
+func (c *execConfig) checkVariable(name string, v variable) error {
+	// A second name is only reserved if the capital one is.
+	capitals := strings.ToUpper(name)
+	if reader := readerOf(capitals); reader != "" && !v.second && !slices.Contains(c.allowed, capitals) {
+		return fmt.Errorf("%s is refused: it would be the variable %s, which controls %s; --allow-env %s allows it", v.key, name, reader, capitals)
+	}
+	if strings.ContainsRune(v.value, 0) {
+		return fmt.Errorf("%s has a NUL byte, which no variable can have", v.key)
+	}
+	if size, most := len(name)+1+len(v.value), maxArgument(); size >= most {
+		return fmt.Errorf("%s is too long for a variable: %s=value would have %d bytes, and can have %d", v.key, name, size, most-1)
+	}
+	return nil
+}
+
+// chosen returns the keys under prefix that the command gets.
+func (c *execConfig) chosen(keys []string, prefix string) []string {
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		name, inside := strings.CutPrefix(key, prefix)
+		return !inside || len(c.keys) > 0 && !matchesAny(c.keys, name) || matchesAny(c.exclude, name)
+	})
 }
 
 // matchesAny reports whether a name matches one of the patterns.
@@ -121,34 +184,6 @@ func matchesAny(patterns []string, name string) bool {
 		matched, _ := path.Match(slashes.Replace(pattern), slashes.Replace(name)) // complete has checked the pattern
 		return matched
 	})
-}
-
-// variables returns keys of a tree as variables, in the form NAME=value and sorted. The name is the
-// key without the prefix, in capitals. Characters other than letters and digits become underscores.
-// It refuses reserved names that are not in allowed.
-func variables(t *client.Tree, keys []string, prefix string, allowed []string) ([]string, error) {
-	of := map[string]string{} // key by name
-	var env []string
-	for _, key := range keys {
-		name := variable(strings.TrimPrefix(key, prefix))
-		if other, twice := of[name]; twice {
-			return nil, fmt.Errorf("%s and %s would both be the variable %s", other, key, name)
-		}
-		of[name] = key
-		if reader := readerOf(name); reader != "" && !slices.Contains(allowed, name) {
-			return nil, fmt.Errorf("%s is refused: it would be the variable %s, which controls %s; --allow-env %s allows it", key, name, reader, name)
-		}
-		if bytes.ContainsRune(t.Keys[key].Value, 0) {
-			return nil, fmt.Errorf("%s has a NUL byte, which no variable can have", key)
-		}
-		pair := name + "=" + string(t.Keys[key].Value)
-		if most := maxArgument(); len(pair) >= most {
-			return nil, fmt.Errorf("%s is too long for a variable: %s=value would have %d bytes, and can have %d", key, name, len(pair), most-1)
-		}
-		env = append(env, pair)
-	}
-	slices.Sort(env)
-	return env, nil
 }
 
 // The limits of execve(2) on Linux. Other systems accept about as much.
@@ -175,17 +210,4 @@ func argumentBytes(path string, argv, env []string) int {
 		size += len(text) + 1 + pointer
 	}
 	return size
-}
-
-func variable(key string) string {
-	name := strings.Map(func(r rune) rune {
-		if r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
-			return r
-		}
-		return '_'
-	}, strings.ToUpper(key))
-	if name[0] >= '0' && name[0] <= '9' {
-		return "_" + name
-	}
-	return name
 }

@@ -1,19 +1,15 @@
 package rollout
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"text/template"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
@@ -38,18 +34,25 @@ type renderedFile struct {
 	out      string
 }
 
+// toStdout is the path of an output that is printed.
+const toStdout = "-"
+
 func RenderCommand(a *cli.App) *cobra.Command {
 	var cfg renderConfig
 	cmd := &cobra.Command{
 		Use:   "render --prefix PREFIX/ TEMPLATE:FILE... [--watch]",
 		Short: "Make files of templates with the keys under a prefix",
 		Long: `Make files of Go templates (text/template) with the keys under a prefix, all of
-one revision. In them:
+one revision. The FILE - is standard output. In a template:
 
-  {{key "db/host"}}               the value of PREFIX/db/host, which must exist
-  {{keyOr "db/port" "5432"}}      the value, or another
-  {{range ls "servers"}}…{{end}}  .Key and .Value under PREFIX/servers/
-  {{with json (key "limits")}}{{.rps}}{{end}}  a value that is JSON
+  {{key "db/host"}}                  the value of PREFIX/db/host; it must exist
+  {{keyOrDefault "db/port" "5432"}}  the value, or a default
+  {{range tree "servers"}}…{{end}}   .Key and .Value under PREFIX/servers/
+  {{(key "limits" | parseJSON).rps}} a field of a value that is JSON
+  {{tree "db" | explode | toYAML}}   keys as YAML; or toJSON
+  {{env "REGION" | quote}}           a variable, in quotes; or shellQuote
+
+The manual's page templates.md lists all functions.
 
 Only the owner can read a new file, unless --mode says otherwise. A file that
 exists is replaced in one step and keeps its owner, group and mode. It is left
@@ -73,7 +76,7 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cfg.complete(args); err != nil {
+			if err := cfg.complete(a, args); err != nil {
 				return err
 			}
 			c, err := a.Caller()
@@ -97,7 +100,7 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 	return cmd
 }
 
-func (c *renderConfig) complete(args []string) error {
+func (c *renderConfig) complete(a *cli.App, args []string) error {
 	if err := c.ConsumerFlags.Complete(); err != nil {
 		return err
 	}
@@ -108,26 +111,25 @@ func (c *renderConfig) complete(args []string) error {
 		return err
 	}
 	c.pairs = args
-	return c.readTemplates()
+	return c.readTemplates(a)
 }
 
 // readTemplates sets c.files. After an error they stay as they were.
-func (c *renderConfig) readTemplates() error {
+func (c *renderConfig) readTemplates(a *cli.App) error {
 	var files []renderedFile
 	for i, arg := range c.pairs {
 		path, out, both := strings.Cut(arg, ":")
 		if !both || path == "" || out == "" {
 			return fmt.Errorf("%q must be TEMPLATE:FILE", arg)
 		}
-		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() && c.files != nil {
+		if info, err := os.Stat(path); (path == "-" || err == nil && !info.Mode().IsRegular()) && c.files != nil {
 			files = append(files, c.files[i]) // a pipe can be read only once
 			continue
 		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return err
+		if out == toStdout && (c.check != "" || c.exec != "") {
+			return errors.New("--check and --exec need files, but the output - is none\nName a file, or leave the flag out")
 		}
-		t, err := template.New(path).Option("missingkey=error").Funcs(treeFunctions(nil, "")).Parse(string(text))
+		t, err := loadTemplate(a, path)
 		if err != nil {
 			return err
 		}
@@ -135,44 +137,4 @@ func (c *renderConfig) readTemplates() error {
 	}
 	c.files = files
 	return nil
-}
-
-// listed is a key that the template function ls returns.
-type listed struct{ Key, Value string }
-
-// treeFunctions returns the functions with which templates read the keys.
-func treeFunctions(t *client.Tree, prefix string) template.FuncMap {
-	return template.FuncMap{
-		"key": func(key string) (string, error) {
-			k, there := t.Keys[prefix+key]
-			if !there {
-				return "", fmt.Errorf("there is no key %s", prefix+key)
-			}
-			return string(k.Value), nil
-		},
-		"keyOr": func(key, other string) string {
-			if k, there := t.Keys[prefix+key]; there {
-				return string(k.Value)
-			}
-			return other
-		},
-		"ls": func(under string) (all []listed) {
-			under = prefix + strings.TrimSuffix(under, "/") + "/"
-			if under == prefix+"/" {
-				under = prefix
-			}
-			for _, key := range slices.Sorted(maps.Keys(t.Keys)) {
-				if rest, inside := strings.CutPrefix(key, under); inside {
-					all = append(all, listed{rest, string(t.Keys[key].Value)})
-				}
-			}
-			return all
-		},
-		"json": func(text string) (v any, err error) {
-			d := json.NewDecoder(strings.NewReader(text))
-			d.UseNumber()
-			err = d.Decode(&v)
-			return v, err
-		},
-	}
 }

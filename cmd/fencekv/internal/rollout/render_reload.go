@@ -27,6 +27,8 @@ type renderer struct {
 
 	turn     proc.Lease // under which --exec runs; nil if it needs none
 	turnLost bool       // --exec was ended with its turn, and must wait for the next one
+
+	printed []byte // what standard output got last
 }
 
 // scriptGrace is the time between SIGTERM and SIGKILL for --check and --exec. It is shorter than the
@@ -44,23 +46,32 @@ type fileChange struct {
 // compare returns the files that change with the values of a tree. If a template or a check fails,
 // it returns none.
 func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileChange, err error) {
+	keys := newTemplateKeys(t, r.cfg.Prefix)
+	var printed [][]byte
 	for _, f := range r.cfg.files {
-		var content bytes.Buffer
-		if err := f.template.Funcs(treeFunctions(t, r.cfg.Prefix)).Execute(&content, nil); err != nil {
+		content, err := executeTemplate(ctx, f.template, keys)
+		if err != nil {
 			return nil, err
+		}
+		if f.out == toStdout {
+			printed = append(printed, content)
+			continue
 		}
 		before, err := os.ReadFile(f.out)
 		missing := errors.Is(err, os.ErrNotExist)
 		switch {
-		case err == nil && bytes.Equal(before, content.Bytes()):
+		case err == nil && bytes.Equal(before, content):
 			continue
 		case err != nil && !missing:
 			return nil, err
 		}
-		if err := r.check(ctx, f.out, content.Bytes()); err != nil {
+		if err := r.check(ctx, f.out, content); err != nil {
 			return nil, err
 		}
-		changes = append(changes, fileChange{f.out, content.Bytes(), t.Revision, missing})
+		changes = append(changes, fileChange{f.out, content, t.Revision, missing})
+	}
+	if text := slices.Concat(printed...); printed != nil && !bytes.Equal(text, r.printed) {
+		changes = append(changes, fileChange{out: toStdout, content: text})
 	}
 	return changes, nil
 }
@@ -102,6 +113,12 @@ func (r *renderer) run(ctx context.Context, c proc.Command, flag string, limit t
 // apply replaces files and runs --exec. It also runs --exec if that is still due for a file that
 // was replaced earlier.
 func (r *renderer) apply(ctx context.Context, changes []fileChange) error {
+	if last := len(changes) - 1; last >= 0 && changes[last].out == toStdout {
+		if _, err := r.app.Stdout.Write(changes[last].content); err != nil {
+			return err
+		}
+		r.printed, changes = changes[last].content, changes[:last]
+	}
 	if err := r.replace(changes); err != nil {
 		return err
 	}
@@ -245,7 +262,7 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 
 // reread reads the templates again. If one of them is wrong, all stay as they were.
 func (r *renderer) reread() {
-	if err := r.cfg.readTemplates(); err != nil {
+	if err := r.cfg.readTemplates(r.app); err != nil {
 		cli.Notef(r.app, "fencekv: SIGHUP: the old templates stay in use: %v\n", err)
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestTurns(t *testing.T) {
 	server := clienttest.New(t)
 	replica := func() *turns {
-		r := newTurns(&cli.App{Stderr: io.Discard}, &cli.Caller{Client: server.Client()}, "app/", "web", 1)
+		r := newTurns(&cli.App{Stderr: io.Discard}, &cli.Caller{Client: server.Client()}, trees.Layers{"app/"}, "web", 1)
 		t.Cleanup(r.close)
 		return r
 	}
@@ -96,7 +97,7 @@ func TestTurnEndsAfterRefusal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	r := newTurns(&cli.App{Stderr: t.Output()}, &cli.Caller{Client: c}, "app/", "web", 1)
+	r := newTurns(&cli.App{Stderr: t.Output()}, &cli.Caller{Client: c}, trees.Layers{"app/"}, "web", 1)
 	r.request()
 	r.lease = (<-r.granted).lease
 	r.close()
@@ -122,7 +123,7 @@ func (t *refuseRelease) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // If this fails, --max-parallel 0 needs a store that can grant locks.
 func TestNoTurns(t *testing.T) {
-	r := newTurns(&cli.App{}, nil, "app/", "web", 0)
+	r := newTurns(&cli.App{}, nil, trees.Layers{"app/"}, "web", 0)
 	r.request()
 	defer r.close()
 	if !r.mine() {
@@ -134,7 +135,7 @@ func TestNoTurns(t *testing.T) {
 func TestTurnRefused(t *testing.T) {
 	log := make(logLines, 10)
 	tooLong := strings.Repeat("x", 600) + "/"
-	r := newTurns(&cli.App{Stderr: log}, &cli.Caller{Client: clienttest.New(t).Client()}, tooLong, "web", 1)
+	r := newTurns(&cli.App{Stderr: log}, &cli.Caller{Client: clienttest.New(t).Client()}, trees.Layers{tooLong}, "web", 1)
 	r.request()
 	select {
 	case line := <-log:

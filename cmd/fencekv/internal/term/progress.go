@@ -92,6 +92,12 @@ func (p *Progress) ShowBytes(label string) (m *meter, done func()) {
 	return m, p.ShowFunc(func() string { return label + ": " + m.String() })
 }
 
+// ShowCount is like show, and adds how many of total things are done.
+func (p *Progress) ShowCount(label string, total int) (count *atomic.Int64, done func()) {
+	count = new(atomic.Int64)
+	return count, p.ShowFunc(func() string { return fmt.Sprintf("%s: %d of %d", label, count.Load(), total) })
+}
+
 // ShowFile is like showBytes for reading a whole file.
 func (p *Progress) ShowFile(label string, file *os.File) (r io.Reader, done func()) {
 	var size int64
@@ -169,7 +175,8 @@ func (m *meter) String() string {
 	return fmt.Sprintf("%.1f of %.1f MB", done, total)
 }
 
-// outlet is stdout or stderr. It knows its screen, and keeps the progress line out of the way.
+// outlet is stdout or stderr. It knows its screen, and keeps the progress line out of the way. On a
+// terminal it escapes control characters, so that no command can forget to. A pipe gets every byte.
 type outlet struct {
 	to       io.Writer
 	screen   Screen
@@ -181,18 +188,30 @@ func ConnectOutlets(stdout, stderr io.Writer, env func(string) string) (out, err
 	if s := ScreenOf(stderr, env); s.IsTerminal() && env("TERM") != "dumb" {
 		p = &Progress{to: stderr, screen: s}
 	}
-	return &outlet{stdout, ScreenOf(stdout, env), p}, &outlet{stderr, ScreenOf(stderr, env), p}, p
+	seal := newSeal()
+	connect := func(stream io.Writer) *outlet {
+		screen := ScreenOf(stream, env)
+		screen.seal = seal
+		return &outlet{stream, screen, p}
+	}
+	return connect(stdout), connect(stderr), p
 }
 
 // Write implements io.Writer.
 func (o *outlet) Write(b []byte) (int, error) {
-	if p := o.progress; p != nil && o.screen.IsTerminal() && len(b) > 0 {
+	if !o.screen.IsTerminal() {
+		return o.to.Write(b)
+	}
+	if p := o.progress; p != nil && len(b) > 0 {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.erase()
 		p.midLine = b[len(b)-1] != '\n'
 	}
-	return o.to.Write(b)
+	if _, err := o.to.Write(escapeControls(b, o.screen.seal)); err != nil {
+		return 0, err
+	}
+	return len(b), nil
 }
 
 // HandOver returns the stream behind w for a child process. It ends the progress line, because

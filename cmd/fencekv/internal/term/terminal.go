@@ -12,6 +12,7 @@ import (
 type Screen struct {
 	Columns int // 0 if there is no terminal
 	colours bool
+	seal    string // see newSeal; empty if the output passes no outlet
 }
 
 // ScreenOf returns the terminal behind a stream. env looks up an environment variable.
@@ -47,12 +48,14 @@ const (
 	cyan   Colour = "36"
 )
 
+const startSequence = "\x1b["
+
 // Paint returns text in a colour, if the screen shows colours.
 func (s Screen) Paint(c Colour, text string) string {
 	if !s.colours || c == "" || text == "" {
 		return text
 	}
-	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
+	return startSequence + s.seal + string(c) + "m" + text + startSequence + s.seal + "0m"
 }
 
 // OwnTerminal returns the terminal behind stdin if this process is in its foreground.

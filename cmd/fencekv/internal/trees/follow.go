@@ -14,7 +14,7 @@ import (
 
 // ConsumerFlags are the flags that exec and render have in common.
 type ConsumerFlags struct {
-	Prefix string
+	Prefix Layers // each --prefix
 	Watch  bool
 	wait   string
 	Cache  string
@@ -28,7 +28,7 @@ type ConsumerFlags struct {
 
 func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.Prefix, "prefix", "", "use the keys under `PREFIX/`")
+	flags.StringArrayVar((*[]string)(&f.Prefix), "prefix", nil, "use the keys under `PREFIX/`; repeatable, and later ones win")
 	flags.BoolVar(&f.Watch, "watch", false, "keep running, and react to every change")
 	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
@@ -37,8 +37,13 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 }
 
 func (f *ConsumerFlags) Complete() (err error) {
-	if err := ParsePrefix(f.Prefix); err != nil {
-		return fmt.Errorf("--prefix: %w", err)
+	if len(f.Prefix) == 0 {
+		return errors.New("--prefix is missing\nSay which keys to use, for example with --prefix app/web/")
+	}
+	for _, prefix := range f.Prefix {
+		if err := ParsePrefix(prefix); err != nil {
+			return fmt.Errorf("--prefix: %w", err)
+		}
 	}
 	if f.Quiescence, err = parseQuiescence(f.wait); err != nil {
 		return fmt.Errorf("--wait %s: %w", f.wait, err)
@@ -53,13 +58,13 @@ func (f *ConsumerFlags) Complete() (err error) {
 // they can't be read. Values that use refuses don't replace good ones in the cache.
 func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, use func(*client.Tree) error) error {
 	start := func(t *client.Tree) error {
-		if len(t.Keys) == 0 && !f.AllowEmpty {
-			return fmt.Errorf("%w\nCheck --prefix. If it may have no keys, pass --allow-empty", &client.NoKeysError{Prefix: f.Prefix})
+		if err := f.checkKeys(t); err != nil {
+			return fmt.Errorf("%w\nCheck --prefix. If it may have no keys, pass --allow-empty", err)
 		}
 		return use(t)
 	}
-	done := a.Progress.Show("reading " + f.Prefix)
-	t, err := c.Tree(ctx, f.Prefix)
+	done := a.Progress.Show("reading " + f.Prefix.String())
+	t, err := f.Prefix.Read(ctx, c.Client)
 	done()
 	if err == nil {
 		if err := start(t); err != nil {
@@ -80,6 +85,14 @@ func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, us
 	return start(t)
 }
 
+// checkKeys returns an error if a prefix has no keys in t, unless that is allowed.
+func (f *ConsumerFlags) checkKeys(t *client.Tree) error {
+	if f.AllowEmpty {
+		return nil
+	}
+	return f.Prefix.checkKeys(t)
+}
+
 // Keep saves a tree in the cache. If that fails, it only prints a warning, because a full disk
 // must not stop a worker.
 func (f *ConsumerFlags) Keep(a *cli.App, t *client.Tree) {
@@ -95,16 +108,15 @@ func (f *ConsumerFlags) Keep(a *cli.App, t *client.Tree) {
 // it can't read the keys, and keeps trying. The consumer has started with the tree in start.
 func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, start *client.Tree) <-chan *client.Tree {
 	trees := make(chan *client.Tree)
-	var options []client.FollowOption
-	if f.AllowEmpty {
-		options = append(options, client.AllowEmpty())
-	}
 	go func() {
 		defer close(trees)
 		var since time.Time // of the last contact; zero while there is contact
-		for t, err := range c.Follow(ctx, f.Prefix, options...) {
+		for t, err := range f.Prefix.follow(ctx, c.Client) {
 			if ctx.Err() != nil {
 				return
+			}
+			if err == nil {
+				err = f.checkKeys(t)
 			}
 			if cutOff, ok := errors.AsType[*client.CutOffError](err); ok {
 				since = cutOff.Since

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -12,7 +13,7 @@ import (
 
 // treeCache is the file that --cache names. It holds the last values that were read.
 type treeCache struct {
-	Prefix   string                `json:"prefix"`
+	Prefix   string                `json:"prefix"` // one on each line
 	StoreID  string                `json:"storeId,omitempty"`
 	Revision uint64                `json:"revision"`
 	At       time.Time             `json:"at"`
@@ -20,8 +21,8 @@ type treeCache struct {
 }
 
 // saveCache saves a tree. Only the user of this process can read the file.
-func saveCache(path, prefix string, t *client.Tree) error {
-	c := treeCache{prefix, t.StoreID, t.Revision, time.Now().UTC(), map[string]shownValue{}}
+func saveCache(path string, prefixes Layers, t *client.Tree) error {
+	c := treeCache{strings.Join(prefixes, "\n"), t.StoreID, t.Revision, time.Now().UTC(), map[string]shownValue{}}
 	for key, k := range t.Keys {
 		c.Keys[key] = *shownBytes(k.Value, k.ContentType)
 	}
@@ -33,7 +34,7 @@ func saveCache(path, prefix string, t *client.Tree) error {
 }
 
 // LoadCache returns the saved tree, and when it was saved.
-func LoadCache(path, prefix string) (*client.Tree, string, error) {
+func LoadCache(path string, prefixes Layers) (*client.Tree, string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, "", err
@@ -42,7 +43,7 @@ func LoadCache(path, prefix string) (*client.Tree, string, error) {
 	if err := json.Unmarshal(text, &c); err != nil {
 		return nil, "", fmt.Errorf("%s: %w", path, err)
 	}
-	if c.Prefix != prefix {
+	if c.Prefix != strings.Join(prefixes, "\n") {
 		return nil, "", fmt.Errorf("%s has the values of another prefix, %q", path, c.Prefix)
 	}
 	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Keys: map[string]client.TreeKey{}}

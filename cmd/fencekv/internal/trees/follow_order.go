@@ -8,13 +8,13 @@ import "github.com/fencekv/fencekv/client"
 // Only Follow moves it to another store. Nothing shows which of two stores is the current one, but
 // Follow always ends up there.
 type Order struct {
-	allowEmpty bool
-	followed   *client.Tree // the latest from Follow, or the one that the consumer started with
-	revision   uint64       // of the newest tree of that store
+	flags    *ConsumerFlags
+	followed *client.Tree // the latest from Follow, or the one that the consumer started with
+	revision uint64       // of the newest tree of that store
 }
 
 func (f *ConsumerFlags) NewTreeOrder(start *client.Tree) *Order {
-	return &Order{allowEmpty: f.AllowEmpty, followed: start, revision: start.Revision}
+	return &Order{flags: f, followed: start, revision: start.Revision}
 }
 
 // IsReplaced reports whether the next tree from Follow comes from another store.
@@ -31,7 +31,7 @@ func (o *Order) AcceptFollowed(t *client.Tree) bool {
 
 // Accept reports whether t is the newest tree from now on.
 func (o *Order) Accept(t *client.Tree) bool {
-	if fromAnotherStore(t, o.followed) || t.Revision < o.revision || len(t.Keys) == 0 && !o.allowEmpty {
+	if fromAnotherStore(t, o.followed) || t.Revision < o.revision || o.flags.checkKeys(t) != nil {
 		return false
 	}
 	o.revision = t.Revision

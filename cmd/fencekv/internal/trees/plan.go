@@ -3,10 +3,7 @@ package trees
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
@@ -15,9 +12,14 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// LoadUnlessInterrupted is like Load, but returns as soon as ctx ends, also while it waits for input.
+func LoadUnlessInterrupted(ctx context.Context, a *cli.App, path, prefix string, f *Flags) (wantedTree, error) {
+	return cli.Interruptible(ctx, func() (wantedTree, error) { return Load(a, path, prefix, f) })
+}
+
 // checkPlan returns an error if the store would refuse the changes for any other reason than the
 // lock. It says where in the files the reasons are.
-func checkPlan(ctx context.Context, c *client.Client, path string, p *Plan, f *Flags) error {
+func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flags) error {
 	t, changes := p.Have, p.Changes
 	if len(changes) == 0 {
 		return nil
@@ -25,9 +27,11 @@ func checkPlan(ctx context.Context, c *client.Client, path string, p *Plan, f *F
 	if deletesAll(t, changes) {
 		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete", path, len(changes), t.Prefix)
 	}
-	if err := CheckPlanSize(path, p, f); err != nil {
+	if err := CheckPlanSize(p, f); err != nil {
 		return err
 	}
+	checked, done := c.Progress.ShowCount("checking the changes", len(changes))
+	defer done()
 	var found mistakes
 	lines := partLines{}
 	for _, part := range p.Split(fsm.MaxTxnOps) {
@@ -36,6 +40,7 @@ func checkPlan(ctx context.Context, c *client.Client, path string, p *Plan, f *F
 			return cli.AsRefusal(err)
 		}
 		found = append(found, locateRefusals(path, part, refusals, lines)...)
+		checked.Add(int64(len(part)))
 	}
 	if found == nil {
 		return nil
@@ -64,24 +69,13 @@ func locateRefusals(path string, changes []tree.Change, refusals []client.Proble
 }
 
 // CheckPlanSize returns an error if the changes must fit into one transaction, and do not.
-func CheckPlanSize(path string, p *Plan, f *Flags) error {
+func CheckPlanSize(p *Plan, f *Flags) error {
 	if f.inParts {
 		return nil
 	}
-	t, changes := p.Have, p.Changes
-	bytes, deletes := 0, 0
-	parts := map[string]int{} // number of changes by the first segment of the key
-	largest := ""
+	changes, bytes := p.Changes, 0
 	for _, c := range changes {
 		bytes += p.sizeOf(c)
-		if c.Kind == tree.Delete {
-			deletes++
-		}
-		if part, _, nested := strings.Cut(c.Key, "/"); nested && c.Kind != tree.Delete {
-			if parts[part]++; parts[part] > parts[largest] {
-				largest = part
-			}
-		}
 	}
 	size, limit := fmt.Sprintf("%d changes", len(changes)), fsm.MaxTxnOps
 	if len(changes) <= fsm.MaxTxnOps {
@@ -90,17 +84,7 @@ func CheckPlanSize(path string, p *Plan, f *Flags) error {
 			return nil
 		}
 	}
-	advice := "Apply a part of it first, without --prune, and then all of it"
-	if p.Want.imported {
-		advice = "Add --in-parts, and start the readers when it has finished. Nothing was changed"
-	} else if deletes > fsm.MaxTxnOps {
-		advice = fmt.Sprintf("Delete some of the keys first: write all to a file with fencekv export %s FILE, remove up to %d of them from it, and run fencekv apply FILE %s --prune",
-			t.Prefix, fsm.MaxTxnOps, t.Prefix)
-	} else if info, err := os.Stat(path); err == nil && info.IsDir() && largest != "" {
-		advice = fmt.Sprintf("Apply a part of it first, for example with fencekv apply %s %s, and then all of it",
-			filepath.Join(path, largest), t.Prefix+largest+"/")
-	}
-	return fmt.Errorf("%s are too much for one transaction, which can have %d\n%s", size, limit, advice)
+	return fmt.Errorf("%s are too much for one transaction, which can have %d\nAdd --in-parts, and start the readers when it has finished. Nothing was changed", size, limit)
 }
 
 // deletesAll reports whether changes delete every key. Usually that is a mistake: the file is

@@ -103,8 +103,8 @@ func Load(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
 	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
 		return t, err
 	}
-	if !t.imported && (f.from != "" || f.inParts) {
-		return t, errors.New("--from and --in-parts need an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
+	if !t.imported && f.from != "" {
+		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
 	for _, key := range t.Keys() {
 		v, before := t.Tree[key], len(t.Mistakes)
@@ -132,6 +132,7 @@ type Flags struct {
 	keepNewline bool
 	from        string
 	inParts     bool
+	full        bool
 	Prune       bool
 	Revisions   bool
 
@@ -150,8 +151,9 @@ func (f *Flags) DefineFormat(cmd *cobra.Command) {
 
 func (f *Flags) Define(cmd *cobra.Command) {
 	f.DefineFormat(cmd)
+	f.DefineFull(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
-	cmd.Flags().BoolVar(&f.inParts, "in-parts", false, "allow several transactions for a large export")
+	cmd.Flags().BoolVar(&f.inParts, "in-parts", false, "allow several transactions, for more than 4,000 changes or 4 MiB")
 	cmd.Flags().BoolVar(&f.Prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")
 	cmd.Flags().BoolVar(&f.Revisions, "revisions", false, "also show the store's revisions")
 }
@@ -188,11 +190,11 @@ func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, p
 
 // Review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,
 // the plan would be incomplete. The error then lists them, together with those that the store finds.
-func (w wantedTree) Review(ctx context.Context, c *client.Client, path, prefix string, f *Flags) (*Plan, error) {
+func (w wantedTree) Review(ctx context.Context, c *cli.Caller, path, prefix string, f *Flags) (*Plan, error) {
 	if w.Mistakes != nil && len(w.Tree) == 0 {
 		return nil, w.Mistakes
 	}
-	p, err := w.Plan(ctx, c, prefix, f.Prune && w.Mistakes == nil)
+	p, err := w.Plan(ctx, c.Client, prefix, f.Prune && w.Mistakes == nil)
 	var found mistakes
 	if err == nil {
 		p.Refused = checkPlan(ctx, c, path, p, f)
@@ -211,26 +213,6 @@ func (p *Plan) Count(kind tree.Kind) (n int) {
 		}
 	}
 	return n
-}
-
-// Show prints the plan for a review.
-func (p *Plan) Show(a *cli.App, revisions bool) error {
-	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
-	for _, c := range p.Changes {
-		c.Have.Position += cli.AtRevision(revisions && c.Kind != tree.Add, p.Have.revisions[c.Key])
-		d.Change(p.Have.Prefix+c.Key, c)
-		d.WriteByte('\n')
-	}
-	if at := cli.AtRevision(revisions, p.Have.Revision); len(p.Changes) == 0 {
-		d.Line("", "", "no changes: "+p.Have.Prefix+" already matches"+at)
-	} else {
-		d.Line("", "", fmt.Sprintf("plan%s: %d to add, %d to update, %d to delete", at, p.Count(tree.Add), p.Count(tree.Update), p.Count(tree.Delete)))
-	}
-	err := ShowChanges(a, p.Have.Prefix, p.Changes, d)
-	for _, note := range p.Want.Notes { // last, so that a long plan doesn't hide them
-		cli.Notef(a, "%s\n", note)
-	}
-	return err
 }
 
 // shownChange is a change in the output of -o json.

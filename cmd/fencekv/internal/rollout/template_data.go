@@ -1,0 +1,174 @@
+package rollout
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/big"
+	"reflect"
+	"strconv"
+	"strings"
+	"text/template"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// maxIndented limits the levels of indented output, whose size grows with the square of them.
+const maxIndented = 100
+
+var errBinary = errors.New("the value is binary, not UTF-8 text; use base64Encode")
+
+// dataFunctions returns the functions that parse and write data. Each uses all of its input, or fails.
+func dataFunctions() template.FuncMap {
+	return template.FuncMap{
+		"json": parseJSON, "parseJSON": parseJSON,
+		"parseInt":   parseInt,
+		"parseFloat": func(v any) (float64, error) { return strconv.ParseFloat(textOf(v), 64) },
+		"parseBool":  func(v any) (bool, error) { return strconv.ParseBool(textOf(v)) },
+
+		"toJSON":       func(v any) (string, error) { return toJSON(v, "") },
+		"toJSONPretty": func(v any) (string, error) { return toJSON(v, "  ") },
+		"toYAML":       toYAML,
+		"quote":        func(v any) (string, error) { return toJSON(textOf(v), "") },
+
+		"add": arithmetic((*big.Int).Add), "subtract": arithmetic((*big.Int).Sub), "multiply": arithmetic((*big.Int).Mul),
+	}
+}
+
+// parseJSON decodes one JSON value. Numbers keep their spelling. An empty text is null, because
+// that is what key returns for a null.
+func parseJSON(text string) (any, error) {
+	if text == "" {
+		return nil, nil
+	}
+	if !utf8.ValidString(text) {
+		return nil, errBinary
+	}
+	// Unlike a decoder, Unmarshal refuses text after the value. It also limits the depth.
+	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
+		return nil, fmt.Errorf("the value is not JSON: %w", err)
+	}
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	return decodeValid(d)
+}
+
+// decodeValid returns the next value of valid JSON. It refuses a name that an object has twice,
+// where Decode would drop the first value.
+func decodeValid(d *json.Decoder) (any, error) {
+	start, err := d.Token()
+	if _, nested := start.(json.Delim); !nested {
+		return start, err
+	}
+	list, fields := []any{}, map[string]any{}
+	for d.More() {
+		item, err := decodeValid(d)
+		if err != nil {
+			return nil, err
+		}
+		if start == json.Delim('[') {
+			list = append(list, item)
+			continue
+		}
+		name := textOf(item)
+		if _, twice := fields[name]; twice {
+			return nil, fmt.Errorf("an object has the name %q twice", name)
+		}
+		if fields[name], err = decodeValid(d); err != nil {
+			return nil, err
+		}
+	}
+	if _, err = d.Token(); start == json.Delim('[') {
+		return list, err
+	}
+	return fields, err
+}
+
+func parseInt(v any) (int64, error) {
+	n, err := strconv.ParseInt(textOf(v), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%q is not a whole number of at most 64 bits", textOf(v))
+	}
+	return n, nil
+}
+
+// arithmetic returns a function for whole numbers. Its last argument is the first operand, so that
+// 5 | subtract 2 is 3.
+func arithmetic(operate func(result, a, b *big.Int) *big.Int) func(second, first any) (int64, error) {
+	return func(second, first any) (int64, error) {
+		a, err := parseInt(first)
+		if err != nil {
+			return 0, err
+		}
+		b, err := parseInt(second)
+		if err != nil {
+			return 0, err
+		}
+		return parseInt(operate(new(big.Int), big.NewInt(a), big.NewInt(b)))
+	}
+}
+
+func toJSON(v any, indent string) (string, error) {
+	v, err := plainData(v, indent != "", 0, func(n json.Number) any { return n })
+	if err != nil {
+		return "", err
+	}
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	e.SetIndent("", indent)
+	err = e.Encode(v)
+	return strings.TrimSuffix(b.String(), "\n"), err
+}
+
+func toYAML(v any) (string, error) {
+	v, err := plainData(v, true, 0, func(n json.Number) any { return &yaml.Node{Kind: yaml.ScalarNode, Value: n.String()} })
+	if err != nil {
+		return "", err
+	}
+	var b bytes.Buffer
+	err = writeYAML(&b, v)
+	return strings.TrimSuffix(b.String(), "\n"), err
+}
+
+func writeYAML(w io.Writer, v any) error {
+	e := yaml.NewEncoder(w)
+	e.SetIndent(2)
+	return errors.Join(e.Encode(v), e.Close())
+}
+
+// plainData returns v as maps, slices and scalars, with the result of number for each number of JSON.
+// It refuses binary text, which the encoders would change.
+func plainData(v any, indented bool, depth int, number func(json.Number) any) (_ any, err error) {
+	if indented && depth > maxIndented {
+		return nil, fmt.Errorf("the value has more than %d levels; use toJSON", maxIndented)
+	}
+	switch v := v.(type) {
+	case json.Number:
+		return number(v), nil
+	case string:
+		if !utf8.ValidString(v) {
+			return nil, errBinary
+		}
+	case listed:
+		return plainData(map[string]any{"Key": v.Key, "Value": v.Value, "Path": v.Path}, indented, depth, number)
+	}
+	switch r := reflect.ValueOf(v); r.Kind() {
+	case reflect.Slice:
+		list := make([]any, r.Len())
+		for i := 0; i < len(list) && err == nil; i++ {
+			list[i], err = plainData(r.Index(i).Interface(), indented, depth+1, number)
+		}
+		return list, err
+	case reflect.Map:
+		fields := make(map[string]any, r.Len())
+		for each := r.MapRange(); err == nil && each.Next(); {
+			fields[each.Key().String()], err = plainData(each.Value().Interface(), indented, depth+1, number)
+		}
+		return fields, err
+	}
+	return v, nil
+}

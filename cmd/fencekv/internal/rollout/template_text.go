@@ -1,0 +1,173 @@
+package rollout
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"text/template"
+)
+
+// textFunctions returns the functions for text, with the names and arguments of consul-template. The
+// text comes last, so that it can come from a pipeline. It can also be a number or null from JSON.
+func textFunctions() template.FuncMap {
+	patterns := patternCache{}
+	return template.FuncMap{
+		// The built-in functions of these names write a null as "<nil>" or "<no value>".
+		"print": withoutNulls(fmt.Sprint), "println": withoutNulls(fmt.Sprintln),
+		"html": withoutNulls(template.HTMLEscaper), "js": withoutNulls(template.JSEscaper), "urlquery": withoutNulls(template.URLQueryEscaper),
+		"printf": func(format string, args ...any) string { return fmt.Sprintf(format, emptyNulls(args)...) },
+
+		"default":    orDefault,
+		"shellQuote": shellQuote,
+		"toLower":    func(v any) string { return strings.ToLower(textOf(v)) },
+		"toUpper":    func(v any) string { return strings.ToUpper(textOf(v)) },
+		"toTitle":    func(v any) string { return wordStart.ReplaceAllStringFunc(textOf(v), strings.ToTitle) },
+		"trimSpace":  func(v any) string { return strings.TrimSpace(textOf(v)) },
+		"trim":       func(characters string, v any) string { return strings.Trim(textOf(v), characters) },
+		"trimPrefix": func(prefix string, v any) string { return strings.TrimPrefix(textOf(v), prefix) },
+		"trimSuffix": func(suffix string, v any) string { return strings.TrimSuffix(textOf(v), suffix) },
+		"hasPrefix":  func(prefix string, v any) bool { return strings.HasPrefix(textOf(v), prefix) },
+		"hasSuffix":  func(suffix string, v any) bool { return strings.HasSuffix(textOf(v), suffix) },
+		"replaceAll": func(old, with string, v any) string { return strings.ReplaceAll(textOf(v), old, with) },
+		"regexMatch": patterns.match, "regexReplaceAll": patterns.replaceAll,
+		"split": split, "join": join, "indent": indent,
+		"contains": contains,
+		"in":       func(whole, part any) (bool, error) { return contains(part, whole) },
+
+		"base64Encode": func(v any) string { return base64.StdEncoding.EncodeToString([]byte(textOf(v))) },
+		"base64Decode": func(v any) (string, error) {
+			data, err := base64.StdEncoding.DecodeString(textOf(v))
+			return string(data), err
+		},
+		"sha256Hex": func(v any) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(textOf(v)))) },
+	}
+}
+
+// wordStart matches the first letter of a word, with the character before it.
+var wordStart = regexp.MustCompile(`(^|[^\pL\pM\pN_'])\pL`)
+
+// textOf returns v as a template prints it.
+func textOf(v any) string {
+	if v == nil {
+		return ""
+	}
+	return fmt.Sprint(v)
+}
+
+func withoutNulls(format func(...any) string) func(...any) string {
+	return func(args ...any) string { return format(emptyNulls(args)...) }
+}
+
+func emptyNulls(args []any) []any {
+	for i, arg := range args {
+		args[i] = orDefault("", arg)
+	}
+	return args
+}
+
+// orDefault returns v, or other if v is null or an empty text. False and 0 are values like any other.
+func orDefault(other, v any) any {
+	if v == nil || v == "" {
+		return other
+	}
+	return v
+}
+
+// shellQuote returns v as one word of sh.
+func shellQuote(v any) (string, error) {
+	text := textOf(v)
+	if strings.ContainsRune(text, 0) {
+		return "", errors.New("the value has a NUL byte, which a shell would drop")
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'", nil
+}
+
+// split ignores space around the text. An empty text has no parts.
+func split(separator string, v any) []string {
+	if text := strings.TrimSpace(textOf(v)); text != "" {
+		return strings.Split(text, separator)
+	}
+	return []string{}
+}
+
+func join(separator string, list any) (string, error) {
+	items, err := itemsOf(list)
+	return strings.Join(items, separator), err
+}
+
+// contains reports whether a list has an item, or a text has a part.
+func contains(part, whole any) (bool, error) {
+	if text, isText := whole.(string); isText {
+		return strings.Contains(text, textOf(part)), nil
+	}
+	items, err := itemsOf(whole)
+	return slices.Contains(items, textOf(part)), err
+}
+
+// itemsOf returns the items of a list as text. The items of ls are the values of its keys.
+func itemsOf(list any) (items []string, err error) {
+	if list == nil {
+		return nil, nil
+	}
+	r := reflect.ValueOf(list)
+	if r.Kind() != reflect.Slice {
+		return nil, errors.New("the value is not a list; make one with split or json")
+	}
+	for i := range r.Len() {
+		item := r.Index(i).Interface()
+		if k, isKey := item.(listed); isKey {
+			item = k.Value
+		}
+		items = append(items, textOf(item))
+	}
+	return items, nil
+}
+
+// indent puts spaces before each line that is not empty.
+func indent(spaces int, v any) (string, error) {
+	const most = 1000
+	if spaces < 0 || spaces > most {
+		return "", fmt.Errorf("the number of spaces must be from 0 to %d", most)
+	}
+	var b strings.Builder
+	margin := strings.Repeat(" ", spaces)
+	for line := range strings.Lines(textOf(v)) {
+		if line != "\n" {
+			b.WriteString(margin)
+		}
+		b.WriteString(line)
+	}
+	return b.String(), nil
+}
+
+// patternCache holds compiled regular expressions, because templates use them in loops.
+type patternCache map[string]*regexp.Regexp
+
+func (c patternCache) compile(pattern string) (re *regexp.Regexp, err error) {
+	if re = c[pattern]; re != nil {
+		return re, nil
+	}
+	if len(c) >= 100 { // the patterns may come from keys
+		clear(c)
+	}
+	c[pattern], err = regexp.Compile(pattern)
+	return c[pattern], err
+}
+
+func (c patternCache) match(pattern string, v any) (bool, error) {
+	re, err := c.compile(pattern)
+	return err == nil && re.MatchString(textOf(v)), err
+}
+
+func (c patternCache) replaceAll(pattern, with string, v any) (string, error) {
+	re, err := c.compile(pattern)
+	if err != nil {
+		return "", err
+	}
+	return re.ReplaceAllString(textOf(v), with), nil
+}

@@ -1,0 +1,30 @@
+package term
+
+import (
+	"strings"
+	"testing"
+)
+
+// If this fails, whoever can write a key can retitle, recolour or rewrite the reader's terminal.
+func TestOnlyOwnColoursReachTheTerminal(t *testing.T) {
+	screen := Screen{Columns: 80, colours: true, seal: newSeal()}
+	for output, want := range map[string]string{
+		"a\tü\r\n한\n":                   "a\tü\r\n한\n",
+		"\x1b]0;title\a":                `\u001b]0;title\u0007`,
+		"\x1b[31mred":                   `\u001b[31mred`,
+		"no\ryes\b\x7f\u009b\u202e\x9b": `no\u000dyes\u0008\u007f\u009b\u202e\x9b`,
+		screen.Paint(Red, "\x1b[0m!"):   "\x1b[31m" + `\u001b[0m!` + "\x1b[0m",
+	} {
+		var terminal, pipe strings.Builder
+		n, err := (&outlet{to: &terminal, screen: screen}).Write([]byte(output))
+		if terminal.String() != want || n != len(output) || err != nil {
+			t.Errorf("%q was shown as %q (%d, %v), want %q", output, &terminal, n, err, want)
+		}
+		if _, err := (&outlet{to: &pipe}).Write([]byte(output)); pipe.String() != output || err != nil {
+			t.Errorf("a pipe got %q (%v), want %q", &pipe, err, output)
+		}
+	}
+	if got := TextWidth(screen.Paint(Red, "abc")); got != 3 {
+		t.Errorf("three painted letters have the width %d", got)
+	}
+}
