@@ -11,11 +11,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // diskGuard refuses writes that let the store grow while too few voters have free disk space.
@@ -184,9 +184,9 @@ func (g *diskGuard) serve() []byte {
 
 // freeSpace returns the bytes that a user without privileges may still write under dir.
 func freeSpace(dir string) (uint64, error) {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
+	free, err := platform.FreeSpace(dir)
+	if err != nil {
 		return 0, fmt.Errorf("free space of %s: %w", dir, err)
 	}
-	return fs.Bavail * uint64(fs.Bsize), nil
+	return free, nil
 }

@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/internal/durable"
 )
@@ -354,7 +354,7 @@ func (f *firstFault) raise(err error) {
 // knows what is on the disk. If an fsync fails, the next one may succeed without writing the lost
 // data (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
 func (f *firstFault) raiseUnlessExpected(err error) error {
-	for _, bearable := range []error{unix.ENOSPC, unix.EDQUOT, raftboltdb.ErrKeyNotFound, raft.ErrLogNotFound, errLogEnded} {
+	for _, bearable := range []error{syscall.ENOSPC, syscall.EDQUOT, raftboltdb.ErrKeyNotFound, raft.ErrLogNotFound, errLogEnded} {
 		if errors.Is(err, bearable) {
 			return err
 		}

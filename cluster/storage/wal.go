@@ -27,6 +27,7 @@ func openWAL(dir string, stable *checkedStable, cfg Config) (log *wal.WAL, err e
 	}
 	log, err = wal.Open(dir,
 		wal.WithMetaStore(meta),
+		wal.WithSegmentFiler(segment.NewFiler(dir, walFiles())),
 		wal.WithLogger(cfg.Logger.Named("wal")),
 		wal.WithSegmentSize(cfg.segmentSize))
 	if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, os.ErrNotExist) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"slices"
 	"time"
 
@@ -59,6 +60,9 @@ store refuses the worker's late writes.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkSystem(cmd, runtime.GOOS); err != nil {
+				return err
+			}
 			err := a.CompleteFlags(cmd)
 			if err == nil {
 				err = cli.GuardProduction(a, cmd)

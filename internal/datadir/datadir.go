@@ -17,9 +17,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // The names in a data directory.
@@ -41,8 +41,8 @@ func CheckOwner(dir string) error {
 	if err != nil {
 		return err
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s belongs to the user with the ID %d\nRun this as that user", path, stat.Uid)
+	if user, _, ok := platform.Owner(info); ok && user != os.Geteuid() {
+		return fmt.Errorf("%s belongs to the user with the ID %d\nRun this as that user", path, user)
 	}
 	return nil
 }

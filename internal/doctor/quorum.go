@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"syscall"
+
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 func checkQuorum(c *Check, f *facts) string {
@@ -63,7 +64,7 @@ func explainNode(c *Check, f *facts, n node) {
 		c.add(Warn, "", "%s can't be asked: see certificates.", who)
 	case n.Err != nil && n.Member == nil:
 		c.add(Warn, "Check the address, and that the node runs. --addr can name several nodes.", "Can't ask %s: %v.", who, n.Err)
-	case errors.Is(n.Err, syscall.ECONNREFUSED):
+	case errors.Is(n.Err, platform.ErrRefused):
 		c.add(Warn, fmt.Sprintf("Start %s. The end of its log says why it stopped.", n), "%s refuses connections.", who)
 	case n.Err != nil:
 		c.add(Warn, fmt.Sprintf("Check the machine of %s and the network to it. If its process hangs, restart it.", n),

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // WriteFile replaces the file at path with the output of write. The new file gets its name when all
@@ -53,8 +55,11 @@ func (f *File) Replace() error {
 func (f *File) Discard() error { return os.Remove(f.temporary) }
 
 // SyncDir makes the names in dir durable. Syncing a file does not promise that its name survives a
-// power cut.
+// power cut. Windows has no such call.
 func SyncDir(dir string) error {
+	if platform.Windows {
+		return nil
+	}
 	file, err := os.Open(dir)
 	if err != nil {
 		return fmt.Errorf("sync directory: %w", err)

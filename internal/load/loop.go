@@ -6,10 +6,11 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // missedAfter is how late an operation of an open loop may start. A later one is not sent, and
@@ -74,9 +75,9 @@ func (l Loop) Run(ctx context.Context, operate Operation) *Report {
 		all.Go(func() { r.runCaller(ctx, caller) })
 	}
 	pause(ctx, l.Warmup)
-	before := cpuTime()
+	before := platform.CPUTime()
 	all.Wait()
-	r.found.elapsed, r.found.cpu = min(time.Since(r.start)-l.Warmup, l.Duration), cpuTime()-before
+	r.found.elapsed, r.found.cpu = min(time.Since(r.start)-l.Warmup, l.Duration), platform.CPUTime()-before
 	return newReport(l, &r.found)
 }
 
@@ -158,13 +159,4 @@ func (r *loopRun) countDone(code string, due, sent, done time.Duration) {
 	}
 	_ = f.waited.RecordValue(min(done-due, longest).Microseconds())
 	_ = f.served.RecordValue(min(done-sent, longest).Microseconds())
-}
-
-// cpuTime is the processor time this process has used.
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

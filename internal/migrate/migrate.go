@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +25,7 @@ import (
 	"github.com/fencekv/fencekv/internal/datadir"
 	"github.com/fencekv/fencekv/internal/epoch"
 	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/randomid"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -157,8 +157,8 @@ func lockDirectory(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
-	err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
+	locked, err := platform.TryLock(file)
+	if err == nil && !locked {
 		err = fmt.Errorf("another process uses %s\nStop all nodes of the cluster first", dir)
 	}
 	if err != nil {

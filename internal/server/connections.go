@@ -5,10 +5,10 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi"
+	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/socket"
 )
 
@@ -54,9 +54,8 @@ type client struct {
 // newBoundedListener leaves a quarter of the file descriptors to the node and to surplus connections,
 // whatever most is.
 func newBoundedListener(l net.Listener, most, mostFrom int, proxies []netip.Prefix) *boundedListener {
-	var files syscall.Rlimit
-	if most > 0 && syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
-		most = int(min(uint64(most), files.Cur/4*3))
+	if files, ok := platform.MaxOpenFiles(); ok && most > 0 {
+		most = int(min(uint64(most), files/4*3))
 	}
 	return &boundedListener{Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, of: make(map[netip.Prefix]*client)}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/internal/datadir"
 	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/internal/migrate"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 func MigrateCommand(a *cli.App) *cobra.Command {
@@ -73,7 +73,7 @@ type migrated struct {
 }
 
 func migrateNode(ctx context.Context, a *cli.App, o migrate.Options) error {
-	syscall.Umask(0o077) // as serve does
+	platform.MakeFilesPrivate() // as serve does
 	o.MaxSize = cli.StoreSizeFor(memory.Available())
 	hide := a.Progress.Show("converting the data in " + o.Dir)
 	r, err := migrate.Run(ctx, o)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 func RecoverCommand(a *cli.App) *cobra.Command {
@@ -63,7 +63,7 @@ type recovered struct {
 }
 
 func recoverNode(a *cli.App, o cluster.RecoverOptions, sure bool) error {
-	syscall.Umask(0o077) // as serve does
+	platform.MakeFilesPrivate() // as serve does
 	o.Wall = time.Now()
 	o.Logger = hclog.New(&hclog.LoggerOptions{Name: "fencekv", Level: hclog.Warn, Output: a.Stderr})
 	hide := a.Progress.Show("reading the data in " + o.Dir)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/textfile"
 	"github.com/fencekv/fencekv/internal/yamlfile"
 )
@@ -30,7 +32,7 @@ type ContextFile struct {
 
 // ContextPath returns where the contexts are kept, or an empty string if there is no home directory.
 func ContextPath(a *App) string {
-	switch file, config, home := a.Env(envContextFile), a.Env("XDG_CONFIG_HOME"), a.Env("HOME"); {
+	switch file, config, home := a.Env(envContextFile), a.Env("XDG_CONFIG_HOME"), cmp.Or(a.Env("HOME"), a.Env("USERPROFILE")); {
 	case file != "":
 		return file
 	case filepath.IsAbs(config):
@@ -47,7 +49,7 @@ func ReadContexts(path string) (*ContextFile, error) {
 	if err != nil {
 		return file, nil // there is none, or a service runs with a home that it may not enter
 	}
-	if info.Mode().Perm()&0o022 != 0 { // they could point a credential at their own server
+	if platform.OthersMay(info.Mode(), 0o022) { // they could point a credential at their own server
 		return nil, fmt.Errorf("other users can change your contexts\nCheck the addresses in the file, then run: chmod 600 %s", path)
 	}
 	if err := file.read(path); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -88,7 +89,7 @@ func networkTrouble(f *globalFlags, err error) (reason, advice string) {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return "the command was interrupted", "Run it again."
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, platform.ErrRefused):
 		return "connection refused", "Start the node, or name another with --addr. For a local cluster: fencekv dev"
 	case hasType[*net.DNSError](err):
 		return "the host name was not found", "Check the spelling in --addr, " + EnvAddr + " or your context."

@@ -9,11 +9,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"syscall"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // lateWorker is worker A: a `fencekv put` that is stopped before it sends its write.
@@ -39,14 +39,7 @@ func startLateWorker(ctx context.Context, environ []string, key string, token ui
 		return nil, fmt.Errorf("start worker A: %w", err)
 	}
 	// The process reads its standard input before it writes, so it can't be too fast for the signal.
-	var state syscall.WaitStatus
-	err = w.cmd.Process.Signal(syscall.SIGSTOP)
-	if err == nil {
-		_, err = syscall.Wait4(w.cmd.Process.Pid, &state, syscall.WUNTRACED, nil)
-	}
-	if err == nil && !state.Stopped() {
-		err = errors.New("it has ended")
-	}
+	err = platform.Freeze(w.cmd.Process)
 	if err == nil {
 		_, err = io.WriteString(report, reportOfA)
 	}
@@ -59,7 +52,7 @@ func startLateWorker(ctx context.Context, environ []string, key string, token ui
 
 // finish lets the worker continue. It returns the store's refusal, or nil if the write was accepted.
 func (w *lateWorker) finish() (*wire.Problem, error) {
-	if err := w.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+	if err := platform.Thaw(w.cmd.Process); err != nil {
 		return nil, fmt.Errorf("continue worker A: %w", err)
 	}
 	err := w.cmd.Wait()

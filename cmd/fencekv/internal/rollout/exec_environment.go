@@ -9,11 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // reservedVariables lists variables that make programs load code or run commands, by the program
@@ -195,9 +194,8 @@ func maxArgument() int { return 32 * os.Getpagesize() }
 // the stack.
 func maxArguments() int {
 	most := uint64(6 << 20)
-	var stack unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_STACK, &stack); err == nil {
-		most = min(most, uint64(stack.Cur)/4)
+	if stack, ok := platform.MaxStack(); ok {
+		most = min(most, stack/4)
 	}
 	return int(max(most, 128<<10))
 }

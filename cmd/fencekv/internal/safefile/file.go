@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // Replace writes a file. An existing file keeps its owner, group and mode. If path is a symbolic
@@ -38,7 +39,7 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 		if old := info.Mode().Perm(); !secret || !IsPublic(old) {
 			mode = old
 		}
-		if user, users, ok := ownerOf(info); ok {
+		if user, users, ok := platform.Owner(info); ok {
 			if secret && isPlanted(path, user) {
 				return nil, fmt.Errorf("%s belongs to another user, who could read the secret\nRemove it, or give another path", path)
 			}
@@ -55,7 +56,7 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 }
 
 // IsPublic reports whether every user of the machine can read a file with this mode.
-func IsPublic(mode os.FileMode) bool { return mode&0o004 != 0 }
+func IsPublic(mode os.FileMode) bool { return platform.OthersMay(mode, 0o004) }
 
 // isPlanted reports whether the owner of a file may have made it to read what is written there: it is a
 // stranger, in a directory where others can make files.
@@ -64,7 +65,7 @@ func isPlanted(path string, owner int) bool {
 	if err != nil || info.Mode()&0o022 == 0 || isOurs(path) {
 		return false
 	}
-	dirOwner, _, ok := ownerOf(info)
+	dirOwner, _, ok := platform.Owner(info)
 	return ok && dirOwner != owner
 }
 
@@ -104,7 +105,7 @@ func isOurs(path string) bool {
 	if err != nil {
 		return false
 	}
-	owner, _, ok := ownerOf(info)
+	owner, _, ok := platform.Owner(info)
 	return ok && (owner == 0 || owner == os.Geteuid())
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/server"
 )
 
@@ -59,7 +60,7 @@ those it was given and leaves the others as they are.`,
 // runServe runs a node until ctx ends. It returns the exit code: 2 if the node stopped by itself.
 func runServe(ctx context.Context, cfg serveConfig, stdout, stderr io.Writer) int {
 	// The files of a node hold values and request IDs. Only its own user may read them.
-	syscall.Umask(0o077)
+	platform.MakeFilesPrivate()
 	// Without this, the node would die when the program that reads its log ends.
 	signal.Ignore(syscall.SIGPIPE)
 	newLogger := func(out io.Writer) hclog.Logger {

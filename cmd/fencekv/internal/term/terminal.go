@@ -3,8 +3,9 @@ package term
 import (
 	"os"
 
-	"golang.org/x/sys/unix"
 	"golang.org/x/term"
+
+	"github.com/fencekv/fencekv/internal/platform"
 )
 
 // Screen is the terminal behind a stream. The zero value stands for a pipe or a file, which gets plain
@@ -24,14 +25,15 @@ func ScreenOf(stream any, env func(string) string) Screen {
 	if !ok {
 		return Screen{}
 	}
-	columns, _, err := term.GetSize(int(file.Fd()))
-	if err != nil {
+	if !term.IsTerminal(int(file.Fd())) {
 		return Screen{}
 	}
-	if columns == 0 { // a serial line does not know its size
+	columns, _, _ := term.GetSize(int(file.Fd()))
+	if columns == 0 { // a serial line does not know its size, and neither does the input of Windows
 		columns = 80
 	}
-	return Screen{Columns: columns, colours: env("NO_COLOR") == "" && env("TERM") != "dumb"}
+	plain := platform.Windows && env("WT_SESSION") == "" // the old console would print the sequences
+	return Screen{Columns: columns, colours: env("NO_COLOR") == "" && env("TERM") != "dumb" && !plain}
 }
 
 func (s Screen) IsTerminal() bool { return s.Columns > 0 }
@@ -65,6 +67,5 @@ func OwnTerminal(stdin any) (fd int, ok bool) {
 		return 0, false
 	}
 	fd = int(f.Fd())
-	front, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-	return fd, err == nil && front == unix.Getpgrp()
+	return fd, platform.InForeground(fd)
 }
