@@ -35,6 +35,8 @@ func write(t Tree, f Format, typed bool) ([]byte, error) {
 		return writeTOML(nested(encodeTOMLValue))
 	case Env:
 		return writeEnv(t)
+	case Properties:
+		return writeProperties(t)
 	}
 	return nil, ErrFormat
 }
