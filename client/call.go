@@ -231,7 +231,7 @@ func (op *Call) finalError(endpoint string, err error, retry, mayHaveApplied boo
 	case !retry && !unanswered && (!mayHaveApplied || coversEarlierTries(err, op.RequestID)):
 		return err // a refusal, or an error before sending
 	case mayHaveApplied:
-		return &UnknownError{RequestID: op.RequestID, RequestBase: op.RequestBase, Endpoint: endpoint, Err: err, store: op.store}
+		return &UnknownError{RequestID: op.RequestID, RequestBase: op.RequestBase, Scope: op.scope(), Endpoint: endpoint, Err: err, store: op.store}
 	}
 	return &UnavailableError{Endpoint: endpoint, Err: err}
 }

@@ -36,6 +36,7 @@ func CodeOf(err error) Code {
 type UnknownError struct {
 	RequestID   string  // of the call; empty if it had none
 	RequestBase *uint64 // what Client.Seal needs; nil if the call had none
+	Scope       string  // what Client.Seal needs; empty if the call can't be sealed
 	Endpoint    string  // where the last try went
 	// Err says how the last try ended. It can be a refusal, because refusing the last try does not
 	// always mean that an earlier one had no effect.

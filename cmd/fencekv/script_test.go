@@ -37,6 +37,7 @@ func TestMain(m *testing.M) {
 // TestScripts runs command lines as people type them. Each script has its own node, which is a
 // process of this binary.
 func TestScripts(t *testing.T) {
+	local.PassOnDefaultSignals()
 	examples, err := filepath.Abs("../../examples")
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ import (
 func RestoreCommand(a *cli.App) *cobra.Command {
 	var dryRun, access bool
 	var minEpoch uint64
-	var id string
+	var request cli.WriteFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the store's contents with a backup",
@@ -46,17 +46,17 @@ those of the backup. End those that were revoked after the backup again.`,
   fencekv restore monday.backup`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return restore(a, cmd, args[0], dryRun, access, minEpoch, id)
+			return restore(a, cmd, args[0], dryRun, access, minEpoch, &request)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would change")
 	cmd.Flags().BoolVar(&access, "access", false, "also add the principals and secrets of the backup")
 	cmd.Flags().Uint64Var(&minEpoch, "min-epoch", 0, "start with a higher epoch than this `epoch`")
-	cmd.Flags().StringVar(&id, "request-id", "", "request `ID` of an earlier command, to repeat it (default: a new one)")
+	request.DefineRepeat(cmd)
 	return cmd
 }
 
-func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, id string) error {
+func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, request *cli.WriteFlags) error {
 	checked, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -83,7 +83,10 @@ func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, m
 	c.BodyArg = "@" + path
 	op := client.Call{
 		Method: http.MethodPost, Path: wire.RouteRestore, Query: query, Header: h, Wait: transferLimit,
-		WithRequestID: true, RequestID: id, GetBody: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) },
+		GetBody: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) },
+	}
+	if err := request.Apply(cmd, &op, 0); err != nil {
+		return err
 	}
 	if !dryRun {
 		if err := confirmRestore(cmd.Context(), a, c, op); err != nil {
@@ -107,7 +110,7 @@ func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, m
 func confirmRestore(ctx context.Context, a *cli.App, c *cli.Caller, op client.Call) error {
 	effect := "This replaces the store's contents. Everything written after the backup is lost.\nAll locks end, and all tokens become stale."
 	if !a.Flags.Yes {
-		op.Query, op.RequestID = maps.Clone(op.Query), ""
+		op.Query, op.RequestID, op.RequestBase = maps.Clone(op.Query), "", nil
 		op.Query.Set("dry-run", "true")
 		plan, err := cli.AnswerTo[wire.Forecast](ctx, c, op)
 		if err != nil {

@@ -61,7 +61,7 @@ type globalFlags struct {
 
 	Endpoints  []string // addr, taken apart
 	Token      uint64   // fenceToken as a number, 0 for none
-	resends    bool     // the verb takes the ID of a request to send it again
+	running *cobra.Command // nil until the flags are complete
 	Command    string   // such as "fencekv locks list"
 	production string   // name of the context, if it asks before writes
 }
@@ -93,7 +93,7 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	}
 	f := &a.Flags
 	f.Command = cmd.CommandPath()
-	f.resends = cmd.Flag("request-id") != nil
+	f.running = cmd
 	f.Tls = client.TLSFiles{
 		CA: a.Given(cmd, "cacert", EnvCACert), Cert: a.Given(cmd, "cert", EnvCert), Key: a.Given(cmd, "key", EnvKey),
 	}

@@ -49,7 +49,7 @@ func printableLines(text string) string {
 func (a *App) Explain(err error) int {
 	on := a.ScreenOf(a.Stderr)
 	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
-		fmt.Fprint(a.Stderr, describeUnknown(&a.Flags, unknown).render(on))
+		fmt.Fprint(a.Stderr, describeUnknown(&a.Flags, err, unknown).render(on))
 		return wire.ExitUnknown
 	}
 	var e explanation
@@ -131,38 +131,6 @@ func (a *App) sentCredential(advice string) string {
 		return fmt.Sprintf("%s %v. %s", from, err, advice)
 	}
 	return fmt.Sprintf("You sent the secret %s from %s. %s", secret.ID, from, advice)
-}
-
-func describeUnknown(f *globalFlags, unknown *client.UnknownError) explanation {
-	reason, _ := networkTrouble(f, unknown.Err)
-	if r := refusalIn(unknown.Err); r != nil {
-		reason = DescribeRefusal(r).Wrong
-	}
-	e := explanation{
-		Wrong: "outcome unknown: the change may have taken effect, or may yet",
-		facts: [][]string{
-			{"last try", unknown.Endpoint + ": " + reason},
-			{"request", unknown.RequestID},
-			{"code", string(wire.CodeOutcomeUnknown)},
-			{"outcome", string(wire.Unknown)},
-		},
-	}
-	request := unknown.RequestID
-	if unknown.RequestBase != nil {
-		request += " --request-base " + wire.FormatNumber(*unknown.RequestBase)
-	}
-	switch {
-	case unknown.RequestID == "":
-		e.advice = "Check the current state before you run the command again."
-	case f.resends:
-		e.advice = fmt.Sprintf(`To get its answer, repeat the command with these flags:
-  --request-id %[1]s
-It takes effect at most once. Or make sure that it never does:
-  fencekv request seal SCOPE %[1]s`, request)
-	default:
-		e.advice = "Make sure that it never does, or learn that it did:\n  fencekv request seal SCOPE " + request
-	}
-	return e
 }
 
 // ownAdvice splits a node's detail before the first sentence that says what to do. It skips quoted names.

@@ -106,7 +106,7 @@ func tlsTrouble(f *globalFlags, err error) (reason, advice string) {
 	}
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return fmt.Sprintf("its certificate is only valid from %s to %s", term.ShownTime(e.Cert.NotBefore), term.ShownTime(e.Cert.NotAfter)),
-			"Check your clock. If it is right, renew the certificate: fencekv tls renew"
+			"Check your clock. If it is right, renew the certificate: fencekv tls renew DIR"
 	}
 	if hasType[x509.UnknownAuthorityError](err) {
 		return "its certificate is signed by an unknown authority", "Give the certificates of the CA that the nodes use with --cacert."

@@ -31,10 +31,15 @@ type WriteFlags struct {
 
 // DefineRequest defines the flags that txn has, too.
 func (f *WriteFlags) DefineRequest(cmd *cobra.Command) {
+	f.DefineRepeat(cmd)
+	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
+}
+
+// DefineRepeat defines the flags that repeat an earlier request.
+func (f *WriteFlags) DefineRepeat(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.RequestID, "request-id", "", "request `ID` of an earlier command, to repeat it (default: a new one)")
 	flags.Uint64Var(&f.RequestBase, "request-base", 0, "`revision` of the store that you knew before you first sent the request ID")
-	flags.StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 }
 
 func (f *WriteFlags) Define(cmd *cobra.Command) {
@@ -73,7 +78,7 @@ func (f *WriteFlags) Apply(cmd *cobra.Command, op *client.Call, token uint64) er
 	}
 	if flags.Changed("if-revision") {
 		if f.ifRevision == 0 {
-			return errors.New("revisions begin at 1; to write only if the key does not exist, use --if-absent")
+			return errors.New("revisions begin at 1" + term.Mark(flags.Lookup("if-absent") != nil, "; to write only if the key does not exist, use --if-absent"))
 		}
 		op.Header.Set(wire.HeaderIfMatch, wire.FormatETag(f.ifRevision))
 	}
@@ -179,7 +184,7 @@ func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Durat
 		Holder: DefaultHolder(a), TTL: ttl, Wait: wait,
 	})
 	if err != nil {
-		return fmt.Errorf("take the lock of %s: %w", key, err)
+		return &lockError{fmt.Errorf("take the lock of %s: %w", key, err)}
 	}
 	err = work(lease)
 	release := Shown(context.WithoutCancel(ctx), wire.RouteRelease+wire.KeyPath(key), "")

@@ -87,7 +87,7 @@ type demo struct {
 
 func (d *demo) run(ctx context.Context) (err error) {
 	fmt.Fprint(d.story.out, "Two workers write the same report. One of them is late.\n\n")
-	next := "See the evidence:  fencekv decisions --late"
+	next := "See the evidence:  " + d.app.Flags.Suggest("decisions --late")
 	if d.temporary {
 		next = "Start a cluster of your own:  fencekv dev"
 		dir, err := os.MkdirTemp("", "fencekv-demo-")
@@ -232,7 +232,7 @@ func (d *demo) cleanUp(ctx context.Context) {
 		d.workerA.kill()
 	}
 	if err := d.deleteAndRelease(ctx); err != nil {
-		fmt.Fprintf(d.app.Stderr, "fencekv: the demo could not clean up: %v\nRun: fencekv delete %s\n", err, d.key)
+		fmt.Fprintf(d.app.Stderr, "fencekv: the demo could not clean up: %v\nRun: %s\n", err, d.app.Flags.Suggest("delete", d.key))
 		return
 	}
 	d.story.tell(term.Green, "The demo cleans up", "no key and no lock is left, so the store can forget the fence")

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// lockError means that a write has failed while it took its lock. The request ID in it is not that
+// of the write.
+type lockError struct{ error }
+
+func (e *lockError) Unwrap() error { return e.error }
+
+// describeUnknown explains err, which contains unknown. It names only flags that the command has.
+func describeUnknown(f *globalFlags, err error, unknown *client.UnknownError) explanation {
+	reason, _ := networkTrouble(f, unknown.Err)
+	if r := refusalIn(unknown.Err); r != nil {
+		reason = DescribeRefusal(r).Wrong
+	}
+	e := explanation{
+		Wrong:  "outcome unknown: the change may have taken effect, or may yet",
+		advice: "Check the current state before you run the command again.",
+		facts: [][]string{
+			{"last try", unknown.Endpoint + ": " + reason},
+			{"request", unknown.RequestID},
+			{"code", string(wire.CodeOutcomeUnknown)},
+			{"outcome", string(wire.Unknown)},
+		},
+	}
+	base := ""
+	if unknown.RequestBase != nil {
+		base = " --request-base " + wire.FormatNumber(*unknown.RequestBase)
+	}
+	repeatable := unknown.RequestID != "" && f.has("request-id") && !hasType[*lockError](err)
+	if repeatable {
+		e.advice = "To get its answer, repeat the command with these flags:\n  --request-id " + ShellWord(unknown.RequestID)
+		if f.has("request-base") {
+			e.advice += base
+		}
+		e.advice += "\nIt takes effect at most once."
+	}
+	if unknown.Scope == "" {
+		return e
+	}
+	if repeatable {
+		e.advice += " Or make sure that it never does:"
+	} else {
+		e.advice = "Make sure that it never does, or learn that it did:"
+	}
+	e.advice += "\n  " + f.Suggest("request seal"+base, unknown.Scope, unknown.RequestID)
+	return e
+}
+
+// has reports whether the running command has a flag.
+func (f *globalFlags) has(flag string) bool { return f.running != nil && f.running.Flag(flag) != nil }
+
+// Suggest returns a line that the user can paste into a shell. It reaches the cluster of the running
+// command as the same principal. command may end in flags.
+func (f *globalFlags) Suggest(command string, args ...string) string {
+	var words []string
+	separator := ""
+	for _, arg := range args {
+		if words = append(words, ShellWord(arg)); strings.HasPrefix(arg, "-") {
+			separator = " --"
+		}
+	}
+	return strings.TrimSpace("fencekv " + command + connectionFlags(f.running) + separator + " " + strings.Join(words, " "))
+}
+
+// connectionFlags returns the flags on the command line that choose the cluster and the credential.
+func connectionFlags(cmd *cobra.Command) (line string) {
+	if cmd == nil {
+		return ""
+	}
+	for _, name := range []string{"addr", "context", "auth-token-file", "cacert", "cert", "key"} {
+		if flag := cmd.Root().PersistentFlags().Lookup(name); flag != nil && flag.Changed {
+			line += " --" + name + " " + ShellWord(flag.Value.String())
+		}
+	}
+	return line
+}
