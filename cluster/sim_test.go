@@ -69,6 +69,9 @@ func simulate(t *testing.T, seed uint64) {
 	clients.Go(func() { w.watch(end) })
 	clients.Go(func() { w.administrator(rand.New(rand.NewPCG(seed, 600)), end) })
 	clients.Go(func() { w.treeWriter(rand.New(rand.NewPCG(seed, 400)), end) })
+	for i := range 2 {
+		clients.Go(func() { w.registrant(rand.New(rand.NewPCG(seed, uint64(450+i))), fmt.Sprint("tree-live", i), end) })
+	}
 	clients.Go(func() { w.restorer(rand.New(rand.NewPCG(seed, 700)), end) })
 	if protected {
 		clients.Go(func() { w.guests(rand.New(rand.NewPCG(seed, 900)), end) })

@@ -308,6 +308,7 @@ func (w *simWorld) checkRead(state *fsm.State, writes []simWrite, newest uint64)
 		}
 	}
 	w.checkNumbers(state)
+	w.checkLiveKey(state)
 }
 
 func textOf(v *fsm.Value) string {

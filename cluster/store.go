@@ -162,9 +162,7 @@ func (b *batchEvents) add(d *fsm.Decision, changes []fsm.Change) {
 	if d.Code == fsm.Restored && d.Outcome == fsm.OutcomeApplied {
 		b.restored, b.list = d.Revision, nil
 	}
-	if len(changes) > 0 {
-		b.list = append(b.list, watch.NewEvent(changes))
-	}
+	b.list = watch.AppendEvents(b.list, changes)
 	b.access = b.access || d.Code == fsm.AccessChanged
 }
 

@@ -90,12 +90,12 @@ func (op *SetPresence) apply(b *Batch) Decision {
 // absenceIsOver gives up a caller that has not come back.
 func (d *draft) absenceIsOver(wait Wait) {
 	d.s.removeAbsence(wait)
-	f := d.s.Fence(wait.Resource)
+	f := d.s.lockOf(wait)
 	var event Decision
 	switch w := d.s.Waiter(wait.Resource, wait.RequestID); {
 	case w != nil:
 		event = d.endWait(w, Withdrawn)
-	case f != nil && f.Lock != nil && f.Lock.RequestID == wait.RequestID && f.Lock.RenewID == "":
+	case f != nil && f.Lock.RenewID == "":
 		event = d.release(f)
 	default: // somebody renews the lock
 		return

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"math"
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm/codec"
@@ -19,15 +20,41 @@ type Acquire struct {
 
 	// Delegates are other principals who may use the token and the lease, at most MaxDelegates.
 	Delegates []string
+
+	// The other fields need Level2.
+
+	// Slots asks for the lowest free one of so many slots of Resource, see SlotResource. 0 asks for
+	// Resource itself.
+	Slots int64
+
+	// Put writes a key that is deleted when the lease ends, see LeaseKey. It may be nil. With Slots,
+	// it names the key in slot 0.
+	Put *Put
+
+	// Replace takes the place of a lease on the same resource that has Replace too, unless somebody
+	// waits. The key is not deleted in between. It is for values with a TTL, which nobody holds.
+	Replace bool
 }
 
 // Kind returns KindAcquire.
 func (*Acquire) Kind() Kind { return KindAcquire }
 
-func (op *Acquire) traits() traits { return byClient(Level1, op.Resource) }
+func (op *Acquire) traits() traits {
+	if op.Slots != 0 || op.Put != nil {
+		return byClient(Level2, op.Resource)
+	}
+	return byClient(Level1, op.Resource)
+}
 
 func (op *Acquire) needs(_ *Request, to []Need) []Need {
-	return append(to, Need{RightLock, op.Resource})
+	to = append(to, Need{RightLock, op.Resource})
+	switch {
+	case op.Put == nil:
+		return to
+	case op.Slots > 0:
+		return append(to, Need{RightWrite, op.Resource})
+	}
+	return append(to, Need{RightWrite, op.Put.Key})
 }
 
 func (op *Acquire) validate() error {
@@ -54,7 +81,13 @@ func (op *Acquire) validate() error {
 			return invalid("delegates", "%s", problem)
 		}
 	}
-	return validateLease(op.Resource, op.LeaseID)
+	if err := validateLease(op.Resource, op.LeaseID); err != nil {
+		return err
+	}
+	if err := op.validateSlots(); err != nil {
+		return err
+	}
+	return op.validateKey()
 }
 
 func (op *Acquire) encode(e *codec.Encoder) {
@@ -67,6 +100,20 @@ func (op *Acquire) encode(e *codec.Encoder) {
 	e.Byte(byte(op.Mode))
 	e.Uint(op.IfToken)
 	EncodeStrings(e, op.Delegates)
+	op.encodeLevel2(e, (*Put).encode)
+}
+
+// encodeLevel2 appends nothing to an acquire of Level1, whose bytes must stay as they are.
+func (op *Acquire) encodeLevel2(e *codec.Encoder, encodePut func(*Put, *codec.Encoder)) {
+	if LevelOf(op) == Level1 {
+		return
+	}
+	e.Int(op.Slots)
+	e.Bool(op.Put != nil)
+	if op.Put != nil {
+		e.Bool(op.Replace)
+		encodePut(op.Put, e)
+	}
 }
 
 func (op *Acquire) decode(d *codec.Decoder) {
@@ -78,6 +125,16 @@ func (op *Acquire) decode(d *codec.Decoder) {
 	if op.Mode > ModeWrite {
 		d.Fail(codec.ErrCanonical)
 	}
+	if !d.More() {
+		return
+	}
+	if op.Slots = d.Int(); d.Bool() {
+		op.Replace, op.Put = d.Bool(), new(Put)
+		op.Put.decode(d)
+	}
+	if LevelOf(op) == Level1 {
+		d.Fail(codec.ErrCanonical)
+	}
 }
 
 func (op *Acquire) fingerprint(e *codec.Encoder) {
@@ -87,13 +144,13 @@ func (op *Acquire) fingerprint(e *codec.Encoder) {
 	e.Byte(byte(op.Mode))
 	e.Uint(op.IfToken)
 	EncodeStrings(e, op.Delegates)
+	op.encodeLevel2(e, (*Put).fingerprint)
 }
 
 // apply grants the lock, lets the request wait for it, or says who has it.
 func (op *Acquire) apply(b *Batch) Decision {
-	f := b.s.Fence(op.Resource)
-	if f != nil && f.Lock != nil && f.Lock.RequestID == b.id {
-		return b.replayGrant(f)
+	if f := b.s.lockOf(Wait{op.Resource, b.id}); f != nil {
+		return b.replayGrant(op.Resource, f)
 	}
 	if w := b.s.Waiter(op.Resource, b.id); w != nil && b.isResend(w.Fingerprint) {
 		return op.continueWait(b, w)
@@ -102,23 +159,60 @@ func (op *Acquire) apply(b *Batch) Decision {
 	if refusal != nil {
 		return *refusal
 	}
+	if record != nil && record.Verdict != VerdictApplied { // the condition of its key has failed
+		return record.replay()
+	}
 	if record != nil { // it had the lock, and its lease has ended
-		return *b.refuseEndedLease(f, record)
+		return *b.refuseEndedLease(b.s.Fence(op.Resource), record)
 	}
-	if in, blocked := b.s.findBlocker(op.Resource); blocked {
-		if op.WaitMs > 0 {
-			return op.joinQueue(b)
-		}
-		return *b.refuseHeld(in)
+	if resource := op.freeResource(b); resource != "" {
+		return op.grant(b, resource)
 	}
+	if op.WaitMs > 0 {
+		return op.joinQueue(b)
+	}
+	in, _ := b.s.findBlocker(op.Resource)
+	return *b.refuseHeld(in)
+}
+
+// freeResource returns the resource whose lock a new acquire can have now, or "".
+func (op *Acquire) freeResource(b *Batch) string {
+	if c := op.slotChoice(b); c != nil {
+		return b.s.freeSlot(c, math.MaxUint64)
+	}
+	if _, blocked := b.s.findBlocker(op.Resource); blocked && !op.replaces(b.s) {
+		return ""
+	}
+	return op.Resource
+}
+
+// grant gives a new acquire the lock of a free resource, unless a condition or a limit refuses it.
+func (op *Acquire) grant(b *Batch, resource string) Decision {
+	f, w, key, choice := b.s.Fence(resource), op.waiter(b), op.leaseKey(b), op.slotChoice(b)
 	if refusal := op.checkContinuity(b, f); refusal != nil {
 		return *refusal
 	}
-	w := op.waiter(b)
-	if refusal := b.checkLockLimits(w, w.Size()-f.invalidTokensSize(b.s.clockMs)); refusal != nil {
+	if refusal := b.checkLeaseKey(key, resource); refusal != nil {
 		return *refusal
 	}
-	d := b.grantLock(w, op.IfToken != 0)
+	if refusal := b.checkLockLimits(w); refusal != nil {
+		return *refusal
+	}
+	if refusal := b.checkAcquireSize(resource, w, key, choice, f.invalidTokensSize(b.s.clockMs)); refusal != nil {
+		return *refusal
+	}
+	if op.Put != nil {
+		if refusal := b.checkCondition(op.Put); refusal != nil {
+			return b.recordRefusal(refusal)
+		}
+	}
+	if f != nil && f.Lock != nil { // op replaces it
+		b.s.removeLeaseKey(b.s.acquireOf(f))
+		b.addEffectEvent(b.release(f))
+	}
+	b.s.addLeaseKey(key)
+	b.s.addSlotChoice(choice)
+	d := b.grantLock(w, resource, op.IfToken != 0)
 	b.addRequestEvent(d)
 	return d
 }
@@ -141,12 +235,12 @@ func (w *Waiter) setCaller(b *Batch) {
 	}
 }
 
-// replayGrant answers a request with the ID of the acquire that holds the lock.
-func (b *Batch) replayGrant(f *Fence) Decision {
+// replayGrant answers a request with the ID of the acquire for resource that holds the lock of f.
+func (b *Batch) replayGrant(resource string, f *Fence) Decision {
 	if !b.isResend(f.Lock.Fingerprint) {
 		return *b.refuse(RequestMismatch)
 	}
-	b.s.removeAbsence(Wait{f.Resource, b.id})
+	b.s.removeAbsence(Wait{resource, b.id})
 	return grantDecision(f, OutcomeReplayed, b.s.clockMs)
 }
 
@@ -156,7 +250,7 @@ func grantDecision(f *Fence, outcome Outcome, clockMs int64) Decision {
 	return Decision{
 		Op: KindAcquire, Outcome: outcome, Code: Granted, Resource: f.Resource, Revision: l.Revision,
 		Token: l.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: l.Holder, LeaseID: l.LeaseID, TTLMs: l.TTLMs,
-		DeadlineMs: l.DeadlineMs, RemainingMs: l.DeadlineMs - clockMs, Mode: l.Mode, Continuity: l.Continuity,
+		DeadlineMs: l.DeadlineMs, RemainingMs: remaining(l.DeadlineMs, clockMs), Mode: l.Mode, Continuity: l.Continuity,
 	}
 }
 
@@ -174,18 +268,13 @@ type blocker struct {
 // come and go.
 func (s *State) findBlocker(resource string) (blocker, bool) {
 	if f := s.overlappingLock(resource); f != nil {
-		return blocker{f.Resource, f.Lock.Holder, f.Lock.DeadlineMs - s.clockMs, f.Lock.Token}, true
+		return blocker{f.Resource, f.Lock.Holder, remaining(f.Lock.DeadlineMs, s.clockMs), f.Lock.Token}, true
 	}
-	var first *Waiter
-	for w := range s.overlappingWaiters(resource) {
-		if first == nil || w.Order < first.Order {
-			first = w
-		}
-	}
+	first := s.firstWaiterFor(resource)
 	if first == nil {
 		return blocker{}, false
 	}
-	return blocker{resource: first.Resource, holder: first.Holder, remainingMs: first.DeadlineMs - s.clockMs}, true
+	return blocker{resource: first.Resource, holder: first.Holder, remainingMs: remaining(first.DeadlineMs, s.clockMs)}, true
 }
 
 func (d *draft) refuseHeld(in blocker) *Decision {

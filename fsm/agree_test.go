@@ -39,6 +39,9 @@ type contents struct {
 
 	Principals  []*fsm.Principal
 	Credentials []*fsm.Credential
+
+	LeaseKeys []*fsm.LeaseKey
+	Choices   []*fsm.SlotChoice
 }
 
 func contentsOf(s *fsm.State) contents {
@@ -49,11 +52,12 @@ func contentsOf(s *fsm.State) contents {
 		Waiters: slices.Collect(s.Waiters()), Members: slices.Collect(s.Members()),
 		Enforced: map[string]uint64{}, Evidence: map[string]fsm.Enforcement{},
 		Principals: slices.Collect(s.Principals()), Credentials: slices.Collect(s.Credentials()),
+		LeaseKeys: slices.Collect(s.LeaseKeys()), Choices: slices.Collect(s.SlotChoices()),
 	}
 	for f := range s.Locks("", "") {
 		w.Locked = append(w.Locked, f.Resource)
 	}
-	for _, resource := range resources {
+	for _, resource := range append([]string{"app/0/", "app/1/"}, resources...) {
 		for one := range s.Queue(resource) {
 			w.Queues[resource] = append(w.Queues[resource], one.RequestID)
 		}
@@ -81,6 +85,7 @@ func (m *model) contents() contents {
 		Entries: sorted(m.entries), Fences: sorted(m.fences), Required: slices.Sorted(maps.Keys(m.marks)), Members: sorted(m.members),
 		Enforced: map[string]uint64{}, Evidence: map[string]fsm.Enforcement{},
 		Principals: sorted(m.principals), Credentials: sorted(m.credentials),
+		LeaseKeys: sorted(m.leaseKeys), Choices: sorted(m.choices),
 	}
 	w.Records = slices.Clone(m.records)
 	w.Waiters = slices.SortedFunc(slices.Values(m.waiters), func(a, b *fsm.Waiter) int {
@@ -236,7 +241,7 @@ func show(v any) string {
 			for _, one := range value {
 				text += string(one.Code) + show(&one)
 			}
-		case *fsm.Enforcement, *fsm.Applied:
+		case *fsm.Enforcement, *fsm.Applied, *fsm.Put:
 			text = show(value)
 		}
 		parts = append(parts, name+":"+text)

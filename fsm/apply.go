@@ -29,10 +29,9 @@ type Batch struct {
 
 	accessRevision uint64 // before the command
 
+	summed int    // how many of changes are in the sum; each of Renewals adds to it
 	buffer []byte // of addToSum
 	needs  []Need // of checkAccess
-
-	attributes AttributeCache
 }
 
 // Begin starts a batch on s, which stays unchanged and may be read meanwhile. If two batches come
@@ -69,8 +68,9 @@ func (b *Batch) Staged() []*Part { return b.s.staged }
 // ImageLimit is State.ImageLimit after the commands so far.
 func (b *Batch) ImageLimit() int64 { return b.s.ImageLimit() }
 
-// Changes returns the writes and deletes of the newest command. All have the same revision. A
-// restore replaces the whole state and does not count as a change.
+// Changes returns the writes and deletes of the newest command, in order of revision. They have
+// several revisions if leases with keys began or ended. A restore replaces the whole state and does
+// not count as a change.
 func (b *Batch) Changes() []Change { return b.changes }
 
 // EndedWaits returns the acquires that stopped waiting with the newest command, with or without
@@ -80,7 +80,7 @@ func (b *Batch) EndedWaits() []Wait { return b.ended }
 // Apply applies the next command. DESIGN.md explains the order of the steps.
 func (b *Batch) Apply(at Position, c *Command) (d Decision) {
 	b.begin(at, c)
-	b.endDue()
+	b.endDue(c.Op)
 	if many, ok := c.Op.(*Renewals); ok {
 		d = many.apply(b)
 	} else {
@@ -106,8 +106,10 @@ func (b *Batch) run(c *Command) Decision {
 	} else {
 		d = c.Op.apply(b)
 	}
+	if d.Op != KindAcquire || d.Code != Granted { // a grant may name a slot
+		d.Resource = Scope(c.Op)
+	}
 	d.Op = c.Op.Kind()
-	d.Resource = Scope(c.Op)
 	d.RequestID = c.Request.ID
 	d.Fingerprint = c.Request.Fingerprint
 	d.ClockMs = b.s.clockMs
@@ -123,7 +125,7 @@ func (b *Batch) run(c *Command) Decision {
 
 // begin moves the clock and forgets the command before.
 func (b *Batch) begin(at Position, c *Command) {
-	b.cmd, b.wallMs, b.changes, b.ended = c, c.Stamp.WallMs, nil, nil
+	b.cmd, b.wallMs, b.changes, b.ended, b.summed = c, c.Stamp.WallMs, nil, nil, 0
 	b.s.index, b.accessRevision = at.Index, b.s.accessRevision
 	if c.Stamp.Term == at.Term {
 		b.s.clockMs = max(b.s.clockMs, c.Stamp.ClockMs)

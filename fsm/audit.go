@@ -29,12 +29,13 @@ func (b *Batch) addToSum(d *Decision) {
 	e.Uint(b.s.index)
 	e.Sum(d.Fingerprint)
 	e.Byte(byte(d.Outcome))
-	for _, c := range b.changes {
+	for _, c := range b.changes[b.summed:] {
 		e.String(c.Key)
 		e.Uint(c.Value.Revision)
 		e.Uint(c.Value.Version)
 		e.Uint(c.Value.Token)
 	}
+	b.summed = len(b.changes)
 	e.Int(b.s.clockMs)
 	for _, n := range [...]uint64{b.s.revision, b.s.token, b.s.floor, b.s.horizon, b.s.compacted, b.s.accessRevision} {
 		e.Uint(n)

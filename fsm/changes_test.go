@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -21,15 +22,18 @@ func TestChanges(t *testing.T) {
 		var twin *fsm.Batch // applies the same commands
 		last := uint64(0)
 		run(t, scripts().Draw(t, "script"), func(h *history, e entry, before, after *fsm.State, _ fsm.Decision) {
-			step := changed(before, after)
 			if twin == nil {
 				twin = reread(t, before).Begin()
 			}
 			twin.Apply(e.at, e.c)
-			forgotten := func(c fsm.Change) bool { return c.Value.Deleted && after.Entry(c.Key) == nil }
-			got := slices.DeleteFunc(slices.Clone(twin.Changes()), forgotten)
-			if !reflect.DeepEqual(sortedChanges(got), step) {
-				h.fatalf("the command changed %v, the batch says %v", step, got)
+			step := sortedChanges(twin.Changes())
+			outdated := func(c fsm.Change) bool { // forgotten, or changed again because a lease began or ended
+				now := after.Entry(c.Key)
+				return now == nil || now.Now.Revision != c.Value.Revision
+			}
+			got, want := slices.DeleteFunc(slices.Clone(step), outdated), sortedChanges(changed(before, after))
+			if !slices.EqualFunc(got, want, sameChange) {
+				h.fatalf("the command changed %v, the batch says %v", want, got)
 			}
 			all = append(all, step...)
 			if len(step) == 0 {
@@ -42,7 +46,7 @@ func TestChanges(t *testing.T) {
 						return c.Value.Revision <= since || !strings.HasPrefix(c.Key, prefix)
 					})
 					switch {
-					case complete && !slices.Equal(got, want):
+					case complete && !slices.EqualFunc(got, want, sameChange):
 						h.fatalf("changes of %q above %d are %v, want %v", prefix, since, got, want)
 					case !complete && len(got) > 0:
 						h.fatalf("changes of %q above %d are not all there, yet some are told: %v", prefix, since, got)
@@ -72,8 +76,12 @@ func changed(before, after *fsm.State) (changes []fsm.Change) {
 }
 
 func sortedChanges(changes []fsm.Change) []fsm.Change {
-	return slices.SortedFunc(slices.Values(changes), func(x, y fsm.Change) int { return strings.Compare(x.Key, y.Key) })
+	return slices.SortedFunc(slices.Values(changes), func(x, y fsm.Change) int {
+		return cmp.Or(cmp.Compare(x.Value.Revision, y.Value.Revision), strings.Compare(x.Key, y.Key))
+	})
 }
+
+func sameChange(x, y fsm.Change) bool { return reflect.DeepEqual(x, y) }
 
 // TestChangesReach checks how far back a store knows its changes: nine writes of each key, until a
 // deleted key is forgotten, and not beyond a restore.

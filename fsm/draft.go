@@ -9,7 +9,8 @@ type draft struct {
 	changes []Change // see Batch.Changes
 	ended   []Wait   // see Batch.EndedWaits
 
-	activity Activity
+	activity   Activity
+	attributes AttributeCache
 }
 
 // Activity counts what a Batch has done since Begin. It is only for metrics. It is not part of the

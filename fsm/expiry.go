@@ -1,11 +1,14 @@
 package fsm
 
+import "math"
+
 // endDue ends the leases, waits, absences and uploads whose time is over, in the order of their deadlines.
-func (d *draft) endDue() {
+// op is the operation that will run next.
+func (d *draft) endDue(op Op) {
 	if end := d.s.uploadDeadline(); end != 0 && end <= d.s.clockMs {
 		d.s.staged = nil
 	}
-	for {
+	for range d.s.mostEnded(op) {
 		due, ok := firstDeadline(d.s)
 		if !ok || due.atMs > d.s.clockMs {
 			return
@@ -20,6 +23,21 @@ func (d *draft) endDue() {
 		}
 	}
 }
+
+// mostEnded returns how many leases, waits and absences one log entry may end. The others last a
+// little longer, which is safe, and the leader sends ticks until none is left.
+func (s *State) mostEnded(op Op) int {
+	if s.level < Level2 {
+		return math.MaxInt
+	}
+	if _, tick := op.(*Tick); tick {
+		return maxEndedByTick
+	}
+	return maxEnded
+}
+
+// remaining returns the time until a deadline, which may have passed, see mostEnded.
+func remaining(deadlineMs, clockMs int64) int64 { return max(0, deadlineMs-clockMs) }
 
 // firstDeadline returns the lease, wait or absence that ends first, and whether there is one.
 func firstDeadline(s *State) (deadline, bool) {

@@ -33,6 +33,7 @@ var smallStores = []smallStore{
 	{name: "three workers", workers: 3, deeper: 1},
 	{name: "two workers and restores", workers: 2, deeper: 1, restores: true},
 	{name: "two workers and access control", workers: 2, deeper: 1, access: true},
+	{name: "two workers, keys of leases and restores", workers: 2, deeper: 1, restores: true, leaseKeys: true},
 	{name: "everything", workers: 3, restores: true, access: true},
 }
 
@@ -57,6 +58,8 @@ type smallStore struct {
 	deeper   int // how much longer than -explore.depth its histories are
 	restores bool
 	access   bool // access control is on, and each worker is a principal
+
+	leaseKeys bool // acquires may carry the key
 }
 
 type explorer struct {

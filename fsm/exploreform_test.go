@@ -68,7 +68,7 @@ func (p *place) formOfWitness(to []byte, n numbering) []byte {
 		stored, leftMs := t.in(p.s, token), t.lifeLeft(p.clock)
 		if stored != nil || token >= newest.token || t.hasLock() {
 			sameHolder := stored != nil && stored.Holder == t.holder
-			to = append(to, 'i', n.of(token), flags(t.resource == thePrefix, t.over, t.hasLock(), token < newest.token, sameHolder))
+			to = append(to, 'i', n.of(token), flags(t.resource == thePrefix, t.over, t.hasLock(), token < newest.token, sameHolder, t.key != ""))
 			to = appendTime(to, leftMs)
 			continue
 		}
@@ -108,7 +108,7 @@ func appendTime(to []byte, leftMs int64) []byte { return binary.AppendVarint(to,
 // none of a backup is valid after the restore.
 func (p *place) formOfStore(to []byte, s *fsm.State, n numbering) []byte {
 	e := s.Entry(theKey)
-	to = append(to, flags(e != nil, e != nil && e.Now.Deleted, e != nil && e.Now.Token > 0))
+	to = append(to, flags(e != nil, e != nil && e.Now.Deleted, e != nil && e.Now.Token > 0, s.LeaseOfKey(theKey) != nil))
 	for _, resource := range []string{thePrefix, theKey} {
 		f := s.Fence(resource)
 		if f == nil {
@@ -144,7 +144,7 @@ func (p *place) formOfWorker(w worker, n numbering) (to []byte) {
 		f, waits := p.s.Fence(a.Resource), p.s.Waiter(a.Resource, w.id)
 		switch {
 		case f != nil && f.Lock != nil && f.Lock.RequestID == w.id:
-			to = append(to, 'l', flags(a.Resource == thePrefix))
+			to = append(to, 'l', flags(a.Resource == thePrefix, a.Replace))
 		case waits != nil:
 			ahead := byte(0)
 			for other := range p.s.Waiters() {
@@ -152,7 +152,7 @@ func (p *place) formOfWorker(w worker, n numbering) (to []byte) {
 					ahead++
 				}
 			}
-			to = append(to, 'w', ahead, flags(a.Resource == thePrefix, a.Mode == fsm.ModeWrite))
+			to = append(to, 'w', ahead, flags(a.Resource == thePrefix, a.Mode == fsm.ModeWrite, a.Put != nil))
 			to = appendTime(to, waits.DeadlineMs-p.clock)
 		}
 		if record, settled := p.s.Record(a.Resource, w.id), p.w.appliedAt(a.Resource, w.id) > 0; record != nil || settled {

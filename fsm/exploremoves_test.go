@@ -62,6 +62,9 @@ func (store *smallStore) begin() *place {
 	h := fsm.New().Header()
 	h.AccessControl, h.ClockMs = store.access, shortMs // a time of 0 stands for none
 	h.Settings.RequestRetentionMs, h.Settings.History = longMs, 0
+	if store.leaseKeys {
+		h.Level = fsm.Level2
+	}
 	b := fsm.NewBuilder(h)
 	p := &place{store: store, at: fsm.Position{Term: 1}, clock: h.ClockMs, w: newWitness([]string{theKey})}
 	for _, name := range []string{"A", "B", "C"}[:store.workers] {
@@ -313,6 +316,12 @@ func (p *place) addLocking(add func(string, string, fsm.Op, func(*place, *fsm.De
 			take(fsm.Acquire{Resource: resource, Mode: mode})
 			if p.s.Counts().Locks > 0 {
 				take(fsm.Acquire{Resource: resource, Mode: mode, WaitMs: shortMs})
+			}
+		}
+		if put := (&fsm.Put{Key: theKey, Value: []byte(fresh)}); p.store.leaseKeys {
+			take(fsm.Acquire{Resource: resource, Put: put, WaitMs: shortMs})
+			if resource == theKey {
+				take(fsm.Acquire{Resource: resource, Put: put, Replace: true})
 			}
 		}
 		if f := p.s.Fence(resource); f != nil && f.Issued > 0 && f.Lock == nil {

@@ -28,7 +28,7 @@ type Fence struct {
 type IssuedToken struct {
 	Token    uint64
 	Holder   string
-	Released bool  // the holder gave the lock back, so the token may not write any more
+	Released bool  // the holder gave the lock back, or its key was deleted, so the token may not write any more
 	EndMs    int64 // time on the cluster clock from which it may not write; 0 while its lease runs
 
 	// Principal may use the token, and so may Delegates. It is empty if access control was off.
@@ -137,12 +137,12 @@ type Lock struct {
 	RenewDeadlineMs int64
 }
 
-// lockRecord returns the request record of the acquire that got the lock. The stored record may
-// already be gone, because a lease can last longer than request records do.
-func (f *Fence) lockRecord() *Record {
+// lockRecord returns the request record of the acquire for scope that got the lock. The stored
+// record may already be gone, because a lease can last longer than request records do.
+func (f *Fence) lockRecord(scope string) *Record {
 	l := f.Lock
 	return &Record{
-		Key: recordKey(f.Resource, l.RequestID), Op: KindAcquire, Verdict: VerdictApplied, Fingerprint: l.Fingerprint,
+		Key: recordKey(scope, l.RequestID), Op: KindAcquire, Verdict: VerdictApplied, Fingerprint: l.Fingerprint,
 		Principal: f.lockToken().Principal, Revision: l.Revision, Token: l.Token, AtMs: l.GrantedMs,
 		More: &RecordMore{Holder: l.Holder},
 	}
@@ -176,3 +176,5 @@ type Waiter struct {
 	Issued     int64
 	Delegates  []string
 }
+
+func (w *Waiter) wait() Wait { return Wait{w.Resource, w.RequestID} }

@@ -2,9 +2,8 @@ package fsm
 
 import "slices"
 
-// checkLockLimits refuses to give w its lock if that would exceed a limit. growth is how many bytes
-// the lock adds to the store.
-func (d *draft) checkLockLimits(w *Waiter, growth int64) *Decision {
+// checkLockLimits refuses to give w its lock if that would be one too many.
+func (d *draft) checkLockLimits(w *Waiter) *Decision {
 	if refusal := d.checkNumbersLeft(); refusal != nil {
 		return refusal
 	}
@@ -14,16 +13,29 @@ func (d *draft) checkLockLimits(w *Waiter, growth int64) *Decision {
 	if limits := AccessOf(d.s).LimitsOf(w.Principal); d.s.locksOf.get(w.Principal) >= limits.Locks {
 		return d.refuseLimit("principalLocks", limits.Locks)
 	}
-	return d.checkStoreSize(growth, d.s.lockSizeLimit(w.Resource))
+	return nil
 }
 
-// grantLock gives w the lock and the next token.
-func (d *draft) grantLock(w *Waiter, continuity bool) Decision {
-	next := Fence{Resource: w.Resource}
-	if f := d.s.Fence(w.Resource); f != nil {
+// checkAcquireSize refuses a new acquire for resource if the store has no space for it. key and choice
+// may be nil. freed is how many bytes the grant frees.
+func (d *draft) checkAcquireSize(resource string, w *Waiter, key *LeaseKey, choice *SlotChoice, freed int64) *Decision {
+	growth, limit := w.Size()-freed, d.s.lockSizeLimit(resource)
+	if choice != nil {
+		growth += choice.Size()
+	}
+	if key != nil { // values may not use the space that is reserved for locks
+		growth, limit = growth+key.Size(), d.s.settings.MaxSize
+	}
+	return d.checkStoreSize(growth, limit)
+}
+
+// grantLock gives w the next token and the lock of resource, which is w.Resource or one of its slots.
+func (d *draft) grantLock(w *Waiter, resource string, continuity bool) Decision {
+	next := Fence{Resource: resource}
+	if f := d.s.Fence(resource); f != nil {
 		next = *f
 	}
-	for r := range covering(w.Resource) {
+	for r := range covering(resource) {
 		// If this fence were forgotten before that of a covering prefix, an older token of the
 		// prefix could write here again.
 		if f := d.s.storedFence(r); f != nil {
@@ -44,8 +56,12 @@ func (d *draft) grantLock(w *Waiter, continuity bool) Decision {
 		TTLMs: w.TTLMs, DeadlineMs: d.s.clockMs + w.TTLMs, GrantedMs: d.s.clockMs, WallMs: d.wallMs,
 	}
 	d.setFence(&next)
-	d.noteIssuedUnder(w.Resource, token)
-	d.s.addRecord(*next.lockRecord())
+	d.noteIssuedUnder(resource, token)
+	d.s.addRecord(*next.lockRecord(w.Resource))
+	if c := d.s.slotChoice(w.wait()); c != nil {
+		d.s.addSlotChoice(&SlotChoice{Wait: c.Wait, Slots: c.Slots, Granted: resource})
+	}
+	d.writeLeaseKey(w, &next)
 	return grantDecision(&next, OutcomeApplied, d.s.clockMs)
 }
 

@@ -11,7 +11,7 @@ func (d *draft) refuseNotHolder(f *Fence) *Decision {
 	}
 	refusal.MaxToken, refusal.Issued = f.MaxToken, f.Issued
 	if f.Lock != nil {
-		refusal.Holder, refusal.RemainingMs = f.Lock.Holder, f.Lock.DeadlineMs-d.s.clockMs
+		refusal.Holder, refusal.RemainingMs = f.Lock.Holder, remaining(f.Lock.DeadlineMs, d.s.clockMs)
 	}
 	return refusal
 }
@@ -41,19 +41,23 @@ func (d *draft) leaseIsOver(resource string) {
 // endLease is leaseIsOver without the grants that follow.
 func (d *draft) endLease(resource string) {
 	f := d.s.Fence(resource)
-	lock := f.Lock
+	lock, revision := f.Lock, d.nextRevision()
 	d.unlock(f, false, TokenLifeMs)
 	d.addEffectEvent(Decision{
-		Op: KindAcquire, Code: Expired, Resource: resource, Revision: d.nextRevision(),
+		Op: KindAcquire, Code: Expired, Resource: resource, Revision: revision,
 		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued,
 		Holder: lock.Holder, TTLMs: lock.TTLMs, DeadlineMs: lock.DeadlineMs, Mode: lock.Mode,
 	})
 }
 
 // unlock removes the lock from f and returns the new fence, which is kept for at least keepMs. If
-// the lock was not released, its token may write for another TokenLifeMs.
+// the lock was not released and had no key, its token may write for another TokenLifeMs. The caller
+// has taken the revision of this change.
 func (d *draft) unlock(f *Fence, released bool, keepMs int64) *Fence {
-	d.s.removeAbsence(Wait{f.Resource, f.Lock.RequestID})
+	acquire := d.s.acquireOf(f)
+	d.s.removeAbsence(acquire)
+	d.s.removeSlotChoice(acquire)
+	released = d.deleteLeaseKey(acquire, f.Lock) || released
 	next := *f
 	next.Lock = nil
 	next.KeptUntilMs = max(f.KeptUntilMs, d.s.clockMs+keepMs)

@@ -13,6 +13,8 @@ const (
 	Level1 = 1
 
 	// Level2 adds Raise itself, and lets the log decide that a waiting caller is gone (SetPresence).
+	// An acquire may carry a key (LeaseKey) or ask for a slot (SlotChoice). One entry ends only so
+	// many leases (mostEnded).
 	Level2 = 2
 )
 

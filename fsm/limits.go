@@ -69,6 +69,10 @@ const (
 	// tick may clean up more, because nobody waits for its answer.
 	maxDropped       = 64
 	maxDroppedByTick = 10_000
+
+	// maxEnded is the same for leases, waits and absences that end, from Level2 on.
+	maxEnded       = 64
+	maxEndedByTick = 1_000
 )
 
 // Settings are the limits that an operator chooses. Decisions depend on them, so they must be the

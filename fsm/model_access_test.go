@@ -82,6 +82,12 @@ func needs(op fsm.Op) (all []fsm.Need) {
 	} else if right != 0 {
 		all = append(all, fsm.Need{Right: right, Key: scopeOf(op)})
 	}
+	if a, ok := op.(*fsm.Acquire); ok && a.Put != nil {
+		all = append(all, fsm.Need{Right: fsm.RightWrite, Key: a.Put.Key})
+		if a.Slots > 0 {
+			all[1].Key = a.Resource
+		}
+	}
 	return all
 }
 
@@ -178,7 +184,11 @@ func (m *model) leaseOwnerRule(f *fsm.Fence) *fsm.Decision {
 // mayLock reports whether w may still get its lock.
 func (m *model) mayLock(w *fsm.Waiter) bool {
 	who := fsm.Who{Principal: w.Principal, Credential: w.Credential, Issued: w.Issued, At: m.wallMs}
-	return !m.header.AccessControl || allows(m, who, fsm.RightLock, w.Resource)
+	mayWrite := true
+	if name := nameOf(w.Resource, w.RequestID); m.leaseKeys[name] != nil {
+		mayWrite = allows(m, who, fsm.RightWrite, w.Resource) || m.choices[name] == nil && allows(m, who, fsm.RightWrite, m.leaseKeys[name].Key)
+	}
+	return !m.header.AccessControl || mayWrite && allows(m, who, fsm.RightLock, w.Resource)
 }
 
 // locksOf returns how many locks a principal holds, and how many it may hold.

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -53,29 +54,34 @@ func (m *model) ahead(w *fsm.Waiter) int64 {
 func (m *model) serveQueues() {
 	for i := 0; i < len(m.waiters); i++ {
 		w := m.waiters[i]
-		if m.heldBy(w.Resource) != nil || m.isOvertaking(w) {
+		name := nameOf(w.Resource, w.RequestID)
+		resource := m.freeFor(w.Resource, m.choices[name], w.Order)
+		if resource == "" {
 			continue
 		}
 		i--
-		if !m.mayLock(w) || m.lockLimits(w, 0) != nil {
+		if !m.mayLock(w) || m.lockLimits(w, 0, false) != nil || m.valueRule(m.leaseKeys[name], resource) != nil {
 			m.header.Revision++
 			m.endWait(w, fsm.WaitOver)
 			continue
 		}
 		m.waiters = slices.DeleteFunc(m.waiters, func(one *fsm.Waiter) bool { return one == w })
-		d := m.grant(*w, 0)
-		d.Op, d.Resource = fsm.KindAcquire, w.Resource
+		d := m.grant(*w, resource, 0)
+		d.Op = fsm.KindAcquire
 		m.event(d)
 	}
 }
 
 // lockLimits refuses a lock that would exceed a limit. size is what it adds to the store.
-func (m *model) lockLimits(w *fsm.Waiter, size int64) *fsm.Decision {
+func (m *model) lockLimits(w *fsm.Waiter, size int64, hasKey bool) *fsm.Decision {
 	var d fsm.Decision
 	most := m.header.Settings.MaxSize
 	limit := most + most/8
 	if m.fences[w.Resource] != nil {
 		limit += most
+	}
+	if hasKey {
+		limit = most
 	}
 	switch held, mayHold := m.locksOf(w.Principal); {
 	case m.numbersUsedUp():
@@ -104,14 +110,14 @@ func (m *model) invalid(i fsm.IssuedToken) bool {
 	return i.Released || i.EndMs > 0 && i.EndMs <= m.header.ClockMs
 }
 
-// grant gives w the lock.
-func (m *model) grant(w fsm.Waiter, ifToken uint64) fsm.Decision {
-	f := m.fences[w.Resource]
+// grant gives w the lock of resource.
+func (m *model) grant(w fsm.Waiter, resource string, ifToken uint64) fsm.Decision {
+	f := m.fences[resource]
 	if f == nil {
-		f = &fsm.Fence{Resource: w.Resource}
-		m.fences[w.Resource] = f
+		f = &fsm.Fence{Resource: resource}
+		m.fences[resource] = f
 	}
-	for _, above := range m.covering(w.Resource) {
+	for _, above := range m.covering(resource) {
 		f.KeptUntilMs = max(f.KeptUntilMs, above.KeptUntilMs)
 	}
 	m.header.Revision++
@@ -127,7 +133,7 @@ func (m *model) grant(w fsm.Waiter, ifToken uint64) fsm.Decision {
 		f.Tokens = slices.Delete(f.Tokens, 0, 1)
 		m.enforce(f, f.Tokens[0].Token, f.Tokens[0].Holder, "", fsm.CauseDisplace)
 	}
-	for _, above := range m.covering(w.Resource) {
+	for _, above := range m.covering(resource) {
 		if above != f {
 			above.IssuedUnder = token
 		}
@@ -140,6 +146,7 @@ func (m *model) grant(w fsm.Waiter, ifToken uint64) fsm.Decision {
 	m.recordVerdict(&fsm.Acquire{Resource: w.Resource}, fsm.Request{ID: w.RequestID, Fingerprint: w.Fingerprint}, fsm.Record{
 		Verdict: fsm.VerdictApplied, Token: token, Principal: w.Principal, More: &fsm.RecordMore{Holder: w.Holder},
 	})
+	m.beginTerms(&w, f)
 	d := m.leaseDecision(f)
 	d.Outcome, d.Code, d.Revision, d.Continuity = fsm.OutcomeApplied, fsm.Granted, m.header.Revision, ifToken != 0
 	return d
@@ -147,6 +154,7 @@ func (m *model) grant(w fsm.Waiter, ifToken uint64) fsm.Decision {
 
 // unlock ends the lock of f. Its token stays valid for a day.
 func (m *model) unlock(f *fsm.Fence, keep time.Duration) {
+	m.endTerms(f)
 	for i := range f.Tokens {
 		if f.Tokens[i].Token == f.Lock.Token {
 			f.Tokens[i].EndMs = m.header.ClockMs + (24 * time.Hour).Milliseconds()
@@ -163,7 +171,7 @@ func (m *model) keepFence(f *fsm.Fence, keep time.Duration) {
 // leaseDecision returns what a decision says about the lock of f.
 func (m *model) leaseDecision(f *fsm.Fence) fsm.Decision {
 	d := fsm.Decision{
-		Token: f.Lock.Token, Issued: f.Issued, Holder: f.Lock.Holder, LeaseID: f.Lock.LeaseID, TTLMs: f.Lock.TTLMs,
+		Resource: f.Resource, Token: f.Lock.Token, Issued: f.Issued, Holder: f.Lock.Holder, LeaseID: f.Lock.LeaseID, TTLMs: f.Lock.TTLMs,
 		DeadlineMs: f.Lock.DeadlineMs, RemainingMs: f.Lock.DeadlineMs - m.header.ClockMs, Mode: f.Lock.Mode,
 	}
 	d.MaxToken = f.MaxToken
@@ -195,7 +203,7 @@ func (m *model) lockHeld(resource string) fsm.Decision {
 }
 
 func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
-	if f := m.fences[op.Resource]; f != nil && f.Lock != nil && f.Lock.RequestID == c.Request.ID {
+	if f := m.lockOf(op.Resource, c.Request.ID); f != nil {
 		if !m.isResend(c, f.Lock.Fingerprint) {
 			return m.refuse(fsm.RequestMismatch)
 		}
@@ -206,6 +214,9 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	record, code := m.requestRule(c)
 	if code != "" {
 		return m.refuseKnown(record, code)
+	}
+	if record != nil && record.Verdict == fsm.VerdictRevisionMismatch {
+		return m.replay(record)
 	}
 	if record != nil {
 		d := m.notHolder(op.Resource)
@@ -224,14 +235,27 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 		LeaseID: op.LeaseID, TTLMs: op.TTLMs, DeadlineMs: m.header.ClockMs + op.WaitMs, Mode: op.Mode, Node: op.Node, Delegates: op.Delegates,
 	}
 	m.setCaller(c, w)
-	inLine := slices.ContainsFunc(m.waiters, func(one *fsm.Waiter) bool { return overlaps(one.Resource, op.Resource) })
-	switch blocked := inLine || m.heldBy(op.Resource) != nil; {
+	key, choice := terms(c, op)
+	more := int64(0)
+	if key != nil {
+		more += key.Size()
+	}
+	if choice != nil {
+		more += choice.Size()
+	}
+	resource := m.freeFor(op.Resource, choice, fsm.MaxNumber)
+	replaces := op.Replace && m.isReplaceable(op.Resource)
+	if replaces {
+		resource = op.Resource
+	}
+	switch blocked := resource == ""; {
 	case blocked && op.WaitMs == 0:
 		return m.lockHeld(op.Resource)
 	case blocked:
-		if refusal := m.lockLimits(w, w.Size()); refusal != nil {
+		if refusal := cmp.Or(m.valueRule(key, op.Resource), m.lockLimits(w, w.Size()+more, key != nil)); refusal != nil {
 			return *refusal
 		}
+		m.keepTerms(key, choice)
 		m.header.Revision++
 		w.Order = m.header.Revision
 		m.waiters = append(m.waiters, w)
@@ -244,8 +268,8 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 		return d
 	}
 	w.Node = ""
-	size := w.Size()
-	if f := m.fences[w.Resource]; f != nil {
+	size := w.Size() + more
+	if f := m.fences[resource]; f != nil {
 		for _, i := range f.Tokens {
 			if m.invalid(i) {
 				size -= 96 + int64(len(i.Holder)+len(i.Principal))
@@ -255,10 +279,26 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 			}
 		}
 	}
-	if refusal := m.lockLimits(w, size); refusal != nil {
+	limits := m.lockLimits(&fsm.Waiter{Resource: resource, Principal: w.Principal}, size, key != nil)
+	if refusal := cmp.Or(m.valueRule(key, resource), limits); refusal != nil {
 		return *refusal
 	}
-	return m.grant(*w, op.IfToken)
+	if key != nil {
+		if code, current := m.conditionRule(key.Key, op.Put.If, false); code != "" {
+			return m.refuseCondition(c, code, current, key.Key, 0)
+		}
+	}
+	if f := m.fences[resource]; replaces {
+		delete(m.leaseKeys, nameOf(resource, f.Lock.RequestID))
+		m.header.Revision++
+		m.event(fsm.Decision{
+			Outcome: fsm.OutcomeApplied, Code: fsm.Released, Resource: resource, Revision: m.header.Revision, Token: f.Lock.Token, Holder: f.Lock.Holder,
+		})
+		f.Tokens[len(f.Tokens)-1].Released = true
+		m.unlock(f, 10*time.Minute)
+	}
+	m.keepTerms(key, choice)
+	return m.grant(*w, resource, op.IfToken)
 }
 
 func (m *model) waitingDecision(w *fsm.Waiter) fsm.Decision {
@@ -278,6 +318,11 @@ func (m *model) continueWait(c *fsm.Command, op *fsm.Acquire, w *fsm.Waiter) fsm
 		refusal.Revision = m.header.Revision
 		return refusal
 	}
+	key, _ := terms(c, op)
+	if refusal := m.valueRule(key, op.Resource); refusal != nil {
+		return *refusal
+	}
+	m.keepTerms(key, nil)
 	w.DeadlineMs = m.header.ClockMs + op.WaitMs
 	m.setCaller(c, w)
 	return m.waitingDecision(w)
@@ -405,6 +450,7 @@ func (m *model) revoke(c *fsm.Command, op *fsm.Revoke) fsm.Decision {
 		d := fsm.Decision{Issued: f.Issued}
 		if f.Lock != nil {
 			d.Token, d.Holder, d.Mode = f.Lock.Token, f.Lock.Holder, f.Lock.Mode
+			m.endTerms(f)
 			f.Lock = nil
 		}
 		m.keepFence(f, 24*time.Hour)
@@ -442,7 +488,7 @@ func (m *model) seal(c *fsm.Command, op *fsm.Seal) fsm.Decision {
 		}
 		return m.replayRecord(record)
 	}
-	if f := m.fences[op.Scope]; f != nil && f.Lock != nil && f.Lock.RequestID == c.Request.ID {
+	if f := m.lockOf(op.Scope, c.Request.ID); f != nil {
 		if others(f.Tokens[len(f.Tokens)-1].Principal) {
 			return notAdmin
 		}

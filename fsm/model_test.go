@@ -25,6 +25,9 @@ type model struct {
 	waiters []*fsm.Waiter // in order of joining
 	events  []*fsm.Event
 
+	leaseKeys map[string]*fsm.LeaseKey
+	choices   map[string]*fsm.SlotChoice
+
 	caller      string // principal of the command at hand; empty without access control
 	ofLeader    bool   // the command at hand is a release by the leader itself
 	principals  map[string]*fsm.Principal
@@ -39,6 +42,9 @@ func newModel(s *fsm.State) *model {
 		fences:  map[string]*fsm.Fence{},
 		marks:   map[string]bool{},
 		members: map[string]*fsm.Member{},
+
+		leaseKeys: map[string]*fsm.LeaseKey{},
+		choices:   map[string]*fsm.SlotChoice{},
 
 		principals:  map[string]*fsm.Principal{},
 		credentials: map[string]*fsm.Credential{},
@@ -65,13 +71,14 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 	if c.Stamp.Term == at.Term {
 		m.header.ClockMs = max(m.header.ClockMs, c.Stamp.ClockMs)
 	}
-	m.passTime()
+	m.passTime(c.Op.Kind() == fsm.KindTick)
 	m.forget(c.Op.Kind() == fsm.KindTick)
 	d := m.run(c)
-	d.Op, d.Resource, d.RequestID = c.Op.Kind(), scopeOf(c.Op), c.Request.ID
+	d.Op, d.Resource, d.RequestID = c.Op.Kind(), cmp.Or(d.Resource, scopeOf(c.Op)), c.Request.ID
 	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence(d.Code) {
 		m.ownEvent(d)
 	}
+	m.bare = false
 	m.serveQueues()
 	return d
 }
@@ -182,9 +189,9 @@ func (d due) request() string {
 }
 
 // passTime ends leases and waits whose time is over. It looks for the next one after each, because
-// a lease that ends can give a waiter its lock.
-func (m *model) passTime() {
-	for {
+// a lease that ends can give a waiter its lock. From level 2 on it ends at most 64, or 1,000 with a tick.
+func (m *model) passTime(tick bool) {
+	for n := 0; m.header.Level == 1 || n < 64 || tick && n < 1_000; n++ {
 		var all []due
 		for resource, f := range m.fences {
 			if f.Lock != nil && f.Lock.DeadlineMs <= m.header.ClockMs {
@@ -225,6 +232,8 @@ func (m *model) expire(resource string) {
 // endWait removes w from the queue. The caller has already taken a revision for that.
 func (m *model) endWait(w *fsm.Waiter, code fsm.Code) {
 	m.waiters = slices.DeleteFunc(m.waiters, func(one *fsm.Waiter) bool { return one == w })
+	delete(m.leaseKeys, nameOf(w.Resource, w.RequestID))
+	delete(m.choices, nameOf(w.Resource, w.RequestID))
 	d := fsm.Decision{
 		Op: fsm.KindAcquire, Outcome: fsm.OutcomeApplied, Code: code, Resource: w.Resource, Revision: m.header.Revision, Holder: w.Holder,
 	}
@@ -312,6 +321,12 @@ func (m *model) contentBytes() (n int64) {
 	for _, w := range m.waiters {
 		n += w.Size()
 	}
+	for _, key := range m.leaseKeys {
+		n += key.Size()
+	}
+	for _, choice := range m.choices {
+		n += choice.Size()
+	}
 	for resource := range m.marks {
 		n += fsm.RequiredSize(resource)
 	}
@@ -354,10 +369,7 @@ func (m *model) ofAcquire(resource, id string) bool {
 }
 
 // holds reports whether the acquire with this request ID holds the lock.
-func (m *model) holds(resource, id string) bool {
-	f := m.fences[resource]
-	return f != nil && f.Lock != nil && f.Lock.RequestID == id
-}
+func (m *model) holds(resource, id string) bool { return m.lockOf(resource, id) != nil }
 
 // ownEvent adds what the command asked for.
 func (m *model) ownEvent(d fsm.Decision) {

@@ -158,9 +158,19 @@ func (d *draft) endRevoked() {
 	d.serveQueues(ended...)
 }
 
-// mayLock reports whether w may still have its lock.
+// mayLock reports whether w may still have its lock, and write its key.
 func (d *draft) mayLock(w *Waiter) bool {
-	return d.s.Allows(Who{w.Principal, w.Credential, w.Issued, d.wallMs}, RightLock, w.Resource)
+	who := Who{w.Principal, w.Credential, w.Issued, d.wallMs}
+	if k := d.s.leaseKey(w.wait()); k != nil {
+		written := k.Key
+		if d.s.slotChoice(w.wait()) != nil {
+			written = w.Resource
+		}
+		if !d.s.Allows(who, RightWrite, written) {
+			return false
+		}
+	}
+	return d.s.Allows(who, RightLock, w.Resource)
 }
 
 func (t *accessTable) isEnabled(principal string) bool {

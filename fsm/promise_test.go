@@ -48,8 +48,9 @@ type effect struct {
 type issued struct {
 	resource string
 	holder   string
-	over     bool  // released or revoked
-	endedMs  int64 // when its lease lapsed or was revoked, 0 while it lives
+	key      string // that ends with its lease
+	over     bool   // released or revoked, or its key has ended
+	endedMs  int64  // when its lease lapsed or was revoked, 0 while it lives
 }
 
 func newWitness(keys []string) *witness {
@@ -73,13 +74,16 @@ func (w *witness) check(h *history, e entry, before, after *fsm.State, d fsm.Dec
 		w.grantsExclude(h, event.Decision)
 		w.noteEvent(event.Decision, after)
 	}
+	byLeases := w.keysFollowLeases(h, e, before, after, d)
 	if d.Code == fsm.Restored { // keys and numbers are those of another past
 		return
 	}
 	numbersRise(h, before, after)
 	w.nobodyBetween(h, e.c.Op, d)
-	w.writesPass(h, before, after, d)
-	refusalsChangeNothing(h, before, after, d)
+	w.writesPass(h, before, after, d, byLeases)
+	if len(byLeases) == 0 {
+		refusalsChangeNothing(h, before, after, d)
+	}
 	leasesLast(h, before, after)
 	w.onceOnly(h, e, before, after, d)
 	w.noteCommand(e, before, after, d)
@@ -221,11 +225,11 @@ func (w *witness) grantsExclude(h *history, d *fsm.Decision) {
 }
 
 // writesPass: a write to a fenced key carried a token that was issued for the key, and that was
-// neither released nor replaced.
-func (w *witness) writesPass(h *history, before, after *fsm.State, d fsm.Decision) {
+// neither released nor replaced. byLeases are the revisions that keysFollowLeases has checked.
+func (w *witness) writesPass(h *history, before, after *fsm.State, d fsm.Decision, byLeases []uint64) {
 	for _, key := range w.keys {
 		x, y := before.Entry(key), after.Entry(key)
-		if y == nil || x != nil && x.Now == y.Now {
+		if y == nil || x != nil && x.Now == y.Now || slices.Contains(byLeases, y.Now.Revision) {
 			continue
 		}
 		if d.Outcome != fsm.OutcomeApplied {
@@ -393,7 +397,13 @@ func (w *witness) onceOnly(h *history, e entry, before, after *fsm.State, d fsm.
 	}
 	for f := range after.Locks("", "") {
 		if l := f.Lock; l.Token > before.Token() && (!own || l.Revision != d.Revision) { // a waiter got it
-			note(f.Resource, fsm.Request{ID: l.RequestID}, l.Revision)
+			scope := f.Resource
+			for choice := range after.SlotChoices() {
+				if choice.Granted == f.Resource {
+					scope = choice.Resource
+				}
+			}
+			note(scope, fsm.Request{ID: l.RequestID}, l.Revision)
 		}
 	}
 }

@@ -11,6 +11,10 @@ type Wait struct{ Resource, RequestID string }
 
 // joinQueue puts the acquire at the end of the queue for its resource.
 func (op *Acquire) joinQueue(b *Batch) Decision {
+	key, choice := op.leaseKey(b), op.slotChoice(b)
+	if refusal := b.checkLeaseKey(key, op.Resource); refusal != nil {
+		return *refusal
+	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
 	}
@@ -26,11 +30,13 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	if limits := AccessOf(b.s).LimitsOf(w.Principal); b.s.waitsOf.get(w.Principal) >= limits.Waiters {
 		return *b.refuseLimit("principalWaiters", limits.Waiters)
 	}
-	if refusal := b.checkStoreSize(w.Size(), b.s.lockSizeLimit(op.Resource)); refusal != nil {
+	if refusal := b.checkAcquireSize(op.Resource, w, key, choice, 0); refusal != nil {
 		return *refusal
 	}
 	w.Order = b.nextRevision()
 	b.s.enqueue(w)
+	b.s.addLeaseKey(key)
+	b.s.addSlotChoice(choice)
 	return w.decision(ahead, b.s.clockMs)
 }
 
@@ -41,6 +47,12 @@ func (op *Acquire) continueWait(b *Batch, w *Waiter) Decision {
 		in, _ := b.s.findBlocker(op.Resource)
 		b.withdrawWaiter(w)
 		return *b.refuseHeld(in)
+	}
+	if key := op.leaseKey(b); key != nil { // the same value, but it may have passed a newer schema
+		if refusal := b.checkLeaseKey(key, op.Resource); refusal != nil {
+			return *refusal
+		}
+		b.s.addLeaseKey(key)
 	}
 	next := *w
 	next.DeadlineMs, next.Node = b.s.clockMs+op.WaitMs, op.Node
@@ -96,7 +108,9 @@ func (d *draft) waitIsOver(w *Waiter) {
 // and serves the waiters behind.
 func (d *draft) endWait(w *Waiter, code Code) Decision {
 	d.leaveQueue(w)
-	d.s.removeAbsence(Wait{w.Resource, w.RequestID})
+	d.s.removeAbsence(w.wait())
+	d.s.removeLeaseKey(w.wait())
+	d.s.removeSlotChoice(w.wait())
 	return Decision{
 		Op: KindAcquire, Code: code, Resource: w.Resource, Revision: d.nextRevision(), Holder: w.Holder,
 		TTLMs: w.TTLMs, DeadlineMs: w.DeadlineMs, Mode: w.Mode,
@@ -111,8 +125,12 @@ func (d *draft) leaveQueue(w *Waiter) {
 // serveQueues grants all locks that are possible after the resources became free, or after waiters
 // for them left. Waiters are served in the order in which they joined, across all queues that
 // overlap them. A waiter who may not have the lock any more leaves the queue, because an acquire
-// would be refused as well. So does one whose lock would exceed a limit.
+// would be refused as well. So does one whose lock would exceed a limit, or whose value would be
+// refused.
 func (d *draft) serveQueues(resources ...string) {
+	if d.s.waiters.Len() == 0 {
+		return
+	}
 	heads := btree.NewBTreeGOptions(func(x, y *Waiter) bool { return x.Order < y.Order }, treeOptions)
 	addHeads := func(resource string) {
 		for w := range d.s.overlappingWaiters(resource) {
@@ -123,27 +141,43 @@ func (d *draft) serveQueues(resources ...string) {
 		addHeads(resource)
 	}
 	blocked := new(btree.Map[string, struct{}]) // resources of waiters that go on waiting
-	for {
-		w, more := heads.PopMin()
-		switch {
-		case !more:
-			return
-		case overlapsAny(blocked, w.Resource) || d.s.overlappingLock(w.Resource) != nil:
+	for w, more := heads.PopMin(); more; w, more = heads.PopMin() {
+		switch resource := d.s.freeResourceFor(w, blocked); {
+		case resource == "":
 			blocked.Set(w.Resource, struct{}{})
-		case !d.mayLock(w) || d.checkLockLimits(w, 0) != nil:
+			continue
+		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKey(w.wait()), resource) != nil:
 			d.addEffectEvent(d.endWait(w, WaitOver))
-			next := d.s.firstWaiterFrom(w.Resource, 0)
-			if next != nil && next.Resource == w.Resource {
-				heads.Set(next)
-			} else if !slices.ContainsFunc(resources, func(r string) bool { return Covers(r, w.Resource) }) {
-				// It also blocked waiters outside resources.
-				addHeads(w.Resource)
-			}
 		default:
 			d.leaveQueue(w)
-			d.addEffectEvent(d.grantLock(w, false))
+			d.addEffectEvent(d.grantLock(w, resource, false))
+			if resource == w.Resource {
+				continue // its lock blocks all that w has blocked
+			}
+		}
+		next := d.s.firstWaiterFrom(w.Resource, 0)
+		follows := next != nil && next.Resource == w.Resource
+		if follows {
+			heads.Set(next)
+		}
+		// w also blocked waiters outside resources. At Level1, the next of its own queue overtakes them.
+		covered := slices.ContainsFunc(resources, func(r string) bool { return Covers(r, w.Resource) })
+		if !covered && (!follows || d.s.level >= Level2) {
+			addHeads(w.Resource)
 		}
 	}
+}
+
+// freeResourceFor returns the resource whose lock w can have now, or "". blocked has the resources of
+// earlier waiters.
+func (s *State) freeResourceFor(w *Waiter, blocked *btree.Map[string, struct{}]) string {
+	if c := s.slotChoice(w.wait()); c != nil {
+		return s.freeSlot(c, w.Order)
+	}
+	if overlapsAny(blocked, w.Resource) || s.overlappingLock(w.Resource) != nil {
+		return ""
+	}
+	return w.Resource
 }
 
 // overlapsAny reports whether resource overlaps one of others.
@@ -166,15 +200,15 @@ func overlapsAny(others *btree.Map[string, struct{}], resource string) bool {
 // WaitResult returns the final decision on an acquire that has stopped waiting: the lock if it
 // still holds it, or else why it has none. The acquire must not be absent, see IsAbsent.
 func (s *State) WaitResult(w Wait) Decision {
-	f, record := s.Fence(w.Resource), s.findRecord(recordKey(w.Resource, w.RequestID))
 	var d Decision
-	if f != nil && f.Lock != nil && f.Lock.RequestID == w.RequestID {
+	if f := s.lockOf(w); f != nil {
 		d = grantDecision(f, OutcomeApplied, s.clockMs)
 		d.Fingerprint, d.WallMs = f.Lock.Fingerprint, f.Lock.WallMs
 	} else {
-		d = *(&draft{s: s}).refuseWait(w.Resource, f, record)
+		d = *(&draft{s: s}).refuseWait(w.Resource, s.Fence(w.Resource), s.findRecord(recordKey(w.Resource, w.RequestID)))
+		d.Resource = w.Resource
 	}
-	d.Op, d.Resource, d.RequestID, d.ClockMs = KindAcquire, w.Resource, w.RequestID, s.clockMs
+	d.Op, d.RequestID, d.ClockMs = KindAcquire, w.RequestID, s.clockMs
 	return d
 }
 
@@ -189,7 +223,7 @@ func (d *draft) refuseWait(resource string, f *Fence, record *Record) *Decision 
 	if in, blocked := d.s.findBlocker(resource); blocked {
 		return d.refuseHeld(in)
 	}
-	if refusal := d.checkLockLimits(&Waiter{Resource: resource}, 0); refusal != nil {
+	if refusal := d.checkLockLimits(&Waiter{Resource: resource}); refusal != nil {
 		return refusal
 	}
 	return d.refuse(LockHeld)

@@ -90,6 +90,7 @@ type author struct {
 func start(t failer, c *choices) *fsm.State {
 	t.Helper()
 	h := fsm.New().Header()
+	h.Level = uint64(fsm.Level1 + (*c)[stepBytes-1]%2)
 	switch c.of(8) {
 	case 6:
 		const margin = 2 * (fsm.MaxLocks + fsm.MaxWaitersTotal)
@@ -130,6 +131,9 @@ func (a *author) next(s *fsm.State, c choices) (entry, bool) {
 	op := a.op(s, &c)
 	if op == nil {
 		return entry{}, false
+	}
+	if s.Level() >= fsm.Level2 {
+		a.extend(s, op, whole)
 	}
 	a.at.Index++
 	a.at.Term += uint64(c.of(24) / 23)
@@ -172,6 +176,7 @@ func resend(op *fsm.Acquire, r *fsm.Request, s *fsm.State, c *choices) {
 	}
 	w := waiters[c.of(len(waiters))]
 	op.Resource, op.Holder, op.TTLMs, op.Mode, op.IfToken = w.Resource, w.Holder, w.TTLMs, w.Mode, 0
+	resendTerms(op, s, w)
 	r.ID = w.RequestID
 }
 

@@ -53,10 +53,10 @@ func (op *Release) apply(b *Batch) Decision {
 // release ends the lease of f and retires its token. The caller adds the event it returns, and serves
 // the waiters.
 func (d *draft) release(f *Fence) Decision {
-	lock := f.Lock
+	lock, revision := f.Lock, d.nextRevision()
 	d.unlock(f, true, ReleasedFenceMs)
 	return Decision{
-		Op: KindRelease, Outcome: OutcomeApplied, Code: Released, Resource: f.Resource, Revision: d.nextRevision(),
+		Op: KindRelease, Outcome: OutcomeApplied, Code: Released, Resource: f.Resource, Revision: revision,
 		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, Mode: lock.Mode,
 	}
 }

@@ -70,6 +70,6 @@ func (d *draft) renewalDecision(l *lease, outcome Outcome) Decision {
 	return Decision{
 		Outcome: outcome, Code: Renewed, Revision: d.s.revision,
 		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued, Holder: lock.Holder, LeaseID: lock.LeaseID, TTLMs: l.renewTTLMs,
-		DeadlineMs: l.renewDeadlineMs, RemainingMs: l.renewDeadlineMs - d.s.clockMs, Mode: lock.Mode,
+		DeadlineMs: l.renewDeadlineMs, RemainingMs: remaining(l.renewDeadlineMs, d.s.clockMs), Mode: lock.Mode,
 	}
 }

@@ -155,6 +155,8 @@ var everyOp = []fsm.Op{
 	&fsm.SetMember{Member: fsm.Member{Name: "n1"}, JoinSecret: "s"}, &fsm.RemoveMember{Name: "n1"}, &fsm.FoundCluster{ClusterID: "c", Above: 7, MaxSize: 9},
 	&fsm.Stage{Upload: "u", Number: 1, Data: []byte("d")}, &fsm.Unstage{Upload: "u"}, &fsm.Restore{Upload: "u", Parts: 2, Least: 9}, &fsm.Audit{Index: 7, Sum: [32]byte{1}},
 	&fsm.Acquire{Resource: "a", Holder: "h", LeaseID: "l", TTLMs: 1000, Delegates: []string{"d"}},
+	&fsm.Acquire{Resource: "a/", Holder: "h", LeaseID: "l", TTLMs: 1000, Slots: 2},
+	&fsm.Acquire{Resource: "a", Holder: "h", LeaseID: "l", TTLMs: 1000, Replace: true, Put: &fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}},
 	&fsm.ChangeAccess{
 		If: 1, Control: fsm.SwitchOn, RemovePrincipals: []string{"p"}, RemoveCredentials: []string{"c"},
 		Principals: []fsm.Principal{

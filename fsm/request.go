@@ -44,8 +44,7 @@ func (b *Batch) isLockRequest() bool {
 		return false
 	}
 	resource := b.key[:len(b.key)-len(b.id)-1]
-	_, locked := b.s.locked.Get(resource)
-	return locked && b.s.storedFence(resource).Lock.RequestID == b.id
+	return b.s.lockOf(Wait{resource, b.id}) != nil
 }
 
 // mayBeForgotten reports whether the request may have taken effect before, with a record that was

@@ -156,7 +156,8 @@ func (op *Restore) replay(b *Batch, by *Enforcement) Decision {
 
 // Restored returns the state after image was restored over s, and what that changes:
 //
-//   - Keys, their history and the request records come from the image.
+//   - Keys, their history and the request records come from the image. Keys that end with a lease
+//     are left out.
 //   - The cluster's ID, its level, its members and its settings stay.
 //   - Principals and credentials stay too. Otherwise a revoked credential would be valid again. A new
 //     cluster that replaces a lost one needs those of the image. With access, it gets them in
@@ -190,7 +191,9 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 	// was taken.
 	laterMs := h.ClockMs - image.clockMs
 	for e := range image.Entries("", "") {
-		b.AddEntry(e.renumbered(numbers.image, laterMs))
+		if image.LeaseOfKey(e.Key) == nil {
+			b.AddEntry(e.renumbered(numbers.image, laterMs))
+		}
 	}
 	for r := range image.Records() {
 		next := *r
@@ -273,6 +276,7 @@ func evidenceAfterRestore(running, image *State) *State {
 func (r *Restoration) countKeys(s, image *State) {
 	for e := range withPrefix(image.entries, "", "") {
 		switch was, existed := s.entries.Get(e.Key); {
+		case image.LeaseOfKey(e.Key) != nil:
 		case !existed:
 			r.Added++
 		case !bytes.Equal(was.Now.Data, e.Now.Data) || was.Now.ContentType != e.Now.ContentType:
@@ -280,7 +284,7 @@ func (r *Restoration) countKeys(s, image *State) {
 		}
 	}
 	for was := range withPrefix(s.entries, "", "") {
-		if _, exists := image.entries.Get(was.Key); !exists {
+		if _, exists := image.entries.Get(was.Key); !exists || image.LeaseOfKey(was.Key) != nil {
 			r.Removed++
 		}
 	}

@@ -263,7 +263,13 @@ func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, l
 			return above + 1 + uint64(slices.Index(all, revision))
 		}
 	}
-	hist.same("entries", valuesOf(after, func(r uint64) uint64 { return r }), valuesOf(img, number))
+	values := valuesOf(img, number)
+	for k := range img.LeaseKeys() {
+		if !k.Pending {
+			delete(values, k.Key)
+		}
+	}
+	hist.same("entries", valuesOf(after, func(r uint64) uint64 { return r }), values)
 	var records []fsm.Record
 	for r := range img.Records() {
 		moved := *r

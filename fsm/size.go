@@ -16,7 +16,9 @@ func (s *Settings) deletedShare() int64 { return s.MaxSize / 8 }
 func (s *Settings) recordShare() int64  { return s.MaxSize / 8 }
 
 // size returns what counts towards Settings.MaxSize.
-func (s *State) size() int64 { return s.entryBytes + s.fenceBytes + s.waiterBytes }
+func (s *State) size() int64 {
+	return s.entryBytes + s.fenceBytes + s.waiterBytes + s.leaseKeyBytes + s.slotBytes
+}
 
 // lockSizeLimit returns how large the store may get with a lock on resource.
 func (s *State) lockSizeLimit(resource string) int64 {

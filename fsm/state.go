@@ -30,6 +30,8 @@ type State struct {
 	fenceTable
 	waiterTable
 	absenceTable
+	leaseKeyTable
+	slotTable
 	recordTable
 	eventTable
 	accessTable
@@ -44,17 +46,19 @@ type State struct {
 // New returns the state of an empty store.
 func New() *State {
 	return &State{
-		level:        Level1,
-		settings:     DefaultSettings(),
-		members:      new(btree.Map[string, *Member]),
-		deadlines:    newDeadlines(),
-		keyTable:     newKeyTable(),
-		fenceTable:   newFenceTable(),
-		waiterTable:  newWaiterTable(),
-		absenceTable: newAbsenceTable(),
-		recordTable:  newRecordTable(),
-		eventTable:   newEventTable(),
-		accessTable:  newAccessTable(),
+		level:         Level1,
+		settings:      DefaultSettings(),
+		members:       new(btree.Map[string, *Member]),
+		deadlines:     newDeadlines(),
+		keyTable:      newKeyTable(),
+		fenceTable:    newFenceTable(),
+		waiterTable:   newWaiterTable(),
+		absenceTable:  newAbsenceTable(),
+		leaseKeyTable: newLeaseKeyTable(),
+		slotTable:     newSlotTable(),
+		recordTable:   newRecordTable(),
+		eventTable:    newEventTable(),
+		accessTable:   newAccessTable(),
 	}
 }
 
@@ -68,6 +72,8 @@ func (s *State) copy() *State {
 	next.fenceTable = s.fenceTable.copy()
 	next.waiterTable = s.waiterTable.copy()
 	next.absenceTable = s.absenceTable.copy()
+	next.leaseKeyTable = s.leaseKeyTable.copy()
+	next.slotTable = s.slotTable.copy()
 	next.recordTable = s.recordTable.copy()
 	next.eventTable = s.eventTable.copy()
 	next.accessTable = s.accessTable.copy()
@@ -178,8 +184,8 @@ func (s *State) Record(scope, id string) *Record {
 	if r := s.findRecord(recordKey(scope, id)); r != nil {
 		return r
 	}
-	if f := s.Fence(scope); f != nil && f.Lock != nil && f.Lock.RequestID == id {
-		return f.lockRecord()
+	if f := s.lockOf(Wait{scope, id}); f != nil {
+		return f.lockRecord(scope)
 	}
 	return nil
 }

@@ -82,6 +82,16 @@ func (t *waiterTable) overlappingWaiters(resource string) iter.Seq[*Waiter] {
 	}
 }
 
+// firstWaiterFor returns the waiter that joined first of all that overlap resource, or nil.
+func (t *waiterTable) firstWaiterFor(resource string) (first *Waiter) {
+	for w := range t.overlappingWaiters(resource) {
+		if first == nil || w.Order < first.Order {
+			first = w
+		}
+	}
+	return first
+}
+
 // firstWaiterFrom returns the first waiter at or after this place in the queues, or nil.
 func (t *waiterTable) firstWaiterFrom(resource string, order uint64) *Waiter {
 	var found *Waiter

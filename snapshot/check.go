@@ -98,6 +98,10 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkPart(k, record)
 	case *fsm.Absence:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkAbsence(record))
+	case *fsm.LeaseKey:
+		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), checkLeaseKey(record))
+	case *fsm.SlotChoice:
+		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), checkSlotChoice(record))
 	}
 	if err == nil && c.state.size()+c.upload > c.limit {
 		return ErrTooLarge
@@ -215,6 +219,22 @@ func (c *checker) checkAbsence(a *fsm.Absence) error {
 	}
 	if len(a.Resource)+len(a.RequestID) > maxSmallRecord {
 		return errLength
+	}
+	return nil
+}
+
+// checkLeaseKey checks that the lock covers the key, and that only a waiter has a value.
+func checkLeaseKey(k *fsm.LeaseKey) error {
+	if !fsm.Covers(k.Resource, k.Key) || !k.Pending && len(k.Value)+len(k.ContentType)+len(k.Reason) > 0 {
+		return errShape
+	}
+	return nil
+}
+
+func checkSlotChoice(c *fsm.SlotChoice) error {
+	inside := fsm.Covers(c.Resource, c.Granted) && len(c.Granted) <= len(fsm.SlotResource(c.Resource, c.Slots))
+	if c.Slots < 1 || c.Slots > fsm.MaxSlots || c.Granted != "" && !inside {
+		return errShape
 	}
 	return nil
 }

@@ -29,6 +29,10 @@ func (t *stateCounts) add(record any) {
 	case *fsm.Waiter:
 		t.Waiters++
 		t.Bytes += record.Size()
+	case *fsm.LeaseKey:
+		t.Bytes += record.Size()
+	case *fsm.SlotChoice:
+		t.Bytes += record.Size()
 	case *fsm.Member:
 		t.Members++
 	case *fsm.Principal:

@@ -59,6 +59,8 @@ const (
 
 	// From format 2 on.
 	kindAbsence
+	kindLeaseKey
+	kindSlotChoice
 
 	kinds // one more than the highest
 )
@@ -68,6 +70,7 @@ var kindNames = [...]string{
 	kindRequest: "request record", kindWaiter: "waiter", kindMember: "member",
 	kindPrincipal: "principal", kindCredential: "credential", kindEvent: "event",
 	kindPart: "part of an image", kindEnd: "end", kindAbsence: "absence",
+	kindLeaseKey: "key of a lease", kindSlotChoice: "choice of a slot",
 }
 
 func (k kind) String() string {

@@ -51,3 +51,42 @@ func TestFormat1HasNoLaterRecords(t *testing.T) {
 		t.Errorf("got %v, want a *CorruptError", err)
 	}
 }
+
+// If this fails, a node that starts from a snapshot keeps a key that the others delete, writes another
+// value for a waiter, or accepts a file that no store can have written.
+func TestLeaseKeysAndSlots(t *testing.T) {
+	acquire := fsm.Wait{Resource: "web/", RequestID: "r"}
+	for name, damage := range map[string]func(*fsm.LeaseKey, *fsm.SlotChoice){
+		"nothing":                 nil,
+		"key outside the lock":    func(k *fsm.LeaseKey, _ *fsm.SlotChoice) { k.Key = "other" },
+		"value after the grant":   func(k *fsm.LeaseKey, _ *fsm.SlotChoice) { k.Pending = false },
+		"too many slots":          func(_ *fsm.LeaseKey, c *fsm.SlotChoice) { c.Slots = fsm.MaxSlots + 1 },
+		"slot outside the prefix": func(_ *fsm.LeaseKey, c *fsm.SlotChoice) { c.Granted = "db/1/" },
+	} {
+		key := &fsm.LeaseKey{
+			Wait: acquire, Key: "web/0/addr", Replace: true, Pending: true, Value: []byte("v"), ContentType: "t", Schema: 3, Reason: "why",
+		}
+		choice := &fsm.SlotChoice{Wait: acquire, Slots: 2, Granted: "web/1/"}
+		if damage != nil {
+			damage(key, choice)
+		}
+		b := fsm.NewBuilder(fsm.Header{Level: fsm.Level2, Settings: fsm.DefaultSettings()})
+		b.AddLeaseKey(key)
+		b.AddSlotChoice(choice)
+		state, err := b.State()
+		if err != nil {
+			t.Fatal(err)
+		}
+		read, info, err := snapshot.Read(bytes.NewReader(written(t, state)), snapshot.NoLimit)
+		if _, corrupt := errors.AsType[*snapshot.CorruptError](err); corrupt != (damage != nil) {
+			t.Errorf("%s: got the error %v", name, err)
+		}
+		if err != nil {
+			continue
+		}
+		want := []any{[]*fsm.LeaseKey{key}, []*fsm.SlotChoice{choice}, state.Counts()}
+		if diff := cmp.Diff(want, []any{slices.Collect(read.LeaseKeys()), slices.Collect(read.SlotChoices()), info.Counts}); diff != "" {
+			t.Errorf("(-written +read):\n%s", diff)
+		}
+	}
+}

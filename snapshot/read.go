@@ -51,6 +51,10 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddPart(record)
 		case *fsm.Absence:
 			builder.AddAbsence(record)
+		case *fsm.LeaseKey:
+			builder.AddLeaseKey(record)
+		case *fsm.SlotChoice:
+			builder.AddSlotChoice(record)
 		}
 	})
 	if err != nil {
@@ -293,6 +297,10 @@ func (r *reader) decode(fields []byte) error {
 		record = decodePart(d)
 	case kindAbsence:
 		record = decodeAbsence(d)
+	case kindLeaseKey:
+		record = decodeLeaseKey(d)
+	case kindSlotChoice:
+		record = decodeSlotChoice(d)
 	default:
 		return errKind
 	}

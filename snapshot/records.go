@@ -305,3 +305,35 @@ func encodeAbsence(e *codec.Encoder, a *fsm.Absence) {
 func decodeAbsence(d *codec.Decoder) *fsm.Absence {
 	return &fsm.Absence{Wait: fsm.Wait{Resource: d.String(maxText), RequestID: d.String(maxText)}, UntilMs: d.Int()}
 }
+
+func encodeLeaseKey(e *codec.Encoder, k *fsm.LeaseKey) {
+	e.String(k.Resource)
+	e.String(k.RequestID)
+	e.String(k.Key)
+	e.Bool(k.Replace)
+	e.Bool(k.Pending)
+	e.Blob(k.Value)
+	e.String(k.ContentType)
+	e.Uint(k.Schema)
+	e.String(k.Reason)
+}
+
+func decodeLeaseKey(d *codec.Decoder) *fsm.LeaseKey {
+	return &fsm.LeaseKey{
+		Wait: fsm.Wait{Resource: d.String(maxText), RequestID: d.String(maxText)}, Key: d.String(maxText), Replace: d.Bool(),
+		Pending: d.Bool(), Value: d.Blob(maxRecord), ContentType: d.String(maxText), Schema: d.Uint(), Reason: d.String(maxText),
+	}
+}
+
+func encodeSlotChoice(e *codec.Encoder, c *fsm.SlotChoice) {
+	e.String(c.Resource)
+	e.String(c.RequestID)
+	e.Int(c.Slots)
+	e.String(c.Granted)
+}
+
+func decodeSlotChoice(d *codec.Decoder) *fsm.SlotChoice {
+	return &fsm.SlotChoice{
+		Wait: fsm.Wait{Resource: d.String(maxText), RequestID: d.String(maxText)}, Slots: d.Int(), Granted: d.String(maxText),
+	}
+}

@@ -18,7 +18,8 @@ import (
 func Write(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, false) }
 
 // WriteBackup writes what a restore of s needs. It leaves out the locks, the waiters and the requests
-// of both. Whoever can read a backup could otherwise take over a lock that is still held.
+// of both. Whoever can read a backup could otherwise take over a lock that is still held. The keys
+// that end with those locks are left out too.
 func WriteBackup(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, true) }
 
 func write(w io.Writer, s *fsm.State, backup bool) (Info, error) {
@@ -74,6 +75,9 @@ func (w *writer) writeState(s *fsm.State) {
 	encodeHeader(&w.record, s.Header())
 	w.writeRecord(kindHeader, nil)
 	for e := range s.Entries("", "") {
+		if w.backup && s.LeaseOfKey(e.Key) != nil {
+			continue
+		}
 		w.startRecord()
 		encodeEntry(&w.record, e)
 		w.writeRecord(kindEntry, e)
@@ -138,6 +142,16 @@ func (w *writer) writeState(s *fsm.State) {
 			w.startRecord()
 			encodeAbsence(&w.record, a)
 			w.writeRecord(kindAbsence, a)
+		}
+		for k := range s.LeaseKeys() {
+			w.startRecord()
+			encodeLeaseKey(&w.record, k)
+			w.writeRecord(kindLeaseKey, k)
+		}
+		for c := range s.SlotChoices() {
+			w.startRecord()
+			encodeSlotChoice(&w.record, c)
+			w.writeRecord(kindSlotChoice, c)
 		}
 	}
 }

@@ -29,7 +29,7 @@ var (
 	ErrSlow = errors.New("the reader is slower than the changes")
 )
 
-// Event is what one command changed: one key, or several for a transaction. All watchers share it,
+// Event is what one revision changed: one key, or several for a transaction. All watchers share it,
 // so it must not be modified.
 type Event struct {
 	Revision uint64
@@ -39,7 +39,7 @@ type Event struct {
 	encoded []byte
 }
 
-// NewEvent returns the event of the changes of one command. There must be at least one.
+// NewEvent returns the event of the changes of one revision. There must be at least one.
 func NewEvent(changes []fsm.Change) *Event {
 	return &Event{Revision: changes[0].Value.Revision, Changes: changes}
 }
@@ -79,8 +79,8 @@ func (e *Event) withPrefix(prefix string) *Event {
 	return NewEvent(inside)
 }
 
-// groupByRevision turns changes in order of revision into events.
-func groupByRevision(changes []fsm.Change) (events []*Event) {
+// AppendEvents appends an event for each revision of changes, which are in order of revision.
+func AppendEvents(events []*Event, changes []fsm.Change) []*Event {
 	for first := 0; first < len(changes); {
 		end := first + 1
 		for end < len(changes) && changes[end].Value.Revision == changes[first].Value.Revision {

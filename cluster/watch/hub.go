@@ -238,7 +238,7 @@ func (h *Hub) past(ctx context.Context, prefix string, after, upTo uint64) (even
 			return nil, 0, ErrCompacted
 		}
 		const bytesPerEvent, bytesPerChange = 112, 24
-		events = groupByRevision(changes)
+		events = AppendEvents(nil, changes)
 		history = bytesPerEvent*len(events) + bytesPerChange*len(changes)
 	}
 	matching := events[:0]

@@ -88,6 +88,9 @@ func (d *Decoder) Close() error {
 	return d.err
 }
 
+// More reports whether there are bytes left, such as fields that a later level has added at the end.
+func (d *Decoder) More() bool { return len(d.rest) > 0 }
+
 func (d *Decoder) next(n int) []byte {
 	if n > len(d.rest) {
 		d.Fail(ErrShort)

@@ -140,7 +140,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a waiter that came back and was told of its lock loses it",
-		file: "fsm/acquire.go", old: "b.s.removeAbsence(Wait{f.Resource, b.id})", new: "",
+		file: "fsm/acquire.go", old: "b.s.removeAbsence(Wait{resource, b.id})", new: "",
 	},
 	{
 		what: "a member that is removed just before it gets its vote comes back",

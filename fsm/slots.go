@@ -1,0 +1,128 @@
+package fsm
+
+import (
+	"iter"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/btree"
+)
+
+// An acquire for one of the slots of a prefix is a request about the prefix: there it waits, and there
+// its request ID is unique. But the lock that it gets is an ordinary one, on the slot.
+
+// MaxSlots is how many slots an acquire may choose from. All writes wait while it looks for a free one.
+const MaxSlots = 1_024
+
+// SlotResource returns the resource of a slot, such as workers/3/ for slot 3 of workers/.
+func SlotResource(prefix string, slot int64) string {
+	return prefix + strconv.FormatInt(slot, 10) + "/"
+}
+
+// SlotChoice belongs to an acquire that waits for a slot or holds one. It never changes, it is replaced.
+type SlotChoice struct {
+	Wait
+	Slots   int64
+	Granted string // resource of the slot; empty while the acquire waits
+}
+
+// Size returns how much the choice adds to the size of the store, before and after the grant.
+func (c *SlotChoice) Size() int64 { return int64(112 + 2*len(c.Resource) + len(c.RequestID)) }
+
+// slotChoice returns the choice of an acquire that has no slot yet, or nil if it asks for none.
+func (op *Acquire) slotChoice(b *Batch) *SlotChoice {
+	if op.Slots == 0 {
+		return nil
+	}
+	return &SlotChoice{Wait: Wait{op.Resource, b.id}, Slots: op.Slots}
+}
+
+func (op *Acquire) validateSlots() error {
+	switch {
+	case op.Slots == 0:
+		return nil
+	case op.Slots < 0 || op.Slots > MaxSlots:
+		return invalid("slots", "must be 1 to %d", MaxSlots)
+	case !isPrefix(op.Resource):
+		return invalid("slots", "need a prefix that ends in a slash, such as %q", op.Resource+"/")
+	case op.IfToken != 0:
+		return invalid("ifToken", "needs the lock of one slot, and not a choice of slots")
+	}
+	return validateResource("resource", SlotResource(op.Resource, op.Slots-1))
+}
+
+// freeSlot returns the resource of the lowest slot that overlaps no lock, and no waiter whose
+// Waiter.Order is below order. It returns "" if there is none.
+func (s *State) freeSlot(c *SlotChoice, order uint64) string {
+	for slot := range c.Slots {
+		resource := SlotResource(c.Resource, slot)
+		if s.overlappingLock(resource) != nil {
+			continue
+		}
+		if w := s.firstWaiterFor(resource); w == nil || w.Order >= order {
+			return resource
+		}
+	}
+	return ""
+}
+
+// lockOf returns the fence whose lock an acquire holds, or nil.
+func (s *State) lockOf(acquire Wait) *Fence {
+	resource := acquire.Resource
+	if c := s.slotChoice(acquire); c != nil {
+		resource = c.Granted
+	}
+	if _, locked := s.locked.Get(resource); !locked || s.acquireOf(s.storedFence(resource)) != acquire {
+		return nil
+	}
+	return s.Fence(resource)
+}
+
+// acquireOf returns the acquire that holds the lock of f.
+func (s *State) acquireOf(f *Fence) Wait {
+	if s.slotChoices.Len() > 0 {
+		prefix := f.Resource[:strings.LastIndexByte(f.Resource[:len(f.Resource)-1], '/')+1]
+		if c := s.slotChoice(Wait{prefix, f.Lock.RequestID}); c != nil && c.Granted == f.Resource {
+			return c.Wait
+		}
+	}
+	return Wait{f.Resource, f.Lock.RequestID}
+}
+
+// slotTable holds the choices. Each belongs to a waiter or a lock, and is removed with it.
+type slotTable struct {
+	slotChoices *btree.Map[string, *SlotChoice] // by recordKey
+	slotBytes   int64
+}
+
+func newSlotTable() slotTable { return slotTable{slotChoices: new(btree.Map[string, *SlotChoice])} }
+
+func (t *slotTable) copy() slotTable { return slotTable{t.slotChoices.Copy(), t.slotBytes} }
+
+// SlotChoices yields all choices, in order of resource and request ID.
+func (t *slotTable) SlotChoices() iter.Seq[*SlotChoice] { return withPrefix(t.slotChoices, "", "") }
+
+func (t *slotTable) slotChoice(w Wait) *SlotChoice {
+	if t.slotChoices.Len() == 0 { // saves making the key at each grant and release
+		return nil
+	}
+	c, _ := t.slotChoices.Get(recordKey(w.Resource, w.RequestID))
+	return c
+}
+
+// addSlotChoice adds c, or replaces the choice of the same acquire. c may be nil.
+func (t *slotTable) addSlotChoice(c *SlotChoice) {
+	if c == nil {
+		return
+	}
+	if _, replaced := t.slotChoices.Set(recordKey(c.Resource, c.RequestID), c); !replaced {
+		t.slotBytes += c.Size()
+	}
+}
+
+func (t *slotTable) removeSlotChoice(w Wait) {
+	if c := t.slotChoice(w); c != nil {
+		t.slotChoices.Delete(recordKey(w.Resource, w.RequestID))
+		t.slotBytes -= c.Size()
+	}
+}
