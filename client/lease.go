@@ -31,6 +31,7 @@ type Lease struct {
 	granted   Granted
 	ttl       time.Duration
 	grace     time.Duration
+	isSlot    bool
 	releaseID string // request ID of the release, the same for every call of Release
 
 	ctx    context.Context
@@ -48,7 +49,7 @@ type Lease struct {
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
 func newLease(ctx context.Context, c *Client, granted *Granted, sent time.Time, o LockOptions) *Lease {
 	l := &Lease{
-		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, releaseID: NewRequestID(),
+		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, isSlot: o.Slots > 0, releaseID: NewRequestID(),
 		lastSent: sent, remaining: time.Duration(granted.RemainingMs) * time.Millisecond,
 	}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)

@@ -56,6 +56,16 @@ type LockOptions struct {
 	// Delegates are up to eight other principals who may write with the token, and renew and release the
 	// lease. Without access control, everybody may.
 	Delegates []string
+	// Slots takes the lowest free one of so many locks under the prefix that you pass to Lock, such as
+	// "workers/3/" for "workers/". Lease.Resource and Lease.Slot name it. There can be up to 1,024.
+	Slots int
+	// Key is a key under the lock that exists as long as the lease. The grant writes Value to it, and
+	// you can update it with Lease.Fence. With Slots, it is the name in the slot. Default: the resource,
+	// if Value is not nil. The token of such a lease is refused as soon as the lease has ended.
+	Key string
+	// Value and ContentType are what the grant writes to Key. Value can have up to 32,000 bytes.
+	Value       []byte
+	ContentType string
 
 	// Deprecated: Adopt has no effect, because the store accepts only its own tokens.
 	Adopt bool
@@ -112,6 +122,7 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 		Holder: o.Holder, TTLMs: o.TTL.Milliseconds(), WaitMs: o.Wait.Milliseconds(),
 		Fence: string(o.Fence), IfToken: o.IfToken, Delegates: o.Delegates,
 	}
+	o.addKeyAndSlots(&request)
 	granted, a, err := c.acquire(ctx, resource, request, "", nil)
 	for (CodeOf(err) == wire.CodeNotHolder || CodeOf(err) == wire.CodeRequestExpired) && sleep(ctx, end, pause.NextBackOff()) {
 		// No answer arrived for so long that this request has lost its place in the queue, or was
@@ -160,7 +171,7 @@ func (c *Client) acquire(ctx context.Context, resource string, request wire.Acqu
 }
 
 func newAcquire(resource string, a wire.Acquire) (Call, error) {
-	if a.WaitMs > 0 || len(a.Delegates) > 0 {
+	if a.WaitMs > 0 || len(a.Delegates) > 0 || a.Slots != 0 || a.Value != nil || a.ValueBase64 != nil || a.ContentType != "" {
 		return newPost(wire.RouteAcquire+wire.KeyPath(resource), a)
 	}
 	return newCompact(&link.Call{Op: link.Acquire, Key: resource, Holder: a.Holder, TTLMs: a.TTLMs, Fence: a.Fence, IfToken: a.IfToken}), nil
@@ -185,7 +196,7 @@ func (c *Client) undoAcquire(ctx context.Context, resource string, request wire.
 	request.WaitMs = 0
 	granted, _, err := c.acquire(ctx, resource, request, unknown.RequestID, unknown.RequestBase)
 	if err == nil {
-		_, err = c.release(ctx, resource, granted.LeaseID, NewRequestID())
+		_, err = c.release(ctx, granted.Resource, granted.LeaseID, NewRequestID())
 	}
 	if _, ended := errors.AsType[*NotHolderError](err); ended {
 		return nil

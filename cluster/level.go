@@ -16,7 +16,11 @@ import (
 // would have to stop at the entry. finalize checks a Raise.
 func checkLevel(op fsm.Op, level uint64) error {
 	if needed := fsm.LevelOf(op); needed > level && op.Kind() != fsm.KindRaise {
-		return &Error{Reason: Conflict, Err: needsLevel(op.Kind().String(), needed, level)}
+		what := op.Kind().String()
+		if op.Kind() == fsm.KindAcquire {
+			what = "a slot, or a key that ends with a lease,"
+		}
+		return &Error{Reason: Conflict, Err: needsLevel(what, needed, level)}
 	}
 	return nil
 }

@@ -63,6 +63,11 @@ func TestNothingAboveTheLevel(t *testing.T) {
 
 		_, err = node.Propose(ctx, time.Second, &fsm.Command{Op: &fsm.SetPresence{}})
 		wantRefusal(t, err, cluster.Conflict, "fencekv upgrade finalize")
+		for _, op := range []*fsm.Acquire{{Slots: 2}, {Put: &fsm.Put{Key: "web/a"}}} {
+			op.Resource, op.Holder, op.LeaseID, op.TTLMs = "web/", "h", "l", 1_000
+			_, err = node.Propose(ctx, time.Second, fsm.NewCommand(fsm.Request{ID: "a"}, op))
+			wantRefusal(t, err, cluster.Conflict, "needs cluster level 2")
+		}
 		_, err = node.FinalizeUpgrade(ctx, operator)
 		wantRefusal(t, err, cluster.Conflict, follower+" does not respond")
 		net.start(follower)

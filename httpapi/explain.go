@@ -50,7 +50,7 @@ func refusalReason(d *fsm.Decision) string {
 	case fsm.TokenNotIssued:
 		return notIssuedReason(d, subject)
 	case fsm.TokenRetired:
-		return fmt.Sprintf("the lock with token %d on %q was released, or its lease ended more than a day ago", d.Token, subject)
+		return fmt.Sprintf("the lock with token %d on %q was released, or its lease ended with a key or more than a day ago", d.Token, subject)
 	case fsm.TokenNotYours:
 		return fmt.Sprintf("the lock with token %d on %q belongs to another principal", d.Token, subject)
 	case fsm.Forbidden:

@@ -109,7 +109,7 @@ type forwarding struct {
 type forwardingKey struct{}
 
 // forwardedHeaders are the headers that the leader needs, apart from the request ID.
-var forwardedHeaders = []string{wire.HeaderRequestBase, "Content-Type", cluster.HeaderKnownLevel}
+var forwardedHeaders = []string{wire.HeaderRequestBase, wire.HeaderReason, "Content-Type", cluster.HeaderKnownLevel}
 
 // toLeader forwards a request to the leader, once, and answers with the leader's answer.
 func (f *forwarder) toLeader(w http.ResponseWriter, c *call, patience time.Duration) error {

@@ -129,7 +129,7 @@ func (c *call) sendKey(w http.ResponseWriter, q keyQuery, state *fsm.State, read
 	case q.known.has(value.Revision):
 		w.WriteHeader(http.StatusNotModified)
 	case q.meta:
-		sendOK(w, entryOf(entry, maxToken, by, read))
+		sendOK(w, describeLease(state, entryOf(entry, maxToken, by, read)))
 	default:
 		c.answerHeaders.set(w.Header(), "Last-Modified", lastModified(state, value, time.Now()))
 		c.sendValue(w, value)

@@ -142,7 +142,10 @@ func lockOf(state *fsm.State, resource string) wire.Lock {
 	lock.Issued = f.Issued
 	if l := f.Lock; l != nil {
 		lock.Held, lock.Holder, lock.Token, lock.Fence = true, l.Holder, l.Token, l.Mode.String()
-		lock.TTLMs, lock.RemainingMs, lock.GrantedAt = l.TTLMs, l.DeadlineMs-state.ClockMs(), wire.FormatTime(l.WallMs)
+		lock.TTLMs, lock.RemainingMs, lock.GrantedAt = l.TTLMs, remainingMs(state, l.DeadlineMs), wire.FormatTime(l.WallMs)
+	}
+	if k := state.LeaseKeyOf(f); k != nil {
+		lock.Key = k.Key
 	}
 	return lock
 }
@@ -155,7 +158,7 @@ func waitersOf(state *fsm.State, resource string) []wire.Waiter {
 		}
 		waiters = append(waiters, wire.Waiter{
 			Holder: w.Holder, TTLMs: w.TTLMs,
-			RemainingMs: w.DeadlineMs - state.ClockMs(), Fence: w.Mode.String(), Node: w.Node,
+			RemainingMs: remainingMs(state, w.DeadlineMs), Fence: w.Mode.String(), Node: w.Node,
 		})
 	}
 	return waiters

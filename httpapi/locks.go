@@ -58,9 +58,14 @@ func (h *Handler) acquire(resource string, body *wire.Acquire) (fsm.Op, error) {
 	if err := fsm.ValidateTTL(body.TTLMs, fsm.MaxTTLMs); err != nil {
 		return nil, err
 	}
+	put, err := leasePut(resource, body)
+	if err != nil {
+		return nil, err
+	}
 	return &fsm.Acquire{
 		Resource: resource, Holder: body.Holder, LeaseID: randomid.New(), Node: h.name,
 		TTLMs: body.TTLMs, WaitMs: body.WaitMs, Mode: mode, IfToken: body.IfToken, Delegates: body.Delegates,
+		Slots: body.Slots, Put: put, Replace: body.Replace,
 	}, nil
 }
 

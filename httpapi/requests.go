@@ -35,7 +35,7 @@ func (h *Handler) getRequest(w http.ResponseWriter, c *call) error {
 	if waiter := state.Waiter(scope, id); waiter != nil {
 		sendOK(w, &wire.Fate{
 			Scope: scope, RequestID: id, State: wire.RequestWaiting, Op: fsm.KindAcquire.String(),
-			Holder: waiter.Holder, RemainingMs: waiter.DeadlineMs - state.ClockMs(), Read: read,
+			Holder: waiter.Holder, RemainingMs: remainingMs(state, waiter.DeadlineMs), Read: read,
 		})
 		return nil
 	}

@@ -51,7 +51,7 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})
 	h.route(m, wire.RouteBatch, endpoint{"POST", nil, identified, authenticated, h.serveBatch})
 
-	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, append(slices.Clone(repeatable), wire.HeaderPrefer), onResource(fsm.RightLock), withJSON(h, h.acquire)})
+	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, append(slices.Clone(identified), wire.HeaderPrefer), onResource(fsm.RightLock), withJSON(h, h.acquire)})
 	h.route(m, wire.RouteRenew+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, renew)})
 	h.route(m, wire.RouteRelease+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, release)})
 	h.route(m, wire.RouteRevoke+"{arg:.*}", endpoint{"POST", []string{"token"}, identified, onResource(fsm.RightAdmin), h.withoutBody(revoke)})

@@ -16,6 +16,11 @@ import (
 // submit proposes op to the cluster, and answers with the decision. The cluster validates the
 // command first.
 func (h *Handler) submit(w http.ResponseWriter, c *call, op fsm.Op) error {
+	if acquire, ok := op.(*fsm.Acquire); ok {
+		if err := h.access.requireKey(c, acquire); err != nil {
+			return err
+		}
+	}
 	request, err := c.request()
 	if err != nil {
 		return err
@@ -75,10 +80,10 @@ func (h *Handler) submitWaiting(w http.ResponseWriter, c *call, acquire *fsm.Com
 		ctx, cancel = context.WithTimeoutCause(ctx, silence, errStillWaiting)
 		defer cancel()
 	}
-	decision, err := h.node.Propose(c.Context(), proposeTimeout, acquire)
+	decision, err := h.schemas.Propose(c.Context(), h.node, proposeTimeout, acquire)
 	if err == nil && decision.Outcome == fsm.OutcomeWaiting {
 		waiting := decision
-		decision, err = h.awaitLock(ctx, c, patience, &waiting)
+		decision, err = h.awaitLock(ctx, c, patience, acquire.Op.(*fsm.Acquire), &waiting)
 		if errors.Is(err, errStillWaiting) {
 			h.sendStillWaiting(w, &waiting, wait-time.Since(start))
 			return nil
@@ -105,7 +110,7 @@ func (h *Handler) sendStillWaiting(w http.ResponseWriter, waiting *fsm.Decision,
 
 // awaitLock returns the final decision on an acquire that waits. The wait also ends when the caller
 // may not have the lock any more.
-func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration, waiting *fsm.Decision) (fsm.Decision, error) {
+func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration, op *fsm.Acquire, waiting *fsm.Decision) (fsm.Decision, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	decision, err := h.node.Await(ctx, waiting.Resource, waiting.RequestID)
@@ -120,6 +125,7 @@ func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration
 		// It may have had the lock just before the restore, which has left no record of that.
 		return decision, &problem{code: wire.CodeOutcomeUnknown, unknown: true, detail: "a restore has ended all locks and waits. Ask for the lock again"}
 	}
+	explainRefusedValue(state, op, &decision)
 	return decision, h.access.check(c, h.node.Access()) // a better reason than that somebody holds the lock
 }
 

@@ -78,6 +78,10 @@ func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error 
 		if refusal := c.checkPut(newBudget(ctx, c.maxSteps), state, op); refusal != nil {
 			return refusal
 		}
+	case *fsm.Acquire:
+		if op.Put != nil {
+			return c.check(ctx, state, op.Put)
+		}
 	case *fsm.Txn:
 		for refusal := range c.Refusals(ctx, state, op) {
 			return refusal
@@ -112,6 +116,8 @@ func Concerns(node Node, op fsm.Op) bool {
 	switch op := op.(type) {
 	case *fsm.Put:
 		return node.HasSchema(op.Key) || strings.HasPrefix(op.Key, fsm.SchemaPrefix)
+	case *fsm.Acquire:
+		return op.Put != nil && Concerns(node, op.Put)
 	case *fsm.Txn:
 		for _, one := range op.Ops {
 			if Concerns(node, one) {

@@ -17,7 +17,8 @@ const noRevision = math.MaxUint64
 // record a late write or answer a resend. Such a write goes there in a form that can't be applied.
 func proposeRefused(ctx context.Context, node Node, patience time.Duration, command *fsm.Command, newest *fsm.State, refusal error) (fsm.Decision, error) {
 	txn := asTxn(command.Op)
-	if !isTokenRefused(newest, command.Request, txn) && !mayBeResend(newest, command) {
+	_, getsToken := command.Op.(*fsm.Acquire)
+	if (getsToken || !isTokenRefused(newest, command.Request, txn)) && !mayBeResend(newest, command) {
 		return fsm.Decision{}, refusal
 	}
 	for _, op := range txn.Ops {
@@ -32,8 +33,12 @@ func proposeRefused(ctx context.Context, node Node, patience time.Duration, comm
 	return decision, err
 }
 
-// asTxn returns a transaction with the puts and tokens of op, which is a put or a transaction.
+// asTxn returns a transaction with the puts and tokens of op, which is a put, a transaction, or an
+// acquire with a key.
 func asTxn(op fsm.Op) *fsm.Txn {
+	if acquire, ok := op.(*fsm.Acquire); ok {
+		op = acquire.Put
+	}
 	put, ok := op.(*fsm.Put)
 	if !ok {
 		return op.(*fsm.Txn)

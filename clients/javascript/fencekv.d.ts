@@ -26,6 +26,15 @@ export class Client {
   ): Promise<{ keys: ListedKey[]; storeRevision: number; storeId?: string }>;
 
   put(key: string, value: string | Uint8Array, options?: PutOptions & Fence): Promise<Written>;
+  /**
+   * Writes a key that is deleted after `ttlMs`. Call it again to replace the value and restart the
+   * time. For all other writes the key is locked: they need the token in the answer.
+   */
+  putWithTtl(
+    key: string,
+    value: string | Uint8Array,
+    options: PutOptions & { ttlMs: number },
+  ): Promise<Granted>;
   delete(key: string, options?: KeyOptions & Fence): Promise<Written>;
   /** Applies all operations or none. `resource` is the scope of the request ID. */
   txn(
@@ -92,6 +101,8 @@ export interface Lock {
   readonly resource: string;
   /** The fencing token. Pass it to other stores that compare tokens. */
   readonly token: number;
+  /** The number of the slot, from 0, if the lock was taken with `slots`. */
+  readonly slot?: number;
   /**
    * Aborts with a LockLostError when the lock is lost or about to end. It also aborts when you
    * release the lock, and with the signal in the lock's options. Then the renewals stop.
@@ -251,6 +262,16 @@ export interface AcquireOptions extends Abortable {
   ifToken?: number;
   /** Other principals who may use the token and the lease. */
   delegates?: readonly string[];
+  /** Takes the lowest free one of so many locks under the prefix, such as workers/3/. */
+  slots?: number;
+  /**
+   * A key under the lock that is deleted when the lease ends. With `slots`, its name in the slot.
+   * Default: the resource, if there is a value.
+   */
+  key?: string;
+  /** What the grant writes to that key. */
+  value?: string | Uint8Array;
+  contentType?: string;
 }
 
 export interface LockOptions extends Partial<AcquireOptions> {
@@ -345,6 +366,9 @@ export interface Entry extends Version, Read {
   createRevision: number;
   /** Newest first. */
   history: Version[];
+  /** The lock with whose lease the key ends, and the time until then. */
+  lock?: string;
+  remainingMs?: number;
 }
 
 /** Ordinary text is in `value`, and everything else in `valueBase64`. `bytesOf` reads both. */
@@ -384,6 +408,8 @@ export interface LockState {
   /** Lower tokens are refused. */
   maxToken: number;
   waiting: number;
+  /** The key that is deleted when the lease ends. */
+  key?: string;
 }
 
 export interface Locks extends Read {

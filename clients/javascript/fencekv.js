@@ -116,6 +116,12 @@ export class Client {
     return this.#write({ method: "PUT", path: pathOf("kv", key), body: encode(value) }, options);
   }
 
+  async putWithTtl(key, value, { ttlMs, contentType, ifRevision, ...options } = {}) {
+    const lease = { holder: "put with a TTL", ttlMs, replace: true };
+    const put = { key, valueBase64: btoa(latin1(encode(value))), contentType, ifRevision };
+    return this.#write(post(pathOf("acquire", key), { ...lease, ...put }), options);
+  }
+
   async delete(key, options) {
     return this.#write({ method: "DELETE", path: pathOf("kv", key) }, options);
   }
@@ -180,7 +186,9 @@ export class Client {
       throw invalid(`graceMs is ${graceMs}.\nUse a number from 0 to half of ttlMs.`);
     }
     const answer = await this.#acquire(resource, { ...options, ttlMs });
-    return Lock.start(this, this.#nodes, answer, graceMs, options.signal);
+    const lock = await Lock.start(this, this.#nodes, answer, graceMs, options.signal);
+    if (options.slots) lock.slot = Number(lock.resource.slice(resource.length, -1));
+    return lock;
   }
 
   async acquire(resource, options) {
@@ -274,10 +282,11 @@ export class Client {
     return jsonOf(await this.#nodes.write({ ...request, headers, requestId, requestBase, signal }));
   }
 
-  async #acquire(resource, { signal, waitMs = 0, ...fields }) {
+  async #acquire(resource, { signal, waitMs = 0, value, ...fields }) {
     if (!(Number.isFinite(waitMs) && waitMs >= 0)) {
       throw invalid(`waitMs is ${waitMs}.\nUse a number from 0 to 86400000.`);
     }
+    if (value !== undefined) fields.valueBase64 = btoa(latin1(encode(value)));
     fields.holder ??= await defaultHolder();
     const request = post(pathOf("acquire", resource), fields);
     const waitEnd = performance.now() + waitMs;

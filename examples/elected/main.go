@@ -52,7 +52,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	defer c.Close()
 	for {
-		lease, err := c.Lock(ctx, "elected/", client.LockOptions{Holder: *name, TTL: *ttl, Wait: *wait})
+		lease, err := c.Lock(ctx, "elected/", client.LockOptions{
+			Holder: *name, TTL: *ttl, Wait: *wait,
+			Key: "elected/leader", Value: []byte(*name), // others can watch who leads
+		})
 		if _, held := errors.AsType[*client.LockHeldError](err); held {
 			continue // the leader is alive, so keep waiting
 		}

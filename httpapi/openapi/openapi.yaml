@@ -313,12 +313,13 @@ paths:
       summary: Take a lock, and get its token
       description: >-
         If you send it again with the same request ID, you keep your lock or your place in the
-        queue. Needs the right `lock`.
+        queue. Needs the right `lock`, and `write` for a key.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
         - name: Prefer
           in: header
           description: With `respond-async, wait=20`, the status is 202 after 20 seconds of waiting.
@@ -343,7 +344,9 @@ paths:
           content:
             application/json: {}
         default: {$ref: '#/components/responses/WriteProblem'}
-      x-codes: [lock_held, not_holder, stale_owner]
+      x-codes:
+        [lock_held, not_holder, stale_owner, revision_mismatch, schema_violation, schema_invalid,
+         schema_changed, cluster_conflict]
 
   /v1/renew/{resource}:
     post:
@@ -1584,6 +1587,8 @@ components:
               type: array
               items: {$ref: '#/components/schemas/ValueMeta'}
               description: Newest first.
+            lock: {type: string, description: The lock with whose lease the key ends.}
+            remainingMs: {type: integer, format: int64, description: The time until that lease ends.}
 
     List:
       description: A page of keys in order.
@@ -1747,6 +1752,31 @@ components:
           type: array
           items: {type: string}
           description: Up to eight other principals who may use the token and the lease.
+        slots:
+          type: integer
+          format: int64
+          maximum: 1024
+          description: >-
+            Takes the lowest free one of so many locks under the prefix: `0/`, `1/` and so on.
+            `resource` in the answer names it.
+        key:
+          type: string
+          description: >-
+            A key under the lock. The grant writes it, and the end of the lease deletes it. With
+            `slots` it is the name in the slot. By default it is the resource, if there is a value.
+        value: {type: string, description: The value of the key as text.}
+        valueBase64: {type: string, format: byte, description: The value of the key as bytes.}
+        contentType: {type: string}
+        ifRevision:
+          type: integer
+          format: int64
+          description: The key must be at this revision, or with 0 not exist.
+        ifExists: {type: boolean, description: Whether the key must exist.}
+        replace:
+          type: boolean
+          description: >-
+            Takes the place of a lease that has `replace` too, unless somebody waits. The key must
+            be the resource.
         adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
@@ -1872,6 +1902,7 @@ components:
         enforcedBy: {$ref: '#/components/schemas/Enforcement'}
         required: {type: boolean, description: Writes need a token even if nobody locks it.}
         waiting: {type: integer, format: int64, description: The length of the queue.}
+        key: {type: string, description: The key that is deleted when the lease ends.}
         issuer: {type: string, deprecated: true, description: Always `internal`.}
 
     LockDetail:

@@ -106,6 +106,9 @@ type Entry struct {
 	MaxToken   uint64       `json:"maxToken,omitempty"`
 	EnforcedBy *Enforcement `json:"enforcedBy,omitempty"`
 	History    []ValueMeta  `json:"history"` // newest first
+
+	Lock        string `json:"lock,omitempty"`        // with whose lease the key ends
+	RemainingMs int64  `json:"remainingMs,omitempty"` // of that lease
 	Read
 }
 

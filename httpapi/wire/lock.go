@@ -9,9 +9,33 @@ type Acquire struct {
 	IfToken   uint64   `json:"ifToken,omitempty"`   // only if nobody else got the lock since this token
 	Delegates []string `json:"delegates,omitempty"` // other principals who may use the token and the lease
 
+	// The fields below need cluster level 2.
+
+	Slots int64 `json:"slots,omitempty"` // take the lowest free one of RESOURCE0/, RESOURCE1/ and so on
+
+	// Key gets the value with the grant, and is deleted when the lease ends. With Slots, it is the name in
+	// the slot. Default: the resource, if there is a value.
+	Key         string  `json:"key,omitempty"`
+	Value       *string `json:"value,omitempty"` // see the type Value
+	ValueBase64 *[]byte `json:"valueBase64,omitempty"`
+	ContentType string  `json:"contentType,omitempty"`
+	IfRevision  *uint64 `json:"ifRevision,omitempty"` // as in TxnOp
+	IfExists    *bool   `json:"ifExists,omitempty"`
+	Replace     bool    `json:"replace,omitempty"` // take the place of a lease that has Replace too
+
 	// Deprecated: Adopt has no effect.
 	Adopt bool `json:"adopt,omitempty"`
 }
+
+// SetValue sets the value of the key. It doesn't copy data, which must not change any more.
+func (a *Acquire) SetValue(data []byte) {
+	v := MakeValue(data)
+	a.Value, a.ValueBase64 = v.Value, v.ValueBase64
+}
+
+// TTLHolder is the holder of the lease of a value with a TTL. It is the same for all callers, so that
+// another process can repeat the request.
+const TTLHolder = "put with a TTL"
 
 // Granted answers an acquire. Whoever knows the lease ID can renew and release the lock, so no
 // other answer has it.
@@ -82,6 +106,7 @@ type Lock struct {
 	EnforcedBy  *Enforcement `json:"enforcedBy,omitempty"`
 	Required    bool         `json:"required,omitempty"` // writes need a token even if the resource was never locked
 	Waiting     int          `json:"waiting"`
+	Key         string       `json:"key,omitempty"` // that is deleted when the lease ends
 
 	// Deprecated: Issuer is always internal.
 	Issuer string `json:"issuer,omitempty"`

@@ -98,7 +98,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeTokenRetired, 409, ExitStaleOwner, "Token retired",
-		"The lock of this token was released, or its lease ended more than a day ago. Nothing was changed. Acquire the lock again.",
+		"The lock of this token was released, or its lease ended with a key or more than a day ago. Nothing was changed. Acquire the lock again.",
 		"Take the lock again, and write with the new token.",
 	},
 	{

@@ -29,6 +29,22 @@ class Locks(Story):
     def revoke(self):
         http(f"{self.cluster.endpoints[0]}/v1/revoke/{self.key}", b"")
 
+    def test_slots_with_keys(self) -> None:
+        prefix = self.key + "/"
+        with self.kv.lock(prefix, slots=2, key="owner", value=b"\xff") as first:
+            with self.kv.lock(prefix, slots=2, key="owner", value="B", wait=PATIENCE) as second:
+                self.assertEqual((first.slot, second.slot), (0, 1))
+                self.assertEqual(self.kv.get(prefix + "0/owner").value, b"\xff")
+                self.assertRaises(fencekv.LockHeldError, self.kv.lock, prefix, slots=2)
+            self.assertRaises(fencekv.NotFoundError, self.kv.get, prefix + "1/owner")
+
+    def test_put_with_ttl(self) -> None:
+        written = self.kv.put_with_ttl(self.key, "A", 3600, if_revision=0)
+        self.assertEqual(self.kv.get(self.key).revision, written.revision)
+        self.kv.put_with_ttl(self.key, "B", 1)
+        with self.kv.lock(self.key, wait=PATIENCE):
+            self.assertRaises(fencekv.NotFoundError, self.kv.get, self.key)
+
     def test_late_worker(self):
         """Go: TestLateWorker, here with a real SIGSTOP."""
         worker = self.worker(

@@ -23,6 +23,28 @@ async function startWorker(key, fault) {
 }
 
 export default {
+  async "a waiter gets the slot that becomes free, and its key ends with the lease"() {
+    const { kv, key } = await setUp();
+    const [prefix, options] = [`${key}/`, { ...LONG, slots: 2, key: "owner" }];
+    const first = await other.lock(prefix, { ...options, value: new Uint8Array([255]) });
+    const second = await other.lock(prefix, { ...options, value: "B" });
+    const third = kv.withLock(prefix, { ...options, value: "C", waitMs: 30_000 }, async (lock) =>
+      [lock.slot, (await kv.get(`${lock.resource}owner`)).text]);
+    await queued(prefix, 1);
+    await second.release();
+    assert.deepEqual([first.slot, await third], [0, [1, "C"]]);
+    await first.release();
+    assert.deepEqual((await kv.list({ prefix })).keys, []);
+  },
+
+  async "a value with a TTL can be replaced, and ends"() {
+    const { kv, key } = await setUp();
+    await kv.putWithTtl(key, "A", { ...LONG, ifRevision: 0, contentType: "text/plain" });
+    assert.equal((await kv.get(key)).contentType, "text/plain");
+    await kv.putWithTtl(key, "B", { ttlMs: 1000 });
+    await until(async () => (await kv.meta(key)).deleted === true);
+  },
+
   async "a lease outlives its TTL although renewals get lost"() {
     const { kv, gate, key } = await setUp();
     await gate.faults({ match: RENEW, do: "lose-answer" }, { match: RENEW, do: "hold-answer" });

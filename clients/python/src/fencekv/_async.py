@@ -86,6 +86,7 @@ class AsyncLease:
         self._calls = calls
         self.resource = lease.resource
         self.token = lease.token
+        self.slot = lease.slot
 
     put = _awaitable(Lease.put)
     delete = _awaitable(Lease.delete)
@@ -266,6 +267,7 @@ class AsyncClient:
     get = _awaitable(Client.get)
     tree = _awaitable(Client.tree)
     put = _awaitable(Client.put)
+    put_with_ttl = _awaitable(Client.put_with_ttl)
     delete = _awaitable(Client.delete)
     txn = _awaitable(Client.txn)
     fate = _awaitable(Client.fate)

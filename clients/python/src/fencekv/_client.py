@@ -12,11 +12,11 @@ from typing import Any, Literal
 from ._caller import Caller, parse_fate
 from ._errors import CompactedError
 from ._lease import Lease, acquire
-from ._nodes import Call, Credential, Nodes
+from ._nodes import Call, Credential, Nodes, without_none
 from ._transport import Certificates, Endpoint, File, Pool
-from ._types import Entry, Fate, Request, Tree, parse_entry
+from ._types import Entry, Fate, Receipt, Request, Tree, parse_entry
 from ._watch import Watch
-from ._writer import Writer
+from ._writer import Writer, encode_key
 
 _DAY = 86400
 _TREE_TRIES = 5
@@ -82,6 +82,10 @@ class Client(Writer):
         grace: float | None = None,
         holder: str | None = None,
         fence: Literal["issue", "write"] = "issue",
+        slots: int | None = None,
+        key: str | None = None,
+        value: bytes | str | None = None,
+        content_type: str | None = None,
     ) -> Lease:
         """Take a lock, or raise LockHeldError. Use the result in a with statement.
 
@@ -97,6 +101,10 @@ class Client(Writer):
                 before its deadline. By default a tenth of ttl.
             holder: The name that others see. By default host:pid.
             fence: What makes the previous token stale: the grant, or your first write or touch.
+            slots: Take the lowest free one of so many locks under the prefix, such as workers/3/.
+            key: A key under the lock that is deleted when the lease ends. With slots, its name in
+                the slot. By default the resource, if there is a value.
+            value: What the grant writes to that key, with content_type.
         """
         grace = ttl / 10 if grace is None else grace
         _check_seconds("ttl", ttl, 1, _DAY)
@@ -104,9 +112,35 @@ class Client(Writer):
         _check_seconds("grace", grace, 0, ttl / 2)
         holder = holder or f"{socket.gethostname()}:{os.getpid()}"
         body = {"holder": holder, "ttlMs": round(ttl * 1000), "fence": fence}
+        body.update(without_none({"slots": slots, **encode_key(key, value, content_type)}))
         until = time.monotonic() + wait if wait else None
         call = Call("POST", "/v1/acquire/" + resource, body=body, wait_until=until)
-        return acquire(self._caller, resource, call, grace)
+        lease = acquire(self._caller, resource, call, grace)
+        if slots:
+            lease.slot = int(lease.resource[len(resource):-1])
+        return lease
+
+    def put_with_ttl(
+        self,
+        key: str,
+        value: bytes | str,
+        ttl: float,
+        *,
+        if_revision: int | None = None,
+        content_type: str | None = None,
+        reason: str | None = None,
+        request: Request | None = None,
+    ) -> Receipt:
+        """Write a key that is deleted after ttl seconds. The options are those of put.
+
+        Call it again to replace the value and restart the time. For all other writes the key is
+        locked. Raises LockHeldError while somebody holds a lock that covers it, or waits for one.
+        """
+        _check_seconds("ttl", ttl, 1, _DAY)
+        lease = {"holder": "put with a TTL", "ttlMs": round(ttl * 1000), "replace": True}
+        put = {"ifRevision": if_revision, **encode_key(key, value, content_type)}
+        body = without_none({**lease, **put})
+        return self._write(Call("POST", "/v1/acquire/" + key, body=body, request=request), reason)
 
     def get(self, key: str, *, revision: int | None = None, stale: bool = False) -> Entry:
         """Read a key, or raise NotFoundError.

@@ -42,6 +42,7 @@ class Lease(Writer):
     Attributes:
         resource: The key or prefix that the lock covers.
         token: The fencing token, for writes to other stores.
+        slot: The number of the slot, from 0, or None if the lock was taken without slots.
     """
 
     def __init__(self, caller: Caller, answer: Answer, grace: float) -> None:
@@ -49,6 +50,7 @@ class Lease(Writer):
         super().__init__(caller, granted["token"])
         self.resource: str = granted["resource"]
         self.token: int = granted["token"]
+        self.slot: int | None = None
         self._id: str = granted["leaseId"]
         self._ttl: float = granted["ttlMs"] / 1000
         self._grace = grace

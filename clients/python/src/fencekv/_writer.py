@@ -99,6 +99,14 @@ def _encode_op(op: Put | Delete | Check) -> dict[str, Any]:
     return without_none(fields)
 
 
+def encode_key(
+    key: str | None, value: bytes | str | None, content_type: str | None
+) -> dict[str, Any]:
+    """Return the fields of an acquire for the key that ends with its lease. Some may be None."""
+    encoded = None if value is None else base64.b64encode(_to_bytes(value)).decode()
+    return {"key": key, "valueBase64": encoded, "contentType": content_type}
+
+
 def _to_bytes(value: bytes | str) -> bytes:
     if isinstance(value, str):
         return value.encode()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,6 +27,7 @@ func PutCommand(a *cli.App) *cobra.Command {
 	var f cli.WriteFlags
 	var contentType string
 	var ifAbsent bool
+	var ttl *time.Duration
 	cmd := &cobra.Command{
 		Use:   "put KEY VALUE|-|@FILE",
 		Short: "Write a key",
@@ -65,10 +67,14 @@ any, put takes the key's lock for the duration of the write, or refuses with
 			if ifAbsent {
 				op.Header.Set(wire.HeaderIfNoneMatch, "*")
 			}
+			if cmd.Flags().Changed("ttl") {
+				return putWithTTL(a, cmd, args[0], op, *ttl, &f)
+			}
 			return a.Write(cmd, args[0], op, curl, &f)
 		},
 	}
 	f.Define(cmd)
+	ttl = defineTTL(cmd)
 	cmd.Flags().StringVar(&contentType, "content-type", "", "content `type` to store with the value")
 	cmd.Flags().BoolVar(&ifAbsent, "if-absent", false, "write only if the key does not exist")
 	cmd.MarkFlagsMutuallyExclusive("if-absent", "if-revision")

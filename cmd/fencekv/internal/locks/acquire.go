@@ -18,9 +18,11 @@ type acquireFlags struct {
 	holder    string
 	fence     string
 	delegates []string
+	keys      keyFlags
 }
 
 func (f *acquireFlags) define(cmd *cobra.Command, wait time.Duration) {
+	f.keys.define(cmd)
 	flags := cmd.Flags()
 	flags.DurationVar(&f.ttl, "ttl", 15*time.Second, "length of the lease, 1s to 24h")
 	flags.DurationVar(&f.wait, "wait", wait, "how long to wait if somebody else holds the lock")
@@ -58,10 +60,10 @@ a lock, use fencekv lock, which does both.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op, err := cli.LeaseCall(wire.RouteAcquire, args[0], wire.Acquire{
+			op, err := cli.LeaseCall(wire.RouteAcquire, args[0], f.keys.addToRequest(wire.Acquire{
 				Holder: f.holderName(a), TTLMs: f.ttl.Milliseconds(), WaitMs: f.wait.Milliseconds(),
 				Fence: f.fence, IfToken: ifToken, Delegates: f.delegates,
-			}, requestID)
+			}), requestID)
 			if err != nil {
 				return err
 			}

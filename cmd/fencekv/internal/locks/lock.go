@@ -72,6 +72,7 @@ does not.
 The command runs without a shell, with this stdin and these variables:
   FENCEKV_LOCK         the name of the lock
   FENCEKV_FENCE_TOKEN  its fencing token; every fencekv command inside sends it
+  FENCEKV_SLOT         with --slots, the number of the slot, from 0
   FENCEKV_ADDR         the addresses of the nodes
 
 Signals are passed on. The lock is held until the command and all processes that
@@ -86,7 +87,8 @@ Exit code: the command's own (128 + N if signal N ended it), else 123 lease
 lost, 124 wait over, 125 fencekv failed, 126 the command cannot run, 127 no
 such command.`,
 		Example: `  fencekv lock jobs/report -- ./report.sh
-  fencekv lock jobs/report -- fencekv put jobs/report done`,
+  fencekv lock jobs/report -- fencekv put jobs/report done
+  fencekv lock web/ --slots 8 --lease-key addr --value 10.0.0.7 -- ./server`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return cli.ExitWith(a, proc.ExitFailed, help.CommandLineError(cmd, args))
@@ -141,8 +143,9 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 	if err != nil {
 		return cli.ExitWith(a, notAcquired(err), fmt.Errorf("lock %s: %w", cfg.name, err))
 	}
+	cfg.name = lease.Resource() // with --slots, that of the slot
 	h := &hold{app: a, cfg: cfg, lease: lease}
-	code, err := h.run(cmd.Context(), path, slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken()), []string{ // the last value of a variable counts
+	code, err := h.run(cmd.Context(), path, slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken()), slotVariables(lease), []string{ // the last value of a variable counts
 		cli.EnvLock + "=" + cfg.name,
 		cli.EnvFenceToken + "=" + wire.FormatNumber(lease.Token()),
 	}))
@@ -161,6 +164,7 @@ func (c lockConfig) options(a *cli.App) client.LockOptions {
 		TTL: c.ttl, Wait: c.wait, Grace: c.grace, Holder: c.holderName(a),
 		Fence: client.FenceMode(c.fence), Delegates: c.delegates,
 	}
+	c.keys.addToOptions(&o)
 	if o.Grace == 0 {
 		o.Grace = -1 // none; 0 would mean the default of the client
 	}

@@ -124,6 +124,9 @@ func lockSheet(d wire.LockDetail) term.Sheet {
 		{"enforced by", cli.Enforcement(d.EnforcedBy)},
 		{"required", term.Mark(d.Required, "yes")},
 	}}
+	if d.Key != "" {
+		s.Rows = append(s.Rows, []string{"key of the lease", d.Key})
+	}
 	for _, t := range d.Tokens {
 		s.Rows = append(s.Rows, []string{"token issued", fmt.Sprintf("%d to %s%s", t.Token, t.Holder, term.Mark(t.Retired, ", retired"))})
 	}

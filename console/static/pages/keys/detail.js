@@ -140,13 +140,14 @@ function backLink() {
   return h("a", { class: "keys-back", href: href("keys") }, "← All keys");
 }
 
-function heading({ key, deleted, maxToken }) {
-  const link = (page, text) => h("a", { href: href(page, { resource: key }) }, text);
+function heading({ key, deleted, maxToken, lock }) {
+  const link = (page, text, resource = key) => h("a", { href: href(page, { resource }) }, text);
   return h("header", { class: "row spread" },
-    h("div", { class: "row" }, h("h2", key), deleted && badge("Deleted", "danger")),
+    h("div", { class: "row" }, h("h2", key),
+      deleted && badge("Deleted", "danger"), lock && badge("Ends with its lease", "warn")),
     h("div", { class: "row spread" },
       link("timeline", "Timeline"),
-      maxToken && link("locks", "Lock"),
+      maxToken && link("locks", "Lock", lock),
       link("refusals", "Refusals")));
 }
 

@@ -74,7 +74,9 @@ function lease(lock) {
   return card("Lease", badge("Held", "ok"),
     pair(["Holder", lock.holder], ["Time left", timeLeft(lock)]),
     note(`Granted at ${time(lock.grantedAt)}. `,
-      `The lease lasts ${duration(lock.ttlMs)} from each renewal.`));
+      `The lease lasts ${duration(lock.ttlMs)} from each renewal.`),
+    lock.key && note("When it ends, the key ",
+      h("a", { href: href("keys", { key: lock.key }) }, lock.key), " is deleted."));
 }
 
 function tokens(lock) {

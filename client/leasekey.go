@@ -1,0 +1,57 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Slot returns the number of the slot, from 0, if the lock was taken with LockOptions.Slots. Otherwise
+// it returns -1.
+func (l *Lease) Slot() int {
+	slot, err := strconv.Atoi(path.Base(l.granted.Resource))
+	if !l.isSlot || err != nil {
+		return -1
+	}
+	return slot
+}
+
+// PutWithTTL writes a key that is deleted after ttl, from MinTTL to MaxTTL. Call it again to replace the
+// value and restart the time. For a key that lives as long as your program, use LockOptions.Key.
+//
+// The key ends with a lease on it that nobody renews. So other writes need the token in the answer,
+// and PutWithTTL returns a [LockHeldError] while somebody else holds a lock that covers the key, or
+// waits for one. It takes the options of Put, except for Fence and Sequence.
+func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options ...WriteOption) (*Granted, error) {
+	opts := collectOptions(options)
+	if len(opts.tokens) > 0 || opts.sequence != 0 {
+		return nil, errors.New("client: PutWithTTL takes a new lease, and so neither Fence nor Sequence")
+	}
+	put := PutOp(key, value, opts.condition).wire()
+	op, err := newPost(wire.RouteAcquire+wire.KeyPath(key), wire.Acquire{
+		Holder: wire.TTLHolder, TTLMs: ttl.Milliseconds(), Replace: true,
+		Key: key, Value: put.Value.Value, ValueBase64: put.ValueBase64, ContentType: strings.Trim(opts.contentType, " "),
+		IfRevision: put.IfRevision, IfExists: put.IfExists,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := opts.setRequestFields(&op); err != nil {
+		return nil, err
+	}
+	granted, _, err := doJSON[Granted](ctx, c, op)
+	return granted, err
+}
+
+// addKeyAndSlots adds the options that need cluster level 2 to a request.
+func (o *LockOptions) addKeyAndSlots(request *wire.Acquire) {
+	request.Slots, request.Key, request.ContentType = int64(o.Slots), o.Key, o.ContentType
+	if o.Key != "" || o.Value != nil {
+		request.SetValue(o.Value)
+	}
+}
