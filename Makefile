@@ -34,6 +34,7 @@ check: ## format, vet, static analysis, module file, other platforms, known vuln
 	$(RELEASE) -licences >/dev/null
 	$(GO) test ./test
 	GOOS=darwin $(GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
+	GOOS=windows $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/fencekv/... ./client/...
 	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
 	$(GO) run ./test/vulnerabilities $(BIN)
 

@@ -59,11 +59,11 @@ type globalFlags struct {
 	Context       string
 	Yes           bool
 
-	Endpoints  []string // addr, taken apart
-	Token      uint64   // fenceToken as a number, 0 for none
-	running *cobra.Command // nil until the flags are complete
-	Command    string   // such as "fencekv locks list"
-	production string   // name of the context, if it asks before writes
+	Endpoints  []string       // addr, taken apart
+	Token      uint64         // fenceToken as a number, 0 for none
+	running    *cobra.Command // nil until the flags are complete
+	Command    string         // such as "fencekv locks list"
+	production string         // name of the context, if it asks before writes
 }
 
 // Variables returns the environment variables with which another fencekv command reaches the same

@@ -22,8 +22,8 @@ func ExportCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export PREFIX/ [FILE|-]",
 		Short: "Write the keys under a prefix to a file",
-		Long: `Write the keys under a prefix as YAML, JSON, TOML or .env, all as of one
-revision. The name of FILE or --format says which. Without FILE the output goes
+		Long: `Write the keys under a prefix as YAML, JSON, TOML, .env or .properties, all as
+of one revision. The name of FILE or --format says which. Without FILE they go
 to standard output. Only the owner can read a new file, unless --mode says
 otherwise.
 
@@ -85,7 +85,7 @@ the same way, and export names each value that they would not.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml or env")
+	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
 	cmd.Flags().BoolVar(&typed, "typed", false, "write numbers and booleans without quotes")
 	mode.Define(cmd)
 	return cmd
