@@ -112,13 +112,15 @@ func TestRoundTrip(t *testing.T) {
 				t.Fatalf("%s: %v\n%s\nwas read as\n%q\nwant\n%q", format, err, file, got, want)
 			}
 		}
-		file, err := tree.Write(want, tree.Env)
-		if err != nil {
-			return // a key or value that .env cannot hold
-		}
-		got, err := tree.Parse("f", tree.Env, file)
-		if err != nil || !equalTrees(got.FillContentTypes(want), want) { // a null is empty there
-			t.Fatalf("env: %v\n%s\nwas read as\n%q\nwant\n%q", err, file, got, want)
+		for _, format := range []tree.Format{tree.Env, tree.Properties} {
+			file, err := tree.Write(want, format)
+			if err != nil {
+				continue // a key or value that the format cannot hold
+			}
+			got, err := tree.Parse("f", format, file)
+			if err != nil || !equalTrees(got.FillContentTypes(want), want) { // a null is empty there
+				t.Fatalf("%s: %v\n%s\nwas read as\n%q\nwant\n%q", format, err, file, got, want)
+			}
 		}
 	})
 }
