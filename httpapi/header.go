@@ -176,7 +176,7 @@ func (c *call) precondition() (fsm.Condition, error) {
 		return fsm.Condition{Exists: true}, nil
 	}
 	if strings.HasPrefix(match, "W/") {
-		return fsm.Condition{}, invalid(wire.HeaderIfMatch, "can't have a weak ETag. If a proxy has added W/ to the revision, leave that out")
+		return fsm.Condition{}, invalid(wire.HeaderIfMatch, "can't have a weak ETag. Send the revision without the W/ that a proxy may have added")
 	}
 	revision, err := wire.ParseETag(match)
 	if err != nil {

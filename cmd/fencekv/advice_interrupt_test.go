@@ -2,12 +2,8 @@ package main
 
 import (
 	"context"
-	"io"
-	"log"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // If this fails, the advice after Ctrl-C can't be followed, or it is about another request or cluster.
@@ -56,6 +53,8 @@ func TestAdviceAfterInterrupt(t *testing.T) {
 			t.Fatalf("%s: %s", line, out)
 		}
 	}
+	granted, _ := fencekv(t.Context(), typed("acquire app/ --ttl 1h -o json")...)
+	token := regexp.MustCompile(`"token":(\d+)`).FindStringSubmatch(granted)[1]
 	for _, c := range []struct {
 		line         string
 		repeat, seal bool // what the advice offers
@@ -68,7 +67,7 @@ func TestAdviceAfterInterrupt(t *testing.T) {
 		{"acquire job --ttl 1h", true, true},
 		{"locks revoke job", true, true},
 		{"locks require other", true, true},
-		{"apply DIR/tree.json app/", false, true},
+		{"apply DIR/tree.json app/ --fence-token " + token, false, true},
 		{"restore DIR/backup", true, false},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -96,28 +95,18 @@ func TestAdviceAfterInterrupt(t *testing.T) {
 // interruptingProxy returns the URL of a proxy for node. When the node has responded to a change, the
 // proxy takes the function out of interrupt, calls it, and keeps the response.
 func interruptingProxy(t *testing.T, node string, interrupt *atomic.Pointer[context.CancelFunc]) string {
-	to, err := url.Parse(node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := httptest.NewServer(&httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(to)
-			r.Out.Header.Del("Upgrade")
-		},
-		ModifyResponse: func(r *http.Response) error {
-			r.Header.Del(wire.HeaderLeader)
-			if r.Header.Get(wire.HeaderOutcome) != string(wire.Applied) {
-				return nil
-			}
+	forward := proxy.HTTP(node)
+	hideLeader := forward.ModifyResponse
+	forward.ModifyResponse = func(r *http.Response) error {
+		if r.Header.Get(wire.HeaderOutcome) == string(wire.Applied) {
 			if cancel := interrupt.Swap(nil); cancel != nil {
 				(*cancel)()
 				return context.Canceled
 			}
-			return nil
-		},
-		ErrorLog: log.New(io.Discard, "", 0),
-	})
-	t.Cleanup(proxy.Close)
-	return proxy.URL
+		}
+		return hideLeader(r)
+	}
+	front := httptest.NewServer(proxy.WithoutLinks(forward))
+	t.Cleanup(front.Close)
+	return front.URL
 }

@@ -31,6 +31,12 @@ func (c *Caller) Do(ctx context.Context, op client.Call) (*client.Answer, error)
 	return c.Client.Do(ctx, op)
 }
 
+// Begin prepares a typed call of the client, as Send does for others: it shows progress, and --curl
+// prints the request for path.
+func (c *Caller) Begin(ctx context.Context, path string) (_ context.Context, done func()) {
+	return Shown(ctx, path, c.BodyArg), c.Progress.ShowIfIdle(WaitingForCluster)
+}
+
 // Lock is the client's Lock with progress.
 func (c *Caller) Lock(ctx context.Context, name string, o client.LockOptions) (*client.Lease, error) {
 	defer c.ShowLockWait(ctx, name)()

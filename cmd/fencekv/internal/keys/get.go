@@ -57,7 +57,9 @@ prints exactly the bytes.`,
 			if err != nil {
 				return err
 			}
-			entry, err := c.Get(cli.Shown(cmd.Context(), cli.KVPathOf(args[0]), ""), args[0], options...)
+			ctx, done := c.Begin(cmd.Context(), cli.KVPathOf(args[0]))
+			entry, err := c.Get(ctx, args[0], options...)
+			done()
 			if err != nil {
 				return cli.AsRefusal(err)
 			}

@@ -39,7 +39,9 @@ func showEntry(a *cli.App, cmd *cobra.Command, key string, options []client.Read
 	if err != nil {
 		return err
 	}
-	e, err := c.History(cli.Shown(cmd.Context(), cli.KVPathOf(key), ""), key, options...)
+	ctx, done := c.Begin(cmd.Context(), cli.KVPathOf(key))
+	e, err := c.History(ctx, key, options...)
+	done()
 	if err != nil {
 		return cli.AsRefusal(err)
 	}

@@ -24,7 +24,9 @@ resource of the lock or transaction.`,
 			if err != nil {
 				return err
 			}
-			fate, err := c.RequestFate(cli.Shown(cmd.Context(), wire.RouteRequests+wire.KeyPath(args[0]), ""), args[0], args[1])
+			ctx, done := c.Begin(cmd.Context(), wire.RouteRequests+wire.KeyPath(args[0]))
+			fate, err := c.RequestFate(ctx, args[0], args[1])
+			done()
 			if err != nil {
 				return cli.AsRefusal(err)
 			}
@@ -54,7 +56,9 @@ be "unknown" for a request that is not on record.`,
 			if err != nil {
 				return err
 			}
-			fate, err := c.Seal(cli.Shown(cmd.Context(), wire.RouteSeal+wire.KeyPath(args[0]), ""), args[0], args[1], given)
+			ctx, done := c.Begin(cmd.Context(), wire.RouteSeal+wire.KeyPath(args[0]))
+			fate, err := c.Seal(ctx, args[0], args[1], given)
+			done()
 			if err != nil {
 				return err
 			}
