@@ -49,22 +49,10 @@ func (s space) String() string { return fmt.Sprintf("%s has %d MiB free", s.name
 
 // checkGrowth refuses op if it lets the store grow and there is no space for that.
 func (g *diskGuard) checkGrowth(op fsm.Op) error {
-	if why := g.full.Load(); why != nil && grows(op) {
+	if why := g.full.Load(); why != nil && fsm.Grows(op) {
 		return &Error{Reason: StorageLow, RetryAfter: 5 * time.Second, Err: fmt.Errorf("%s; the mark is %d MiB", *why, g.mark>>20)}
 	}
 	return nil
-}
-
-// grows reports whether op may need more space permanently. Operations that free space, and those
-// that renew or release a lock, are never refused for lack of it.
-func grows(op fsm.Op) bool {
-	switch op := op.(type) {
-	case *fsm.Put, *fsm.Acquire, *fsm.Stage:
-		return true
-	case *fsm.Txn:
-		return slices.ContainsFunc(op.Ops, grows)
-	}
-	return false
 }
 
 // run measures the free space every second. While this node leads, it also decides whether the

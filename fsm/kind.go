@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // Kind is the type of an operation. The numbers are in logs and snapshots, so a released number
 // never gets another meaning.
 type Kind uint8
@@ -35,38 +37,49 @@ const (
 	KindSetPresence  Kind = 27
 )
 
-// kinds has the name of each kind in JSON and metrics, and makes its operation for decoding.
+// effects say how other packages treat an operation.
+type effects uint8
+
+const (
+	writes effects = 1 << iota // see Kind.Writes
+	grows                      // see Grows
+)
+
+// kinds has a row for each kind. The rows name no fields, so that one with a missing part doesn't
+// compile.
 var kinds = [...]struct {
-	name  string
-	empty func() Op
+	name     string    // in JSON and metrics
+	empty    func() Op // for decoding
+	replayed Code      // of a resend after a success; empty if requests of this kind leave no such record
+	effects  effects
 }{
-	KindPut:          {"put", func() Op { return new(Put) }},
-	KindDelete:       {"delete", func() Op { return new(Delete) }},
-	KindTxn:          {"txn", func() Op { return new(Txn) }},
-	KindCheck:        {"check", func() Op { return new(Check) }},
-	KindAcquire:      {"acquire", func() Op { return new(Acquire) }},
-	KindRenew:        {"renew", func() Op { return new(Renew) }},
-	KindRelease:      {"release", func() Op { return new(Release) }},
-	KindWithdraw:     {"withdraw", func() Op { return new(Withdraw) }},
-	KindRevoke:       {"revoke", func() Op { return new(Revoke) }},
-	KindRequire:      {"require", func() Op { return new(Require) }},
-	KindTouch:        {"touch", func() Op { return new(Touch) }},
-	KindReport:       {"report", func() Op { return new(Report) }},
-	KindSeal:         {"seal", func() Op { return new(Seal) }},
-	KindTick:         {"tick", func() Op { return new(Tick) }},
-	KindConfigure:    {"configure", func() Op { return new(Configure) }},
-	KindSetMember:    {"set_member", func() Op { return new(SetMember) }},
-	KindRemoveMember: {"remove_member", func() Op { return new(RemoveMember) }},
-	KindFoundCluster: {"found", func() Op { return new(FoundCluster) }},
-	KindStage:        {"stage", func() Op { return new(Stage) }},
-	KindUnstage:      {"unstage", func() Op { return new(Unstage) }},
-	KindRestore:      {"restore", func() Op { return new(Restore) }},
-	KindAudit:        {"audit", func() Op { return new(Audit) }},
-	KindChangeAccess: {"change_access", func() Op { return new(ChangeAccess) }},
-	KindExpire:       {"expire_credentials", func() Op { return new(ExpireCredentials) }},
-	KindRenewals:     {"renewals", func() Op { return new(Renewals) }},
-	KindRaise:        {"raise_level", func() Op { return new(Raise) }},
-	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }},
+	KindPut:          {"put", func() Op { return new(Put) }, Written, writes | grows},
+	KindDelete:       {"delete", func() Op { return new(Delete) }, Deleted, writes},
+	KindTxn:          {"txn", func() Op { return new(Txn) }, Committed, writes},
+	KindCheck:        {"check", func() Op { return new(Check) }, "", 0},
+	KindAcquire:      {"acquire", func() Op { return new(Acquire) }, Granted, grows},
+	KindRenew:        {"renew", func() Op { return new(Renew) }, "", 0},
+	KindRelease:      {"release", func() Op { return new(Release) }, Released, 0},
+	KindWithdraw:     {"withdraw", func() Op { return new(Withdraw) }, "", 0},
+	KindRevoke:       {"revoke", func() Op { return new(Revoke) }, Revoked, 0},
+	KindRequire:      {"require", func() Op { return new(Require) }, Required, 0},
+	KindTouch:        {"touch", func() Op { return new(Touch) }, Touched, writes},
+	KindReport:       {"report", func() Op { return new(Report) }, Reported, 0},
+	KindSeal:         {"seal", func() Op { return new(Seal) }, "", 0},
+	KindTick:         {"tick", func() Op { return new(Tick) }, "", 0},
+	KindConfigure:    {"configure", func() Op { return new(Configure) }, "", 0},
+	KindSetMember:    {"set_member", func() Op { return new(SetMember) }, "", 0},
+	KindRemoveMember: {"remove_member", func() Op { return new(RemoveMember) }, "", 0},
+	KindFoundCluster: {"found", func() Op { return new(FoundCluster) }, "", 0},
+	KindStage:        {"stage", func() Op { return new(Stage) }, "", grows},
+	KindUnstage:      {"unstage", func() Op { return new(Unstage) }, "", 0},
+	KindRestore:      {"restore", func() Op { return new(Restore) }, "", 0},
+	KindAudit:        {"audit", func() Op { return new(Audit) }, "", 0},
+	KindChangeAccess: {"change_access", func() Op { return new(ChangeAccess) }, AccessChanged, 0},
+	KindExpire:       {"expire_credentials", func() Op { return new(ExpireCredentials) }, "", 0},
+	KindRenewals:     {"renewals", func() Op { return new(Renewals) }, "", 0},
+	KindRaise:        {"raise_level", func() Op { return new(Raise) }, "", 0},
+	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0},
 }
 
 // String returns the name of the kind in JSON and metrics.
@@ -75,4 +88,17 @@ func (k Kind) String() string {
 		return kinds[k].name
 	}
 	return ""
+}
+
+// Writes reports whether operations of this kind change keys or fences under a fencing token. A
+// refusal of that token is a late write.
+func (k Kind) Writes() bool { return int(k) < len(kinds) && kinds[k].effects&writes != 0 }
+
+// Grows reports whether op may need more space permanently. Operations that free space, and those
+// that renew or release a lock, are never refused for lack of it.
+func Grows(op Op) bool {
+	if txn, ok := op.(*Txn); ok {
+		return slices.ContainsFunc(txn.Ops, Grows)
+	}
+	return kinds[op.Kind()].effects&grows != 0
 }

@@ -109,25 +109,8 @@ func (r *Record) code() Code {
 	case VerdictSealed, VerdictSealedLate:
 		return Sealed
 	}
-	switch r.Op {
-	case KindDelete:
-		return Deleted
-	case KindTxn:
-		return Committed
-	case KindAcquire:
-		return Granted
-	case KindRelease:
-		return Released
-	case KindRevoke:
-		return Revoked
-	case KindRequire:
-		return Required
-	case KindTouch:
-		return Touched
-	case KindReport:
-		return Reported
-	case KindChangeAccess:
-		return AccessChanged
+	if int(r.Op) < len(kinds) && kinds[r.Op].replayed != "" {
+		return kinds[r.Op].replayed
 	}
 	return Written
 }

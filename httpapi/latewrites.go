@@ -40,10 +40,6 @@ func logLateWrite(log hclog.Logger, c *call, d *fsm.Decision) {
 }
 
 func isLateWrite(d *fsm.Decision) bool {
-	switch d.Op {
-	case fsm.KindPut, fsm.KindDelete, fsm.KindTxn, fsm.KindTouch:
-		forgotten := d.Code == fsm.TokenNotIssued && d.IssuedFor == "" // or made up: the store can't tell
-		return d.Code == fsm.StaleOwner || d.Code == fsm.TokenRetired || forgotten
-	}
-	return false
+	forgotten := d.Code == fsm.TokenNotIssued && d.IssuedFor == "" // or made up: the store can't tell
+	return d.Op.Writes() && (d.Code == fsm.StaleOwner || d.Code == fsm.TokenRetired || forgotten)
 }
