@@ -122,16 +122,17 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		patience += op.Wait
 	}
 	until := earlier(start.Add(patience), op.deadline)
-	var turns turns
+	var failed failover
 	for tries := 1; ; tries++ {
 		var endpoint target
-		if endpoint, op.hasSpare = c.endpoints.next(op.Endpoint, turns.tried); tries == 1 {
+		if endpoint, op.hasSpare = c.endpoints.next(op.Endpoint, failed.tried); tries == 1 {
 			endpoint = cmp.Or(op.first, endpoint)
 		}
 		a, err := c.try(ctx, &op, endpoint)
 		if err == nil && op.inParts && a.Status == http.StatusAccepted {
 			queued, until = true, earlier(time.Now().Add(patience), op.deadline)
 			pause.Reset()
+			failed = failover{} // endpoints may have recovered during the wait
 			continue
 		}
 		if err == nil {
@@ -158,16 +159,16 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
 		last := &failure{endpoint, a, err}
-		turns.add(*last, lasting)
-		triedAll := c.endpoints.allTried(op.Endpoint, turns.tried) // pause only after each had its turn
+		failed.add(*last, lasting)
+		triedAll := c.endpoints.allTried(op.Endpoint, failed.tried) // pause only after each was tried
 		switch {
-		case triedAll && turns.endRound():
-			return turns.fault.answer, op.finalError(turns.fault.endpoint.url, turns.fault.err, false, mayHaveApplied)
+		case triedAll && failed.endRound():
+			return failed.fault.answer, op.finalError(failed.fault.endpoint.url, failed.fault.err, false, mayHaveApplied)
 		case mayHaveApplied && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
 		case !triedAll || sleep(ctx, until, max(pause.NextBackOff(), retryAfter(a))):
 			continue
 		case !mayHaveApplied:
-			last = cmp.Or(turns.report, turns.fault, last)
+			last = cmp.Or(failed.report, failed.fault, last)
 		}
 		return last.answer, op.finalError(last.endpoint.url, last.err, true, mayHaveApplied)
 	}

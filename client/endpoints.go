@@ -96,7 +96,7 @@ func (e *endpoints) next(only string, tried []target) (next target, more bool) {
 	return left[0], len(left) > 1
 }
 
-// allTried reports whether every target has had its turn.
+// allTried reports whether every target was tried.
 func (e *endpoints) allTried(only string, tried []target) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -191,6 +191,26 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 	})
 }
 
+// If this fails, a write counts as not applied although a proxy has sent its first copy to our cluster.
+func TestProxyResendsToAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, other := nodeOf("ours", ""), inStore("other", func(*http.Request) (*http.Response, error) {
+			refusal := problem(wire.CodeNotHolder, wire.Facts{})
+			refusal.Header.Set("Server", "nginx")
+			return refusal, nil
+		})
+		n := &network{nodes: map[string]node{"n2": nil, "n1": func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodGet {
+				return ours(r)
+			}
+			return other(r)
+		}}}
+		if _, err := n.newClient(t, "n1", "n2").Put(t.Context(), "k", nil); !is[*client.UnknownError](err) {
+			t.Errorf("%v, want an UnknownError", err)
+		}
+	})
+}
+
 // If this fails, a user waits for the timeout to learn of a mistake, or never learns which one it was.
 func TestNoEndpointServes(t *testing.T) {
 	bad := badEndpoints()

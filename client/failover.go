@@ -38,8 +38,8 @@ func (c *Client) isLastingFault(a *Answer, err error) bool {
 	return false
 }
 
-// turns follows the failed tries of a call or a watch. In each round, every target has one turn.
-type turns struct {
+// failover follows the failed tries of a call or a watch. In each round, every target is tried once.
+type failover struct {
 	tried   []target // in this round
 	passing bool     // a try of this round has failed in a way that may pass
 	busy    bool     // in this round, a node has said that it can't serve at the moment
@@ -49,7 +49,7 @@ type turns struct {
 	fault  *failure // the lasting fault that says most
 }
 
-func (t *turns) add(f failure, lasting bool) {
+func (t *failover) add(f failure, lasting bool) {
 	t.tried = append(t.tried, f.endpoint)
 	t.passing = t.passing || !lasting
 	switch {
@@ -73,7 +73,7 @@ func weightOf(err error) int {
 
 // endRound begins the next round, and reports whether that is of no use. A refused credential is
 // reported at once even if some nodes are down, because each further try would count as a guess.
-func (t *turns) endRound() (hopeless bool) {
+func (t *failover) endRound() (hopeless bool) {
 	hopeless = t.fault != nil && (!t.passing || !t.busy && CodeOf(t.fault.err) == wire.CodeUnauthenticated)
 	t.tried, t.passing, t.busy = t.tried[:0], false, false
 	return hopeless

@@ -193,7 +193,10 @@ func (c *Client) checkSender(op *Call, endpoint target, response *http.Response)
 	}
 	store := response.Header.Get(wire.HeaderStore)
 	if c.endpoints.checkStore(endpoint, store) != nil {
-		return &tryError{err: errOtherStore, sent: status/100 == 2 || status == http.StatusGatewayTimeout}
+		// A proxy may have sent a first copy of the request to the right cluster.
+		proxied := (&Answer{Header: response.Header}).passedProxy()
+		unknown := status == http.StatusGatewayTimeout || response.Header.Get(wire.HeaderOutcome) == string(wire.Unknown)
+		return &tryError{err: errOtherStore, sent: status/100 == 2 || proxied || unknown}
 	}
 	c.endpoints.confirm(endpoint, store)
 	return nil

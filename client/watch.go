@@ -108,8 +108,8 @@ type watch struct {
 	after  uint64             // all changes up to this revision were handled
 	handle func(*Event) error // an error ends the stream
 
-	turns   turns
-	refusal error // of the last stream, if no node would serve another one
+	failover failover
+	refusal  error // of the last stream, if no node would serve another one
 
 	// live reports whether the last stream was in contact with the cluster until it broke. A node
 	// sends a bookmark only if it has heard the leader lately. Changes alone prove nothing, because
@@ -132,7 +132,7 @@ func (w *watch) readStream(ctx context.Context) error {
 		Header: http.Header{"Accept": {wire.TypeLines}},
 		Sink: func(stream io.Reader) error {
 			silence.Reset(maxSilence)
-			w.turns = turns{}
+			w.failover = failover{}
 			lines := bufio.NewScanner(stream)
 			lines.Buffer(nil, maxEvent)
 			for lines.Scan() {
@@ -145,7 +145,7 @@ func (w *watch) readStream(ctx context.Context) error {
 			return lines.Err()
 		},
 	}
-	endpoint, _ := w.client.endpoints.next("", w.turns.tried)
+	endpoint, _ := w.client.endpoints.next("", w.failover.tried)
 	a, err := w.client.try(ctx, op, endpoint)
 	if a != nil && a.Status == http.StatusOK {
 		w.store = cmp.Or(w.store, a.Header.Get(wire.HeaderStore))
@@ -168,9 +168,9 @@ func (w *watch) finalRefusal(f failure) error {
 	if CodeOf(f.err) != "" && !retry && !lasting {
 		return f.err
 	}
-	w.turns.add(f, lasting)
-	if w.client.endpoints.allTried("", w.turns.tried) && w.turns.endRound() && CodeOf(w.turns.fault.err) != "" {
-		return w.turns.fault.err
+	w.failover.add(f, lasting)
+	if w.client.endpoints.allTried("", w.failover.tried) && w.failover.endRound() && CodeOf(w.failover.fault.err) != "" {
+		return w.failover.fault.err
 	}
 	return nil
 }

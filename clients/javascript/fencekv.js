@@ -141,19 +141,19 @@ export class Client {
     checkNoOptions(unknown);
     const source = { storeId };
     let failures = 0;
-    const turns = new Turns();
+    const failover = new Failover();
     while (!signal?.aborted) {
       try {
-        for await (const event of this.#nodes.events({ prefix, after }, source, turns, signal)) {
+        for await (const event of this.#nodes.events({ prefix, after }, source, failover, signal)) {
           if (signal?.aborted) return;
           after = Math.max(after ?? 0, event.revision);
           failures = 0;
-          turns.reset();
+          failover.reset();
           yield event;
         }
       } catch (error) {
         if (signal?.aborted) return;
-        if (turns.final) throw turns.final;
+        if (failover.final) throw failover.final;
         onRetry?.(error);
       }
       await sleep(backoff(failures++, 2000), signal);
@@ -585,11 +585,11 @@ class Nodes {
     ...request
   }) {
     const { signal } = request;
-    const turns = new Turns();
+    const failover = new Failover();
     let queued = false; // a node has said that the acquire still waits
     let failure;
     while (!signal?.aborted) {
-      const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(turns.tried);
+      const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(failover.tried);
       try {
         if (probes) await this.#probe(endpoint, spare, request, attemptMs, deadline);
         const waitMs = until(waitEnd);
@@ -597,6 +597,7 @@ class Nodes {
         const answer = await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
         if (!waitEnd || answer.headers.get("Fence-Outcome") !== "unknown") return answer;
         queued = true;
+        failover.reset();
         continue;
       } catch (error) {
         inDoubt ||= queued && error.code !== "lock_held";
@@ -614,13 +615,13 @@ class Nodes {
         if (!retry && !this.#isLasting(error)) throw finalError(request, error, inDoubt);
         await this.#leave(endpoint, error, Math.min(attemptMs, until(deadline)) / 4);
         if (once) throw finalError(request, error, inDoubt);
-        turns.add(endpoint, error, !retry);
-        failure = turns.report ?? turns.fault ?? error;
+        failover.add(endpoint, error, !retry);
+        failure = failover.report ?? failover.fault ?? error;
       }
-      const roundIsOver = this.#endpoints.untried(turns.tried).length === 0;
-      const pauseMs = roundIsOver ? backoff(turns.rounds, maxPauseMs) : 0;
-      if (roundIsOver) turns.endRound();
-      if (turns.final) throw finalError(request, turns.final, inDoubt);
+      const roundIsOver = this.#endpoints.untried(failover.tried).length === 0;
+      const pauseMs = roundIsOver ? backoff(failover.rounds, maxPauseMs) : 0;
+      if (roundIsOver) failover.endRound();
+      if (failover.final) throw finalError(request, failover.final, inDoubt);
       // An attempt without time for an answer would only put the outcome in doubt.
       const spareMs = until(deadline) - Math.min(attemptMs, this.#timeoutMs) / 3;
       if (spareMs <= 0) throw finalError(request, failure, inDoubt);
@@ -634,10 +635,10 @@ class Nodes {
   }
 
   // Yields the events of one connection, and throws the reason for its end. If no other connection
-  // can succeed, it sets turns.final. The first node that names its store sets source.storeId, and
-  // other stores then refuse the watch.
-  async *events(query, source, turns, signal) {
-    const [endpoint = this.#endpoints.current] = this.#endpoints.untried(turns.tried);
+  // can succeed, it sets failover.final. The first node that names its store sets source.storeId,
+  // and other stores then refuse the watch.
+  async *events(query, source, failover, signal) {
+    const [endpoint = this.#endpoints.current] = this.#endpoints.untried(failover.tried);
     const headers = { Accept: "application/x-ndjson" };
     const request = { method: "GET", path: "/v1/watch", query, headers, ...source };
     const exchange = new Exchange(signal);
@@ -659,9 +660,9 @@ class Nodes {
       const error = finalError(request, failureOf(endpoint.url, cause), false);
       if (signal?.aborted) throw error;
       await this.#leave(endpoint, error, this.#timeoutMs / 3);
-      if (!isPassing(error) && !this.#isLasting(error)) turns.final = error;
-      turns.add(endpoint, error, !isPassing(error));
-      if (this.#endpoints.untried(turns.tried).length === 0) turns.endRound();
+      if (!isPassing(error) && !this.#isLasting(error)) failover.final = error;
+      failover.add(endpoint, error, !isPassing(error));
+      if (this.#endpoints.untried(failover.tried).length === 0) failover.endRound();
       throw error;
     } finally {
       exchange.close();
@@ -763,8 +764,8 @@ function isPassing({ temporary, status, outcome }) {
   return temporary || (status >= 500 && outcome === "unknown");
 }
 
-// Follows the failed attempts of a request or a watch. In each round, every endpoint has one turn.
-class Turns {
+// Follows the failed attempts of a request or a watch. In each round, every endpoint is tried once.
+class Failover {
   tried = new Map(); // the endpoints of this round, with their errors if those may pass
   rounds = 0;
   report; // of the last node that can't serve at the moment
@@ -1073,13 +1074,16 @@ function strangerError(endpoint, { ok, status }) {
   });
 }
 
-function otherStoreError(endpoint, { ok, status }) {
+// A proxy may have sent a first copy of the request to the right cluster.
+function otherStoreError(endpoint, { ok, status, headers }) {
+  const proxied = headers.has("Server") || headers.has("Via");
+  const inDoubt = ok || status === 504 || proxied || headers.get("Fence-Outcome") === "unknown";
   return errorOf({
     code: "unreachable",
     title: "Another cluster",
     detail: `${endpoint} belongs to another cluster than the one that this client uses.\n` +
       "Remove it from the endpoints.",
-    outcome: ok || status === 504 ? "unknown" : "not_applied",
+    outcome: inDoubt ? "unknown" : "not_applied",
   });
 }
 

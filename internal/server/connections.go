@@ -48,7 +48,7 @@ func (o *openConns) add(surplus bool, change int) {
 type client struct {
 	openConns
 	network    netip.Prefix
-	handshakes turns
+	handshakes permits
 }
 
 // newBoundedListener leaves a quarter of the file descriptors to the node and to surplus connections,
@@ -91,7 +91,7 @@ func (l *boundedListener) enter(address netip.Addr) (c *client, surplus bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c = l.of[network]; c == nil {
-		c = &client{network: network, handshakes: newTurns()}
+		c = &client{network: network, handshakes: newPermits()}
 	}
 	surplus = l.most > 0 && l.all.served >= l.most || l.mostFrom > 0 && c.served >= l.mostFrom && !isProxy
 	if surplus && (l.all.surplus >= maxSurplus || c.surplus >= maxSurplus/4 && !isProxy) {
@@ -118,19 +118,19 @@ type countedConn struct {
 	from    *client
 	surplus bool
 	leave   func()
-	turn    turn
+	permit  permit
 }
 
 // Write implements net.Conn.
 func (c *countedConn) Write(b []byte) (int, error) {
-	c.turn.end()
+	c.permit.end()
 	return c.Conn.Write(b)
 }
 
 // Close implements net.Conn.
 func (c *countedConn) Close() error {
 	defer c.leave()
-	c.turn.end()
+	c.permit.end()
 	return c.Conn.Close()
 }
 

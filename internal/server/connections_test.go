@@ -113,11 +113,11 @@ func TestNewConnectionsDoNotWait(t *testing.T) {
 
 // If this fails, a client that begins thousands of TLS handshakes at once keeps the node busy until it loses
 // its leadership, or makes other clients wait.
-func TestHandshakesTakeTurns(t *testing.T) {
+func TestHandshakesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		most := cap(newTurns())
+		most := cap(newPermits())
 		l := newBoundedListener(&oneByOne{from: append(slices.Repeat([]string{"192.0.2.1:1"}, most+3), "192.0.2.2:1")}, 0, 0, nil)
-		config := takingTurns(&tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }})
+		config := limitingHandshakes(&tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }})
 		var conns []net.Conn
 		var begun, refused atomic.Int64
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {

@@ -200,7 +200,7 @@ func (s *Server) serve(listener *boundedListener) {
 		go func() { s.served <- s.http.Serve(listener) }()
 		return
 	}
-	s.http.TLSConfig = takingTurns(s.certificates.serverConfig())
+	s.http.TLSConfig = limitingHandshakes(s.certificates.serverConfig())
 	s.http.Handler = s.certificates.forgetUntrusted(s.http.Handler)
 	usual := s.http.ConnContext
 	s.http.ConnContext = func(ctx context.Context, conn net.Conn) context.Context { return withConn(usual(ctx, conn), conn) }

@@ -12,7 +12,7 @@ from . import _cancel
 from ._errors import Error, UnavailableError, UnknownOutcomeError
 from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
 from ._transport import Endpoint
-from ._turns import Turns
+from ._failover import Failover
 from ._types import Fate, Request
 
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
@@ -53,18 +53,18 @@ class Caller:
             seen = self._recent_revision(deadline)
             call.request = new_request(seen.revision, seen.store_id)
         may_have_applied = call.request is not None and call.request.sent
-        endpoint, turns, pauses = first or self.nodes.current, Turns(), backoff(0.1, 2)
+        endpoint, failover, pauses = first or self.nodes.current, Failover(), backoff(0.1, 2)
         queued = False  # a node has said that the acquire still waits
         while True:
             try:
-                self._probe(call, endpoint, turns, deadline)
+                self._probe(call, endpoint, failover, deadline)
                 limit = self.try_timeout
                 if call.wait():
                     limit = min(limit + call.wait(), _MAX_PART)
                 answer = self.nodes.send(call, endpoint, min(time.monotonic() + limit, deadline))
                 if not call.wait() or answer.headers["Fence-Outcome"] != "unknown":
                     return answer
-                queued, pauses = True, backoff(0.1, 2)
+                queued, failover, pauses = True, Failover(), backoff(0.1, 2)
                 continue
             except Failure as error:
                 failure = error
@@ -76,21 +76,21 @@ class Caller:
             may_have_applied |= writes and failure.received
             if not failure.retry and not failure.lasting:
                 break
-            turns.add(endpoint, failure)
+            failover.add(endpoint, failure)
             endpoint, pause = self.nodes.switch_from(endpoint), 0.0
-            if not turns.left(self.nodes.endpoints):
-                if fault := turns.end_round():
+            if not failover.left(self.nodes.endpoints):
+                if fault := failover.end_round():
                     failure = fault
                     break
                 pause = max(next(pauses), failure.pause)
             if time.monotonic() + pause >= deadline:
-                failure = turns.report or turns.fault or failure
+                failure = failover.report or failover.fault or failure
                 failure.refusal = None  # the endpoints that are down might have served the call
                 break
             _cancel.sleep(pause)
         raise final_error(failure, call.request if may_have_applied else None)
 
-    def _probe(self, call: Call, endpoint: Endpoint, turns: Turns, deadline: float) -> None:
+    def _probe(self, call: Call, endpoint: Endpoint, failover: Failover, deadline: float) -> None:
         """Make sure that an endpoint works, if the call could suffer from finding that out.
 
         A write must not go to another cluster, nor be put in doubt by a server that is no node.
@@ -99,7 +99,7 @@ class Caller:
         nodes, now, limit = self.nodes, time.monotonic(), self.try_timeout
         if endpoint in nodes.store.confirmed or not nodes.may_have_several():
             return
-        if turns.left(nodes.endpoints) > 1 or len(nodes.endpoints) == 1:
+        if failover.left(nodes.endpoints) > 1 or len(nodes.endpoints) == 1:
             limit = min(limit, max((deadline - now) / 2, _MIN_CONTACT))
         if limit < self.try_timeout or (call.method != "GET" and nodes.store.id):
             nodes.probe(endpoint, min(now + limit, deadline))

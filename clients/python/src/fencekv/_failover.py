@@ -6,8 +6,8 @@ from ._nodes import Failure
 from ._transport import Endpoint
 
 
-class Turns:
-    """Follows the failed tries. In each round, every endpoint has one turn."""
+class Failover:
+    """Follows the failed tries. In each round, every endpoint is tried once."""
 
     def __init__(self) -> None:
         self._round: dict[Endpoint, Failure] = {}

@@ -230,7 +230,11 @@ class Nodes:
             if not self.store.accepts(endpoint, named, self.endpoints):
                 connection.close()
                 why = "the node belongs to another cluster than the one that this client uses"
-                raise Failure(endpoint, why, retry=True, received=status < 300 or status == 504)
+                # A proxy may have sent a first copy of the request to the right cluster.
+                proxied = "Server" in response.headers or "Via" in response.headers
+                unknown = status == 504 or response.headers["Fence-Outcome"] == "unknown"
+                received = status < 300 or proxied or unknown
+                raise Failure(endpoint, why, retry=True, received=received)
             if status // 100 == 2:
                 self._learn(endpoint, response)
                 return connection, response

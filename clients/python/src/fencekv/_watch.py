@@ -12,7 +12,7 @@ from ._caller import Caller, backoff, final_error
 from ._errors import describe
 from ._nodes import Call, Failure
 from ._transport import NETWORK_ERRORS, Connection
-from ._turns import Turns
+from ._failover import Failover
 from ._types import Event, parse_entry
 
 _log = logging.getLogger("fencekv")
@@ -42,18 +42,19 @@ class Watch:
         return self
 
     def __next__(self) -> Event:
-        pauses, failures, turns = backoff(0.05, 2), 0, Turns()
+        pauses, failures, failover = backoff(0.05, 2), 0, Failover()
         while not self._closed:
             try:
                 event = self._read_event()
             except Failure as failure:
                 if self._closed:
                     break
-                turns.add(self._endpoint, failure)
+                failover.add(self._endpoint, failure)
                 self._endpoint = self._caller.nodes.switch_from(self._endpoint)
                 if not failure.retry and not failure.lasting:
                     raise final_error(failure) from failure.__cause__
-                if not turns.left(self._caller.nodes.endpoints) and (fault := turns.end_round()):
+                endpoints = self._caller.nodes.endpoints
+                if not failover.left(endpoints) and (fault := failover.end_round()):
                     raise final_error(fault) from fault.__cause__
                 if (failures := failures + 1) == len(self._caller.nodes.endpoints) + 1:
                     _log.warning(
@@ -61,7 +62,7 @@ class Watch:
                     )
                 time.sleep(next(pauses))
                 continue
-            pauses, failures, turns = backoff(0.05, 2), 0, Turns()
+            pauses, failures, failover = backoff(0.05, 2), 0, Failover()
             # Other types come from a newer release, so their fields may mean anything.
             if event["type"] in ("change", "bookmark") and event["revision"] > self.revision:
                 changes = tuple(map(parse_entry, event.get("changes", ())))
