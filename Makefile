@@ -41,7 +41,7 @@ check: ## format, vet, static analysis, module file, other platforms, known vuln
 suite: ## further tests, most of which need other programs; NAME=system, compat, sql and so on. Without NAME, a list
 campaign: ## long runs; NAME=simulations, soak, fuzz and so on. Without NAME, a list
 suite campaign:
-	@$(if $(NAME),$(MAKE) --no-print-directory -f Makefile -f test/$@s.mk $(NAME),$(call describe,test/$@s.mk))
+	@$(if $(NAME),$(MAKE) --no-print-directory -f Makefile -f test/$@s.mk $(NAME),echo 'make $@ NAME=…' && $(call describe,test/$@s.mk))
 
 chaos: ## workers on a cluster in which everything fails, for DURATION, with faults chosen by SEED; writes bin/chaos/report.html. Needs root
 	mkdir -p bin/chaos

@@ -28,9 +28,10 @@ to standard output. Only the owner can read a new file, unless --mode says
 otherwise.
 
 apply reads the file back exactly. JSON lists are written as lists, binary
-values as base64, and other content types beside their values. A .env file can
-hold none of these. It only gets text that sh, python-dotenv and Node.js read in
-the same way, and export names each value that they would not.`,
+values as base64, and other content types beside their values. A .env or
+.properties file can hold none of these, and a null becomes empty there. A .env
+file only gets text that sh, python-dotenv and Node.js read in the same way, and
+export names each value that they would not.`,
 		Example:           "  fencekv export app/web/ web.yaml",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
