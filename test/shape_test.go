@@ -227,6 +227,8 @@ func sleeps(syntax *ast.File) (found []*ast.CallExpr) {
 // call that opens it stands elsewhere, and says where.
 func bubbled() map[string]string {
 	return map[string]string{
+		"client/endpoints_test.go":     "calls that run in a bubble for each bad endpoint",
+		"cluster/simleasekeys_test.go": "registrants of the simulation",
 		"cluster/played_test.go":       "members whose part a story plays",
 		"cluster/commitwatch_test.go":  "stories told in bubbles",
 		"cluster/transfers_test.go":    "stories told in bubbles",
