@@ -332,6 +332,7 @@ export class Client {
 // A lease is counted from when the last answered request was sent. The store counts from when it
 // decided, which is later. So nobody else gets the lock while remainingMs is above zero.
 class Lock {
+  slot;
   #client;
   #nodes;
   #lease; // the answer to the acquire

@@ -30,7 +30,7 @@ export default {
     const second = await other.lock(prefix, { ...options, value: "B" });
     const third = kv.withLock(prefix, { ...options, value: "C", waitMs: 30_000 }, async (lock) =>
       [lock.slot, (await kv.get(`${lock.resource}owner`)).text]);
-    await queued(prefix, 1);
+    await until(() => other.getLock(prefix).catch(() => false)); // it is listed once somebody waits
     await second.release();
     assert.deepEqual([first.slot, await third], [0, [1, "C"]]);
     await first.release();
