@@ -74,6 +74,7 @@ func TestAdviceAfterInterrupt(t *testing.T) {
 		interrupt.Store(&cancel)
 		advice, code := fencekv(ctx, typed(c.line)...)
 		cancel()
+		interrupt.Store(nil)
 		flags := regexp.MustCompile(`(?m)^  (--request-id .*)`).FindStringSubmatch(advice)
 		seal := regexp.MustCompile(`(?m)^  fencekv (.*)`).FindStringSubmatch(advice)
 		if code != wire.ExitUnknown || (flags != nil) != c.repeat || (seal != nil) != c.seal {
@@ -93,13 +94,13 @@ func TestAdviceAfterInterrupt(t *testing.T) {
 }
 
 // interruptingProxy returns the URL of a proxy for node. When the node has responded to a change, the
-// proxy takes the function out of interrupt, calls it, and keeps the response.
+// proxy calls the function in interrupt, if there is one, and keeps the response.
 func interruptingProxy(t *testing.T, node string, interrupt *atomic.Pointer[context.CancelFunc]) string {
 	forward := proxy.HTTP(node)
 	hideLeader := forward.ModifyResponse
 	forward.ModifyResponse = func(r *http.Response) error {
 		if r.Header.Get(wire.HeaderOutcome) == string(wire.Applied) {
-			if cancel := interrupt.Swap(nil); cancel != nil {
+			if cancel := interrupt.Load(); cancel != nil {
 				(*cancel)()
 				return context.Canceled
 			}
