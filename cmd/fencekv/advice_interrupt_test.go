@@ -99,7 +99,7 @@ func interruptingProxy(t *testing.T, node string, interrupt *atomic.Pointer[cont
 	forward := proxy.HTTP(node)
 	hideLeader := forward.ModifyResponse
 	forward.ModifyResponse = func(r *http.Response) error {
-		if r.Header.Get(wire.HeaderOutcome) == string(wire.Applied) {
+		if outcome := wire.Outcome(r.Header.Get(wire.HeaderOutcome)); outcome == wire.Applied || outcome == wire.Replayed {
 			if cancel := interrupt.Load(); cancel != nil {
 				(*cancel)()
 				return context.Canceled

@@ -158,9 +158,11 @@ func TestSurplusIsBounded(t *testing.T) {
 		l := newBoundedListener(&oneByOne{from: from}, 1, 0, nil)
 		for _, err := l.Accept(); err == nil; _, err = l.Accept() {
 		}
+		l.mu.Lock()
 		if want := (openConns{1, maxSurplus}); l.all != want || len(l.of) != 4 {
 			t.Errorf("%+v of %d addresses, want %+v of 4", l.all, len(l.of), want)
 		}
+		l.mu.Unlock()
 		time.Sleep(surplusTime)
 		synctest.Wait()
 		if want := (openConns{1, 0}); l.all != want || len(l.of) != 1 {
