@@ -19,11 +19,10 @@ cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops the
 	$(BIN) dev --nodes 3
 
 # Two packages run at a time, because clusters often wait for timers. The slowest ones start first.
-RACE    = $(shell command -v $$($(GO) env CC) >/dev/null && echo -race)
-GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(RACE) -count=1 -p 2 -timeout 15m
+GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(if $(RACE),-race) -count=1 -p 2 -timeout 15m
 SYSTEM := ./test/system ./test/durability ./test/clients ./test/fault
 
-test: ## the tests that need only Go, with the race detector if there is a C compiler
+test: ## the tests that need only Go; RACE=1 adds the race detector, which needs a C compiler
 	$(GO_TEST) ./cmd/fencekv ./cluster $$($(GO) list ./... | grep -vF $(SYSTEM:.%=-e %))
 
 check: ## format, vet, static analysis, module file, other platforms, known vulnerabilities
