@@ -67,7 +67,7 @@ func TestAdviceAfterInterrupt(t *testing.T) {
 		{"acquire job --ttl 1h", true, true},
 		{"locks revoke job", true, true},
 		{"locks require other", true, true},
-		{"apply DIR/tree.json app/ --fence-token " + token, false, true},
+		{"apply DIR/tree.json app/ --fence-token " + token, false, false}, // it is safe to run it again
 		{"restore DIR/backup", true, false},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
