@@ -195,7 +195,9 @@ func (c *Client) checkSender(op *Call, endpoint target, response *http.Response)
 	if c.endpoints.checkStore(endpoint, store) != nil {
 		// A proxy may have sent a first copy of the request to the right cluster.
 		proxied := (&Answer{Header: response.Header}).passedProxy()
-		unknown := status == http.StatusGatewayTimeout || response.Header.Get(wire.HeaderOutcome) == string(wire.Unknown)
+		// The unknown of request_expired is only about the other store's records.
+		unknown := status == http.StatusGatewayTimeout ||
+			status != http.StatusGone && response.Header.Get(wire.HeaderOutcome) == string(wire.Unknown)
 		return &tryError{err: errOtherStore, sent: status/100 == 2 || proxied || unknown}
 	}
 	c.endpoints.confirm(endpoint, store)

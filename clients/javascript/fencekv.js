@@ -1078,7 +1078,9 @@ function strangerError(endpoint, { ok, status }) {
 // A proxy may have sent a first copy of the request to the right cluster.
 function otherStoreError(endpoint, { ok, status, headers }) {
   const proxied = headers.has("Server") || headers.has("Via");
-  const inDoubt = ok || status === 504 || proxied || headers.get("Fence-Outcome") === "unknown";
+  // The unknown of request_expired is only about the other store's records.
+  const unknown = status !== 410 && headers.get("Fence-Outcome") === "unknown";
+  const inDoubt = ok || status === 504 || proxied || unknown;
   return errorOf({
     code: "unreachable",
     title: "Another cluster",

@@ -22,7 +22,7 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/encode_decision.go", "\tEncodeStrings(e, d.Names)\n}\n\nfunc encodeRestoration", "\tEncodeStrings(e, d.Names)\n\te.Uint(d.Shine)\n}\n\nfunc encodeRestoration"},
 	{"fsm/apply.go", "d.Op = c.Op.Kind()", "d.Op, d.Shine = c.Op.Kind(), 7"},
 	{"fsm/level.go", "func KnownLevel() uint64 { return Level2 }", "func KnownLevel() uint64 { return Level2 + 1 }\n" + gild},
-	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }},\n\tKindPut: "},
+	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }, \"\", 0},\n\tKindPut: "},
 	{
 		"httpapi/routes.go", "\th.route(m, wire.RouteTxn,",
 		"\th.route(m, \"/v1/gild\", endpoint{\"POST\", nil, identified, authenticated, func(w http.ResponseWriter, c *call) error {\n" +

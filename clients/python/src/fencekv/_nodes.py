@@ -232,8 +232,9 @@ class Nodes:
                 why = "the node belongs to another cluster than the one that this client uses"
                 # A proxy may have sent a first copy of the request to the right cluster.
                 proxied = "Server" in response.headers or "Via" in response.headers
-                unknown = status == 504 or response.headers["Fence-Outcome"] == "unknown"
-                received = status < 300 or proxied or unknown
+                # The unknown of request_expired is only about the other store's records.
+                unknown = status != 410 and response.headers["Fence-Outcome"] == "unknown"
+                received = status < 300 or status == 504 or proxied or unknown
                 raise Failure(endpoint, why, retry=True, received=received)
             if status // 100 == 2:
                 self._learn(endpoint, response)
