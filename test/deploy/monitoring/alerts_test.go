@@ -81,6 +81,7 @@ func checkAlerts(t *testing.T, healthy []series) {
 	type object = map[string]any
 	rules := readFile(t, rulesFile)
 	healthy = slices.DeleteFunc(slices.Clone(healthy), func(s series) bool { return !strings.Contains(rules, s.name()) })
+	healthy = leaderLast(healthy)
 	var input, checks []object
 	tested := map[string]bool{}
 	for cluster, f := range faults() {
@@ -122,6 +123,19 @@ func checkAlerts(t *testing.T, healthy []series) {
 	file := filepath.Join(t.TempDir(), "test.json")
 	must(t, os.WriteFile(file, text, 0o600))
 	machine.Run(t, "promtool", "test", "rules", file)
+}
+
+// leaderLast lets faults hit followers first. Recorded series can't elect a new leader.
+func leaderLast(all []series) []series {
+	leader := ""
+	for _, s := range all {
+		if s.name() == "fencekv_raft_leads" && s.start == 1 {
+			leader = s.labels["instance"]
+		}
+	}
+	leads := func(s series) bool { return s.labels["instance"] == leader }
+	followers := slices.DeleteFunc(slices.Clone(all), leads)
+	return append(followers, slices.DeleteFunc(all, func(s series) bool { return !leads(s) })...)
 }
 
 // apply returns a copy of the series with the fault.
