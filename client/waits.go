@@ -38,9 +38,10 @@ func (op *Call) splitWait(start time.Time) {
 	}
 	op.Header.Set(wire.HeaderPrefer, preferParts)
 	op.inParts = true
+	path := op.Path // a closure over op would move every call to the heap
 	op.GetBody = func() (io.ReadCloser, int64, error) {
 		fields["waitMs"] = strconv.AppendInt(nil, max(1, waitMs-time.Since(start).Milliseconds()), 10)
-		next, err := newPost(op.Path, fields)
+		next, err := newPost(path, fields)
 		return io.NopCloser(bytes.NewReader(next.Body)), int64(len(next.Body)), err
 	}
 }
