@@ -8,13 +8,15 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 )
 
-// countUpTo adds one to count and reports true, unless that would exceed most.
+// countUpTo adds one to count and reports true, unless that would exceed most. A refused caller
+// never shows in count, where it would keep out one with a higher limit.
 func countUpTo(count *atomic.Int64, most int64) bool {
-	if count.Add(1) > most {
-		count.Add(-1)
-		return false
+	for now := count.Load(); now < most; now = count.Load() {
+		if count.CompareAndSwap(now, now+1) {
+			return true
+		}
 	}
-	return true
+	return false
 }
 
 // inUse counts what callers use at the moment. It remembers only those who use something.

@@ -3,6 +3,8 @@ package admit
 import (
 	"errors"
 	"net/netip"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -98,4 +100,28 @@ func TestTicketAllocatesNothing(t *testing.T) {
 			t.Errorf("%v allocations for a write", allocations)
 		}
 	})
+}
+
+// If this fails, a flood of refused requests keeps renewals out of the share that is kept for them.
+func TestRefusedRequestsTakeNoPlace(t *testing.T) {
+	const most = 15
+	var count atomic.Int64
+	count.Store(most)
+	var flood sync.WaitGroup
+	var over atomic.Bool
+	defer flood.Wait()
+	defer over.Store(true)
+	for range 4 {
+		flood.Go(func() {
+			for !over.Load() {
+				countUpTo(&count, most)
+			}
+		})
+	}
+	for range 500_000 {
+		if !countUpTo(&count, most+1) {
+			t.Fatal("the last place was taken by a request that was refused")
+		}
+		count.Add(-1)
+	}
 }
