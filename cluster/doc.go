@@ -4,5 +4,5 @@
 // Start returns a Node. Propose commits a command and returns the decision, Read returns a current
 // state, and Watch reports changes. Join, Remove and Transfer change the members and the leader.
 //
-// DESIGN.md lists the files, the promises, and the traps of hashicorp/raft with their answers.
+// DESIGN.md lists the invariants, and the traps of hashicorp/raft with their guards.
 package cluster
