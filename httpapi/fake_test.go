@@ -37,9 +37,11 @@ type fakeNode struct {
 	wallOffset time.Duration // by which the wall clock is wrong
 	written    int64         // bytes of all commands
 	taken      atomic.Int64  // calls of Stale
+	readFailed atomic.Bool   // Read has returned err
 	leader     cluster.Peer  // zero: unknown
 	through    *fakeNode     // the leader, where commands can be carried to it
 	reach      string        // host:port at which the leader accepts forwarded requests
+	dial       dialFunc      // connects to reach
 	err        error         // returned by Propose, Read, restores and changes of members
 	away       bool          // Read waits for the leader
 	lag        *fsm.State    // what Stale returns until Read has caught up; nil if it has
@@ -66,6 +68,7 @@ func (n *fakeNode) do(t *testing.T, op fsm.Op) {
 func newFakeNode(name, url string) *fakeNode {
 	n := &fakeNode{name: name, url: url, changed: make(chan struct{}), state: fsm.New(), clockMs: 1_000}
 	n.leader = cluster.Peer{Name: name, HTTPAddress: url}
+	n.dial = new(net.Dialer).DialContext
 	n.keep(0)
 	return n
 }
@@ -184,6 +187,8 @@ func (n *fakeNode) Read(ctx context.Context) (*fsm.State, error) {
 	defer n.mu.Unlock()
 	if n.err == nil {
 		n.lag = nil
+	} else {
+		n.readFailed.Store(true)
 	}
 	return n.state, n.err
 }
@@ -269,7 +274,7 @@ func (n *fakeNode) WhileLeads(ctx context.Context, leader string) (context.Conte
 }
 
 func (n *fakeNode) DialHTTP(ctx context.Context, _ string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", n.reach)
+	return n.dial(ctx, "tcp", n.reach)
 }
 
 func (n *fakeNode) IsLeader() bool {

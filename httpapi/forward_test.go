@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
@@ -21,8 +22,11 @@ import (
 type house struct {
 	site
 	url       string
-	forwarded string // host:port for requests that other nodes forward
+	forwarded string   // host:port for requests that other nodes forward
+	dial      dialFunc // for send; nil for TCP
 }
+
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // memberListener accepts connections as cluster.Node.ForwardedHTTP does.
 type memberListener struct{ net.Listener }
@@ -47,7 +51,11 @@ func listen(t *testing.T) net.Listener {
 
 func newHouse(t *testing.T, name string, adjust ...func(*httpapi.Config, *http.Server)) *house {
 	t.Helper()
-	listener, forwarded := listen(t), listen(t)
+	return newHouseOn(t, name, listen(t), listen(t), adjust...)
+}
+
+func newHouseOn(t *testing.T, name string, listener, forwarded net.Listener, adjust ...func(*httpapi.Config, *http.Server)) *house {
+	t.Helper()
 	url := "http://" + listener.Addr().String()
 	node := newFakeNode(name, url)
 	cfg, server := httpapi.Config{Node: node}, httpapi.NewHTTPServer(listener.Addr().String(), nil)
@@ -56,7 +64,7 @@ func newHouse(t *testing.T, name string, adjust ...func(*httpapi.Config, *http.S
 	}
 	handler := newHandler(t, cfg)
 	t.Cleanup(handler.Drain)
-	awaitCaughtUp(handler)
+	awaitFirstRead(t, handler, node)
 	server.Handler = handler
 	members := httpapi.NewForwardedServer(handler)
 	served := make(chan error, 2)
@@ -80,6 +88,23 @@ func pair(t *testing.T, adjust ...func(*httpapi.Config, *http.Server)) (leader, 
 	return leader, follower
 }
 
+// pairInMemory is pair for a synctest bubble. All timeouts of its servers are short.
+func pairInMemory(t *testing.T, short time.Duration) (leader, follower *house) {
+	start := func(name string, forwarded memory) *house {
+		clients := make(memory)
+		h := newHouseOn(t, name, clients, forwarded, func(cfg *httpapi.Config, s *http.Server) {
+			cfg.BodyTimeout, s.ReadTimeout, s.WriteTimeout = short, short, short
+		})
+		h.dial = clients.dial
+		return h
+	}
+	toLeader := make(memory)
+	leader, follower = start("n1", toLeader), start("n2", make(memory))
+	follower.node.follow(cluster.Peer{Name: "n1", HTTPAddress: leader.url})
+	follower.node.through, follower.node.dial = leader.node, toLeader.dial
+	return leader, follower
+}
+
 // send sends a request over the network; headers are "Name: value" lines.
 func (h *house) send(ctx context.Context, method, target, body string, headers ...string) *answer {
 	h.t.Helper()
@@ -91,7 +116,7 @@ func (h *house) send(ctx context.Context, method, target, body string, headers .
 		name, text, _ := strings.Cut(line, ": ")
 		r.Header.Add(name, text)
 	}
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{DialContext: h.dial, DisableKeepAlives: true}}
 	response, err := client.Do(r)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -280,32 +305,32 @@ func TestReplacedLeader(t *testing.T) {
 
 // If this fails, nobody can wait for a lock longer than the timeouts of the servers.
 func TestWaitOutlastsServerTimeouts(t *testing.T) {
-	const short = 200 * time.Millisecond
-	leader, follower := pair(t, func(cfg *httpapi.Config, s *http.Server) {
-		cfg.BodyTimeout, s.ReadTimeout, s.WriteTimeout = short, short, short
+	synctest.Test(t, func(t *testing.T) {
+		const short = 200 * time.Millisecond
+		leader, follower := pairInMemory(t, short)
+		a := decode[wire.Granted](leader.do("POST", "/v1/acquire/k", goodAcquire+"}"))
+		granted := make(chan *answer, 1)
+		go func() {
+			granted <- follower.send(t.Context(), "POST", "/v1/acquire/k", `{"holder":"B","ttlMs":10000,"waitMs":60000}`, "Idempotency-Key: b")
+		}()
+		leader.waitFor(func() bool { return leader.node.state.Waiter("k", "b") != nil })
+		<-time.After(3 * short) // nothing but time can show that no timeout strikes
+		leader.do("POST", "/v1/release/k", `{"leaseId":"`+a.LeaseID+`"}`).is(200, wire.Applied)
+		if b := decode[wire.Granted]((<-granted).is(201, wire.Applied)); b.Holder != "B" {
+			t.Errorf("granted %+v", b)
+		}
 	})
-	a := decode[wire.Granted](leader.do("POST", "/v1/acquire/k", goodAcquire+"}"))
-	granted := make(chan *answer, 1)
-	go func() {
-		granted <- follower.send(t.Context(), "POST", "/v1/acquire/k", `{"holder":"B","ttlMs":10000,"waitMs":60000}`, "Idempotency-Key: b")
-	}()
-	leader.waitFor(func() bool { return leader.node.state.Waiter("k", "b") != nil })
-	<-time.After(3 * short) // nothing but time can show that no timeout strikes
-	leader.do("POST", "/v1/release/k", `{"leaseId":"`+a.LeaseID+`"}`).is(200, wire.Applied)
-	if b := decode[wire.Granted]((<-granted).is(201, wire.Applied)); b.Holder != "B" {
-		t.Errorf("granted %+v", b)
-	}
 }
 
 // If this fails, a slow change of members is canceled as if its caller had hung up.
 func TestSlowChangeOutlastsServerTimeouts(t *testing.T) {
-	const short = 100 * time.Millisecond
-	h := newHouse(t, "n1", func(cfg *httpapi.Config, s *http.Server) {
-		cfg.BodyTimeout, s.ReadTimeout, s.WriteTimeout = short, short, short
+	synctest.Test(t, func(t *testing.T) {
+		const short = 100 * time.Millisecond
+		h, _ := pairInMemory(t, short)
+		h.node.hold = make(chan struct{})
+		time.AfterFunc(3*short, func() { close(h.node.hold) })
+		h.send(t.Context(), "DELETE", "/v1/cluster/members/n2", "").is(200, wire.Applied)
 	})
-	h.node.hold = make(chan struct{})
-	time.AfterFunc(3*short, func() { close(h.node.hold) })
-	h.send(t.Context(), "DELETE", "/v1/cluster/members/n2", "").is(200, wire.Applied)
 }
 
 // If this fails, only a few hundred callers can wait for locks through one follower.

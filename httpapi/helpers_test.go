@@ -28,6 +28,7 @@ type site struct {
 	handler checkedHandler
 	caller  context.Context // of the requests of do; nil for one that stays
 	tls     *tls.ConnectionState
+	network memory // for connect in a synctest bubble; nil for TCP
 }
 
 func newSite(t *testing.T, change ...func(*httpapi.Config)) *site {
@@ -40,7 +41,7 @@ func newSite(t *testing.T, change ...func(*httpapi.Config)) *site {
 	handler := newHandler(t, cfg)
 	t.Cleanup(handler.Close)
 	t.Cleanup(handler.Drain)
-	awaitCaughtUp(handler)
+	awaitFirstRead(t, handler, node)
 	return &site{t: t, node: node, handler: handler}
 }
 
@@ -63,9 +64,13 @@ func (h checkedHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.checker.Serve(h.Handler, w, r)
 }
 
-// awaitCaughtUp waits until a node that can read has done so.
-func awaitCaughtUp(h checkedHandler) {
-	for deadline := time.Now().Add(100 * time.Millisecond); !h.CaughtUp() && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+// awaitFirstRead waits until the handler has caught up, or its node has failed to read.
+func awaitFirstRead(t *testing.T, h checkedHandler, node *fakeNode) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !h.CaughtUp() && !node.readFailed.Load(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the handler does not read from its node")
+		}
 	}
 }
 
@@ -104,9 +109,14 @@ func (s *site) do(method, target, body string, headers ...string) *answer {
 // connect sends a GET over a real connection, for an answer that takes its time.
 func (s *site) connect(ctx context.Context, target string, headers ...string) *http.Response {
 	s.t.Helper()
-	server := httptest.NewServer(s.handler)
-	s.t.Cleanup(server.Close)
-	r, err := http.NewRequestWithContext(ctx, "GET", server.URL+target, nil)
+	url, transport := "http://localhost", &http.Transport{DialContext: s.network.dial}
+	if s.network == nil {
+		server := httptest.NewServer(s.handler)
+		s.t.Cleanup(server.Close)
+		url, transport.DialContext = server.URL, nil
+	}
+	s.t.Cleanup(transport.CloseIdleConnections)
+	r, err := http.NewRequestWithContext(ctx, "GET", url+target, nil)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -114,7 +124,7 @@ func (s *site) connect(ctx context.Context, target string, headers ...string) *h
 		name, text, _ := strings.Cut(line, ": ")
 		r.Header.Set(name, text)
 	}
-	answer, err := http.DefaultClient.Do(r)
+	answer, err := transport.RoundTrip(r)
 	if err != nil {
 		s.t.Fatal(err)
 	}

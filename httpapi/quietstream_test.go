@@ -32,7 +32,7 @@ func (m memory) Close() error {
 	return nil
 }
 
-func (m memory) Addr() net.Addr { return &net.TCPAddr{} }
+func (m memory) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 80} }
 
 func (m memory) dial(context.Context, string, string) (net.Conn, error) {
 	ours, theirs := net.Pipe()
