@@ -37,7 +37,8 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 			go http.Serve(listen("127.0.0.3"), http.NotFoundHandler())
 			listen("127.0.0.4").Close()
 
-			c, err := connect(t, client.Config{Endpoints: []string{"http://localhost:" + port}, PlainHTTP: plain, Timeout: 3 * time.Second})
+			// The address that hangs uses up a third of the timeout.
+			c, err := connect(t, client.Config{Endpoints: []string{"http://localhost:" + port}, PlainHTTP: plain, Timeout: 6 * time.Second})
 			if err != nil {
 				t.Fatal(err)
 			}

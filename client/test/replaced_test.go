@@ -167,22 +167,14 @@ func TestBaseOfAnotherStore(t *testing.T) {
 	restoreOwnBackup(t, next.Client())
 	restoreOwnBackup(t, old.Client()) // later, so its revisions are higher
 	at := newAddress(t, old)
-	c, err := connect(t, client.Config{Endpoints: []string{"http://" + at.Address()}, OnlyEndpoints: true, Timeout: 3 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	old.LoseAnswers(-1)
-	_, err = c.Put(t.Context(), "k", nil)
-	unknown, ok := errors.AsType[*client.UnknownError](err)
-	if !ok {
-		t.Fatalf("got %v, want an UnknownError", err)
-	}
+	c := at.client(t)
+	unknown := putUnheard(t, old, c, "k")
 	at.leadTo(next)
 	c.Close() // or the broken connection could put the next try in doubt
 	if _, err := c.Put(t.Context(), "new", nil); err != nil {
 		t.Errorf("a new request got %v", err)
 	}
-	if _, err := c.Put(t.Context(), "k", nil, unknown.Resend()); !is[*client.UnknownError](err) || !is[*client.RequestExpiredError](err) {
+	if _, err := c.Put(t.Context(), "k", []byte("v"), unknown.Resend()); !is[*client.UnknownError](err) || !is[*client.RequestExpiredError](err) {
 		t.Errorf("the resend got %v, want an unknown outcome because it has expired", err)
 	}
 }

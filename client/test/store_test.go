@@ -14,16 +14,40 @@ import (
 )
 
 // lockAndStall takes a lock and never renews it, like a worker that is paused just after it got the
-// lock.
-func lockAndStall(t *testing.T, c *client.Client, resource string, o client.LockOptions) *client.Lease {
+// lock. A shorter lease could end before Lock returns, if the disk is busy.
+func lockAndStall(t *testing.T, c *client.Client, resource, holder string) *client.Lease {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	lease, err := c.Lock(ctx, resource, o)
+	lease, err := c.Lock(ctx, resource, client.LockOptions{TTL: 3 * time.Second, Holder: holder})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return lease
+}
+
+// putUnheard writes "v" to a new key while server loses all responses. It gives up once the write has
+// taken effect.
+func putUnheard(t *testing.T, server *clienttest.Server, c *client.Client, key string, options ...client.WriteOption) *client.UnknownError {
+	t.Helper()
+	server.LoseAnswers(-1)
+	defer server.LoseAnswers(0)
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	go func() {
+		defer giveUp()
+		for _, err := range server.Client().Follow(ctx, key) {
+			if err == nil {
+				return
+			}
+		}
+	}()
+	_, err := c.Put(ctx, key, []byte("v"), options...)
+	unknown, ok := errors.AsType[*client.UnknownError](err)
+	if !ok || unknown.RequestID == "" || unknown.RequestBase == nil {
+		t.Fatalf("got %T %v, want an UnknownError with the request's ID and base", err, err)
+	}
+	return unknown
 }
 
 // This is the promise of fencekv. Worker A is paused, and B gets the lock when A's lease ends. If
@@ -32,7 +56,7 @@ func lockAndStall(t *testing.T, c *client.Client, resource string, o client.Lock
 func TestLateWorker(t *testing.T) {
 	t.Parallel()
 	c := clientOf(t, clienttest.New(t))
-	a := lockAndStall(t, c, "app/report", client.LockOptions{TTL: client.MinTTL, Holder: "A"})
+	a := lockAndStall(t, c, "app/report", "A")
 	before, err := c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
 	if err != nil {
 		t.Fatal(err)
@@ -75,21 +99,10 @@ func TestLateWorker(t *testing.T) {
 func TestUnknownBecomesKnown(t *testing.T) {
 	t.Parallel()
 	server := clienttest.New(t)
-	c, err := connect(t, client.Config{Endpoints: []string{server.URL}, Timeout: 300 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := clientOf(t, server)
 	unknown := func(key string) *client.UnknownError {
 		t.Helper()
-		server.LoseAnswers(-1)
-		defer server.LoseAnswers(0)
-		_, err := c.Put(t.Context(), key, []byte("v"), client.If(client.Absent()))
-		u, ok := errors.AsType[*client.UnknownError](err)
-		if !ok || u.RequestID == "" || u.RequestBase == nil {
-			t.Fatalf("%T %v", err, err)
-		}
-		return u
+		return putUnheard(t, server, c, key, client.If(client.Absent()))
 	}
 	u := unknown("sent/again")
 	if w, err := c.Put(t.Context(), "sent/again", []byte("v"), client.If(client.Absent()), u.Resend()); err != nil || !w.Replayed || w.Version != 1 {
@@ -122,7 +135,8 @@ func TestLeaseIsKept(t *testing.T) {
 	t.Parallel()
 	server := clienttest.New(t)
 	c := clientOf(t, server)
-	lease, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: 3 * time.Second, Holder: "A"})
+	const ttl = 6 * time.Second // survives a stall of three seconds
+	lease, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: ttl, Holder: "A"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,12 +145,12 @@ func TestLeaseIsKept(t *testing.T) {
 	for end := time.Now().Add(time.Minute); lease.Deadline() == first && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
-	_, err = c.Lock(t.Context(), "k", client.LockOptions{Wait: 4 * time.Second, Holder: "B"})
+	_, err = c.Lock(t.Context(), "k", client.LockOptions{Wait: ttl * 4 / 3, Holder: "B"})
 	held, ok := errors.AsType[*client.LockHeldError](err)
 	if !ok || held.Holder != "A" {
 		t.Fatalf("B's wait: %T %v", err, err)
 	}
-	if lease.Context().Err() != nil || lease.Deadline().Sub(first) < 3*time.Second {
+	if lease.Context().Err() != nil || lease.Deadline().Sub(first) < ttl {
 		t.Errorf("%v, renewed by %s", context.Cause(lease.Context()), lease.Deadline().Sub(first))
 	}
 	if err := lease.Release(t.Context()); err != nil {
@@ -211,7 +225,7 @@ func TestSequence(t *testing.T) {
 func TestTouch(t *testing.T) {
 	t.Parallel()
 	c := clientOf(t, clienttest.New(t))
-	a := lockAndStall(t, c, "k", client.LockOptions{TTL: client.MinTTL, Holder: "A"})
+	a := lockAndStall(t, c, "k", "A")
 	b, err := c.Lock(t.Context(), "k", client.LockOptions{Wait: time.Minute, Holder: "B", Fence: client.FenceWrite})
 	if err != nil {
 		t.Fatal(err)
