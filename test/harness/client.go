@@ -67,8 +67,11 @@ func (c Client) Try(method, path string, header Header, body any) (Answer, error
 	return c.Do(ctx, method, path, header, body)
 }
 
-// Send sends a request, and fails the test if there is no answer. While the answer is 503, for
-// example because there is no leader, it sends the request again.
+// Send sends a request, and fails the test if there is no answer. On a busy machine the leader can
+// change at any time, so Send does what a client does and sends the request again:
+//
+//   - after a 503, for example because there is no leader
+//   - with the same request ID after a 504, so that it takes effect only once
 func (c Client) Send(t testing.TB, method, path string, header Header, body any) (a Answer) {
 	t.Helper()
 	Await(t, "a decision on "+method+" "+path, func() bool {
@@ -76,7 +79,15 @@ func (c Client) Send(t testing.TB, method, path string, header Header, body any)
 		if a, err = c.Try(method, path, header, body); err != nil {
 			t.Fatalf("%s %s: %v", method, path, err)
 		}
-		return a.Status != http.StatusServiceUnavailable
+		id := a.Header.Get(wire.HeaderIdempotencyKey)
+		if a.Status != http.StatusGatewayTimeout || id == "" {
+			return a.Status != http.StatusServiceUnavailable
+		}
+		// A seal names another request in its answer, and needs no ID.
+		if header[wire.HeaderRequestID] == "" && header[wire.HeaderIdempotencyKey] == "" && !strings.HasPrefix(path, wire.RouteSeal) {
+			header = header.With(wire.HeaderRequestID, id)
+		}
+		return false
 	})
 	return a
 }
