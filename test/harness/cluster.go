@@ -49,6 +49,10 @@ func SaveSecret(t *testing.T) (secret wire.Secret, file string) {
 	return secret, file
 }
 
+// Steady is a flag for tests that need the leader to stay. With it, the leader survives a stall of a
+// second, but each election takes two or three.
+const Steady = "--raft-rtt=40ms"
+
 // Start starts a new cluster of size nodes, n1, n2 and so on, and waits until all are ready. The
 // flags are for every node.
 func Start(t *testing.T, size int, flags ...string) *Cluster {

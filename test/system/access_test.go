@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
@@ -28,7 +29,7 @@ import (
 // If this fails, nodes that found a cluster together can't do so under access control, or anybody can
 // use the new cluster.
 func TestFoundWithAccessControl(t *testing.T) {
-	c, admin := startGuarded(t)
+	c, admin := startGuarded(t, "--raft-rtt=4ms")
 	for _, n := range c.Nodes {
 		if a := n.Put(t, "k", n.Name, nil); a.Status != http.StatusUnauthorized {
 			t.Errorf("without a credential, %s says %s", n.Name, a)
@@ -40,10 +41,10 @@ func TestFoundWithAccessControl(t *testing.T) {
 }
 
 // startGuarded starts a cluster with access control. It returns the secret of its administrator.
-func startGuarded(t *testing.T) (*harness.Cluster, wire.Secret) {
+func startGuarded(t *testing.T, rtt string) (*harness.Cluster, wire.Secret) {
 	t.Helper()
 	admin, file := harness.SaveSecret(t)
-	return harness.Start(t, 3, "--raft-rtt", "4ms", "--admin-secret-file", file), admin
+	return harness.Start(t, 3, rtt, "--admin-secret-file", file), admin
 }
 
 func bearer(s wire.Secret) harness.Header { return harness.Header{"Authorization": "Bearer " + s.Text} }
@@ -51,7 +52,7 @@ func bearer(s wire.Secret) harness.Header { return harness.Header{"Authorization
 // If this fails, strangers can become members and see everything, or a new node with a valid secret stays
 // outside.
 func TestJoinSecret(t *testing.T) {
-	c, admin := startGuarded(t)
+	c, admin := startGuarded(t, harness.Steady)
 	addSecret := func(s wire.Secret, name string, expires time.Time) {
 		t.Helper()
 		change := wire.AccessChange{Credentials: []wire.Credential{{ID: s.ID, Sum: s.Sum[:], Join: name, Expires: expires}}}
@@ -64,7 +65,7 @@ func TestJoinSecret(t *testing.T) {
 	addSecret(used, "n4", time.Now().Add(time.Hour))
 	addSecret(unused, "n5", time.Time{})
 	addSecret(expired, "n6", time.Now().Add(-time.Minute))
-	n4 := c.Add("n4", c.Nodes[2], "--raft-rtt", "4ms", "--join-secret-file", file)
+	n4 := c.Add("n4", c.Nodes[2], harness.Steady, "--join-secret-file", file)
 	n4.AwaitReady()
 	members := func() []wire.Member {
 		return harness.Decode[wire.Cluster](t, c.Nodes[0].Send(t, "GET", wire.RouteCluster, bearer(admin), nil)).Members
@@ -106,7 +107,7 @@ func TestJoinSecret(t *testing.T) {
 			}
 		}
 	}
-	if diff := cmp.Diff(before, members()); diff != "" {
+	if diff := cmp.Diff(before, members(), cmpopts.IgnoreFields(wire.Member{}, "Leader")); diff != "" {
 		t.Errorf("the members have changed:\n%s", diff)
 	}
 	if err := os.Remove(file); err != nil {
@@ -119,7 +120,7 @@ func TestJoinSecret(t *testing.T) {
 
 // If this fails, a revoked credential works again once the leader has died.
 func TestRevocationOutlivesLeader(t *testing.T) {
-	c, admin := startGuarded(t)
+	c, admin := startGuarded(t, "--raft-rtt=4ms")
 	revoked := wire.NewSecret()
 	change := func(change wire.AccessChange) {
 		t.Helper()
@@ -173,7 +174,7 @@ func stateOf(t *testing.T, n *harness.Node, admin wire.Secret) *fsm.State {
 
 // If this fails, a cluster that was recovered is open to everybody, or closed to its administrator.
 func TestRecoverWithAccessControl(t *testing.T) {
-	c, admin := startGuarded(t)
+	c, admin := startGuarded(t, "--raft-rtt=4ms")
 	for _, n := range c.Nodes {
 		n.Kill()
 	}

@@ -35,7 +35,7 @@ func followPage(t *testing.T, name, setup string) {
 	curl := strings.Contains(text, "localhost:8700") && strings.Contains(text, "make cluster")
 	switch {
 	case curl:
-		c := harness.Start(t, 3, "--small-numbers") // as make cluster does
+		c := harness.Start(t, 3, harness.Steady, "--small-numbers") // as make cluster does
 		text = strings.NewReplacer("localhost:8700", c.Nodes[0].URL, "localhost:8710", c.Nodes[1].URL, "localhost:8720", c.Nodes[2].URL).Replace(text)
 		mask = stableFields
 	case strings.Contains(text, "\n    fencekv dev\n"):

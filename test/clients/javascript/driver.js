@@ -20,7 +20,8 @@ export async function startCluster(options = {}) {
   return { ...cluster, do: (action, node) => post(`${cluster.url}/${action}`, { node }) };
 }
 
-export const shared = await startCluster({ nodes: 3 });
+// Stories count their attempts, so the leader should stay even if the machine is busy.
+export const shared = await startCluster({ nodes: 3, flags: ["--raft-rtt=40ms"] });
 await shared.do("leader");
 /** A client of the shared cluster that suffers no faults. */
 export const other = new Client(shared.endpoints);
