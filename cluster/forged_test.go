@@ -74,7 +74,8 @@ func (c *tcpCluster) refused(what string, err error, why string) {
 // If this fails, anybody who reaches the port between nodes can stop all writes for good, end a node,
 // or change what the cluster holds. A stranger has the IDs of all nodes, but not their keys.
 func TestStrangersAtThePort(t *testing.T) {
-	c := newTCPCluster(t, "n1", "n2", "n3")
+	t.Parallel()
+	c := newSteadyCluster(t)
 	c.put("before", "k", "v")
 	c.holds("k", "v")
 	terms := map[string]uint64{}
@@ -110,7 +111,8 @@ func TestStrangersAtThePort(t *testing.T) {
 // If this fails, a follower can end another member, or change the address at which clients and nodes
 // find it. Only the leader may do that.
 func TestFollowerGivesNoOrders(t *testing.T) {
-	c := newTCPCluster(t, "n1", "n2", "n3")
+	t.Parallel()
+	c := newSteadyCluster(t)
 	c.put("before", "k", "v")
 	c.holds("k", "v")
 	leader := c.leader().Hello()
@@ -150,7 +152,8 @@ func TestFollowerGivesNoOrders(t *testing.T) {
 
 // If this fails, somebody who has the data of a removed member can still speak to the cluster.
 func TestKeyOfRemovedMember(t *testing.T) {
-	c := newTCPCluster(t, "n1", "n2", "n3")
+	t.Parallel()
+	c := newSteadyCluster(t)
 	c.put("before", "k", "v")
 	name, removed := c.follower()
 	port := c.portAs(removed.ServerID(), removed.PrivateKey())

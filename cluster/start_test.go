@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // tcpCluster is nodes with real stores and real ports in this process. Only the
@@ -37,13 +37,24 @@ type tcpNode struct {
 
 func newTCPCluster(t testing.TB, names ...string) *tcpCluster {
 	t.Helper()
+	return newTCPClusterWith(t, func(*cluster.Config) {}, names...)
+}
+
+// newSteadyCluster returns three nodes whose leader survives a stall of more than a second.
+func newSteadyCluster(t testing.TB) *tcpCluster {
+	t.Helper()
+	return newTCPClusterWith(t, func(o *cluster.Config) { o.RTT = 50 * time.Millisecond }, "n1", "n2", "n3")
+}
+
+func newTCPClusterWith(t testing.TB, set func(*cluster.Config), names ...string) *tcpCluster {
+	t.Helper()
 	c := &tcpCluster{t: t, nodes: map[string]*tcpNode{}}
 	expect := map[string]string{}
 	for _, name := range names {
 		expect[name] = name
 	}
 	for _, name := range names {
-		c.add(name, func(o *cluster.Config) { o.Expect = expect })
+		c.add(name, func(o *cluster.Config) { o.Expect = expect; set(o) })
 	}
 	for _, name := range names {
 		c.start(name)
@@ -64,13 +75,20 @@ func (c *tcpCluster) add(name string, set func(*cluster.Config)) {
 	c.nodes[name] = &tcpNode{options: o}
 }
 
+// givenAddresses has the results of freeAddress. Their nodes may not listen yet, or be down.
+var givenAddresses sync.Map
+
+// freeAddress returns an address whose port the kernel gives to nobody else.
 func freeAddress(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	for {
+		free, err := local.FreeAddresses(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, given := givenAddresses.LoadOrStore(free[0], true); !given {
+			return free[0]
+		}
 	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func (c *tcpCluster) start(name string) {
