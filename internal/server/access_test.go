@@ -82,7 +82,7 @@ func newSite(t *testing.T) *site {
 	for i := range 3 {
 		o := server.Options{HTTP: "127.0.0.1:0", TLS: issued.Files(), AuditLog: &s.audit, MaxFromAddress: maxFromAddress, Node: cluster.Config{
 			Name: fmt.Sprint("n", i+1), Dir: t.TempDir(), RaftBind: "127.0.0.1:0", Build: "test", SmallNumbers: true, MaxSize: 8 << 20,
-			RTT:  30 * time.Millisecond, // so that a busy machine needs no elections
+			RTT:  50 * time.Millisecond, // so that a busy machine needs no elections
 			HTTP: s.client.Transport.(*http.Transport), Logger: hclog.New(&hclog.LoggerOptions{Output: &s.log, Level: hclog.Trace}),
 		}}
 		if i > 0 {
@@ -213,6 +213,7 @@ func (s *site) open(who string, node *server.Server, request, body string) (answ
 		if answer.StatusCode != http.StatusServiceUnavailable {
 			return true
 		}
+		io.Copy(io.Discard, answer.Body) // keeps the connection, whose certificate may have expired
 		answer.Body.Close()
 		return false
 	})
