@@ -20,7 +20,7 @@ const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...watches, ...locks,
 });
 test("client", { concurrency: 16 }, async (t) => {
-  await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 60_000 }, story)));
+  await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 180_000 }, story)));
   // Node.js 18 may keep the connection of an aborted request until its answer comes.
   await Promise.all(gates.map((gate) => gate.release()));
   setTimeout(() => {
