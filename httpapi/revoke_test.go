@@ -56,7 +56,7 @@ func TestWatchEndsWithRight(t *testing.T) {
 					t.Errorf("the watch got %+v", e)
 				}
 				(<-polled).is(c.status, "").fails(c.code)
-				if took := time.Since(begun); took > 10*time.Second {
+				if took := time.Since(begun); took > 2*time.Second {
 					t.Errorf("took %s", took)
 				}
 			})
@@ -93,9 +93,12 @@ func TestWaitEndsWithRight(t *testing.T) {
 		soon := wire.NewSecret()
 		g.secrets["soon"] = soon
 		g.change(&fsm.ChangeAccess{Credentials: []fsm.Credential{{ID: soon.ID, Principal: "bill", Sum: soon.Sum, Expires: time.Now().Add(2 * time.Second).UnixMilli()}}})
-		expires := wait("soon")
+		expires, begun := wait("soon"), time.Now()
 		queued(1)
 		(<-expires).is(504, wire.Unknown) // it may have got the lock in the last moment
+		if took := time.Since(begun); took > 2*time.Second {
+			t.Errorf("a wait whose credential was valid for 2s ended after %s", took)
+		}
 	})
 }
 
