@@ -4,6 +4,7 @@
 //	bench peers       the table of ratios against etcd
 //	bench protection  what access control and TLS cost
 //	bench overload    what three times its capacity does to a node
+//	bench connections what it costs to open a connection for each request
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
 //	bench leases      what 100,000 live leases cost the writes
@@ -50,10 +51,10 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "overload": overload, "growth": growth, "endurance": endurance,
-		"restart": restart, "leases": leases,
+		"restart": restart, "leases": leases, "connections": connections,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, overload, growth, endurance, leases, restart?")
+		return errors.New("which of peers, protection, overload, connections, growth, endurance, leases, restart?")
 	}
 	o := options{rows: rowNames, callers: []int{1, 64}, duration: 5 * time.Second}
 	if args[0] == "peers" {

@@ -14,7 +14,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/fencekv/fencekv/client"
@@ -224,43 +223,4 @@ func (p *shipped) checkClientAddress() {
 		}
 		return false
 	})
-}
-
-// BenchmarkConnections compares reads over kept connections with a new connection for each. 64 callers share
-// one address, and any failure ends the benchmark.
-func BenchmarkConnections(b *testing.B) {
-	cluster, err := local.New(local.Options{Dir: b.TempDir(), Nodes: 1, Binary: os.Getenv(harness.BinaryVariable)})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer cluster.Kill()
-	if err := cluster.Start(b.Context()); err != nil {
-		b.Fatal(err)
-	}
-	url := cluster.Endpoints()[0] + "/v1/kv"
-	for _, kind := range []string{"kept", "new"} {
-		b.Run(kind, func(b *testing.B) {
-			const callers = 64
-			web := &http.Client{Transport: &http.Transport{DisableKeepAlives: kind == "new", MaxIdleConnsPerHost: callers}}
-			defer web.CloseIdleConnections()
-			var all sync.WaitGroup
-			for caller := range callers {
-				all.Go(func() {
-					for i := caller; i < b.N; i += callers {
-						answer, err := web.Get(url)
-						if err == nil {
-							_, err = io.Copy(io.Discard, answer.Body)
-							answer.Body.Close()
-						}
-						if err != nil || answer.StatusCode != http.StatusOK {
-							b.Error(answer, err)
-							return
-						}
-					}
-				})
-			}
-			all.Wait()
-			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "reads/s")
-		})
-	}
 }
