@@ -59,8 +59,13 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 	}
 	for i, r := range results {
 		if r.Err != nil { // the refusal may not hold for an earlier try
-			line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase}
-			results[i].Err = line.finalError(a.endpoint.url, r.Err, false, a.resent)
+			line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase, store: op.store, deadline: op.deadline}
+			_, received := shouldRetry(r.Err, false)
+			mayHaveApplied := a.resent || passedProxy(a.Header) && (received || hasApplied(r.Err))
+			if newID && passedProxy(a.Header) && isWorthSealing(r.Err, line.RequestID) {
+				mayHaveApplied = !c.sealRefused(ctx, &line, ops[i].wire().Key)
+			}
+			results[i].Err = line.finalError(a.endpoint.url, r.Err, false, mayHaveApplied)
 		}
 	}
 	return results, nil

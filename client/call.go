@@ -92,6 +92,14 @@ type Answer struct {
 	compact  *linkCall // has a result, which replaces Status, Header and Body; may be nil
 }
 
+// header returns the header of a, which may be nil.
+func (a *Answer) header() http.Header {
+	if a == nil {
+		return nil
+	}
+	return a.Header
+}
+
 // mutates reports whether the call can change something.
 func (op *Call) mutates() bool {
 	return op.Method != http.MethodGet && op.Method != http.MethodHead && !op.Query.Has("dry-run")
@@ -139,7 +147,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 			a.resent = mayHaveApplied
 			return a, nil
 		}
-		if queued && CodeOf(err) != wire.CodeLockHeld || op.mutates() && mayHideCopy(a, err, newID) {
+		if queued && !endsWait(err) || op.mutates() && (newID && hasApplied(err) || op.mayHideCopy(a.header(), err)) {
 			mayHaveApplied = true
 		}
 		if newID && !mayHaveApplied && op.replaceOutdatedBase(a, err) {
@@ -155,6 +163,10 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		lasting := c.isLastingFault(a, err)
 		if !retry && !lasting {
+			hasCopies := passedProxy(a.header()) || op.inParts && mayHaveApplied
+			if newID && hasCopies && op.mutates() && isWorthSealing(err, op.RequestID) && op.scope() != "" {
+				mayHaveApplied = !c.sealRefused(ctx, &op, op.scope())
+			}
 			return a, op.finalError(endpoint.url, err, false, mayHaveApplied)
 		}
 		c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
@@ -179,7 +191,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 // try can have taken effect, and nobody else knows the request ID.
 func (op *Call) replaceOutdatedBase(a *Answer, err error) (replaced bool) {
 	p, refused := errors.AsType[*Problem](err)
-	if !refused || a == nil || p.Horizon == 0 || a.passedProxy() {
+	if !refused || a == nil || p.Horizon == 0 || passedProxy(a.Header) {
 		return false
 	}
 	store := a.Header.Get(wire.HeaderStore)

@@ -131,8 +131,8 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 		granted, a, err = c.acquire(ctx, resource, request, "", nil)
 	}
 	if unknown, ok := errors.AsType[*UnknownError](err); ok && c.undoAcquire(ctx, resource, request, unknown) == nil {
-		if held, ok := errors.AsType[*LockHeldError](unknown.Err); ok {
-			return nil, held
+		if retry, received := shouldRetry(unknown.Err, true); CodeOf(unknown.Err) != "" && !retry && !received {
+			return nil, unknown.Err // the refusal now holds for all tries
 		}
 		return nil, &UnavailableError{Endpoint: unknown.Endpoint, Err: unknown.Err}
 	}

@@ -42,24 +42,98 @@ func TestWaitAtOldNodeIsNeverSilentForLong(t *testing.T) {
 	})
 }
 
+// If this fails, a leader that freezes costs a waiter its place, which the next leader keeps for 10 s.
+func TestWaiterLeavesFrozenNodeInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &lockServer{ttl: 9 * time.Second}
+		n := &network{nodes: map[string]node{"n2": s.play, "n1": func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodGet {
+				return s.play(r)
+			}
+			<-r.Context().Done()
+			return nil, r.Context().Err()
+		}}}
+		lease, err := n.newClient(t, "n1", "n2").Lock(t.Context(), "k", client.LockOptions{TTL: s.ttl, Wait: time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lease.Release(t.Context())
+		if acquires := n.mutationsTo(wire.RouteAcquire); acquires[1].at.Sub(acquires[0].at) > 8*time.Second {
+			t.Errorf("the waiter came back after %s", acquires[1].at.Sub(acquires[0].at))
+		}
+	})
+}
+
+// If this fails, a program that has waited for a while hears "no answer" instead of why it was refused.
+func TestRefusalBetweenParts(t *testing.T) {
+	for _, code := range []wire.Code{wire.CodeLimitExceeded, wire.CodeSchemaViolation, wire.CodeForbidden, wire.CodeInvalidRequest} {
+		synctest.Test(t, func(t *testing.T) {
+			parts := 0
+			n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
+				switch {
+				case r.Method == http.MethodGet:
+					return answer(http.StatusOK, wire.Status{Revision: 41}), nil
+				case strings.HasPrefix(r.URL.Path, wire.RouteSeal) && code != wire.CodeForbidden:
+					return answer(http.StatusOK, wire.Fate{State: wire.RequestSealed}), nil
+				}
+				if parts++; parts == 1 {
+					return answer(http.StatusAccepted, wire.Fate{State: wire.RequestWaiting}), nil
+				}
+				return problem(code, wire.Facts{}), nil
+			}}}
+			_, err := n.newClient(t).Lock(t.Context(), "k", client.LockOptions{Wait: time.Hour})
+			if client.CodeOf(err) != code || is[*client.UnavailableError](err) || is[*client.UnknownError](err) {
+				t.Errorf("%s: %T %v", code, err, err)
+			}
+		})
+	}
+}
+
+// If this fails, a program can't use its own request ID again after a refusal. Or it hears "not applied" about
+// a write whose credential has ended between two copies, which a node can't see without a base.
+func TestOwnRequestIDThroughProxy(t *testing.T) {
+	for code, want := range map[wire.Code]func(error) bool{
+		wire.CodeTokenRequired: refused[*client.TokenRequiredError], wire.CodeUnauthenticated: is[*client.UnknownError],
+	} {
+		n := &network{nodes: map[string]node{"n1": func(*http.Request) (*http.Response, error) {
+			refusal := problem(code, wire.Facts{})
+			refusal.Header.Set(wire.HeaderProxied, "true")
+			return refusal, nil
+		}}}
+		_, err := n.newClient(t).Put(t.Context(), "k", nil, client.RequestID("order-1"))
+		if seals := n.mutationsTo(wire.RouteSeal); !want(err) || len(seals) > 0 {
+			t.Errorf("%s: %T %v, after %d seals", code, err, err, len(seals))
+		}
+	}
+}
+
 // If this fails, a program hears "not applied" about a write that a proxy has sent twice, or writes it again.
 func TestAnswerToSecondCopy(t *testing.T) {
 	for _, row := range []struct {
 		code   wire.Code
 		facts  wire.Facts
 		server []string
+		sealed string // the state after a seal
 		want   func(error) bool
 	}{
-		{wire.CodeNoLeader, wire.Facts{}, []string{"nginx"}, is[*client.UnknownError]},
-		{wire.CodeTooManyRequests, wire.Facts{}, []string{"nginx"}, is[*client.UnknownError]},
-		{wire.CodeRequestExpired, wire.Facts{Horizon: 99}, []string{"nginx"}, is[*client.RequestExpiredError]},
-		{wire.CodeTokenRequired, wire.Facts{}, []string{"nginx"}, refused[*client.TokenRequiredError]},
-		{wire.CodeTokenRequired, wire.Facts{Applied: &wire.AppliedAt{Revision: 42}}, nil, is[*client.UnknownError]},
+		{wire.CodeNoLeader, wire.Facts{}, []string{"nginx"}, "", is[*client.UnknownError]},
+		{wire.CodeTooManyRequests, wire.Facts{}, []string{"nginx"}, "", is[*client.UnknownError]},
+		{wire.CodeRequestExpired, wire.Facts{Horizon: 99}, []string{"nginx"}, wire.RequestSealed, is[*client.RequestExpiredError]},
+		{wire.CodeTokenRequired, wire.Facts{}, []string{"nginx"}, wire.RequestSealed, refused[*client.TokenRequiredError]},
+		{wire.CodeTokenRequired, wire.Facts{}, []string{"nginx"}, wire.RequestApplied, is[*client.UnknownError]},
+		{wire.CodeTokenRequired, wire.Facts{}, nil, "", refused[*client.TokenRequiredError]},
+		{wire.CodeStaleOwner, wire.Facts{}, []string{"nginx"}, "", refused[*client.StaleOwnerError]},
+		{wire.CodeForbidden, wire.Facts{}, []string{"nginx"}, "", refused[*client.Problem]},
+		{wire.CodeUnauthenticated, wire.Facts{}, []string{"nginx"}, "", refused[*client.Problem]},
+		{wire.CodeTokenRequired, wire.Facts{Applied: &wire.AppliedAt{Revision: 42}}, nil, "", is[*client.UnknownError]},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
 				if r.Method == http.MethodGet {
 					return answer(http.StatusOK, wire.Status{Revision: 41}), nil
+				}
+				if strings.HasPrefix(r.URL.Path, wire.RouteSeal) {
+					return answer(http.StatusOK, wire.Fate{State: row.sealed}), nil
 				}
 				refusal := problem(row.code, row.facts)
 				refusal.Header["Server"] = row.server

@@ -34,9 +34,13 @@ func (c *Client) RequestFate(ctx context.Context, scope, id string, options ...R
 // [RequestExpiredError]. Without it, State is wire.RequestUnknown instead of wire.RequestSealed
 // once the store has forgotten any request.
 func (c *Client) Seal(ctx context.Context, scope, id string, base *uint64) (*Fate, error) {
-	f, _, err := doJSON[Fate](ctx, c, Call{
+	f, _, err := doJSON[Fate](ctx, c, newSeal(scope, id, base))
+	return f, err
+}
+
+func newSeal(scope, id string, base *uint64) Call {
+	return Call{
 		Method: http.MethodPost, Path: wire.RouteSeal + wire.KeyPath(scope),
 		Query: url.Values{"id": {wire.FormatRequestID(id)}}, RequestBase: base,
-	})
-	return f, err
+	}
 }

@@ -1,26 +1,69 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// passedProxy reports whether a has a header that only proxies add. Some of them resend a write without
-// telling the caller. Nodes notice more proxies than this and then say unknown, but older ones don't.
-func (a *Answer) passedProxy() bool {
-	return a != nil && len(a.Header["Server"])+len(a.Header["Via"]) > 0
+// Some proxies send a write to a second node, and pass on only that answer. The first copy may have taken
+// effect, or may still be on its way. This file decides what such an answer says about both copies.
+
+// passedProxy reports whether an answer with this header has come through a proxy. The node says so, and
+// for older nodes the headers that only proxies add.
+func passedProxy(header http.Header) bool {
+	return len(header[wire.HeaderProxied])+len(header["Server"])+len(header["Via"]) > 0
 }
 
-// mayHideCopy reports whether a failed try may be about a second copy of the request, while the first one
-// has taken effect. newID means that nobody else can have sent the request.
-func mayHideCopy(a *Answer, err error, newID bool) bool {
-	p, ok := errors.AsType[*Problem](err)
-	if !ok {
+// mayHideCopy reports whether a try that failed with err may have had a first copy that the answer knows
+// nothing about. That is so behind a proxy, if the client's store was not asked.
+func (op *Call) mayHideCopy(header http.Header, err error) bool {
+	if !passedProxy(header) {
 		return false
 	}
-	undecided := p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests ||
+	p, ok := errors.AsType[*Problem](err)
+	switch {
+	case !ok:
+		return errors.Is(err, errOtherStore)
+	case p.Code == wire.CodeUnauthenticated: // a node needs the base to see that the credential has just ended
+		return op.RequestBase == nil && op.scope() != ""
+	}
+	return p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests ||
 		p.Code == wire.CodeRemovedFromCluster
-	return newID && p.Applied != nil || undecided && a.passedProxy()
+}
+
+// hasApplied reports whether a refusal says that an earlier copy took effect.
+func hasApplied(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && p.Applied != nil
+}
+
+// isWorthSealing reports whether a seal would make a refusal hold for all copies of its request. A lock
+// may become free, or a schema may change, before a late copy arrives. But a request that is malformed
+// is always refused, and a caller without the right to write can't seal.
+func isWorthSealing(err error, requestID string) bool {
+	p, ok := errors.AsType[*Problem](err)
+	if !ok || p.Outcome == wire.Unknown || p.Applied != nil || coversEarlierTries(err, requestID) {
+		return false
+	}
+	switch p.Code {
+	case wire.CodeInvalidRequest, wire.CodeTooLarge, wire.CodeUnsupportedMedia, wire.CodeMethodNotAllowed,
+		wire.CodeUnauthenticated, wire.CodeForbidden:
+		return false
+	}
+	return true
+}
+
+// sealRefused seals the refused request op, and reports whether no copy of it took effect. Call it only if
+// the client has made the request ID. A caller may want to use its own ID again after a refusal.
+func (c *Client) sealRefused(ctx context.Context, op *Call, scope string) bool {
+	seal := newSeal(scope, op.RequestID, op.RequestBase)
+	seal.store, seal.deadline = op.store, op.deadline
+	fate, _, err := doJSON[Fate](ctx, c, seal)
+	if err != nil { // the store never forgets a request that waits or holds a lock
+		return op.inParts && CodeOf(err) == wire.CodeRequestExpired
+	}
+	return fate.State == wire.RequestSealed || fate.State == wire.RequestRefused
 }

@@ -106,9 +106,8 @@ func newHTTPTransport(content *certs.Content) *http.Transport {
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 64,
 		IdleConnTimeout:     idleTimeout,
-		// An acquire that waits for a lock receives nothing for minutes. Keep-alive probes notice
-		// within 4 s that its node has vanished. That is soon enough to ask another node before the
-		// acquire loses its place in the queue: see callerGrace in package cluster.
+		// Keep-alive probes notice within 4 s that a node has vanished. That is soon enough to ask
+		// another one before an acquire loses its place in the queue: see fsm.AbsenceMs.
 		DialContext: (&net.Dialer{
 			Timeout:         3 * time.Second,
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3},

@@ -140,6 +140,9 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		return nil, err
 	}
 	defer response.Body.Close()
+	if response, err = skipHeartbeats(response); err != nil {
+		return nil, err
+	}
 	a := &Answer{Status: response.StatusCode, Header: response.Header, Sent: sent, endpoint: endpoint}
 	if a.Status == http.StatusUnauthorized {
 		renewed, err := c.credential.renew(token)
@@ -193,12 +196,10 @@ func (c *Client) checkSender(op *Call, endpoint target, response *http.Response)
 	}
 	store := response.Header.Get(wire.HeaderStore)
 	if c.endpoints.checkStore(endpoint, store) != nil {
-		// A proxy may have sent a first copy of the request to the right cluster.
-		proxied := (&Answer{Header: response.Header}).passedProxy()
 		// The unknown of request_expired is only about the other store's records.
 		unknown := status == http.StatusGatewayTimeout ||
 			status != http.StatusGone && response.Header.Get(wire.HeaderOutcome) == string(wire.Unknown)
-		return &tryError{err: errOtherStore, sent: status/100 == 2 || proxied || unknown}
+		return &tryError{err: errOtherStore, sent: status/100 == 2 || unknown || op.mayHideCopy(response.Header, errOtherStore)}
 	}
 	c.endpoints.confirm(endpoint, store)
 	return nil
@@ -303,6 +304,9 @@ func (c *Client) request(ctx context.Context, op *Call, endpoint, token string) 
 	// one was refused, the client would wrongly conclude that nothing changed.
 	if op.RequestID != "" {
 		request.Header.Set(wire.HeaderRequestID, wire.FormatRequestID(op.RequestID))
+	}
+	if op.mayBeSlow() {
+		request.Header.Set(wire.HeaderPrefer, preferHeartbeat)
 	}
 	if op.RequestBase != nil {
 		request.Header.Set(wire.HeaderRequestBase, wire.FormatNumber(*op.RequestBase))

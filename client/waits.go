@@ -13,12 +13,20 @@ import (
 )
 
 const (
-	// preferParts asks a node to say after 20 s that an acquire still waits. Proxies take a long silence
+	// preferParts asks a node to say after 5 s that an acquire still waits. Proxies take a long silence
 	// for a failure of the node.
-	preferParts = "respond-async, wait=20"
-	// maxPart ends a try at a node that doesn't do that. The next try keeps the place in the queue, too.
-	maxPart = 25 * time.Second
+	preferParts = "respond-async, wait=5"
+	// maxPart ends a try at a node that doesn't do that, because it is old or frozen. A new leader keeps
+	// the place in the queue for 10 s, so the next try comes in time.
+	maxPart = 7 * time.Second
 )
+
+// endsWait reports whether err is how an ordinary wait ends without the lock. Any other failure between
+// two parts leaves open whether the acquire still waits.
+func endsWait(err error) bool {
+	code := CodeOf(err)
+	return code == wire.CodeLockHeld || code == wire.CodeForbidden || code == wire.CodeUnauthenticated
+}
 
 // splitWait lets an acquire that waits do so in parts. Each try asks only for the rest of the wait.
 func (op *Call) splitWait(start time.Time) {

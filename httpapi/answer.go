@@ -49,7 +49,7 @@ func (a *answerer) setCommonHeaders(w http.ResponseWriter, method string) {
 func (a *answerer) endCall(w http.ResponseWriter, c *call, method string, start time.Time, err error) {
 	if err != nil {
 		c.ticket.EndBuilding() // others must not wait until the caller has read the error
-		err = a.limitFailure(c, err)
+		err = a.limitFailure(c, a.doubtAccessRefusal(c, err))
 		a.audit.addProblem(c, asProblem(err))
 		if isDelayed(err) {
 			c.release()
@@ -214,9 +214,12 @@ func (a *answerer) sendProblem(w http.ResponseWriter, r *http.Request, err error
 	case info.Status > http.StatusInternalServerError:
 		a.log.Debug("request failed", "method", r.Method, "path", truncate(r.URL.Path), "error", err)
 	}
-	if header := w.Header(); mutates(r.Method) && len(header[wire.HeaderOutcome]) == 0 {
-		a.proxies.doubtOutcome(r, body)
-		header[wire.HeaderOutcome] = outcomes[body.Outcome]
+	if header := w.Header(); mutates(r.Method) {
+		a.proxies.setHeader(header, r)
+		if len(header[wire.HeaderOutcome]) == 0 {
+			a.proxies.doubtOutcome(r, body)
+			header[wire.HeaderOutcome] = outcomes[body.Outcome]
+		}
 	}
 	if info.Status == http.StatusUnauthorized {
 		w.Header()["Www-Authenticate"] = bearer

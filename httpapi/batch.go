@@ -70,6 +70,7 @@ func (h *Handler) serveBatch(w http.ResponseWriter, c *call) error {
 	header := w.Header()
 	header[wire.HeaderOutcome], header[wire.HeaderReplayed] = outcomes[wire.Applied], booleans[false] // each line has its own
 	header.Set("Content-Type", wire.TypeLines)
+	h.proxies.setHeader(header, c.Request)
 	w.WriteHeader(http.StatusOK)
 	var answers sync.WaitGroup
 	answers.Go(func() { b.sendAnswers(w) })
@@ -228,6 +229,7 @@ func (b *batch) apply(l *batchLine) (err error) {
 // finish ends l. If err is not nil, it is the answer.
 func (b *batch) finish(l *batchLine, err error) {
 	if err != nil {
+		err = b.h.answers.doubtAccessRefusal(l.call, err)
 		p := asProblem(err)
 		b.h.answers.audit.addProblem(l.call, p)
 		b.h.answers.sendProblem(l, b.request, err)

@@ -163,7 +163,7 @@ func (f *forwarder) rewrite(p *httputil.ProxyRequest) {
 	if request.requestID != "" && request.sendID {
 		header.Set(wire.HeaderRequestID, wire.FormatRequestID(request.requestID))
 	}
-	if prefer := p.In.Header[wire.HeaderPrefer]; prefer != nil && !isOnLink(p.In) {
+	if prefer := p.In.Header[wire.HeaderPrefer]; prefer != nil && !isOnLink(p.In) && request.sendID { // this node sends the heartbeats of other requests
 		header[wire.HeaderPrefer] = prefer
 	}
 	if f.answers.proxies.mayHaveCarried(p.In) {

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -8,27 +10,42 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// usualSilence is for a caller that prefers respond-async, and names no time.
+// usualSilence is for a caller that wants to hear from the node in between, and names no time.
 const usualSilence = 20 * time.Second
 
-// preferredSilence returns after how long the caller wants to hear that it still waits (RFC 7240), or 0 if it
-// wants only the final answer. Preferences are hints, so those that make no sense are no error.
+// preferredSilence returns after how long the caller of an acquire wants to hear that it still waits, or 0 if
+// it wants only the final answer.
 func (c *call) preferredSilence() time.Duration {
-	async, silence := false, usualSilence
+	if _, async := c.preference("respond-async"); !async || isOnLink(c.Request) { // a link has pings
+		return 0
+	}
+	silence, _ := c.preference("wait")
+	return silence
+}
+
+// preferredHeartbeat returns how often the caller of a slow request wants a sign of life, or 0 for never.
+func (c *call) preferredHeartbeat() time.Duration {
+	if c.route == wire.RouteAcquire || !slices.Contains(c.accepted, wire.HeaderPrefer) {
+		return 0
+	}
+	if interval, given := c.preference("heartbeat"); given {
+		return interval
+	}
+	return 0
+}
+
+// preference reports whether the header Prefer (RFC 7240) has a name, and returns its value as seconds.
+// Preferences are hints, so a value that makes no sense is no error, and means usualSilence.
+func (c *call) preference(wanted string) (d time.Duration, given bool) {
 	for preference := range strings.SplitSeq(strings.Join(c.Header[wire.HeaderPrefer], ","), ",") {
 		preference, _, _ = strings.Cut(preference, ";")
 		name, value, _ := strings.Cut(preference, "=")
-		switch strings.ToLower(strings.TrimSpace(name)) {
-		case "respond-async":
-			async = true
-		case "wait":
+		if strings.EqualFold(strings.TrimSpace(name), wanted) {
+			given = true
 			if seconds, err := strconv.ParseUint(strings.Trim(value, "\" \t"), 10, 32); err == nil {
-				silence = time.Duration(max(1, seconds)) * time.Second
+				d = time.Duration(max(1, seconds)) * time.Second
 			}
 		}
 	}
-	if !async || isOnLink(c.Request) { // a link has pings
-		return 0
-	}
-	return silence
+	return cmp.Or(d, usualSilence), given
 }

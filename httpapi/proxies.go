@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -88,6 +89,13 @@ func (p *proxies) namesOtherAddress(r *http.Request) bool {
 	return host != hostOnly(p.advertised.Host) && slices.ContainsFunc(p.hosts, func(name string) bool { return hostOnly(name) == host })
 }
 
+// setHeader tells the caller of a write that it may have been sent twice. Clients can't see all proxies.
+func (p *proxies) setHeader(answer http.Header, r *http.Request) {
+	if !isDryRun(r) && p.mayHaveCarried(r) {
+		answer[wire.HeaderProxied] = booleans[true]
+	}
+}
+
 // noEffect matches the sentence of a problem that says that the request had no effect.
 var noEffect = regexp.MustCompile(` Nothing was \w+\.`)
 
@@ -97,10 +105,46 @@ var noEffect = regexp.MustCompile(` Nothing was \w+\.`)
 func (p *proxies) doubtOutcome(r *http.Request, body *wire.Problem) {
 	undecided := body.Status == http.StatusServiceUnavailable || body.Status == http.StatusTooManyRequests ||
 		body.Code == wire.CodeRemovedFromCluster || body.Code == wire.CodeWrongHost ||
-		body.Code == wire.CodeMemberNotFound && r.Method == http.MethodDelete // a removal has no request ID
+		body.Code == wire.CodeMemberNotFound && r.Method == http.MethodDelete || // a removal has no request ID
+		isAboutAccess(body.Code) && body.Outcome == wire.Unknown // see doubtAccessRefusal
 	if undecided && mutates(r.Method) && !isDryRun(r) && p.mayHaveCarried(r) {
 		body.Outcome = wire.Unknown
 		body.Detail = strings.TrimSuffix(noEffect.ReplaceAllString(body.Detail, ""), ".") +
 			". This node changed nothing, but a proxy may have sent the request to another one before."
 	}
+}
+
+func isAboutAccess(code wire.Code) bool {
+	return code == wire.CodeUnauthenticated || code == wire.CodeForbidden
+}
+
+// doubtAccessRefusal returns err, with an unknown outcome if it refuses the resend of a proxy, and the caller
+// may have lost its credential or right after the first copy. Call it after access.require, which has read
+// the newest state.
+func (a *answerer) doubtAccessRefusal(c *call, err error) error {
+	p := *asProblem(err)
+	byStore := p.facts.RequestID != "" // that knows about earlier copies
+	if !isAboutAccess(p.code) || byStore || c.requestID == "" || isDryRun(c.Request) || !a.proxies.mayHaveCarried(c.Request) {
+		return err
+	}
+	if state, _ := a.node.Stale(); !c.mayHaveApplied(state) {
+		return err
+	}
+	p.unknown = true
+	return &p
+}
+
+// mayHaveApplied reports whether an earlier copy of c may have passed the check of access that c has failed.
+//
+// Only a principal learns of the record of its request. A stranger could otherwise find out which requests
+// others have made. For strangers, and if the scope is not known yet, it counts whether access has changed
+// since the request was first sent.
+func (c *call) mayHaveApplied(state *fsm.State) bool {
+	principal := c.who.Principal
+	if principal != "" && principal != fsm.Anonymous && c.ops < len(c.needs) && c.needs[c.ops].Key != "" {
+		record := state.Record(c.needs[c.ops].Key, c.requestID) // the first need after those of the operations
+		return record != nil && record.Verdict == fsm.VerdictApplied && (record.Principal == principal || record.Principal == "")
+	}
+	base, given, _ := headerNumber(c.Header, wire.HeaderRequestBase, 0)
+	return given && base < state.AccessRevision()
 }

@@ -38,6 +38,7 @@ func (h *Handler) router() *mux.Router {
 	identified := append(slices.Clone(repeatable), wire.HeaderReason)
 	fenced := append(slices.Clone(identified), wire.HeaderToken)
 	write := append(slices.Clone(fenced), wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch)
+	slow := []string{wire.HeaderPrefer}
 	consistency := "consistency"
 	locks := lockReader{h.states}
 
@@ -51,7 +52,7 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})
 	h.route(m, wire.RouteBatch, endpoint{"POST", nil, identified, authenticated, h.serveBatch})
 
-	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, append(slices.Clone(identified), wire.HeaderPrefer), onResource(fsm.RightLock), withJSON(h, h.acquire)})
+	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, slices.Concat(identified, slow), onResource(fsm.RightLock), withJSON(h, h.acquire)})
 	h.route(m, wire.RouteRenew+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, renew)})
 	h.route(m, wire.RouteRelease+"{arg:.*}", endpoint{"POST", nil, repeatable, onResource(fsm.RightLock), withJSON(h, release)})
 	h.route(m, wire.RouteRevoke+"{arg:.*}", endpoint{"POST", []string{"token"}, identified, onResource(fsm.RightAdmin), h.withoutBody(revoke)})
@@ -76,7 +77,7 @@ func (h *Handler) router() *mux.Router {
 		endpoint{wire.MethodUnlock, []string{"require-id"}, nil, onTerraform(fsm.RightLock | fsm.RightAdmin), h.withTerraform((*terraformCall).unlock)})
 
 	h.route(m, wire.RouteBackup, endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightBackup), h.backup})
-	h.route(m, wire.RouteRestore, endpoint{"POST", []string{"dry-run", "min-epoch", "access"}, identified, onRestore, h.restore})
+	h.route(m, wire.RouteRestore, endpoint{"POST", []string{"dry-run", "min-epoch", "access"}, slices.Concat(identified, slow), onRestore, h.restore})
 
 	h.route(m, wire.RouteAccess,
 		endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightAccess), h.getAccess},
@@ -85,10 +86,10 @@ func (h *Handler) router() *mux.Router {
 
 	h.route(m, wire.RouteCluster, endpoint{"GET", nil, nil, onStore(fsm.RightMembers | fsm.RightMetrics), h.getCluster})
 	h.route(m, wire.RouteClusterHealth, endpoint{"GET", nil, nil, nothing, h.getClusterHealth}) // checks the right itself
-	h.route(m, wire.RouteMembers, endpoint{"POST", nil, nil, nothing, h.joinMember})
-	h.route(m, wire.RouteMembers+"/{arg:[^/]*}", endpoint{"DELETE", nil, nil, onStore(fsm.RightMembers), h.removeMember})
-	h.route(m, wire.RouteTransfer, endpoint{"POST", nil, nil, onStore(fsm.RightMembers), h.transferLeadership})
-	h.route(m, wire.RouteFinalize, endpoint{"POST", nil, nil, onStore(fsm.RightMembers), h.finalizeUpgrade})
+	h.route(m, wire.RouteMembers, endpoint{"POST", nil, slow, nothing, h.joinMember})
+	h.route(m, wire.RouteMembers+"/{arg:[^/]*}", endpoint{"DELETE", nil, slow, onStore(fsm.RightMembers), h.removeMember})
+	h.route(m, wire.RouteTransfer, endpoint{"POST", nil, slow, onStore(fsm.RightMembers), h.transferLeadership})
+	h.route(m, wire.RouteFinalize, endpoint{"POST", nil, slow, onStore(fsm.RightMembers), h.finalizeUpgrade})
 	h.route(m, wire.RoutePeer, endpoint{"GET", []string{"server"}, nil, nothing, h.getPeer})
 	h.route(m, wire.RouteStatus, endpoint{"GET", nil, nil, nothing, h.getStatus})
 	h.route(m, wire.RouteMetrics, endpoint{"GET", nil, nil, onStore(fsm.RightMetrics), h.getMetrics})

@@ -114,6 +114,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.answers.refuse(w, &c, err)
 		return
 	}
+	if interval := c.preferredHeartbeat(); interval > 0 {
+		h.serveWithHeartbeat(w, &c, e, interval)
+		return
+	}
 	h.serve(w, &c, e)
 }
 

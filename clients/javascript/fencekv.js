@@ -14,7 +14,8 @@
 const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
 const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
 const MAX_BASE_AGE_MS = 1000; // with an old base, the store takes a new request for expired
-const MAX_SILENCE_MS = 25_000; // of a watch or a wait. Then the node may have stopped
+const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
+const MAX_PART_MS = 7000; // of a wait. After a frozen leader, the place is kept for 10 s
 const MAX_ANSWER = 64 * 2 ** 20; // bytes. No answer or event of a node is that long
 const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last page
 const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that it works
@@ -30,14 +31,20 @@ const CONCLUSIVE_CODES = [
   "stale_owner", "not_holder", "revision_mismatch", "key_not_found", "request_sealed",
   "request_mismatch",
 ];
+// This is how an ordinary wait ends without the lock.
+const WAIT_END_CODES = ["lock_held", "forbidden", "unauthenticated"];
+// A malformed request is always refused, and a caller without the right to write can't seal.
+const UNSEALED_CODES = [
+  ...CONCLUSIVE_CODES, "invalid_request", "too_large", "unsupported_media", "method_not_allowed",
+  "unauthenticated", "forbidden",
+];
 
 // Browsers resend a request when its connection breaks, without telling the page. Only the fetch of
 // Node.js is known not to.
 const { process } = globalThis;
 const RESENDS_SILENTLY = !process?.versions?.node || "location" in globalThis || process.isBun;
 
-// The refusals that came through a proxy, which may resend, too. Nodes notice more proxies and
-// then say "unknown", but older ones don't.
+// The refusals that came through a proxy, which may resend, too.
 const proxied = new WeakSet();
 
 export class FencekvError extends Error {
@@ -129,7 +136,8 @@ export class Client {
   async txn(transaction, options) {
     const ops = transaction.ops.map(({ value, ...op }) =>
       value instanceof Uint8Array ? { ...op, valueBase64: btoa(latin1(value)) } : { ...op, value });
-    return this.#write(post("/v1/txn", { ...transaction, ops }), options);
+    const request = post("/v1/txn", { ...transaction, ops });
+    return this.#write({ ...request, scope: transaction.resource }, options);
   }
 
   async touch(resource, options) {
@@ -294,7 +302,7 @@ export class Client {
     const body = () =>
       JSON.stringify({ ...fields, waitMs: waitMs && Math.max(1, Math.floor(until(waitEnd))) });
     // Proxies take a long silence for a failure of the node.
-    const headers = { ...request.headers, Prefer: waitMs > 0 && "respond-async, wait=20" };
+    const headers = { ...request.headers, Prefer: waitMs > 0 && "respond-async, wait=5" };
     for (let failures = 0; ; failures++) {
       try {
         return await this.#nodes.write({ ...request, headers, body, waitEnd, signal });
@@ -594,14 +602,14 @@ class Nodes {
       try {
         if (probes) await this.#probe(endpoint, spare, request, attemptMs, deadline);
         const waitMs = until(waitEnd);
-        const limitMs = waitMs ? Math.min(attemptMs + waitMs, MAX_SILENCE_MS) : attemptMs;
+        const limitMs = waitMs ? Math.min(attemptMs + waitMs, MAX_PART_MS) : attemptMs;
         const answer = await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
         if (!waitEnd || answer.headers.get("Fence-Outcome") !== "unknown") return answer;
         queued = true;
         failover.reset();
         continue;
       } catch (error) {
-        inDoubt ||= queued && error.code !== "lock_held";
+        inDoubt ||= queued && !WAIT_END_CODES.includes(error.code);
         const unapplied = newId && !inDoubt && !mayHideCopy(error);
         if (unapplied && hasOutdatedBase(request, error, this.storeId)) {
           const { horizon, revision = 0 } = error.problem;
@@ -610,10 +618,13 @@ class Nodes {
           if (until(deadline) > 0) continue;
           throw errorOf({ ...error.problem, outcome: "not_applied" });
         }
-        inDoubt ||= request.method !== "GET" && mayHaveApplied(error);
+        inDoubt ||= request.method !== "GET" && mayHaveApplied(request, error);
         if (signal?.aborted) break;
         const retry = shouldRetry(error);
-        if (!retry && !this.#isLasting(error)) throw finalError(request, error, inDoubt);
+        if (!retry && !this.#isLasting(error)) {
+          if (newId && isWorthSealing(error)) inDoubt = !(await this.#seal(request, deadline));
+          throw finalError(request, error, inDoubt);
+        }
         await this.#leave(endpoint, error, Math.min(attemptMs, until(deadline)) / 4);
         if (once) throw finalError(request, error, inDoubt);
         failover.add(endpoint, error, !retry);
@@ -633,6 +644,17 @@ class Nodes {
     const detail = "The request was aborted after it was sent.\nResend or seal it.";
     const error = errorOf({ code: "aborted", title: "Aborted", detail }, { cause: signal.reason });
     throw finalError(request, error, inDoubt);
+  }
+
+  // Seals a refused request, and reports whether no copy of it took effect.
+  async #seal({ path, scope, requestId: id, requestBase, storeId, signal }, deadline) {
+    try {
+      const seal = post(pathOf("seal", scope ?? decodeURIComponent(path.split("/")[3])));
+      const request = { ...seal, query: { id }, requestBase, storeId, signal, deadline };
+      return ["sealed", "refused"].includes(jsonOf(await this.send(request)).state);
+    } catch {
+      return false;
+    }
   }
 
   // Yields the events of one connection, and throws the reason for its end. If no other connection
@@ -731,7 +753,7 @@ class Nodes {
       return this.#open(endpoint, request, exchange, false);
     }
     const error = errorOf(problem);
-    if (response.headers.has("Server") || response.headers.has("Via")) proxied.add(error);
+    if (passedProxy(response.headers)) proxied.add(error);
     throw error;
   }
 
@@ -1013,10 +1035,23 @@ class Exchange {
 
 // After a silent resend, even the first answer can be about a second copy. The store notices that,
 // but a node that is unavailable can't, and neither can a proxy.
-function mayHaveApplied(error) {
+function mayHaveApplied({ requestId, requestBase }, error) {
   const undecided =
     error.temporary || ["bad_endpoint", "removed_from_cluster"].includes(error.code);
-  return error.outcome === "unknown" || (undecided && mayHideCopy(error));
+  // A node needs the base to see that the secret has just ended.
+  const unchecked = error.status === 401 && proxied.has(error) && requestId && !requestBase;
+  return error.outcome === "unknown" || (undecided && mayHideCopy(error)) || Boolean(unchecked);
+}
+
+// A proxy may have sent a first copy, which could arrive after a lock or a schema has changed.
+function isWorthSealing(error) {
+  const { code, outcome } = error;
+  return proxied.has(error) && outcome === "not_applied" && !UNSEALED_CODES.includes(code);
+}
+
+// The node says so, and for older nodes the headers that only proxies add.
+function passedProxy(headers) {
+  return ["Fence-Proxied", "Server", "Via"].some((name) => headers.has(name));
 }
 
 function mayHideCopy(error) {
@@ -1077,10 +1112,9 @@ function strangerError(endpoint, { ok, status }) {
 
 // A proxy may have sent a first copy of the request to the right cluster.
 function otherStoreError(endpoint, { ok, status, headers }) {
-  const proxied = headers.has("Server") || headers.has("Via");
   // The unknown of request_expired is only about the other store's records.
   const unknown = status !== 410 && headers.get("Fence-Outcome") === "unknown";
-  const inDoubt = ok || status === 504 || proxied || unknown;
+  const inDoubt = ok || status === 504 || unknown || passedProxy(headers);
   return errorOf({
     code: "unreachable",
     title: "Another cluster",

@@ -162,6 +162,7 @@ paths:
         '200':
           description: The value was replaced.
           headers: &writeHeaders
+            Fence-Proxied: {$ref: '#/components/headers/Fence-Proxied'}
             Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
             Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
             Fence-Version: {$ref: '#/components/headers/Fence-Version'}
@@ -322,7 +323,7 @@ paths:
         - $ref: '#/components/parameters/ChangeReason'
         - name: Prefer
           in: header
-          description: With `respond-async, wait=20`, the status is 202 after 20 seconds of waiting.
+          description: With `respond-async, wait=5`, the status is 202 after 5 seconds of waiting.
           schema: {type: string}
       requestBody:
         required: true
@@ -850,6 +851,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/Heartbeat'
       requestBody:
         required: true
         content:
@@ -862,6 +864,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RestoreResult'}
+        '202': {$ref: '#/components/responses/Heartbeats'}
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [restore_conflict, image_damaged, image_newer]
 
@@ -963,6 +966,8 @@ paths:
       description: |
         The new node sends this itself, with its join secret. The header `Known-Level` has the highest
         cluster level that its build knows. Without the header, that is level 1.
+      parameters:
+        - $ref: '#/components/parameters/Heartbeat'
       requestBody:
         required: true
         content:
@@ -979,6 +984,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Joined'}
+        '202': {$ref: '#/components/responses/Heartbeats'}
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/cluster/members/{name}:
@@ -993,6 +999,7 @@ paths:
           required: true
           description: The name of the node.
           schema: {type: string}
+        - $ref: '#/components/parameters/Heartbeat'
       responses:
         '200':
           description: The node was removed.
@@ -1000,6 +1007,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Cluster'}
+        '202': {$ref: '#/components/responses/Heartbeats'}
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [member_not_found]
 
@@ -1009,6 +1017,8 @@ paths:
       tags: [cluster]
       summary: Let another node lead
       description: Needs the right `members`.
+      parameters:
+        - $ref: '#/components/parameters/Heartbeat'
       requestBody:
         required: true
         content:
@@ -1021,6 +1031,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Cluster'}
+        '202': {$ref: '#/components/responses/Heartbeats'}
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [member_not_found]
 
@@ -1032,6 +1043,8 @@ paths:
       description: |
         Every member must respond and know that level. Afterwards, older builds can't be members. A
         second call changes nothing. Needs the right `members`.
+      parameters:
+        - $ref: '#/components/parameters/Heartbeat'
       responses:
         '200':
           description: The cluster has the highest level that the leader knows.
@@ -1039,6 +1052,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Finalized'}
+        '202': {$ref: '#/components/responses/Heartbeats'}
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/status:
@@ -1267,6 +1281,11 @@ components:
       description: Any user name, and a secret as the password. Only for Terraform states.
 
   parameters:
+    Heartbeat:
+      name: Prefer
+      in: header
+      description: With `heartbeat=10`, the status is 202 if the answer takes more than 10 seconds.
+      schema: {type: string}
     StateName:
       name: state
       in: path
@@ -1388,6 +1407,9 @@ components:
         - `not_applied`: it did not reach the store, and nothing changed.
         - `unknown`: it may have taken effect, or still may.
       schema: {type: string, x-extensible-enum: [applied, replayed, refused, not_applied, unknown]}
+    Fence-Proxied:
+      description: On a refusal or a batch, says that a proxy may have sent the request twice.
+      schema: {type: boolean}
     Fence-Revision:
       description: The revision of the write. On a read, the revision of the store.
       schema: {type: integer, format: int64}
@@ -1468,6 +1490,7 @@ components:
     WriteProblem:
       description: The request failed. Nothing changed, unless `outcome` is `unknown`.
       headers:
+        Fence-Proxied: {$ref: '#/components/headers/Fence-Proxied'}
         Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
         Fence-Revision: {$ref: '#/components/headers/Fence-Revision'}
         Fence-Max-Token: {$ref: '#/components/headers/Fence-Max-Token'}
@@ -1486,10 +1509,22 @@ components:
          too_many_requests, internal, no_leader, not_ready, overloaded, outcome_unknown,
          cluster_conflict, too_large, unsupported_media, limit_exceeded, storage_low,
          request_mismatch, request_sealed, request_expired]
+    Heartbeats:
+      description: >-
+        Only with `Prefer`: the node is still at work. The body has a newline for each interval, and
+        then the real response with its status and headers.
+      headers:
+        Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
+        Fence-Store: {$ref: '#/components/headers/Fence-Store'}
+        Fencekv-Node: {$ref: '#/components/headers/Fencekv-Node'}
+        Fencekv-Leader: {$ref: '#/components/headers/Fencekv-Leader'}
+      content:
+        message/http: {}
     NoOperation:
       description: The answer to a path or method that is not described here.
       headers:
         Allow: {$ref: '#/components/headers/Allow'}
+        Fence-Proxied: {$ref: '#/components/headers/Fence-Proxied'}
         Fence-Outcome: {$ref: '#/components/headers/Fence-Outcome'}
         Retry-After: {$ref: '#/components/headers/Retry-After'}
         Fence-Store: {$ref: '#/components/headers/Fence-Store'}

@@ -11,7 +11,7 @@ const (
 	HeaderIfNoneMatch    = "If-None-Match"   // * if the key must not exist; on a read, the ETags that the caller has
 	HeaderReason         = "Change-Reason"   // kept in the history, at most 256 bytes
 	HeaderContentMD5     = "Content-MD5"     // of a Terraform state or lock document, in base64
-	HeaderPrefer         = "Prefer"          // "respond-async, wait=20" on an acquire: answer with 202 after 20 s of waiting
+	HeaderPrefer         = "Prefer"          // "respond-async, wait=5" on an acquire, "heartbeat=10" on slow changes; see docs/proxies.md
 	HeaderLastEventID    = "Last-Event-Id"   // revision up to which a watcher has all changes
 )
 
@@ -25,6 +25,7 @@ const (
 	HeaderReplayed        = "Idempotency-Replayed"    // true if this is the recorded answer of an earlier send
 	HeaderRequestWindowMs = "Fence-Request-Window-Ms" // how long the answer stays recorded
 	HeaderAgeMs           = "Fence-Age-Ms"            // on a stale read: time since the node was last current
+	HeaderProxied         = "Fence-Proxied"           // true on a refusal or a batch that may have come through a proxy
 	HeaderLeader          = "Fencekv-Leader"          // URL of the leader, for the next request
 	HeaderNode            = "Fencekv-Node"            // name of the node that answered
 )
@@ -40,6 +41,7 @@ const (
 	TypeBytes   = "application/octet-stream" // for a value without a content type
 	TypeEvents  = "text/event-stream"        // server-sent events
 	TypeLines   = "application/x-ndjson"     // one JSON object per line
+	TypeHTTP    = "message/http"             // newlines as heartbeats, and then the real response
 )
 
 // Outcome says what became of a write or lock operation.

@@ -20,11 +20,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-var realWaits = flag.Bool("proxy.real-waits", false, "let TestWaitersBehindNginx wait for longer than nginx does")
+var realWaits = flag.Bool("proxy.real-waits", false, "wait for longer than nginx does, and run TestWaitersOutlastFrozenLeader")
 
 // plainNginx starts nginx with its defaults and a few more directives.
 func plainNginx(t *testing.T, directives string, urls ...string) balancer {
@@ -34,7 +35,7 @@ func plainNginx(t *testing.T, directives string, urls ...string) balancer {
 		servers += "server " + strings.TrimPrefix(url, "http://") + ";"
 	}
 	return startBalancer(t, "nginx", `upstream localhost {`+servers+`}
-map $http_prefer $sooner { "respond-async, wait=20" "respond-async, wait=1"; }
+map $http_prefer $sooner { "respond-async, wait=5" "respond-async, wait=1"; }
 server { listen LISTEN; location / { proxy_pass http://localhost; `+directives+` } }`)
 }
 
@@ -45,7 +46,7 @@ func TestWaitersBehindNginx(t *testing.T) {
 	c := harness.Start(t, 3)
 	directives, rounds, shortWait := "proxy_set_header Prefer $sooner;", 2, 3*time.Second
 	if *realWaits {
-		directives, rounds, shortWait = "", 4, 70*time.Second
+		directives, rounds, shortWait = "", 14, 70*time.Second
 	}
 	b := plainNginx(t, directives, endpoints(c)...)
 	url, node := "http://"+b.address, c.Nodes[0]
@@ -87,6 +88,41 @@ func TestWaitersBehindNginx(t *testing.T) {
 	if !slices.Equal(tokens, want) {
 		t.Errorf("%s got the tokens %q, want %q", ourClients, tokens, want)
 	}
+}
+
+// If this fails, a leader that freezes costs those who wait there over HTTP their places. They have only a
+// few seconds to spare, so this needs an idle machine.
+func TestWaitersOutlastFrozenLeader(t *testing.T) {
+	if !*realWaits {
+		t.Skip("needs -proxy.real-waits")
+	}
+	needPrograms(t, "python3", "node")
+	c := harness.Start(t, 3)
+	leader := c.Leader()
+	others := c.Others(leader)
+	held := harness.Decode[wire.Granted](t, leader.Acquire(t, "job", nil, wire.Acquire{Holder: "holder", TTLMs: 600_000}))
+	urls := leader.URL + "," + others[0].URL + "," + others[1].URL
+	var all sync.WaitGroup
+	t.Cleanup(all.Wait)
+	waiters := []string{"go", "python", "javascript"} // the command line has a link
+	for i, name := range waiters {
+		all.Go(func() { callWith(t, name, urls, "lock", "job", time.Hour) })
+		harness.Await(t, name+" to wait", func() bool { return leader.Status(t).Counts.Waiters == int64(i+1) })
+	}
+	leader.Pause()
+	defer leader.Resume()
+	harness.Await(t, "another leader", func() bool { return others[0].Role() == "leader" || others[1].Role() == "leader" })
+	over := others[0].Status(t).ClockMs + fsm.AbsenceMs + 2000
+	harness.Await(t, "the time to come back to end", func() bool {
+		others[0].Put(t, "clock", "moves", nil)
+		status := others[0].Status(t)
+		if status.Counts.Waiters != int64(len(waiters)) {
+			t.Fatalf("%d waiters are left", status.Counts.Waiters)
+		}
+		return status.ClockMs > over
+	})
+	others[0].Release(t, "job", nil, held.LeaseID)
+	all.Wait()
 }
 
 // If this fails, a client says "not applied" about a write that was applied, because a proxy has sent it
@@ -144,7 +180,7 @@ server { listen LISTEN; location / { proxy_pass http://localhost; } }`, upstream
 					verdict := ""
 					for try := range 10 { // a slow machine may use up the time before the write is sent
 						key := fmt.Sprintf("%s/%s/%d", program, name, try)
-						verdict = callWith(t, name, url, "put", key, 0)
+						verdict = callWith(t, name, url, "put", key, 2*time.Second)
 						if a, err := node.Try("GET", harness.KV(key), nil, nil); err == nil && a.Status == http.StatusOK {
 							if verdict != string(wire.Unknown) {
 								t.Errorf("%s says %s about a write that was applied", name, verdict)

@@ -93,7 +93,7 @@ http {
 var ourClients = []string{"go", "python", "javascript", "cli"}
 
 // callWith lets one of our clients put or lock a key. It returns the token of a lock, the code of a refusal,
-// or an outcome.
+// or an outcome. wait is the timeout of a put, and url may be a list with commas.
 func callWith(t *testing.T, name, url, action, key string, wait time.Duration) string {
 	seconds := fmt.Sprint(wait.Seconds())
 	switch name {
@@ -104,7 +104,7 @@ func callWith(t *testing.T, name, url, action, key string, wait time.Duration) s
 	case "javascript":
 		return printedBy(t, "node", "--no-warnings", "testdata/proxies/client.mjs", url, action, key, seconds)
 	}
-	args := []string{"put", key, "v", "--timeout", "2s"}
+	args := []string{"put", key, "v", "--timeout", wait.String()}
 	if action == "lock" {
 		args = []string{"acquire", key, "--wait", wait.String(), "--timeout", "60s"}
 	}
@@ -127,9 +127,9 @@ func callWith(t *testing.T, name, url, action, key string, wait time.Duration) s
 }
 
 func callWithGo(t *testing.T, url, action, key string, wait time.Duration) string {
-	cfg := client.Config{Endpoints: []string{url}, Timeout: harness.Patience, PlainHTTP: true}
+	cfg := client.Config{Endpoints: strings.Split(url, ","), Timeout: harness.Patience, PlainHTTP: true}
 	if action == "put" {
-		cfg.Timeout = 2 * time.Second
+		cfg.Timeout = wait
 	}
 	c, err := client.New(cfg)
 	if err != nil {
@@ -146,6 +146,11 @@ func callWithGo(t *testing.T, url, action, key string, wait time.Duration) strin
 			return strconv.FormatUint(lease.Token(), 10)
 		}
 	}
+	return verdictOf(err)
+}
+
+// verdictOf returns what callWith returns for an error of the Go client.
+func verdictOf(err error) string {
 	_, unknown := errors.AsType[*client.UnknownError](err)
 	_, unavailable := errors.AsType[*client.UnavailableError](err)
 	switch {

@@ -62,6 +62,17 @@ class Access(Story):
         with mock.patch("time.time", return_value=time.time() + 400):
             self.raises(fencekv.LeaseLostError, lease.sleep, PATIENCE)
 
+    def test_secret_from_any_editor(self) -> None:
+        """Windows PowerShell saves UTF-16, and Notepad may add a byte order mark."""
+        file, secret = self.folder / "secret", self.cluster.facts["secret"]
+        for encoding in "utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be":
+            for text in f"{secret}\r\n", f"\ufeff{secret}\r":
+                file.write_bytes(text.encode(encoding))
+                with self.subTest(encoding), self.connect(auth_token_file=file, timeout=45) as kv:
+                    self.raises(fencekv.NotFoundError, kv.get, "missing")
+        file.write_bytes(secret.encode("utf-16")[:-1])
+        self.raises(ValueError, self.connect, auth_token_file=file)
+
     def test_certificates_are_read_again(self):
         """Go: TestCertificatesAreReadAgain."""
         cli("tls", "init", self.tls, "--client", "next")

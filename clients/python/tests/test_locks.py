@@ -159,11 +159,11 @@ class Locks(Story):
             locking = in_thread(self.kv.lock, self.key, wait=PATIENCE)
             wait_for(self.waiting)
             self.gate.do("cut")
-            wait_for(lambda: len(self.requests(ACQUIRE)) == 5)
+            wait_for(lambda: len(self.requests(ACQUIRE)) >= 5)
             self.suspend(100)  # the wait is longer than the lease
         with locking.result() as lease:
             self.assertTrue(lease.held)
-        expired, first, again = self.requests(ACQUIRE)[2:]
+        expired, first, again = self.requests(ACQUIRE)[2:5]
         self.assertNotEqual(expired["header"]["Request-Id"], first["header"]["Request-Id"])
         self.assertEqual(again["header"]["Request-Id"], first["header"]["Request-Id"])
         self.assertLess(json.loads(again["body"])["waitMs"], json.loads(first["body"])["waitMs"])

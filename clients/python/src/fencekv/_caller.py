@@ -16,7 +16,7 @@ from ._failover import Failover
 from ._types import Fate, Request
 
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
-_MAX_PART = 25  # of a wait, at a node that doesn't answer in between
+_MAX_PART = 7  # of a wait, at an old or frozen node. A new leader keeps the place for 10 s
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for minutes
 
 # These refusals also settle the earlier tries of a request. Any other one is only about its own
@@ -28,6 +28,17 @@ _COVER_EARLIER_TRIES = {
     "request_sealed",
     "revision_mismatch",
     "stale_owner",
+}
+# This is how an ordinary wait ends without the lock.
+_END_WAIT = {"forbidden", "lock_held", "unauthenticated"}
+# A malformed request is always refused, and a caller without the right to write can't seal.
+_NOT_WORTH_SEALING = _COVER_EARLIER_TRIES | {
+    "forbidden",
+    "invalid_request",
+    "method_not_allowed",
+    "too_large",
+    "unauthenticated",
+    "unsupported_media",
 }
 
 
@@ -68,13 +79,15 @@ class Caller:
                 continue
             except Failure as error:
                 failure = error
-            may_have_applied |= queued and failure.code != "lock_held"
+            may_have_applied |= queued and failure.code not in _END_WAIT
             if new_id and not may_have_applied and _has_outdated_base(call.request, failure):
                 base = max(failure.problem.get(name, 0) for name in ("horizon", "revision"))
                 call.request = new_request(base, failure.store_id)
                 continue
             may_have_applied |= writes and failure.received
             if not failure.retry and not failure.lasting:
+                if new_id and failure.proxied and _is_worth_sealing(failure):
+                    may_have_applied = not self._seal_refused(call, deadline)
                 break
             failover.add(endpoint, failure)
             endpoint, pause = self.nodes.switch_from(endpoint), 0.0
@@ -89,6 +102,17 @@ class Caller:
                 break
             _cancel.sleep(pause)
         raise final_error(failure, call.request if may_have_applied else None)
+
+    def _seal_refused(self, call: Call, deadline: float) -> bool:
+        """Seal a refused request, and report whether no copy of it took effect.
+
+        A proxy may have sent a first copy, which could arrive after a lock or a schema has changed.
+        """
+        seal = Call("POST", "/v1/seal/" + call.scope(), request=call.request)
+        try:
+            return parse_fate(self._repeat(seal, deadline)).state in ("sealed", "refused")
+        except Error:
+            return False
 
     def _probe(self, call: Call, endpoint: Endpoint, failover: Failover, deadline: float) -> None:
         """Make sure that an endpoint works, if the call could suffer from finding that out.
@@ -112,6 +136,11 @@ class Caller:
             self.nodes.seen = seen
             self.nodes.current = status.endpoint  # it answers, and the leader's address may not
         return seen
+
+
+def _is_worth_sealing(failure: Failure) -> bool:
+    settled = failure.received or "applied" in failure.problem
+    return not settled and failure.code not in _NOT_WORTH_SEALING
 
 
 def _has_outdated_base(request: Request | None, failure: Failure) -> bool:

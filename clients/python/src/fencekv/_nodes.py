@@ -55,6 +55,12 @@ class Call:
     def wait(self) -> float:
         return 0 if self.wait_until is None else max(self.wait_until - time.monotonic(), 0.001)
 
+    def scope(self) -> str:
+        """Return the key or resource under which the store records a write."""
+        if self.path == "/v1/txn" and isinstance(self.body, dict):
+            return str(self.body["resource"])
+        return self.path.split("/", 3)[3]
+
     def encode(self, secret: str) -> tuple[str, str, dict[str, bytes], bytes | None]:
         query, headers, body = without_none(self.query), dict(self.headers), self.body
         if self.request:
@@ -65,7 +71,7 @@ class Call:
             else:
                 headers["Request-Id"] = _format_id(self.request.id)
         if self.wait_until is not None:  # proxies take a long silence for a failure of the node
-            headers["Prefer"] = "respond-async, wait=20"
+            headers["Prefer"] = "respond-async, wait=5"
         if secret:
             headers["Authorization"] = "Bearer " + secret
         if isinstance(body, dict):
@@ -140,8 +146,8 @@ class Credential:
     def reload(self) -> None:
         secret = self.secret
         if self._file:
-            with open(self._file, encoding="latin-1") as file:
-                secret = file.read(_MAX_CREDENTIAL)
+            with open(self._file, "rb") as file:
+                secret = _decode_text(file.read(_MAX_CREDENTIAL))
         if not re.fullmatch("[!-~]*", secret.strip()):
             raise ValueError("the credential is not one word of visible ASCII\nPass only a secret.")
         self.secret = secret.strip()
@@ -230,16 +236,15 @@ class Nodes:
             if not self.store.accepts(endpoint, named, self.endpoints):
                 connection.close()
                 why = "the node belongs to another cluster than the one that this client uses"
-                # A proxy may have sent a first copy of the request to the right cluster.
-                proxied = "Server" in response.headers or "Via" in response.headers
                 # The unknown of request_expired is only about the other store's records.
                 unknown = status != 410 and response.headers["Fence-Outcome"] == "unknown"
-                received = status < 300 or status == 504 or proxied or unknown
+                # A proxy may have sent a first copy of the request to the right cluster.
+                received = status < 300 or status == 504 or unknown or _passed_proxy(response)
                 raise Failure(endpoint, why, retry=True, received=received)
             if status // 100 == 2:
                 self._learn(endpoint, response)
                 return connection, response
-        failure = self._explain(endpoint, response, self._read(connection, response))
+        failure = self._explain(call, endpoint, response, self._read(connection, response))
         if failure.code and not failure.lasting:
             self._learn(endpoint, response)
         if response.status == 401:
@@ -306,7 +311,9 @@ class Nodes:
                 self.current = listed
                 return
 
-    def _explain(self, endpoint: Endpoint, response: HTTPResponse, body: bytes) -> Failure:
+    def _explain(
+        self, call: Call, endpoint: Endpoint, response: HTTPResponse, body: bytes
+    ) -> Failure:
         status, problem = response.status, _parse_problem(response, body)
         if problem is None:
             why = f"got {status} {response.reason} from a server that is not a fencekv node"
@@ -314,9 +321,10 @@ class Nodes:
                 why = "the server speaks only HTTPS, so its address must begin with https://"
             retry, received = status >= 500 or status in (408, 429), not 300 <= status < 500
             return Failure(endpoint, why, retry=retry, received=received, lasting=not retry)
-        # Nodes notice more proxies than this and then say unknown, but older ones don't.
-        proxied = "Server" in response.headers or "Via" in response.headers
+        proxied = _passed_proxy(response)
         undecided = status in (429, 503) or problem["code"] == "removed_from_cluster"
+        # A node needs the base to see that the credential has just ended.
+        undecided |= status == 401 and call.request is not None and call.request.base is None
         received = problem.get("outcome") == "unknown" or (proxied and undecided)
         # A node of another cluster doesn't know the credential.
         lasting = problem["code"] in _NODE_FAULTS or (status == 401 and not self.store.id)
@@ -336,6 +344,22 @@ class Nodes:
 
 def without_none(fields: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value is not None}
+
+
+def _passed_proxy(response: HTTPResponse) -> bool:
+    """The node says so, and for older nodes the headers that only proxies add."""
+    return any(name in response.headers for name in ("Fence-Proxied", "Server", "Via"))
+
+
+def _decode_text(data: bytes) -> str:
+    """Return the text of a file, however an editor has saved it.
+
+    UTF-16 and UTF-32 show by a byte order mark, or by the zeros in a first character that is ASCII.
+    """
+    for encoding, width in ("utf-32-le", 4), ("utf-32-be", 4), ("utf-16-le", 2), ("utf-16-be", 2):
+        if re.fullmatch("[\ufeff\t-\x7f]", data[:width].decode(encoding, "replace")):
+            return data.decode(encoding, "replace").lstrip("\ufeff")
+    return data.decode("utf-8", "replace").lstrip("\ufeff")
 
 
 def _format_id(request_id: str) -> str:

@@ -193,8 +193,8 @@ class Pool:
         timeout = min(_time_until(deadline), _CONNECT_TIMEOUT)
         sock = socket.create_connection((address, endpoint.port), timeout)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # A caller that waits for a lock hears nothing for minutes. Probes notice within 4 s that
-        # its node has vanished, which is before the caller loses its place in the queue.
+        # Probes notice within 4 s that a node has vanished, which is before a caller that waits
+        # for a lock loses its place in the queue.
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         probes = {"TCP_KEEPIDLE": 1, "TCP_KEEPALIVE": 1, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
         for name, value in probes.items():

@@ -1,13 +1,13 @@
-"""Usage: client.py URL put|lock KEY [SECONDS TO WAIT]. Prints the verdict."""
+"""Usage: client.py URL put|lock KEY SECONDS. Prints the verdict."""
 
 import sys
 
 import fencekv
 
 
-def run(url: str, action: str, key: str, wait: str = "0") -> object:
+def run(url: str, action: str, key: str, wait: str) -> object:
     if action == "put":
-        fencekv.Client(url, timeout=2).put(key, "v")
+        fencekv.Client(url, timeout=float(wait)).put(key, "v")
         return "applied"
     with fencekv.Client(url, timeout=60).lock(key, wait=float(wait)) as lease:
         return lease.token
