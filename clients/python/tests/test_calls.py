@@ -55,6 +55,19 @@ class Calls(Story):
         self.faults(LOST)
         self.raises(fencekv.RevisionMismatchError, self.kv.put, self.key, "v", if_revision=1)
 
+    def test_refusal_through_proxy(self) -> None:
+        """Go: TestAnswerToSecondCopy, TestOwnRequestIDThroughProxy."""
+        proxied, put = {"Fence-Proxied": "true"}, fencekv.Put(self.key, "v")
+        self.faults(fault("pass", "POST /v1/txn", header=proxied, times=2))
+        self.addCleanup(self.other.lock(self.key, ttl=900).release)
+        for request in None, Request("mine"):
+            self.raises(fencekv.TokenError, self.kv.txn, self.key, [put], request=request)
+            (seal,) = self.requests("POST /v1/seal/")
+            self.assertIn(self.key + "?", seal["line"])
+        refusal = problem("unauthenticated", 401, "PUT")
+        self.faults({**refusal, "header": {**refusal["header"], **proxied}})
+        self.raises(UnknownOutcomeError, self.kv.put, self.key, "v", request=Request("mine"))
+
     def test_every_code(self):
         """Go: TestEveryCode. The exceptions must also survive the way out of a process pool."""
         page = (Path(__file__).parents[3] / "docs/errors.md").read_text("utf-8")

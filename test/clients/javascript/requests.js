@@ -67,6 +67,24 @@ export default {
     await fails(kv.put(key, "v", { ifRevision: 1 }), "FencekvError revision_mismatch not_applied");
   },
 
+  async "a refusal through a proxy is sealed, unless the caller chose the ID"() {
+    const { kv, gate, key } = await setUp({ timeoutMs: 45_000 });
+    const header = { "Fence-Proxied": "true" };
+    await gate.faults({ match: "POST /v1/txn", do: "pass", header, times: 2 });
+    await other.acquire(key, { ttlMs: 600_000 });
+    for (const requestId of [undefined, "mine"]) {
+      const ops = [{ op: /** @type {const} */ ("put"), key, value: "v" }];
+      const txn = kv.txn({ resource: key, ops }, { requestId });
+      await fails(txn, "FencekvError token_required not_applied");
+      const seals = await gate.requests("POST /v1/seal/");
+      assert.deepEqual(seals.map(({ line }) => line.split(/[/?]/)[3]), [encodeURIComponent(key)]);
+    }
+    const refusal = problem(401, "unauthenticated");
+    await gate.faults({ ...refusal, match: "PUT", header: { ...refusal.header, ...header } });
+    const put = kv.put(key, "v", { requestId: "mine" });
+    await fails(put, "OutcomeUnknownError unauthenticated unknown");
+  },
+
   async "a write took effect just before the lock was lost"() {
     const { kv, gate, key } = await setUp({ timeoutMs: 60_000 });
     const { token } = await kv.acquire(key, { ttlMs: 60_000 });
