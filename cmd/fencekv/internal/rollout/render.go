@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
+	"runtime"
 	"strings"
 	"text/template"
 	"time"
@@ -118,8 +120,8 @@ func (c *renderConfig) complete(a *cli.App, args []string) error {
 func (c *renderConfig) readTemplates(a *cli.App) error {
 	var files []renderedFile
 	for i, arg := range c.pairs {
-		path, out, both := strings.Cut(arg, ":")
-		if !both || path == "" || out == "" {
+		path, out := splitPair(arg, runtime.GOOS)
+		if path == "" || out == "" {
 			return fmt.Errorf("%q must be TEMPLATE:FILE", arg)
 		}
 		if info, err := os.Stat(path); (path == "-" || err == nil && !info.Mode().IsRegular()) && c.files != nil {
@@ -137,4 +139,20 @@ func (c *renderConfig) readTemplates(a *cli.App) error {
 	}
 	c.files = files
 	return nil
+}
+
+// windowsPath matches a path whose only colon is that of a drive, as in C:\a or \\?\C:\a.
+const windowsPath = `(?:(?:\\\\[?.]\\)?[A-Za-z]:)??[^:]+`
+
+// splitPair splits TEMPLATE:FILE for a value of GOOS. A part that is missing comes back empty.
+func splitPair(arg, system string) (path, out string) {
+	if system != "windows" {
+		path, out, _ = strings.Cut(arg, ":")
+		return path, out
+	}
+	parts := regexp.MustCompile("^(" + windowsPath + "):(" + windowsPath + ")$").FindStringSubmatch(arg)
+	if parts == nil || len(parts[1]) == 1 && parts[2][0] == '\\' { // C:\a is one path
+		return "", ""
+	}
+	return parts[1], parts[2]
 }
