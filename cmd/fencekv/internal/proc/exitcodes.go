@@ -21,6 +21,9 @@ func CannotRun(err error) int {
 	if errors.Is(err, ErrLeaseLost) {
 		return ExitLeaseLost
 	}
+	if errors.Is(err, ErrKeeperKilled) { // the command may have been running already
+		return ExitKilled
+	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return exitNoCommand
 	}

@@ -17,7 +17,8 @@ import (
 // calls it before any signal is caught.
 //
 // It can only know those below. The Go runtime takes over all others before main, such as SIGQUIT and
-// SIGPIPE, and does not tell what they were.
+// SIGPIPE, and does not tell what they were. Reading them earlier takes cgo, and reading the runtime's
+// private copy would depend on the version of Go.
 var ignoredAtStart = sync.OnceValue(func() (ignored []syscall.Signal) {
 	self, _ := readProcess(os.Getpid())
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU} {

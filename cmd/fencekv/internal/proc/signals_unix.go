@@ -39,11 +39,17 @@ func SignalNamed(name string) syscall.Signal {
 // has sent both at once, so this only covers the way through the Go runtime.
 const witnessPatience = 100 * time.Millisecond
 
+// marker is a signal that the witness sends to itself. It takes the same way as the others, so the
+// witness begins to count its patience only when a busy machine has let it handle signals.
+const marker = syscall.SIGVTALRM
+
 // runWitness answers whether it got a signal since it was last asked about it, until fencekv exits.
 func runWitness(l *line) {
 	signal.Ignore(syscall.SIGTTOU)
 	stops := make(chan os.Signal, 1)
 	signal.Notify(stops, syscall.SIGTSTP, syscall.SIGTTIN)
+	markers := make(chan os.Signal, 1)
+	signal.Notify(markers, marker)
 	seen := map[os.Signal]chan os.Signal{}
 	for _, s := range forwarded() {
 		seen[s] = make(chan os.Signal, 2)
@@ -66,6 +72,9 @@ func runWitness(l *line) {
 		if seen[asked] == nil {
 			l.send(false)
 			continue
+		}
+		if syscall.Kill(os.Getpid(), marker) == nil {
+			<-markers
 		}
 		select {
 		case <-seen[asked]:
