@@ -2,7 +2,6 @@ package locks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"syscall"
 	"time"
@@ -20,6 +19,8 @@ type hold struct {
 	app   *cli.App
 	cfg   lockConfig
 	lease *client.Lease
+
+	pauses *proc.Pauses // set by run
 }
 
 // release releases the lock. It returns an error only if the lease had already ended.
@@ -36,6 +37,9 @@ func (h *hold) release() error {
 // run starts the command and holds the lock until its work is over. The exit code is valid even with
 // an error.
 func (h *hold) run(ctx context.Context, path string, env []string) (int, error) {
+	watching, stopWatching := context.WithCancel(context.Background())
+	defer stopWatching()
+	h.pauses = proc.WatchPauses(watching, h.cfg.harmfulPause())
 	signals := proc.CatchSignals(h.stopWarning())
 	defer signals.Stop()
 	if ctx.Err() != nil { // a signal came before the command was running
@@ -72,7 +76,7 @@ func (h *hold) stopWarning() string {
 		consequence = "the lock is lost"
 	}
 	// At worst, the next renewal was just due.
-	left := (h.cfg.ttl*2/3 - h.cfg.grace).Truncate(100 * time.Millisecond)
+	left := h.cfg.slack().Truncate(100 * time.Millisecond)
 	text := fmt.Sprintf("\nfencekv: lock %s is not renewed while the job is stopped. Continue it within %s, or %s\n", h.cfg.name, left, consequence)
 	return h.app.ScreenOf(h.app.Stderr).Wrap(text)
 }
@@ -146,9 +150,5 @@ func (h *hold) leftovers(w *proc.Work, aborted bool) <-chan struct{} {
 }
 
 func (h *hold) noteLoss() {
-	reason := errors.Unwrap(context.Cause(h.lease.Context()))
-	if reason == nil { // the keeper has noticed it first
-		reason = errors.New("no renewal was answered")
-	}
-	cli.Notef(h.app, "fencekv: lock %s: the lease is lost: %v\n", h.cfg.name, reason)
+	cli.Notef(h.app, "fencekv: lock %s: the lease is lost: %v\n", h.cfg.name, h.lossReason())
 }
