@@ -200,7 +200,17 @@ func (a *App) WithToken(ctx context.Context, c *Caller, key string, wait time.Du
 	if a.Flags.Token != 0 {
 		return work(ctx, a.Flags.Token)
 	}
-	return a.locked(ctx, c, key, wait, func(lease *client.Lease) error { return work(lease.Context(), lease.Token()) })
+	return a.locked(ctx, c, key, wait, func(lease *client.Lease) error {
+		return work(context.WithValue(lease.Context(), leaseKey{}, lease), lease.Token())
+	})
+}
+
+type leaseKey struct{}
+
+// LeaseOf returns the lock that WithToken has taken for the work with this context, if it took one.
+func LeaseOf(ctx context.Context) (lease *client.Lease, taken bool) {
+	lease, taken = ctx.Value(leaseKey{}).(*client.Lease)
+	return lease, taken
 }
 
 // uncoveredError refuses a write under the token of a lock that does not cover the key.

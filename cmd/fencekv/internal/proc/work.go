@@ -169,10 +169,16 @@ func (w *Work) Err() error {
 	case state.Signal != 0:
 		return fmt.Errorf("signal: %s", state.Signal)
 	case state.Code != 0:
-		return fmt.Errorf("exit status %d", state.Code)
+		return exitError(state.Code)
 	}
 	return nil
 }
+
+// exitError is an exit code other than 0. It has the method ExitCode, like an exec.ExitError.
+type exitError int
+
+func (e exitError) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
+func (e exitError) ExitCode() int { return int(e) }
 
 // Lost reports whether the work is or was being ended because of its lease.
 func (w *Work) Lost() bool {

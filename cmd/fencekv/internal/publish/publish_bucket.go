@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/publish"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 
 // bucketHelper is the program that talks to object stores, so that this binary needs none of their
@@ -64,10 +66,34 @@ type helper struct {
 	url     string
 }
 
+// helperGrace is how long the helper may take to give up an upload.
+const helperGrace = 5 * time.Second
+
+// change runs the helper for a call that changes the bucket. That is work under a lock, so it is
+// supervised where the system allows it.
+func (h *helper) change(ctx context.Context, path string, stdin io.Reader, args ...string) error {
+	if proc.Supported() != nil {
+		cmd, said := h.command(ctx, args...)
+		cmd.Stdin = stdin
+		return h.failure(cmd.Run(), path, said)
+	}
+	said := &bytes.Buffer{}
+	c := proc.Command{
+		Path: h.program, Argv: append([]string{h.program}, args...), Env: os.Environ(),
+		Stdin: stdin, Stderr: said, Grace: helperGrace,
+	}
+	if lease, taken := cli.LeaseOf(ctx); taken {
+		ttl := time.Duration(lease.Granted().TTLMs) * time.Millisecond
+		c.Lease, c.Grace = lease, min(helperGrace, ttl/10)
+	}
+	return h.failure(proc.Run(ctx, c), path, said)
+}
+
+// command returns the helper without supervision.
 func (h *helper) command(ctx context.Context, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	cmd := exec.CommandContext(ctx, h.program, args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = 5 * time.Second
+	cmd.WaitDelay = helperGrace
 	said := &bytes.Buffer{}
 	cmd.Stderr = said
 	return cmd, said
@@ -75,7 +101,10 @@ func (h *helper) command(ctx context.Context, args ...string) (*exec.Cmd, *bytes
 
 // failure is what the end of a process says.
 func (h *helper) failure(err error, path string, said *bytes.Buffer) error {
-	exit, ended := errors.AsType[*exec.ExitError](err)
+	exit, ended := errors.AsType[interface {
+		error
+		ExitCode() int
+	}](err)
 	switch {
 	case err == nil:
 		return nil
@@ -84,20 +113,37 @@ func (h *helper) failure(err error, path string, said *bytes.Buffer) error {
 	case ended && exit.ExitCode() == helperExist:
 		return fmt.Errorf("%s in %s: %w", path, h.url, fs.ErrExist)
 	}
+	if said.Len() == 0 {
+		return fmt.Errorf("%s: %w", bucketHelper, err)
+	}
 	return fmt.Errorf("%s: %w: %s", bucketHelper, err, bytes.TrimSpace(said.Bytes()))
 }
 
 // Create implements publish.Bucket.
 func (h *helper) Create(ctx context.Context, path string, size int64, r io.Reader) error {
-	cmd, said := h.command(ctx, "create", h.url, path, strconv.FormatInt(size, 10))
-	cmd.Stdin = r
-	return h.failure(cmd.Run(), path, said)
+	content := &helperInput{content: r}
+	err := h.change(ctx, path, content, "create", h.url, path, strconv.FormatInt(size, 10))
+	return cmp.Or(content.failed, err)
+}
+
+// helperInput is an object that is sent to the helper. To the helper, an error looks like its end.
+type helperInput struct {
+	content io.Reader
+	failed  error
+}
+
+// Read implements io.Reader.
+func (i *helperInput) Read(b []byte) (int, error) {
+	n, err := i.content.Read(b)
+	if !errors.Is(err, io.EOF) {
+		i.failed = err
+	}
+	return n, err
 }
 
 // Delete implements publish.Bucket.
 func (h *helper) Delete(ctx context.Context, path string) error {
-	cmd, said := h.command(ctx, "delete", h.url, path)
-	return h.failure(cmd.Run(), path, said)
+	return h.change(ctx, path, nil, "delete", h.url, path)
 }
 
 // Open implements publish.Bucket. It returns when the first byte is there, or it
