@@ -82,16 +82,24 @@ func newShellStory(t *testing.T, env []string, flock bool) *shellStory {
 	return s
 }
 
-// end kills what is left of the story. Each of its processes has the directory in its environment.
+// processes returns the processes of the story. Each has the directory in its environment.
+func (s *shellStory) processes() (pids []int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/environ")
+	for _, file := range files {
+		if environ, _ := os.ReadFile(file); strings.Contains(string(environ), "HOME="+s.dir+"\x00") {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// end kills what is left of the story.
 func (s *shellStory) end() {
 	harness.Await(s, "the end of all processes", func() (none bool) {
 		none = true
-		files, _ := filepath.Glob("/proc/[0-9]*/environ")
-		for _, file := range files {
-			if environ, _ := os.ReadFile(file); strings.Contains(string(environ), "HOME="+s.dir+"\x00") {
-				pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-				none = syscall.Kill(pid, syscall.SIGKILL) != nil && none
-			}
+		for _, pid := range s.processes() {
+			none = syscall.Kill(pid, syscall.SIGKILL) != nil && none
 		}
 		return none
 	})
@@ -100,10 +108,11 @@ func (s *shellStory) end() {
 	}
 }
 
-// start runs a script without a terminal. Its output goes to the file log.
+// start runs a script without a terminal. Its output goes to the file log. Descriptor 3 is free, even
+// if the test has inherited it.
 func (s *shellStory) start(script string) *exec.Cmd {
 	s.Helper()
-	cmd := exec.Command("bash", "-c", "exec >>log 2>&1\n"+script)
+	cmd := exec.Command("bash", "-c", "exec >>log 2>&1 3>&-\n"+script)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = s.dir, s.env, &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		s.Fatal(err)
@@ -201,13 +210,13 @@ func (s *shellStory) has(file, want string) {
 }
 
 // pid waits for a file with a process ID.
-func (s *shellStory) pid(file string) int {
+func (s *shellStory) pid(file string) (pid int) {
 	s.Helper()
-	s.until(file, "\n")
-	pid, err := strconv.Atoi(strings.TrimSpace(s.read(file)))
-	if err != nil {
-		s.Fatal(err)
-	}
+	harness.Await(s, "a process ID in "+file, func() bool {
+		line, complete := strings.CutSuffix(s.read(file), "\n")
+		pid, _ = strconv.Atoi(line)
+		return complete && pid > 0
+	})
 	return pid
 }
 
@@ -233,6 +242,12 @@ func (s *shellStory) runs(file string, want bool) {
 	if got := isRunning(s.pid(file)); got != want {
 		s.Fatalf("%s runs: %t, want %t", file, got, want)
 	}
+}
+
+// programOf returns the name of a process, or nothing if it is gone.
+func programOf(pid int) string {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+	return strings.TrimSpace(string(name))
 }
 
 func isRunning(pid int) bool {

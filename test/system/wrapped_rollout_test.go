@@ -5,6 +5,8 @@ package system
 import (
 	"strings"
 	"syscall"
+
+	"github.com/fencekv/fencekv/test/harness"
 )
 
 // Commands that follow the key $NAME/value.
@@ -76,9 +78,9 @@ var rolloutStories = map[string]func(*shellStory){
 		s.start(renderValue + "template:out --watch --exec 'sh reload'")
 		s.until("loaded", "one")
 		s.setValue("two")
-		s.pid("job")
-		s.exits(0, "fencekv locks revoke --yes rollouts/$NAME/render/1")
-		s.gone("job")
+		job := s.pid("job") // the next turn starts another one
+		s.exits(0, "until fencekv locks revoke --yes rollouts/$NAME/render/1; do sleep 0.03; done")
+		harness.Await(s, "the end of the reload", func() bool { return !isRunning(job) })
 		s.write("finish", "")
 		s.until("loaded", "two")
 	},

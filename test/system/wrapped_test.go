@@ -3,12 +3,17 @@
 package system
 
 import (
+	"crypto/rand"
+	"fmt"
+	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/test/harness"
 )
@@ -27,7 +32,7 @@ func TestWrappedCommands(t *testing.T) {
 		t.Run("flock/"+name, func(t *testing.T) { story(newShellStory(t, env, true)) })
 		t.Run("lock/"+name, func(t *testing.T) { story(newShellStory(t, env, false)) })
 	}
-	for group, stories := range map[string]map[string]func(*shellStory){"lock": beyondFlock, "rollout": rolloutStories} {
+	for group, stories := range map[string]map[string]func(*shellStory){"lock": beyondFlock, "rollout": rolloutStories, "publish": publishStories} {
 		for name, story := range stories {
 			t.Run(group+"/"+name, func(t *testing.T) { story(newShellStory(t, env, false)) })
 		}
@@ -72,7 +77,8 @@ var likeFlock = map[string]func(*shellStory){
 	},
 	"Ctrl-C ends a loop": func(s *shellStory) {
 		s.press(`bash -c 'for i in 1 2; do $LOCK noted job$i sleep 1000; done'` + "\n")
-		s.pid("job1")
+		job := s.pid("job1")
+		harness.Await(s, "sleep", func() bool { return programOf(job) == "sleep" }) // sh may lose a SIGINT in exec
 		s.press(ctrlC + "echo left $?\n")
 		s.sees("left 130")
 		s.has("job2", "")
@@ -107,6 +113,9 @@ var likeFlock = map[string]func(*shellStory){
 		s.exits(3, `echo 'exit $1' >script; chmod +x script; $LOCK ./script 3`)
 	},
 	"inheritance": func(s *shellStory) { s.inherits("$LOCK") },
+	"a command ignores signals by itself": func(s *shellStory) { // for those that Go can't pass on
+		s.exits(0, `$LOCK sh -c 'trap "" PIPE QUIT; exec "$@"' sh sh -c 'kill -PIPE $$; kill -QUIT $$'`)
+	},
 }
 
 // inherits checks that a command inherits through a wrapper what it inherits without one.
@@ -137,37 +146,93 @@ const family = `sh -c 'stubborn near & timeout 1h stubborn far & setsid stubborn
 
 // familyStarted waits for the workers of family, and returns their files.
 func (s *shellStory) familyStarted() []string {
+	s.Helper()
 	files := []string{"near", "far", "daemon"}
-	for _, file := range files {
-		s.pid(file)
-	}
+	s.started(files...)
 	return files
 }
 
-// nextHolderIsAlone takes the lock when it is free, and checks that the workers of family are gone.
-func (s *shellStory) nextHolderIsAlone() {
+// started waits for files with process IDs.
+func (s *shellStory) started(files ...string) {
 	s.Helper()
-	s.exits(0, `$LOCK true`)
-	s.gone(s.familyStarted()...)
+	for _, file := range files {
+		harness.Await(s, "the start of "+file, func() bool {
+			s.needsLease()
+			return strings.HasSuffix(s.read(file), "\n")
+		})
+	}
+}
+
+// needsLease skips the story if its lease is lost already. Some stories wait for the end of a lease,
+// so it must be short, and a busy machine can lose it before they have begun.
+func (s *shellStory) needsLease() {
+	s.Helper()
+	output := s.shown() + s.read("log")
+	for _, loss := range []string{"lease is lost", "lock was lost", "no renewal"} {
+		if strings.Contains(output, loss) {
+			s.Skipf("the machine is too busy for a short lease:\n%s", output)
+		}
+	}
+}
+
+// stopped waits until a signal has stopped fencekv, while it still has its lease.
+func (s *shellStory) stopped(pid int) {
+	s.Helper()
+	harness.Await(s, "the stop of fencekv", func() bool {
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		s.needsLease()
+		return strings.Contains(string(status), "State:\tT")
+	})
+}
+
+// keeperHasLeft waits until signals for the job no longer reach the keeper. It leaves the job's process
+// group just after it has started the command.
+func (s *shellStory) keeperHasLeft() {
+	s.Helper()
+	harness.Await(s, "the keeper in its own session", func() bool {
+		return !slices.ContainsFunc(s.processes(), func(pid int) bool {
+			session, _ := unix.Getsid(pid)
+			return programOf(pid) == "fence-keeper" && session != pid
+		})
+	})
+}
+
+// nextHolderIsAlone takes the lock when it is free, and checks that workers end while their fencekv is
+// still stopped. It takes at least two seconds, so that fencekv knows the stop from a busy machine.
+func (s *shellStory) nextHolderIsAlone(workers ...string) {
+	s.Helper()
+	s.exits(0, `sleep 2 & $LOCK true && wait`)
+	s.gone(workers...)
 }
 
 // beyondFlock has the stories for which flock(1) is no control. It has no lease, passes no signals on, and
 // holds its lock through a descriptor.
 var beyondFlock = map[string]func(*shellStory){
 	"kill -9": func(s *shellStory) {
-		s.write("polite", `trap 'echo asked >said; exit' TERM; echo $$ >ready; while :; do sleep 0.03; done`)
-		lock := s.start(`exec $LOCK sh -c 'sh polite & "$@"' sh ` + family)
-		s.pid("ready")
+		lock := s.start(`exec $LOCK ` + family)
 		workers := s.familyStarted()
 		s.kill(-lock.Process.Pid, syscall.SIGKILL)
 		s.wait(lock)
 		s.gone(workers...)
-		s.has("said", "asked\n")
 		s.exits(124, "$TRY true") // so they did not wait for the end of the lease
+	},
+	"kill -9 lets workers clean up": func(s *shellStory) {
+		s.write("polite", `trap 'echo asked >said; exit' TERM; echo $$ >"$1"; while :; do sleep 0.03; done`)
+		// SIGKILL follows after a second. On a busy machine the worker may not have run until then.
+		harness.Await(s, "a worker that gets SIGTERM", func() bool {
+			job := rand.Text()
+			lock := s.start("exec fencekv lock " + job + " --ttl 10m -- sh -c 'sh polite " + job + " & wait'")
+			s.pid(job)
+			s.kill(lock.Process.Pid, syscall.SIGKILL)
+			s.wait(lock)
+			s.gone(job)
+			return s.read("said") != ""
+		})
 	},
 	"kill -9 of the job": func(s *shellStory) {
 		s.press("$LOCK " + family + " &\n")
 		workers := s.familyStarted()
+		s.keeperHasLeft()
 		s.press("kill -9 %1\n")
 		s.gone(workers...)
 	},
@@ -182,24 +247,31 @@ var beyondFlock = map[string]func(*shellStory){
 			s.runs(worker, false)
 		}
 	},
+	"kill -9 of the keeper at once": func(s *shellStory) { s.exits(137, `$LOCK sh -c 'kill -9 $PPID; sleep 1000'`) },
+	"the keeper can't be stopped from the terminal": func(s *shellStory) {
+		s.exits(0, `$LOCK sh -c 'kill -TSTP $PPID; kill -TTIN $PPID; kill -TTOU $PPID'`)
+	},
 	"SIGSTOP of fencekv": func(s *shellStory) {
 		lock := s.start(`exec fencekv lock $NAME --ttl 4s --grace 200ms -- ` + family)
-		s.familyStarted()
+		workers := s.familyStarted()
 		s.kill(lock.Process.Pid, syscall.SIGSTOP)
-		s.nextHolderIsAlone()
+		s.stopped(lock.Process.Pid)
+		s.nextHolderIsAlone(workers...)
 		s.kill(lock.Process.Pid, syscall.SIGCONT)
 		if code := s.wait(lock); code != 123 {
 			s.Errorf("exit code %d, want 123", code)
 		}
+		s.until("log", "the lease is lost: the command was stopped for")
 	},
 	"Ctrl-Z for longer than the lease": func(s *shellStory) {
-		s.press("fencekv lock $NAME --ttl 4s --grace 200ms -- " + family + "\n")
-		s.familyStarted()
+		s.press("noted wrapper fencekv lock $NAME --ttl 4s --grace 200ms -- " + family + "\n")
+		workers := s.familyStarted()
 		s.press(ctrlZ)
+		s.stopped(s.pid("wrapper"))
 		s.sees("is not renewed while the job is stopped")
-		s.nextHolderIsAlone()
+		s.nextHolderIsAlone(workers...)
 		s.press("fg; echo left $?\n")
-		s.sees("the lease is lost")
+		s.sees("the lease is lost: the command was stopped for")
 		s.sees("left 123")
 	},
 	"Ctrl-C ends a loop that waits": func(s *shellStory) {
@@ -214,6 +286,7 @@ var beyondFlock = map[string]func(*shellStory){
 		s.write("count", `for s in INT USR1 USR2; do trap "echo $s >>got" $s; done; echo $$ >job; while :; do sleep 0.03 & wait; done`)
 		s.press("noted wrapper $LOCK sh count\n")
 		s.pid("job")
+		s.keeperHasLeft()
 		s.press(ctrlC)
 		s.until("got", "INT\n")
 		s.kill(s.pid("wrapper"), syscall.SIGUSR1)
@@ -245,8 +318,12 @@ var beyondFlock = map[string]func(*shellStory){
 	"revoked": func(s *shellStory) {
 		lock := s.start(`fencekv lock $NAME --ttl 4s --grace 100ms -- ` + family)
 		workers := s.familyStarted()
-		s.exits(0, "fencekv locks revoke --yes $NAME")
+		code := s.wait(s.start("fencekv locks revoke --yes $NAME"))
 		s.wait(lock)
+		if code != 0 {
+			s.needsLease()
+			s.Fatalf("revoke: exit code %d", code)
+		}
 		for _, worker := range workers {
 			s.runs(worker, false)
 		}

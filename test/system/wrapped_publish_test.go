@@ -1,0 +1,45 @@
+//go:build linux
+
+package system
+
+import (
+	"os/exec"
+	"syscall"
+
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// hangingUpload starts a publish, and waits until its helper hangs. The lease lasts five seconds longer
+// than the timeout. If that is too short for a busy machine, it tries again.
+func (s *shellStory) hangingUpload(timeout string) (publish *exec.Cmd) {
+	s.Helper()
+	s.exits(0, `echo content >file; printf '#!/bin/sh\nstubborn upload; :\n' >fencekv-bucket; chmod +x fencekv-bucket`)
+	harness.Await(s, "the upload", func() bool {
+		if publish == nil || !isRunning(publish.Process.Pid) {
+			publish = s.start("PATH=$PWD:$PATH exec fencekv publish file $NAME --bucket hangs://b --timeout " + timeout)
+		}
+		return s.read("upload") != ""
+	})
+	return publish
+}
+
+// publishStories has the stories of the program that talks to object stores.
+var publishStories = map[string]func(*shellStory){
+	"kill -9": func(s *shellStory) {
+		publish := s.hangingUpload("10m")
+		s.kill(publish.Process.Pid, syscall.SIGKILL)
+		s.wait(publish)
+		s.gone("upload")
+	},
+	"SIGSTOP": func(s *shellStory) {
+		s.kill(s.hangingUpload("1s").Process.Pid, syscall.SIGSTOP)
+		s.gone("upload")
+	},
+	"SIGTERM": func(s *shellStory) {
+		publish := s.hangingUpload("10m")
+		s.kill(publish.Process.Pid, syscall.SIGTERM)
+		s.exits(0, "$LOCK true")
+		s.runs("upload", false)
+		s.wait(publish)
+	},
+}
