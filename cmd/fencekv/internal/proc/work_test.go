@@ -5,8 +5,10 @@ package proc
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +43,47 @@ func TestKeeperEndsWorkAtDeadline(t *testing.T) {
 	c.Lease, c.Grace = fixedLease(time.Now().Add(500*time.Millisecond)), 100*time.Millisecond
 	if err := Run(t.Context(), c); !errors.Is(err, ErrLeaseLost) {
 		t.Errorf("the error is %v, want %v", err, ErrLeaseLost)
+	}
+}
+
+// endingLease is a lease that a test can lose, or bring close to its end.
+type endingLease struct {
+	ctx  context.Context
+	left atomic.Int64 // a time.Duration
+}
+
+func (l *endingLease) Context() context.Context { return l.ctx }
+func (l *endingLease) Deadline() time.Time      { return time.Now().Add(time.Duration(l.left.Load())) }
+
+// If this fails, work that loses its lease is killed without a chance to clean up.
+func TestWorkIsAskedFirst(t *testing.T) {
+	for _, loss := range []string{"revoked", "not renewed"} {
+		t.Run(loss, func(t *testing.T) {
+			ctx, revoke := context.WithCancel(t.Context())
+			defer revoke()
+			lease := &endingLease{ctx: ctx}
+			lease.left.Store(int64(time.Hour))
+			ready, output := io.Pipe()
+			c := Shell(`trap "exit 7" TERM; printf x; while :; do /bin/sleep 0.02; done`)
+			c.Lease, c.Grace, c.Stdout = lease, 2*time.Minute, output
+			w, err := Start(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer w.Close()
+			if _, err := ready.Read(make([]byte, 1)); err != nil {
+				t.Fatal(err)
+			}
+			if loss == "revoked" {
+				revoke()
+			} else {
+				lease.left.Store(int64(time.Minute))
+			}
+			<-w.Gone
+			if w.ExitCode() != 7 || !w.Lost() {
+				t.Errorf("exit code %d and lost %t, want 7 and true", w.ExitCode(), w.Lost())
+			}
+		})
 	}
 }
 
