@@ -112,7 +112,7 @@ type watch struct {
 	refusal  error // of the last stream, if no node would serve another one
 
 	// live reports whether the last stream was in contact with the cluster until it broke. A node
-	// sends a bookmark only if it has heard the leader lately. Changes alone prove nothing, because
+	// sends a bookmark only if it was current within 5 s. Changes alone prove nothing, because
 	// a node that is cut off still sends old ones.
 	live  bool
 	heard time.Time // when a stream last was in contact with the cluster
