@@ -41,7 +41,7 @@ func TestEachCallEndsAtItsDeadline(t *testing.T) {
 		r, _ := heldRounds(t)
 		const calls = 300
 		answers := make(chan struct{}, 2*calls)
-		for i, ms := range rand.Perm(calls) {
+		for i, ms := range rand.New(rand.NewPCG(1, 2)).Perm(calls) {
 			deadline := time.Now().Add(time.Duration(ms+1) * time.Millisecond)
 			when, why := deadline, context.DeadlineExceeded
 			if i%3 == 0 {

@@ -98,9 +98,7 @@ func TestSilenceInMidSnapshot(t *testing.T) {
 		net.crash(behind)
 		for _, key := range []string{"a", "b", "c"} { // the snapshot takes a while
 			value := make([]byte, simWindow)
-			for i := range value {
-				value[i] = byte(rand.Uint32()) // cannot be compressed
-			}
+			_, _ = rand.NewChaCha8([32]byte{key[0]}).Read(value) // cannot be compressed
 			put := fsm.NewCommand(fsm.Request{ID: key}, &fsm.Put{Key: key, Value: value})
 			if _, err := net.node(old).Propose(context.Background(), time.Minute, put); err != nil {
 				return false

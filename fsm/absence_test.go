@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 func waitFor(w *world, id string) fsm.Decision {
@@ -69,7 +70,7 @@ func TestAbsence(t *testing.T) {
 // If this fails, two workers believe that they hold one lock. Whenever the leader reports whom, a caller
 // that was told of its lock keeps it until it releases it.
 func TestToldHolderHolds(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	seed.Check(t, func(r *rapid.T) {
 		w := newWorld(t)
 		w.do("", &fsm.Raise{Level: fsm.Level2})
 		told, calls := "", [3]int{}

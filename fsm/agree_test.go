@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // failer is a test, a fuzz test or a run of rapid.
@@ -317,14 +318,14 @@ func (m *model) firstEvent() uint64 { return m.header.EventSeq - uint64(len(m.ev
 // TestAgreesWithModel compares the package with a second implementation of its rules. If it fails,
 // either breaks a rule of DESIGN.md.
 func TestAgreesWithModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history")) })
+	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history")) })
 }
 
 // A plan is reviewed with a dry run, and applied later. If this fails, the review accepts what the
 // store then refuses, or refuses what it would accept.
 func TestDryRunAgreesWithTxn(t *testing.T) {
 	refused, applied := 0, 0
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		run(t, scripts().Draw(t, "history"), func(h *history, e entry, before, _ *fsm.State, d fsm.Decision) {
 			txn, ok := e.c.Op.(*fsm.Txn)
 			if !ok {

@@ -11,13 +11,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // TestChanges: a watch that resumes must miss nothing. For each revision of a random history, every
 // later state returns exactly the changes since then, or says that it does not know them any more.
 func TestChanges(t *testing.T) {
 	answered, unknown := 0, 0
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		var all []fsm.Change
 		var twin *fsm.Batch // applies the same commands
 		last := uint64(0)

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // witness remembers what happened, to tell later which promises were kept. It knows nothing about
@@ -172,7 +173,7 @@ func (t *issued) mayStillWork(clockMs int64) bool {
 // TestPromises checks what users are promised, after every command of random histories. It does not
 // use the model.
 func TestPromises(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		w := newWitness(keys)
 		run(t, scripts().Draw(t, "history"), func(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
 			if after.Header().EventSeq == fsm.MaxNumber {
@@ -436,7 +437,7 @@ func survives(h *history, s *fsm.State) {
 // TestNothingStays: nobody has to clean up. A day after every key was deleted and every lock has
 // ended, the store is as small as when it was empty.
 func TestNothingStays(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		var last *fsm.State
 		var at fsm.Position
 		run(t, scripts().Draw(t, "history"), func(_ *history, e entry, _, after *fsm.State, _ fsm.Decision) {

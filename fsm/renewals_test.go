@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // singly returns the renewals of c as separate commands, or nil if c is something else.
@@ -28,7 +29,7 @@ func renewalOf(r fsm.Request, op fsm.Renew) fsm.Renewal {
 
 // If this fails, the fate of a renewal depends on the others that share its log entry.
 func TestRenewalsEqualSingleRenewals(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		run(t, scripts().Draw(t, "history"), func(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
 			if d.Op != fsm.KindRenewals {
 				return

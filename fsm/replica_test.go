@@ -9,13 +9,14 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // TestReplicasAgree: replicas must never differ, however each of them got its state. The test
 // applies one history command by command, in one batch, and as a follower may do it: decoded from
 // the log in groups of any size, with a snapshot installed on the way.
 func TestReplicasAgree(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		var first, last *fsm.State
 		var log []entry
 		var decisions []fsm.Decision

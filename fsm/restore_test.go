@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // TestRestoresUseFewNumbers: restoring another cluster's backup every night must not use up the
@@ -200,7 +201,7 @@ func restoring(s *fsm.State, img *fsm.State, id string, least uint64) (*fsm.Stat
 // ETag is taken for a new one. The image is an earlier state of the same cluster, or one of another
 // cluster.
 func TestRestoreLowersNothing(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		pasts, tokens := lineage(t, "running")
 		running, own := pasts[len(pasts)-1], rapid.Bool().Draw(t, "own")
 		img := pasts[rapid.IntRange(0, len(pasts)-1).Draw(t, "cut")]

@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 func listOf(item string, n int) string { return "[" + strings.Repeat(item+",", n-1) + item + "]" }
@@ -149,7 +150,7 @@ func BenchmarkBudget(b *testing.B) {
 // If this fails, a pattern accepts other texts than package regexp does.
 func TestPatternLikeRegexp(t *testing.T) {
 	pieces := []string{"a", "b", "É", ".", `\n`, "[^a]", `\w`, "(a|b)", "(a*b?)", "()", "*", "+", "?", "{2}", "{0,2}", "|", "^", "$", `\b`, `\B`, "(?i)", "(?m)", "(?s)", `[^\x00-\x{10FFFF}]`}
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		for range 20 {
 			text := strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 6).Draw(t, "pattern"), "")
 			want, wantErr := regexp.Compile(text)

@@ -13,8 +13,11 @@ simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or J
 explore: ## every history of small stores, as long as an hour allows; DEPTH=4 for short ones only
 	GOGC=400 $(GO) test ./fsm -run EveryShortHistory -count=1 -v -timeout 24h -args $(if $(DEPTH),-explore.depth=$(DEPTH),-explore.time=$(or $(TIME),12m))
 
-histories: ## 10,000 random histories against the reference model, the promises, the replicas
-	$(GO) test ./fsm -run 'AgreesWithModel|Promises|NothingStays|ReplicasAgree|RestoreLowersNothing' -rapid.checks=10000 -timeout 30m
+# Tests try the same cases in every run, but campaigns look for new ones.
+NEW_SEED = -rapid.seed=$(or $(SEED),$(shell date +%s))
+
+histories: ## 10,000 new random histories, or those of SEED, against the reference model, the promises, the replicas
+	$(GO) test ./fsm -run 'AgreesWithModel|Promises|NothingStays|ReplicasAgree|RestoreLowersNothing' -rapid.checks=10000 $(NEW_SEED) -timeout 30m
 
 soak: ## an hour of faults (DURATION); then each node must use no more than before. Prints memory, goroutines, files and disk
 	$(GO) test ./test/fault -run Soak -count=1 -v -timeout 0 -args -soak $(or $(DURATION),1h)
@@ -32,6 +35,7 @@ planted-builds: ## shows that each check of the suite compat fails for a build t
 
 durability: ## restores, members, disks, flipped bits; prints what was checked. ROUNDS=10 does each drill ten times; root for all of it
 	$(GO) test ./test/durability -count=1 -v -timeout 90m -args -rounds $(or $(ROUNDS),10)
+	$(GO) test ./cluster/storage -run BitRot -count=1 $(NEW_SEED)
 
 memory: ## full stores in containers of SIZES=256,512,1024 MiB; PREVIOUS=binary of 70d9d38 also tests its stores
 	cd test/deploy && $(GO) test -count=1 -v -timeout 60m ./memory -sizes $(or $(SIZES),256,512,1024) $(if $(PREVIOUS),-previous '$(abspath $(PREVIOUS))')

@@ -13,9 +13,11 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/fencekv/fencekv/test/seed"
 )
 
-// flipsPerFile is how many single bits of each file a run tries; each run tries others.
+// flipsPerFile is how many single bits of each file a run tries. The seed chooses them.
 const flipsPerFile = 12
 
 // rotStory is the state of a node, and the test knows each value in it: a snapshot at entry 5,
@@ -75,9 +77,7 @@ func TestBitRotAfterCrash(t *testing.T) {
 }
 
 func rotEachFile(t *testing.T, story rotStory, leastLast uint64) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(seed.Get(), 0))
 	refused := 0
 	for _, name := range filesBelow(t, story.dir) {
 		data, err := os.ReadFile(filepath.Join(story.dir, name))

@@ -42,7 +42,7 @@ const (
 var layers = []layer{
 	{name: "package tests", of: "fsm cluster cluster/storage client", args: []string{"-test.run=^Test", "-test.skip=" + slowTests}, finding: failedTest},
 	{name: "every short history", of: "fsm", test: "fsm", args: []string{"-test.run=EveryShortHistory/^two", "-explore.depth=4"}, finding: failedTest},
-	{name: "random histories", of: "fsm", test: "fsm", args: []string{"-test.run=" + randomTests, "-rapid.checks=1000", "-rapid.shrinktime=0s", "-rapid.nofailfile"}, finding: failedTest},
+	{name: "random histories", of: "fsm", test: "fsm", args: []string{"-test.run=" + randomTests, "-rapid.checks=1000", fmt.Sprint("-rapid.seed=", time.Now().Unix()), "-rapid.shrinktime=0s", "-rapid.nofailfile"}, finding: failedTest},
 	{name: "simulation", of: "fsm cluster", test: "cluster", args: []string{"-test.run=TestSimulation"}, finding: failedTest},
 	{name: "real processes", of: "fsm cluster", test: "test/fault", args: []string{"-test.run=TestFaults"}, binary: true, finding: "this answer is wrong|both got the token"},
 }
