@@ -207,11 +207,11 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 		}
 	}
 	if f != nil && f.Lock != nil { // op replaces it
-		b.s.removeLeaseKey(b.s.acquireOf(f))
+		b.s.leaseKeys.remove(b.s.acquireOf(f))
 		b.addEffectEvent(b.release(f))
 	}
-	b.s.addLeaseKey(key)
-	b.s.addSlotChoice(choice)
+	b.s.leaseKeys.set(key)
+	b.s.slotChoices.set(choice)
 	d := b.grantLock(w, resource, op.IfToken != 0)
 	b.addRequestEvent(d)
 	return d

@@ -94,10 +94,10 @@ func (b *Builder) AddWaiter(w *Waiter) { b.s.enqueue(w) }
 func (b *Builder) AddAbsence(a *Absence) { b.s.addAbsence(a) }
 
 // AddLeaseKey adds k, which must not be changed afterwards.
-func (b *Builder) AddLeaseKey(k *LeaseKey) { b.s.addLeaseKey(k) }
+func (b *Builder) AddLeaseKey(k *LeaseKey) { b.s.leaseKeys.set(k) }
 
 // AddSlotChoice adds c, which must not be changed afterwards.
-func (b *Builder) AddSlotChoice(c *SlotChoice) { b.s.addSlotChoice(c) }
+func (b *Builder) AddSlotChoice(c *SlotChoice) { b.s.slotChoices.set(c) }
 
 // AddMember adds m, which must not be changed afterwards.
 func (b *Builder) AddMember(m *Member) { b.s.members.Set(m.Name, m) }

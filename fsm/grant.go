@@ -58,8 +58,8 @@ func (d *draft) grantLock(w *Waiter, resource string, continuity bool) Decision 
 	d.setFence(&next)
 	d.noteIssuedUnder(resource, token)
 	d.s.addRecord(*next.lockRecord(w.Resource))
-	if c := d.s.slotChoice(w.wait()); c != nil {
-		d.s.addSlotChoice(&SlotChoice{Wait: c.Wait, Slots: c.Slots, Granted: resource})
+	if c := d.s.slotChoices.get(w.wait()); c != nil {
+		d.s.slotChoices.set(&SlotChoice{Wait: c.Wait, Slots: c.Slots, Granted: resource})
 	}
 	d.writeLeaseKey(w, &next)
 	return grantDecision(&next, OutcomeApplied, d.s.clockMs)

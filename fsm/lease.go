@@ -56,7 +56,7 @@ func (d *draft) endLease(resource string) {
 func (d *draft) unlock(f *Fence, released bool, keepMs int64) *Fence {
 	acquire := d.s.acquireOf(f)
 	d.s.removeAbsence(acquire)
-	d.s.removeSlotChoice(acquire)
+	d.s.slotChoices.remove(acquire)
 	released = d.deleteLeaseKey(acquire, f.Lock) || released
 	next := *f
 	next.Lock = nil

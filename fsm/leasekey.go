@@ -3,8 +3,6 @@ package fsm
 import (
 	"iter"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // An acquire may carry a key that lives as long as its lease:
@@ -124,18 +122,18 @@ func (op *Acquire) replaces(s *State) bool {
 
 // writeLeaseKey writes the key of w, if it has one. w has just got the lock of f.
 func (d *draft) writeLeaseKey(w *Waiter, f *Fence) {
-	k := d.s.removeLeaseKey(w.wait())
+	k := d.s.leaseKeys.remove(w.wait())
 	if k == nil {
 		return
 	}
 	key := k.putUnder(f.Resource).Key
-	d.s.addLeaseKey(&LeaseKey{Wait: k.Wait, Key: key, Replace: k.Replace})
+	d.s.leaseKeys.set(&LeaseKey{Wait: k.Wait, Key: key, Replace: k.Replace})
 	d.setLeasedValue(key, k.Value, f.Lock, Attributes{ContentType: k.ContentType, Author: w.Principal, Reason: k.Reason})
 }
 
 // deleteLeaseKey deletes the key of the acquire that holds lock. It reports whether the acquire had one.
 func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
-	k := d.s.removeLeaseKey(acquire)
+	k := d.s.leaseKeys.remove(acquire)
 	if k == nil {
 		return false
 	}
@@ -167,12 +165,12 @@ func (s *State) LeaseKeyOf(f *Fence) *LeaseKey {
 	if f.Lock == nil {
 		return nil
 	}
-	return s.leaseKey(s.acquireOf(f))
+	return s.leaseKeys.get(s.acquireOf(f))
 }
 
 // LeaseOfKey returns the fence with whose lock key ends, or nil.
 func (s *State) LeaseOfKey(key string) *Fence {
-	if s.leaseKeys.Len() == 0 {
+	if s.leaseKeys.isEmpty() {
 		return nil
 	}
 	if f := s.overlappingLock(key); f != nil {
@@ -183,50 +181,5 @@ func (s *State) LeaseOfKey(key string) *Fence {
 	return nil
 }
 
-// leaseKeyTable holds the keys of acquires. Each belongs to a waiter or a lock, and is removed with it.
-type leaseKeyTable struct {
-	leaseKeys     *btree.Map[string, *LeaseKey] // by recordKey
-	leaseKeyBytes int64
-}
-
-func newLeaseKeyTable() leaseKeyTable {
-	return leaseKeyTable{leaseKeys: new(btree.Map[string, *LeaseKey])}
-}
-
-func (t *leaseKeyTable) copy() leaseKeyTable {
-	return leaseKeyTable{t.leaseKeys.Copy(), t.leaseKeyBytes}
-}
-
 // LeaseKeys yields the keys of all acquires, in order of resource and request ID.
-func (t *leaseKeyTable) LeaseKeys() iter.Seq[*LeaseKey] { return withPrefix(t.leaseKeys, "", "") }
-
-func (t *leaseKeyTable) leaseKey(w Wait) *LeaseKey {
-	if t.leaseKeys.Len() == 0 { // saves making the key at each grant and release
-		return nil
-	}
-	k, _ := t.leaseKeys.Get(recordKey(w.Resource, w.RequestID))
-	return k
-}
-
-// addLeaseKey adds k, or replaces the key of the same acquire. k may be nil.
-func (t *leaseKeyTable) addLeaseKey(k *LeaseKey) {
-	if k == nil {
-		return
-	}
-	if old, replaced := t.leaseKeys.Set(recordKey(k.Resource, k.RequestID), k); replaced {
-		t.leaseKeyBytes -= old.Size()
-	}
-	t.leaseKeyBytes += k.Size()
-}
-
-// removeLeaseKey removes the key of an acquire and returns it, or nil if there is none.
-func (t *leaseKeyTable) removeLeaseKey(w Wait) *LeaseKey {
-	if t.leaseKeys.Len() == 0 {
-		return nil
-	}
-	k, found := t.leaseKeys.Delete(recordKey(w.Resource, w.RequestID))
-	if found {
-		t.leaseKeyBytes -= k.Size()
-	}
-	return k
-}
+func (s *State) LeaseKeys() iter.Seq[*LeaseKey] { return s.leaseKeys.all() }

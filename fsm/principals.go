@@ -161,9 +161,9 @@ func (d *draft) endRevoked() {
 // mayLock reports whether w may still have its lock, and write its key.
 func (d *draft) mayLock(w *Waiter) bool {
 	who := Who{w.Principal, w.Credential, w.Issued, d.wallMs}
-	if k := d.s.leaseKey(w.wait()); k != nil {
+	if k := d.s.leaseKeys.get(w.wait()); k != nil {
 		written := k.Key
-		if d.s.slotChoice(w.wait()) != nil {
+		if d.s.slotChoices.get(w.wait()) != nil {
 			written = w.Resource
 		}
 		if !d.s.Allows(who, RightWrite, written) {

@@ -35,8 +35,8 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	}
 	w.Order = b.nextRevision()
 	b.s.enqueue(w)
-	b.s.addLeaseKey(key)
-	b.s.addSlotChoice(choice)
+	b.s.leaseKeys.set(key)
+	b.s.slotChoices.set(choice)
 	return w.decision(ahead, b.s.clockMs)
 }
 
@@ -52,7 +52,7 @@ func (op *Acquire) continueWait(b *Batch, w *Waiter) Decision {
 		if refusal := b.checkLeaseKey(key, op.Resource); refusal != nil {
 			return *refusal
 		}
-		b.s.addLeaseKey(key)
+		b.s.leaseKeys.set(key)
 	}
 	next := *w
 	next.DeadlineMs, next.Node = b.s.clockMs+op.WaitMs, op.Node
@@ -109,8 +109,8 @@ func (d *draft) waitIsOver(w *Waiter) {
 func (d *draft) endWait(w *Waiter, code Code) Decision {
 	d.leaveQueue(w)
 	d.s.removeAbsence(w.wait())
-	d.s.removeLeaseKey(w.wait())
-	d.s.removeSlotChoice(w.wait())
+	d.s.leaseKeys.remove(w.wait())
+	d.s.slotChoices.remove(w.wait())
 	return Decision{
 		Op: KindAcquire, Code: code, Resource: w.Resource, Revision: d.nextRevision(), Holder: w.Holder,
 		TTLMs: w.TTLMs, DeadlineMs: w.DeadlineMs, Mode: w.Mode,
@@ -146,7 +146,7 @@ func (d *draft) serveQueues(resources ...string) {
 		case resource == "":
 			blocked.Set(w.Resource, struct{}{})
 			continue
-		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKey(w.wait()), resource) != nil:
+		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKeys.get(w.wait()), resource) != nil:
 			d.addEffectEvent(d.endWait(w, WaitOver))
 		default:
 			d.leaveQueue(w)
@@ -171,7 +171,7 @@ func (d *draft) serveQueues(resources ...string) {
 // freeResourceFor returns the resource whose lock w can have now, or "". blocked has the resources of
 // earlier waiters.
 func (s *State) freeResourceFor(w *Waiter, blocked *btree.Map[string, struct{}]) string {
-	if c := s.slotChoice(w.wait()); c != nil {
+	if c := s.slotChoices.get(w.wait()); c != nil {
 		return s.freeSlot(c, w.Order)
 	}
 	if overlapsAny(blocked, w.Resource) || s.overlappingLock(w.Resource) != nil {

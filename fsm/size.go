@@ -17,7 +17,7 @@ func (s *Settings) recordShare() int64  { return s.MaxSize / 8 }
 
 // size returns what counts towards Settings.MaxSize.
 func (s *State) size() int64 {
-	return s.entryBytes + s.fenceBytes + s.waiterBytes + s.leaseKeyBytes + s.slotBytes
+	return s.entryBytes + s.fenceBytes + s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes
 }
 
 // lockSizeLimit returns how large the store may get with a lock on resource.

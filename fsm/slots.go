@@ -4,8 +4,6 @@ import (
 	"iter"
 	"strconv"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // An acquire for one of the slots of a prefix is a request about the prefix: there it waits, and there
@@ -69,7 +67,7 @@ func (s *State) freeSlot(c *SlotChoice, order uint64) string {
 // lockOf returns the fence whose lock an acquire holds, or nil.
 func (s *State) lockOf(acquire Wait) *Fence {
 	resource := acquire.Resource
-	if c := s.slotChoice(acquire); c != nil {
+	if c := s.slotChoices.get(acquire); c != nil {
 		resource = c.Granted
 	}
 	if _, locked := s.locked.Get(resource); !locked || s.acquireOf(s.storedFence(resource)) != acquire {
@@ -80,49 +78,14 @@ func (s *State) lockOf(acquire Wait) *Fence {
 
 // acquireOf returns the acquire that holds the lock of f.
 func (s *State) acquireOf(f *Fence) Wait {
-	if s.slotChoices.Len() > 0 {
+	if !s.slotChoices.isEmpty() {
 		prefix := f.Resource[:strings.LastIndexByte(f.Resource[:len(f.Resource)-1], '/')+1]
-		if c := s.slotChoice(Wait{prefix, f.Lock.RequestID}); c != nil && c.Granted == f.Resource {
+		if c := s.slotChoices.get(Wait{prefix, f.Lock.RequestID}); c != nil && c.Granted == f.Resource {
 			return c.Wait
 		}
 	}
 	return Wait{f.Resource, f.Lock.RequestID}
 }
 
-// slotTable holds the choices. Each belongs to a waiter or a lock, and is removed with it.
-type slotTable struct {
-	slotChoices *btree.Map[string, *SlotChoice] // by recordKey
-	slotBytes   int64
-}
-
-func newSlotTable() slotTable { return slotTable{slotChoices: new(btree.Map[string, *SlotChoice])} }
-
-func (t *slotTable) copy() slotTable { return slotTable{t.slotChoices.Copy(), t.slotBytes} }
-
 // SlotChoices yields all choices, in order of resource and request ID.
-func (t *slotTable) SlotChoices() iter.Seq[*SlotChoice] { return withPrefix(t.slotChoices, "", "") }
-
-func (t *slotTable) slotChoice(w Wait) *SlotChoice {
-	if t.slotChoices.Len() == 0 { // saves making the key at each grant and release
-		return nil
-	}
-	c, _ := t.slotChoices.Get(recordKey(w.Resource, w.RequestID))
-	return c
-}
-
-// addSlotChoice adds c, or replaces the choice of the same acquire. c may be nil.
-func (t *slotTable) addSlotChoice(c *SlotChoice) {
-	if c == nil {
-		return
-	}
-	if _, replaced := t.slotChoices.Set(recordKey(c.Resource, c.RequestID), c); !replaced {
-		t.slotBytes += c.Size()
-	}
-}
-
-func (t *slotTable) removeSlotChoice(w Wait) {
-	if c := t.slotChoice(w); c != nil {
-		t.slotChoices.Delete(recordKey(w.Resource, w.RequestID))
-		t.slotBytes -= c.Size()
-	}
-}
+func (s *State) SlotChoices() iter.Seq[*SlotChoice] { return s.slotChoices.all() }

@@ -30,11 +30,12 @@ type State struct {
 	fenceTable
 	waiterTable
 	absenceTable
-	leaseKeyTable
-	slotTable
 	recordTable
 	eventTable
 	accessTable
+
+	leaseKeys   acquireTable[*LeaseKey]
+	slotChoices acquireTable[*SlotChoice]
 
 	lost   []Span  // see Lost
 	staged []*Part // see Staged
@@ -46,19 +47,19 @@ type State struct {
 // New returns the state of an empty store.
 func New() *State {
 	return &State{
-		level:         Level1,
-		settings:      DefaultSettings(),
-		members:       new(btree.Map[string, *Member]),
-		deadlines:     newDeadlines(),
-		keyTable:      newKeyTable(),
-		fenceTable:    newFenceTable(),
-		waiterTable:   newWaiterTable(),
-		absenceTable:  newAbsenceTable(),
-		leaseKeyTable: newLeaseKeyTable(),
-		slotTable:     newSlotTable(),
-		recordTable:   newRecordTable(),
-		eventTable:    newEventTable(),
-		accessTable:   newAccessTable(),
+		level:        Level1,
+		settings:     DefaultSettings(),
+		members:      new(btree.Map[string, *Member]),
+		deadlines:    newDeadlines(),
+		keyTable:     newKeyTable(),
+		fenceTable:   newFenceTable(),
+		waiterTable:  newWaiterTable(),
+		absenceTable: newAbsenceTable(),
+		leaseKeys:    newAcquireTable[*LeaseKey](),
+		slotChoices:  newAcquireTable[*SlotChoice](),
+		recordTable:  newRecordTable(),
+		eventTable:   newEventTable(),
+		accessTable:  newAccessTable(),
 	}
 }
 
@@ -72,8 +73,8 @@ func (s *State) copy() *State {
 	next.fenceTable = s.fenceTable.copy()
 	next.waiterTable = s.waiterTable.copy()
 	next.absenceTable = s.absenceTable.copy()
-	next.leaseKeyTable = s.leaseKeyTable.copy()
-	next.slotTable = s.slotTable.copy()
+	next.leaseKeys = s.leaseKeys.copy()
+	next.slotChoices = s.slotChoices.copy()
 	next.recordTable = s.recordTable.copy()
 	next.eventTable = s.eventTable.copy()
 	next.accessTable = s.accessTable.copy()
