@@ -26,7 +26,8 @@ func (l *Lease) Slot() int {
 //
 // The key ends with a lease on it that nobody renews. So other writes need the token in the answer,
 // and PutWithTTL returns a [LockHeldError] while somebody else holds a lock that covers the key, or
-// waits for one. It takes the options of Put, except for Fence and Sequence.
+// waits for one. It takes the options of Put, except for Fence and Sequence. If the key has expired
+// or was replaced before a resend, the answer has no LeaseID and no time left.
 func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options ...WriteOption) (*Granted, error) {
 	opts := collectOptions(options)
 	if len(opts.tokens) > 0 || opts.sequence != 0 {

@@ -162,6 +162,9 @@ func (op *Acquire) apply(b *Batch) Decision {
 	if record != nil && record.Verdict != VerdictApplied { // the condition of its key has failed
 		return record.replay()
 	}
+	if record != nil && op.Replace {
+		return op.replayEndedValue(b.s, record)
+	}
 	if record != nil { // it had the lock, and its lease has ended
 		return *b.refuseEndedLease(b.s.Fence(op.Resource), record)
 	}

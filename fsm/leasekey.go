@@ -120,6 +120,17 @@ func (op *Acquire) replaces(s *State) bool {
 	return k != nil && k.Replace
 }
 
+// replayEndedValue answers the resend of a value with a TTL that has expired or was replaced since. Its
+// caller asked for a write, which took effect. There is no lease left, and so no lease ID.
+func (op *Acquire) replayEndedValue(s *State, r *Record) Decision {
+	d := r.replay()
+	d.TTLMs = op.TTLMs
+	if f := s.storedFence(op.Resource); f != nil {
+		d.MaxToken, d.Issued = f.MaxToken, f.Issued
+	}
+	return d
+}
+
 // writeLeaseKey writes the key of w, if it has one. w has just got the lock of f.
 func (d *draft) writeLeaseKey(w *Waiter, f *Fence) {
 	k := d.s.leaseKeys.remove(w.wait())

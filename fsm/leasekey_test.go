@@ -74,6 +74,30 @@ func TestKeyEndsWithLease(t *testing.T) {
 	}
 }
 
+// If this fails, a caller whose response was lost is told of a failure, although its value was written.
+func TestResendOfValueWithTTL(t *testing.T) {
+	put := func(value string) *fsm.Acquire {
+		return &fsm.Acquire{
+			Resource: "alive", Holder: "h", LeaseID: value, TTLMs: 1_000, Replace: true,
+			Put: &fsm.Put{Key: "alive", Value: []byte(value)},
+		}
+	}
+	for left, end := range map[string]func(*world){
+		"":      func(w *world) { w.sleep(1_000) },
+		"newer": func(w *world) { w.do("newer", put("newer")) },
+	} {
+		w := worldAtLevel2(t)
+		first := w.do("first", put("first"))
+		end(w)
+		again := w.do("first", put("first"))
+		w.is(again, fsm.OutcomeReplayed, fsm.Granted)
+		if again.Revision != first.Revision || again.Token != first.Token || again.RemainingMs != 0 || again.LeaseID != "" {
+			t.Errorf("the resend gets %+v, after %+v", again, first)
+		}
+		w.has("alive", left)
+	}
+}
+
 // If this fails, a waiter that hung up stays registered, or keeps a slot.
 func TestAbsentWaiterLosesKeyAndSlot(t *testing.T) {
 	w := worldAtLevel2(t)
@@ -90,6 +114,31 @@ func TestAbsentWaiterLosesKeyAndSlot(t *testing.T) {
 	w.has("web/0/addr", "")
 	if c := w.s.Counts(); c.Locks != 0 || len(slices.Collect(w.s.Absences())) != 0 {
 		t.Errorf("%d locks and the absences %v are left", c.Locks, slices.Collect(w.s.Absences()))
+	}
+}
+
+// If this fails, a change of the leader gives slots to the waiters that are back first. Those may hear of
+// their slots first, and so start first, but the earlier waiter has the lower slot and token.
+func TestSlotWaitersKeepTheirOrder(t *testing.T) {
+	w := worldAtLevel2(t)
+	ask := func(id string) fsm.Decision {
+		return w.do(id, &fsm.Acquire{Resource: "web/", Slots: 2, Holder: id, LeaseID: id, TTLMs: 60_000, WaitMs: 60_000})
+	}
+	for _, id := range []string{"a", "b", "first", "second", "third"} {
+		ask(id)
+	}
+	takeOver := &fsm.SetPresence{}
+	for one := range w.s.Waiters() {
+		takeOver.Waits = append(takeOver.Waits, fsm.Wait{Resource: one.Resource, RequestID: one.RequestID})
+	}
+	w.do("", takeOver)
+	ask("third")
+	w.do("end", &fsm.Release{Resource: "web/0/", LeaseID: "a"})
+	w.do("end", &fsm.Release{Resource: "web/1/", LeaseID: "b"})
+	w.is(ask("third"), fsm.OutcomeWaiting, fsm.Waiting)
+	second, first := ask("second"), ask("first")
+	if first.Resource != "web/0/" || second.Resource != "web/1/" || first.Token >= second.Token {
+		t.Errorf("the first has %s with token %d, the second %s with %d", first.Resource, first.Token, second.Resource, second.Token)
 	}
 }
 

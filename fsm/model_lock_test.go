@@ -218,6 +218,14 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	if record != nil && record.Verdict == fsm.VerdictRevisionMismatch {
 		return m.replay(record)
 	}
+	if record != nil && op.Replace { // a value with a TTL was written, even if it is gone by now
+		d := m.replay(record)
+		d.TTLMs = op.TTLMs
+		if f := m.fences[op.Resource]; f != nil {
+			d.MaxToken, d.Issued = f.MaxToken, f.Issued
+		}
+		return d
+	}
 	if record != nil {
 		d := m.notHolder(op.Resource)
 		d.Token = record.Token

@@ -83,6 +83,8 @@ type author struct {
 	clock  int64 // the honest leader's reckoning
 	tokens []uint64
 	leases []string
+
+	withTTL *fsm.Command // the newest value with a TTL
 }
 
 // start returns the state in which a history begins: usually an empty one, sometimes the first of a
@@ -149,6 +151,9 @@ func (a *author) next(s *fsm.State, c choices) (entry, bool) {
 	}
 	if acquire, ok := op.(*fsm.Acquire); ok {
 		resend(acquire, &r, s, &c)
+		if a.withTTL != nil && whole[1]%4 == 0 { // a resend, often after the value has ended
+			op, r.ID = a.withTTL.Op, a.withTTL.Request.ID
+		}
 	}
 	if c.of(4) == 3 {
 		h := s.Horizon()
@@ -164,6 +169,9 @@ func (a *author) next(s *fsm.State, c choices) (entry, bool) {
 	}
 	command := fsm.NewCommand(r, op)
 	command.Stamp = a.stamp(s, &c)
+	if acquire, ok := op.(*fsm.Acquire); ok && acquire.Replace {
+		a.withTTL = command
+	}
 	return entry{a.at, command}, true
 }
 

@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/harness"
 )
@@ -153,7 +152,7 @@ func TestKeysExpireTogether(t *testing.T) {
 		writers.Go(func() {
 			for i := first; i < n && !t.Failed(); i += 64 {
 				_, err := store.PutWithTTL(t.Context(), fmt.Sprint("live/", i), []byte("10.0.0.1:80"), max(time.Until(end), client.MinTTL))
-				if err != nil && client.CodeOf(err) != wire.CodeNotHolder { // the answer came after the end
+				if err != nil {
 					t.Error(err)
 				}
 			}
