@@ -15,9 +15,12 @@ export function carriesToken({ op, code, token }) {
   return Boolean(token) && WRITE_OPS.includes(op) && !FOREIGN_CODES.includes(code);
 }
 
+/** The reason in the history of a key that the store has deleted at the end of its lease. */
+export const LEASE_ENDED = "the lease has ended";
+
 /** Completes "The write was refused, because …". */
 export function whyLate({ code, enforcedBy }) {
-  if (code === "token_retired") return "its lock was released or had ended long ago";
+  if (code === "token_retired") return "its lock had ended";
   switch (enforcedBy?.cause) {
     case "issue":
     case "write":

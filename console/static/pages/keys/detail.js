@@ -1,7 +1,7 @@
 // One key: its value, the changes between two versions, and its history.
 
 import { h, render } from "../../lib/dom.js";
-import { bytes, time } from "../../lib/format.js";
+import { bytes, duration, time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { badge, emptyState } from "../../lib/ui.js";
 import { senderName } from "../refusals/wording.js";
@@ -45,7 +45,8 @@ export class KeyDetail {
       readVersion(client, choice.key, version);
     try {
       const entry = await client.meta(choice.key);
-      if (this.#drawn.choice === choice && this.#drawn.revision === entry.revision) return;
+      const drawn = this.#drawn.choice === choice && this.#drawn.revision === entry.revision;
+      if (drawn && !entry.lock) return; // the time of a lease changes by itself
       const shown = await withValue(choice.shown ?? entry);
       const base = choice.base && (await withValue(choice.base));
       if (choice !== this.#choice) return;
@@ -140,11 +141,12 @@ function backLink() {
   return h("a", { class: "keys-back", href: href("keys") }, "← All keys");
 }
 
-function heading({ key, deleted, maxToken, lock }) {
+function heading({ key, deleted, maxToken, lock, remainingMs = 0 }) {
   const link = (page, text, resource = key) => h("a", { href: href(page, { resource }) }, text);
   return h("header", { class: "row spread" },
     h("div", { class: "row" }, h("h2", key),
-      deleted && badge("Deleted", "danger"), lock && badge("Ends with its lease", "warn")),
+      deleted && badge("Deleted", "danger"),
+      lock && badge(`Ends with its lease in ${duration(remainingMs)}`, "warn")),
     h("div", { class: "row spread" },
       link("timeline", "Timeline"),
       maxToken && link("locks", "Lock", lock),

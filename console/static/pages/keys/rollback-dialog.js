@@ -1,5 +1,6 @@
 // Shows what a rollback would change, asks for the reason, and says how it ended.
 
+import { LEASE_ENDED } from "../../lib/decisions.js";
 import { confirmDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
 import { href } from "../../lib/router.js";
@@ -37,6 +38,8 @@ export async function offerRollback({ client, signal, showError }, seen, version
       h("p", `This writes the value of v${target.version} to `, h("code", seen.key),
         ` as a new version, if the key is still at v${seen.version}.`,
         fenced && " The key is fenced, so the console takes its lock for the write."),
+      (seen.lock || seen.reason === LEASE_ENDED) && h("p", { class: "notice warn" },
+        "The value will not end with a lease. It stays until somebody deletes it."),
       h("div", { class: "card key-value" }, diffView(current, target)),
     ],
     confirm: "Roll back",

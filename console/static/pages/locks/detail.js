@@ -4,11 +4,14 @@ import { h, render } from "../../lib/dom.js";
 import { count, duration, time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { badge, emptyState, pageHeader } from "../../lib/ui.js";
-import { enforcementBadge, staleNotice, table, timeLeft, token } from "./parts.js";
-import { currentOrStale, readLock } from "./read.js";
+import {
+  enforcementBadge, lockLink, slotQueueLink, staleNotice, table, timeLeft, token,
+} from "./parts.js";
+import { addSlotQueues, currentOrStale, readLock } from "./read.js";
 import { isRevocable, revoke } from "./revoke.js";
 
 const SHOWN_WAITERS = 20;
+const SHOWN_LOCKS = 20;
 
 const CAUSES = {
   issue: "the grant",
@@ -32,11 +35,21 @@ export function mountDetail(root, { client, rights, signal, poll }, resource) {
 
   view.append(h("p", { class: "muted loading" }, "Loading…"));
   const refresh = poll(async () => {
-    const lock = await currentOrStale((options) => readLock(client, resource, options), signal);
+    const lock = await currentOrStale(read, signal);
     showHeader(lock);
     render(view, lock ? details(lock) : h("div", { class: "card" },
       emptyState("No such lock", "This node knows no current or recent lock on this resource.")));
   }, 1000);
+
+  async function read(options) {
+    const lock = await readLock(client, resource, options);
+    if (!lock) return null;
+    await addSlotQueues(client, rights, [lock], options);
+    if (!lock.held && resource.endsWith("/")) {
+      lock.under = await client.listLocks({ ...options, prefix: resource, limit: SHOWN_LOCKS });
+    }
+    return lock;
+  }
 
   function showHeader(lock) {
     const link = (page, text) => h("a", { class: "button", href: href(page, { resource }) }, text);
@@ -60,8 +73,20 @@ export function mountDetail(root, { client, rights, signal, poll }, resource) {
 function details(lock) {
   return [
     staleNotice(lock.ageMs),
-    h("div", { class: "lock-cards" }, lease(lock), tokens(lock), queue(lock), points(lock)),
+    h("div", { class: "lock-cards" },
+      lock.under?.locks.length > 0 ? locksUnder(lock) : lease(lock),
+      tokens(lock), queue(lock), points(lock)),
   ];
+}
+
+// The slots of a prefix, or other locks that keep its waiters out.
+function locksUnder({ resource, under: { locks, next } }) {
+  const title = "Locks under this prefix";
+  const rows = locks.map((lock) =>
+    [lock.resource, lockLink(lock.resource), lock.holder, timeLeft(lock)]);
+  return card(title, null,
+    table(title, ["Resource", "Holder", "Time left"], rows),
+    next && note(h("a", { href: href("locks", { prefix: resource }) }, "Show all")));
 }
 
 function lease(lock) {
@@ -96,13 +121,17 @@ function tokens(lock) {
       late.length > 0 && h("strong", `${late.join(", ")} can still write.`)));
 }
 
-function queue({ waiters, waiting }) {
-  if (waiters.length === 0) return card("Queue", null, note("Nobody is waiting for this lock."));
+function queue({ waiters, waiting, slotQueue }) {
+  const forSlot = slotQueue && note(slotQueueLink(slotQueue));
+  if (waiters.length === 0) {
+    return card("Queue", null, forSlot ?? note("Nobody is waiting for this lock."));
+  }
   const rows = waiters.slice(0, SHOWN_WAITERS).map(({ holder, remainingMs, ttlMs }, i) =>
     [i, `${i + 1}. ${holder}`, duration(remainingMs), duration(ttlMs)]);
   return card("Queue", badge(`${count(waiting)} waiting`),
     table("Queue", ["Waiter", "Gives up in", "Lease"], rows),
-    waiting > rows.length && note(`And ${count(waiting - rows.length)} more.`));
+    waiting > rows.length && note(`And ${count(waiting - rows.length)} more.`),
+    forSlot);
 }
 
 function points(lock) {

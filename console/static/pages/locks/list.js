@@ -4,8 +4,10 @@ import { h, render } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { href, replaceParams } from "../../lib/router.js";
 import { emptyState, pageHeader } from "../../lib/ui.js";
-import { enforcementBadge, staleNotice, table, timeLeft, token } from "./parts.js";
-import { currentOrStale, readPage } from "./read.js";
+import {
+  enforcementBadge, lockLink, slotQueueLink, staleNotice, table, timeLeft, token,
+} from "./parts.js";
+import { addSlotQueues, currentOrStale, readPage } from "./read.js";
 
 const COLUMNS = ["Resource", "Holder", "Time left", "Issued token", "Enforced token", "Queue"];
 
@@ -26,8 +28,11 @@ export function mountList(root, { client, rights, params, signal, poll }) {
   const view = h("div", { class: "stack" }, h("p", { class: "muted loading" }, "Loading…"));
   const refresh = poll(async () => {
     const asked = filter;
-    const read = (options) => readPage(client, scopes, asked, options);
-    const page = await currentOrStale(read, signal);
+    const page = await currentOrStale(async (options) => {
+      const found = await readPage(client, scopes, asked, options);
+      await addSlotQueues(client, rights, found.locks, options);
+      return found;
+    }, signal);
     if (asked === filter) render(view, results(page, filter, scopes));
   }, 1000);
 
@@ -70,16 +75,19 @@ function results({ locks, next, ageMs }, filter, scopes) {
 }
 
 function row(lock) {
-  const { resource, held, waiting } = lock;
+  const { resource, held, waiting, slotQueue } = lock;
   const muted = (text) => h("span", { class: "muted" }, text);
   return [
     resource,
-    h("a", { class: "mono", href: href("locks", { resource }) }, resource),
+    lockLink(resource),
     held ? lock.holder : muted("Not held"),
     held ? timeLeft(lock) : muted("–"),
     token(lock.issued),
     [token(lock.maxToken), " ", enforcementBadge(lock)],
-    waiting > 0 ? `${count(waiting)} waiting` : muted("Empty"),
+    [
+      waiting > 0 ? `${count(waiting)} waiting` : !slotQueue && muted("Empty"),
+      slotQueue && h("div", slotQueueLink(slotQueue)),
+    ],
   ];
 }
 

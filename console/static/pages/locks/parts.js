@@ -1,7 +1,8 @@
 // The parts that the list and the details of a lock share.
 
 import { h } from "../../lib/dom.js";
-import { duration } from "../../lib/format.js";
+import { count, duration } from "../../lib/format.js";
+import { href } from "../../lib/router.js";
 import { badge } from "../../lib/ui.js";
 
 /** Shows the store's figure. A countdown would be wrong, because the store's clock can stop. */
@@ -25,6 +26,15 @@ export function token(number) {
 export function enforcementBadge({ issued, maxToken, enforcedBy }) {
   if (maxToken < issued) return badge("Behind", "warn");
   return maxToken > issued && enforcedBy?.cause === "revoke" && badge("Revoked", "danger");
+}
+
+export function lockLink(resource) {
+  return h("a", { class: "mono", href: href("locks", { resource }) }, resource);
+}
+
+/** Links to the queue in which callers wait for any slot of a prefix. */
+export function slotQueueLink({ resource, waiting }) {
+  return h("a", { href: href("locks", { resource }) }, `${count(waiting)} waiting for ${resource}`);
 }
 
 export function staleNotice(ageMs) {

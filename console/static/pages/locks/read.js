@@ -3,6 +3,7 @@
 import { covers } from "../../lib/rights.js";
 
 const PAGE = 50;
+const MAX_SLOT_PREFIXES = 8; // each costs a request per second
 
 /** Runs `read(options)`. Without a leader it takes what this node has. That answer has `ageMs`. */
 export async function currentOrStale(read, signal) {
@@ -21,6 +22,22 @@ export async function readLock(client, resource, options) {
   } catch (error) {
     if (error.code !== "lock_not_found") throw error;
     return null;
+  }
+}
+
+/**
+ * Whoever waits for a slot such as workers/3/ is in the queue of workers/. This sets `slotQueue` to
+ * that lock, in each slot for which somebody waits.
+ */
+export async function addSlotQueues(client, rights, locks, options) {
+  const prefixOf = (lock) => lock.resource.match(/^(.+\/)\d+\/$/s)?.[1];
+  const prefixes = [...new Set(locks.map(prefixOf))]
+    .filter((prefix) => prefix && rights.can("read", prefix));
+  for (const prefix of prefixes.slice(0, MAX_SLOT_PREFIXES)) {
+    const queue = await readLock(client, prefix, options);
+    for (const lock of locks) {
+      if (queue?.waiting > 0 && prefixOf(lock) === prefix) lock.slotQueue = queue;
+    }
   }
 }
 

@@ -62,14 +62,16 @@ export async function revoke(client, lock, show) {
   }
 }
 
-function effects({ held, holder, issued, waiters, points }) {
+function effects({ held, holder, issued, key, waiters, slotQueue, points }) {
   const name = (text) => h("strong", h("bdi", text));
   return [
     held
       ? h("p", name(holder), ` holds this lock with token ${issued}. `,
         "It will lose the lock, and its writes will be refused.")
       : h("p", `Nobody holds this lock. All its tokens up to ${issued} will be refused.`),
-    waiters.length > 0 && h("p", "Next in line is ", name(waiters[0].holder), "."),
+    key && h("p", "The key ", name(key), " will be deleted."),
+    waiters.length > 0 && !slotQueue && h("p", "Next in line is ", name(waiters[0].holder), "."),
+    slotQueue && h("p", "Others wait for ", name(slotQueue.resource), ", and may get this lock."),
     points.length > 0 && h("p", { class: "notice warn" },
       `Other stores (${points.map(({ point }) => point).join(", ")}) `,
       "accept this token until they see a newer one."),

@@ -6,7 +6,8 @@ export const TONES = { applied: "ok", not_applied: "danger", unknown: "warn" };
 
 const REASONS = {
   stale_owner: (d) => `Token ${d.token} came too late: ${whyLate(d)}.`,
-  token_retired: (d) => `The lock with token ${d.token} was released, or ended over a day before.`,
+  token_retired: (d) =>
+    `The lock with token ${d.token} was released, or its lease ended with a key or over a day ago.`,
   token_required: () => "The key is fenced, and the write had no token.",
   token_not_issued: (d) => `Token ${d.token} was not issued for this key, or ended long ago.`,
   token_not_yours: (d) => `Token ${d.token} belongs to another principal.`,

@@ -16,6 +16,7 @@ const SYMBOLS = {
   written: "M-4 0l3 3 5-6",
   released: "M-2.5-2.5h5v5h-5z",
   expired: "M0-4.5v4.5l3 2",
+  cleared: "M-4 0h8",
   late: CROSS,
   refused: CROSS,
 };

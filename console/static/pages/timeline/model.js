@@ -3,14 +3,14 @@
 // Spans run from one event to another, by index. -1 is "before this page", and the number of
 // events is "after this page".
 
-import { carriesToken, isLateWrite } from "../../lib/decisions.js";
+import { LEASE_ENDED, carriesToken, isLateWrite } from "../../lib/decisions.js";
 import { covers } from "../../lib/rights.js";
 
 const LEASE_ENDS = ["released", "expired", "revoked"];
 
 export function buildModel(resource, page) {
   const leases = new Map(page.leases.map((lease) => [lease.token, { ...lease }]));
-  const events = page.events.map((event, index) => readEvent(event, index, leases));
+  const events = causesFirst(page.events).map((event, index) => readEvent(event, index, leases));
   const lanes = new Map();
   for (const lease of leases.values()) {
     const lane = laneFor(lanes, lease.holder, lease.resource);
@@ -36,6 +36,19 @@ export function buildModel(resource, page) {
   };
 }
 
+// The key of a lease changes at the revision of the grant or the end, and the node lists it first.
+function causesFirst(listed) {
+  const events = [...listed];
+  for (let i = 1; i < events.length; i++) {
+    const [write, cause] = [listed[i - 1], listed[i]];
+    const changesLease = cause.code === "granted" || LEASE_ENDS.includes(cause.code);
+    if (changesLease && write.outcome === "applied" && write.revision === cause.revision) {
+      [events[i - 1], events[i]] = [cause, write];
+    }
+  }
+  return events;
+}
+
 function kindOf(event) {
   if (event.outcome === "refused") return isLateWrite(event) ? "late" : "refused";
   return event.code === "deleted" ? "written" : event.code;
@@ -50,6 +63,10 @@ function readEvent(event, index, leases) {
   // The holder in a refusal is the one who has the lock, not the one who was refused.
   const holder = lease?.holder ?? (refused ? undefined : event.holder);
   const ms = Date.parse(event.at);
+  // The store deletes the key of a lease under the holder's token, but the holder sends nothing.
+  if (event.code === "deleted" && event.reason === LEASE_ENDED && lease?.endedAt === event.at) {
+    return { ...event, index, kind: "cleared", ms, target, holder };
+  }
   return { ...event, index, kind: kindOf(event), ms, target, ownsToken, lease, holder };
 }
 
@@ -59,9 +76,9 @@ function laneFor(lanes, name, note) {
   return lanes.get(id);
 }
 
-// Returns nothing for what an administrator did. That belongs in the lane of the store.
+// Returns nothing for what the store or an administrator did. That belongs in the store's lane.
 function laneWithoutLease(lanes, event) {
-  if (["revoked", "required", "restored"].includes(event.kind)) return undefined;
+  if (["cleared", "revoked", "required", "restored"].includes(event.kind)) return undefined;
   if (event.holder) return laneFor(lanes, event.holder, "grant not on record");
   if (event.ownsToken) return laneFor(lanes, `token ${event.token}`, "holder not on record");
   return laneFor(lanes, "Other callers", "");

@@ -31,6 +31,7 @@ export function caption(event) {
     case "written": return (event.code === "deleted" && !times ? "deletes" : "writes") + times;
     case "released": return "releases";
     case "expired": return "lease runs out";
+    case "cleared": return "key deleted";
     case "late": return `writes with token ${shortToken(event.token)}${times}`;
     case "refused": return event.code + times;
     default: return event.kind;
@@ -52,6 +53,8 @@ export function sentence(event) {
       return `${who} released the lock on ${target}.`;
     case "expired":
       return `The lease of ${who} ran out after ${duration(event.ttlMs)} without a renewal.`;
+    case "cleared":
+      return `The store deleted ${target}, because the lease of ${who} had ended.`;
     case "revoked":
       return `${administrator} revoked the lock ${token ? `of ${who} ` : ""}on ${target}.`;
     case "required":
