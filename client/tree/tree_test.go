@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // textsOf returns the values of a tree as strings.
@@ -100,7 +101,7 @@ func TestRoundTrip(t *testing.T) {
 	key := rapid.Custom(func(t *rapid.T) string {
 		return strings.Join(rapid.SliceOfN(segment, 1, 3).Draw(t, "segments"), "/")
 	})
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := tree.Tree(rapid.MapOfN(key, value, 0, 6).Draw(t, "tree"))
 		for _, format := range []tree.Format{tree.YAML, tree.JSON, tree.TOML} {
 			file, err := tree.Write(want, format)
@@ -129,7 +130,7 @@ func TestRoundTrip(t *testing.T) {
 func TestEnvRoundTrip(t *testing.T) {
 	key := rapid.StringMatching(`[a-zA-Z][a-z0-9]{0,3}(_[a-z0-9]{1,3})?(/[a-z0-9]{1,3}){0,2}`)
 	value := rapid.Custom(func(t *rapid.T) tree.Value { return tree.Value{Data: []byte(rapid.String().Draw(t, "text"))} })
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		want := tree.Tree(rapid.MapOfN(key, value, 0, 6).Draw(t, "tree"))
 		file, err := tree.Write(want, tree.Env)
 		if err != nil {

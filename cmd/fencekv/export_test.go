@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // randomTree returns keys and values made of pieces that mean something in one of the formats. It
@@ -52,9 +53,9 @@ func randomTree(random *rand.Rand, format tree.Format) tree.Tree {
 // If this fails, a tree that is copied through a file arrives with other keys or values.
 func TestEachFormatSurvivesApplyExportApply(t *testing.T) {
 	server := clienttest.New(t)
-	for _, format := range []tree.Format{tree.YAML, tree.JSON, tree.TOML, tree.Env} {
-		for seed := range uint64(6) {
-			t.Run(fmt.Sprint(format, seed), func(t *testing.T) {
+	for _, format := range []tree.Format{tree.YAML, tree.JSON, tree.TOML, tree.Env, tree.Properties} {
+		for round := range uint64(6) {
+			t.Run(fmt.Sprint(format, round), func(t *testing.T) {
 				t.Parallel()
 				fencekv := func(input []byte, args ...string) []byte {
 					var stdout, stderr bytes.Buffer
@@ -64,14 +65,14 @@ func TestEachFormatSurvivesApplyExportApply(t *testing.T) {
 					}
 					return stdout.Bytes()
 				}
-				want := randomTree(rand.New(rand.NewPCG(seed, 0)), format)
+				want := randomTree(rand.New(rand.NewPCG(seed.Get(), round)), format)
 				file, err := tree.Write(want, format)
 				if err != nil {
 					t.Fatal(err)
 				}
-				first, second := fmt.Sprint(format, seed, "/first/"), fmt.Sprint(format, seed, "/second/")
+				first, second := fmt.Sprint(format, round, "/first/"), fmt.Sprint(format, round, "/second/")
 				fencekv(file, "apply", "-", first)
-				fencekv(fencekv(nil, "export", first, fmt.Sprint("--typed=", seed%2 == 1)), "apply", "-", second)
+				fencekv(fencekv(nil, "export", first, fmt.Sprint("--typed=", round%2 == 1)), "apply", "-", second)
 				for _, prefix := range []string{first, second} {
 					if diff := cmp.Diff(want, storedTree(t, server.Client(), prefix)); diff != "" {
 						t.Errorf("%s (-want +got):\n%s", prefix, diff)

@@ -14,6 +14,7 @@ import (
 	kubernetes "sigs.k8s.io/yaml"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // parsers are what other programs read the same files with.
@@ -73,7 +74,7 @@ func difference(parser string, v any, got tree.Tree) string {
 // It may refuse documents, but not many.
 func TestAgreesWithOtherParsers(t *testing.T) {
 	documents, refused := 0, 0
-	rapid.Check(t, func(t *rapid.T) {
+	seed.Check(t, func(t *rapid.T) {
 		text := document(t)
 		documents++
 		got, err := tree.Parse("f", tree.YAML, []byte(text))
