@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/keycount"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
@@ -185,6 +186,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption)
 				yield(storePage{}, err)
 				return
 			}
+			keycount.Add(ctx, len(page.Keys))
 			if !yield(storePage{page, answer.Header.Get(wire.HeaderStore)}, nil) || page.Next == "" {
 				return
 			}

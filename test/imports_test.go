@@ -19,7 +19,7 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
-			"internal/accessjson", "internal/datadir", "internal/format1", "internal/migrate",
+			"internal/accessjson", "internal/datadir", "internal/format1", "internal/keycount", "internal/migrate",
 			"internal/doctor", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
 		},
 		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/admit", "internal/randomid", "internal/memory"},
@@ -33,7 +33,7 @@ func imports() map[string][]string {
 		"schema":             {"fsm"},
 		"snapshot":           {"fsm"},
 		"fsm":                {},
-		"client":             {"httpapi/wire", "internal/certs", "internal/randomid", "internal/textfile", "internal/yamlfile"},
+		"client":             {"httpapi/wire", "internal/certs", "internal/keycount", "internal/randomid", "internal/textfile", "internal/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":   {"client", "cluster", "httpapi/wire", "internal/server"},
 		"examples":            {"client", "httpapi/wire"},
@@ -49,6 +49,7 @@ func imports() map[string][]string {
 		"internal/format1":    {"fsm", "snapshot"},
 		"internal/migrate":    {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
 		"internal/load":       {"client", "fsm", "httpapi/wire", "internal/platform"},
+		"internal/keycount":   {},
 		"internal/local":      {},
 		"internal/memory":     {},
 		"internal/platform":   {},

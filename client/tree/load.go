@@ -2,7 +2,6 @@ package tree
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -20,52 +19,16 @@ import (
 // with line feeds, and a newline at its end is not part of the value. Binary files stay as they are.
 // Load skips files and directories that are hidden or that editors leave as backups, such as limits~
 // and limits.bak.
-func Load(path string) (Tree, error) { return load(path, dirReader{}) }
+func Load(path string) (Tree, error) { return Reader{}.Load(path) }
 
 // LoadExact is like Load, but a value in a directory is its whole file, byte for byte.
-func LoadExact(path string) (Tree, error) { return load(path, dirReader{exact: true}) }
-
-// LoadSections is like Load, but parses the files of a directory whose names say a format. Each is a
-// section with the name of the file: host in eu/db.yaml is the key eu/db/host.
-func LoadSections(path string) (Tree, error) { return load(path, dirReader{parses: true, named: true}) }
-
-// LoadMerged is like LoadSections, but the name of a parsed file is not part of its keys: host in
-// eu/db.yaml is the key eu/host. A key that is in two files is a mistake.
-func LoadMerged(path string) (Tree, error) { return load(path, dirReader{parses: true}) }
-
-func load(path string, r dirReader) (Tree, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if info.IsDir() {
-		return r.read(path)
-	}
-	f, err := FormatOf(path)
-	if err != nil {
-		return nil, err
-	}
-	data, err := textfile.ReadBytes(path, textfile.MaxData)
-	if mistake, ok := errors.AsType[*textfile.Error](err); ok {
-		return nil, (*Error)(mistake)
-	} else if err != nil {
-		return nil, err
-	}
-	return Parse(path, f, data)
-}
+func LoadExact(path string) (Tree, error) { return Reader{Files: ExactValues}.Load(path) }
 
 // Limits for a directory. The files that are parsed count as one file.
 const (
 	maxValueFile = 4<<20 + 4 // the largest value of any store, saved as UTF-32
 	maxDirBytes  = 1 << 30
 )
-
-// dirReader reads a directory.
-type dirReader struct {
-	exact  bool // text is not changed
-	parses bool // files with a format have many keys
-	named  bool // those keys begin with the name of their file
-}
 
 // dirFile is a file that is to be read.
 type dirFile struct {
@@ -74,15 +37,18 @@ type dirFile struct {
 	format Format // empty if it is one value
 }
 
-func (r dirReader) read(dir string) (Tree, error) {
+func (r Reader) readDir(dir string) (Tree, error) {
 	p := newParser()
 	files, err := r.list(p, dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range files {
+	for i, f := range files {
 		if p.stopped {
 			break
+		}
+		if r.Progress != nil {
+			r.Progress(i, len(files))
 		}
 		data, err := textfile.ReadBytes(f.path, textfile.MaxData)
 		if err != nil {
@@ -100,8 +66,8 @@ func (r dirReader) read(dir string) (Tree, error) {
 	return p.result()
 }
 
-func (r dirReader) valueOf(data []byte) []byte {
-	if !r.exact {
+func (r Reader) valueOf(data []byte) []byte {
+	if r.Files != ExactValues {
 		if text, isText := textfile.DecodeValue(data); isText {
 			data = bytes.TrimSuffix(text, []byte("\n"))
 		}
@@ -110,7 +76,7 @@ func (r dirReader) valueOf(data []byte) []byte {
 }
 
 // list returns the files to read. It checks their sizes before any is read, and reports mistakes to p.
-func (r dirReader) list(p *parser, dir string) (files []dirFile, err error) {
+func (r Reader) list(p *parser, dir string) (files []dirFile, err error) {
 	top, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return nil, err
@@ -166,20 +132,22 @@ var (
 	hiddenEnv = regexp.MustCompile(`(?i)^\.env([._-][a-z0-9_.-]+)?$`)
 )
 
-func (r dirReader) skips(name string) bool {
-	if r.parses && hiddenEnv.MatchString(name) && !strings.HasSuffix(name, ".swp") {
+func (r Reader) parsesFiles() bool { return r.Files == Sections || r.Files == Merged }
+
+func (r Reader) skips(name string) bool {
+	if r.parsesFiles() && hiddenEnv.MatchString(name) && !strings.HasSuffix(name, ".swp") {
 		name = name[1:]
 	}
 	return notAKey.MatchString(name)
 }
 
-func (r dirReader) fileAt(file, relative string) dirFile {
+func (r Reader) fileAt(file, relative string) dirFile {
 	section, name := path.Split(relative)
 	format, rest := splitName(name)
-	if !r.parses || format == "" || !strings.Contains(name, ".") {
+	if !r.parsesFiles() || format == "" || !strings.Contains(name, ".") {
 		return dirFile{path: file, key: relative}
 	}
-	if r.named && rest != "" {
+	if r.Files == Sections && rest != "" {
 		section += rest + "/"
 	}
 	return dirFile{file, section, format}

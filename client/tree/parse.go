@@ -47,44 +47,28 @@ func splitName(name string) (f Format, rest string) {
 // The tree then has the keys that could be read.
 //
 // All documents of a YAML file make one tree. A key that is in two of them is a mistake.
-func Parse(file string, f Format, text []byte) (Tree, error) {
-	p := newParser()
-	if !p.parseFile(file, f, text) {
-		return nil, ErrFormat
-	}
-	return p.result()
-}
+func Parse(file string, f Format, text []byte) (Tree, error) { return Reader{}.Parse(file, f, text) }
 
-// ParseDocument is like Parse, but reads only one document of a YAML file. The first has the number 1,
-// and empty ones don't count.
-func ParseDocument(file string, number int, text []byte) (Tree, error) {
-	if number < 1 {
-		return nil, fmt.Errorf("there is no document %d: the first one is 1", number)
-	}
-	p := newParser()
-	p.document = number
-	p.parseFile(file, YAML, text)
-	return p.result()
-}
-
-// Limits that keep the result in proportion to the file. Each key repeats the names of its sections.
 const (
-	maxKeyBytes  = 4 << 10 // eight times what a store accepts
-	maxTreeBytes = 2 * textfile.MaxData
-	maxMistakes  = 1_000
+	maxKeyBytes = 4 << 10 // eight times what a store accepts
+	maxMistakes = 1_000
 )
 
 // parser collects the keys of files, and the mistakes in them.
 type parser struct {
+	limits   limits
+	progress func(line, lines int) // may be nil
+
 	tree    Tree
-	bytes   int // of all keys and values
+	bytes   int64 // of all keys and values
 	errs    []error
 	stopped bool // a limit was reached, so the rest is not read
 
 	// These are about the current file.
-	file     string
-	section  string // begins each of its keys; empty, or ends in a slash
-	document int    // the only one to read; 0 for all
+	file        string
+	section     string // begins each of its keys; empty, or ends in a slash
+	document    int    // the only one to read; 0 for all
+	line, lines int    // the last one that progress got, and all
 	// valueObjects are the values that are objects, by key. They join the tree at the end of the
 	// file, when all their fields are known.
 	valueObjects map[string]*valueObject
@@ -96,7 +80,7 @@ type valueObject struct {
 	fields map[string]string
 }
 
-func newParser() *parser { return &parser{tree: Tree{}} }
+func newParser() *parser { return &parser{limits: usualLimits, tree: Tree{}} }
 
 func (p *parser) result() (Tree, error) { return p.tree, errors.Join(p.errs...) }
 
@@ -109,8 +93,8 @@ func (p *parser) parseFile(file string, f Format, data []byte) bool {
 		return false
 	}
 	p.file, p.valueObjects = file, map[string]*valueObject{}
-	if len(data) > textfile.MaxData {
-		p.stop(textfile.TooLarge(file, textfile.MaxData))
+	if len(data) > p.limits.fileBytes {
+		p.stop(textfile.TooLarge(file, p.limits.fileBytes))
 		return true
 	}
 	text, err := textfile.Decode(file, data)
@@ -118,9 +102,22 @@ func (p *parser) parseFile(file string, f Format, data []byte) bool {
 		p.report(mistake)
 		return true
 	}
+	if mistake := textfile.CheckFence(file, text); mistake != nil {
+		p.report(mistake)
+		return true
+	}
+	p.lines = textfile.LineAt(text, max(len(text)-1, 0))
 	parse(text)
 	p.addValueObjects()
 	return true
+}
+
+// reach reports the progress. It never goes back, although some formats are walked twice.
+func (p *parser) reach(line int) {
+	if line = min(line, p.lines); p.progress != nil && line > p.line {
+		p.line = line
+		p.progress(line, p.lines)
+	}
 }
 
 func (p *parser) fail(line int, format string, args ...any) {
@@ -146,13 +143,14 @@ func (p *parser) stop(mistake *textfile.Error) {
 
 // add adds a key to the tree.
 func (p *parser) add(line int, key string, v Value) {
+	p.reach(line)
 	key = p.section + key
 	before, twice := p.tree[key]
-	switch p.bytes += len(key) + len(v.Data); {
+	switch p.bytes += int64(len(key) + len(v.Data)); {
 	case p.stopped || !p.checkKey(line, key):
 	case twice:
 		p.fail(line, "%s already has a value, at %s", textfile.Quote(key), before.Position)
-	case len(p.tree) == textfile.MaxEntries:
+	case len(p.tree) == p.limits.entries:
 		p.stop(textfile.TooMany(p.file))
 	default:
 		v.Position = position(p.file, line)
@@ -166,8 +164,8 @@ func (p *parser) checkKey(line int, key string) bool {
 		p.fail(line, "the key that begins with %.40q is longer than any store accepts", key)
 		return false
 	}
-	if p.bytes > maxTreeBytes {
-		p.stop(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf("the keys and values up to here have more than %d MiB, the limit for a file", maxTreeBytes>>20)})
+	if p.bytes > p.limits.treeBytes {
+		p.stop(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf("the keys and values up to here have more than %d MiB, the limit for a file", p.limits.treeBytes>>20)})
 	}
 	return !p.stopped
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func (p *parser) parseJSON(text []byte) {
-	text, mistake := textfile.PlainJSON(p.file, text)
+	text, mistake := textfile.PlainJSON(p.file, text, p.limits.entries)
 	if mistake != nil {
 		p.report(mistake)
 		return

@@ -104,7 +104,7 @@ func (p *parser) checkLines(text []byte, comment string) bool {
 		if line = bytes.TrimSpace(line); len(line) > 0 && strings.IndexByte(comment, line[0]) < 0 {
 			entries++
 		}
-		if entries > textfile.MaxEntries {
+		if entries > p.limits.entries {
 			p.stop(textfile.TooMany(p.file))
 			return false
 		}

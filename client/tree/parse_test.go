@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/internal/textfile"
 	"github.com/fencekv/fencekv/internal/textfile/saved"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 type texts = map[string]string
@@ -33,6 +34,9 @@ var samples = []struct {
 		"a": "1.50", "b": "1.50", "l": `[1.50,{"k":"x"}]`, "m": `[1.50,{"k":"x"}]`, "1.50": "name",
 	}},
 	{"documents.yaml", "---\n# header\n---\ndb: {host: h}\n---\ndb: {port: 1}\n---\n", texts{"db/host": "h", "db/port": "1"}},
+	{"readme.yaml", "a: |\n  ```sh\n  ls\n  ```\n", texts{"a": "```sh\nls\n```\n"}},
+	{"quotes.properties", "a=\"x\"\n```='y'\n", texts{"a": `"x"`, "```": "'y'"}},
+	{"quotes.toml", "a = '''x''''\nb = '['\n", texts{"a": "x'", "b": "["}},
 	{"words.yaml", "a: 5\u00a0€\nb: |\n  x\n  y\n\"\u00a0\": c\n", texts{"a": "5\u00a0€", "b": "x\ny\n", "\u00a0": "c"}},
 	{"comments.JSONC", "// top\n{\"url\": \"http://h/*x*/\", /* two\nlines */ \"l\": [1, \"\\\",]\", ], // end\n\"e\": \"\\ud83d\\ude42\",\n}\n", texts{
 		"url": "http://h/*x*/", "l": `[1,"\",]"]`, "e": "🙂",
@@ -78,10 +82,10 @@ func TestFormats(t *testing.T) {
 // If this fails, people can't pick their profile from a file with several.
 func TestOneDocument(t *testing.T) {
 	file := []byte("---\n---\nport: 1\n---\nport: 2\n")
-	if got, err := tree.ParseDocument("f", 2, file); err != nil || !cmp.Equal(textsOf(got), texts{"port": "2"}) {
+	if got, err := (tree.Reader{Document: 2}).Parse("f", tree.YAML, file); err != nil || !cmp.Equal(textsOf(got), texts{"port": "2"}) {
 		t.Errorf("%q, %v", got, err)
 	}
-	if _, err := tree.ParseDocument("f", 3, file); err == nil || err.Error() != "f: has no document 3, only 2" {
+	if _, err := (tree.Reader{Document: 3}).Parse("f", tree.YAML, file); err == nil || err.Error() != "f: has no document 3, only 2" {
 		t.Error(err)
 	}
 }
@@ -97,6 +101,20 @@ var unclear = [][2]string{
 	{"log:\n\u00a0\u00a0level: 1\n", "f.yaml:2: has a no-break space (U+00A0)"},
 	{"log:\n  level:\u00a01\n", "f.yaml:2: has a no-break space (U+00A0)"},
 	{"a: 1\nlevel:\u00a01\nb: 2\n", "f.yaml:2: has a no-break space (U+00A0)"},
+	{"log:\n  level:\u00a01\n\n  # c\n  file: f\n", "f.yaml:2: has a no-break space (U+00A0)"},
+	{"log:\n  level:\u00a01\n  file: f\n", "f.yaml:2: has a no-break space (U+00A0)"},
+	{"```yaml\na: 1\n```\n", "f.yaml:1: is a Markdown fence"},
+	{"Try this:\n```\n{}\n```\n", "f.json:4: is a Markdown fence"},
+	{"\n```toml\na = 1\n", "f.toml:2: is a Markdown fence"},
+	{"```sh\nA=1\n```", "f.env:1: is a Markdown fence"},
+	{"a=1\n```\n", "f.properties:2: is a Markdown fence"},
+	{"{\n\"a\": NaN}", "f.json:2: has NaN, but JSON has no such number"},
+	{`{"a": [-Infinity]}`, "f.json:1: has Infinity, but JSON has no such number"},
+	{`{"a": nan}`, "f.json:1: has nan, but JSON has no such number"},
+	{`{"a": True}`, "f.json:1: has True without double quotes"},
+	{`{port: 1}`, "f.json:1: has port without double quotes"},
+	{`{"a": "C:\inf"}`, "f.json:1: invalid "},
+	{"{\n# c\n}", "f.json:2: has a #, but comments in JSON begin with //"},
 	{"l:\n  -\u3000a\n", "f.yaml:2: has a full-width space"},
 	{"a\u200b: 1\n", "f.yaml:1: has a zero-width space"},
 	{"a: 1\n\ufeffb: 1\n", "f.yaml:2: has a byte order mark"},
@@ -159,6 +177,10 @@ func TestLimits(t *testing.T) {
 		{"f.yaml", "a: &a " + r("[", 600) + r("]", 600) + "\nb: " + r("[", 600) + "*a" + r("]", 600), deep},
 		{"f.toml", "a = " + r("[", 1_000_000), deep},
 		{"f.toml", r("a.", 100_000) + "a = 1", deep},
+		// Nothing before the deep part is parsed, not even the broken line.
+		{"f.yaml", "a: b: c\nd: " + r("[", 1_001), "f.yaml:2: is " + deep},
+		{"f.yaml", "a: b: c\nd:\n" + r("- ", 1_002), "f.yaml:3: is " + deep},
+		{"f.toml", "a b\nc = " + r("[", 1_001) + "\n", "f.toml:2: is " + deep},
 		{"f.yaml", laughs, "the aliases up to here"},
 		{"f.yaml", "a: &a " + r("x", 1<<20) + "\nb: [" + r("*a,", 40) + "]", "the aliases up to here"},
 		{"f.json", `{"` + r("k", 5_000) + `": {"a": 1}}`, "longer than any store accepts"},
@@ -174,8 +196,44 @@ func TestLimits(t *testing.T) {
 			t.Errorf("file %d: %.300v, want %s", i, err, test.want)
 		}
 	}
-	if _, err := tree.Parse("f", tree.JSON, []byte(r(`{"a":`, 1_000)+"1"+r("}", 1_000))); err != nil {
-		t.Errorf("a file at the limit: %v", err)
+	for name, file := range (texts{
+		"f.json": r(`{"a":`, 1_000) + "1" + r("}", 1_000), "f.yaml": r("{a: ", 1_000) + "1" + r("}", 1_000),
+		"f.yml": "a:\n " + r("- ", 999) + "1", "f.toml": r("a.", 999) + "a = 1\n",
+	}) {
+		if _, err := parseNamed(t, name, []byte(file)); err != nil {
+			t.Errorf("%s at the limit: %v", name, err)
+		}
+	}
+}
+
+// If this fails, the export of many keys can't be read back. The files begin with a mistake, so that
+// the parsers stop early.
+func TestLargeFilesHaveAnyNumberOfKeys(t *testing.T) {
+	t.Parallel()
+	for format, start := range map[tree.Format]string{tree.YAML: "a: b: [", tree.JSON: "[", tree.TOML: "a b = [", tree.Env: "", tree.Properties: ""} {
+		entry := map[bool]string{false: "1,", true: "=\n"}[start == ""]
+		_, err := tree.Reader{Large: true}.Parse("f", format, []byte(start+strings.Repeat(entry, textfile.MaxEntries+2)))
+		if err == nil || !strings.HasPrefix(err.Error(), "f:1: ") {
+			t.Errorf("%s: %.100v, want the mistake in line 1", format, err)
+		}
+	}
+}
+
+// If this fails, a large file is read for a long time without a sign of progress.
+func TestProgress(t *testing.T) {
+	var got []string
+	reader := tree.Reader{Progress: func(done, total int) { got = append(got, fmt.Sprint(done, " of ", total)) }}
+	for _, format := range []tree.Format{tree.YAML, tree.JSON, tree.TOML, tree.Env, tree.Properties} {
+		got = nil
+		file, _ := tree.Write(tree.Tree{"a": {}, "b": {}, "c": {}}, format)
+		want := map[bool]string{false: "3 of 3", true: "4 of 5"}[format == tree.JSON]
+		if _, err := reader.Parse("f", format, file); err != nil || len(got) == 0 || got[len(got)-1] != want {
+			t.Errorf("%s: %q, %v; want %s at last", format, got, err, want)
+		}
+	}
+	got = nil
+	if _, err := reader.Load(writeFiles(t, texts{"a": "1", "b": "2"})); err != nil || !cmp.Equal(got, []string{"0 of 2", "1 of 2"}) {
+		t.Errorf("a directory: %q, %v", got, err)
 	}
 }
 
@@ -202,15 +260,15 @@ func TestDirectoryOfFiles(t *testing.T) {
 		want texts
 	}{
 		{tree.Load, texts{"db.YAML": "host: h", "eu/web.json": `{"port": 1}`, "motd": "hi", "json": "x"}},
-		{tree.LoadSections, texts{"db/host": "h", "eu/web/port": "1", "eu/A": "2", "live/B": "3", "motd": "hi", "json": "x"}},
-		{tree.LoadMerged, texts{"host": "h", "eu/port": "1", "eu/A": "2", "B": "3", "motd": "hi", "json": "x"}},
+		{tree.Reader{Files: tree.Sections}.Load, texts{"db/host": "h", "eu/web/port": "1", "eu/A": "2", "live/B": "3", "motd": "hi", "json": "x"}},
+		{tree.Reader{Files: tree.Merged}.Load, texts{"host": "h", "eu/port": "1", "eu/A": "2", "B": "3", "motd": "hi", "json": "x"}},
 	} {
 		got, err := test.load(dir)
 		if diff := cmp.Diff(test.want, textsOf(got)); err != nil || diff != "" {
 			t.Errorf("%v\n%s", err, diff)
 		}
 	}
-	_, err := tree.LoadMerged(writeFiles(t, texts{"a.yaml": "port: 1", "b.toml": "port = 2", "port": "3"}))
+	_, err := tree.Reader{Files: tree.Merged}.Load(writeFiles(t, texts{"a.yaml": "port: 1", "b.toml": "port = 2", "port": "3"}))
 	if err == nil || strings.Count(err.Error(), "port already has a value, at ") != 2 {
 		t.Errorf("a key in three files: %v", err)
 	}
@@ -223,7 +281,7 @@ func TestStrayFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, asValue := tree.Load(dir)
-	_, asSection := tree.LoadSections(dir)
+	_, asSection := tree.Reader{Files: tree.Sections}.Load(dir)
 	_, alone := tree.Load(filepath.Join(dir, "dump.json"))
 	for want, err := range map[string]error{"has 1073741824 bytes": asValue, "more than 64 MiB": asSection, "larger than 64 MiB": alone} {
 		if err == nil || !strings.Contains(err.Error(), "dump.json: ") || !strings.Contains(err.Error(), want) {
@@ -236,7 +294,7 @@ func TestStrayFile(t *testing.T) {
 // files itself, so that their values have real line breaks.
 func TestNoSavedFormChangesATree(t *testing.T) {
 	t.Parallel()
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(seed.Get(), 2))
 	words := []string{"a", "1.50", "Zoë", "이름", "🙂", "${X}", "#", "x y", "=", "//", "ਊ", "ഊ", "č"} // the last have bytes of line endings in UTF-16
 	for range 25 {
 		want, files := texts{}, texts{}
@@ -273,37 +331,6 @@ func TestNoSavedFormChangesATree(t *testing.T) {
 			if err != nil || exactErr != nil || string(got[name].Data) != want["k0"] || string(exact[name].Data) != data {
 				t.Fatalf("%q as %s is %q, %v, and exactly %q, %v", want["k0"], name, got[name].Data, err, exact[name].Data, exactErr)
 			}
-		}
-	}
-}
-
-// BenchmarkGrowth shows that time and memory for each key stay the same as files grow.
-func BenchmarkGrowth(b *testing.B) {
-	for _, shape := range []struct{ name, start, entry, end string }{
-		{"flat.yaml", "", "key%07d: value\n", ""},
-		{"merged.yaml", "base: &b {a: 1}\n", "key%07d: {<<: *b}\n", ""},
-		{"list.yaml", "list:\n", "  - item%07d # comment\n", ""},
-		{"flat.json", "{", "\"key%07d\": \"value\", // comment\n", "}"},
-		{"flat.toml", "", "key%07d = 1\n", ""},
-		{"tables.toml", "", "[[list]]\nname = 'item%07d'\n", ""},
-		{"flat.env", "", "KEY%07d=value\n", ""},
-		{"flat.properties", "", "key%07d=value\n", ""},
-	} {
-		for _, entries := range []int{2_000, 20_000, 200_000} {
-			b.Run(fmt.Sprint(shape.name, "/", entries), func(b *testing.B) {
-				file := []byte(shape.start)
-				for i := range entries {
-					file = fmt.Appendf(file, shape.entry, i)
-				}
-				file = append(file, shape.end...)
-				b.ReportAllocs()
-				for b.Loop() {
-					if _, err := parseNamed(b, shape.name, file); err != nil {
-						b.Fatal(err)
-					}
-				}
-				b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*entries), "ns/entry")
-			})
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 // parseTOML builds the tables from the expressions of the library's parser. Its decoder knows neither
 // the lines nor how a number was written, and takes quadratic time to find repeated names.
 func (p *parser) parseTOML(text []byte) {
-	if len(text) > textfile.MaxEntries && countTOMLEntries(text) > textfile.MaxEntries {
-		p.stop(textfile.TooMany(p.file))
+	if mistake := checkTOMLLimits(p.file, text, p.limits.entries); mistake != nil {
+		p.stop(mistake)
 		return
 	}
 	b := &tomlBuilder{parser: p, lines: lineCounter{text: text}}
@@ -70,6 +70,7 @@ type tomlBuilder struct {
 }
 
 func (b *tomlBuilder) newChild(parent *tomlValue, kind tomlKind, name string, line int) *tomlValue {
+	b.reach(line)
 	v := &tomlValue{kind: kind, name: name, line: line, depth: parent.depth + 1}
 	if v.depth > textfile.MaxDepth {
 		b.stop(textfile.TooDeep(b.file, line))
@@ -210,19 +211,33 @@ func (v *tomlValue) toJSON() any {
 	return list
 }
 
-// countTOMLEntries estimates the number of names and list items, before the parser uses memory for them.
-func countTOMLEntries(text []byte) (entries int) {
-	inName := true // where a dot separates names, and is not part of a number
+// checkTOMLLimits estimates the depth and the number of names and list items, before the parser uses
+// time and memory for them.
+func checkTOMLLimits(file string, text []byte, maxEntries int) *textfile.Error {
+	entries, brackets, dots := 0, 0, 0 // the dots are those of the current name
+	inName := true                     // where a dot separates names, and is not part of a number
 	for i := 0; i < len(text); i++ {
+		if entries > maxEntries {
+			return textfile.TooMany(file)
+		}
+		if brackets+dots > textfile.MaxDepth {
+			return textfile.TooDeep(file, textfile.LineAt(text, i-1))
+		}
 		switch c := text[i]; c {
-		case '=', ',', '[':
-			entries, inName = entries+1, inName && c == '['
+		case '=', ',':
+			entries, dots, inName = entries+1, 0, false
+		case '[':
+			entries, brackets = entries+1, brackets+1
+		case '{':
+			brackets, inName = brackets+1, true
+		case ']', '}':
+			brackets--
 		case '.':
 			if inName {
-				entries++
+				entries, dots = entries+1, dots+1
 			}
-		case '\n', '{':
-			inName = true
+		case '\n':
+			dots, inName = 0, true
 		case '#':
 			comment, _, _ := bytes.Cut(text[i:], []byte("\n"))
 			i += len(comment) - 1
@@ -237,7 +252,10 @@ func countTOMLEntries(text []byte) (entries int) {
 				}
 			}
 			i += len(quote) - 1
+			for len(quote) == 3 && i+1 < len(text) && text[i+1] == c {
+				i++ // the text itself ends in quotes
+			}
 		}
 	}
-	return entries
+	return nil
 }

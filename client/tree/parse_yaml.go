@@ -12,7 +12,7 @@ import (
 )
 
 func (p *parser) parseYAML(text []byte) {
-	documents, mistakes := yamlfile.Parse(p.file, text)
+	documents, mistakes := yamlfile.ParseUpTo(p.file, text, p.limits.entries, p.reach)
 	for _, mistake := range mistakes {
 		p.report(mistake)
 	}

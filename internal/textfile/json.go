@@ -14,7 +14,15 @@ import (
 // JSON returns text as standard JSON, without comments and trailing commas. It refuses what
 // encoding/json would silently change, such as a name that an object has twice.
 func JSON(name string, text []byte) ([]byte, error) {
-	text, mistake := PlainJSON(name, text)
+	return JSONUpTo(name, text, MaxEntries)
+}
+
+// JSONUpTo is like JSON with another limit for the names and list items.
+func JSONUpTo(name string, text []byte, maxEntries int) ([]byte, error) {
+	if mistake := CheckFence(name, text); mistake != nil {
+		return nil, mistake
+	}
+	text, mistake := PlainJSON(name, text, maxEntries)
 	if mistake != nil {
 		return nil, mistake
 	}
@@ -29,7 +37,7 @@ func JSON(name string, text []byte) ([]byte, error) {
 
 // PlainJSON replaces comments and trailing commas by spaces, so that everything else keeps its line.
 // It checks the limits before a parser uses memory, but not the syntax. It does not change text.
-func PlainJSON(name string, text []byte) ([]byte, *Error) {
+func PlainJSON(name string, text []byte, maxEntries int) ([]byte, *Error) {
 	copied := false
 	blank := func(from, to int) {
 		if !copied {
@@ -74,7 +82,7 @@ func PlainJSON(name string, text []byte) ([]byte, *Error) {
 			}
 		}
 		if opens && depth > 0 {
-			if entries++; entries > MaxEntries+1 { // the file itself counts as one
+			if entries++; entries > maxEntries+1 { // the file itself counts as one
 				return nil, TooMany(name)
 			}
 		}
@@ -157,6 +165,7 @@ func CheckJSONSyntax(name string, text []byte) *Error {
 	}
 	at := max(int(syntax.Offset)-1, 0)
 	mistake := &Error{name, LineAt(text, at), syntax.Error()}
+	word := wordAt(text, at)
 	switch r, _ := utf8.DecodeRune(text[at:]); {
 	case r == '\n' && strings.Contains(mistake.Text, "in string"):
 		mistake.Text = `has a text without a closing quote. Write a line break as \n`
@@ -166,8 +175,22 @@ func CheckJSONSyntax(name string, text []byte) *Error {
 		mistake.Text = "has a single quote, but JSON needs double quotes"
 	case r >= utf8.RuneSelf || r == 0:
 		mistake.Text = "has " + Describe(r) + ", which JSON does not allow here"
+	case strings.Contains(mistake.Text, "in string") || strings.Contains(mistake.Text, "escape"):
+	case r == '#':
+		mistake.Text = "has a #, but comments in JSON begin with //"
+	case slices.Contains([]string{"nan", "inf", "infinity"}, strings.ToLower(word)):
+		mistake.Text = "has " + word + ", but JSON has no such number. Write null, or put it in double quotes"
+	case word != "" && !json.Valid([]byte(word)) && !strings.Contains(mistake.Text, "after") && !strings.Contains(mistake.Text, "numeric"):
+		mistake.Text = "has " + Quote(word) + " without double quotes, which JSON allows only for numbers, true, false and null"
 	}
 	return mistake
+}
+
+// wordAt returns the ASCII letters around an offset.
+func wordAt(text []byte, at int) string {
+	isLetter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
+	start := len(bytes.TrimRightFunc(text[:at], isLetter))
+	return string(text[start : len(text)-len(bytes.TrimLeftFunc(text[at:], isLetter))])
 }
 
 // checkJSONNames finds the first name that an object has twice. The text is valid JSON.

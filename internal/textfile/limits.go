@@ -1,12 +1,18 @@
 package textfile
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // Limits for the structure of a file.
 const (
 	MaxDepth   = 1_000     // levels of sections and lists
 	MaxEntries = 2_000_000 // names and list items
 )
+
+// Unlimited is a limit for bytes or entries that no file reaches. One more is still an int.
+const Unlimited = math.MaxInt - 1
 
 // TooDeep returns the error for a file with more than MaxDepth levels.
 func TooDeep(name string, line int) *Error {
@@ -15,5 +21,5 @@ func TooDeep(name string, line int) *Error {
 
 // TooMany returns the error for a file with more than MaxEntries entries.
 func TooMany(name string) *Error {
-	return &Error{name, 0, fmt.Sprintf("has more than %d keys and list items, the limit for a file. Split it", MaxEntries)}
+	return &Error{name, 0, fmt.Sprintf("has more than %d keys and list items, the limit for a file", MaxEntries)}
 }

@@ -89,20 +89,23 @@ func ReadBytes(path string, limit int) ([]byte, error) {
 	return content.Bytes(), nil
 }
 
-// readAll reads a stream, whose size is not known beforehand.
+// readAll reads a stream, whose size is not known beforehand. It joins the chunks only if they are
+// within the limit, so a refusal needs half the memory of io.ReadAll.
 func readAll(name string, r io.Reader, limit int) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, int64(limit)))
-	if err == nil && len(data) == limit {
-		if _, err = io.ReadFull(r, make([]byte, 1)); err == nil {
+	var chunks [][]byte
+	for size := 0; ; {
+		chunk := make([]byte, min(size+bytes.MinRead, 1<<20))
+		n, err := io.ReadFull(r, chunk)
+		chunks, size = append(chunks, chunk[:n]), size+n
+		switch {
+		case size > limit:
 			return nil, TooLarge(name, limit)
-		} else if err == io.EOF {
-			err = nil
+		case err == io.EOF || err == io.ErrUnexpectedEOF:
+			return bytes.Join(chunks, nil), nil
+		case err != nil:
+			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	return data, nil
 }
 
 // TooLarge returns the error for a file of more than limit bytes.

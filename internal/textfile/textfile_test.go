@@ -81,7 +81,7 @@ func TestLimit(t *testing.T) {
 	}
 }
 
-func FuzzDecode(f *testing.F) {
+func FuzzDecodeText(f *testing.F) {
 	for _, form := range saved.Forms("a: ü🙂\n") {
 		f.Add(form.Data)
 	}

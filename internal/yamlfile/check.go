@@ -94,7 +94,7 @@ func (c *checker) checkNames(mapping *yaml.Node) {
 			continue
 		}
 		if last, _ := utf8.DecodeLastRuneInString(name.Value); name.Style == 0 && textfile.IsInvisible(last) {
-			c.failInvisible(line, last)
+			c.add(invisibleAt(c.file, line, last))
 		}
 		id := name.Value
 		if name.Tag == mergeTag {
@@ -127,10 +127,11 @@ func (c *checker) checkScalar(n *yaml.Node) {
 	}
 	if before := n.Value[:i]; before == "" || before == "-" || strings.HasSuffix(before, ":") && !strings.Contains(before, " ") {
 		r, _ := utf8.DecodeRuneInString(n.Value[i:])
-		c.failInvisible(n.Line, r)
+		c.add(invisibleAt(c.file, n.Line, r))
 	}
 }
 
-func (c *checker) failInvisible(line int, r rune) {
-	c.fail(line, "has %s. Delete it or type a space instead. If you mean it, put the text in quotes", textfile.Describe(r))
+func invisibleAt(file string, line int, r rune) *textfile.Error {
+	advice := ". Delete it or type a space instead. If you mean it, put the text in quotes"
+	return &textfile.Error{File: file, Line: line, Text: "has " + textfile.Describe(r) + advice}
 }

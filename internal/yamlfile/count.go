@@ -1,34 +1,67 @@
 package yamlfile
 
-import "bytes"
+import (
+	"bytes"
 
-// countEntries estimates the number of names, list items and documents. The parser needs a second
-// and 200 MB for half a million of them, so a file with too many must be refused before it starts.
-func countEntries(text []byte) int {
-	c := counter{block: -1}
+	"github.com/fencekv/fencekv/internal/textfile"
+)
+
+// checkLimits refuses a file that has too many entries or levels by an estimate. The parser needs a
+// second and 200 MB for half a million entries, so that must happen before it starts.
+func checkLimits(name string, text []byte, maxEntries int) *textfile.Error {
+	switch entries, tooDeepAt := countEntries(text); {
+	case tooDeepAt > 0:
+		return textfile.TooDeep(name, tooDeepAt)
+	case entries > maxEntries:
+		return textfile.TooMany(name)
+	}
+	return nil
+}
+
+// countEntries estimates the number of names, list items and documents. It stops at the first line
+// with too many levels, and returns its number.
+func countEntries(text []byte) (entries, tooDeepAt int) {
+	c, number := counter{block: -1}, 0
 	for line := range bytes.Lines(text) {
+		number++
 		content := bytes.TrimLeft(line, " ")
 		indent := len(line) - len(content)
 		if c.block >= 0 && (indent > c.block || len(bytes.TrimSpace(content)) == 0) {
 			continue
 		}
 		c.block = -1
-		c.countLine(line, indent)
+		if c.countLine(line, indent); c.isTooDeep() {
+			return c.entries, number
+		}
 	}
-	return c.entries
+	return c.entries, 0
 }
 
 type counter struct {
 	entries int
-	flow    int  // brackets that are open
-	quote   byte // that is open, or 0
-	block   int  // lines with more indentation belong to a block scalar; -1 outside of one
+	columns []int // at which the open lists and mappings without brackets begin
+	flow    int   // brackets that are open
+	quote   byte  // that is open, or 0
+	block   int   // lines with more indentation belong to a block scalar; -1 outside of one
+}
+
+func (c *counter) isTooDeep() bool { return len(c.columns)+c.flow > textfile.MaxDepth }
+
+// addAt counts a name or list item that begins at a column, and ends the levels to its right.
+func (c *counter) addAt(column int) {
+	c.entries++
+	for len(c.columns) > 0 && c.columns[len(c.columns)-1] >= column {
+		c.columns = c.columns[:len(c.columns)-1]
+	}
+	if c.flow == 0 {
+		c.columns = append(c.columns, column)
+	}
 }
 
 func (c *counter) countLine(line []byte, indent int) {
 	inWord := false // a plain scalar has begun, in which quotes and brackets are text
 	word := indent  // where it has begun
-	for i := indent; i < len(line); i++ {
+	for i := indent; i < len(line) && !c.isTooDeep(); i++ {
 		b := line[i]
 		spaceFollows := i+1 == len(line) || line[i+1] <= ' '
 		switch {
@@ -48,10 +81,12 @@ func (c *counter) countLine(line []byte, indent int) {
 		case b == ':' && c.flow > 0 && (spaceFollows || !inWord):
 			inWord = false
 		case b == ':' && spaceFollows:
-			c.entries, inWord, indent = c.entries+1, false, word
+			c.addAt(word)
+			inWord, indent = false, word
 		case inWord:
 		case (b == '-' || b == '?') && spaceFollows:
-			c.entries, indent = c.entries+1, i
+			c.addAt(i)
+			indent = i
 		case i == 0 && bytes.HasPrefix(line, []byte("---")):
 			c.entries, i = c.entries+1, 2
 		case b == '[' || b == '{':

@@ -12,7 +12,7 @@ func TestCountEntries(t *testing.T) {
 		"a: &x [1, {\"b\":\"c, d\", e: f}, []]\n":           6,
 		"---\n---\n": 2,
 	} {
-		if got := countEntries([]byte(file)); got != want {
+		if got, _ := countEntries([]byte(file)); got != want {
 			t.Errorf("%q has %d entries, want %d", file, got, want)
 		}
 	}
@@ -21,7 +21,7 @@ func TestCountEntries(t *testing.T) {
 func FuzzCountEntries(f *testing.F) {
 	f.Add([]byte("---\na: &x [1, \"\\\"\"]\n- |\n  b\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if got := countEntries(text); got > len(text) {
+		if got, _ := countEntries(text); got > len(text) {
 			t.Errorf("%d entries in %d bytes", got, len(text))
 		}
 	})

@@ -4,6 +4,7 @@ package yamlfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,8 +30,14 @@ const (
 // safe to walk even then: those with an endless or too large expansion are left out. The text comes
 // from package textfile.
 func Parse(name string, text []byte) (documents []*yaml.Node, mistakes []*textfile.Error) {
-	if len(text) > textfile.MaxEntries && countEntries(text) > textfile.MaxEntries {
-		return nil, []*textfile.Error{textfile.TooMany(name)}
+	return ParseUpTo(name, text, textfile.MaxEntries, func(int) {})
+}
+
+// ParseUpTo is like Parse with another limit for the names and list items. It calls reach with the
+// line up to which the parser has read.
+func ParseUpTo(name string, text []byte, maxEntries int, reach func(line int)) (documents []*yaml.Node, mistakes []*textfile.Error) {
+	if mistake := cmp.Or(textfile.CheckFence(name, text), checkLimits(name, text, maxEntries)); mistake != nil {
+		return nil, []*textfile.Error{mistake}
 	}
 	if i := bytes.IndexFunc(text, needsEscape); i >= 0 {
 		r, _ := utf8.DecodeRune(text[i:])
@@ -38,7 +45,7 @@ func Parse(name string, text []byte) (documents []*yaml.Node, mistakes []*textfi
 		return nil, []*textfile.Error{{File: name, Line: textfile.LineAt(text, i), Text: problem}}
 	}
 	c := &checker{file: name, anchors: map[*yaml.Node]size{}}
-	decoder := yaml.NewDecoder(withoutVersion(text))
+	decoder := yaml.NewDecoder(io.TeeReader(withoutVersion(text), &lineMeter{reach: reach}))
 	for {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
@@ -54,6 +61,18 @@ func Parse(name string, text []byte) (documents []*yaml.Node, mistakes []*textfi
 			documents = append(documents, top)
 		}
 	}
+}
+
+// lineMeter counts the lines that are written to it.
+type lineMeter struct {
+	lines int
+	reach func(line int)
+}
+
+func (m *lineMeter) Write(b []byte) (int, error) {
+	m.lines += bytes.Count(b, []byte("\n"))
+	m.reach(m.lines)
+	return len(b), nil
 }
 
 // ParseOne is Parse for a file of settings, which is one mapping. That is empty if the file is.
@@ -74,7 +93,7 @@ func ParseOne(name string, text []byte) (*yaml.Node, error) {
 
 // FromJSON returns text without its comments if it is JSON, which is YAML only without them.
 func FromJSON(text []byte) []byte {
-	if plain, mistake := textfile.PlainJSON("", text); mistake == nil && json.Valid(plain) {
+	if plain, mistake := textfile.PlainJSON("", text, textfile.MaxEntries); mistake == nil && json.Valid(plain) {
 		return plain
 	}
 	return text
@@ -156,6 +175,11 @@ func explain(name string, text []byte, err error) *textfile.Error {
 		e.Line = located.ContextMark.Line // the parser notices a missing quote or colon only later
 	}
 	e.Line = min(e.Line, lastLine)
+	if strings.Contains(e.Text, "mapping values are not allowed") || strings.Contains(e.Text, "expected key") {
+		if mistake := checkColonAbove(name, text, e.Line); mistake != nil {
+			return mistake
+		}
+	}
 	line := textfile.Line(text, e.Line)
 	indent := line[:len(line)-len(strings.TrimLeft(line, " \t-"))]
 	switch inFlow := strings.Contains(located.ContextMsg, "flow"); {
@@ -177,4 +201,24 @@ func explain(name string, text []byte, err error) *textfile.Error {
 		e.Text = "has a value that begins with a character such as @, % or `. Put the value in quotes"
 	}
 	return e
+}
+
+// checkColonAbove looks for an invisible character after the colon in the last entry above a line. The
+// parser takes that entry for the start of a text, and only fails at the next entry.
+func checkColonAbove(name string, text []byte, number int) *textfile.Error {
+	var above []byte
+	current, aboveNumber := 0, 0
+	for line := range bytes.Lines(text) {
+		if current++; current == number {
+			break
+		}
+		if content := bytes.TrimSpace(line); len(content) > 0 && content[0] != '#' {
+			above, aboveNumber = line, current
+		}
+	}
+	_, value, _ := bytes.Cut(above, []byte(":"))
+	if r, _ := utf8.DecodeRune(value); textfile.IsInvisible(r) {
+		return invisibleAt(name, aboveNumber, r)
+	}
+	return nil
 }

@@ -31,7 +31,9 @@ shows the plan and asks first. A script must pass --yes. An empty file is
 refused, because it would delete everything.
 
 All changes are one transaction, so readers see all of them or none. It can
-have 4,000 changes and 4 MiB. --in-parts allows more, in several transactions.
+have 4,000 changes and 4 MiB. --in-parts allows more, in several transactions,
+and reads an export of any size.
+
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
 
@@ -72,8 +74,8 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 	if err != nil {
 		return err
 	}
-	compared := a.Progress.Show("comparing with " + prefix)
-	p, err := want.Review(cmd.Context(), c, path, prefix, f)
+	counted, compared := trees.ShowKeysRead(cmd.Context(), a, "comparing with "+prefix)
+	p, err := want.Review(counted, c, path, prefix, f)
 	compared()
 	if err != nil {
 		return err
@@ -90,8 +92,9 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 			return err
 		}
 	}
-	defer a.Progress.Show("applying the changes to " + prefix)()
-	return cli.AsRefusal(a.WithToken(cmd.Context(), c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
+	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
+	defer hide()
+	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
 		if !asks && !p.Have.IsCurrent(ctx, c.Client) {

@@ -74,7 +74,8 @@ func diffFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix strin
 	if err != nil {
 		return nil, err
 	}
-	defer a.Progress.Show("comparing with " + prefix)()
+	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+prefix)
+	defer hide()
 	p, err := want.Review(ctx, c, path, prefix, f)
 	if err != nil {
 		return nil, err

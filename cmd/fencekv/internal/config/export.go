@@ -12,7 +12,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 func ExportCommand(a *cli.App) *cobra.Command {
@@ -57,8 +56,9 @@ export names each value that they would not.`,
 			if err != nil {
 				return err
 			}
-			defer a.Progress.Show("exporting " + args[0])()
-			t, err := trees.Read(cmd.Context(), c.Client, args[0])
+			ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "exporting "+args[0])
+			defer hide()
+			t, err := trees.Read(ctx, c.Client, args[0])
 			if err != nil {
 				return err
 			}
@@ -70,11 +70,10 @@ export names each value that they would not.`,
 				write = tree.WriteTyped
 			}
 			defer a.Progress.Show("writing " + trees.CountOf(len(t.Values), "key"))()
-			text, err := cli.Interruptible(cmd.Context(), func() ([]byte, error) { return write(t.Values, f) })
+			text, err := cli.Interruptible(ctx, func() ([]byte, error) { return write(t.Values, f) })
 			if err != nil {
 				return err
 			}
-			warnIfTooLarge(a, text)
 			if len(args) == 1 {
 				_, err = a.Stdout.Write(text)
 				return err
@@ -90,12 +89,4 @@ export names each value that they would not.`,
 	cmd.Flags().BoolVar(&typed, "typed", false, "write numbers and booleans without quotes")
 	mode.Define(cmd)
 	return cmd
-}
-
-// warnIfTooLarge warns if an export is beyond the limits of apply. Other programs can still use it.
-func warnIfTooLarge(a *cli.App, text []byte) {
-	if len(text) > textfile.MaxData {
-		cli.Notef(a, "fencekv: apply can't read back more than %d MiB, and this export is too large for that\nExport the prefixes below this one, or use fencekv backup.\n",
-			textfile.MaxData>>20)
-	}
 }

@@ -65,7 +65,8 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 	if want.Mistakes != nil {
 		return want.Mistakes
 	}
-	defer a.Progress.Show("importing into " + prefix)()
+	ctx, hide := trees.ShowKeysRead(ctx, a, "importing into "+prefix)
+	defer hide()
 	p, err := want.Plan(ctx, c.Client, prefix, false)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // reservedVariables lists variables that make programs load code or run commands, by the program
@@ -77,7 +78,7 @@ func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 		if !x.cfg.keepCredential {
 			env = cli.WithoutCredential(env)
 		} else if file := x.app.Flags.AuthTokenFile; file != "" && x.app.Env(cli.EnvContextAddr) != "" {
-			secret, err := os.ReadFile(file)
+			secret, err := textfile.Read(file, textfile.MaxSettings)
 			if err != nil {
 				return nil, nil, err
 			}

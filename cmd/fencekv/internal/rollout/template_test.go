@@ -2,8 +2,10 @@ package rollout
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -104,6 +106,24 @@ func TestTemplateFunctionsUseAllOrFail(t *testing.T) {
 			t.Errorf("%s: got %q, %v; want an error with %q", text, got, err, want)
 		}
 	}
+}
+
+// FuzzTemplateJSON checks that parseJSON gives what the standard library reads from all of the text.
+func FuzzTemplateJSON(f *testing.F) {
+	f.Add(`{"a": [1.50, null, true, "\u00e9"], "b": {}}`)
+	f.Add("10.0.0.1")
+	f.Fuzz(func(t *testing.T, text string) {
+		got, err := parseJSON(text)
+		if err != nil || text == "" {
+			return
+		}
+		var want any
+		d := json.NewDecoder(strings.NewReader(text))
+		d.UseNumber()
+		if err := d.Decode(&want); err != nil || !json.Valid([]byte(text)) || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q is %v, but the library reads %v, %v", text, got, want, err)
+		}
+	})
 }
 
 // If this fails, Ctrl-C does not stop a template that takes long.

@@ -34,7 +34,8 @@ a cluster, give it --join. With neither, the node is a cluster by itself.
 
 Each flag can also be set by an environment variable, such as FENCEKV_RAFT_RTT
 for --raft-rtt, or by a key in the YAML file --config, such as raft-rtt. A flag
-overrides the environment, and the environment overrides the file.
+overrides the environment, and the environment overrides the file. Flags for
+bytes also take sizes such as 512KiB, 500MB or 2GiB.
 
 The settings marked as cluster-wide apply to all nodes. The leader changes
 those it was given and leaves the others as they are.`,

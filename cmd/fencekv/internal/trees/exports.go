@@ -36,7 +36,14 @@ type exportedKey struct {
 
 // detectExport returns the format of an export, or "" if text is none. Without this check, an export
 // of etcd would pass for configuration with the keys header/… and kvs.
-func detectExport(text []byte) tree.Format {
+func detectExport(text []byte, maxEntries int) tree.Format {
+	if !bytes.Contains(text, []byte(`"flags"`)) && !bytes.Contains(text, []byte(`"cluster_id"`)) {
+		return ""
+	}
+	plain, mistake := textfile.PlainJSON("", text, maxEntries)
+	if mistake == nil {
+		text = plain
+	}
 	switch text = bytes.TrimSpace(text); {
 	case bytes.HasPrefix(text, []byte("[")) && bytes.HasPrefix(bytes.TrimSpace(text[1:]), []byte("{")) && bytes.Contains(text, []byte(`"flags"`)):
 		return formatConsul // configuration is never a list
@@ -44,7 +51,7 @@ func detectExport(text []byte) tree.Format {
 		return formatEtcd // even if it is cut off
 	}
 	var reformatted etcdExport
-	if bytes.Contains(text, []byte(`"cluster_id"`)) && json.Unmarshal(text, &reformatted) == nil && reformatted.hasHeader() {
+	if mistake == nil && json.Unmarshal(text, &reformatted) == nil && reformatted.hasHeader() {
 		return formatEtcd
 	}
 	return ""
@@ -52,12 +59,13 @@ func detectExport(text []byte) tree.Format {
 
 // importTree reads an export, and returns its keys under from. If from is empty, all keys must be
 // under prefix. Leading slashes don't count.
-func importTree(path string, format tree.Format, text []byte, from, prefix string) (wantedTree, error) {
+func importTree(path string, format tree.Format, text []byte, prefix string, f *Flags) (wantedTree, error) {
+	from := f.from
 	t := wantedTree{Tree: tree.Tree{}, untyped: true, imported: true, leftOut: map[string]bool{}}
 	if from != "" && !strings.HasSuffix(from, "/") {
 		return t, fmt.Errorf("--from %q must end in a slash", from)
 	}
-	entries, err := parseExport(path, format, text)
+	entries, err := parseExport(path, format, text, f.maxEntries())
 	if err != nil {
 		return t, err
 	}
@@ -93,14 +101,14 @@ func importTree(path string, format tree.Format, text []byte, from, prefix strin
 	return t, nil
 }
 
-func parseExport(path string, format tree.Format, text []byte) ([]exportedKey, error) {
+func parseExport(path string, format tree.Format, text []byte, maxEntries int) ([]exportedKey, error) {
 	parse, command := parseConsul, "consul kv export PREFIX/"
 	if format == formatEtcd {
 		parse, command = parseEtcd, "etcdctl get --prefix PREFIX/ -w json"
 	}
-	text, mistake := textfile.PlainJSON(path, text)
-	if mistake != nil {
-		return nil, mistake
+	text, err := textfile.JSONUpTo(path, text, maxEntries)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nNothing was changed. Export again with: %s", err, command)
 	}
 	entries, err := parse(text)
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its text names Go types

@@ -63,8 +63,8 @@ func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, us
 		}
 		return use(t)
 	}
-	done := a.Progress.Show("reading " + f.Prefix.String())
-	t, err := f.Prefix.Read(ctx, c.Client)
+	counted, done := ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
+	t, err := f.Prefix.Read(counted, c.Client)
 	done()
 	if err == nil {
 		if err := start(t); err != nil {

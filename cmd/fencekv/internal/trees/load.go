@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
@@ -19,27 +20,27 @@ func loadPath(a *cli.App, path, prefix string, f *Flags) (wantedTree, error) {
 	case isDir && (f.format != "" || f.document != 0):
 		return wantedTree{}, fmt.Errorf("%s is a directory, but --format and --document are for one file\nTo parse the files in it, use --files sections or --files merged", path)
 	case isDir:
-		return loadDir(path, f)
+		return loadDir(a, path, f)
 	case f.files != "" && (err == nil || path == "-"):
 		return wantedTree{}, fmt.Errorf("--files is for a directory, and %s is none", path)
 	}
 	return loadFile(a, path, prefix, f)
 }
 
-func loadDir(path string, f *Flags) (t wantedTree, err error) {
-	load := map[string]func(string) (tree.Tree, error){
-		"values": tree.Load, "sections": tree.LoadSections, "merged": tree.LoadMerged,
-	}[cmp.Or(f.files, "values")]
-	switch parses := f.files != "" && f.files != "values"; {
-	case load == nil:
+func loadDir(a *cli.App, path string, f *Flags) (t wantedTree, err error) {
+	files, known := map[string]tree.Files{"values": tree.Values, "sections": tree.Sections, "merged": tree.Merged}[cmp.Or(f.files, "values")]
+	switch {
+	case !known:
 		return t, fmt.Errorf("--files %q must be values, sections or merged", f.files)
-	case f.keepNewline && parses:
+	case f.keepNewline && files != tree.Values:
 		return t, fmt.Errorf("--keep-newline does not go with --files %s", f.files)
 	case f.keepNewline:
-		load = tree.LoadExact
+		files = tree.ExactValues
 	}
+	progress, hide := showReading(a, path, "files")
+	defer hide()
 	t.untyped = true
-	t.Tree, err = load(path)
+	t.Tree, err = tree.Reader{Files: files, Progress: progress}.Load(path)
 	if f.files != "" {
 		t.typed = typedKeys(t.Tree)
 	}
@@ -62,32 +63,61 @@ func hasTypes(f tree.Format) bool { return f == tree.YAML || f == tree.JSON || f
 
 // loadFile reads a file of configuration or an export. It reads only once, so path can be a pipe.
 func loadFile(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
-	name, text, err := textfile.ReadArg(path, a.Stdin, textfile.MaxData)
+	name, text, err := textfile.ReadArg(path, a.Stdin, f.maxBytes())
 	if err != nil {
 		return t, err
 	}
+	progress, hide := showReading(a, name, "lines")
+	defer hide()
 	named, unknown := tree.FormatOf(path)
 	if path == "-" {
 		named = tree.YAML
 	}
 	format := cmp.Or(tree.Format(f.format), named)
 	if format != tree.TOML { // a table begins like a list of Consul
-		format = cmp.Or(detectExport(text), format)
+		format = cmp.Or(detectExport(text, f.maxEntries()), format)
 	}
 	switch {
 	case format == "":
 		return t, fmt.Errorf("%w\nGive the file such an ending, or use --format", unknown)
 	case f.document != 0 && format != tree.YAML:
 		return t, errors.New("--document is only for YAML")
-	case f.document != 0:
-		t.Tree, err = tree.ParseDocument(name, f.document, text)
-		return t, err
 	case format == formatConsul || format == formatEtcd:
-		return importTree(name, format, text, f.from, prefix)
+		return importTree(name, format, text, prefix, f)
 	}
 	t.untyped = !hasTypes(format)
-	if t.Tree, err = tree.Parse(name, format, text); errors.Is(err, tree.ErrFormat) {
+	reader := tree.Reader{Document: f.document, Large: f.inParts, Progress: progress}
+	if t.Tree, err = reader.Parse(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
 	}
 	return t, err
+}
+
+// maxBytes returns the largest size of a file. With --in-parts every export must fit, so the only
+// limit is the memory, which has to hold the text and its values.
+func (f *Flags) maxBytes() int {
+	if !f.inParts {
+		return textfile.MaxData
+	}
+	if half := memory.Available() >> 21 << 20; half > 0 { // in whole MiB
+		return int(min(max(half, textfile.MaxData), textfile.Unlimited))
+	}
+	return textfile.Unlimited
+}
+
+// maxEntries returns the largest number of names and list items in a file.
+func (f *Flags) maxEntries() int {
+	if f.inParts {
+		return textfile.Unlimited
+	}
+	return textfile.MaxEntries
+}
+
+// isTooBig reports whether a file was refused for its bytes or entries, which --in-parts allows.
+func isTooBig(name string, err error) bool {
+	mistake, _ := errors.AsType[*textfile.Error](err)
+	if parsed, ok := errors.AsType[*tree.Error](err); ok {
+		mistake = (*textfile.Error)(parsed)
+	}
+	return mistake != nil && (*mistake == *textfile.TooLarge(name, textfile.MaxData) || *mistake == *textfile.TooMany(name))
 }

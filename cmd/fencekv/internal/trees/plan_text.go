@@ -29,9 +29,12 @@ func (p *Plan) Show(a *cli.App, f *Flags) error {
 	if a.Flags.Output != cli.AsJSON {
 		p.writeChanges(d, f.Revisions, long && !f.full)
 	}
-	if at := cli.AtRevision(f.Revisions, p.Have.Revision); len(p.Changes) == 0 {
+	switch at := cli.AtRevision(f.Revisions, p.Have.Revision); {
+	case len(p.Changes) == 0 && len(p.Want.Tree) == 0:
+		d.Line("", "", "no changes: there is nothing to compare with "+p.Have.Prefix)
+	case len(p.Changes) == 0:
 		d.Line("", "", "no changes: "+p.Have.Prefix+" already matches"+at)
-	} else {
+	default:
 		d.Line("", "", fmt.Sprintf("plan%s: %d to add, %d to update, %d to delete", at, p.Count(tree.Add), p.Count(tree.Update), p.Count(tree.Delete)))
 	}
 	err := ShowChanges(a, p.Have.Prefix, p.Changes, d)

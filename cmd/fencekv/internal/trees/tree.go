@@ -21,6 +21,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // Tree has the keys under a prefix that are in the store.
@@ -83,6 +84,7 @@ func ParsePrefix(prefix string) error {
 // wantedTree has the keys that the user wants.
 type wantedTree struct {
 	tree.Tree
+	name     string   // of its file or directory
 	untyped  bool     // it comes from a format without content types
 	typed    []string // those keys of an untyped directory whose files have content types
 	Mistakes mistakes // the keys that they concern are not in Tree
@@ -100,6 +102,12 @@ func Load(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err error) {
 		defer a.Progress.Show("reading " + path)()
 	}
 	t, err = loadPath(a, path, prefix, f)
+	if t.name = path; path == "-" {
+		t.name = textfile.Stdin
+	}
+	if !f.inParts && isTooBig(t.name, err) {
+		return t, fmt.Errorf("%w\nSplit it, or use apply --in-parts. Nothing was changed", err)
+	}
 	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
 		return t, err
 	}
@@ -185,6 +193,9 @@ func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, p
 		return c.Kind == tree.Delete && w.leftOut[c.Key]
 	})
 	w.Notes = slices.Concat(w.Notes, lookalikes(have, changes))
+	if len(w.Tree) == 0 && len(changes) == 0 { // often the program that should have written it has failed
+		w.Notes = append(w.Notes, w.name+": warning: contains no keys")
+	}
 	return &Plan{Have: have, Want: w, Changes: changes}, nil
 }
 
