@@ -95,6 +95,38 @@ func storedTree(t *testing.T, c *client.Client, prefix string) tree.Tree {
 	return values
 }
 
+// stuckOutput is a reader of stdout that interrupts the command instead of reading.
+type stuckOutput struct {
+	interrupt func()
+	released  <-chan struct{}
+}
+
+func (o stuckOutput) Write([]byte) (int, error) {
+	o.interrupt()
+	<-o.released
+	return 0, io.ErrClosedPipe
+}
+
+// If this fails, Ctrl-C has to wait until a long plan is printed.
+func TestInterruptedPlan(t *testing.T) {
+	t.Parallel()
+	server := clienttest.New(t)
+	for _, command := range []string{"diff", "apply"} {
+		released, release := context.WithTimeout(t.Context(), patience)
+		ctx, interrupt := context.WithCancel(t.Context())
+		var stderr bytes.Buffer
+		args := []string{command, "-", "p/", "--addr", server.URL, "--timeout", patience.String()}
+		code := run(ctx, args, strings.NewReader("a: 1"), stuckOutput{interrupt, released.Done()}, &stderr, nil)
+		if code == 0 || released.Err() != nil || !strings.Contains(stderr.String(), "Nothing was changed") {
+			t.Errorf("%s: exit code %d after\n%s", command, code, &stderr)
+		}
+		release()
+	}
+	if stored := storedTree(t, server.Client(), "p/"); len(stored) > 0 {
+		t.Errorf("%q was written", stored)
+	}
+}
+
 // If this fails, apply keeps writing after Ctrl-C, does not say how far it got, or keeps its lock.
 func TestInterruptedApplyInParts(t *testing.T) {
 	t.Parallel()

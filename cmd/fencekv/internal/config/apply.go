@@ -81,11 +81,11 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 		return err
 	}
 	if p.Refused != nil || f.Dry || len(p.Changes) == 0 {
-		return cmp.Or(p.Show(a, f), p.Refused)
+		return cmp.Or(p.Show(cmd.Context(), a, f), p.Refused)
 	}
 	asks := f.Prune && !a.Flags.Yes
 	if asks {
-		if err := p.Show(a, f); err != nil {
+		if err := p.Show(cmd.Context(), a, f); err != nil {
 			return err
 		}
 		if err := cli.Confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+trees.CountOf(p.Count(tree.Delete), "key")+"?"); err != nil {
@@ -103,7 +103,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 			}
 		}
 		if !asks {
-			if err := cmp.Or(p.Show(a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 {
+			if err := cmp.Or(p.Show(cmd.Context(), a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 {
 				return err
 			}
 		}

@@ -80,7 +80,7 @@ func diffFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix strin
 	if err != nil {
 		return nil, err
 	}
-	return p.Changes, cmp.Or(p.Show(a, f), p.Refused)
+	return p.Changes, cmp.Or(p.Show(ctx, a, f), p.Refused)
 }
 
 // diffVersions prints and returns the difference between two versions, which may be of two keys.

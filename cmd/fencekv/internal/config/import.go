@@ -72,7 +72,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 		return err
 	}
 	if f.Dry || len(p.Changes) == 0 {
-		return p.Show(a, f)
+		return p.Show(ctx, a, f)
 	}
 	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys

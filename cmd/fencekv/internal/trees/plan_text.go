@@ -1,6 +1,7 @@
 package trees
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,13 @@ func (f *Flags) DefineFull(cmd *cobra.Command) {
 }
 
 // Show prints the plan for a review. It shortens a long one, unless --full is given.
-func (p *Plan) Show(a *cli.App, f *Flags) error {
+// It returns as soon as ctx ends, also if nobody reads the output.
+func (p *Plan) Show(ctx context.Context, a *cli.App, f *Flags) error {
+	_, err := cli.Interruptible(ctx, func() (any, error) { return nil, p.show(a, f) })
+	return err
+}
+
+func (p *Plan) show(a *cli.App, f *Flags) error {
 	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
 	// A pipe gets all of a review. Only the log of a run in several parts is shortened there.
 	long := d.Screen.IsTerminal() && len(p.Changes) > longPlan || !f.Dry && len(p.Changes) > fsm.MaxTxnOps

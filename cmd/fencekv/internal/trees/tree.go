@@ -180,6 +180,10 @@ func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, p
 	if err != nil {
 		return nil, err
 	}
+	return cli.Interruptible(ctx, func() (*Plan, error) { return w.compare(have, prune), nil })
+}
+
+func (w wantedTree) compare(have *Tree, prune bool) *Plan {
 	want := w.Tree
 	if w.untyped {
 		want = want.FillContentTypes(have.Values)
@@ -196,7 +200,7 @@ func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, p
 	if len(w.Tree) == 0 && len(changes) == 0 { // often the program that should have written it has failed
 		w.Notes = append(w.Notes, w.name+": warning: contains no keys")
 	}
-	return &Plan{Have: have, Want: w, Changes: changes}, nil
+	return &Plan{Have: have, Want: w, Changes: changes}
 }
 
 // Review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,
