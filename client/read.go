@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/keycount"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/keycount"
 )
 
 // Entry is a key with its value, as Get returns it.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/test/seed"
 )
 
 // expressibleInEnv returns values that people have, and those of many random ones that .env can hold.
@@ -24,7 +25,7 @@ func expressibleInEnv(t *testing.T) tree.Tree {
 		add(text)
 	}
 	pieces := []string{"a", "n", " ", "\t", "\n", "\r", "'", `"`, "`", `\`, "$", "${", "}", "#", "=", ":", "-", "~", "!", "ü", "\u2028", "\u0085", "\x1b", "\x01", "export ", "X=1"}
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(seed.Get(), 2))
 	for range 3000 {
 		var text string
 		for range random.IntN(7) {
