@@ -1,5 +1,5 @@
 # For make campaign NAME=….
-.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks expiry fleet watchers comparison freeze
+.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks expiry fleet watchers growth comparison freeze
 
 # Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
@@ -55,6 +55,9 @@ fleet: ## a service of REPLICAS replicas, and all that goes wrong with a configu
 
 watchers: ## ten thousand watches of one node, and what they cost writers; prints both
 	$(GO) test ./test/system -run ManyWatchers -count=1 -v -args -watchers 10000
+
+growth: ## processor time and memory of commands as files and trees grow tenfold, and for files past the limits
+	$(GO) test ./test/system -run 'TestGrowth$$' -count=1 -v -timeout 30m -args -growth
 
 comparison: build bin/etcd ## late writes and lost updates in fencekv, etcd, Redis and SQL databases; writes docs/comparison.md
 	cd conformance && $(GO) run . compare -write

@@ -106,6 +106,7 @@ func (p *parser) parseFile(file string, f Format, data []byte) bool {
 		p.report(mistake)
 		return true
 	}
+	p.limits.treeBytes += int64(len(text))
 	p.lines = textfile.LineAt(text, max(len(text)-1, 0))
 	parse(text)
 	p.addValueObjects()
@@ -165,7 +166,7 @@ func (p *parser) checkKey(line int, key string) bool {
 		return false
 	}
 	if p.bytes > p.limits.treeBytes {
-		p.stop(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf("the keys and values up to here have more than %d MiB, the limit for a file", p.limits.treeBytes>>20)})
+		p.stop(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf("the keys and values up to here have more than %d MiB, the limit for a file of this size", p.limits.treeBytes>>20)})
 	}
 	return !p.stopped
 }

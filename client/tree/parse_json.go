@@ -10,6 +10,9 @@ import (
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
+// errStopped ends the walk through a file after a limit is reached. It is never reported.
+var errStopped = errors.New("stopped")
+
 func (p *parser) parseJSON(text []byte) {
 	text, mistake := textfile.PlainJSON(p.file, text, p.limits.entries)
 	if mistake != nil {
@@ -27,6 +30,9 @@ func (p *parser) parseJSON(text []byte) {
 		return
 	case err == nil:
 		err = w.addObject("")
+	}
+	if p.stopped {
+		return
 	}
 	if err == nil {
 		if _, err := w.decoder.Token(); !errors.Is(err, io.EOF) {
@@ -68,6 +74,9 @@ func (w *jsonWalk) line() int { return w.lines.lineAt(int(w.decoder.InputOffset(
 func (w *jsonWalk) readFields(read func(line int, name string, first json.Token) error) error {
 	lines := map[string]int{}
 	for w.decoder.More() {
+		if w.stopped {
+			return errStopped
+		}
 		token, err := w.decoder.Token()
 		if err != nil {
 			return err
@@ -136,7 +145,7 @@ func jsonScalar(token json.Token) (string, bool) {
 // readValue returns the value that begins with this token.
 func (w *jsonWalk) readValue(first json.Token) (any, error) {
 	if w.stopped {
-		return nil, io.ErrUnexpectedEOF // never reported
+		return nil, errStopped
 	}
 	switch first {
 	case json.Delim('['):

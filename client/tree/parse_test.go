@@ -166,6 +166,10 @@ func TestLimits(t *testing.T) {
 	for i := range 70 {
 		laughs += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
+	var longKeys strings.Builder
+	for i := range 11_000 {
+		fmt.Fprintf(&longKeys, `"%d": 1,`, i)
+	}
 	const deep, many = "nested more than 1000 levels", "more than 2000000 keys"
 	over, r := textfile.MaxEntries+2, strings.Repeat
 	for i, test := range []struct{ name, file, want string }{
@@ -184,6 +188,7 @@ func TestLimits(t *testing.T) {
 		{"f.yaml", laughs, "the aliases up to here"},
 		{"f.yaml", "a: &a " + r("x", 1<<20) + "\nb: [" + r("*a,", 40) + "]", "the aliases up to here"},
 		{"f.json", `{"` + r("k", 5_000) + `": {"a": 1}}`, "longer than any store accepts"},
+		{"f.json", `{"` + r("k", 4_000) + `": {` + longKeys.String() + "}}", "the keys and values up to here"},
 		{"f.json", `{"a":[` + r("1,", over) + "1]}", many},
 		{"f.yaml", "a: [" + r("1,", over) + "1]", many},
 		{"f.yaml", r("a:\n", over), many},

@@ -179,6 +179,8 @@ func (b *tomlBuilder) explain(text []byte, err error) {
 func (p *parser) addTOMLTable(path string, table *tomlValue) {
 	for _, v := range table.children {
 		switch {
+		case p.stopped:
+			return
 		case v.name == "":
 			p.fail(v.line, "a name is empty")
 		case v.kind == tomlScalar:

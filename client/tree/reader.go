@@ -83,7 +83,9 @@ type limits struct {
 	treeBytes int64 // of all keys and values. Each key repeats the names of its sections
 }
 
-var usualLimits = limits{textfile.MaxData, textfile.MaxEntries, 96 << 20}
+// usualLimits lets the tree have 40 MiB more than its files, whose bytes parseFile adds. That is
+// enough for what aliases may stand for, and a small file can't grow for long before it is refused.
+var usualLimits = limits{textfile.MaxData, textfile.MaxEntries, 40 << 20}
 
 // largeLimits returns limits that no result of Write with this size exceeds. It needs at least five
 // bytes for a key, and a store accepts keys of 512 bytes.
