@@ -24,11 +24,17 @@
 //     that your change depends on.
 //   - Only tokens of the same lock are compared. Workers that write the same rows must
 //     take the same lock, not one "app/" and the other "app/report".
+//
+// In MySQL and MariaDB, TRUNCATE, LOCK TABLES and DDL commit the transaction before they run. Neither
+// they nor the statements after them are guarded.
+//
+// PostgreSQL can also refuse the writes of programs that don't call Guard. See [Register].
 package fencesql
 
 import (
 	"context"
 	"database/sql"
+	_ "embed"
 	"fmt"
 
 	"github.com/fencekv/fencekv/client"
@@ -42,9 +48,12 @@ type Dialect struct {
 	fence  string // returns the resource's fence; empty if raise does
 }
 
+//go:embed postgres.sql
+var postgresSchema string
+
 // PostgreSQL is for PostgreSQL 9.5 or newer.
 var PostgreSQL = Dialect{
-	schema: `CREATE TABLE IF NOT EXISTS fencekv_fences (resource text PRIMARY KEY, max_token bigint NOT NULL)`,
+	schema: postgresSchema,
 	raise: `INSERT INTO fencekv_fences AS f (resource, max_token) VALUES ($1, $2)
 		ON CONFLICT (resource) DO UPDATE SET max_token = greatest(f.max_token, excluded.max_token)
 		RETURNING max_token`,
@@ -68,6 +77,9 @@ var MySQL = Dialect{
 
 // Schema returns the statement that creates the table fencekv_fences if it does not
 // exist. Run it once, for example in your migrations.
+//
+// In PostgreSQL 9.6 and newer, it also gives the table a trigger that ends the transactions of
+// paused workers. Run it again to add the trigger to a table that lacks it.
 func (d Dialect) Schema() string { return d.schema }
 
 // Guard returns a [*StaleTokenError] if the database has seen a newer holder of the
@@ -75,7 +87,8 @@ func (d Dialect) Schema() string { return d.schema }
 // from now on, once tx is committed.
 //
 // Guarded transactions of one lock run one after the other: Guard waits until the one
-// before has ended.
+// before has ended. In PostgreSQL, it closes the connection of an older holder that is still
+// in the way after half a second. In the other databases, a paused worker blocks its successor.
 //
 // Any other error comes from the database. After a serialization failure, a deadlock or
 // SQLITE_BUSY you can run the whole transaction again with the same lease.

@@ -1,0 +1,95 @@
+-- Creates fencekv_fences, which keeps the highest token of each lock. It can run again.
+--
+-- Transactions of one lock take turns at an advisory lock, whose key is fencekv_key(resource). Each
+-- also holds the key fencekv_key(resource) + token. So pg_locks shows the token of whoever is in the
+-- way, and a newer holder can end the transaction of a paused one.
+DO $fences$
+DECLARE
+  callers_path text := current_setting('search_path');
+  callers_timeout text := current_setting('lock_timeout');
+  fences text := quote_ident(current_schema()) || '.fencekv_fences';
+BEGIN
+  FOR attempt IN 1..2 LOOP -- the second look is for two callers that start together
+    IF EXISTS (SELECT FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+               WHERE n.nspname = current_schema() AND c.relname = 'fencekv_fences' AND t.tgname = 'fencekv_turn') THEN
+      RETURN;
+    END IF;
+    PERFORM pg_advisory_xact_lock(hashtext('fencekv'), 0);
+  END LOOP;
+  CREATE TABLE IF NOT EXISTS fencekv_fences (resource text PRIMARY KEY, max_token bigint NOT NULL);
+  IF current_setting('server_version_num')::int < 90600 THEN
+    RETURN;
+  END IF;
+
+  BEGIN
+    PERFORM set_config('search_path', quote_ident(current_schema()) || ', pg_temp', true);
+    PERFORM set_config('lock_timeout', '2s', true); -- all guards queue behind CREATE TRIGGER
+
+    CREATE OR REPLACE FUNCTION fencekv_key(resource text) RETURNS bigint LANGUAGE sql IMMUTABLE AS
+    $$ SELECT (hashtext(resource)::bigint << 30) # hashtext('fencekv ' || resource) $$;
+
+    CREATE OR REPLACE FUNCTION fencekv_end_session(pid int) RETURNS void LANGUAGE plpgsql AS $$
+    BEGIN
+      PERFORM pg_terminate_backend(pid);
+    EXCEPTION WHEN insufficient_privilege THEN
+      RAISE WARNING 'the role % may not end the transaction of an older holder, in process %', current_user, pid
+        USING ERRCODE = 'FK403', HINT = 'Let all holders use one role, or grant pg_signal_backend.';
+    END $$;
+
+    -- Waits for the turn. Meanwhile it ends the transactions with tokens up to newest_to_end.
+    CREATE OR REPLACE FUNCTION fencekv_take_turn(resource text, token bigint, shared boolean, newest_to_end bigint)
+    RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE
+      turn bigint := fencekv_key(resource);
+      callers_timeout text := current_setting('lock_timeout');
+      give_up timestamptz := clock_timestamp() + nullif(callers_timeout::interval, '0');
+      wait interval := '500ms'; -- enough for a transaction that is about to commit
+    BEGIN
+      PERFORM pg_advisory_xact_lock_shared(turn + token);
+      IF NOT shared AND pg_try_advisory_xact_lock(turn) THEN
+        RETURN;
+      END IF;
+      LOOP
+        BEGIN
+          wait := greatest(least(wait, give_up - clock_timestamp()), '1ms');
+          PERFORM set_config('lock_timeout', ceil(extract(epoch FROM wait) * 1000)::text, true);
+          IF shared THEN
+            PERFORM pg_advisory_xact_lock_shared(turn);
+          ELSE
+            PERFORM pg_advisory_xact_lock(turn);
+          END IF;
+          PERFORM set_config('lock_timeout', callers_timeout, true);
+          RETURN;
+        EXCEPTION WHEN lock_not_available THEN
+          -- Those in the queue end, too. A paused worker may have several connections.
+          PERFORM fencekv_end_session(pid)
+          FROM (SELECT pid, (classid::bigint << 32) | objid::bigint AS key FROM pg_locks
+                WHERE locktype = 'advisory' AND objsubid = 1 AND pid <> pg_backend_pid()
+                  AND database = (SELECT oid FROM pg_database WHERE datname = current_database())) held
+          GROUP BY pid HAVING bool_or(key = turn) AND bool_or(key BETWEEN turn + 1 AND turn + newest_to_end);
+          IF clock_timestamp() >= give_up THEN
+            RAISE;
+          END IF;
+        END;
+        wait := current_setting('deadlock_timeout')::interval + '100ms'; -- a shorter wait would hide deadlocks
+      END LOOP;
+    END $$;
+
+    CREATE OR REPLACE FUNCTION fencekv_turn() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+    BEGIN
+      PERFORM fencekv_take_turn(NEW.resource, NEW.max_token, false, NEW.max_token - 1);
+      -- Protected tables find the token there, until the transaction ends.
+      PERFORM set_config('fencekv.guarded',
+        concat('fencekv:', NEW.max_token, ',', current_setting('fencekv.guarded', true)), true);
+      RETURN NEW;
+    END $$;
+
+    CREATE TRIGGER fencekv_turn BEFORE INSERT ON fencekv_fences FOR EACH ROW EXECUTE PROCEDURE fencekv_turn();
+
+    PERFORM set_config('search_path', callers_path, true);
+    PERFORM set_config('lock_timeout', callers_timeout, true);
+  EXCEPTION WHEN insufficient_privilege OR lock_not_available THEN
+    RAISE WARNING 'a paused worker can still block its successor, because % has no trigger: %', fences, SQLERRM
+      USING HINT = 'Run this statement again, as the owner of the table.';
+  END;
+END $fences$
