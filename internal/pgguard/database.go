@@ -1,0 +1,104 @@
+package pgguard
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/stdlib"
+)
+
+// Database is a PostgreSQL database, reached directly or through a pooler.
+type Database struct {
+	*sql.DB
+	config *pgx.ConnConfig
+}
+
+// Connect connects to the database that a URL or a list of libpq's keywords names. The PG* variables of
+// this process supply the rest. It calls warn if an older holder's transaction can't be ended.
+func Connect(ctx context.Context, url string, warn func(string)) (*Database, error) {
+	config, err := pgx.ParseConfig(url)
+	if err != nil {
+		// The parser's error quotes the text, and can't always find the password in it.
+		if reason := errors.Unwrap(err); reason != nil && !strings.ContainsAny(url, "@=") {
+			return nil, fmt.Errorf("the settings for PostgreSQL are not valid: %w", reason)
+		}
+		return nil, errors.New("the settings for PostgreSQL are not valid\nCheck the PG* variables and the URL, such as postgres://USER@HOST/DATABASE.")
+	}
+	config.DefaultQueryExecMode = pgx.QueryExecModeExec  // poolers lose prepared statements
+	config.RuntimeParams["application_name"] = "fencekv" // not the token of an outer lock
+	config.RuntimeParams["client_encoding"] = "UTF8"
+	config.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
+		if notice.Code == "FK403" && warn != nil {
+			warn(notice.Message + "\n" + notice.Hint)
+		}
+	}
+	d := &Database{stdlib.OpenDB(*config), config}
+	if err := d.PingContext(ctx); err != nil {
+		d.Close()
+		return nil, fmt.Errorf("%w\nName the database with a URL, or with PGHOST, PGDATABASE and PGUSER.", err)
+	}
+	return d, nil
+}
+
+// Run runs a script as one transaction. Its error says whether the script was applied.
+func (d *Database) Run(ctx context.Context, script string) error {
+	_, err := d.ExecContext(ctx, script)
+	refusal, answered := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case err == nil:
+		return nil
+	case !answered || refusal.SeverityUnlocalized != "ERROR":
+		return fmt.Errorf("the outcome is unknown: %w\nIt is safe to run the command again. A long transaction on the table can delay it.", err)
+	case refusal.Code == "42883": // undefined_function
+		return errors.New("nothing was changed, because the guard is not in this database, or not on the search_path")
+	}
+	return fmt.Errorf("nothing was changed: %w", WithHint(err))
+}
+
+// WithHint adds the advice of the server to an error, as a second line.
+func WithHint(err error) error {
+	refusal, ok := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case ok && refusal.Hint != "" && refusal.Code != "42883":
+		return fmt.Errorf("%w\n%s", err, refusal.Hint)
+	case ok && refusal.Code == "42501" && strings.Contains(refusal.Message, "fencekv_fences"):
+		return fmt.Errorf("%w\nThe role needs SELECT, INSERT and UPDATE on fencekv_fences.", err)
+	}
+	return err
+}
+
+// LeakWarning says what to do if [Database.LeaksNames] is true.
+const LeakWarning = "A pooler passes the holder's token on to clients without an application_name, so they can write, too.\n" +
+	"Set application_name_add_host = 1 in pgbouncer.ini."
+
+// LeaksNames reports whether a client without an application_name gets that of the previous client of
+// a pooled connection. It tries that out, so a busy pool can hide the leak.
+func (d *Database) LeaksNames(ctx context.Context) (bool, error) {
+	config := d.config.Copy()
+	delete(config.RuntimeParams, "application_name")
+	nameless, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return false, err
+	}
+	defer nameless.Close(ctx)
+	own := nameless.PgConn().ParameterStatus("application_name")
+	for range 3 {
+		if _, err := d.ExecContext(ctx, "SELECT 1"); err != nil { // leaves a name on a connection of the pool
+			return false, err
+		}
+		var name string
+		var pid uint32
+		if err := nameless.QueryRow(ctx, "SELECT current_setting('application_name'), pg_backend_pid()").Scan(&name, &pid); err != nil {
+			return false, err
+		}
+		if direct := pid == nameless.PgConn().PID(); direct || name != own {
+			return !direct, nil
+		}
+	}
+	return false, nil
+}
