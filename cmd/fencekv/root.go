@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/keys"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/locks"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/postgres"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/publish"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
@@ -93,7 +94,7 @@ store refuses the worker's late writes.`,
 		serve.Command(a), admin.ReadyCommand(a), demo.DevCommand(a), demo.Command(a), admin.BenchCommand(a),
 		keys.PutCommand(a), keys.GetCommand(a), keys.DeleteCommand(a), keys.ListCommand(a), keys.HistoryCommand(a), keys.WatchCommand(a),
 		config.DiffCommand(a), config.RollbackCommand(a), keys.TxnCommand(a), config.ImportCommand(a), config.ExportCommand(a), config.ApplyCommand(a), rollout.ExecCommand(a), rollout.RenderCommand(a),
-		locks.AcquireCommand(a), locks.RenewCommand(a), locks.ReleaseCommand(a), locks.LockCommand(a), locks.LocksCommand(a),
+		locks.AcquireCommand(a), locks.RenewCommand(a), locks.ReleaseCommand(a), locks.LockCommand(a), locks.LocksCommand(a), postgres.Command(a),
 		publish.PublishCommand(a), publish.FetchCommand(a), publish.GcCommand(a),
 		keys.RequestCommand(a), locks.DecisionsCommand(a), config.TerraformCommand(a),
 		admin.BackupCommand(a), admin.VerifyCommand(a), admin.InspectCommand(a), admin.RestoreCommand(a),

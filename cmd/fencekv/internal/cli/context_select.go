@@ -39,6 +39,7 @@ var impacts = map[impact][]string{
 		"serve", "dev", "verify", "inspect", "recover", "migrate", "version", "help", "completion", "man",
 		"tls init", "tls renew", "tls rotate-ca", "tls request", "access new-secret", "access enable", "access disable", "access reset-admin",
 		"context set", "context use", "context unset", "context delete", "context ls",
+		"postgres protect", "postgres unprotect", "postgres status",
 		cobra.ShellCompRequestCmd,
 	},
 	impactRead: {

@@ -16,7 +16,7 @@ const helpColumns = 80
 var CommandGroups = []struct{ title, Commands string }{
 	{"Try it", "dev demo"},
 	{"Keys", "get put delete list watch txn import"},
-	{"Locks", "lock acquire renew release locks"},
+	{"Locks", "lock acquire renew release locks postgres"},
 	{"Configuration", "diff apply export history rollback exec render terraform"},
 	{"Files", "publish fetch gc"},
 	{"Incidents", "status decisions doctor request debug"},

@@ -40,6 +40,8 @@ type lockConfig struct {
 	onLost string        // onLostTerm or onLostKeep
 
 	leftovers string // leftoversWait, leftoversTerm or leftoversKeep
+
+	postgres []string // URLs of databases, or fromVariables
 }
 
 func (c lockConfig) validate() error {
@@ -74,6 +76,7 @@ The command runs without a shell, with this stdin and these variables:
   FENCEKV_FENCE_TOKEN  its fencing token; every fencekv command inside sends it
   FENCEKV_SLOT         with --slots, the number of the slot, from 0
   FENCEKV_ADDR         the addresses of the nodes
+  PGAPPNAME            with --postgres, the token; see fencekv postgres --help
 
 Signals are passed on. The lock is held until the command and all processes that
 it has started have exited, except daemons in their own session.
@@ -88,8 +91,12 @@ lost, 124 wait over, 125 fencekv failed, 126 the command cannot run, 127 no
 such command.`,
 		Example: `  fencekv lock jobs/report -- ./report.sh
   fencekv lock jobs/report -- fencekv put jobs/report done
+  fencekv lock reports/daily --postgres -- psql -f report.sql
   fencekv lock web/ --slots 8 --lease-key addr --value 10.0.0.7 -- ./server`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if err := checkPostgresArguments(cmd, args); err != nil {
+				return cli.ExitWith(a, proc.ExitFailed, err)
+			}
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return cli.ExitWith(a, proc.ExitFailed, help.CommandLineError(cmd, args))
 			}
@@ -108,6 +115,7 @@ such command.`,
 	cmd.Flags().DurationVar(&cfg.grace, "grace", 5*time.Second, "time between SIGTERM and the end of the lease; by default at most a third of the lease")
 	cmd.Flags().StringVar(&cfg.onLost, "on-lost", onLostTerm, "what to do with the command if the lease is lost: term ends it, keep lets it run")
 	cmd.Flags().StringVar(&cfg.leftovers, "leftovers", leftoversWait, "what to do with processes that outlive the command: wait holds the lock for them, term ends them, keep lets them run without it")
+	definePostgres(cmd, &cfg.postgres)
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return cli.ExitWith(a, proc.ExitFailed, help.FlagError(cmd, err))
 	})
@@ -126,6 +134,11 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 	if err != nil {
 		return cli.ExitWith(a, proc.CannotRun(err), err)
 	}
+	databases, err := connectDatabases(cmd.Context(), a, cfg.postgres)
+	if err != nil {
+		return cli.ExitWith(a, proc.ExitFailed, err)
+	}
+	defer databases.close()
 	proc.ReapOrphans()
 	// While fencekv waits for the lock, a signal ends it. Later signals go to the command, and the
 	// lease continues.
@@ -144,8 +157,13 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 		return cli.ExitWith(a, notAcquired(err), fmt.Errorf("lock %s: %w", cfg.name, err))
 	}
 	cfg.name = lease.Resource() // with --slots, that of the slot
-	h := &hold{app: a, cfg: cfg, lease: lease}
-	code, err := h.run(cmd.Context(), path, slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken()), slotVariables(lease), []string{ // the last value of a variable counts
+	h := &hold{app: a, cfg: cfg, lease: lease, databases: databases}
+	forPostgres, err := databases.register(cmd.Context(), c.Client, lease)
+	if err != nil {
+		_ = h.release()
+		return cli.ExitWith(a, proc.ExitFailed, fmt.Errorf("lock %s: the command was not started: %w", cfg.name, err))
+	}
+	code, err := h.run(cmd.Context(), path, slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken()), slotVariables(lease), forPostgres, []string{ // the last value of a variable counts
 		cli.EnvLock + "=" + cfg.name,
 		cli.EnvFenceToken + "=" + wire.FormatNumber(lease.Token()),
 	}))

@@ -20,11 +20,13 @@ type hold struct {
 	cfg   lockConfig
 	lease *client.Lease
 
-	pauses *proc.Pauses // set by run
+	pauses    *proc.Pauses // set by run
+	databases *databases
 }
 
 // release releases the lock. It returns an error only if the lease had already ended.
 func (h *hold) release() error {
+	h.databases.retire()
 	ctx := cli.Shown(context.Background(), wire.RouteRelease+wire.KeyPath(h.cfg.name), "")
 	err := h.lease.Release(ctx)
 	if err != nil && !cli.LeaseOver(err) {

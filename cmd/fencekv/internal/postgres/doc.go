@@ -1,0 +1,2 @@
+// Package postgres has the commands that manage the guard of PostgreSQL tables.
+package postgres
