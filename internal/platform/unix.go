@@ -82,5 +82,8 @@ func Freeze(child *os.Process) error {
 	return errors.New("it has ended")
 }
 
+// Suspend stops any process. Unlike Freeze, it doesn't wait.
+func Suspend(process *os.Process) error { return process.Signal(syscall.SIGSTOP) }
+
 // Thaw lets a child continue after Freeze.
 func Thaw(child *os.Process) error { return child.Signal(syscall.SIGCONT) }

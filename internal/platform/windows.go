@@ -54,5 +54,8 @@ func InForeground(int) bool { return false }
 // Freeze is not supported.
 func Freeze(*os.Process) error { return errors.ErrUnsupported }
 
+// Suspend is not supported.
+func Suspend(*os.Process) error { return errors.ErrUnsupported }
+
 // Thaw is not supported.
 func Thaw(*os.Process) error { return errors.ErrUnsupported }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -34,7 +35,7 @@ const (
 
 func Command(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "demo",
+		Use:   "demo [postgres]",
 		Short: "Show how the store refuses the write of a late worker",
 		Long: `Play the story of a late worker, in about ten seconds. Worker A takes a lock
 and freezes. Its lease ends, and worker B takes over. Then A wakes up and
@@ -42,19 +43,34 @@ writes.
 
 If you name no cluster and none runs on this machine, the demo starts a
 temporary one. It uses one key under demo/ and deletes it at the end. The exit
-code is 1 if the store accepts the late write.`,
-		Example: "  fencekv demo",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return Run(a, cmd, Prefix) },
+code is 1 if the store accepts the late write.
+
+With postgres, the workers are psql scripts, and PostgreSQL refuses the write.
+That needs psql. If PGHOST, PGDATABASE or PGSERVICE is set, the demo makes a
+schema in that database and drops it. Otherwise it starts a temporary server.`,
+		Example:   "  fencekv demo\n  fencekv demo postgres",
+		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
+		ValidArgs: []string{"postgres"},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return Run(a, cmd, Prefix)
+			}
+			if _, err := exec.LookPath("psql"); err != nil {
+				return errors.New("the demo needs psql\nInstall the client of PostgreSQL.")
+			}
+			return run(a, cmd, Prefix, true)
+		},
 	}
 }
 
 // Run plays the story with a key under prefix.
-func Run(a *cli.App, cmd *cobra.Command, prefix string) error {
+func Run(a *cli.App, cmd *cobra.Command, prefix string) error { return run(a, cmd, prefix, false) }
+
+func run(a *cli.App, cmd *cobra.Command, prefix string, postgres bool) error {
 	named := cmd.Flag("addr").Changed || a.Env(cli.EnvAddr) != "" // a context sets the variable, too
 	d := &demo{
 		app: a, key: prefix + "report-" + strings.ToLower(rand.Text()[:6]), temporary: !named && !DefaultNodeListens(),
-		story: story{out: a.Stdout, screen: a.ScreenOf(a.Stdout), began: time.Now()},
+		postgres: postgres, story: story{out: a.Stdout, screen: a.ScreenOf(a.Stdout), began: time.Now()},
 	}
 	err := d.run(cmd.Context())
 	if cmd.Context().Err() != nil {
@@ -76,6 +92,7 @@ type demo struct {
 	app       *cli.App
 	key       string
 	temporary bool // it starts its own cluster
+	postgres  bool // the workers write to PostgreSQL
 	story     story
 
 	// The steps fill these in.
@@ -107,7 +124,11 @@ func (d *demo) run(ctx context.Context) (err error) {
 	if d.store, err = d.app.Caller(); err != nil {
 		return err
 	}
-	if err := d.play(ctx); err != nil {
+	play := d.play
+	if d.postgres {
+		play, next = d.playPostgres, "Protect a table of your own:  fencekv postgres --help"
+	}
+	if err := play(ctx); err != nil {
 		return err
 	}
 	fmt.Fprintf(d.story.out, "\nThe lock could not stop the late write. The fencing token did.\n%s\n", next)
@@ -132,15 +153,7 @@ func (d *demo) play(ctx context.Context) error {
 		return err
 	}
 	defer d.cleanUp(context.WithoutCancel(ctx))
-	for _, step := range []func(context.Context) error{d.freezeA, d.lockAsB, d.writeAsB, d.wakeA, d.readReport, d.findRefusal} {
-		if err := d.story.pause(ctx); err != nil {
-			return err
-		}
-		if err := step(ctx); err != nil {
-			return err
-		}
-	}
-	return d.story.pause(ctx)
+	return d.story.play(ctx, d.freezeA, d.lockAsB, d.writeAsB, d.wakeA, d.readReport, d.findRefusal)
 }
 
 // lockAsA takes the lock for worker A. Nobody renews it, because A is about to freeze.
@@ -261,6 +274,19 @@ type story struct {
 	out    io.Writer
 	screen term.Screen
 	began  time.Time
+}
+
+// play runs the steps, with pauses around them.
+func (s story) play(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := s.pause(ctx); err != nil {
+			return err
+		}
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return s.pause(ctx)
 }
 
 // tell prints a step, and the evidence below it. A step is red if it goes badly for a worker.
