@@ -1,0 +1,123 @@
+"""Let PostgreSQL refuse your late writes, in the tables that `fencekv postgres protect` guards.
+
+    with kv.lock("reports/daily") as lease, postgres.register(lease, connect) as name:
+        db = psycopg2.connect(url, application_name=name)
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import time
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from typing import Any
+
+from ._async import AsyncLease
+from ._errors import LeaseLostError
+from ._jobs import Job, in_new_thread
+from ._lease import Lease
+from ._nodes import Call
+
+__all__ = ["Registration", "register"]
+
+_log = logging.getLogger("fencekv")
+
+_TRIES = 8
+
+
+def register(lease: Lease | AsyncLease, *connect: Callable[[], Any]) -> Registration:
+    """Do for this program what `fencekv lock --postgres` does for a command.
+
+    Use the result in a with or async with statement. It makes each database accept only the token
+    of the lease, ends the open transactions of older holders, and reports the database to the
+    store. The end of the block retires the token.
+
+    The statement gives you the application_name that shows the token. Set it for a connection, or
+    for one transaction with `SELECT set_config('application_name', %s, true)`.
+
+    Args:
+        connect: For each database, a function that opens a new blocking connection of psycopg2 or
+            psycopg. If a connection breaks, the function is called again.
+
+    Raises:
+        LeaseLostError: A database has seen a newer holder. Other errors are those of the driver.
+    """
+    if not connect or not all(map(callable, connect)):
+        raise TypeError("register needs a function for each database\nPass lambda: connect(url).")
+    return Registration(lease._blocking if isinstance(lease, AsyncLease) else lease, connect)
+
+
+class Registration:
+    """What register returns."""
+
+    def __init__(self, lease: Lease, databases: tuple[Callable[[], Any], ...]) -> None:
+        self._lease = lease
+        self._databases = databases
+        self._registered: list[Callable[[], Any]] = []
+        self._pid = os.getpid()
+
+    def __enter__(self) -> str:
+        lease = self._lease
+        try:
+            for connect in self._databases:
+                point = self._call(connect, "fencekv_register")
+                self._registered.append(connect)
+                path = f"/v1/points/{lease.resource}/{point}"
+                lease._write(Call("PUT", path, headers={"Fence-Token": lease.token}))
+        except BaseException as error:
+            self.__exit__()
+            if _sqlstate(error) in ("FK409", "FK410"):
+                why = str(error).splitlines()[0]
+                raise LeaseLostError(lease.resource, lease.token, why) from error
+            raise
+        return f"fencekv:{lease.token}"
+
+    def __exit__(self, *_: object) -> None:
+        while self._registered and os.getpid() == self._pid:  # a forked child must not retire it
+            try:
+                self._call(self._registered.pop(), "fencekv_retire")
+            except Exception as error:  # the work is done, so don't make it look like a failure
+                _log.warning("PostgreSQL may still accept the token of %r: %s", self._lease, error)
+
+    async def __aenter__(self) -> str:
+        job = Job[str]().start(self.__enter__, in_new_thread)
+        try:
+            return await job.result()
+        except BaseException:  # after a cancellation, the thread may still register the token
+            job.future.add_done_callback(lambda _: in_new_thread(self.__exit__))
+            raise
+
+    async def __aexit__(self, raised: type[BaseException] | None, *_: object) -> None:
+        if raised is not GeneratorExit:  # a destroyed task can't wait
+            await Job[None]().start(self.__exit__, in_new_thread).finish()
+
+    def _call(self, connect: Callable[[], Any], function: str) -> Any:
+        """Call a function of the guard until the database has decided. It can safely run twice."""
+        for attempt in range(1, _TRIES + 1):
+            try:
+                with closing(connect()) as connection:
+                    connection.autocommit = False
+                    cursor = connection.cursor()
+                    cursor.execute("SET LOCAL statement_timeout = '5s'")
+                    cursor.execute(
+                        f"SELECT {function}(%s, %s)", (self._lease.resource, self._lease.token)
+                    )
+                    row = cursor.fetchone()
+                    connection.commit()
+                    return row[function] if isinstance(row, Mapping) else row[0]
+            except Exception as error:
+                if attempt == _TRIES or not _may_pass(error):
+                    raise
+            time.sleep(attempt / 10)
+
+
+def _sqlstate(error: BaseException) -> str:
+    return getattr(error, "pgcode", None) or getattr(error, "sqlstate", None) or ""
+
+
+def _may_pass(error: Exception) -> bool:
+    """Return whether an error means a lost connection, a conflict, or an interrupted server."""
+    if state := _sqlstate(error):
+        return state.startswith(("08", "40", "57"))
+    return type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError")
