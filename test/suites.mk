@@ -14,7 +14,7 @@ lint: ## shellcheck, flake8, mypy, ESLint and tsc; fails if one is not installed
 deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
 	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
 
-sql: ## fencesql on SQLite, and on PostgreSQL and MariaDB where they are installed
+sql: ## fencesql on SQLite, and where they are installed on MariaDB and PostgreSQL, with its drivers and PgBouncer
 	cd test/sql && $(GO) test -count=1 ./...
 
 ui: ## the console in Chromium; SCREENSHOTS=dir saves pictures in three sizes and both themes

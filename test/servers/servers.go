@@ -38,20 +38,47 @@ type Server struct {
 
 // PostgreSQL starts a PostgreSQL server in dir. Its user postgres needs no password.
 func PostgreSQL(dir string) (*Server, error) {
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
-	if len(found) == 0 {
+	programs := local.PostgresPrograms()
+	if programs == "" {
 		return nil, &MissingError{"PostgreSQL", "apt-get install postgresql"}
 	}
-	binary := found[len(found)-1]
+	binary := filepath.Join(programs, "postgres")
 	s, port, err := newServer(dir, binary, "postgres")
 	if err != nil {
 		return nil, err
 	}
 	s.stop = syscall.SIGINT
-	if err := s.once(filepath.Join(filepath.Dir(binary), "initdb"), "-D", s.Data, "-U", "postgres", "-A", "trust", "--no-sync"); err != nil {
+	if err := s.once(filepath.Join(programs, "initdb"), "-D", s.Data, "-U", "postgres", "-A", "trust", "--no-sync"); err != nil {
 		return nil, err
 	}
 	return s, s.run(binary, "-D", s.Data, "-h", "127.0.0.1", "-p", port, "-k", "", "-N", "300")
+}
+
+// PgBouncer starts a pooler in transaction mode in dir, for all databases of the PostgreSQL server at an
+// address. It lets user in without a password. Settings are further lines of its configuration.
+func PgBouncer(dir, address, user string, settings ...string) (*Server, error) {
+	binary, err := exec.LookPath("pgbouncer")
+	if err != nil {
+		return nil, &MissingError{"PgBouncer", "apt-get install pgbouncer"}
+	}
+	s, port, err := newServer(dir, binary, "postgres")
+	if err != nil {
+		return nil, err
+	}
+	serverHost, serverPort, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	file := filepath.Join(dir, "pgbouncer.ini")
+	lines := append([]string{
+		"[databases]", fmt.Sprintf("* = host=%s port=%s user=%s", serverHost, serverPort, user),
+		"[pgbouncer]", "listen_addr = 127.0.0.1", "listen_port = " + port, "unix_socket_dir =", "auth_type = any",
+		"pool_mode = transaction", "ignore_startup_parameters = extra_float_digits", // for JDBC
+	}, settings...)
+	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+		return nil, err
+	}
+	return s, s.run(binary, file)
 }
 
 // MariaDB starts a MariaDB server in dir. Its user root needs no password, and its database test is empty.
@@ -168,8 +195,7 @@ func (s *Server) asOwner(line ...string) []string {
 	if s.owner == "" {
 		return line
 	}
-	// A process loses its death signal when it changes its user, so setpriv sets it again.
-	return append([]string{"setpriv", "--reuid", s.owner, "--regid", s.owner, "--init-groups", "--pdeathsig", "KILL"}, line...)
+	return append(local.AsUser(s.owner), line...)
 }
 
 // once runs a command as the owner, and waits until it ends.

@@ -16,6 +16,7 @@ import (
 // TestDatabasesPage does what docs/databases.md tells its readers to do. Without it, the
 // first program they copy may not work, or may say something else.
 func TestDatabasesPage(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/databases.md")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +30,7 @@ func TestDatabasesPage(t *testing.T) {
 		t.Error("the program on the page is not examples/postgres/main.go")
 	}
 
-	url, store := startPostgres(t), clienttest.New(t)
+	url, store := newDatabase(t).url(), clienttest.New(t)
 	db := database{DB: openSQL(t, "pgx", url)}
 	program := filepath.Join(t.TempDir(), "report")
 	if output, err := exec.Command("go", "build", "-C", "../../examples/postgres", "-o", program, ".").CombinedOutput(); err != nil {
@@ -76,12 +77,9 @@ func TestDatabasesPage(t *testing.T) {
 		}
 	}
 
-	// The statements for other languages fit the table that the program has made.
-	_, statements, _ := strings.Cut(page, "```sql\n")
-	create, statements, _ := strings.Cut(statements, "```")
-	_, statements, _ = strings.Cut(statements, "```sql\n")
-	guard, _, _ := strings.Cut(statements, "```")
-	db.exec(t, create)
+	// The statement for other languages fits the table that the program has made.
+	_, statement, _ := strings.Cut(page, "```sql\n")
+	guard, _, _ := strings.Cut(statement, "```")
 	if fence := db.read(t, guard); fence != "7" {
 		t.Errorf("the guard with token 7 returns %s", fence)
 	}

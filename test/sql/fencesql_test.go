@@ -17,8 +17,10 @@ import (
 
 // TestGuard runs each check on each database that is installed, through each driver.
 func TestGuard(t *testing.T) {
+	t.Parallel()
 	for name, start := range databases {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			db := start(t)
 			store := clienttest.New(t).Client()
 			for range 2 { // the second time the table exists
@@ -32,18 +34,23 @@ func TestGuard(t *testing.T) {
 			t.Run("open transaction", func(t *testing.T) { checkOpenTransaction(t, db, store) })
 			t.Run("separate locks", func(t *testing.T) { checkSeparateLocks(t, db, store) })
 			t.Run("concurrent workers", func(t *testing.T) { checkConcurrentWorkers(t, db, store) })
+			if name == "mariadb" {
+				t.Run("truncate", func(t *testing.T) { checkTruncateDropsGuard(t, db, store) })
+			}
 		})
 	}
 }
 
+func (db database) endsOlderHolders() bool { return db.schema == fencesql.PostgreSQL.Schema() }
+
 // takeLock takes the lock away from whoever holds it. That is what the end of a lease
 // does, without the wait.
-func takeLock(t *testing.T, store *client.Client, resource string) *client.Lease {
+func takeLock(t testing.TB, store *client.Client, resource string) *client.Lease {
 	t.Helper()
 	if _, err := store.Revoke(t.Context(), resource); err != nil && client.CodeOf(err) != "lock_not_found" {
 		t.Fatal(err)
 	}
-	lease, err := store.Lock(t.Context(), resource, client.LockOptions{})
+	lease, err := store.Lock(t.Context(), resource, client.LockOptions{TTL: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +165,11 @@ func checkOpenTransaction(t *testing.T, db database, store *client.Client) {
 		}
 		return <-ended
 	}
-	if err := during(a, b); err != nil {
+	takeOver := func() error { return during(a, b) }
+	if db.endsOlderHolders() { // TestGuardEndsOlderHolders has that story
+		takeOver = func() error { return db.write(t.Context(), b, "second") }
+	}
+	if err := takeOver(); err != nil {
 		t.Errorf("the new holder after the old one: %v", err)
 	}
 	checkState(t, db, "second", b)
@@ -203,7 +214,8 @@ func checkConcurrentWorkers(t *testing.T, db database, store *client.Client) {
 					}
 					return exec(fmt.Sprintf(`UPDATE report SET token = %d`, lease.Token()))
 				})
-				if _, stale := errors.AsType[*fencesql.StaleTokenError](err); err != nil && !stale {
+				_, stale := errors.AsType[*fencesql.StaleTokenError](err)
+				if slow := db.endsOlderHolders() && stateOf(err) == ended; err != nil && !stale && !slow {
 					t.Error(err)
 				}
 			}
@@ -217,4 +229,15 @@ func checkConcurrentWorkers(t *testing.T, db database, store *client.Client) {
 	if token := db.read(t, `SELECT token FROM report`); token != newest {
 		t.Errorf("the report has token %s, the newest holder that wrote has %s", token, newest)
 	}
+}
+
+// If this fails, docs/databases.md warns of a hole that MariaDB no longer has.
+func checkTruncateDropsGuard(t *testing.T, db database, store *client.Client) {
+	a := takeLock(t, store, "truncate")
+	b := takeLock(t, store, "truncate")
+	err := db.guarded(t.Context(), a, func(refusal error, exec execer) error {
+		return errors.Join(refusal, exec(`TRUNCATE log`), db.write(t.Context(), b, "report of B"), exec(`UPDATE report SET body = 'report of A'`))
+	})
+	check(t, err)
+	checkState(t, db, "report of A", b)
 }

@@ -3,7 +3,6 @@ package sql_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,9 +35,9 @@ type execer func(statement string) error
 // databases start an empty database, to be used through one driver.
 var databases = map[string]func(t *testing.T) database{
 	"postgresql": func(t *testing.T) database {
-		return withSQL(openSQL(t, "pgx", startPostgres(t)), fencesql.PostgreSQL)
+		return withSQL(openSQL(t, "pgx", newDatabase(t).url()), fencesql.PostgreSQL)
 	},
-	"postgresql with pgx": func(t *testing.T) database { return withPgx(t, startPostgres(t)) },
+	"postgresql with pgx": func(t *testing.T) database { return withPgx(t, newDatabase(t).url()) },
 	"sqlite": func(t *testing.T) database {
 		file := "file:" + filepath.Join(t.TempDir(), "db") + "?_pragma=busy_timeout(60000)&_txlock=immediate"
 		return withSQL(openSQL(t, "sqlite", file), fencesql.SQLite)
@@ -102,7 +101,7 @@ func (db database) read(t *testing.T, query string) (value string) {
 
 // start starts a server for the test and returns its address. It skips the test if the store is not
 // installed.
-func start(t *testing.T, launch func(dir string) (*servers.Server, error)) string {
+func start(t testing.TB, launch func(dir string) (*servers.Server, error)) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "fencesql") // t.TempDir is closed to other users
 	if err != nil {
@@ -110,19 +109,9 @@ func start(t *testing.T, launch func(dir string) (*servers.Server, error)) strin
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	s, err := launch(dir)
-	if missing, ok := errors.AsType[*servers.MissingError](err); ok {
-		t.Skip(missing)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	skipIfMissing(t, err)
 	t.Cleanup(s.Kill)
 	return s.Address
-}
-
-// startPostgres starts a PostgreSQL server and returns its URL.
-func startPostgres(t *testing.T) string {
-	return fmt.Sprintf("postgres://postgres@%s/postgres", start(t, servers.PostgreSQL))
 }
 
 // startMariaDB starts a MariaDB server and returns the address of an empty database.
@@ -131,7 +120,7 @@ func startMariaDB(t *testing.T) string {
 }
 
 // openSQL opens a database, and waits until its server answers.
-func openSQL(t *testing.T, driver, source string) *sql.DB {
+func openSQL(t testing.TB, driver, source string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open(driver, source)
 	if err != nil {

@@ -1,0 +1,151 @@
+package sql_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+)
+
+const (
+	python   = "/usr/bin/python3"                             // finds Debian's packages
+	nodePath = "NODE_PATH=../../bin/node-pg/usr/share/nodejs" // .ci/run unpacks node-pg there
+	jdbcJar  = "/usr/share/java/postgresql.jar"
+	addHost  = "application_name_add_host = 1"
+)
+
+// driver is a program that knows nothing about locks. It writes each line of its input to the report,
+// and prints the SQLSTATE.
+type driver struct {
+	line      []string
+	installed []string // a command that fails if the driver is missing
+	format    string   // of a line of input
+}
+
+var drivers = map[string]driver{
+	"psql":     {[]string{"psql", "-Xq"}, []string{"psql", "--version"}, "UPDATE reports SET body = '%s'; \\echo :SQLSTATE\n"},
+	"psycopg2": {[]string{python, "testdata/with_psycopg2.py"}, []string{python, "-c", "import psycopg2"}, "%s\n"},
+	"Django":   {[]string{python, "testdata/with_django.py"}, []string{python, "-c", "import psycopg2, django"}, "%s\n"},
+	"node-pg":  {[]string{"env", nodePath, "node", "testdata/with_node.cjs"}, []string{"env", nodePath, "node", "-e", "require('pg')"}, "%s\n"},
+	"pgx":      {[]string{os.Args[0], "with-pgx"}, []string{"true"}, "%s\n"},
+	"JDBC": {
+		[]string{"sh", "-c", `exec java -XX:TieredStopAtLevel=1 -cp ` + jdbcJar + ` testdata/WithJDBC.java \
+			"jdbc:postgresql://$PGHOST:$PGPORT/$PGDATABASE?user=$PGUSER&ApplicationName=$PGAPPNAME"`},
+		[]string{"sh", "-c", "command -v javac && test -f " + jdbcJar},
+		"%s\n",
+	},
+}
+
+func writeWithPgx() {
+	conn, err := pgx.Connect(context.Background(), "default_query_exec_mode=exec")
+	if err != nil {
+		panic(err)
+	}
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		_, err := conn.Exec(context.Background(), `UPDATE reports SET body = $1`, input.Text())
+		fmt.Println(stateOf(err))
+	}
+}
+
+func (d driver) skipIfMissing(t *testing.T) {
+	if err := exec.Command(d.installed[0], d.installed[1:]...).Run(); err != nil {
+		t.Skipf("not installed: %q: %v", d.installed, err)
+	}
+}
+
+// start runs the driver under the lock. Only the database can stop it. write returns the SQLSTATE.
+func (d driver) start(t *testing.T, s *stage, p place) (write func(body string) string) {
+	cmd := s.command(p, append([]string{
+		"fencekv", "lock", daily, "--postgres", "--ttl=1h", "--on-lost=keep", "--timeout=" + patience.String(), "--",
+	}, d.line...)...)
+	cmd.Cancel, cmd.Stderr = nil, t.Output() // it ends with its input
+	input, err := cmd.StdinPipe()
+	check(t, err)
+	stdout, err := cmd.StdoutPipe()
+	check(t, err)
+	check(t, cmd.Start())
+	t.Cleanup(func() {
+		input.Close()
+		io.Copy(io.Discard, stdout)
+		cmd.Wait()
+	})
+	output := bufio.NewReader(stdout)
+	return func(body string) string {
+		fmt.Fprintf(input, d.format, body)
+		state, _ := output.ReadString('\n')
+		return strings.TrimSpace(state)
+	}
+}
+
+// If this fails, an unmodified program can't write under its lock, or can still write after it.
+func TestDrivers(t *testing.T) {
+	t.Parallel()
+	for name, d := range drivers {
+		for _, way := range []string{"direct", "PgBouncer"} {
+			t.Run(name+"/"+way, func(t *testing.T) {
+				t.Parallel()
+				d.skipIfMissing(t)
+				s := newStage(t)
+				p := s.place
+				if way == "PgBouncer" {
+					p = s.pooled(addHost)
+				}
+				writeAsA := d.start(t, s, p)
+				if got := writeAsA("draft of A"); got != accepted {
+					t.Fatalf("the holder's write: got %q", got)
+				}
+				s.checkReport("draft of A")
+				p.session(t, "").expect(noToken, update)
+
+				_, err := s.store.Revoke(t.Context(), daily)
+				check(t, err)
+				if got := drivers["psql"].start(t, s, p)("report of B"); got != accepted {
+					t.Fatalf("the next holder's write: got %q", got)
+				}
+				if got := writeAsA("report of A"); got != stale {
+					t.Errorf("the late write: got %q", got)
+				}
+				s.checkReport("report of B")
+			})
+		}
+	}
+}
+
+// PgBouncer sets the application_name of a pooled connection only for clients that have one. If this
+// fails, the others write with the holder's token and nobody is warned, or the page's remedy is wrong.
+func TestPoolerLeaksNames(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	leaking, safe := s.pooled(), s.pooled(addHost)
+	for p, want := range map[place]string{leaking: accepted, safe: noToken, s.place: noToken} {
+		for _, args := range [][]string{{"postgres", "status"}, {"lock", daily, "--postgres", "--ttl=1h", "--", "true"}} {
+			if output := s.fencekv(p, 0, "", args...); strings.Contains(output, addHost) != (p == leaking) {
+				t.Errorf("%s, with a leak: %t, prints:\n%s", args[0], p == leaking, output)
+			}
+		}
+		a, b := s.takeOver(daily), s.takeOver(daily)
+		nameless, named, late, current := p.session(t, ""), p.session(t, "job"), p.session(t, a.ApplicationName()), p.session(t, b.ApplicationName())
+		for other, want := range map[session]string{nameless: want, named: noToken, late: stale} {
+			current.must(update)
+			other.expect(want, update)
+		}
+		check(t, b.lease.Release(t.Context()))
+	}
+}
+
+// If this fails, the Python call doesn't do what fencekv lock --postgres does.
+func TestPython(t *testing.T) {
+	t.Parallel()
+	drivers["psycopg2"].skipIfMissing(t)
+	s := newStage(t)
+	if output, err := s.command(s.place, "PYTHONPATH=../../clients/python/src", python, "-B", "testdata/register.py").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	s.fencekv(s.place, 0, "postgres:"+s.name+":", "locks", "show", daily)
+}
