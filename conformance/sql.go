@@ -158,11 +158,16 @@ func (s sqlStore) forge(_ context.Context, name string) (lock, error) {
 
 func (s sqlStore) read(ctx context.Context, key string) (string, error) {
 	body, err := s.find(ctx, s.DB, key)
-	if err != nil { // the server may have been restarted: close the idle connections
-		s.SetMaxIdleConns(0)
-		s.SetMaxIdleConns(2)
+	if err != nil {
+		s.closeIdle()
 	}
 	return body, err
+}
+
+// closeIdle closes the idle connections, because the server may have been restarted.
+func (s sqlStore) closeIdle() {
+	s.SetMaxIdleConns(0)
+	s.SetMaxIdleConns(2)
 }
 
 // inTransaction runs a statement in a transaction that begins with check.

@@ -49,6 +49,7 @@ func ways() []way {
 		{"PostgreSQL", lockCompared, postgreSQL.connect(true), false},
 		{"PostgreSQL", rowsLocked, postgreSQL.connectRows, false},
 		{"PostgreSQL", tokenGuard, postgreSQL.connectGuarded, true},
+		{"PostgreSQL", "table protected by `fencekv postgres`", connectProtected, true},
 		{"MariaDB", tableOfLocks, mariaDB.connect(false), false},
 		{"MariaDB", lockCompared, mariaDB.connect(true), false},
 		{"MariaDB", rowsLocked, mariaDB.connectRows, false},
