@@ -31,10 +31,9 @@ BEGIN
   $$ SELECT strpos(replace(names, ' ', ',') || ',', 'fencekv:' || token::text || ',') > 0 $$;
 
   -- Raises an error unless the session has the lock's current token. The fence then stays where it is
-  -- until the transaction ends. It assigns where PERFORM would do, because that is faster
-  -- (BenchmarkGuard).
-  CREATE OR REPLACE FUNCTION fencekv_check(lock text, relation text) RETURNS boolean
-  LANGUAGE plpgsql SECURITY DEFINER SET search_path FROM CURRENT AS $$
+  -- until the transaction ends. Its callers set the role and the search_path, because doing that twice
+  -- shows in BenchmarkGuard.
+  CREATE OR REPLACE FUNCTION fencekv_check_token(lock text, relation text) RETURNS boolean LANGUAGE plpgsql AS $$
   DECLARE
     names text := concat(current_setting('fencekv.guarded', true), current_setting('application_name'));
     turn bigint := fencekv_key(lock);
@@ -80,10 +79,14 @@ BEGIN
 
   CREATE FUNCTION fencekv_guard() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path FROM CURRENT AS $$
   DECLARE
-    passed boolean := fencekv_check(TG_ARGV[0], TG_TABLE_NAME);
+    passed boolean := fencekv_check_token(TG_ARGV[0], TG_TABLE_NAME); -- faster than PERFORM
   BEGIN
     RETURN NULL;
   END $$;
+
+  -- The same for the event triggers.
+  CREATE OR REPLACE FUNCTION fencekv_check(lock text, relation text) RETURNS boolean
+  LANGUAGE sql SECURITY DEFINER SET search_path FROM CURRENT AS $$ SELECT fencekv_check_token(lock, relation) $$;
 
   -- The lock that protects a table, or NULL. It is the argument of the trigger.
   CREATE OR REPLACE FUNCTION fencekv_lock_of(relation regclass) RETURNS text LANGUAGE sql STABLE SET search_path FROM CURRENT AS $$

@@ -64,7 +64,8 @@ func (d driver) start(t *testing.T, s *stage, p place) (write func(body string) 
 	cmd := s.command(p, append([]string{
 		"fencekv", "lock", daily, "--postgres", "--ttl=1h", "--on-lost=keep", "--timeout=" + patience.String(), "--",
 	}, d.line...)...)
-	cmd.Cancel, cmd.Stderr = nil, t.Output() // it ends with its input
+	var stderr strings.Builder
+	cmd.Cancel, cmd.Stderr = nil, &stderr // it ends with its input
 	input, err := cmd.StdinPipe()
 	check(t, err)
 	stdout, err := cmd.StdoutPipe()
@@ -73,7 +74,9 @@ func (d driver) start(t *testing.T, s *stage, p place) (write func(body string) 
 	t.Cleanup(func() {
 		input.Close()
 		io.Copy(io.Discard, stdout)
-		cmd.Wait()
+		if err := cmd.Wait(); t.Failed() {
+			t.Logf("%s: %v\n%s", d.line[0], err, &stderr)
+		}
 	})
 	output := bufio.NewReader(stdout)
 	return func(body string) string {

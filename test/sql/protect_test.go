@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -323,8 +324,8 @@ func BenchmarkGuard(b *testing.B) {
 	conn, err := pgx.Connect(b.Context(), s.url()+"?synchronous_commit=off&application_name="+url.QueryEscape(s.takeOver(daily).ApplicationName()))
 	check(b, err)
 	defer conn.Close(b.Context())
-	const batch = 200
-	spent := map[string]float64{}
+	const batch = 50
+	spent := map[string][]float64{}
 	for b.Loop() {
 		for _, table := range []string{"plain", "reports"} {
 			before := processorMicroseconds(b, conn.PgConn().PID())
@@ -332,12 +333,15 @@ func BenchmarkGuard(b *testing.B) {
 				_, err := conn.Exec(b.Context(), `UPDATE `+table+` SET body = $1 WHERE id = 1`, "changed")
 				check(b, err)
 			}
-			spent[table] += (processorMicroseconds(b, conn.PgConn().PID()) - before) / batch
+			spent[table] = append(spent[table], (processorMicroseconds(b, conn.PgConn().PID())-before)/batch)
 		}
 	}
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(spent["plain"]/float64(b.N), "µs/plain")
-	b.ReportMetric((spent["reports"]-spent["plain"])/float64(b.N), "µs/guard")
+	plain, guarded := slices.Sorted(slices.Values(spent["plain"])), slices.Sorted(slices.Values(spent["reports"]))
+	b.ReportMetric(plain[0], "µs/best-plain")
+	b.ReportMetric(guarded[0]-plain[0], "µs/best-guard")
+	b.ReportMetric(plain[b.N/2], "µs/median-plain")
+	b.ReportMetric(guarded[b.N/2]-plain[b.N/2], "µs/median-guard")
 }
 
 func processorMicroseconds(b *testing.B, pid uint32) float64 {
