@@ -115,8 +115,8 @@ type StaleOwnerError struct{ *Problem }
 // holds or held it.
 type TokenRequiredError struct{ *Problem }
 
-// TokenRetiredError means that the lock of the token was released, or that its lease ended more
-// than a day ago. Take the lock again.
+// TokenRetiredError means that the lock of the token was released, or that its lease ended with
+// a key or more than a day ago. Take the lock again.
 type TokenRetiredError struct{ *Problem }
 
 // TokenNotIssuedError means that the token belongs to a lock that does not cover the key, or that

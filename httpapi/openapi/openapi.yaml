@@ -1811,7 +1811,7 @@ components:
           type: boolean
           description: >-
             Takes the place of a lease that has `replace` too, unless somebody waits. The key must
-            be the resource.
+            be the resource. A retry succeeds even if the key is gone by then, with an empty `leaseId`.
         adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
