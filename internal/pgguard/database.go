@@ -27,7 +27,7 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 		if reason := errors.Unwrap(err); reason != nil && !strings.ContainsAny(url, "@=") {
 			return nil, fmt.Errorf("the settings for PostgreSQL are not valid: %w", reason)
 		}
-		return nil, errors.New("the settings for PostgreSQL are not valid\nCheck the PG* variables and the URL, such as postgres://USER@HOST/DATABASE.")
+		return nil, errors.New("the settings for PostgreSQL are not valid\nCheck the PG* variables and the URL, such as postgres://USER@HOST/DATABASE")
 	}
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec  // poolers lose prepared statements
 	config.RuntimeParams["application_name"] = "fencekv" // not the token of an outer lock
@@ -40,7 +40,7 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 	d := &Database{stdlib.OpenDB(*config), config}
 	if err := d.PingContext(ctx); err != nil {
 		d.Close()
-		return nil, fmt.Errorf("%w\nName the database with a URL, or with PGHOST, PGDATABASE and PGUSER.", err)
+		return nil, fmt.Errorf("%w\nName the database with a URL, or with PGHOST, PGDATABASE and PGUSER", err)
 	}
 	return d, nil
 }
@@ -53,7 +53,7 @@ func (d *Database) Run(ctx context.Context, script string) error {
 	case err == nil:
 		return nil
 	case !answered || refusal.SeverityUnlocalized != "ERROR":
-		return fmt.Errorf("the outcome is unknown: %w\nIt is safe to run the command again. A long transaction on the table can delay it.", err)
+		return fmt.Errorf("the outcome is unknown: %w\nIt is safe to run the command again. A long transaction on the table can delay it", err)
 	case refusal.Code == "42883": // undefined_function
 		return errors.New("nothing was changed, because the guard is not in this database, or not on the search_path")
 	}
@@ -67,7 +67,7 @@ func WithHint(err error) error {
 	case ok && refusal.Hint != "" && refusal.Code != "42883":
 		return fmt.Errorf("%w\n%s", err, refusal.Hint)
 	case ok && refusal.Code == "42501" && strings.Contains(refusal.Message, "fencekv_fences"):
-		return fmt.Errorf("%w\nThe role needs SELECT, INSERT and UPDATE on fencekv_fences.", err)
+		return fmt.Errorf("%w\nThe role needs SELECT, INSERT and UPDATE on fencekv_fences", err)
 	}
 	return err
 }
