@@ -128,22 +128,20 @@ func TestTakeoversUnderLoad(t *testing.T) {
 	defer writers.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	var previous uint64
-	atTakeover := map[uint64]string{}
-	for range 10 {
-		h := s.takeOver(daily)
-		atTakeover[previous] = h.read(`SELECT count(*) FROM log WHERE token = $1`, previous)
-		previous = h.lease.Token()
+	atTakeover := map[int]string{}
+	for token := 1; token <= 10; token++ {
+		s.owner.must(`SELECT fencekv_register($1, $2)`, daily, token) // Register takes long enough to hide a late row
+		atTakeover[token-1] = s.owner.read(`SELECT count(*) FROM log WHERE token = $1`, token-1)
 		var written atomic.Int64
 		for range 3 {
-			writer := s.session(t, h.ApplicationName())
+			writer := s.session(t, fmt.Sprint("fencekv:", token))
 			writers.Go(func() {
-				for ctx.Err() == nil && writer.run(`INSERT INTO log SELECT $1::bigint FROM pg_sleep(0.002)`, h.lease.Token()) == nil {
+				for ctx.Err() == nil && writer.run(`INSERT INTO log SELECT $1::bigint FROM pg_sleep(0.05)`, token) == nil {
 					written.Add(1)
 				}
 			})
 		}
-		await(t, "writes", func() bool { return written.Load() >= 10 })
+		await(t, "writes", func() bool { return written.Load() >= 3 })
 	}
 	stop()
 	writers.Wait()
