@@ -25,8 +25,9 @@ BEGIN
     PERFORM set_config('search_path', quote_ident(current_schema()) || ', pg_temp', true);
     PERFORM set_config('lock_timeout', '2s', true); -- all guards queue behind CREATE TRIGGER
 
-    CREATE OR REPLACE FUNCTION fencekv_key(resource text) RETURNS bigint LANGUAGE sql IMMUTABLE AS
-    $$ SELECT (hashtext(resource)::bigint << 30) # hashtext('fencekv ' || resource) $$;
+    -- All schemas of a database share its advisory locks, but each can have its own fencekv_fences.
+    CREATE OR REPLACE FUNCTION fencekv_key(resource text) RETURNS bigint LANGUAGE sql STABLE AS
+    $$ SELECT (hashtext(resource || ' ' || current_schema())::bigint << 30) # hashtext('fencekv ' || resource) $$;
 
     CREATE OR REPLACE FUNCTION fencekv_end_session(pid int) RETURNS void LANGUAGE plpgsql AS $$
     BEGIN
@@ -75,14 +76,18 @@ BEGIN
       END LOOP;
     END $$;
 
-    CREATE OR REPLACE FUNCTION fencekv_turn() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+    CREATE OR REPLACE FUNCTION fencekv_turn() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
     BEGIN
+      PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA) || ', pg_temp', true); -- until it returns
       PERFORM fencekv_take_turn(NEW.resource, NEW.max_token, false, NEW.max_token - 1);
       -- Protected tables find the token there, until the transaction ends.
       PERFORM set_config('fencekv.guarded',
         concat('fencekv:', NEW.max_token, ',', current_setting('fencekv.guarded', true)), true);
       RETURN NEW;
     END $$;
+
+    -- These run with the rights of the worker, so they give it no new ones.
+    GRANT EXECUTE ON FUNCTION fencekv_key(text), fencekv_end_session(int), fencekv_take_turn(text, bigint, boolean, bigint) TO PUBLIC;
 
     CREATE TRIGGER fencekv_turn BEFORE INSERT ON fencekv_fences FOR EACH ROW EXECUTE PROCEDURE fencekv_turn();
 

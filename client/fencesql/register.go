@@ -37,7 +37,7 @@ func Register(ctx context.Context, store *client.Client, lease *client.Lease, da
 		return nil, errors.New("register the token: name at least one database")
 	}
 	r := &Registration{lease: lease}
-	for _, db := range databases {
+	for i, db := range databases {
 		point, err := register(ctx, db, lease)
 		if err == nil {
 			r.databases = append(r.databases, db)
@@ -47,6 +47,9 @@ func Register(ctx context.Context, store *client.Client, lease *client.Lease, da
 		}
 		if err != nil {
 			_ = r.Retire(ctx) // if this fails, it leaves a token that nobody uses
+			if len(databases) > 1 {
+				err = fmt.Errorf("database %d of %d: %w", i+1, len(databases), err)
+			}
 			return nil, err
 		}
 	}

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 	"github.com/jackc/pgx/v5/stdlib"
 )
 
@@ -21,6 +24,10 @@ type Database struct {
 // Connect connects to the database that a URL or a list of libpq's keywords names. The PG* variables of
 // this process supply the rest. It calls warn if an older holder's transaction can't be ended.
 func Connect(ctx context.Context, url string, warn func(string)) (*Database, error) {
+	// The parser would take another kind of URL for a keyword, and send it with its password to the server.
+	if scheme, _, isURL := strings.Cut(url, "://"); isURL && !strings.Contains(scheme, "=") && scheme != "postgres" && scheme != "postgresql" {
+		return nil, errors.New("the URL of a database must begin with postgres:// or postgresql://")
+	}
 	config, err := pgx.ParseConfig(url)
 	if err != nil {
 		// The parser's error quotes the text, and can't always find the password in it.
@@ -32,14 +39,22 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec  // poolers lose prepared statements
 	config.RuntimeParams["application_name"] = "fencekv" // not the token of an outer lock
 	config.RuntimeParams["client_encoding"] = "UTF8"
+	var warned sync.Once
 	config.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
 		if notice.Code == "FK403" && warn != nil {
-			warn(notice.Message + "\n" + notice.Hint)
+			warned.Do(func() { warn(notice.Message + "\n" + notice.Hint) })
 		}
+	}
+	// By default pgx only hangs up at a timeout, and the statement may still take effect.
+	config.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
+		return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: 2 * time.Second}
 	}
 	d := &Database{stdlib.OpenDB(*config), config}
 	if err := d.PingContext(ctx); err != nil {
 		d.Close()
+		if refusal, answered := errors.AsType[*pgconn.PgError](err); answered { // err lists each attempt
+			return nil, fmt.Errorf("the database %q refuses the role %q: %w", config.Database, config.User, refusal)
+		}
 		return nil, fmt.Errorf("%w\nName the database with a URL, or with PGHOST, PGDATABASE and PGUSER", err)
 	}
 	return d, nil

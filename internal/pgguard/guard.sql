@@ -21,7 +21,8 @@ BEGIN
   IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'fencekv_fences'::regclass AND attname = 'retired_token') THEN
     ALTER TABLE fencekv_fences ADD COLUMN retired_token bigint;
   END IF;
-  IF to_regprocedure('fencekv_guard()') IS NOT NULL THEN
+  -- The functions know the name of their schema, so they are made again after it was renamed.
+  IF (SELECT proconfig FROM pg_proc WHERE oid = to_regprocedure('fencekv_guard()')) = ARRAY['search_path=' || current_setting('search_path')] THEN
     PERFORM set_config('search_path', callers_path, true);
     RETURN;
   END IF;
@@ -77,7 +78,7 @@ BEGIN
       USING ERRCODE = 'FK422', HINT = 'Take that lock with fencekv lock --postgres, and name this database.';
   END $$;
 
-  CREATE FUNCTION fencekv_guard() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path FROM CURRENT AS $$
+  CREATE OR REPLACE FUNCTION fencekv_guard() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path FROM CURRENT AS $$
   DECLARE
     passed boolean := fencekv_check_token(TG_ARGV[0], TG_TABLE_NAME); -- faster than PERFORM
   BEGIN
@@ -119,7 +120,8 @@ BEGIN
       -- A transaction that has only locked rows or tables has no turn, but would block the new holder.
       PERFORM fencekv_end_session(a.pid) FROM pg_stat_activity a
       WHERE a.datname = current_database() AND a.pid <> pg_backend_pid() AND fencekv_names_token(a.application_name, previous)
-        AND a.pid IN (SELECT pid FROM pg_locks WHERE locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'SIReadLock'));
+        AND a.pid IN (SELECT pid FROM pg_locks WHERE locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'SIReadLock')
+                        AND fencekv_lock_of(relation) = lock);
     END IF;
     IF fence > token THEN
       RAISE 'stale_owner: token % of the lock "%" is too old, because the fence is at %', token, lock, fence USING ERRCODE = 'FK409';
@@ -145,7 +147,7 @@ BEGIN
   -- Finds a table by its name in SQL, or else by its exact name. It uses the caller's search_path.
   CREATE OR REPLACE FUNCTION fencekv_table(name text) RETURNS regclass LANGUAGE plpgsql STABLE AS $$
   BEGIN
-    RETURN name::regclass;
+    RETURN (CASE WHEN name ~ '^([0-9]+|-)$' THEN quote_ident(name) ELSE name END)::regclass; -- or it would be an OID
   EXCEPTION WHEN undefined_table OR invalid_schema_name OR invalid_name OR syntax_error OR feature_not_supported THEN
     IF to_regclass(quote_ident(name)) IS NULL THEN
       RAISE 'the database % has no table %', current_database(), name USING ERRCODE = 'undefined_table';
@@ -174,7 +176,7 @@ BEGIN
       ELSIF fencekv_lock_of(member) IS NULL THEN
         EXECUTE format('CREATE TRIGGER fencekv_guard BEFORE INSERT OR UPDATE OR DELETE %s ON %s
                         FOR EACH STATEMENT EXECUTE PROCEDURE fencekv_guard(%L)',
-                       CASE WHEN kind <> 'f' THEN 'OR TRUNCATE' END, member, lock);
+                       CASE WHEN kind <> 'f' OR current_setting('server_version_num')::int >= 160000 THEN 'OR TRUNCATE' END, member, lock);
       END IF;
     END LOOP;
   END $$;
@@ -202,6 +204,10 @@ BEGIN
       EXECUTE format('DROP TRIGGER fencekv_guard ON %s', member);
     END LOOP;
   END $$;
+
+  -- For holders and the event triggers. All but the first two run with the rights of their caller.
+  GRANT EXECUTE ON FUNCTION fencekv_guard(), fencekv_check(text, text), fencekv_names_token(text, bigint), fencekv_lock_of(regclass),
+    fencekv_register(text, bigint), fencekv_retire(text, bigint), fencekv_family(regclass), fencekv_cover(regclass, text) TO PUBLIC;
 
   PERFORM set_config('search_path', callers_path, true);
 END $guard$;

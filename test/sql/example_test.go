@@ -77,9 +77,12 @@ func TestDatabasesPage(t *testing.T) {
 		}
 	}
 
-	// The statement for other languages fits the table that the program has made.
-	_, statement, _ := strings.Cut(page, "```sql\n")
-	guard, _, _ := strings.Cut(statement, "```")
+	// The statements for other languages fit the table that the program has made.
+	_, statements, _ := strings.Cut(page, "```sql\n")
+	create, statements, _ := strings.Cut(statements, "```")
+	_, statements, _ = strings.Cut(statements, "```sql\n")
+	guard, _, _ := strings.Cut(statements, "```")
+	db.exec(t, create)
 	if fence := db.read(t, guard); fence != "7" {
 		t.Errorf("the guard with token 7 returns %s", fence)
 	}

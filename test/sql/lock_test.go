@@ -47,6 +47,12 @@ func TestNestedLocks(t *testing.T) {
 		t.Fatalf("%v\n%s", err, output)
 	}
 	s.checkReport("changed")
+
+	output, _ = s.command(s.place, "PGAPPNAME="+strings.Repeat("fencekv:17371219599201,", 3),
+		"fencekv", "lock", daily, "--postgres", "--ttl=1h", "--timeout=90s", "--", "true").CombinedOutput()
+	if !strings.Contains(string(output), "too many locks") {
+		t.Errorf("with more tokens than PostgreSQL keeps:\n%s", output)
+	}
 }
 
 // If this fails, a command starts although no database guards it, or a failure leaves the lock held.
@@ -64,10 +70,12 @@ func TestLockRefuses(t *testing.T) {
 	refuses(s.place, `the lock "reports/dayly" protects no table`, "reports/dayly", "--postgres")
 	refuses(s.place, "is empty", daily, "--postgres=")
 	refuses(s.place, "needs an equals sign", daily, "--postgres", withPassword.url())
+	refuses(s.place, "needs an equals sign", daily, "--postgres", "host=h password=secret")
+	refuses(s.place, "must begin with postgres://", daily, "--postgres=postgresql+psycopg2://app:secret@h/db?sslmode=require")
 	refuses(s.place, "are not valid", daily, "--postgres="+withPassword.at("127.0.0.1:port").url())
 	refuses(s.place, "does not exist", daily, "--postgres="+withPassword.url()+"missing")
-	refuses(s.as("other"), "needs SELECT, INSERT and UPDATE", daily, "--postgres")
 	refuses(s.place, "run fencekv postgres protect", daily, "--postgres", "--postgres="+newDatabase(t).url())
+	refuses(s.as("other"), "needs SELECT, INSERT and UPDATE", daily, "--postgres")
 	s.fencekv(s.place, 0, "nobody", "postgres", "status")
 	s.owner.must(raise, daily, int64(wire.MaxNumber))
 	refuses(s.place, "is stale", daily, "--postgres")
@@ -86,7 +94,7 @@ func TestOlderHolderOfAnotherRole(t *testing.T) {
 	db, err := pgguard.Connect(t.Context(), s.as("other").url(), func(warning string) { warned <- warning })
 	check(t, err)
 	defer db.Close()
-	b, registered := takeLock(t, s.store, daily), make(chan error)
+	b, registered := takeLock(t, s.store, daily), make(chan error, 1)
 	go func() {
 		_, err := fencesql.Register(t.Context(), s.store, b, db.DB)
 		registered <- err

@@ -95,6 +95,13 @@ func TestPausedInTransaction(t *testing.T) {
 	}
 	bystander.must(`COMMIT`)
 
+	// Other tables are none of the next holder's business.
+	s.owner.must(`CREATE TABLE free (id int)`)
+	elsewhere := s.takeOver(daily)
+	elsewhere.must(`BEGIN; INSERT INTO free VALUES (1)`)
+	s.takeOver(daily)
+	elsewhere.must(`COMMIT`)
+
 	// A token that is retired must not commit afterwards either.
 	c := s.takeOver(daily)
 	c.must("BEGIN; " + update)
@@ -271,7 +278,7 @@ func TestNamesStayText(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
 	s.owner.must(`ALTER DATABASE ` + s.name + ` SET standard_conforming_strings = off`)
-	for i, name := range []string{`x'); DROP TABLE reports; --`, `a\'b\`, `$guard$ $$ %s %I :x ?`, `"Grüße" 𝄞`, `Mixed Case`, `a.b.c.d`, `a.b`} {
+	for i, name := range []string{`x'); DROP TABLE reports; --`, `a\'b\`, `$guard$ $$ %s %I :x ?`, `"Grüße" 𝄞`, `Mixed Case`, `a.b.c.d`, `a.b`, `-`, `2024`} {
 		table, lock := pgx.Identifier{name}.Sanitize(), "locks/"+name
 		s.owner.must(`CREATE TABLE ` + table + ` (id int)`)
 		if i%2 == 0 {
@@ -308,6 +315,7 @@ func TestProtectRefuses(t *testing.T) {
 	s.fencekv(s.place, 1, "needs the name of the lock", "postgres", "protect", "free")
 	s.fencekv(s.place, 1, `--lock ""`, "postgres", "protect", "free", "--lock", "")
 	s.fencekv(s.place, 1, "--url is empty", "postgres", "status", "--url", "")
+	s.fencekv(s.place, 1, `does not expect "postgres://…"`, "postgres", "status", s.as("app:secret").url())
 	s.fencekv(s.as("other"), 1, "nothing was changed", "postgres", "protect", "free", "--lock", "another")
 	s.owner.must(`INSERT INTO free VALUES (1)`)
 	s.fencekv(s.place, 0, `{"tables":[{"table":"reports","lock":"reports/daily","token":0,"retired":false,"guardSchema":"public"}],"coversDDL":false,"leaksNames":false,"gaps":[]}`,

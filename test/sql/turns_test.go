@@ -2,11 +2,13 @@ package sql_test
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/fencekv/fencekv/client/fencesql"
+	"github.com/fencekv/fencekv/internal/pgguard"
 )
 
 // raise is the guard that docs/databases.md gives to other languages.
@@ -111,6 +113,37 @@ func TestSchemaOnOldTable(t *testing.T) {
 	checkGot(t, "A", old.guard(daily, 7), accepted)
 	checkGot(t, "B", owner.guard(daily, 8), accepted)
 	old.expect(ended, `COMMIT`)
+}
+
+// If this fails, a holder ends the transactions of another tenant, whose lock has the same name.
+func TestSchemasAreApart(t *testing.T) {
+	t.Parallel()
+	s := withFences(t)
+	tenant := s.session(t, "")
+	tenant.must(`CREATE SCHEMA tenant; SET search_path = tenant`)
+	tenant.must(fencesql.PostgreSQL.Schema())
+	checkGot(t, "the tenant", tenant.guard(daily, 1), accepted)
+	checkGot(t, "the other schema", s.owner.guard(daily, 2), accepted)
+	tenant.must(`COMMIT`)
+}
+
+// If this fails, a database whose functions aren't public, or a renamed schema, stops all workers.
+func TestGuardInUnusualDatabase(t *testing.T) {
+	t.Parallel()
+	p := newDatabase(t)
+	owner, worker := p.session(t, ""), p.as("other").session(t, "fencekv:2")
+	owner.must(`ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; CREATE SCHEMA old; SET search_path = old;
+		CREATE TABLE reports (body text);` + pgguard.Protect(daily, "reports") + `
+		GRANT USAGE ON SCHEMA old TO other; GRANT ALL ON reports, fencekv_fences TO other;
+		ALTER SCHEMA old RENAME TO shop; SET search_path = shop`)
+	worker.must(strings.Replace(raise, "fencekv_fences", "shop.fencekv_fences", 1), daily, 1)
+	if path := worker.read(`current_setting('search_path')`); path != `"$user", public` {
+		t.Errorf("the guard has left the search_path at %s", path)
+	}
+	owner.must(pgguard.Protect(daily, "reports"))
+	worker.must(`SET search_path = shop; SELECT fencekv_register('` + daily + `', 2)`)
+	worker.must(update)
+	worker.must(`SELECT fencekv_retire($1, 2)`, daily)
 }
 
 // BenchmarkTakeover measures how long a paused transaction holds up the next holder.

@@ -100,6 +100,8 @@ class Registration:
                     connection.autocommit = False
                     cursor = connection.cursor()
                     cursor.execute("SET LOCAL statement_timeout = '5s'")
+                    # If the connection breaks unnoticed, this try must not block the next one.
+                    cursor.execute("SET LOCAL idle_in_transaction_session_timeout = '5s'")
                     cursor.execute(
                         f"SELECT {function}(%s, %s)", (self._lease.resource, self._lease.token)
                     )
@@ -119,5 +121,5 @@ def _sqlstate(error: BaseException) -> str:
 def _may_pass(error: Exception) -> bool:
     """Return whether an error means a lost connection, a conflict, or an interrupted server."""
     if state := _sqlstate(error):
-        return state.startswith(("08", "40", "57"))
+        return state.startswith(("08", "25P03", "40", "57"))
     return type(error).__name__ in ("OperationalError", "InterfaceError", "DatabaseError")

@@ -82,7 +82,7 @@ func checkArguments(cmd *cobra.Command, args []string) error {
 		group, _, _ := strings.Cut(commandName(cmd), " ")
 		return usageError(cmd, "needs "+cmp.Or(argumentNames[group+" "+name], argumentNames[name], "the "+strings.ToLower(name)))
 	case len(args) > len(all) && !strings.Contains(cmd.Use, "..."):
-		return usageError(cmd, fmt.Sprintf("does not expect %q", args[len(all)]))
+		return surplusError(cmd, args[len(all)])
 	case len(cmd.ValidArgs) > 0 && !slices.Contains(cmd.ValidArgs, args[0]):
 		return usageError(cmd, fmt.Sprintf("does not know %q", args[0]))
 	}
@@ -94,7 +94,7 @@ func CommandLineError(cmd *cobra.Command, args []string) error {
 	dash, want := cmd.ArgsLenAtDash(), slices.Index(placeholders(cmd), "COMMAND")
 	switch {
 	case dash > want:
-		return usageError(cmd, fmt.Sprintf("does not expect %q", args[want]))
+		return surplusError(cmd, args[want])
 	case dash >= 0:
 		args = args[:dash]
 	}
@@ -114,6 +114,17 @@ func placeholders(cmd *cobra.Command) []string {
 		}
 	}
 	return all
+}
+
+// surplusError names an argument too many. It leaves out the rest of a URL that may have a password.
+func surplusError(cmd *cobra.Command, arg string) error {
+	if scheme, rest, isURL := strings.Cut(arg, "://"); isURL && strings.ContainsAny(rest, "@?") {
+		arg = scheme + "://…"
+	}
+	if before, _, found := strings.Cut(arg, "password="); found {
+		arg = before + "password=…"
+	}
+	return usageError(cmd, fmt.Sprintf("does not expect %q", arg))
 }
 
 // usageError ends with the synopsis, on the same line if it fits.

@@ -30,7 +30,7 @@ func (f *keyFlags) define(cmd *cobra.Command) {
 		return nil
 	})
 	flags.StringVar(&f.key, "lease-key", "", "`key` under the lock that exists as long as the lease; with --slots, its name in the slot (default with --value: NAME)")
-	flags.Func("value", "`text` for that key (default: the name of the holder)", func(text string) error {
+	flags.Func("value", "`text` for that key, which replaces its old value for good (default: the name of the holder)", func(text string) error {
 		f.value = &text
 		return nil
 	})

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +22,10 @@ import (
 const (
 	envAppName    = "PGAPPNAME"
 	fromVariables = "PG*" // the value of --postgres without a URL
+	maxAppName    = 63    // bytes that PostgreSQL keeps
 )
+
+var namedToken = regexp.MustCompile(`fencekv:[0-9]+`)
 
 func definePostgres(cmd *cobra.Command, urls *[]string) {
 	cmd.Flags().StringArrayVar(urls, "postgres", nil, "register the token in the PostgreSQL database that the PG* variables name, or --postgres=`URL`; can be repeated")
@@ -32,7 +36,7 @@ func definePostgres(cmd *cobra.Command, urls *[]string) {
 // repeat it, with its password.
 func checkPostgresArguments(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("postgres") && cmd.ArgsLenAtDash() != 1 && slices.ContainsFunc(args, func(arg string) bool {
-		return strings.HasPrefix(arg, "postgres://") || strings.HasPrefix(arg, "postgresql://")
+		return strings.HasPrefix(arg, "postgres") && strings.Contains(arg, "://") || strings.Contains(arg, "password=")
 	}) {
 		return errors.New("--postgres needs an equals sign before its URL\nWrite: fencekv lock NAME --postgres=URL -- COMMAND")
 	}
@@ -88,14 +92,17 @@ func (d *databases) register(ctx context.Context, store *client.Client, lease *c
 	defer cancel()
 	if d.registration, err = fencesql.Register(ctx, store, lease, d.all...); err != nil {
 		if _, stale := errors.AsType[*fencesql.StaleTokenError](err); stale {
-			return nil, fmt.Errorf("%w\nSomebody else has taken the lock, or the database belongs to another cluster.", err)
+			return nil, fmt.Errorf("%w\nSomebody else has taken the lock, or the database belongs to another cluster. fencekv dev starts again at token 1, so it needs a scratch database.", err)
 		}
 		return nil, pgguard.WithHint(err)
 	}
-	// The token comes first, because PostgreSQL keeps only 63 bytes. The rest may be an outer lock's.
+	// The token comes first, because PostgreSQL cuts long names. The rest may be an outer lock's.
 	name := d.registration.ApplicationName()
 	if outer := d.app.Env(envAppName); outer != "" {
 		name += "," + outer
+	}
+	if tokens := namedToken.FindAllStringIndex(name, -1); tokens[len(tokens)-1][1] > maxAppName {
+		return nil, fmt.Errorf("too many locks with --postgres are nested: their tokens don't fit into the %d bytes of an application_name", maxAppName)
 	}
 	return []string{envAppName + "=" + name}, nil
 }

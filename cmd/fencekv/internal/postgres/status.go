@@ -54,7 +54,7 @@ func remarks(status pgguard.Status) []string {
 	if len(status.Tables) == 0 {
 		return []string{"No table is protected."}
 	}
-	lines := []string{"", "DDL and later partitions are covered."}
+	lines := []string{"", "ALTER TABLE, DROP TABLE and later partitions are covered."}
 	if !status.CoversDDL {
 		lines[1] = "DDL and later partitions are not covered. For that, run protect as a superuser."
 	}
