@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -21,6 +22,9 @@ const MaxBatch = 1000
 
 // batchWait is how much longer than other calls a Batch may take.
 const batchWait = time.Minute
+
+// sealsAtOnce is how many refused operations of a Batch are sealed side by side.
+const sealsAtOnce = 32
 
 // Result says what happened to one operation of a Batch. One of its fields is set.
 type Result struct {
@@ -57,17 +61,27 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 	if err != nil {
 		return nil, err
 	}
+	var sealing sync.WaitGroup
+	turns := make(chan struct{}, sealsAtOnce)
 	for i, r := range results {
-		if r.Err != nil { // the refusal may not hold for an earlier try
-			line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase, store: op.store, deadline: op.deadline}
-			_, received := shouldRetry(r.Err, false)
-			mayHaveApplied := a.resent || passedProxy(a.Header) && (received || hasApplied(r.Err))
-			if newID && passedProxy(a.Header) && isWorthSealing(r.Err, line.RequestID) {
-				mayHaveApplied = !c.sealRefused(ctx, &line, ops[i].wire().Key)
-			}
-			results[i].Err = line.finalError(a.endpoint.url, r.Err, false, mayHaveApplied)
+		if r.Err == nil {
+			continue
 		}
+		// The refusal may not hold for an earlier try.
+		line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase, store: op.store, deadline: op.deadline}
+		if newID && passedProxy(a.Header) && isWorthSealing(r.Err, line.RequestID) {
+			turns <- struct{}{}
+			sealing.Go(func() {
+				defer func() { <-turns }()
+				results[i].Err = line.finalError(a.endpoint.url, r.Err, false, !c.sealRefused(ctx, &line, ops[i].wire().Key))
+			})
+			continue
+		}
+		_, received := shouldRetry(r.Err, false)
+		mayHaveApplied := a.resent || passedProxy(a.Header) && (received || hasApplied(r.Err))
+		results[i].Err = line.finalError(a.endpoint.url, r.Err, false, mayHaveApplied)
 	}
+	sealing.Wait()
 	return results, nil
 }
 

@@ -11,6 +11,38 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// If this fails, a program hears "not applied" about a write whose first copy a proxy has sent with the
+// old credential.
+func TestCredentialEndsBetweenCopies(t *testing.T) {
+	for name, end := range map[string]func(file string) error{
+		"removed":  os.Remove,
+		"replaced": func(file string) error { return os.WriteFile(file, []byte("second"), 0o600) },
+	} {
+		file := filepath.Join(t.TempDir(), "credential")
+		if err := os.WriteFile(file, []byte("first"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
+			switch {
+			case r.Method == http.MethodGet:
+				return script("ok")(r)
+			case r.Header.Get("Authorization") == "Bearer second":
+				return problem(wire.CodeForbidden, wire.Facts{}), nil
+			}
+			refusal := wire.Problem{Code: wire.CodeUnauthenticated, Status: http.StatusUnauthorized, Outcome: wire.Unknown}
+			return answer(refusal.Status, refusal, "Content-Type: "+wire.TypeProblem, wire.HeaderOutcome+": unknown"), end(file)
+		}}}
+		c, err := connect(t, client.Config{Endpoints: []string{"https://n1"}, AuthTokenFile: file, Transport: n})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Put(t.Context(), "k", nil)
+		if !is[*client.UnknownError](err) || (client.CodeOf(err) == wire.CodeForbidden) != (name == "replaced") {
+			t.Errorf("%s: %T %v", name, err, err)
+		}
+	}
+}
+
 // If this fails, a program with a credential that expires must restart each time the credential is
 // renewed, or it floods the nodes with one that they refuse.
 func TestRenewedCredential(t *testing.T) {

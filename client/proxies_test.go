@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -145,6 +146,22 @@ func TestAnswerToSecondCopy(t *testing.T) {
 				t.Errorf("%s from %s: %T %v, after %d writes", row.code, row.server, err, err, len(writes))
 			}
 		})
+	}
+}
+
+// If this fails, a late copy of a report takes effect although it was sealed.
+func TestScopeOfReport(t *testing.T) {
+	n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
+		if r.Method == http.MethodGet {
+			return script("ok")(r)
+		}
+		refusal := problem(wire.CodeLimitExceeded, wire.Facts{})
+		refusal.Header.Set(wire.HeaderProxied, "true")
+		return refusal, nil
+	}}}
+	_, err := n.newClient(t).ReportPoint(t.Context(), "app/db", "postgres", client.Fence(1))
+	if unknown, ok := errors.AsType[*client.UnknownError](err); !ok || unknown.Scope != "app/db" {
+		t.Errorf("got %#v, want an unknown outcome in the scope app/db", err)
 	}
 }
 

@@ -26,6 +26,9 @@ func (op *Call) scope() string {
 	} {
 		if escaped, found := strings.CutPrefix(op.Path, route); found {
 			scope, _ := url.PathUnescape(escaped) // a call with a bad path is never sent
+			if route == wire.RoutePoints {        // it ends with the name of the point
+				return scope[:max(0, strings.LastIndexByte(scope, '/'))]
+			}
 			return scope
 		}
 	}

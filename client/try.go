@@ -145,11 +145,16 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	}
 	a := &Answer{Status: response.StatusCode, Header: response.Header, Sent: sent, endpoint: endpoint}
 	if a.Status == http.StatusUnauthorized {
+		// A proxy may have sent a first copy while the credential was still valid.
+		inDoubt := op.mutates() && (a.Header.Get(wire.HeaderOutcome) == string(wire.Unknown) ||
+			op.mayHideCopy(a.Header, &Problem{Code: wire.CodeUnauthenticated}))
 		renewed, err := c.credential.renew(token)
 		switch {
 		case err != nil:
 			err = fmt.Errorf("the credential was refused, and can't be read again: %w", err)
-			return nil, &tryError{err: err, final: true}
+			return nil, &tryError{err: err, sent: inDoubt, final: true}
+		case renewed && inDoubt:
+			return nil, &tryError{err: errors.New("the credential was replaced during the request"), sent: true}
 		case renewed:
 			response.Body.Close()
 			again := *op

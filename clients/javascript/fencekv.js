@@ -749,12 +749,17 @@ class Nodes {
     if (response.ok) return response;
     const problem = jsonOf({ bytes: await exchange.bytes() });
     if (!problem.code || !problem.outcome) throw strangerError(endpoint.url, response);
-    if (response.status === 401 && mayRefresh && (await this.#refreshSecret()) !== secret) {
-      return this.#open(endpoint, request, exchange, false);
-    }
     const error = errorOf(problem);
     if (passedProxy(response.headers)) proxied.add(error);
-    throw error;
+    if (response.status !== 401 || !mayRefresh) throw error;
+    if (!mayHaveApplied(request, error)) {
+      if ((await this.#refreshSecret()) === secret) throw error;
+      return this.#open(endpoint, request, exchange, false);
+    }
+    // A proxy may have sent a first copy with a valid secret, so the doubt must reach the caller.
+    if ((await this.#refreshSecret().catch(() => secret)) === secret) throw error;
+    const detail = "The secret was replaced during the request.\nSend it again.";
+    throw errorOf({ code: "unreachable", title: "No answer", detail, outcome: "unknown" });
   }
 
   async #refreshSecret() {

@@ -3,6 +3,7 @@
 import pickle
 import re
 import socket
+import tempfile
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -67,6 +68,18 @@ class Calls(Story):
         refusal = problem("unauthenticated", 401, "PUT")
         self.faults({**refusal, "header": {**refusal["header"], **proxied}})
         self.raises(UnknownOutcomeError, self.kv.put, self.key, "v", request=Request("mine"))
+
+    def test_credential_ends_between_copies(self) -> None:
+        """Go: TestCredentialEndsBetweenCopies."""
+        with tempfile.TemporaryDirectory() as folder:
+            file = Path(folder, "secret")
+            for end in file.unlink, lambda: file.write_text("second"):
+                file.write_text("first")
+                with fencekv.Client(self.gate.endpoints, auth_token_file=file, timeout=45) as kv:
+                    end()
+                    doubt = problem("unauthenticated", 401, "PUT", "unknown")
+                    self.faults(doubt, problem("forbidden", 403, "PUT"))
+                    self.raises(UnknownOutcomeError, kv.put, self.key, "v", request=Request("mine"))
 
     def test_every_code(self):
         """Go: TestEveryCode. The exceptions must also survive the way out of a process pool."""

@@ -85,6 +85,17 @@ export default {
     await fails(put, "OutcomeUnknownError unauthenticated unknown");
   },
 
+  async "a secret ends between two copies of a write"() {
+    for (const next of ["fkv_second", undefined]) {
+      const secrets = ["fkv_first", next];
+      const { kv, gate, key } = await setUp({ timeoutMs: 45_000, secret: () => secrets.shift() });
+      const doubt = { ...problem(401, "unauthenticated", "unknown"), match: "PUT" };
+      await gate.faults(doubt, { ...problem(403, "forbidden"), match: "PUT" });
+      const put = kv.put(key, "v", { requestId: "mine" });
+      await fails(put, `OutcomeUnknownError ${next ? "forbidden" : "unauthenticated"} unknown`);
+    }
+  },
+
   async "a write took effect just before the lock was lost"() {
     const { kv, gate, key } = await setUp({ timeoutMs: 60_000 });
     const { token } = await kv.acquire(key, { ttlMs: 60_000 });

@@ -59,7 +59,8 @@ class Call:
         """Return the key or resource under which the store records a write."""
         if self.path == "/v1/txn" and isinstance(self.body, dict):
             return str(self.body["resource"])
-        return self.path.split("/", 3)[3]
+        scope = self.path.split("/", 3)[3]
+        return scope.rpartition("/")[0] if self.path.startswith("/v1/points/") else scope
 
     def encode(self, secret: str) -> tuple[str, str, dict[str, bytes], bytes | None]:
         query, headers, body = without_none(self.query), dict(self.headers), self.body
@@ -248,12 +249,16 @@ class Nodes:
         if failure.code and not failure.lasting:
             self._learn(endpoint, response)
         if response.status == 401:
+            doubt = failure.received  # a proxy may have sent a first copy with a valid credential
             try:
                 self._credential.reload()
             except (OSError, ValueError) as error:
                 why = f"the credential was refused, and can't be read again: {error}"
-                raise Failure(endpoint, why, retry=False, received=False, lasting=True) from error
+                raise Failure(endpoint, why, retry=False, received=doubt, lasting=True) from error
             if self._credential.secret != secret:
+                if doubt:
+                    why = "the credential was replaced during the request"
+                    raise Failure(endpoint, why, retry=True, received=True)
                 return self._open(call, endpoint, deadline)
         raise failure
 

@@ -156,8 +156,8 @@ func (a *App) writeWithoutToken(ctx context.Context, c *Caller, key string, op c
 			sent = true
 			return answered, err
 		}
-		// Somebody has locked the key since. The request ID is still unused, because the store does
-		// not record this refusal.
+		// Somebody has locked the key since. An ID from --request-id is still unused, because the
+		// store does not record this refusal.
 	}
 	err = a.locked(ctx, c, key, wait, func(lease *client.Lease) (err error) {
 		sent = true
