@@ -222,6 +222,10 @@ func TestLargeFilesHaveAnyNumberOfKeys(t *testing.T) {
 			t.Errorf("%s: %.100v, want the mistake in line 1", format, err)
 		}
 	}
+	_, err := tree.Reader{Large: true, MaxEntries: 2}.Parse("f", tree.JSON, []byte(`{"a":1,"b":2,"c":3,"d":4}`))
+	if err == nil || !strings.Contains(err.Error(), "more than 2") {
+		t.Errorf("with a limit of 2 entries: %v", err)
+	}
 }
 
 // If this fails, a large file is read for a long time without a sign of progress.

@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,9 @@ type Reader struct {
 	// Large lifts the limits on the size of a file and on its number of keys, so that everything from
 	// Write can be read back. The limits for a directory stay.
 	Large bool
+	// MaxEntries, unless it is 0, limits the names and list items of a Large file. Each takes about
+	// a kilobyte of memory.
+	MaxEntries int
 	// Progress, unless it is nil, is called as the reader advances through the lines of a file, or
 	// the files of a directory.
 	Progress func(done, total int)
@@ -43,6 +47,7 @@ func (r Reader) Parse(file string, f Format, text []byte) (Tree, error) {
 	p.document, p.progress = r.Document, r.Progress
 	if r.Large {
 		p.limits = largeLimits(len(text))
+		p.limits.entries = cmp.Or(r.MaxEntries, p.limits.entries)
 	}
 	if !p.parseFile(file, f, text) {
 		return nil, ErrFormat

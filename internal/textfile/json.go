@@ -68,7 +68,7 @@ func PlainJSON(name string, text []byte, maxEntries int) ([]byte, *Error) {
 		switch c {
 		case '"':
 			end := stringEnd(text, i)
-			if hasHalfCharacter(text[i:end]) {
+			if HasHalfCharacter(text[i:end]) {
 				return nil, &Error{name, LineAt(text, i), `has a \u escape that is only half of a character`}
 			}
 			i = end - 1
@@ -122,8 +122,8 @@ func stringEnd(text []byte, start int) int {
 	return len(text)
 }
 
-// hasHalfCharacter reports whether a string has the escape of a surrogate without its partner.
-func hasHalfCharacter(quoted []byte) bool {
+// HasHalfCharacter reports whether a string has the escape of a surrogate without its partner.
+func HasHalfCharacter(quoted []byte) bool {
 	for {
 		i := bytes.IndexByte(quoted, '\\')
 		if i < 0 || i+1 == len(quoted) {

@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // maxIndented limits the levels of indented output, whose size grows with the square of them.
@@ -50,6 +52,9 @@ func parseJSON(text string) (any, error) {
 	// Unlike a decoder, Unmarshal refuses text after the value. It also limits the depth.
 	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
 		return nil, fmt.Errorf("the value is not JSON: %w", err)
+	}
+	if textfile.HasHalfCharacter([]byte(text)) {
+		return nil, errors.New(`the value has half a character, such as \ud800 alone`)
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()

@@ -3,13 +3,17 @@ package rollout
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"text/template"
+	"unicode/utf8"
 )
 
 // textFunctions returns the functions for text, with the names and arguments of consul-template. The
@@ -20,12 +24,12 @@ func textFunctions() template.FuncMap {
 		// The built-in functions of these names write a null as "<nil>" or "<no value>".
 		"print": withoutNulls(fmt.Sprint), "println": withoutNulls(fmt.Sprintln),
 		"html": withoutNulls(template.HTMLEscaper), "js": withoutNulls(template.JSEscaper), "urlquery": withoutNulls(template.URLQueryEscaper),
-		"printf": func(format string, args ...any) string { return fmt.Sprintf(format, emptyNulls(args)...) },
+		"printf": printf,
 
 		"default":    orDefault,
 		"shellQuote": shellQuote,
-		"toLower":    func(v any) string { return strings.ToLower(textOf(v)) },
-		"toUpper":    func(v any) string { return strings.ToUpper(textOf(v)) },
+		"toLower":    changeCase(strings.ToLower),
+		"toUpper":    changeCase(strings.ToUpper),
 		"toTitle":    func(v any) string { return wordStart.ReplaceAllStringFunc(textOf(v), strings.ToTitle) },
 		"trimSpace":  func(v any) string { return strings.TrimSpace(textOf(v)) },
 		"trim":       func(characters string, v any) string { return strings.Trim(textOf(v), characters) },
@@ -68,6 +72,39 @@ func emptyNulls(args []any) []any {
 		args[i] = orDefault("", arg)
 	}
 	return args
+}
+
+func printf(format string, args ...any) string {
+	for i, arg := range emptyNulls(args) {
+		if n, ok := arg.(json.Number); ok {
+			args[i] = formattedNumber(n)
+		}
+	}
+	return fmt.Sprintf(format, args...)
+}
+
+// formattedNumber is a number from JSON. It keeps its spelling, except with the verbs for numbers.
+type formattedNumber string
+
+// Format implements fmt.Formatter.
+func (n formattedNumber) Format(out fmt.State, verb rune) {
+	var v any = string(n)
+	if whole, ok := new(big.Int).SetString(string(n), 10); ok && strings.ContainsRune("bdoxX", verb) {
+		v = whole
+	} else if x, err := strconv.ParseFloat(string(n), 64); err == nil && strings.ContainsRune("eEfFgG", verb) {
+		v = x
+	}
+	fmt.Fprintf(out, fmt.FormatString(out, verb), v)
+}
+
+// changeCase refuses a binary value, whose bytes change would replace.
+func changeCase(change func(string) string) func(any) (string, error) {
+	return func(v any) (string, error) {
+		if !utf8.ValidString(textOf(v)) {
+			return "", errBinary
+		}
+		return change(textOf(v)), nil
+	}
 }
 
 // orDefault returns v, or other if v is null or an empty text. False and 0 are values like any other.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -70,8 +71,15 @@ func setFromFile(flags *pflag.FlagSet, name string, node *yaml.Node) error {
 	if err := node.Decode(&value); err != nil || f.Changed || value == nil {
 		return err
 	}
-	if node.Style == 0 && leadingZero.MatchString(node.Value) {
-		return fmt.Errorf("%s can't be %s. Remove the zero at its start, or put text in quotes", name, node.Value)
+	if isText := f.Value.Type() == "string"; leadingZero.MatchString(node.Value) && (!isText || node.Style == 0) {
+		advice := "Remove the zero at its start"
+		if isText {
+			advice = "Put it in quotes"
+		}
+		return fmt.Errorf("%s can't be %s. %s", name, node.Value, advice)
+	}
+	if slices.ContainsFunc(node.Content, func(part *yaml.Node) bool { return part.ShortTag() == "!!null" }) {
+		return fmt.Errorf("%s has an empty entry", name)
 	}
 	text, err := flagText(f, value)
 	if err != nil {

@@ -86,7 +86,7 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err erro
 		return importTree(name, format, text, prefix, f)
 	}
 	t.untyped = !hasTypes(format)
-	reader := tree.Reader{Document: f.document, Large: f.inParts, Progress: progress}
+	reader := tree.Reader{Document: f.document, Large: f.inParts, MaxEntries: f.maxEntries(), Progress: progress}
 	if t.Tree, err = reader.Parse(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
 	}
@@ -105,12 +105,15 @@ func (f *Flags) maxBytes() int {
 	return textfile.Unlimited
 }
 
-// maxEntries returns the largest number of names and list items in a file.
+// maxEntries returns the largest number of names and list items in a file. Each takes about a kilobyte.
 func (f *Flags) maxEntries() int {
-	if f.inParts {
-		return textfile.Unlimited
+	if !f.inParts {
+		return textfile.MaxEntries
 	}
-	return textfile.MaxEntries
+	if kilobytes := memory.Available() >> 10; kilobytes > 0 {
+		return int(min(max(kilobytes, textfile.MaxEntries), textfile.Unlimited))
+	}
+	return textfile.Unlimited
 }
 
 // isTooBig reports whether a file was refused for its bytes or entries, which --in-parts allows.
