@@ -151,7 +151,7 @@ func TestHoldersComeFirst(t *testing.T) {
 	ask := func(method, target, body string) { asked.Go(func() { s.do(method, target, body) }) }
 	for i := range 2 * most { // one at a time, because an acquire counts as a request until it waits
 		ask("POST", "/v1/acquire/k", fmt.Sprintf(`{"holder":"B%d","ttlMs":10000,"waitMs":50000}`, i))
-		s.waitFor(func() bool { return s.node.state.Counts().Waiters == i+1 })
+		s.waitFor(func() bool { return s.node.state.Counts().Waiters == int64(i+1) })
 	}
 	s.do("POST", "/v1/acquire/k", `{"holder":"C","ttlMs":10000,"waitMs":2000}`).is(503, wire.NotApplied).has("Retry-After", "1").fails(wire.CodeOverloaded)
 	s.do("PUT", "/v1/kv/x", "v").is(201, wire.Applied)
