@@ -171,6 +171,12 @@ func TestBaseOfAnotherStore(t *testing.T) {
 	unknown := putUnheard(t, old, c, "k")
 	at.leadTo(next)
 	c.Close() // or the broken connection could put the next try in doubt
+	if strings.HasPrefix(t.Name(), "TestOverPlainHTTP") {
+		// The node takes the other port for a proxy, which may have sent a first copy to the old store.
+		if _, err := c.Put(t.Context(), "new", nil); !is[*client.UnknownError](err) {
+			t.Errorf("the first request through a proxy got %v, want an unknown outcome", err)
+		}
+	}
 	if _, err := c.Put(t.Context(), "new", nil); err != nil {
 		t.Errorf("a new request got %v", err)
 	}
