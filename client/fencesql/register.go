@@ -68,7 +68,7 @@ func register(ctx context.Context, db *sql.DB, lease *client.Lease) (point strin
 			return "", stale
 		}
 	case "42883", "42P01", "42703": // no such function, table or column
-		err = fmt.Errorf("the database has no guard on its search_path, so run fencekv postgres protect: %w", err)
+		err = fmt.Errorf("the database has no guard on its search_path, so run fencekv postgres protect TABLE --lock NAME: %w", err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("register token %d of %q: %w", token, resource, err)

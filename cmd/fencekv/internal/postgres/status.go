@@ -62,7 +62,7 @@ func remarks(status pgguard.Status) []string {
 		lines = append(lines, term.Printable(gap))
 	}
 	if len(status.Gaps) > 0 {
-		lines = append(lines, "To close these gaps, run fencekv postgres protect again.")
+		lines = append(lines, "To close these gaps, protect the tables again.")
 	}
 	if status.LeaksNames {
 		lines = append(lines, pgguard.LeakWarning)
