@@ -258,7 +258,7 @@ func TestLeaderOutOfReach(t *testing.T) {
 // idle keeps idle connections to address open. If one is closed, it opens another, at most once a
 // second. They don't come from the address of the nodes.
 func idle(t *testing.T, address string, connections int) {
-	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 67)}} // no test listens there, where these would take its port
 	ctx, stop := context.WithCancel(t.Context())
 	var open sync.WaitGroup
 	for range connections {
