@@ -60,7 +60,7 @@ fencekv get app/größe -o raw | cmp - binary
 dump /app/ --limit 1 | refused 'only 1 of 3 keys'
 dump /app/ --keys-only | refused 'no values'
 dump app/ | refused 'no keys to import'
-head -c 200 app.json | refused 'unexpected end'
+head -c 200 app.json | refused 'is cut off'
 dump /app/empty | jq '.kvs[].value //= ""' | fencekv diff - app/ --exit-code
 etcdctl put app/empty twin
 dump '' | refused 'would both become'
