@@ -92,7 +92,7 @@ export default {
       const doubt = { ...problem(401, "unauthenticated", "unknown"), match: "PUT" };
       await gate.faults(doubt, { ...problem(403, "forbidden"), match: "PUT" });
       const put = kv.put(key, "v", { requestId: "mine" });
-      await fails(put, `OutcomeUnknownError ${next ? "forbidden" : "unauthenticated"} unknown`);
+      await fails(put, "OutcomeUnknownError forbidden unknown");
     }
   },
 
