@@ -77,11 +77,15 @@ func pages(t *testing.T) map[string]string {
 			t.Fatal(err)
 		}
 		for _, name := range names {
+			page := strings.TrimPrefix(filepath.ToSlash(name), "../")
+			if strings.HasPrefix(page, "bin/") || strings.HasPrefix(page, "dist/") { // generated reports
+				continue
+			}
 			text, err := os.ReadFile(name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			found[strings.TrimPrefix(filepath.ToSlash(name), "../")] = string(text)
+			found[page] = string(text)
 		}
 	}
 	return found
