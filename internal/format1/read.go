@@ -91,6 +91,17 @@ func Verify(r io.Reader, limit int64) (snapshot.Info, error) {
 	return info, err
 }
 
+// Scan is snapshot.Scan for a backup of any release. The entries of format 1 are not converted.
+func Scan(r io.Reader, visit func(*fsm.Entry)) (snapshot.Info, error) {
+	r, old := Detect(r)
+	if !old {
+		return snapshot.Scan(r, visit)
+	}
+	store := newStore()
+	store.visit = visit
+	return store.read(r, snapshot.NoLimit)
+}
+
 // Upgrade returns a backup of any release as one that package snapshot reads. Equal files give
 // equal results, so a restore that is sent again is recognized.
 func Upgrade(r io.Reader, limit int64) (io.Reader, error) {
@@ -136,40 +147,48 @@ func hasOldHeader(r io.Reader) bool {
 // Decode reads a backup of format 1 and converts it. Its limit and errors are those of
 // snapshot.Read. The Info describes the file, and has no Counts.
 func Decode(r io.Reader, limit int64) (*Store, snapshot.Info, error) {
+	store := newStore()
+	info, err := store.read(r, limit)
+	if err != nil {
+		return nil, snapshot.Info{}, err
+	}
+	store.convert()
+	return store, info, nil
+}
+
+func (s *Store) read(r io.Reader, limit int64) (snapshot.Info, error) {
 	file := &source{r: r}
-	store, sum, err := decodeFile(file, limit)
+	sum, err := s.readRecords(file, limit)
 	if file.err != nil {
 		err = fmt.Errorf("read snapshot: %w", file.err)
 	}
 	if err != nil {
-		return nil, snapshot.Info{}, err
+		return snapshot.Info{}, err
 	}
-	h := store.Header
-	store.convert()
-	return store, snapshot.Info{
+	h := s.Header
+	return snapshot.Info{
 		Format: 1, ClusterID: h.ClusterID, Epoch: h.Epoch, Index: h.Index, Revision: h.Revision,
 		Token: h.Token, ClockMs: h.ClockMs, Bytes: file.n, Checksum: sum,
 	}, nil
 }
 
-func decodeFile(r io.Reader, limit int64) (*Store, uint32, error) {
+func (s *Store) readRecords(r io.Reader, limit int64) (sum uint32, err error) {
 	in, err := openFrame(r)
 	if err != nil {
-		return nil, 0, err
+		return 0, err
 	}
 	defer in.frame.Close()
-	store := newStore()
 	for in.kind != kindEnd {
 		damage := &snapshot.CorruptError{Record: in.records, Offset: in.offset}
-		if damage.Err = in.readRecord(store); damage.Err != nil {
+		if damage.Err = in.readRecord(s); damage.Err != nil {
 			damage.Kind = kindNames[in.kind]
-			return nil, 0, damage
+			return 0, damage
 		}
-		if store.size > limit {
-			return nil, 0, snapshot.ErrTooLarge
+		if s.size > limit {
+			return 0, snapshot.ErrTooLarge
 		}
 	}
-	return store, in.sum, nil
+	return in.sum, nil
 }
 
 // source counts the bytes of a file, and remembers an error of the disk or the network. That is no

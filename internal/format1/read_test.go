@@ -3,9 +3,11 @@ package format1
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/iotest"
 
@@ -142,7 +144,8 @@ func TestOldTokensEndBeforeTheirFences(t *testing.T) {
 
 // TestLockOutlivesItsRecord checks that the holder of a long lease gets it again with a resend.
 func TestLockOutlivesItsRecord(t *testing.T) {
-	store, _, err := decodeFile(bytes.NewReader(frozen(t, "wal.backup")), snapshot.NoLimit)
+	store := newStore()
+	_, err := store.read(bytes.NewReader(frozen(t, "wal.backup")), snapshot.NoLimit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,5 +167,34 @@ func TestAdoptedTokenIsDropped(t *testing.T) {
 	}
 	if diff := cmp.Diff([]fsm.IssuedToken{{Token: f.Lock.Token, Holder: "ned"}}, f.Tokens); diff != "" {
 		t.Errorf("tokens (-want +got):\n%s", diff)
+	}
+}
+
+// If this fails, --from-backup shows other keys than a restore would, for the backups of a release.
+func TestScanFindsWhatReadDoes(t *testing.T) {
+	for _, name := range []string{"wal.backup", "first.backup", "../70d9d38/backup.fksnap"} {
+		file := frozen(t, name)
+		state, _, err := Read(bytes.NewReader(file), snapshot.NoLimit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var want, got []string
+		describe := func(e *fsm.Entry) string {
+			return fmt.Sprintf("%q %x %q %d %v", e.Key, e.Now.Data, e.Now.ContentType, e.Now.Revision, e.Now.Deleted)
+		}
+		for e := range state.Entries("", "") {
+			want = append(want, describe(e))
+		}
+		_, err = Scan(bytes.NewReader(file), func(e *fsm.Entry) {
+			if !strings.HasPrefix(e.Key, pointsPrefix) || slices.Contains(want, describe(e)) { // Read moves most into fences
+				got = append(got, describe(e))
+			}
+		})
+		if diff := cmp.Diff(want, got); diff != "" || err != nil || len(got) == 0 {
+			t.Errorf("%s: %v (-Read +Scan):\n%s", name, err, diff)
+		}
+		if _, err := Scan(bytes.NewReader(file[:len(file)-5]), func(*fsm.Entry) {}); err == nil {
+			t.Errorf("%s is accepted without its end", name)
+		}
 	}
 }

@@ -26,6 +26,8 @@ type Store struct {
 
 	attributes map[fsm.Attributes]*fsm.Attributes // shared by the values
 	size       int64                              // of the records so far, about as fsm.Counts has it
+
+	visit func(*fsm.Entry) // if set, it gets the entries, and the store keeps only the header
 }
 
 func newStore() *Store {
@@ -40,6 +42,9 @@ var errTwice = errors.New("a key or resource has two records")
 // add decodes one record.
 func (s *Store) add(kind byte, fields []byte) error {
 	d := codec.NewDecoder(fields)
+	if s.visit != nil && kind != kindHeader {
+		return s.scan(kind, d)
+	}
 	switch kind {
 	case kindHeader:
 		s.Header = decodeHeader(d)
@@ -73,6 +78,17 @@ func (s *Store) add(kind byte, fields []byte) error {
 		s.Waiters++
 		d.SkipRest()
 	default:
+		d.SkipRest()
+	}
+	return d.Close()
+}
+
+// scan passes an entry to visit, and skips other records.
+func (s *Store) scan(kind byte, d *codec.Decoder) error {
+	if kind == kindEntry {
+		clear(s.attributes)
+		s.visit(decodeEntry(d, s.attributes))
+	} else {
 		d.SkipRest()
 	}
 	return d.Close()

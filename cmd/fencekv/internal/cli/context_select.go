@@ -137,10 +137,15 @@ func GuardProduction(a *App, cmd *cobra.Command) error {
 		return nil
 	}
 	fmt.Fprintln(a.Stderr, a.ScreenOf(a.Stderr).Paint(term.Yellow, term.Printable(a.Flags.production)+" is a production context."))
-	if ImpactOf(cmd) == impactDestroy || isOn(cmd, "prune") {
-		return nil // the command asks by itself
+	if asksByItself(cmd) {
+		return nil
 	}
 	return Confirm(cmd.Context(), a, "", "Run "+cmd.CommandPath()+" there?")
+}
+
+// asksByItself reports whether a command shows what it will do and asks, in every context.
+func asksByItself(cmd *cobra.Command) bool {
+	return ImpactOf(cmd) == impactDestroy || isOn(cmd, "prune") || isOn(cmd, "prefix")
 }
 
 // isOn reports whether a command has this boolean flag, and it is true.

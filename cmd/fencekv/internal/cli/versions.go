@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,6 +34,17 @@ func AtRevision(asked bool, revision uint64) string {
 }
 
 func VersionName(version uint64) string { return fmt.Sprintf("v%d", version) }
+
+// versioned is a version of a key, written KEY@vN.
+var versioned = regexp.MustCompile(`^(.+)@(v[0-9]+)$`)
+
+// CutVersion splits KEY@vN. The version is empty if arg is only a key.
+func CutVersion(arg string) (key, version string) {
+	if m := versioned.FindStringSubmatch(arg); m != nil {
+		return m[1], m[2]
+	}
+	return arg, ""
+}
 
 // FindVersion returns the version of a key with a name such as v1.
 func FindVersion(e *wire.Entry, name string) (wire.ValueMeta, error) {

@@ -24,7 +24,7 @@ type WriteFlags struct {
 	ifRevision  uint64
 	Reason      string
 	noLock      bool
-	wait        time.Duration
+	Wait        time.Duration
 
 	Summary func(wire.Written) term.Sheet // if set, it replaces the table of the result
 }
@@ -48,7 +48,7 @@ func (f *WriteFlags) Define(cmd *cobra.Command) {
 	flags.Uint64Var(&f.sequence, "sequence", 0, "`number` of this write among the writes with its token, starting with 1")
 	flags.Uint64Var(&f.ifRevision, "if-revision", 0, "write only if the key is at this `revision`")
 	flags.BoolVar(&f.noLock, "no-lock", false, "fail if the key is fenced, instead of taking its lock for the write")
-	flags.DurationVar(&f.wait, "wait", 2*time.Second, "how long to wait for the lock of a fenced key")
+	flags.DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of a fenced key")
 	cmd.MarkFlagsMutuallyExclusive("no-lock", "wait")
 }
 
@@ -110,7 +110,7 @@ func (a *App) Write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 	if token != 0 || f.noLock {
 		answered, err = c.Send(cmd.Context(), op)
 	} else {
-		answered, err = a.writeWithoutToken(cmd.Context(), c, key, op, f.wait)
+		answered, err = a.writeWithoutToken(cmd.Context(), c, key, op, f.Wait)
 	}
 	if err != nil {
 		return err

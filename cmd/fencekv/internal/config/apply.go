@@ -3,19 +3,14 @@ package config
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func ApplyCommand(a *cli.App) *cobra.Command {
@@ -107,68 +102,15 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 				return err
 			}
 		}
-		return commitPlan(ctx, a, c.Client, p, token, f)
+		return writePlan(ctx, a, c, p, token, f)
 	}))
 }
 
-// commitPlan writes the changes. Only a plan with --in-parts can have several transactions.
-func commitPlan(ctx context.Context, a *cli.App, c *client.Client, p *trees.Plan, token uint64, f *trees.Flags) error {
-	applied, revision := 0, uint64(0)
-	count, hide := a.Progress.ShowCount("applying the changes", len(p.Changes))
-	defer hide()
-	calls, cancel := withGrace(ctx)
-	defer cancel()
-	for _, changes := range p.Split(fsm.MaxTxnOps) {
-		if ctx.Err() != nil {
-			return fmt.Errorf("stopped after %d of %d changes: %w\nThe others were not applied. Run the command again for the rest", applied, len(p.Changes), context.Cause(ctx))
-		}
-		done, err := c.Txn(calls, p.Have.Prefix, trees.OpsOf(p.Have, changes), client.Fence(token), client.Reason(f.Reason))
-		if err != nil {
-			if applied > 0 {
-				cli.Notef(a, "fencekv: %d of %d changes were applied, then a part failed\nRun the command again for the rest. The error below is only about that part.\n", applied, len(p.Changes))
-			}
-			return explainFailure(a, err, changes)
-		}
-		applied, revision = applied+len(changes), done.Revision
-		count.Store(int64(applied))
+// writePlan writes the changes with a token of the prefix, and says that it did.
+func writePlan(ctx context.Context, a *cli.App, c *cli.Caller, p *trees.Plan, token uint64, f *trees.Flags) error {
+	revision, err := p.Commit(ctx, a, c.Client, token, f)
+	if err == nil {
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(len(p.Changes), "change"), cli.AtRevision(f.Revisions, revision))
 	}
-	fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(applied, "change"), cli.AtRevision(f.Revisions, revision))
-	return nil
-}
-
-// withGrace returns a context that ends half a second after ctx. So a write that is under way at
-// Ctrl-C usually gets its response, and its outcome is known.
-func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })
-	return calls, func() {
-		stop()
-		cancel()
-	}
-}
-
-// valueRefusals are the refusals that are about a value in the file, not about the token.
-var valueRefusals = map[client.Code]bool{
-	wire.CodeSchemaViolation: true, wire.CodeSchemaInvalid: true, wire.CodeRevisionMismatch: true, wire.CodeKeyNotFound: true, wire.CodeLimitExceeded: true,
-}
-
-// explainFailure returns the error for a failed transaction. If one value is the reason, it prints
-// where that value is in the file.
-func explainFailure(a *cli.App, err error, changes []tree.Change) error {
-	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
-		cli.Notef(a, "fencekv: %v\nThe outcome is unknown. Run the command again: it only makes the changes that are missing.\n", err)
-		return cli.ExitStatus(wire.ExitUnknown)
-	}
-	problem, refused := errors.AsType[*client.Problem](err)
-	if refused && a.Flags.Output != cli.AsJSON && (problem.Code == wire.CodeRevisionMismatch || problem.Code == wire.CodeKeyNotFound) {
-		cli.Notef(a, "fencekv: %s has changed since the plan was made\nNothing was applied. Run the command again to see the new plan.\n", term.Printable(problem.Key))
-		info, _ := wire.Lookup(problem.Code)
-		return cli.ExitStatus(info.Exit)
-	}
-	if refused && valueRefusals[problem.Code] && problem.FailedOp != nil && int(*problem.FailedOp) < len(changes) {
-		if at := changes[*problem.FailedOp].Want.Position; at != "" {
-			fmt.Fprintf(a.Stderr, "%s:\n", term.Printable(at))
-		}
-	}
-	return cli.AsRefusal(err)
+	return err
 }

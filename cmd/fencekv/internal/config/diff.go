@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,9 +17,6 @@ import (
 
 // exitDifferent is the exit code of diff --exit-code if there are differences.
 const exitDifferent = cli.ExitStatus(8)
-
-// versioned is a version of a key, written KEY@vN.
-var versioned = regexp.MustCompile(`^(.+)@(v[0-9]+)$`)
 
 func DiffCommand(a *cli.App) *cobra.Command {
 	f := trees.Flags{Dry: true}
@@ -43,8 +39,8 @@ also with --exit-code.`,
 				return err
 			}
 			var changes []tree.Change
-			switch {
-			case versioned.MatchString(args[0]) && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
+			switch _, version := cli.CutVersion(args[0]); {
+			case version != "" && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
 				changes, err = diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)
 			case len(args) != 2:
 				return fmt.Errorf("diff needs a file and a prefix, or a version of a key such as app/web@v3")
@@ -85,14 +81,14 @@ func diffFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix strin
 
 // diffVersions prints and returns the difference between two versions, which may be of two keys.
 func diffVersions(ctx context.Context, a *cli.App, c *client.Client, args []string, revisions bool) ([]tree.Change, error) {
-	first, _ := cutVersion(args[0])
+	first, _ := cli.CutVersion(args[0])
 	defer a.Progress.Show("reading the versions of " + first)()
 	if len(args) == 1 {
 		args = []string{args[0], first}
 	}
 	sides := [2]tree.Tree{{}, {}}
 	for i, arg := range args {
-		key, name := cutVersion(arg)
+		key, name := cli.CutVersion(arg)
 		h, err := c.History(ctx, key)
 		if err != nil {
 			return nil, err
@@ -122,12 +118,4 @@ func showVersions(a *cli.App, key string, sides [2]tree.Tree) ([]tree.Change, er
 		d.Change(key, change)
 	}
 	return changes, trees.ShowChanges(a, "", changes, d)
-}
-
-// cutVersion splits KEY@vN. The version is empty if arg is only a key.
-func cutVersion(arg string) (key, version string) {
-	if m := versioned.FindStringSubmatch(arg); m != nil {
-		return m[1], m[2]
-	}
-	return arg, ""
 }

@@ -18,6 +18,7 @@ func ExportCommand(a *cli.App) *cobra.Command {
 	var format string
 	var typed bool
 	var mode safefile.Mode
+	var backup trees.Backup
 	cmd := &cobra.Command{
 		Use:   "export PREFIX/ [FILE|-]",
 		Short: "Write the keys under a prefix to a file",
@@ -58,7 +59,12 @@ export names each value that they would not.`,
 			}
 			ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "exporting "+args[0])
 			defer hide()
-			t, err := trees.Read(ctx, c.Client, args[0])
+			var t *trees.Tree
+			if backup.IsGiven() {
+				t, err = backup.Read(ctx, a, args[0])
+			} else {
+				t, err = trees.Read(ctx, c.Client, args[0])
+			}
 			if err != nil {
 				return err
 			}
@@ -88,5 +94,6 @@ export names each value that they would not.`,
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
 	cmd.Flags().BoolVar(&typed, "typed", false, "write numbers and booleans without quotes")
 	mode.Define(cmd)
+	backup.Define(cmd)
 	return cmd
 }

@@ -90,7 +90,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 			}
 			if err != nil {
 				cli.Notef(a, "fencekv: the import has stopped after at least %d of %d values\nRun the command again for the rest. The error below is only about the last part.\n", run.Written, len(p.Changes))
-				return explainFailure(a, err, nil)
+				return trees.ExplainFailure(a, err, nil)
 			}
 			sent.Add(int64(len(part)))
 		}

@@ -30,7 +30,7 @@ refused if somebody else writes the key at the same time.`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key, version := cutVersion(args[0])
+			key, version := cli.CutVersion(args[0])
 			if len(args) == 2 {
 				if args[1] == "" { // probably a variable that is not set
 					return errors.New("the version is empty\nName one such as v1, or leave it out")

@@ -46,7 +46,6 @@ var foreignFlags = map[string]string{
 	"get prefix":           "To read all keys under a prefix, run: fencekv list PREFIX --values",
 	"list prefix":          "Leave it out. The argument is always a prefix.",
 	"watch prefix":         "Leave it out. The argument is always a prefix.",
-	"delete prefix":        "It deletes one key. For many keys, see --prune in: fencekv apply --help",
 	"release force":        "To free a lock without its lease ID, run: fencekv locks revoke NAME",
 	"apply f":              "Give the file as an argument: fencekv apply FILE PREFIX/",
 }

@@ -1,6 +1,8 @@
 package keys
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +13,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -32,6 +36,7 @@ type read struct {
 func GetCommand(a *cli.App) *cobra.Command {
 	var revision uint64
 	var meta, stale bool
+	var backup trees.Backup
 	cmd := &cobra.Command{
 		Use:   "get KEY",
 		Short: "Read a key",
@@ -39,13 +44,20 @@ func GetCommand(a *cli.App) *cobra.Command {
 one node answers from its own data, which may be old but works without a
 leader.
 
+KEY@v1 reads a version that fencekv history lists, unless a key has that name.
+
 The value is printed with a line end, and quoted if it is not plain text. -o raw
 prints exactly the bytes.`,
 		Example: `  fencekv get app/web/rps
+  fencekv get app/web/rps@v1
+  fencekv get app/web/rps --from-backup monday.backup
   fencekv get app/web/rps --meta`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if backup.IsGiven() {
+				return getFromBackup(cmd.Context(), a, backup, args[0])
+			}
 			options := cli.ReadOptions(stale)
 			if cmd.Flags().Changed("revision") {
 				options = append(options, client.AsOf(revision))
@@ -59,6 +71,9 @@ prints exactly the bytes.`,
 			}
 			ctx, done := c.Begin(cmd.Context(), cli.KVPathOf(args[0]))
 			entry, err := c.Get(ctx, args[0], options...)
+			if err != nil && !cmd.Flags().Changed("revision") {
+				entry, err = getVersion(ctx, c.Client, args[0], options, err)
+			}
 			done()
 			if err != nil {
 				return cli.AsRefusal(err)
@@ -70,7 +85,59 @@ prints exactly the bytes.`,
 	cmd.Flags().BoolVar(&meta, "meta", false, "show the revision, tokens and history of the key instead of its value")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
 	cmd.MarkFlagsMutuallyExclusive("meta", "revision")
+	backup.Define(cmd, "meta", "revision", "stale")
 	return cmd
+}
+
+// getVersion reads arg as KEY@vN, after the read of a key with that name has failed with err. It
+// returns err if arg can't mean a version.
+func getVersion(ctx context.Context, c *client.Client, arg string, options []client.ReadOption, err error) (*client.Entry, error) {
+	key, name := cli.CutVersion(arg)
+	// A grant for one key doesn't cover the name of its version.
+	if code := client.CodeOf(err); name == "" || code != wire.CodeKeyNotFound && code != wire.CodeForbidden {
+		return nil, err
+	}
+	if _, deleted := c.History(ctx, arg, options...); deleted == nil {
+		return nil, err
+	}
+	h, failed := c.History(ctx, key, options...)
+	if client.CodeOf(failed) == wire.CodeKeyNotFound {
+		return nil, err
+	} else if failed != nil {
+		return nil, failed
+	}
+	v, err := cli.FindVersion(h, name)
+	switch {
+	case err != nil:
+		return nil, notFoundError{err}
+	case v.Deleted:
+		return nil, notFoundError{fmt.Errorf("%s of %s is a delete, so it has no value\n%s", name, term.Printable(key), cli.KeptVersions(h))}
+	}
+	return c.Get(ctx, key, append(options, client.AsOf(v.Revision))...)
+}
+
+// notFoundError gives an error the exit code for things that do not exist.
+type notFoundError struct{ error }
+
+func (notFoundError) Unwrap() error { return cli.ErrNotFound }
+
+func getFromBackup(ctx context.Context, a *cli.App, backup trees.Backup, key string) error {
+	found, err := backup.List(ctx, a, trees.Selection{Prefix: key, Limit: 1, Values: true})
+	if err != nil {
+		return err
+	}
+	if len(found.Keys) == 0 || found.Keys[0].Key != key {
+		return notFoundError{fmt.Errorf("%s has no key %s\nTo see its keys, use fencekv list --from-backup FILE", backup.Name(), term.Printable(key))}
+	}
+	k := found.Keys[0]
+	value, err := k.Bytes()
+	if err != nil {
+		return err
+	}
+	return showValue(a, &client.Entry{
+		Key: key, Value: value, ContentType: cmp.Or(k.ContentType, "application/octet-stream"),
+		Revision: k.Revision, Version: k.Version, Token: k.Token, StoreRevision: found.StoreRevision,
+	})
 }
 
 func showValue(a *cli.App, e *client.Entry) error {

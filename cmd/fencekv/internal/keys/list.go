@@ -11,12 +11,14 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func ListCommand(a *cli.App) *cobra.Command {
 	var values, stale bool
 	var limit int
+	var backup trees.Backup
 	cmd := &cobra.Command{
 		Use:               "list [PREFIX]",
 		Short:             "List keys",
@@ -25,6 +27,13 @@ func ListCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if backup.IsGiven() {
+				all, err := backup.List(cmd.Context(), a, trees.Selection{Prefix: append(args, "")[0], Limit: limit, Values: values})
+				if err != nil {
+					return err
+				}
+				return a.ShowAs(all, func() term.Sheet { return listSheet(all, values) })
+			}
 			query := cli.Consistency(stale)
 			if len(args) == 1 {
 				query.Set("prefix", args[0])
@@ -62,6 +71,7 @@ func ListCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().BoolVar(&values, "values", false, "show the values, too")
 	cmd.Flags().IntVar(&limit, "limit", 0, "`number` of keys to show at most; 0 for all")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
+	backup.Define(cmd, "stale")
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 		return nil
 	}
 	if deletesAll(t, changes) {
-		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete", path, len(changes), t.Prefix)
+		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete --prefix", path, len(changes), t.Prefix)
 	}
 	if err := CheckPlanSize(p, f); err != nil {
 		return err

@@ -1,0 +1,129 @@
+package trees
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/textfile"
+)
+
+// Backup is the flag --from-backup: the file from which a command reads keys, or - for standard input.
+type Backup string
+
+// Define defines the flag, and the other flags that it excludes.
+func (b *Backup) Define(cmd *cobra.Command, excluded ...string) {
+	cmd.Flags().Var(b, "from-backup", "read the keys from this backup `file`, without a restore")
+	for _, other := range excluded {
+		cmd.MarkFlagsMutuallyExclusive("from-backup", other)
+	}
+}
+
+// String implements pflag.Value.
+func (b *Backup) String() string { return string(*b) }
+
+// Type implements pflag.Value.
+func (b *Backup) Type() string { return "file" }
+
+// Set implements pflag.Value. An empty name is probably a variable that is not set, and must not
+// stand for the cluster.
+func (b *Backup) Set(path string) error {
+	if path == "" {
+		return errors.New("must name a file")
+	}
+	*b = Backup(path)
+	return nil
+}
+
+// IsGiven reports whether the command reads a backup.
+func (b Backup) IsGiven() bool { return b != "" }
+
+// Name returns the name of the file for messages.
+func (b Backup) Name() string {
+	if b == "-" {
+		return textfile.Stdin
+	}
+	return string(b)
+}
+
+// Selection says which keys of a backup to keep in memory.
+type Selection struct {
+	Prefix string
+	Limit  int // 0 for all
+	Values bool
+}
+
+// List returns keys of the backup as a node would list them. It checks the whole file.
+func (b Backup) List(ctx context.Context, a *cli.App, s Selection) (wire.List, error) {
+	if s.Limit < 0 {
+		return wire.List{}, fmt.Errorf("--limit %d must not be negative", s.Limit)
+	}
+	r := a.Stdin
+	if b != "-" {
+		file, err := os.Open(string(b))
+		if err != nil {
+			return wire.List{}, err
+		}
+		defer file.Close()
+		var hide func()
+		r, hide = a.Progress.ShowFile("reading the backup", file)
+		defer hide()
+	}
+	return cli.Interruptible(ctx, func() (wire.List, error) {
+		list := wire.List{Keys: []wire.ListedKey{}}
+		info, err := format1.Scan(r, func(e *fsm.Entry) {
+			switch {
+			case e.Now.Deleted || !strings.HasPrefix(e.Key, s.Prefix):
+			case s.Limit > 0 && len(list.Keys) == s.Limit:
+				list.Next = list.Keys[s.Limit-1].Key
+			default:
+				list.Keys = append(list.Keys, listedKey(e, s.Values))
+			}
+		})
+		if err != nil {
+			return wire.List{}, fmt.Errorf("%s: %w", b.Name(), err)
+		}
+		list.StoreRevision, list.ClockMs = info.Revision, info.ClockMs
+		return list, nil
+	})
+}
+
+// listedKey copies what a list shows of an entry, whose memory the reader uses again.
+func listedKey(e *fsm.Entry, withValue bool) wire.ListedKey {
+	v := e.Now
+	k := wire.ListedKey{Key: strings.Clone(e.Key), CreateRevision: e.CreateRevision, ValueMeta: wire.ValueMeta{
+		Revision: v.Revision, Version: v.Version, ContentType: v.ContentType, Size: len(v.Data), Token: v.Token, Holder: v.Holder,
+		RequestID: strings.Clone(v.RequestID), Author: v.Author, Reason: v.Reason, At: wire.FormatTime(v.WallMs),
+	}}
+	if withValue {
+		k.Value = wire.MakeValue(bytes.Clone(v.Data))
+	}
+	return k
+}
+
+// Read returns the keys under prefix that are in the backup.
+func (b Backup) Read(ctx context.Context, a *cli.App, prefix string) (*Tree, error) {
+	list, err := b.List(ctx, a, Selection{Prefix: prefix, Values: true})
+	if err != nil {
+		return nil, err
+	}
+	t := &Tree{Prefix: prefix, Values: make(tree.Tree, len(list.Keys)), Revision: list.StoreRevision}
+	for _, k := range list.Keys {
+		data, err := k.Bytes()
+		if err != nil {
+			return nil, err
+		}
+		t.Values[strings.TrimPrefix(k.Key, prefix)] = tree.Value{Data: data, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}
+	}
+	return t, nil
+}

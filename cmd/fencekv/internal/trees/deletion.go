@@ -1,0 +1,48 @@
+package trees
+
+import (
+	"context"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// PlanDeletion returns the plan that deletes all keys under prefix, or the reason why the store would
+// refuse it. The plan has no values, because they may not fit into the memory.
+func PlanDeletion(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f *Flags) (*Plan, error) {
+	ctx, hide := ShowKeysRead(ctx, a, "listing "+prefix)
+	defer hide()
+	p := &Plan{Have: &Tree{Prefix: prefix, revisions: map[string]uint64{}}}
+	for k, err := range c.All(ctx, prefix, client.Limit(wire.MaxPage)) {
+		if err != nil {
+			return nil, cli.AsRefusal(err)
+		}
+		key := strings.TrimPrefix(k.Key, prefix)
+		p.Have.revisions[key] = k.Revision
+		p.Changes = append(p.Changes, tree.Change{Key: key, Kind: tree.Delete})
+	}
+	if len(p.Changes) == 0 {
+		return nil, &client.NoKeysError{Prefix: prefix}
+	}
+	for _, part := range p.Split(fsm.MaxTxnOps) {
+		refusals, err := c.CheckTxn(ctx, prefix, OpsOf(p.Have, part), client.Reason(f.Reason))
+		if err != nil {
+			return nil, cli.AsRefusal(err)
+		}
+		for _, refusal := range refusals {
+			if !isConflict(refusal.Code) {
+				return nil, cli.AsRefusal(&refusal)
+			}
+		}
+	}
+	return p, nil
+}
+
+// isConflict reports whether a refusal says that somebody has changed a key since it was read.
+func isConflict(code client.Code) bool {
+	return code == wire.CodeRevisionMismatch || code == wire.CodeKeyNotFound
+}
