@@ -45,9 +45,9 @@ func (c *Client) Tree(ctx context.Context, prefix string) (t *Tree, err error) {
 	return t, err
 }
 
-func (c *Client) readTree(ctx context.Context, prefix string) (*Tree, error) {
+func (c *Client) readTree(ctx context.Context, prefix string, options ...ReadOption) (*Tree, error) {
 	t := &Tree{Keys: map[string]TreeKey{}}
-	for page, err := range c.pages(ctx, prefix, []ReadOption{Values(), Limit(wire.MaxPage)}) {
+	for page, err := range c.pages(ctx, prefix, append(options, Values(), Limit(wire.MaxPage))) {
 		if err != nil {
 			return nil, err
 		}

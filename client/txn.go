@@ -97,7 +97,7 @@ func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
 	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
 		return Call{}, errors.New("client: a Txn does not accept If, ContentType or Sequence; set conditions and content types in its operations")
 	}
-	body := wire.Txn{Resource: resource, Tokens: opts.tokens}
+	body := wire.Txn{Resource: resource, Ops: []wire.TxnOp{}, Tokens: opts.tokens, Unchanged: opts.unchanged}
 	for _, o := range ops {
 		body.Ops = append(body.Ops, o.wire())
 	}

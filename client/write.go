@@ -40,6 +40,7 @@ type writeOptions struct {
 	tokens      []uint64
 	sequence    uint64
 	condition   Condition
+	unchanged   []wire.Unchanged
 	contentType string
 	reason      string
 	requestID   string
@@ -135,6 +136,8 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 	switch {
 	case len(opts.tokens) > 1:
 		return nil, errors.New("client: only a Txn accepts several tokens")
+	case len(opts.unchanged) > 0:
+		return nil, errors.New("client: IfUnchanged is only for Txn and Rollback")
 	case opts.contentType != "" && op.Method != http.MethodPut:
 		return nil, errors.New("client: ContentType is only for Put")
 	case len(opts.tokens) == 1:

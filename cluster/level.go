@@ -20,6 +20,9 @@ func checkLevel(op fsm.Op, level uint64) error {
 		if op.Kind() == fsm.KindAcquire {
 			what = "a slot, or a key that ends with a lease,"
 		}
+		if txn, ok := op.(*fsm.Txn); ok && len(txn.Unchanged) > 0 {
+			what = "a rollback, or a condition on a whole tree,"
+		}
 		return &Error{Reason: Conflict, Err: needsLevel(what, needed, level)}
 	}
 	return nil

@@ -142,7 +142,7 @@ func (n Need) Grant() Grant {
 }
 
 // Needs returns what a caller must be allowed to do for op. All of it is necessary. In a
-// transaction, each operation has one need, in order, and one more follows. Needs returns nil for
+// transaction, each operation has one need, in order, and more follow. Needs returns nil for
 // operations that only the cluster itself may propose.
 func Needs(op Op) []Need {
 	if op.traits().byCluster {

@@ -142,6 +142,9 @@ func (d *draft) writeLeaseKey(w *Waiter, f *Fence) {
 	d.setLeasedValue(key, k.Value, f.Lock, Attributes{ContentType: k.ContentType, Author: w.Principal, Reason: k.Reason})
 }
 
+// leaseEnded is the reason of a deletion by the end of a lease.
+const leaseEnded = "the lease has ended"
+
 // deleteLeaseKey deletes the key of the acquire that holds lock. It reports whether the acquire had one.
 func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
 	k := d.s.leaseKeys.remove(acquire)
@@ -149,7 +152,7 @@ func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
 		return false
 	}
 	if _, exists := d.s.entries.Get(k.Key); exists { // the holder may have deleted it
-		d.setLeasedValue(k.Key, nil, lock, Attributes{Deleted: true, Reason: "the lease has ended"})
+		d.setLeasedValue(k.Key, nil, lock, Attributes{Deleted: true, Reason: leaseEnded})
 		d.s.limitDeleted(d.s.settings.deletedShare(), 1)
 	}
 	return true
@@ -190,6 +193,25 @@ func (s *State) LeaseOfKey(key string) *Fence {
 		}
 	}
 	return nil
+}
+
+// IsLeased reports whether v, a value of e, ends with a lease or has done so, or is that end.
+func (s *State) IsLeased(e *Entry, v *Value) bool {
+	if v.Token == 0 {
+		return false
+	}
+	if f := s.LeaseOfKey(e.Key); f != nil && f.Lock.Token == v.Token {
+		return true
+	}
+	for later := range s.Values(e) {
+		if later.Revision < v.Revision {
+			break
+		}
+		if later.Deleted && later.Token == v.Token && later.RequestID == "" && later.Reason == leaseEnded {
+			return true
+		}
+	}
+	return false
 }
 
 // LeaseKeys yields the keys of all acquires, in order of resource and request ID.

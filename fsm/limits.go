@@ -13,6 +13,8 @@ const (
 	MaxTxnOps           = 4_000   // operations of one transaction; BenchmarkTxn says how long they delay others
 	MaxTxnBytes         = 4 << 20 // bytes of all keys, content types and values of one transaction
 	MaxTxnTokens        = 128     // tokens of one transaction
+	MaxTxnTrees         = 16      // prefixes that one transaction expects to be unchanged
+	MaxTxnTreeKeys      = 100_000 // keys under all of them, because other writes wait while they are checked
 
 	MinTTLMs  = 1_000          // shortest lease, milliseconds
 	MaxTTLMs  = 24 * 3_600_000 // longest lease that a client can ask for, milliseconds

@@ -12,16 +12,26 @@ type Txn struct {
 	Resource string   // the request ID is unique there
 	Tokens   []uint64 // for each fenced key, one of them must be valid
 	Ops      []Op     // *Put, *Delete and *Check, each key at most once
+
+	Unchanged []Unchanged // with any of them, Ops may be empty
 }
 
 // Kind returns KindTxn.
 func (*Txn) Kind() Kind { return KindTxn }
 
-func (op *Txn) traits() traits { return byClient(Level1, op.Resource) }
+func (op *Txn) traits() traits {
+	if len(op.Unchanged) > 0 {
+		return byClient(Level2, op.Resource)
+	}
+	return byClient(Level1, op.Resource)
+}
 
 func (op *Txn) needs(r *Request, to []Need) []Need {
 	for _, one := range op.Ops {
 		to = one.needs(r, to)
+	}
+	for _, u := range op.Unchanged {
+		to = append(to, Need{RightRead, u.Prefix})
 	}
 	return append(to, Need{RightWrite, op.Resource}) // its request ID is recorded there
 }
@@ -30,7 +40,10 @@ func (op *Txn) validate() error {
 	if err := validateResource("resource", op.Resource); err != nil {
 		return err
 	}
-	if len(op.Ops) == 0 || len(op.Ops) > MaxTxnOps {
+	if err := validateUnchanged(op.Unchanged); err != nil {
+		return err
+	}
+	if len(op.Ops)+len(op.Unchanged) == 0 || len(op.Ops) > MaxTxnOps {
 		return invalid("ops", "must be 1 to %d operations", MaxTxnOps)
 	}
 	if len(op.Tokens) > MaxTxnTokens {
@@ -72,11 +85,12 @@ func (op *Txn) encode(e *codec.Encoder) {
 	for _, token := range op.Tokens {
 		e.Uint(token)
 	}
-	e.Uint(uint64(len(op.Ops)))
+	e.Uint(uint64(len(op.Ops) + len(op.Unchanged)))
 	for _, one := range op.Ops {
 		e.Byte(byte(one.Kind()))
 		one.encode(e)
 	}
+	encodeUnchanged(e, op.Unchanged)
 }
 
 func (op *Txn) decode(d *codec.Decoder) {
@@ -84,12 +98,14 @@ func (op *Txn) decode(d *codec.Decoder) {
 	for range d.Count(maxBlob) {
 		op.Tokens = append(op.Tokens, d.Uint())
 	}
-	for n := d.Count(maxBlob); len(op.Ops) < n && d.Err() == nil; {
+	for n := d.Count(maxBlob); len(op.Ops)+len(op.Unchanged) < n && d.Err() == nil; {
 		switch kind := Kind(d.Byte()); kind {
 		case KindPut, KindDelete, KindCheck:
 			one := kinds[kind].empty()
 			one.decode(d)
 			op.Ops = append(op.Ops, one)
+		case unchangedMark:
+			op.Unchanged = append(op.Unchanged, Unchanged{Prefix: d.String(maxBlob), Since: d.Uint()})
 		default:
 			d.Fail(fmt.Errorf("a transaction cannot hold kind %d", kind))
 		}
@@ -98,11 +114,12 @@ func (op *Txn) decode(d *codec.Decoder) {
 
 func (op *Txn) fingerprint(e *codec.Encoder) {
 	e.String(op.Resource)
-	e.Uint(uint64(len(op.Ops)))
+	e.Uint(uint64(len(op.Ops) + len(op.Unchanged)))
 	for _, one := range op.Ops {
 		e.Byte(byte(one.Kind()))
 		one.fingerprint(e)
 	}
+	encodeUnchanged(e, op.Unchanged)
 }
 
 // apply checks each rule of a write for all operations before it checks the next rule. Nothing
@@ -152,9 +169,12 @@ func (op *Txn) apply(b *Batch) Decision {
 	return d
 }
 
-// refusedOps yields the refusals that are about a single operation.
+// refusedOps yields the refusals that are about a tree or a single operation.
 func (op *Txn) refusedOps(b *Batch) iter.Seq[*Decision] {
 	return func(yield func(*Decision) bool) {
+		if refusal := b.checkUnchanged(op.Unchanged); refusal != nil && !yield(refusal) {
+			return
+		}
 		for _, check := range []func(Op) *Decision{b.checkCondition, b.checkSchema, b.checkValueSize} {
 			for i, one := range op.Ops {
 				refusal := check(one)
@@ -260,10 +280,18 @@ func (op *Txn) checkTokens(b *Batch) ([]tokenOwner, *Decision) {
 		}
 	}
 	for t, token := range op.Tokens {
-		if !useful[t] {
+		if useful[t] {
+			continue
+		}
+		owner, refusal := op.checkTreeToken(b, &tokens[t])
+		if refusal != nil {
+			return nil, refusal
+		}
+		if owner.token == 0 {
 			i, problem := op.whyUseless(b, &tokens[t])
 			return nil, op.refuseToken(b, i, token, problem)
 		}
+		owners = append(owners, owner)
 	}
 	return owners, nil
 }

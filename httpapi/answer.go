@@ -173,7 +173,7 @@ func (a *answerer) decisionBody(c *call, d *fsm.Decision) any {
 			Token: d.Token, MaxToken: d.MaxToken, Receipt: receipt,
 		}
 	case fsm.KindTxn:
-		return &wire.Committed{Resource: d.Resource, Versions: d.Versions, Receipt: receipt}
+		return &wire.Committed{Resource: d.Resource, Versions: append([]uint64{}, d.Versions...), Receipt: receipt}
 	case fsm.KindAcquire:
 		return &wire.Granted{
 			Resource: d.Resource, Holder: d.Holder, Token: d.Token, LeaseID: d.LeaseID,

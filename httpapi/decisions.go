@@ -194,7 +194,7 @@ func factsOf(d *fsm.Decision) wire.Facts {
 	if d.Code == fsm.RevisionMismatch {
 		f.Current = &d.Current
 	}
-	if d.Op == fsm.KindTxn && d.Outcome == fsm.OutcomeRefused && d.Key != "" {
+	if d.Op == fsm.KindTxn && d.Outcome == fsm.OutcomeRefused && d.Key != "" && !strings.HasSuffix(d.Key, "/") {
 		f.FailedOp = &d.FailedOp
 	}
 	return f

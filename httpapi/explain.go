@@ -59,6 +59,9 @@ func refusalReason(d *fsm.Decision) string {
 		}
 		return forbiddenReason(fsm.Need{Right: d.Right, Key: d.Key})
 	case fsm.RevisionMismatch:
+		if strings.HasSuffix(d.Key, "/") {
+			return fmt.Sprintf("the tree %q is not as expected. Its newest change is at revision %d", d.Key, d.Current)
+		}
 		if d.Current == 0 {
 			return doesNotExist(subject)
 		}

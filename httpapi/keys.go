@@ -53,6 +53,7 @@ type keyQuery struct {
 	key      string
 	revision uint64 // read the value at this revision
 	past     bool   // revision is given
+	version  uint64 // read this version; 0 for none
 	meta     bool   // describe the key instead of returning its value
 	known    knownRevisions
 	wait     time.Duration // for a revision that is not known
@@ -79,6 +80,13 @@ func (c *call) keyQuery() (q keyQuery, err error) {
 	}
 	if q.wait > 0 && (!q.known.given || q.past) {
 		return q, invalid("wait", "needs the header %s, and can't be combined with revision", wire.HeaderIfNoneMatch)
+	}
+	var hasVersion bool
+	if q.version, hasVersion, err = c.queryNumber("version"); err != nil {
+		return q, err
+	}
+	if hasVersion && (q.version == 0 || q.past || q.meta || q.wait > 0) {
+		return q, invalid("version", "must be at least 1, and can't be combined with revision, meta or wait")
 	}
 	return q, nil
 }
@@ -114,6 +122,11 @@ func (c *call) sendKey(w http.ResponseWriter, q keyQuery, state *fsm.State, read
 	value := entry.Now
 	if q.past {
 		if value, err = valueAt(state, entry, q.revision); err != nil {
+			return err
+		}
+	}
+	if q.version != 0 {
+		if value, err = valueOfVersion(state, entry, q.version); err != nil {
 			return err
 		}
 	}

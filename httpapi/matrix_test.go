@@ -57,6 +57,10 @@ var routes = []route{
 	{"HEAD /v1/watch?prefix=#", "", "read", forPrefix},
 	{"POST /v1/txn", `{"resource":"#","ops":[{"op":"put","key":"#","value":"1"}]}`, "write", forKey},
 	{"POST /v1/txn?dry-run", `{"resource":"#","ops":[{"op":"put","key":"#","value":"1"}]}`, "read", forKey},
+	{"GET /v1/history?prefix=#", "", "read", forPrefix},
+	{"GET /v1/diff?from=0&prefix=#", "", "read", forPrefix},
+	{"POST /v1/rollback/#", `{"to":9007199254740000}`, "read+write", forResource},
+	{"POST /v1/rollback/#?dry-run", `{"to":9007199254740000}`, "read", forResource},
 	{"POST /v1/batch", `{"op":"put","key":"#","value":"1"}`, "write", forKey},
 	{"POST /v1/purge?prefix=#", "", "admin", forPrefix},
 	{"POST /v1/acquire/#", `{"holder":"A","ttlMs":1000}`, "lock", forResource},
@@ -310,7 +314,7 @@ func (g *guarded) allowedMethods(path string) string {
 
 // masks hide what the two stores of TestNonInterference may differ in: numbers that the whole store
 // shares, and random IDs.
-var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|oldest|missed|horizon|leaseId|at|grantedAt|endedAt|lastAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
+var masks = regexp.MustCompile(`("(?:revision|storeRevision|createRevision|currentRevision|schemaRevision|clockMs|position|token|maxToken|issued|seq|index|newest|oldest|missed|horizon|to|completeFrom|leaseId|at|grantedAt|endedAt|lastAt)":)("[^"]*"|\d+)|(revision|token) \d+`)
 
 func masked(a *answer) string {
 	var header strings.Builder

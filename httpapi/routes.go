@@ -44,12 +44,15 @@ func (h *Handler) router() *mux.Router {
 
 	h.route(m, wire.RouteKV, endpoint{"GET", []string{"prefix", "limit", "after", "contains", "mentions", "shallow", "values", "revision", consistency}, nil, onPrefix(fsm.RightRead), h.listKeys})
 	h.route(m, wire.RouteKV+"/{arg:.*}",
-		endpoint{"GET", []string{"revision", "meta", "wait", consistency}, []string{wire.HeaderIfNoneMatch}, onKey(fsm.RightRead), h.getKey},
+		endpoint{"GET", []string{"revision", "version", "meta", "wait", consistency}, []string{wire.HeaderIfNoneMatch}, onKey(fsm.RightRead), h.getKey},
 		endpoint{"PUT", nil, write, onKey(fsm.RightWrite), h.putKey},
 		endpoint{"DELETE", nil, write, onKey(fsm.RightWrite), h.deleteKey})
 	h.route(m, wire.RouteWatch, endpoint{"GET", []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), h.watches.watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", nil, nil, nothing, h.links.upgrade})
 	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})
+	h.route(m, wire.RouteHistory, endpoint{"GET", []string{"prefix", "since", "after", "before", "limit", consistency}, nil, onPrefix(fsm.RightRead), h.listChanges})
+	h.route(m, wire.RouteDiff, endpoint{"GET", []string{"prefix", "from", "to", "values", "after", "limit", consistency}, nil, onPrefix(fsm.RightRead), h.getDiff})
+	h.route(m, wire.RouteRollback+"{arg:.*}", endpoint{"POST", []string{"dry-run"}, identified, onRollback, h.rollback})
 	h.route(m, wire.RouteBatch, endpoint{"POST", nil, identified, authenticated, h.serveBatch})
 
 	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, slices.Concat(identified, slow), onResource(fsm.RightLock), withJSON(h, h.acquire)})

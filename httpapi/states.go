@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -89,17 +90,33 @@ func isRestore(state *fsm.State, revision uint64) bool {
 
 // valueAt returns the value that a key had at revision.
 func valueAt(state *fsm.State, e *fsm.Entry, revision uint64) (*fsm.Value, error) {
-	if v, kept := e.At(revision); kept {
-		return v, nil
-	}
-	oldest := e.Now
-	if n := len(e.Earlier); n > 0 {
-		oldest = e.Earlier[n-1]
-	}
-	if oldest.Version == 1 { // nothing is missing, so the key did not exist yet
+	v, known := state.ValueAt(e, revision)
+	switch {
+	case !known:
+		return nil, notKept(state, e)
+	case v == nil:
 		return nil, keyNotFound(state, e.Key)
 	}
-	return nil, &problem{code: wire.CodeCompacted, facts: wire.Facts{Key: e.Key, Revision: oldest.Revision}}
+	return v, nil
+}
+
+// valueOfVersion returns the value of a key that has a version.
+func valueOfVersion(state *fsm.State, e *fsm.Entry, version uint64) (*fsm.Value, error) {
+	if version > e.Now.Version {
+		p := keyNotFound(state, e.Key)
+		p.detail = fmt.Sprintf("%q has no version %d. The newest is %d", e.Key, version, e.Now.Version)
+		return nil, p
+	}
+	for v := range state.Values(e) {
+		if v.Version == version {
+			return v, nil
+		}
+	}
+	return nil, notKept(state, e)
+}
+
+func notKept(state *fsm.State, e *fsm.Entry) *problem {
+	return &problem{code: wire.CodeCompacted, facts: wire.Facts{Key: e.Key, Revision: state.Oldest(e).Revision}}
 }
 
 func keyNotFound(state *fsm.State, key string) *problem {

@@ -28,6 +28,9 @@ func (h *Handler) txn(w http.ResponseWriter, c *call) error {
 		return invalid("ops", "must be 1 to %d operations", fsm.MaxTxnOps)
 	}
 	txn := &fsm.Txn{Resource: body.Resource, Tokens: body.Tokens}
+	for _, u := range body.Unchanged {
+		txn.Unchanged = append(txn.Unchanged, fsm.Unchanged(u))
+	}
 	for i := range body.Ops {
 		op, err := txnOp(&body.Ops[i], fmt.Sprintf("ops[%d].", i))
 		if err != nil {
@@ -44,7 +47,7 @@ func (h *Handler) txn(w http.ResponseWriter, c *call) error {
 	return h.submit(w, c, txn)
 }
 
-// checkTxn answers with every reason for which txn would be refused now. The token comes first.
+// checkTxn answers with every reason for which txn would be refused now.
 func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 	request, err := c.request()
 	if err != nil {
@@ -57,11 +60,21 @@ func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 	if err != nil {
 		return err
 	}
+	refusals, err := h.txnRefusals(w, c, state, request, txn)
+	if err != nil {
+		return err
+	}
+	sendOK(w, &wire.Refusals{DryRun: true, Refusals: refusals, Read: read})
+	return nil
+}
+
+// txnRefusals returns why state would refuse txn, for the response to a dry run. The token comes first.
+func (h *Handler) txnRefusals(w http.ResponseWriter, c *call, state *fsm.State, request fsm.Request, txn *fsm.Txn) ([]wire.Problem, error) {
 	w.Header()[wire.HeaderOutcome] = outcomes[wire.NotApplied]
 	var ofValues, ofToken, others []*problem
 	for refusal := range h.schemas.Refusals(c.Context(), state, txn) {
 		if refusal.Reason == schema.Busy {
-			return refusal
+			return nil, refusal
 		}
 		if ofValues = append(ofValues, schemaProblem(refusal)); len(ofValues) == maxTxnRefusals {
 			break
@@ -79,12 +92,11 @@ func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 		}
 	}
 	all := slices.Concat(ofToken, ofValues, others)
-	answer := &wire.Refusals{DryRun: true, Refusals: []wire.Problem{}, Read: read}
+	bodies := []wire.Problem{}
 	for _, p := range all[:min(len(all), maxTxnRefusals)] {
-		answer.Refusals = append(answer.Refusals, *h.answers.problemBody(p))
+		bodies = append(bodies, *h.answers.problemBody(p))
 	}
-	sendOK(w, answer)
-	return nil
+	return bodies, nil
 }
 
 // txnOp reads one operation. Its problems name fields that begin with path.

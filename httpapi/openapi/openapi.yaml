@@ -99,6 +99,10 @@ paths:
           in: query
           description: Return the value that the key had at this revision of the store.
           schema: {type: integer, format: int64}
+        - name: version
+          in: query
+          description: Return this version of the key.
+          schema: {type: integer, format: int64}
         - name: wait
           in: query
           description: >-
@@ -244,6 +248,103 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes:
         [stale_owner, token_retired, token_not_issued, token_not_yours, token_required,
+         revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
+
+  /v1/history:
+    get:
+      operationId: listChanges
+      tags: [keys]
+      summary: List the changes of a tree, newest first
+      description: Needs the right `read` on all keys with the prefix.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - name: since
+          in: query
+          description: Only changes from then on. A duration such as `24h`, or a time (RFC 3339).
+          schema: {type: string}
+        - name: after
+          in: query
+          description: Only changes above this revision.
+          schema: {type: integer, format: int64}
+        - name: before
+          in: query
+          description: Only changes below this revision. Send the `next` of the page before.
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of changes.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changes'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/diff:
+    get:
+      operationId: getDiff
+      tags: [keys]
+      summary: Compare a tree at two revisions
+      description: Needs the right `read` on all keys with the prefix.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - name: from
+          in: query
+          required: true
+          description: The revision of the old values. It may be above `to`.
+          schema: {type: integer, format: int64}
+        - name: to
+          in: query
+          description: The revision of the new values, by default the newest. Send it with later pages.
+          schema: {type: integer, format: int64}
+        - name: values
+          in: query
+          description: Include the values.
+          schema: {type: boolean}
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/After'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of the keys whose value or content type differs.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Diff'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [compacted]
+
+  /v1/rollback/{resource}:
+    post:
+      operationId: rollBack
+      tags: [keys]
+      summary: Return a tree to an earlier revision, in one transaction
+      description: >-
+        Needs the rights `read` and `write` on the resource, which must end in a slash. A dry run
+        needs only `read`. Keys that live with a lease are left alone.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Rollback'}
+      responses:
+        '200':
+          description: The tree is as it was, or this was a dry run.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RollbackResult'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes:
+        [stale_owner, token_retired, token_not_issued, token_not_yours, token_required, compacted,
          revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
 
   /v1/batch:
@@ -1661,7 +1762,20 @@ components:
           type: array
           items: {type: integer, format: int64}
           description: The tokens of your locks. Each must be valid for one of the keys.
-        ops: {type: array, items: {$ref: '#/components/schemas/TxnOp'}, minItems: 1, maxItems: 4000}
+        ops: {type: array, items: {$ref: '#/components/schemas/TxnOp'}, maxItems: 4000}
+        unchanged:
+          type: array
+          items: {$ref: '#/components/schemas/Unchanged'}
+          maxItems: 16
+          description: Conditions on whole trees. Without any, `ops` must not be empty.
+
+    Unchanged:
+      description: No key under the prefix was written or deleted after a revision.
+      type: object
+      required: [prefix, since]
+      properties:
+        prefix: {type: string, description: It ends in a slash.}
+        since: {type: integer, format: int64, description: A revision at which you read the tree.}
 
     TxnOp:
       description: >-
@@ -1698,6 +1812,115 @@ components:
               type: array
               items: {type: integer, format: int64}
               description: One for each operation, and 0 for a check.
+
+    Changes:
+      description: A page of the changes of a tree, newest first.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [changes, complete, completeFrom]
+          properties:
+            changes: {type: array, items: {$ref: '#/components/schemas/TreeChange'}}
+            next:
+              type: integer
+              format: int64
+              description: Send it as `before` to get the next page. The last page has none.
+            complete:
+              type: boolean
+              description: The store still has all changes that `since` and `after` ask for.
+            completeFrom:
+              type: integer
+              format: int64
+              description: The whole tree is known at this revision and all later ones.
+            completeFromAt: {type: string, format: date-time}
+
+    TreeChange:
+      description: What one revision did to a tree.
+      type: object
+      required: [revision, author, keys]
+      properties:
+        revision: {type: integer, format: int64}
+        at: {type: string, format: date-time}
+        author: {type: string}
+        reason: {type: string}
+        token: {type: integer, format: int64, description: The token that wrote the first key.}
+        holder: {type: string}
+        requestId: {type: string}
+        partial:
+          type: boolean
+          description: Keys may be missing, and an `update` may have been an `add`.
+        keys: {type: array, items: {$ref: '#/components/schemas/ChangedKey'}}
+
+    ChangedKey:
+      description: One key of a change.
+      type: object
+      required: [key, action, version]
+      properties:
+        key: {type: string}
+        action: {type: string, x-extensible-enum: [add, update, delete]}
+        version: {type: integer, format: int64}
+
+    Diff:
+      description: A page of the keys that differ between two revisions, in order.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [keys, from, to]
+          properties:
+            keys: {type: array, items: {$ref: '#/components/schemas/KeyDiff'}}
+            from: {type: integer, format: int64}
+            to: {type: integer, format: int64}
+            next:
+              type: string
+              description: Send it as `after` to get the next page. The last page has none.
+
+    KeyDiff:
+      description: How one key differs. An `add` has no `old`, and a `delete` no `new`.
+      type: object
+      required: [key, action]
+      properties:
+        key: {type: string}
+        action: {type: string, x-extensible-enum: [add, update, delete]}
+        old: {$ref: '#/components/schemas/KeyVersion'}
+        new: {$ref: '#/components/schemas/KeyVersion'}
+
+    KeyVersion:
+      description: One version of a key. It has a value only if `values` was set.
+      allOf:
+        - $ref: '#/components/schemas/ValueMeta'
+        - $ref: '#/components/schemas/Value'
+
+    Rollback:
+      description: A request to return a tree to an earlier revision.
+      type: object
+      properties:
+        to: {type: integer, format: int64, description: "Without it, the last change is undone."}
+        ifUnchangedSince:
+          type: integer
+          format: int64
+          description: Only if no key of the tree was written or deleted after this revision.
+        tokens:
+          type: array
+          items: {type: integer, format: int64}
+          description: The tokens of your locks. Each must be valid in the tree.
+
+    RollbackResult:
+      description: "`RollbackPlan` with `dry-run`, otherwise `Committed`."
+      oneOf:
+        - $ref: '#/components/schemas/Committed'
+        - $ref: '#/components/schemas/RollbackPlan'
+
+    RollbackPlan:
+      description: What a rollback would change, and why it would be refused.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [keys, dryRun, to, refusals]
+          properties:
+            keys: {type: array, items: {$ref: '#/components/schemas/KeyDiff'}}
+            dryRun: {type: boolean}
+            to: {type: integer, format: int64}
+            refusals: {type: array, items: {$ref: '#/components/schemas/Problem'}}
 
     BatchLine:
       description: One line of a batch. `op` is `put` or `delete`.
@@ -2048,6 +2271,10 @@ components:
         maxToken: {type: integer, format: int64, description: Tokens below this one are refused.}
         enforcedBy: {$ref: '#/components/schemas/Enforcement'}
         issued: {type: integer, format: int64, description: The newest token of the resource.}
+        keys:
+          type: array
+          items: {type: string}
+          description: The keys whose values are no longer kept, at most 100.
         issuedFor:
           type: string
           description: The resource of the token, if it does not cover the key.

@@ -43,6 +43,8 @@ type Facts struct {
 	Limit    string  `json:"limit,omitempty"`            // name of the limit
 	Bound    int64   `json:"bound,omitempty"`            // its value
 
+	Keys []string `json:"keys,omitempty"` // whose values are no longer kept; at most 100
+
 	Schema         string      `json:"schema,omitempty"` // key of the schema
 	SchemaRevision uint64      `json:"schemaRevision,omitempty"`
 	Violations     []Violation `json:"violations,omitempty"` // at most 8

@@ -12,6 +12,14 @@ type Txn struct {
 	Resource string   `json:"resource"` // scope of the request ID
 	Tokens   []uint64 `json:"tokens,omitempty"`
 	Ops      []TxnOp  `json:"ops"`
+
+	Unchanged []Unchanged `json:"unchanged,omitempty"` // with any of them, Ops may be empty
+}
+
+// Unchanged is a condition on a tree: no key under Prefix was written or deleted after the revision Since.
+type Unchanged struct {
+	Prefix string `json:"prefix"`
+	Since  uint64 `json:"since"`
 }
 
 // TxnOp is one operation. A transaction may have only one for each key. It can have one

@@ -1,0 +1,136 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// AtVersion makes a Get return the value with that Entry.Version. It returns a [CompactedError] if the
+// value is no longer kept, and a [NotFoundError] if that version is a delete or was not written yet.
+func AtVersion(version uint64) ReadOption { return withNumber("version", version) }
+
+// Since limits Changes to those from a time on.
+func Since(t time.Time) ReadOption {
+	return func(q url.Values) { q.Set("since", t.UTC().Format(time.RFC3339Nano)) }
+}
+
+// AfterRevision limits Changes to those above a revision.
+func AfterRevision(revision uint64) ReadOption { return withNumber("after", revision) }
+
+// BeforeRevision limits Changes to those below a revision. Pass Changes.Next to get the next page.
+func BeforeRevision(revision uint64) ReadOption { return withNumber("before", revision) }
+
+func withNumber(name string, n uint64) ReadOption {
+	return func(q url.Values) { q.Set(name, wire.FormatNumber(n)) }
+}
+
+// Changes is one page of the changes of a tree, the newest first. Next is 0 on the last page. Complete
+// says whether the store still has all changes that you asked for.
+type Changes = wire.Changes
+
+// Changes returns who changed the keys that begin with prefix, when and why. It accepts Since,
+// AfterRevision, BeforeRevision, Limit and Stale.
+func (c *Client) Changes(ctx context.Context, prefix string, options ...ReadOption) (*Changes, error) {
+	q := readQuery(options)
+	q.Set("prefix", prefix)
+	page, _, err := doJSON[Changes](ctx, c, Call{Method: http.MethodGet, Path: wire.RouteHistory, Query: q})
+	return page, err
+}
+
+// TreeAt is Tree for an earlier revision. It returns a [CompactedError] unless the store still has
+// all of that tree.
+func (c *Client) TreeAt(ctx context.Context, prefix string, revision uint64) (*Tree, error) {
+	return c.readTree(ctx, prefix, AsOf(revision))
+}
+
+// Diff lists the keys that differ between two revisions, in order.
+type Diff = wire.Diff
+
+// Diff compares the keys that begin with prefix at two revisions. If to is 0, it compares from with now.
+// Pass Values to get the old and new values. It returns a [CompactedError], whose problem names the
+// keys, unless the store still has both trees.
+func (c *Client) Diff(ctx context.Context, prefix string, from, to uint64, options ...ReadOption) (*Diff, error) {
+	q := readQuery(append([]ReadOption{Limit(wire.MaxPage), withNumber("from", from)}, options...))
+	q.Set("prefix", prefix)
+	if to != 0 {
+		withNumber("to", to)(q)
+	}
+	op := Call{Method: http.MethodGet, Path: wire.RouteDiff, Query: q}
+	keys := []wire.KeyDiff{}
+	for {
+		page, answer, err := doJSON[Diff](ctx, c, op)
+		if err != nil {
+			return nil, err
+		}
+		if keys = append(keys, page.Keys...); page.Next == "" {
+			page.Keys = keys
+			return page, nil
+		}
+		After(page.Next)(q)
+		withNumber("to", page.To)(q)
+		op.first, op.store = answer.endpoint, answer.Header.Get(wire.HeaderStore)
+	}
+}
+
+// IfUnchanged makes a Txn or Rollback succeed only if no key under prefix was written or deleted after
+// the revision since, such as [Tree.Revision]. Otherwise the call returns a [RevisionMismatchError].
+// The prefix must end in a slash. A Txn accepts up to 16 of them, and then needs no operation.
+func IfUnchanged(prefix string, since uint64) WriteOption {
+	return func(o *writeOptions) { o.unchanged = append(o.unchanged, wire.Unchanged{Prefix: prefix, Since: since}) }
+}
+
+// Rollback returns the keys under prefix to their values at the revision to, in one transaction. It
+// deletes the keys that were added since. If to is 0, it undoes the last change. The result has one
+// version for each key that changed.
+//
+// It accepts the options of Txn and has its refusals. It returns a [RevisionMismatchError] if somebody
+// writes to the tree meanwhile, and a [CompactedError] unless the store still has all old values.
+func (c *Client) Rollback(ctx context.Context, prefix string, to uint64, options ...WriteOption) (*Committed, error) {
+	op, err := newRollback(prefix, to, collectOptions(options))
+	if err != nil {
+		return nil, err
+	}
+	committed, _, err := doJSON[Committed](ctx, c, op)
+	return committed, err
+}
+
+// RollbackPlan says what a Rollback would change, and why the store would refuse it.
+type RollbackPlan = wire.RollbackPlan
+
+// CheckRollback returns what a Rollback with the same arguments would do now, and changes nothing. To do
+// exactly that, call Rollback with the plan's To, and with its StoreRevision in IfUnchanged.
+func (c *Client) CheckRollback(ctx context.Context, prefix string, to uint64, options ...WriteOption) (*RollbackPlan, error) {
+	op, err := newRollback(prefix, to, collectOptions(options))
+	if err != nil {
+		return nil, err
+	}
+	op.Query, op.WithRequestID = url.Values{"dry-run": {""}}, false
+	plan, _, err := doJSON[RollbackPlan](ctx, c, op)
+	return plan, err
+}
+
+func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
+	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
+		return Call{}, errors.New("client: a Rollback does not accept If, ContentType or Sequence")
+	}
+	body := wire.Rollback{Tokens: opts.tokens}
+	if to != 0 {
+		body.To = &to
+	}
+	for _, u := range opts.unchanged {
+		if u.Prefix != prefix || body.IfUnchangedSince != nil {
+			return Call{}, errors.New("client: a Rollback accepts one IfUnchanged, with the same prefix")
+		}
+		body.IfUnchangedSince = &u.Since
+	}
+	op, err := newPost(wire.RouteRollback+wire.KeyPath(prefix), body)
+	if err != nil {
+		return Call{}, err
+	}
+	return op, opts.setRequestFields(&op)
+}

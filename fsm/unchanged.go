@@ -1,0 +1,99 @@
+package fsm
+
+import "github.com/fencekv/fencekv/fsm/codec"
+
+// Unchanged is a condition of a transaction, from Level2 on: no key under Prefix was written or
+// deleted after the revision Since. Unlike a Check, it also covers keys that the caller doesn't know.
+type Unchanged struct {
+	Prefix string
+	Since  uint64
+}
+
+// unchangedMark takes the place of the kind where an Unchanged follows the operations of a Txn in the
+// log. No Kind has this number.
+const unchangedMark = 0
+
+func encodeUnchanged(e *codec.Encoder, all []Unchanged) {
+	for _, u := range all {
+		e.Byte(unchangedMark)
+		e.String(u.Prefix)
+		e.Uint(u.Since)
+	}
+}
+
+func validateUnchanged(all []Unchanged) error {
+	if len(all) > MaxTxnTrees {
+		return invalid("unchanged", "names more than %d prefixes", MaxTxnTrees)
+	}
+	for _, u := range all {
+		if err := validatePrefix("unchanged.prefix", u.Prefix); err != nil {
+			return err
+		}
+		if u.Since > MaxNumber {
+			return invalid("unchanged.since", "is above %d", uint64(MaxNumber))
+		}
+	}
+	return nil
+}
+
+func validatePrefix(field, prefix string) error {
+	if prefix != "" && !isPrefix(prefix) {
+		return invalid(field, "must end in a slash")
+	}
+	return validateResource(field, prefix)
+}
+
+// checkUnchanged refuses if one of the trees has changed, or if the store can't rule that out. A
+// restore counts as a change of every tree.
+func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
+	keys := 0
+	for _, u := range trees {
+		newest := d.s.Forgotten(u.Prefix).Revision
+		if by := d.s.floorSet; by != nil && by.Cause == CauseRestore {
+			newest = max(newest, by.Revision)
+		}
+		for e := range d.s.Entries(u.Prefix, "") {
+			if keys++; keys > MaxTxnTreeKeys {
+				return d.refuseLimit("unchanged_keys", MaxTxnTreeKeys)
+			}
+			newest = max(newest, e.Now.Revision)
+		}
+		if newest > u.Since || u.Since > d.s.revision {
+			refusal := d.refuse(RevisionMismatch)
+			refusal.Key, refusal.Current = u.Prefix, newest
+			return refusal
+		}
+	}
+	return nil
+}
+
+// checkTreeToken is for a token that may write none of the keys of op. It still counts if it is valid
+// in a tree that must be unchanged, because a rollback can't know which keys it will write. The
+// refusal is nil if op can better explain what is wrong with the token.
+func (op *Txn) checkTreeToken(b *Batch, token *knownToken) (tokenOwner, *Decision) {
+	var refusal *Decision
+	for _, u := range op.Unchanged {
+		resource := u.Prefix
+		if Covers(resource, token.owner.resource) {
+			resource = token.owner.resource
+		}
+		rules := b.s.tokenRules(resource)
+		owner, code := rules.findOwner(token)
+		if code == "" {
+			return owner, nil
+		}
+		if len(op.Ops) == 0 && (refusal == nil || refusal.Code == TokenNotIssued) {
+			refusal = b.refuseToken(code, resource, token.owner.token, &rules)
+		}
+	}
+	return tokenOwner{}, refusal
+}
+
+// NewDerivedCommand is NewCommand for a transaction that a node has worked out from its state, such as
+// a rollback. A resend would get other operations. So the fingerprint covers intent instead, which
+// says what the caller asked for.
+func NewDerivedCommand(r Request, op *Txn, intent string) *Command {
+	// No valid transaction has an empty resource, so this is the fingerprint of no other request.
+	r.Fingerprint = fingerprint(r.Author, &Txn{Unchanged: []Unchanged{{Prefix: intent}}})
+	return &Command{Request: r, Op: op}
+}

@@ -1,0 +1,143 @@
+package httpapi
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/history"
+)
+
+// onRollback is for the prefix in the path. As for a transaction, a dry run only needs to read.
+func onRollback(c *call) ([]fsm.Need, error) {
+	prefix, prefixErr := c.resource()
+	dryRun, flagErr := c.queryFlag("dry-run")
+	all := []fsm.Need{{Right: fsm.RightRead, Key: prefix}}
+	if !dryRun {
+		all = append(all, fsm.Need{Right: fsm.RightWrite, Key: prefix})
+	}
+	return all, cmp.Or(prefixErr, flagErr)
+}
+
+// rollback returns a tree to an earlier revision. This node works out the transaction from its state,
+// and the log applies it only if the tree has not changed since.
+func (h *Handler) rollback(w http.ResponseWriter, c *call) error {
+	prefix, prefixErr := c.prefix()
+	dryRun, flagErr := c.queryFlag("dry-run")
+	request, requestErr := c.request()
+	if err := cmp.Or(prefixErr, flagErr, requestErr); err != nil {
+		return err
+	}
+	var body wire.Rollback
+	if err := c.readJSON(w, maxJSONBody, &body); err != nil {
+		return err
+	}
+	state, read, err := h.states.read(w, c)
+	if err != nil {
+		return err
+	}
+	since, intent := state.Revision(), "rollback"
+	if body.To != nil {
+		intent += fmt.Sprint(" to ", *body.To)
+	}
+	if body.IfUnchangedSince != nil {
+		since = *body.IfUnchangedSince
+		intent += fmt.Sprint(" since ", since)
+	}
+	if since > state.Revision() {
+		since = neverUnchanged // the store may reach that revision before it decides
+	}
+	txn := &fsm.Txn{Resource: prefix, Tokens: body.Tokens, Unchanged: []fsm.Unchanged{{Prefix: prefix, Since: since}}}
+	if err := fsm.Validate(&fsm.Command{Request: request, Op: txn}); err != nil {
+		return err
+	}
+	if !dryRun && isDecided(state, request, txn) {
+		txn.Unchanged[0].Since = neverUnchanged
+		return h.propose(w, c, fsm.NewDerivedCommand(request, txn, intent))
+	}
+	if err := c.startBuilding(); err != nil {
+		return err
+	}
+	to, changes, err := planRollback(state, txn, body.To)
+	c.ticket.EndBuilding()
+	if err != nil {
+		return err
+	}
+	request.Reason = cmp.Or(request.Reason, fmt.Sprint("rollback to revision ", to))
+	if !dryRun {
+		return h.propose(w, c, fsm.NewDerivedCommand(request, txn, intent))
+	}
+	refusals, err := h.txnRefusals(w, c, state, request, txn)
+	if err != nil {
+		return err
+	}
+	list := jsonList{call: c}
+	for _, change := range changes {
+		if err := list.add(keyDiff(change, false)); err != nil {
+			return err
+		}
+	}
+	list.send(w, &wire.RollbackPlan{Keys: []wire.KeyDiff{}, DryRun: true, To: to, Refusals: refusals, Read: read})
+	return nil
+}
+
+// neverUnchanged is a revision that the store never reaches, so a condition with it always fails.
+const neverUnchanged = fsm.MaxNumber
+
+// isDecided reports whether the response does not depend on the operations of txn: the request is a resend
+// or may be one, a token is refused, or the tree has changed. Only the log may say so, and the old values
+// need not be there any more.
+func isDecided(state *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
+	if state.Record(txn.Resource, r.ID) != nil || r.HasBase && r.Base < state.Horizon() {
+		return true
+	}
+	for range state.Refusals(r, txn) {
+		return true
+	}
+	return false
+}
+
+// planRollback adds the operations to txn that return its resource to a revision. If there is none, they
+// undo the last change.
+func planRollback(state *fsm.State, txn *fsm.Txn, revision *uint64) (to uint64, changes []history.KeyChange, err error) {
+	prefix := txn.Resource
+	if revision != nil {
+		to, err = *revision, checkRevisionIn("to", state, *revision)
+	} else if last := history.LastChange(state, prefix); last > 0 {
+		to = last - 1
+	} else {
+		err = &problem{code: wire.CodeKeyNotFound, detail: fmt.Sprintf("%q has no change to undo", prefix), facts: wire.Facts{Resource: prefix}}
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	if changes, err = history.Rollback(state, prefix, to); err != nil {
+		return 0, nil, goneProblem(err, state, prefix)
+	}
+	ops, bytes := history.Ops(changes)
+	facts := wire.Facts{Resource: prefix}
+	switch {
+	case len(ops) > fsm.MaxTxnOps:
+		facts.Limit, facts.Bound = "txn_ops", fsm.MaxTxnOps
+	case bytes > fsm.MaxTxnBytes:
+		facts.Limit, facts.Bound = "txn_bytes", fsm.MaxTxnBytes
+	default:
+		txn.Ops = ops
+		return to, changes, nil
+	}
+	return 0, nil, &problem{code: wire.CodeLimitExceeded, facts: facts, detail: fmt.Sprintf(
+		"%d keys with %d bytes differ, but a transaction takes at most %d keys and %d bytes. Roll back one folder at a time",
+		len(ops), bytes, fsm.MaxTxnOps, fsm.MaxTxnBytes)}
+}
+
+// prefix returns the resource in the path, which must be a prefix.
+func (c *call) prefix() (string, error) {
+	prefix, err := c.resource()
+	if err == nil && !strings.HasSuffix(prefix, "/") {
+		return "", invalid("prefix", "must end in a slash")
+	}
+	return prefix, err
+}

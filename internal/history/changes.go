@@ -1,0 +1,101 @@
+// Package history reads the past of a tree of keys from a state: its changes, the difference between
+// two revisions, and the transaction that leads back to one of them. The state keeps values by key,
+// and this package joins them by revision.
+package history
+
+import (
+	"container/heap"
+	"iter"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// KeyChange says how a key differs between two revisions. A value is nil where the key doesn't exist.
+type KeyChange struct {
+	Key      string
+	Old, New *fsm.Value
+}
+
+// Write is a put or delete of one key.
+type Write struct {
+	Key     string
+	Value   *fsm.Value // a tombstone for a delete
+	Created bool       // the key is known not to have existed before
+}
+
+// CompleteFrom returns the moment from which on the state knows the whole tree at every revision. It is
+// zero if the state knows all of its past.
+func CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
+	from := s.Forgotten(prefix)
+	for e := range s.Entries(prefix, "") {
+		if v := s.Oldest(e); v.Version > 1 {
+			from = from.Later(fsm.Moment{Revision: v.Revision, WallMs: v.WallMs})
+		}
+	}
+	return from
+}
+
+// Changes yields the kept changes of a tree up to a revision, the newest first. Each has the writes of one
+// revision in order of key. It takes time for each key and each yielded write, but none for older ones.
+func Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
+	return func(yield func([]Write) bool) {
+		var next cursors
+		for e := range s.Entries(prefix, "") {
+			if v, _ := s.ValueAt(e, upTo); v != nil {
+				next = append(next, cursor{e, v})
+			}
+		}
+		heap.Init(&next)
+		for len(next) > 0 {
+			var writes []Write
+			for revision := next[0].value.Revision; len(next) > 0 && next[0].value.Revision == revision; {
+				at := &next[0]
+				before, known := s.ValueAt(at.entry, revision-1)
+				writes = append(writes, Write{at.entry.Key, at.value, known && existing(before) == nil})
+				if before == nil {
+					heap.Pop(&next)
+				} else {
+					at.value = before
+					heap.Fix(&next, 0)
+				}
+			}
+			if !yield(writes) {
+				return
+			}
+		}
+	}
+}
+
+// existing returns v, or nil if it is a tombstone.
+func existing(v *fsm.Value) *fsm.Value {
+	if v == nil || v.Deleted {
+		return nil
+	}
+	return v
+}
+
+// cursor is at the newest value of a key that was not yielded yet.
+type cursor struct {
+	entry *fsm.Entry
+	value *fsm.Value
+}
+
+// cursors is a heap with the newest value on top.
+type cursors []cursor
+
+func (c cursors) Len() int      { return len(c) }
+func (c cursors) Swap(i, j int) { c[i], c[j] = c[j], c[i] }
+func (c *cursors) Push(x any)   { *c = append(*c, x.(cursor)) }
+
+func (c cursors) Less(i, j int) bool {
+	if a, b := c[i].value.Revision, c[j].value.Revision; a != b {
+		return a > b
+	}
+	return c[i].entry.Key < c[j].entry.Key
+}
+
+func (c *cursors) Pop() any {
+	last := (*c)[len(*c)-1]
+	*c = (*c)[:len(*c)-1]
+	return last
+}

@@ -1,0 +1,55 @@
+package history
+
+import "github.com/fencekv/fencekv/fsm"
+
+// LastChange returns the revision of the newest change of a tree that no lease has made, or 0.
+func LastChange(s *fsm.State, prefix string) uint64 {
+	last := uint64(0)
+	for e := range s.Entries(prefix, "") {
+		if e.Now.Revision > last && !s.IsLeased(e, e.Now) {
+			last = e.Now.Revision
+		}
+	}
+	return last
+}
+
+// Rollback returns what has to change so that a tree is as it was at a revision, or a *GoneError. A value
+// that lives with a lease belongs to its holder. It is neither deleted nor brought back.
+func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
+	var changes []KeyChange
+	gone := &GoneError{Revision: to}
+	for e := range s.Entries(prefix, "") {
+		if e.Now.Revision <= to {
+			continue
+		}
+		target, known := s.ValueAt(e, to)
+		if !known && !s.IsLeased(e, s.Oldest(e)) {
+			gone.add(e.Key)
+			continue
+		}
+		if target = existing(target); target != nil && s.IsLeased(e, target) {
+			target = nil
+		}
+		if target == nil && s.IsLeased(e, e.Now) {
+			continue
+		}
+		if change := (KeyChange{e.Key, existing(e.Now), target}); change.differs() {
+			changes = append(changes, change)
+		}
+	}
+	return changes, gone.orNil(s, prefix)
+}
+
+// Ops returns the operations that make changes, and how many bytes they count towards fsm.MaxTxnBytes.
+func Ops(changes []KeyChange) (ops []fsm.Op, bytes int) {
+	for _, c := range changes {
+		bytes += len(c.Key)
+		if c.New == nil {
+			ops = append(ops, &fsm.Delete{Key: c.Key})
+			continue
+		}
+		ops = append(ops, &fsm.Put{Key: c.Key, Value: c.New.Data, ContentType: c.New.ContentType})
+		bytes += len(c.New.Data) + len(c.New.ContentType)
+	}
+	return ops, bytes
+}
