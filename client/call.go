@@ -76,6 +76,10 @@ type Call struct {
 	inParts bool
 	// compact replaces Path, Query, Header and Body, see newCompact.
 	compact *link.Call
+	// loginToken replaces the credential, because the call is a login.
+	loginToken string
+	// afterRefusal means that this try follows one whose credential was refused.
+	afterRefusal bool
 	// deadline ends all tries. Zero means that only the time of one try is limited.
 	deadline time.Time
 }

@@ -39,6 +39,11 @@ type Config struct {
 	// time, your program does not have to restart.
 	AuthTokenFile string
 
+	// LoginTokenFile is a file with a token of an issuer that the cluster knows, such as that of a
+	// Kubernetes service account. It replaces AuthToken. The client logs in with it, and reads it again
+	// for each login: before the credential expires, and when a node has refused it.
+	LoginTokenFile string
+
 	// AllowPlaintext lets the client send the credential over http:// to other machines. Set it only if
 	// something else encrypts the traffic, for example a service mesh.
 	AllowPlaintext bool
@@ -70,6 +75,7 @@ type Client struct {
 	endpoints  *endpoints
 	dialer     *dialer // nil if the caller has set Config.Transport
 	credential *credential
+	login      *login // nil without Config.LoginTokenFile
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
 	// suspend the machine.
 	wallTime func(t time.Time) time.Time
@@ -92,9 +98,14 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: read the credential: %w", err)
 	}
+	login, err := newLogin(cfg.LoginTokenFile)
+	if err != nil {
+		return nil, fmt.Errorf("client: read the login token: %w", err)
+	}
 	c := &Client{
 		cfg:        cfg,
 		credential: credential,
+		login:      login,
 		http: &http.Client{
 			Transport: cfg.Transport,
 			// A redirect would lose the credential or turn a write into a read. fencekv never sends
@@ -117,8 +128,14 @@ func New(cfg Config) (*Client, error) {
 }
 
 // AuthToken returns the credential that the client presents at the moment. Use it for requests that
-// you send without the client.
-func (c *Client) AuthToken() string { return c.credential.current() }
+// you send without the client. With Config.LoginTokenFile, call Login first.
+func (c *Client) AuthToken() string {
+	if c.login == nil {
+		return c.credential.current()
+	}
+	secret, _ := c.loginSecret()
+	return secret
+}
 
 // CheckPrivate returns an error if others on the network could read a credential that is sent to
 // endpoint. Call it before you send AuthToken yourself.
@@ -165,6 +182,8 @@ func (cfg *Config) normalize() error {
 	switch {
 	case cfg.AuthToken != "" && cfg.AuthTokenFile != "":
 		return errors.New("set AuthToken or AuthTokenFile, not both")
+	case cfg.LoginTokenFile != "" && cfg.AuthToken+cfg.AuthTokenFile != "":
+		return errors.New("set LoginTokenFile or a secret, not both")
 	case cfg.Timeout < 0:
 		return fmt.Errorf("timeout %s is negative", cfg.Timeout)
 	case cfg.TLS != TLSFiles{} && cfg.Transport != nil:

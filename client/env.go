@@ -25,6 +25,7 @@ func NewFromEnv() (*Client, error) {
 //
 //	FENCEKV_ADDR                      Endpoints, with commas. Default: http://127.0.0.1:8700
 //	FENCEKV_AUTH_TOKEN                AuthToken
+//	FENCEKV_LOGIN_TOKEN_FILE          LoginTokenFile, unless there is an AuthToken
 //	FENCEKV_CACERT                    TLS.CA
 //	FENCEKV_CERT, FENCEKV_KEY         TLS.Cert and TLS.Key
 //	FENCEKV_INSECURE_ALLOW_PLAINTEXT  AllowPlaintext, if it is "true"
@@ -35,6 +36,9 @@ func ConfigFromEnv() (Config, error) {
 		AuthToken:      strings.TrimSpace(os.Getenv("FENCEKV_AUTH_TOKEN")),
 		AllowPlaintext: os.Getenv("FENCEKV_INSECURE_ALLOW_PLAINTEXT") == "true",
 		TLS:            TLSFiles{CA: os.Getenv("FENCEKV_CACERT"), Cert: os.Getenv("FENCEKV_CERT"), Key: os.Getenv("FENCEKV_KEY")},
+	}
+	if cfg.AuthToken == "" {
+		cfg.LoginTokenFile = os.Getenv("FENCEKV_LOGIN_TOKEN_FILE")
 	}
 	if (cfg.TLS.Cert == "") != (cfg.TLS.Key == "") {
 		return Config{}, errors.New("client: FENCEKV_CERT and FENCEKV_KEY go together")

@@ -49,7 +49,7 @@ func (c *Client) renewTogether(leases []*Lease) {
 			l.endIfExpired()
 		}
 	}
-	endpoint, token := c.nextEndpoint(), c.credential.current()
+	endpoint, token := c.nextEndpoint(), c.AuthToken()
 	conn := c.links.current(endpoint, token)
 	ids, started := randomid.Many(len(leases)), make([]*renewal, 0, len(leases))
 	for i, l := range leases {

@@ -45,7 +45,11 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 	if err := ctx.Err(); err != nil {
 		return nil, &tryError{err: err}
 	}
-	token, sent := c.credential.current(), time.Now()
+	token, refused, err := c.tokenFor(ctx, op, endpoint)
+	if err != nil {
+		return refused, err
+	}
+	sent := time.Now()
 	limit := c.cfg.tryTimeout()
 	if op.Path != wire.RouteStatus { // that shares the Wait of its write, but a node answers it at once
 		limit += op.Wait
@@ -148,7 +152,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		// A proxy may have sent a first copy while the credential was still valid.
 		inDoubt := op.mutates() && (a.Header.Get(wire.HeaderOutcome) == string(wire.Unknown) ||
 			op.mayHideCopy(a.Header, &Problem{Code: wire.CodeUnauthenticated}))
-		renewed, err := c.credential.renew(token)
+		renewed, err := c.renewCredential(op, token)
 		switch {
 		case err != nil:
 			err = fmt.Errorf("the credential was refused, and can't be read again: %w", err)
@@ -158,7 +162,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		case renewed:
 			response.Body.Close()
 			again := *op
-			again.deadline = deadline
+			again.deadline, again.afterRefusal = deadline, true
 			return c.try(ctx, &again, endpoint)
 		}
 	}
@@ -264,7 +268,7 @@ func (c *Client) checkAnswer(op *Call, a *Answer, endpoint target) error {
 		leader := a.Header.Get(wire.HeaderLeader)
 		// A client asks for the status before its first write. This node answers, but the leader's
 		// address may not. A short program should not have to find that out.
-		if op.Path == wire.RouteStatus {
+		if op.Path == wire.RouteStatus || op.Path == wire.RouteLogin {
 			leader = ""
 		}
 		c.endpoints.learn(endpoint, a.Header.Get(wire.HeaderStore), leader)

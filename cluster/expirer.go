@@ -35,6 +35,9 @@ func (e *expirer) removeExpired(ctx context.Context) {
 	for c := range e.store.state().Credentials() {
 		due = due || c.HasExpired(by)
 	}
+	for l := range e.store.state().Logins() {
+		due = due || l.HasExpired(by)
+	}
 	if !due {
 		return
 	}

@@ -23,6 +23,9 @@ func checkLevel(op fsm.Op, level uint64) error {
 		if txn, ok := op.(*fsm.Txn); ok && len(txn.Unchanged) > 0 {
 			what = "a rollback, or a condition on a whole tree,"
 		}
+		if op.Kind() == fsm.KindChangeAccess {
+			what = "an issuer"
+		}
 		return &Error{Reason: Conflict, Err: needsLevel(what, needed, level)}
 	}
 	return nil

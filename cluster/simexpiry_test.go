@@ -47,3 +47,29 @@ func TestExpiredCredentials(t *testing.T) {
 		return true
 	})
 }
+
+// If this fails, logins stay in the store for ever.
+func TestExpiredLogins(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		node := net.node(w.awaitLeader(""))
+		issuer := fsm.Issuer{Name: "ci", URL: "ci", Audience: "kv", Mappings: []fsm.Mapping{{Subject: "main", Principal: "ann"}}}
+		credential := fsm.Credential{ID: "old", Principal: "ann", Expires: time.Now().Add(-6 * time.Minute).UnixMilli()}
+		for _, op := range []fsm.Op{
+			&fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "ann"}}, Issuers: []fsm.Issuer{issuer}},
+			&fsm.LogIn{Login: fsm.Login{Credential: credential, Issuer: "ci", Subject: "main"}, IssuerSum: issuer.Sum()},
+		} {
+			d, err := node.Propose(context.Background(), time.Minute, fsm.NewCommand(fsm.Request{ID: "r", Credential: fsm.SocketCredential}, op))
+			if err != nil {
+				return false
+			}
+			if d.Outcome != fsm.OutcomeApplied {
+				t.Errorf("%s: %s", d.Op, d.Code)
+			}
+		}
+		time.Sleep(140 * time.Second)
+		if count := node.Access().LoginCount(); count != 0 {
+			t.Errorf("%d logins are left", count)
+		}
+		return true
+	})
+}

@@ -233,7 +233,7 @@ func TestEveryOpNeedsARight(t *testing.T) {
 	internal := map[fsm.Kind]bool{
 		fsm.KindTick: true, fsm.KindConfigure: true, fsm.KindSetMember: true, fsm.KindRemoveMember: true, fsm.KindFoundCluster: true,
 		fsm.KindAudit: true, fsm.KindStage: true, fsm.KindUnstage: true, fsm.KindWithdraw: true, fsm.KindExpire: true, fsm.KindRenewals: true,
-		fsm.KindRaise: true, fsm.KindSetPresence: true,
+		fsm.KindRaise: true, fsm.KindSetPresence: true, fsm.KindLogIn: true, fsm.KindKeepKeys: true,
 	}
 	seen := map[fsm.Kind]bool{fsm.KindCheck: true}
 	for _, op := range everyOp {
@@ -241,7 +241,8 @@ func TestEveryOpNeedsARight(t *testing.T) {
 		seen[kind] = true
 		_, d := guarded(t).s.Apply(fsm.Position{Index: 1, Term: 1}, fsm.NewCommand(fsm.Request{ID: "r", Author: "ann"}, op))
 		changesMembers := kind == fsm.KindSetMember || kind == fsm.KindRemoveMember || kind == fsm.KindRaise // because the command has an author
-		if refused := d.Code == fsm.Unauthenticated; refused != (changesMembers || !internal[kind]) {
+		unmapped := kind == fsm.KindLogIn
+		if refused := d.Code == fsm.Unauthenticated; refused != (changesMembers || unmapped || !internal[kind]) {
 			t.Errorf("%s without a credential: %s", kind, d.Code)
 		}
 		if (len(fsm.Needs(op)) == 0) != internal[kind] {

@@ -55,17 +55,23 @@ func (b *Batch) addToSum(d *Decision) {
 		e.Uint(b.s.level)
 		e.Uint(uint64(b.s.absences.Len()))
 	}
+	if len(b.s.issuers) > 0 {
+		e.Uint(uint64(b.s.logins.Len()))
+	}
 	b.s.sum = sha256.Sum256(e.Bytes)
 	b.buffer = e.Bytes
 }
 
-// encodeAccessTable appends all principals and credentials.
+// encodeAccessTable appends all principals, credentials and issuers.
 func (t *accessTable) encodeAccessTable(e *codec.Encoder) {
 	for p := range t.Principals() {
 		EncodePrincipal(e, p)
 	}
 	for c := range t.Credentials() {
 		EncodeCredential(e, c)
+	}
+	for _, i := range t.issuers {
+		EncodeIssuer(e, i)
 	}
 }
 

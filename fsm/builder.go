@@ -108,6 +108,12 @@ func (b *Builder) AddPrincipal(p *Principal) { b.s.principals.Set(p.Name, p) }
 // AddCredential adds c, which must not be changed afterwards.
 func (b *Builder) AddCredential(c *Credential) { b.s.credentials.Set(c.ID, c) }
 
+// AddIssuer adds i, which must not be changed afterwards.
+func (b *Builder) AddIssuer(i *Issuer) { b.s.setIssuer(i) }
+
+// AddLogin adds l, which must not be changed afterwards.
+func (b *Builder) AddLogin(l *Login) { b.s.putLogin(l) }
+
 // AddEvent adds e, which must not be changed afterwards.
 func (b *Builder) AddEvent(e *Event) { b.s.putEvent(e) }
 

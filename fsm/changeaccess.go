@@ -28,12 +28,21 @@ type ChangeAccess struct {
 	RemoveCredentials []string
 	Principals        []Principal  // each replaces one with the same name
 	Credentials       []Credential // each replaces one with the same ID
+
+	// These need Level2.
+	RemoveIssuers []string
+	Issuers       []Issuer // each replaces one with the same name
 }
 
 // Kind returns KindChangeAccess.
 func (*ChangeAccess) Kind() Kind { return KindChangeAccess }
 
-func (*ChangeAccess) traits() traits { return byClient(Level1, AccessScope) }
+func (op *ChangeAccess) traits() traits {
+	if len(op.RemoveIssuers)+len(op.Issuers) > 0 {
+		return byClient(Level2, AccessScope)
+	}
+	return byClient(Level1, AccessScope)
+}
 
 func (*ChangeAccess) needs(_ *Request, to []Need) []Need { return append(to, Need{RightAccess, ""}) }
 
@@ -51,6 +60,14 @@ func (op *ChangeAccess) encode(e *codec.Encoder) {
 	e.Uint(uint64(len(op.Credentials)))
 	for i := range op.Credentials {
 		EncodeCredential(e, &op.Credentials[i])
+	}
+	if LevelOf(op) == Level1 { // its bytes must stay as they are
+		return
+	}
+	EncodeStrings(e, op.RemoveIssuers)
+	e.Uint(uint64(len(op.Issuers)))
+	for i := range op.Issuers {
+		EncodeIssuer(e, &op.Issuers[i])
 	}
 }
 
@@ -73,6 +90,16 @@ func (op *ChangeAccess) decode(d *codec.Decoder) {
 		if d.Err() != nil {
 			break
 		}
+	}
+	if !d.More() {
+		return
+	}
+	op.RemoveIssuers = DecodeStrings(d, maxBlob)
+	for n := d.Count(maxBlob); n > 0 && d.Err() == nil; n-- {
+		op.Issuers = append(op.Issuers, DecodeIssuer(d))
+	}
+	if LevelOf(op) == Level1 {
+		d.Fail(codec.ErrCanonical)
 	}
 }
 
@@ -105,14 +132,17 @@ func (op *ChangeAccess) apply(b *Batch) Decision {
 	return d
 }
 
-// Names returns the principals and credentials that op changes.
+// Names returns the principals, credentials and issuers that op changes.
 func (op *ChangeAccess) Names() []string {
-	names := slices.Concat(op.RemovePrincipals, op.RemoveCredentials)
+	names := slices.Concat(op.RemovePrincipals, op.RemoveCredentials, op.RemoveIssuers)
 	for _, p := range op.Principals {
 		names = append(names, p.Name)
 	}
 	for _, c := range op.Credentials {
 		names = append(names, c.ID)
+	}
+	for _, i := range op.Issuers {
+		names = append(names, i.Name)
 	}
 	return names
 }

@@ -22,6 +22,7 @@ func (op *ExpireCredentials) decode(d *codec.Decoder) { *op = ExpireCredentials{
 func (*ExpireCredentials) fingerprint(e *codec.Encoder) { e.String("") }
 
 func (op *ExpireCredentials) apply(b *Batch) Decision {
+	b.s.removeLogins(b.s.findLogins(func(l *Login) bool { return l.HasExpired(op.ByMs) })...)
 	next := b.s.accessTable.copy()
 	expired := next.removeCredentials(func(c *Credential) bool { return c.HasExpired(op.ByMs) })
 	if len(expired) == 0 || b.checkNumbersLeft() != nil {

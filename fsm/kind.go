@@ -35,6 +35,8 @@ const (
 	KindRenewals     Kind = 25
 	KindRaise        Kind = 26
 	KindSetPresence  Kind = 27
+	KindLogIn        Kind = 33
+	KindKeepKeys     Kind = 34
 )
 
 // effects say how other packages treat an operation.
@@ -80,6 +82,8 @@ var kinds = [...]struct {
 	KindRenewals:     {"renewals", func() Op { return new(Renewals) }, "", 0},
 	KindRaise:        {"raise_level", func() Op { return new(Raise) }, "", 0},
 	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0},
+	KindLogIn:        {"login", func() Op { return new(LogIn) }, "", 0},
+	KindKeepKeys:     {"keep_keys", func() Op { return new(KeepKeys) }, "", 0},
 }
 
 // String returns the name of the kind in JSON and metrics.

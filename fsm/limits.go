@@ -42,6 +42,14 @@ const (
 	DefaultPrincipalLocks = 10_000  // locks that one principal may hold, unless its Limits say more
 	DefaultPrincipalWaits = 1_000   // acquires of one principal that may wait, unless its Limits say more
 
+	MaxIssuers        = 64
+	MaxMappings       = 10_000    // of all issuers together
+	MaxClaimBytes     = 512       // bytes of an issuer's URL or audience, or of a subject in a token
+	MaxIssuerKeyBytes = 64 << 10  // bytes of an issuer's keys, and of its CA
+	MaxLogins         = 50_000    // beyond this, only subjects without a login get another one
+	MaxSubjectLogins  = 256       // logins of one subject
+	MaxLoginMs        = 3_600_000 // how long a login lasts at most
+
 	DefaultPrincipalInFlight = 256   // requests of one principal that a node handles at once
 	DefaultPrincipalWatches  = 1_000 // watches and long polls of one principal at a node
 

@@ -13,12 +13,20 @@ type accessTable struct {
 	accessRevision uint64
 	principals     *btree.Map[string, *Principal]  // by name
 	credentials    *btree.Map[string, *Credential] // by ID
+
+	// Copies of the table share these until they change, so that other commands don't pay for them.
+	issuers         []*Issuer                  // in order of name
+	logins          *btree.Map[string, *Login] // by ID
+	loginsBySubject *btree.Map[string, *Login] // by Login.subjectKey and ID
 }
 
 func newAccessTable() accessTable {
 	return accessTable{
 		principals:  new(btree.Map[string, *Principal]),
 		credentials: new(btree.Map[string, *Credential]),
+
+		logins:          new(btree.Map[string, *Login]),
+		loginsBySubject: new(btree.Map[string, *Login]),
 	}
 }
 
@@ -63,13 +71,18 @@ func (t *accessTable) PrincipalOf(subject string) *Principal {
 // Principals yields the principals in order of name.
 func (t *accessTable) Principals() iter.Seq[*Principal] { return withPrefix(t.principals, "", "") }
 
-// Credential returns a credential by its ID, or nil.
+// Credential returns the credential of a secret or a login by its ID, or nil.
 func (t *accessTable) Credential(id string) *Credential {
-	c, _ := t.credentials.Get(id)
-	return c
+	if c, found := t.credentials.Get(id); found {
+		return c
+	}
+	if l := t.Login(id); l != nil {
+		return &l.Credential
+	}
+	return nil
 }
 
-// Credentials yields the credentials in order of ID.
+// Credentials yields the credentials in order of ID, without those of logins.
 func (t *accessTable) Credentials() iter.Seq[*Credential] { return withPrefix(t.credentials, "", "") }
 
 // change makes the changes of op. Credentials of principals that do not exist are dropped.
@@ -88,6 +101,7 @@ func (t *accessTable) change(op *ChangeAccess) {
 		t.credentials.Set(c.ID, &c)
 	}
 	t.removeOrphans()
+	t.changeIssuers(op)
 	if op.Control != SwitchNone {
 		t.accessOn = op.Control == SwitchOn
 	}
@@ -120,6 +134,9 @@ func (d *draft) changeAccess(op *ChangeAccess) *Decision {
 	}
 	if next.credentials.Len() > MaxCredentials {
 		return d.refuseLimit("credentials", MaxCredentials)
+	}
+	if refusal := d.checkIssuerLimits(&next); refusal != nil {
+		return refusal
 	}
 	next.accessRevision = d.nextRevision()
 	d.s.accessTable = next

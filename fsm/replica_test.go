@@ -165,6 +165,9 @@ var everyOp = []fsm.Op{
 		},
 		Credentials: []fsm.Credential{{ID: "d", Principal: "q", Sum: [32]byte{1}, Expires: 1}, {ID: "e", Join: "n4"}},
 	},
+	&fsm.ChangeAccess{RemoveIssuers: []string{"old"}, Issuers: []fsm.Issuer{ci}},
+	&fsm.KeepKeys{Issuer: "ci", Sum: [32]byte{1}, Before: [32]byte{2}, Keys: "k"},
+	&fsm.LogIn{Login: fsm.Login{Credential: fsm.Credential{ID: "l", Principal: "q", Expires: 1}, Issuer: "ci", Subject: "s"}, IssuerSum: [32]byte{1}},
 	&fsm.ExpireCredentials{ByMs: 1}, &fsm.Revoke{Resource: "a", Token: 1, HasToken: true},
 	&fsm.Renewals{Each: []fsm.Renewal{
 		renewalOf(fsm.Request{ID: "1", Author: "a"}, fsm.Renew{Resource: "a", LeaseID: "l"}),

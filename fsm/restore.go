@@ -128,6 +128,10 @@ func (op *Restore) apply(b *Batch) Decision {
 		b.dropUpload(op.Upload)
 		return *b.refuseLimit("principals", MaxPrincipals)
 	}
+	if refusal := b.checkIssuerLimits(&next.accessTable); refusal != nil {
+		b.dropUpload(op.Upload)
+		return *refusal
+	}
 	b.s = next
 	d := Decision{
 		Op: KindRestore, Outcome: OutcomeApplied, Code: Restored, Revision: next.revision,
@@ -162,6 +166,7 @@ func (op *Restore) replay(b *Batch, by *Enforcement) Decision {
 //   - Principals and credentials stay too. Otherwise a revoked credential would be valid again. A new
 //     cluster that replaces a lost one needs those of the image. With access, it gets them in
 //     addition to its own. If both have a principal, the running store's counts, with its credentials.
+//     The same goes for issuers.
 //   - All locks end, and all tokens issued so far are refused, whether s or image issued them.
 //   - Whatever needed a token in s or image still needs one: for another TokenLifeMs if it was
 //     fenced, and for ever if it was marked by a Require.
@@ -208,6 +213,9 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 	b.s.accessTable = s.accessTable.copy()
 	if access {
 		changes.Principals, changes.Credentials = b.s.addAccessOf(image)
+		if s.level >= Level2 {
+			b.s.addIssuersOf(image, s)
+		}
 		b.s.accessRevision = above
 	}
 	for e := range evidenceAfterRestore(s, image).Events(0) {
@@ -238,6 +246,16 @@ func (t *accessTable) addAccessOf(image *State) (principals, credentials uint64)
 		}
 	}
 	return principals, credentials
+}
+
+// addIssuersOf adds the issuers of image that running does not have. Their mappings are like
+// credentials: they don't lead to a principal of running.
+func (t *accessTable) addIssuersOf(image, running *State) {
+	for i := range image.Issuers() {
+		if running.Issuer(i.Name) == nil {
+			t.keepMappings(i, func(name string) bool { return running.Principal(name) == nil })
+		}
+	}
 }
 
 // addFencesOf adds fences without tokens for what was fenced in s or image, and their marks.

@@ -33,6 +33,16 @@ func validateAccess(op *ChangeAccess) error {
 		}
 		bytes += 4 * maxNameBytes
 	}
+	if len(op.Issuers) > MaxIssuers || len(op.RemoveIssuers) > MaxIssuers {
+		return invalid("issuers", "are more than %d", MaxIssuers)
+	}
+	for i := range op.Issuers {
+		size, err := validateIssuer(&op.Issuers[i])
+		if err != nil {
+			return err
+		}
+		bytes += size
+	}
 	for _, name := range op.Names() {
 		if len(name) > maxNameBytes {
 			return invalid("access", "has a name longer than %d bytes", maxNameBytes)

@@ -297,7 +297,7 @@ func (g *guarded) checkRoutes() {
 			path := strings.ReplaceAll(strings.ReplaceAll(template, "{arg:.*}", "#"), "{arg:[^/]*}", "")
 			path = strings.Replace(strings.Replace(path, "/points/#", "/points/#/db", 1), "/members/", "/members/n9", 1)
 			path = strings.Replace(path, "/ui/#", "/ui/", 1)
-			if method != "HEAD" && path != wire.RouteWhoami && !tested[method+" "+path] {
+			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && !tested[method+" "+path] {
 				g.t.Errorf("%s %s is not tested", method, path)
 			}
 		}

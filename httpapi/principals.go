@@ -28,6 +28,12 @@ func (h *Handler) getAccess(w http.ResponseWriter, c *call) error {
 			ID: one.ID, Principal: one.Principal, Expires: timeOf(one.Expires), Join: one.Join,
 		})
 	}
+	for i := range state.Issuers() {
+		page.Issuers = append(page.Issuers, issuerOf(i))
+	}
+	for l := range state.Logins() {
+		page.Logins = append(page.Logins, loginOf(l))
+	}
 	list := jsonList{call: c}
 	for p := range state.Principals() {
 		if err := list.add(principalOf(p)); err != nil {
@@ -65,6 +71,14 @@ func (h *Handler) changeAccess(w http.ResponseWriter, c *call) error {
 		}
 		change.Credentials = append(change.Credentials, credential)
 	}
+	change.RemoveIssuers = body.RemoveIssuers
+	for _, one := range body.Issuers {
+		issuer, err := parseIssuer(&one)
+		if err != nil {
+			return err
+		}
+		change.Issuers = append(change.Issuers, issuer)
+	}
 	c.names = change.Names()
 	return h.submit(w, c, change)
 }
@@ -92,6 +106,9 @@ func (h *Handler) whoami(w http.ResponseWriter, c *call) error {
 		caller.Principal = principalOf(p)
 	} else if known {
 		caller.Principal = principalOf(&fsm.Principal{Name: who.Principal, Grants: []fsm.Grant{{Rights: rightsOnStore(state, who)}}})
+	}
+	if l := state.Login(who.Credential); l != nil {
+		caller.Issuer, caller.Subject = l.Issuer, l.Subject
 	}
 	sendOK(w, caller)
 	return nil

@@ -86,6 +86,7 @@ func (h *Handler) router() *mux.Router {
 		endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightAccess), h.getAccess},
 		endpoint{"POST", nil, identified, onStore(fsm.RightAccess), h.changeAccess})
 	h.route(m, wire.RouteWhoami, endpoint{"GET", []string{consistency}, nil, authenticated, h.whoami})
+	h.route(m, wire.RouteLogin, endpoint{"POST", nil, nil, nothing, h.logIn})
 
 	h.route(m, wire.RouteCluster, endpoint{"GET", nil, nil, onStore(fsm.RightMembers | fsm.RightMetrics), h.getCluster})
 	h.route(m, wire.RouteClusterHealth, endpoint{"GET", nil, nil, nothing, h.getClusterHealth}) // checks the right itself

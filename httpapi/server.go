@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/internal/admit"
+	"github.com/fencekv/fencekv/internal/login"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -43,6 +44,7 @@ type Handler struct {
 	hosts     hostCheck
 	proxies   *proxies
 	access    *access
+	logins    *login.Service
 	gate      *admit.Gate
 	schemas   *schema.Checker
 	store     *storeID
@@ -80,6 +82,8 @@ func New(cfg Config) (*Handler, error) {
 	h.store = &storeID{node: cfg.Node}
 	h.states = stateReader{node: cfg.Node, store: h.store, name: self.Name, access: h.access}
 	h.metrics = newMetrics(&cfg, h.gate)
+	h.logins = login.New(cfg.Node, h.access.newest.read, h.log)
+	h.metrics.registry.MustRegister(h.logins.Metrics()...)
 	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, gate: h.gate, proxies: h.proxies}
 	h.forwarder = newForwarder(cfg.Node, self.Name, h.log, h.answers)
 	h.watches = newWatches(cfg.Node, h.states, h.gate, h.metrics, draining)

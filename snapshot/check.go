@@ -31,6 +31,8 @@ type checker struct {
 	parts       uint64 // of the upload so far
 	absences    int64  // so far
 
+	issuers, mappings, logins int // so far
+
 	state  stateCounts // of the records so far
 	upload int64       // bytes of the uploaded parts so far
 	limit  int64       // for state and upload together
@@ -102,6 +104,10 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), checkLeaseKey(record))
 	case *fsm.SlotChoice:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), checkSlotChoice(record))
+	case *fsm.Issuer:
+		err = errors.Join(c.checkOrder(k, record.Name), c.checkIssuer(record))
+	case *fsm.Login:
+		err = errors.Join(c.checkOrder(k, record.ID), c.checkLogin(record))
 	}
 	if err == nil && c.state.size()+c.upload > c.limit {
 		return ErrTooLarge
@@ -234,6 +240,38 @@ func checkLeaseKey(k *fsm.LeaseKey) error {
 func checkSlotChoice(c *fsm.SlotChoice) error {
 	inside := fsm.Covers(c.Resource, c.Granted) && len(c.Granted) <= len(fsm.SlotResource(c.Resource, c.Slots))
 	if c.Slots < 1 || c.Slots > fsm.MaxSlots || c.Granted != "" && !inside {
+		return errShape
+	}
+	return nil
+}
+
+func (c *checker) checkIssuer(i *fsm.Issuer) error {
+	c.issuers++
+	if c.mappings += len(i.Mappings); c.issuers > fsm.MaxIssuers || c.mappings > fsm.MaxMappings {
+		return errAccess
+	}
+	if max(len(i.CA), len(i.Keys), len(i.Fetched)) > fsm.MaxIssuerKeyBytes {
+		return errLength
+	}
+	for n, m := range i.Mappings {
+		if len(m.Subject)+len(m.Principal) > maxSmallRecord {
+			return errLength
+		}
+		if n > 0 && m.Subject <= i.Mappings[n-1].Subject {
+			return errOrder
+		}
+	}
+	return nil
+}
+
+func (c *checker) checkLogin(l *fsm.Login) error {
+	if c.logins++; c.logins > fsm.MaxLogins+fsm.MaxMappings {
+		return errAccess
+	}
+	if len(l.ID)+len(l.Principal)+len(l.Issuer)+len(l.Subject) > maxSmallRecord {
+		return errLength
+	}
+	if l.Expires == 0 || l.Join != "" {
 		return errShape
 	}
 	return nil

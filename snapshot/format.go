@@ -61,6 +61,8 @@ const (
 	kindAbsence
 	kindLeaseKey
 	kindSlotChoice
+	kindIssuer
+	kindLogin
 
 	kinds // one more than the highest
 )
@@ -71,6 +73,7 @@ var kindNames = [...]string{
 	kindPrincipal: "principal", kindCredential: "credential", kindEvent: "event",
 	kindPart: "part of an image", kindEnd: "end", kindAbsence: "absence",
 	kindLeaseKey: "key of a lease", kindSlotChoice: "choice of a slot",
+	kindIssuer: "issuer", kindLogin: "login",
 }
 
 func (k kind) String() string {

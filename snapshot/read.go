@@ -55,6 +55,10 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddLeaseKey(record)
 		case *fsm.SlotChoice:
 			builder.AddSlotChoice(record)
+		case *fsm.Issuer:
+			builder.AddIssuer(record)
+		case *fsm.Login:
+			builder.AddLogin(record)
 		}
 	})
 	if err != nil {
@@ -301,6 +305,10 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeLeaseKey(d)
 	case kindSlotChoice:
 		record = decodeSlotChoice(d)
+	case kindIssuer:
+		record = new(fsm.DecodeIssuer(d))
+	case kindLogin:
+		record = new(fsm.DecodeLogin(d))
 	default:
 		return errKind
 	}

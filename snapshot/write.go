@@ -154,6 +154,18 @@ func (w *writer) writeState(s *fsm.State) {
 			w.writeRecord(kindSlotChoice, c)
 		}
 	}
+	for i := range s.Issuers() {
+		w.startRecord()
+		fsm.EncodeIssuer(&w.record, i)
+		w.writeRecord(kindIssuer, i)
+	}
+	if !w.backup { // workloads log in again
+		for l := range s.Logins() {
+			w.startRecord()
+			fsm.EncodeLogin(&w.record, l)
+			w.writeRecord(kindLogin, l)
+		}
+	}
 }
 
 // writeEnd writes the last record.

@@ -164,6 +164,8 @@ export function isConfidential(endpoint: string): boolean;
 export interface ClientOptions {
   /** A function is called before the first request, and again when a node refuses the secret. */
   secret?: string | (() => string | Promise<string>);
+  /** Replaces `secret`: a file with a token to log in with. It is read again for each login. */
+  loginTokenFile?: string;
   /** Sends the secret over http:// to other machines. Only if something else encrypts it. */
   allowPlaintext?: boolean;
   /** Limits a call with all its attempts, apart from the wait for a lock. Default: 10,000. */

@@ -78,7 +78,9 @@ export class Client {
   static fromEnv(options = {}, env = process?.env ?? {}) {
     const { FENCEKV_CACERT: cacert, FENCEKV_CERT: cert, FENCEKV_KEY: key } = env;
     const allowPlaintext = env.FENCEKV_INSECURE_ALLOW_PLAINTEXT === "true";
-    options = { secret: env.FENCEKV_AUTH_TOKEN, cacert, cert, key, allowPlaintext, ...options };
+    const secret = options.loginTokenFile ? undefined : env.FENCEKV_AUTH_TOKEN;
+    options = { secret, cacert, cert, key, allowPlaintext, ...options };
+    if (!options.secret) options = { loginTokenFile: env.FENCEKV_LOGIN_TOKEN_FILE, ...options };
     const scheme = options.cacert || options.cert ? "https://" : "http://";
     const endpoints = (env.FENCEKV_ADDR || "http://127.0.0.1:8700").split(",")
       .map((text) => text.trim()).filter(Boolean)
@@ -530,11 +532,14 @@ class Nodes {
   #retryReads;
   #readSecret;
   #secret; // the latest result of readSecret
+  #tokenFile; // to log in with
+  #session; // of the last login: its secret, a Stopwatch, and lastsMs and renewAfterMs on that
+  #loggingIn; // a promise, while a login is under way
   #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
   storeId; // of the store that the last revision came from
 
   constructor(endpoints, options) {
-    const { secret, allowPlaintext, timeoutMs = 10_000, ...others } = options;
+    const { secret, loginTokenFile, allowPlaintext, timeoutMs = 10_000, ...others } = options;
     const { retryReads = true, fetch, cacert, cert, key, ...unknown } = others;
     checkNoOptions(unknown);
     if (endpoints.length === 0) throw invalid("There is no endpoint.\nList the URLs of the nodes.");
@@ -545,7 +550,11 @@ class Nodes {
     const urls = [...new Set(endpoints.map(parseEndpoint))];
     this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
     this.#direct = new DirectHttp({ ca: cacert, cert, key });
-    if (secret && !allowPlaintext && !urls.every(isConfidential)) {
+    if (secret && loginTokenFile) {
+      throw invalid("There are two credentials.\nPass secret or loginTokenFile.");
+    }
+    this.#tokenFile = loginTokenFile;
+    if ((secret || loginTokenFile) && !allowPlaintext && !urls.every(isConfidential)) {
       throw invalid("A secret must not cross the network unencrypted.\nUse an https:// address.");
     }
     if (typeof secret === "function") this.#readSecret = secret;
@@ -717,16 +726,18 @@ class Nodes {
         ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
       return await exchange.limit(limitMs, answer);
     } catch (cause) {
-      throw failureOf(endpoint.url, cause);
+      throw failureOf(endpoint.url, cause, exchange.unsent);
     } finally {
       exchange.close();
     }
   }
 
   // Returns a node's successful response. Its body is left for `exchange` to read.
-  async #open(endpoint, request, exchange, mayRefresh = Boolean(this.#readSecret)) {
+  async #open(endpoint, request, exchange, mayRefresh = !request.loginToken) {
     const { method, path, query = {}, body } = request;
-    const secret = this.#secret ?? (await this.#refreshSecret());
+    const secret = request.loginToken ?? (this.#tokenFile
+      ? await this.#sessionSecret(endpoint, exchange)
+      : this.#secret ?? (await this.#refreshSecret()));
     const url = new URL(endpoint.url + path);
     url.search = new URLSearchParams(present(query));
     const send = this.#fetch ?? this.#direct.fetchFor(endpoint) ?? fetch;
@@ -752,14 +763,59 @@ class Nodes {
     const error = errorOf(problem);
     if (passedProxy(response.headers)) proxied.add(error);
     if (response.status !== 401 || !mayRefresh) throw error;
+    if (this.#tokenFile) {
+      if (this.#session?.secret === secret) this.#session = undefined;
+      if (mayHaveApplied(request, error)) throw replacedError();
+      return this.#open(endpoint, request, exchange, false);
+    }
+    if (!this.#readSecret) throw error;
     if (!mayHaveApplied(request, error)) {
       if ((await this.#refreshSecret()) === secret) throw error;
       return this.#open(endpoint, request, exchange, false);
     }
     // A proxy may have sent a first copy with a valid secret, so the doubt must reach the caller.
     if ((await this.#refreshSecret().catch(() => secret)) === secret) throw error;
-    const detail = "The secret was replaced during the request.\nSend it again.";
-    throw errorOf({ code: "unreachable", title: "No answer", detail, outcome: "unknown" });
+    throw replacedError();
+  }
+
+  // Returns a valid secret, and logs in at the endpoint if there is none. Once half of a session is
+  // over, it gets the next one in the background. So renewals don't wait for a login.
+  async #sessionSecret(endpoint, exchange) {
+    const logIn = () =>
+      (this.#loggingIn ??= this.#logIn(endpoint).finally(() => (this.#loggingIn = undefined)));
+    const session = this.#session;
+    const ageMs = session?.age.elapsedMs;
+    if (!(ageMs < session?.lastsMs)) {
+      exchange.unsent = true;
+      const secret = await logIn();
+      exchange.signal.throwIfAborted();
+      exchange.unsent = false;
+      return secret;
+    }
+    if (ageMs >= session.renewAfterMs) {
+      session.renewAfterMs = ageMs + Math.max((session.lastsMs - ageMs) / 8, 250);
+      logIn().catch(() => {}); // the old secret stays in use
+    }
+    return session.secret;
+  }
+
+  // A failure counts as that of a request that was never sent.
+  async #logIn(endpoint) {
+    const loginToken = await readToken(this.#tokenFile);
+    try {
+      const request = { ...post("/v1/access/login"), loginToken };
+      const answer = await this.#attempt(endpoint, request, Math.max(this.#timeoutMs / 3, 1000));
+      const { secret, remainingMs: lastsMs } = jsonOf(answer);
+      const renewAfterMs = Math.max(lastsMs / 2, 250);
+      this.#session = { secret, age: answer.sent, lastsMs, renewAfterMs };
+      return secret;
+    } catch (error) {
+      const { problem, cause } = failureOf(endpoint.url, error);
+      const detail = problem.code === "route_not_found"
+        ? "The node is too old for a login with a token.\nUse a secret, or upgrade the cluster."
+        : `The login failed: ${problem.detail}`;
+      throw errorOf({ ...problem, detail, outcome: "not_applied" }, { cause });
+    }
   }
 
   async #refreshSecret() {
@@ -989,6 +1045,7 @@ class Exchange {
   #controller = new AbortController();
   #unlisten;
   #reader;
+  unsent = false; // the request still waits for a login
   signal = this.#controller.signal;
 
   constructor(callerSignal) {
@@ -1088,7 +1145,7 @@ function finalError({ requestId, requestBase }, { problem, cause }, inDoubt) {
 }
 
 // A request without an answer is in doubt, unless Node.js says that it never got a connection.
-function failureOf(endpoint, cause) {
+function failureOf(endpoint, cause, unsent = false) {
   if (cause instanceof FencekvError) return cause;
   const reason = cause?.cause ?? cause;
   const why = reason?.code ?? reason?.message;
@@ -1097,11 +1154,16 @@ function failureOf(endpoint, cause) {
       "Check the address, and pass the file of your CA as cacert or in FENCEKV_CACERT.";
     return errorOf({ code: "bad_endpoint", title: "Not trusted", detail }, { cause });
   }
-  const unsent = (reason?.errors ?? [reason]).every((error) =>
+  unsent ||= (reason?.errors ?? [reason]).every((error) =>
     ["connect", "getaddrinfo"].includes(error?.syscall));
   const detail = `${endpoint} does not answer (${why}).\nCheck the network, or use another node.`;
   const outcome = unsent ? "not_applied" : "unknown";
   return errorOf({ code: "unreachable", title: "No answer", detail, outcome }, { cause });
+}
+
+function replacedError() {
+  const detail = "The secret was replaced during the request.\nSend it again.";
+  return errorOf({ code: "unreachable", title: "No answer", detail, outcome: "unknown" });
 }
 
 // A proxy or another server has answered.
@@ -1166,6 +1228,16 @@ function parseEndpoint(text) {
 function parseSecret(text) {
   if (typeof text === "string" && /^[!-~]*$/.test(text.trim())) return text.trim();
   throw invalid("This is not a secret.\nA secret is one word that begins with fkv_.");
+}
+
+async function readToken(file) {
+  try {
+    const token = (await (await import("node:fs/promises")).readFile(file, "utf8")).trim();
+    if (/^[!-~]+$/.test(token)) return token;
+    throw new Error("it is not one word of visible ASCII");
+  } catch (cause) {
+    throw invalid(`The login token can't be read: ${cause}\nCheck the file ${file}.`, { cause });
+  }
 }
 
 export function isConfidential(endpoint) {

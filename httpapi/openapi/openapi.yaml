@@ -1010,6 +1010,25 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [revision_mismatch]
 
+  /v1/access/login:
+    post:
+      operationId: logIn
+      tags: [access]
+      summary: Get a secret for the token of an issuer
+      description: >-
+        The secret is valid until the token expires, and for an hour at most. Logins with the same
+        subject may get the same secret. It is always safe to send a login again.
+      security:
+        - loginToken: []
+      responses:
+        '200':
+          description: The secret.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LoggedIn'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
   /v1/access/whoami:
     get:
       operationId: whoami
@@ -1376,6 +1395,11 @@ components:
       type: http
       scheme: bearer
       description: A secret that begins with `fkv_`. Callers with a client certificate need none.
+    loginToken:
+      type: http
+      scheme: bearer
+      bearerFormat: JWT
+      description: A token of a registered issuer. Only for a login.
     password:
       type: http
       scheme: basic
@@ -2584,7 +2608,9 @@ components:
             accessRevision:
               type: integer
               format: int64
-              description: The revision of the newest change to any of this.
+              description: The revision of the newest change to any of this, apart from logins.
+            issuers: {type: array, items: {$ref: '#/components/schemas/Issuer'}}
+            logins: {type: array, items: {$ref: '#/components/schemas/Login'}}
 
     AccessChange:
       description: Changes in one step. Removals come first.
@@ -2610,6 +2636,11 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Credential'}
           description: Each replaces the one with the same ID.
+        removeIssuers: {type: array, items: {type: string}, description: Names. Their logins end.}
+        issuers:
+          type: array
+          items: {$ref: '#/components/schemas/Issuer'}
+          description: Each replaces the one with the same name, and all its mappings.
 
     AccessChanged:
       description: The answer to a change of access. Its revision is the new `accessRevision`.
@@ -2675,6 +2706,50 @@ components:
           format: byte
           description: The SHA-256 of the secret's random part. Only in requests.
 
+    Issuer:
+      description: Signs the tokens with which workloads log in.
+      type: object
+      required: [name, url, audience]
+      properties:
+        name: {type: string}
+        url: {type: string, description: The claim `iss` of its tokens.}
+        audience: {type: string, description: Must be in their claim `aud`.}
+        ca: {type: string, description: PEM certificates to trust when keys are fetched from `url`.}
+        keys: {type: string, description: A JSON Web Key Set or PEM. Nothing is fetched then.}
+        mappings:
+          type: array
+          items: {$ref: '#/components/schemas/Mapping'}
+          description: Those to a principal that doesn't exist or is revoked are dropped.
+
+    Mapping:
+      description: Lets the tokens with exactly this subject log in as a principal.
+      type: object
+      required: [subject, principal]
+      properties:
+        subject: {type: string}
+        principal: {type: string}
+
+    Login:
+      description: What the store knows about the secret of a login.
+      type: object
+      required: [id, principal, issuer, subject, expires]
+      properties:
+        id: {type: string}
+        principal: {type: string}
+        issuer: {type: string, description: Its name.}
+        subject: {type: string}
+        expires: {type: string, format: date-time}
+
+    LoggedIn:
+      description: The response to a login.
+      allOf:
+        - $ref: '#/components/schemas/Login'
+        - type: object
+          required: [secret, remainingMs]
+          properties:
+            secret: {type: string}
+            remainingMs: {type: integer, format: int64, description: Until it expires.}
+
     Caller:
       description: The principal of a request.
       allOf:
@@ -2687,6 +2762,8 @@ components:
               type: string
               description: The ID of the secret, or the subject of the certificate.
             expires: {type: string, format: date-time}
+            issuer: {type: string, description: "Its name, if the secret comes from a login."}
+            subject: {type: string, description: Of the token of that login.}
             accessControl: {type: boolean, description: Whether access control is on.}
 
     Cluster:

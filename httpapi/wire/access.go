@@ -8,6 +8,9 @@ type Access struct {
 	Credentials    []Credential `json:"credentials"`    // without their sums
 	AccessControl  bool         `json:"accessControl"`  // while it is off, everybody may do everything but this
 	AccessRevision uint64       `json:"accessRevision"` // of the newest change to any of this
+
+	Issuers []Issuer `json:"issuers,omitempty"`
+	Logins  []Login  `json:"logins,omitempty"` // they come and go without a new accessRevision
 	Read
 }
 
@@ -54,6 +57,8 @@ type AccessChange struct {
 	RemoveCredentials []string     `json:"removeCredentials,omitempty"`
 	Principals        []Principal  `json:"principals,omitempty"`  // each replaces one with the same name
 	Credentials       []Credential `json:"credentials,omitempty"` // each replaces one with the same ID
+	RemoveIssuers     []string     `json:"removeIssuers,omitempty"`
+	Issuers           []Issuer     `json:"issuers,omitempty"` // each replaces one with the same name, and all its mappings
 }
 
 // AccessChanged answers an AccessChange. Its revision is the new accessRevision.
@@ -64,6 +69,8 @@ type Caller struct {
 	Principal
 	Credential    string    `json:"credential,omitempty"` // ID of the secret, or the one of Subjects in the certificate
 	Expires       time.Time `json:"expires,omitzero"`     // of the secret or certificate
+	Issuer        string    `json:"issuer,omitempty"`     // name of the issuer, if the secret comes from a login
+	Subject       string    `json:"subject,omitempty"`    // of the token of that login
 	AccessControl bool      `json:"accessControl"`        // while it is off, everybody may do everything
 	Read
 }

@@ -32,6 +32,7 @@ const (
 	RouteRestore       = "/v1/restore"
 	RouteAccess        = "/v1/access"
 	RouteWhoami        = "/v1/access/whoami"
+	RouteLogin         = "/v1/access/login"
 	RouteCluster       = "/v1/cluster"
 	RouteClusterHealth = "/v1/cluster/health"
 	RouteMembers       = "/v1/cluster/members"

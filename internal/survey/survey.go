@@ -36,6 +36,12 @@ type Config struct {
 // unless they are a member's address. The error says why the credential can't be sent to an endpoint.
 func Ask(ctx context.Context, cfg Config) ([]*Node, error) {
 	s := &survey{cfg: cfg, asked: make(map[string]*Node)}
+	loggingIn, cancel := context.WithTimeout(ctx, cfg.Timeout)
+	defer cancel()
+	// Without a leader there is no login, but the nodes still show something. A refusal is worth knowing.
+	if err := cfg.Client.Login(loggingIn); client.CodeOf(err) == wire.CodeUnauthenticated {
+		return nil, err
+	}
 	var given []*Node
 	if cfg.Socket != nil {
 		given = append(given, &Node{Address: socketAddress, base: "http://localhost", transport: cfg.Socket, timeout: cfg.Timeout})

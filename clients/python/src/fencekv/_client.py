@@ -12,7 +12,7 @@ from typing import Any, Literal
 from ._caller import Caller, parse_fate
 from ._errors import CompactedError
 from ._lease import Lease, acquire
-from ._nodes import Call, Credential, Nodes, without_none
+from ._nodes import Call, Credential, Login, Nodes, without_none
 from ._transport import Certificates, Endpoint, File, Pool
 from ._types import Entry, Fate, Receipt, Request, Tree, parse_entry
 from ._watch import Watch
@@ -31,6 +31,8 @@ class Client(Writer):
         endpoints: The URLs of all nodes, as a list or with commas. FENCEKV_ADDR
         auth_token: Your secret. FENCEKV_AUTH_TOKEN
         auth_token_file: A file with your secret. It is read again when the secret is refused.
+        login_token_file: A file with a token to log in with, such as that of a Kubernetes service
+            account. It is read again for each login. FENCEKV_LOGIN_TOKEN_FILE, without a secret
         cacert: A file with the CAs to trust instead of the system's. FENCEKV_CACERT
         cert: A file with your client certificate. FENCEKV_CERT
         key: A file with its private key. FENCEKV_KEY
@@ -45,6 +47,7 @@ class Client(Writer):
         *,
         auth_token: str | None = None,
         auth_token_file: File = None,
+        login_token_file: File = None,
         cacert: File = None,
         cert: File = None,
         key: File = None,
@@ -53,8 +56,13 @@ class Client(Writer):
     ) -> None:
         if auth_token and auth_token_file:
             raise ValueError("there are two credentials\nPass auth_token or auth_token_file.")
+        if login_token_file and (auth_token or auth_token_file):
+            raise ValueError("there are two credentials\nPass login_token_file or a secret.")
         _check_seconds("timeout", timeout, 0.001, _DAY)
-        secret = _setting(auth_token, "AUTH_TOKEN")
+        secret = "" if login_token_file else _setting(auth_token, "AUTH_TOKEN")
+        if not secret.strip() and not auth_token_file:
+            login_token_file = _setting(login_token_file, "LOGIN_TOKEN_FILE")
+        has_credential = secret or auth_token_file or login_token_file
         cacert, cert, key = _setting(cacert, "CACERT"), _setting(cert, "CERT"), _setting(key, "KEY")
         if key and not cert:
             raise ValueError("there is a key, but no certificate\nPass cert as well.")
@@ -63,14 +71,15 @@ class Client(Writer):
         listed = _parse_endpoints(endpoints, "https" if cacert or cert else "http")
         plaintext = _setting(allow_plaintext, "INSECURE_ALLOW_PLAINTEXT") in (True, "true")
         for endpoint in listed:
-            if (secret or auth_token_file) and not plaintext and not endpoint.is_private():
+            if has_credential and not plaintext and not endpoint.is_private():
                 raise ValueError(
                     f"your credential would cross the network unencrypted to {endpoint.url}\n"
                     "Use https://. If a service mesh encrypts the traffic, pass allow_plaintext."
                 )
         tls = any(endpoint.tls for endpoint in listed)
         self._pool = Pool(Certificates(cacert, cert, key) if tls else None)
-        nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file))
+        login = Login(login_token_file) if login_token_file else None
+        nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file), login)
         super().__init__(Caller(nodes, timeout))
 
     def lock(

@@ -7,7 +7,9 @@ import math
 import os
 import re
 import ssl
+import threading
 import time
+from contextlib import suppress
 from dataclasses import dataclass, field
 from http.client import HTTPMessage, HTTPResponse
 from typing import Any, NamedTuple
@@ -19,8 +21,9 @@ from ._transport import NETWORK_ERRORS, Connection, Endpoint, File, Pool
 from ._types import Request
 
 _MAX_ANSWER = 64 << 20  # far more than any node sends
-_MAX_CREDENTIAL = 8 << 10
+_MAX_CREDENTIAL = 64 << 10
 _AVOID_FAULTY_FOR = 300  # meanwhile the other nodes forward calls to that leader
+_LOGIN_TIMEOUT = 5  # of a login in the background
 
 # These refusals are about one node. Another one may serve the call.
 _NODE_FAULTS = {"internal", "removed_from_cluster", "route_not_found", "wrong_host"}
@@ -51,6 +54,7 @@ class Call:
     body: bytes | dict[str, Any] | None = None
     request: Request | None = None
     wait_until: float | None = None  # for an acquire; each try asks for the rest of the wait
+    login_token: str = field(default="", repr=False)  # replaces the secret in a login
 
     def wait(self) -> float:
         return 0 if self.wait_until is None else max(self.wait_until - time.monotonic(), 0.001)
@@ -154,6 +158,29 @@ class Credential:
         self.secret = secret.strip()
 
 
+class Session(NamedTuple):
+    """The result of a login. Its times are seconds after sent."""
+
+    secret: str
+    sent: Moment
+    lasts: float
+    renew_after: float
+
+
+class Login:
+    """A file with a token, and the last session that it has given."""
+
+    def __init__(self, file: File) -> None:
+        self.token = Credential("", file)
+        self.session: Session | None = None
+
+    def read_token(self) -> str:
+        self.token.reload()
+        if not (token := self.token.secret):
+            raise ValueError("its file is empty")
+        return token
+
+
 class Nodes:
     """Sends single tries, and remembers what the answers say about the cluster.
 
@@ -161,13 +188,20 @@ class Nodes:
     Each field is replaced as a whole, and an outdated value costs at most another request.
     """
 
-    def __init__(self, endpoints: list[Endpoint], pool: Pool, credential: Credential) -> None:
+    def __init__(
+        self,
+        endpoints: list[Endpoint],
+        pool: Pool,
+        credential: Credential,
+        login: Login | None = None,
+    ) -> None:
         self._listed = endpoints
         self.store = OwnStore()
         self.current = endpoints[0]  # gets the next try
         self.seen: Seen | None = None  # a recent revision of the store
         self._pool = pool
         self._credential = credential
+        self._login = login
         self._avoid_until: dict[Endpoint, float] = {}
 
     @property
@@ -228,9 +262,9 @@ class Nodes:
             raise
 
     def _open(
-        self, call: Call, endpoint: Endpoint, deadline: float
+        self, call: Call, endpoint: Endpoint, deadline: float, after_refusal: bool = False
     ) -> tuple[Connection, HTTPResponse]:
-        secret = self._credential.secret
+        secret = call.login_token or self._secret_for(endpoint, deadline)
         connection, response = self._exchange(call, secret, endpoint, deadline)
         if "Fencekv-Node" in response.headers:
             named, status = response.headers.get("Fence-Store", ""), response.status
@@ -248,19 +282,62 @@ class Nodes:
         failure = self._explain(call, endpoint, response, self._read(connection, response))
         if failure.code and not failure.lasting:
             self._learn(endpoint, response)
-        if response.status == 401:
+        if response.status == 401 and not call.login_token:
             doubt = failure.received  # a proxy may have sent a first copy with a valid credential
             try:
                 self._credential.reload()
             except (OSError, ValueError) as error:
                 why = f"the credential was refused, and can't be read again: {error}"
                 raise Failure(endpoint, why, retry=False, received=doubt, lasting=True) from error
-            if self._credential.secret != secret:
+            if self._login and (session := self._login.session) and session.secret == secret:
+                self._login.session = None
+            renewed = not after_refusal if self._login else self._credential.secret != secret
+            if renewed:
                 if doubt:
                     why = "the credential was replaced during the request"
                     raise Failure(endpoint, why, retry=True, received=True)
-                return self._open(call, endpoint, deadline)
+                return self._open(call, endpoint, deadline, after_refusal=True)
         raise failure
+
+    def _secret_for(self, endpoint: Endpoint, deadline: float) -> str:
+        """Return the secret for a try, and log in at its endpoint if there is no valid one.
+
+        Once half of a session is over, a thread gets the next one. So renewals don't wait for it.
+        """
+        if not (login := self._login):
+            return self._credential.secret
+        session = login.session
+        if not session or (age := session.sent.elapsed()) >= session.lasts:
+            return self._log_in(login, endpoint, deadline)
+        if age >= session.renew_after:
+            pause = max((session.lasts - age) / 8, 0.25)  # in case it fails
+            login.session = session._replace(renew_after=age + pause)
+            with suppress(RuntimeError):  # no thread starts while the program exits
+                threading.Thread(target=self._renew, args=(login, endpoint), daemon=True).start()
+        return session.secret
+
+    def _renew(self, login: Login, endpoint: Endpoint) -> None:
+        with suppress(Failure):  # the old secret stays in use
+            self._log_in(login, endpoint, time.monotonic() + _LOGIN_TIMEOUT)
+
+    def _log_in(self, login: Login, endpoint: Endpoint, deadline: float) -> str:
+        """Return a new secret. A failure counts as that of a call that was never sent."""
+        try:
+            call = Call("POST", "/v1/access/login", login_token=login.read_token())
+        except (OSError, ValueError) as error:
+            why = f"the login token can't be read: {error}"
+            raise Failure(endpoint, why, retry=False, received=False, lasting=True) from error
+        try:
+            answer = self.send(call, endpoint, deadline)
+        except Failure as failure:
+            if failure.code == "route_not_found":
+                why = "the node is too old for a login with a token"
+                raise Failure(endpoint, why, retry=False, received=False, lasting=True) from None
+            failure.received = failure.proxied = False
+            raise
+        secret, lasts = str(answer.json()["secret"]), answer.json()["remainingMs"] / 1000
+        login.session = Session(secret, answer.sent, lasts, max(lasts / 2, 0.25))
+        return secret
 
     def _addresses_of(self, listed: Endpoint) -> list[Endpoint]:
         count = max(self._pool.names.count(listed.host), 1)

@@ -75,6 +75,7 @@ use --data instead.`,
 		accessListCommand(a), accessShowCommand(a), accessWhoamiCommand(a), accessCanCommand(a),
 		accessGrantCommand(a), accessUngrantCommand(a), accessApplyCommand(a),
 		accessSecretCommand(a), accessNewSecretCommand(a), accessJoinSecretCommand(a), accessRevokeCommand(a),
+		issuerCommand(a), accessLoginCommand(a),
 		accessSwitchCommand(a, true), accessSwitchCommand(a, false), accessResetCommand(a),
 	)
 	return cmd
@@ -159,6 +160,7 @@ func accessShowCommand(a *accessApp) *cobra.Command {
 			}{p, secrets}
 			return a.ShowAs(body, func() term.Sheet {
 				s := principalSheet(&p)
+				s.Rows = append(s.Rows, now.loginRows(p.Name)...)
 				for _, one := range secrets {
 					s.Rows = append(s.Rows, []string{"secret", one.ID + " until " + term.ShownTime(one.Expires)})
 				}
@@ -202,6 +204,9 @@ func accessWhoamiCommand(a *accessApp) *cobra.Command {
 				a.warnOpen(me.AccessControl)
 				s := principalSheet(&me.Principal)
 				s.Rows = append(s.Rows, []string{"credential", me.Credential})
+				if me.Issuer != "" {
+					s.Rows = append(s.Rows, []string{"login of", me.Subject + " at " + me.Issuer})
+				}
 				if !me.Expires.IsZero() {
 					s.Rows = append(s.Rows, []string{"until", term.ShownTime(me.Expires)})
 				}

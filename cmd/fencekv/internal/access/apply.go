@@ -36,20 +36,33 @@ func accessApplyCommand(a *accessApp) *cobra.Command {
     - name: bill
       grants:
         - {prefix: app/bill/, rights: [read, write, lock]}
+  issuers:
+    - name: k8s
+      url: https://kubernetes.default.svc.cluster.local
+      audience: fencekv
+      mappings:
+        - {subject: 'system:serviceaccount:shop:bill', principal: bill}
 
 Each grant needs a prefix. The prefix '' is the whole store.
 
 Principals in the file get exactly the grants that are there, and keep their
 secrets. Others stay as they are, unless you give --prune, which revokes them.
 Even then, admin and you stay. The output of fencekv access ls -o json is such a
-file. With --prune, the command asks first. A script must pass --yes.`,
+file. With --prune, the command asks first. A script must pass --yes.
+
+Issuers are optional, and may have the text of their ca or keys. Those in the
+file get exactly its mappings. If it has issuers, --prune removes the others.`,
 		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			want, err := a.loadPrincipals(args[0])
+			file, err := a.loadAccess(args[0])
 			if err != nil {
 				return err
+			}
+			want := file.Principals
+			if prune && len(want) == 0 {
+				return fmt.Errorf("%s has no principals, so --prune would revoke all", args[0])
 			}
 			c, err := a.caller()
 			if err != nil {
@@ -64,6 +77,11 @@ file. With --prune, the command asks first. A script must pass --yes.`,
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
 				change := planAccess(now, want, prune, me.Name)
 				changes = tree.Compare(accessTree(now.Principals), accessTree(after(now.Principals, change)), true)
+				ofIssuers, err := planIssuers(now, file.Issuers, prune, change)
+				if err != nil {
+					return nil, err
+				}
+				changes = append(changes, ofIssuers...)
 				if dry || len(changes) == 0 {
 					return nil, nil
 				}
@@ -134,8 +152,8 @@ func showAccessPlan(a *cli.App, changes []tree.Change) error {
 	return trees.ShowChanges(a, "", changes, d)
 }
 
-// loadPrincipals reads principals from a file, or from standard input if path is -.
-func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
+// loadAccess reads principals and issuers from a file, or from standard input if path is -.
+func (a *accessApp) loadAccess(path string) (*wire.Access, error) {
 	path, text, err := textfile.ReadArg(path, a.Stdin, textfile.MaxSettings)
 	if err != nil {
 		return nil, err
@@ -171,7 +189,7 @@ func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
 	if unset := accessjson.FindUnset(text); unset != nil {
 		return nil, fmt.Errorf("%s: %s %s", path, unset.Field, unset.Problem)
 	}
-	if len(file.Principals) == 0 {
+	if len(file.Principals)+len(file.Issuers) == 0 {
 		return nil, fmt.Errorf("%s has no principals", path)
 	}
 	names := map[string]bool{}
@@ -192,7 +210,7 @@ func (a *accessApp) loadPrincipals(path string) ([]wire.Principal, error) {
 		p.Grants = grants
 		p.Since = p.Since.UTC().Truncate(time.Millisecond) // as the store keeps it
 	}
-	return file.Principals, nil
+	return &file, checkIssuers(path, file.Issuers)
 }
 
 // planAccess returns the change that makes principals those of a file. The caller me stays.

@@ -185,9 +185,9 @@ connections that are open.
 SECRET is the ID of a secret, or all of its text. The principal keeps its
 grants, its other secrets, and the locks that it can still renew.
 
-NAME is a principal. Its grants, secrets and locks end, and so do the client
-certificates that were issued until now. A new grant enables it again, but all
-of these stay void.
+NAME is a principal. Its grants, secrets, mappings and locks end, and so do the
+client certificates that were issued until now. A new grant enables it again,
+but all of these stay void.
 
 The store keeps the name for that. With --forget it does not. Only use that if
 there are no certificates, because they would count again after a new grant.`,
@@ -211,6 +211,11 @@ there are no certificates, because they would count again after a new grant.`,
 					} else {
 						change.Principals = []wire.Principal{{Name: id, Disabled: true, Since: now.at}}
 					}
+					return change, nil
+				}
+				if i := slices.IndexFunc(now.Logins, func(l wire.Login) bool { return l.ID == id }); i >= 0 {
+					change.RemoveCredentials = []string{id}
+					text = fmt.Sprintf("The secret %s is void. %s can log in again while it is mapped\n", id, term.Printable(now.Logins[i].Subject))
 					return change, nil
 				}
 				i := slices.IndexFunc(now.Credentials, func(c wire.Credential) bool { return c.ID == id })

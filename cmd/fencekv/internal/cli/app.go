@@ -49,15 +49,16 @@ type App struct {
 }
 
 type globalFlags struct {
-	Addr          string // base URLs, comma between
-	FenceToken    string // canonical decimal; empty sends none
-	AuthTokenFile string
-	Tls           client.TLSFiles
-	Output        string        // asTable, asJSON or asRaw
-	Timeout       time.Duration // of one call with all its tries, not counting a wait for a lock
-	Curl          bool
-	Context       string
-	Yes           bool
+	Addr           string // base URLs, comma between
+	FenceToken     string // canonical decimal; empty sends none
+	AuthTokenFile  string
+	LoginTokenFile string // absolute, once the flags are complete
+	Tls            client.TLSFiles
+	Output         string        // asTable, asJSON or asRaw
+	Timeout        time.Duration // of one call with all its tries, not counting a wait for a lock
+	Curl           bool
+	Context        string
+	Yes            bool
 
 	Endpoints  []string       // addr, taken apart
 	Token      uint64         // fenceToken as a number, 0 for none
@@ -69,9 +70,12 @@ type globalFlags struct {
 // Variables returns the environment variables with which another fencekv command reaches the same
 // cluster as the same principal.
 func (f *globalFlags) Variables(authToken string) []string {
+	if f.LoginTokenFile != "" {
+		authToken = "" // it would expire, see selectLogin
+	}
 	all := []string{EnvAddr + "=" + strings.Join(f.Endpoints, ",")}
 	for _, v := range []struct{ name, value string }{
-		{EnvAuthToken, authToken}, {EnvCACert, f.Tls.CA}, {EnvCert, f.Tls.Cert}, {EnvKey, f.Tls.Key},
+		{EnvAuthToken, authToken}, {EnvLoginTokenFile, f.LoginTokenFile}, {EnvCACert, f.Tls.CA}, {EnvCert, f.Tls.Cert}, {EnvKey, f.Tls.Key},
 	} {
 		if v.value != "" {
 			all = append(all, v.name+"="+v.value)
@@ -89,6 +93,9 @@ func (s ExitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)
 // global flags.
 func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	if err := selectContext(a, cmd); err != nil {
+		return err
+	}
+	if err := selectLogin(a, cmd); err != nil {
 		return err
 	}
 	f := &a.Flags
@@ -153,5 +160,7 @@ func (a *App) Given(cmd *cobra.Command, flag, env string) string {
 
 // WithoutCredential returns the environment without the credential of the caller.
 func WithoutCredential(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool { return strings.HasPrefix(pair, EnvAuthToken+"=") })
+	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
+		return strings.HasPrefix(pair, EnvAuthToken+"=") || strings.HasPrefix(pair, EnvLoginTokenFile+"=")
+	})
 }

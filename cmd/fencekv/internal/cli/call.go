@@ -53,7 +53,7 @@ func ClientConfig(a *App) (client.Config, error) {
 			Notef(a, "fencekv: every user of this machine can read your credential in %[1]s; run: chmod o-r %[1]s\n", file)
 		}
 	} else {
-		cfg.AuthToken = strings.TrimSpace(a.Env(EnvAuthToken))
+		cfg.AuthToken, cfg.LoginTokenFile = strings.TrimSpace(a.Env(EnvAuthToken)), a.Env(EnvLoginTokenFile)
 	}
 	return cfg, nil
 }

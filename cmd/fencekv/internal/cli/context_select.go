@@ -45,6 +45,7 @@ var impacts = map[impact][]string{
 	impactRead: {
 		"get", "list", "history", "watch", "diff", "export", "decisions", "backup", "status", "ready", "doctor", "debug",
 		"locks ls", "locks show", "request show", "members ls", "access ls", "access show", "access whoami", "access can",
+		"access login", "access issuer ls",
 		"terraform history", "terraform diff", "fetch",
 	},
 	impactWrite: {
@@ -52,6 +53,7 @@ var impacts = map[impact][]string{
 		"terraform rollback", "publish", "gc",
 		"locks touch", "locks report", "locks require", "request seal", "members join", "members transfer",
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
+		"access issuer set", "access issuer map", "access issuer unmap", "access issuer remove",
 	},
 	impactDestroy: {"restore", "locks revoke", "members remove", "upgrade finalize"},
 }
@@ -107,8 +109,8 @@ func selectContext(a *App, cmd *cobra.Command) error {
 	if !cmd.Flag("auth-token-file").Changed {
 		a.Flags.AuthTokenFile = c.AuthTokenFile
 	}
-	unsetVariables(a, EnvAuthToken, EnvCACert, EnvCert, EnvKey)
-	chosen := globalFlags{Endpoints: []string{c.Addr}, Tls: client.TLSFiles{CA: c.CACert, Cert: c.Cert, Key: c.Key}}
+	unsetVariables(a, EnvAuthToken, EnvLoginTokenFile, EnvCACert, EnvCert, EnvKey)
+	chosen := globalFlags{Endpoints: []string{c.Addr}, LoginTokenFile: c.LoginTokenFile, Tls: client.TLSFiles{CA: c.CACert, Cert: c.Cert, Key: c.Key}}
 	a.Environ = slices.Concat(a.Environ, chosen.Variables(""), []string{EnvContextAddr + "=" + c.Addr})
 	return nil
 }
@@ -119,7 +121,7 @@ func dropForeignCredentials(a *App, addresses string) {
 	own := a.Env(EnvContextAddr)
 	for address := range strings.SplitSeq(addresses, ",") {
 		if own != "" && !slices.Contains(strings.Split(own, ","), address) {
-			unsetVariables(a, EnvAuthToken, EnvCert, EnvKey, EnvContextAddr)
+			unsetVariables(a, EnvAuthToken, EnvLoginTokenFile, EnvCert, EnvKey, EnvContextAddr)
 		}
 	}
 }

@@ -50,8 +50,9 @@ context is used, neither its credential nor its question.`,
 	}
 	set := change("set NAME", "Create or change a context",
 		"set prod --addr https://kv1:8700 --production \\\n    --cacert ca.pem --auth-token-file kim.secret", setContext)
-	set.Long = `Create or change a context. It keeps --addr, --auth-token-file, --cacert, --cert
-and --key. Whatever you leave out stays as it is.`
+	set.Long = `Create or change a context. It keeps --addr, --auth-token-file or
+--login-token-file, --cacert, --cert and --key. Whatever you leave out stays as
+it is.`
 	set.Flags().Bool("production", false, "ask before every command that writes")
 	cmd.AddCommand(set,
 		change("use NAME", "Make a context the current one", "use prod", func(_ *cobra.Command, file *cli.ContextFile, name string) error {
@@ -82,7 +83,14 @@ and --key. Whatever you leave out stays as it is.`
 // setContext takes only flags, because the environment may describe another cluster.
 func setContext(cmd *cobra.Command, file *cli.ContextFile, name string) (err error) {
 	c := file.Contexts[name]
-	for flag, path := range map[string]*string{"auth-token-file": &c.AuthTokenFile, "cacert": &c.CACert, "cert": &c.Cert, "key": &c.Key} {
+	for _, name := range []string{"auth-token-file", "login-token-file"} {
+		if flag := cmd.Flag(name); flag.Changed && flag.Value.String() != "" {
+			c.AuthTokenFile, c.LoginTokenFile = "", "" // one replaces the other
+		}
+	}
+	for flag, path := range map[string]*string{
+		"auth-token-file": &c.AuthTokenFile, "login-token-file": &c.LoginTokenFile, "cacert": &c.CACert, "cert": &c.Cert, "key": &c.Key,
+	} {
 		if !cmd.Flag(flag).Changed {
 			continue
 		}

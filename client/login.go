@@ -1,0 +1,184 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// minLoginPause is the least time between two logins in the background.
+const minLoginPause = 250 * time.Millisecond
+
+// login gets credentials for the token in Config.LoginTokenFile. Its state is that of the last success.
+type login struct {
+	file  string
+	turn  chan struct{} // has a value during a login, so that calls share it
+	state atomic.Pointer[loginState]
+}
+
+type loginState struct {
+	secret     string
+	sent       time.Time
+	lasts      time.Duration // from sent on; 0 after a node has refused the secret
+	renewAfter time.Duration // from sent on
+}
+
+func newLogin(file string) (*login, error) {
+	if file == "" {
+		return nil, nil
+	}
+	file, err := filepath.Abs(file)
+	if err != nil {
+		return nil, err
+	}
+	l := &login{file: file, turn: make(chan struct{}, 1)}
+	l.state.Store(new(loginState))
+	_, err = l.readToken()
+	return l, err
+}
+
+func (l *login) readToken() (string, error) {
+	token, err := newCredential("", l.file)
+	if err == nil && token.current() == "" {
+		err = fmt.Errorf("%s is empty", l.file)
+	}
+	return token.current(), err
+}
+
+// forget makes the next call log in, unless that has happened since a node refused this secret.
+func (l *login) forget(refused string) {
+	if s := l.state.Load(); s.secret == refused {
+		l.state.CompareAndSwap(s, &loginState{secret: s.secret})
+	}
+}
+
+// Login logs in with Config.LoginTokenFile, unless the client has a valid credential or no such file.
+// All calls do that by themselves. You only need it before AuthToken, or to check your settings.
+func (c *Client) Login(ctx context.Context) error {
+	if c.login == nil {
+		return nil
+	}
+	if _, valid := c.loginSecret(); valid {
+		return nil
+	}
+	_, err := c.Do(ctx, Call{Method: http.MethodGet, Path: wire.RouteStatus})
+	return err
+}
+
+// loginSecret returns the newest secret, and whether it is still valid. Once half of its time is over,
+// it gets the next one in the background. So calls and renewals don't wait for a login.
+func (c *Client) loginSecret() (secret string, valid bool) {
+	s := c.login.state.Load()
+	age := c.ageOf(s)
+	if age >= s.renewAfter && age < s.lasts {
+		select {
+		case c.login.turn <- struct{}{}:
+			go c.renewLogin(s)
+		default:
+		}
+	}
+	return s.secret, age < s.lasts
+}
+
+// ageOf includes the time that the machine was suspended, see Lease.sentAt.
+func (c *Client) ageOf(s *loginState) time.Duration {
+	now := time.Now()
+	return max(now.Sub(s.sent), c.wallTime(now).Sub(c.wallTime(s.sent)))
+}
+
+// renewLogin replaces s, and gives the turn back. After a failure the old secret stays in use.
+func (c *Client) renewLogin(s *loginState) {
+	defer func() { <-c.login.turn }()
+	if c.login.state.Load() != s {
+		return
+	}
+	if _, err := c.tryLogin(context.Background(), &Call{}, c.nextEndpoint()); err != nil {
+		next, age := *s, c.ageOf(s)
+		next.renewAfter = age + max((s.lasts-age)/8, minLoginPause)
+		c.login.state.CompareAndSwap(s, &next)
+	}
+}
+
+// tokenFor returns the credential for a try of op at endpoint, and logs in there if it has to. A
+// failure is that of the try, and op was not sent.
+func (c *Client) tokenFor(ctx context.Context, op *Call, endpoint target) (string, *Answer, error) {
+	switch {
+	case op.loginToken != "":
+		return op.loginToken, nil, nil
+	case c.login == nil:
+		return c.credential.current(), nil, nil
+	}
+	if secret, valid := c.loginSecret(); valid || op.Path == wire.RouteReady || op.Path == wire.RouteHealth {
+		return secret, nil, nil
+	}
+	select {
+	case c.login.turn <- struct{}{}:
+		defer func() { <-c.login.turn }()
+	case <-ctx.Done():
+		return "", nil, &tryError{err: ctx.Err()}
+	case <-time.After(time.Until(earlier(time.Now().Add(c.cfg.tryTimeout()), op.deadline))):
+		return "", nil, &tryError{err: fmt.Errorf("log in: %w", context.DeadlineExceeded)}
+	}
+	if secret, valid := c.loginSecret(); valid {
+		return secret, nil, nil
+	}
+	a, err := c.tryLogin(ctx, op, endpoint)
+	return c.login.state.Load().secret, a, err
+}
+
+// tryLogin logs in once, on behalf of op. The caller must have the turn.
+func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
+	token, err := c.login.readToken()
+	if err != nil {
+		return nil, &tryError{err: fmt.Errorf("read the login token: %w", err), final: true}
+	}
+	call := &Call{Method: http.MethodPost, Path: wire.RouteLogin, Endpoint: op.Endpoint, hasSpare: op.hasSpare, deadline: op.deadline, loginToken: token}
+	a, err := c.try(ctx, call, endpoint)
+	if err != nil {
+		return loginFailure(a, err)
+	}
+	in, err := decodeAnswer[wire.LoggedIn](a)
+	if err != nil || in.Secret == "" || checkCredential(in.Secret) != nil {
+		return nil, &tryError{err: errors.New("log in: the response has no secret")}
+	}
+	lasts := time.Duration(in.RemainingMs) * time.Millisecond
+	c.login.state.Store(&loginState{secret: in.Secret, sent: a.Sent, lasts: lasts, renewAfter: max(lasts/2, minLoginPause)})
+	return nil, nil
+}
+
+// loginFailure returns a failed login as the failure of a call that was not sent. It removes whatever
+// would put the outcome of that call in doubt, such as the headers of a proxy.
+func loginFailure(a *Answer, err error) (*Answer, error) {
+	if t, ok := errors.AsType[*tryError](err); ok {
+		return nil, &tryError{err: t.err, final: t.final}
+	}
+	p, ok := errors.AsType[*Problem](err)
+	if !ok || a == nil {
+		return nil, err
+	}
+	refusal := *p
+	refusal.Outcome, refusal.Detail = wire.NotApplied, "the login failed: "+p.Detail
+	if p.Code == wire.CodeRouteNotFound {
+		refusal.Detail = "the node is too old for a login with a token. Use a secret, or upgrade the cluster"
+	}
+	return &Answer{Status: a.Status, Header: http.Header{"Retry-After": a.Header["Retry-After"]}, Sent: a.Sent, endpoint: a.endpoint}, typedError(&refusal)
+}
+
+// renewCredential is called after a node has refused the credential of op. It reports whether another
+// try may have a better one.
+func (c *Client) renewCredential(op *Call, refused string) (bool, error) {
+	if c.login == nil {
+		return c.credential.renew(refused)
+	}
+	if op.loginToken != "" {
+		return false, nil
+	}
+	c.login.forget(refused)
+	return !op.afterRefusal, nil
+}

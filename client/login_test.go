@@ -1,0 +1,64 @@
+package client_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// If this fails, a failed login puts a write in doubt that was never sent, or hides the doubt about one
+// that was.
+func TestOutcomeWhenLoginFails(t *testing.T) {
+	refusal := func(code wire.Code, outcome wire.Outcome) *http.Response {
+		info, _ := wire.Lookup(code)
+		p := wire.Problem{Code: code, Status: info.Status, Outcome: outcome}
+		return answer(p.Status, p, "Content-Type: "+wire.TypeProblem, wire.HeaderOutcome+": "+string(outcome), "Via: proxy")
+	}
+	for name, c := range map[string]struct {
+		write   wire.Outcome // of the 401 for the write
+		login   wire.Code    // for all logins but the first
+		unknown bool
+		text    string
+	}{
+		"refused":           {wire.NotApplied, wire.CodeUnauthenticated, false, "login failed"},
+		"old node":          {wire.NotApplied, wire.CodeRouteNotFound, false, "too old"},
+		"busy behind proxy": {wire.NotApplied, wire.CodeNoLeader, false, "login failed"},
+		"first copy":        {wire.Unknown, wire.CodeUnauthenticated, true, ""},
+	} {
+		file := filepath.Join(t.TempDir(), "token")
+		if err := os.WriteFile(file, []byte("a.b.c\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		logins := 0
+		n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
+			switch {
+			case r.Method == http.MethodGet:
+				return script("ok")(r)
+			case r.URL.Path != wire.RouteLogin:
+				return refusal(wire.CodeUnauthenticated, c.write), nil
+			}
+			if logins++; logins == 1 {
+				return answer(http.StatusOK, wire.LoggedIn{Secret: "secret", RemainingMs: 3_600_000}), nil
+			}
+			if c.login == wire.CodeNoLeader && logins == 2 {
+				return refusal(c.login, wire.Unknown), nil
+			} else if c.login == wire.CodeNoLeader {
+				return refusal(wire.CodeUnauthenticated, wire.NotApplied), nil
+			}
+			return refusal(c.login, wire.NotApplied), nil
+		}}}
+		kv, err := connect(t, client.Config{Endpoints: []string{"https://n1"}, LoginTokenFile: file, Transport: n})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = kv.Put(t.Context(), "k", nil)
+		if err == nil || is[*client.UnknownError](err) != c.unknown || !strings.Contains(err.Error(), c.text) {
+			t.Errorf("%s: %T %v", name, err, err)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package access
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// planIssuers adds to change what makes the issuers those of a file, and returns the differences. A file
+// without the field issuers leaves them alone even with prune, because it may be older than they are.
+func planIssuers(now *accessNow, want []wire.Issuer, prune bool, change *wire.AccessChange) ([]tree.Change, error) {
+	principals := after(now.Principals, change)
+	for _, i := range want {
+		for _, m := range i.Mappings {
+			if err := checkMapping(principals, m); err != nil {
+				return nil, err
+			}
+		}
+	}
+	change.Issuers = want
+	next := slices.Clone(want)
+	for _, i := range now.Issuers {
+		switch {
+		case slices.ContainsFunc(want, func(w wire.Issuer) bool { return w.Name == i.Name }):
+		case prune && want != nil:
+			change.RemoveIssuers = append(change.RemoveIssuers, i.Name)
+		default:
+			i.Mappings = slices.DeleteFunc(slices.Clone(i.Mappings), func(m wire.Mapping) bool { return checkMapping(principals, m) != nil })
+			next = append(next, i)
+		}
+	}
+	return tree.Compare(issuerTree(now.Issuers), issuerTree(next), true), nil
+}
+
+// checkIssuers refuses what a plan could not show.
+func checkIssuers(path string, issuers []wire.Issuer) error {
+	seen := map[[2]string]bool{}
+	for _, i := range issuers {
+		if i.Name == "" || i.URL == "" || i.Audience == "" {
+			return fmt.Errorf("%s: each issuer needs a name, a url and an audience", path)
+		}
+		if seen[[2]string{i.Name}] {
+			return fmt.Errorf("%s has the issuer %q twice", path, i.Name)
+		}
+		seen[[2]string{i.Name}] = true
+		for _, m := range i.Mappings {
+			key := [2]string{i.Name, m.Subject}
+			if seen[key] {
+				return fmt.Errorf("%s: the subject %q of %s is empty, or appears twice", path, m.Subject, i.Name)
+			}
+			seen[key] = true
+		}
+	}
+	return nil
+}
+
+// issuerTree is like accessTree.
+func issuerTree(issuers []wire.Issuer) tree.Tree {
+	t := tree.Tree{}
+	for _, i := range issuers {
+		for name, value := range map[string]string{"url": i.URL, "audience": i.Audience, "ca": digest(i.CA), "keys": digest(i.Keys)} {
+			if value != "" {
+				t["issuer "+i.Name+": "+name] = tree.Value{Data: []byte(value)}
+			}
+		}
+		for _, m := range i.Mappings {
+			t["issuer "+i.Name+": subject "+m.Subject] = tree.Value{Data: []byte(m.Principal)}
+		}
+	}
+	return t
+}
+
+// digest stands for a text that is too long for a plan.
+func digest(text string) string {
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf("SHA-256 %x", sha256.Sum256([]byte(text)))
+}

@@ -1,0 +1,274 @@
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/textfile"
+)
+
+func issuerCommand(a *accessApp) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "issuer",
+		Short: "Let workloads log in with the tokens of Kubernetes or CI",
+		Long: `Let workloads log in with a token that they already have, such as that of a
+Kubernetes service account or a CI job. Register the issuer of the tokens, and
+map their subjects to principals. The workload then uses --login-token-file.`,
+		Example: `  fencekv access issuer set ci https://gitlab.example.com --audience fencekv
+  fencekv access issuer map ci project_path:shop/web:ref_type:branch:ref:main \
+    deploy`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(issuerSetCommand(a), issuerMapCommand(a), issuerUnmapCommand(a), issuerListCommand(a), issuerRemoveCommand(a))
+	return cmd
+}
+
+func issuerSetCommand(a *accessApp) *cobra.Command {
+	var audience, caFile, keysFile string
+	cmd := &cobra.Command{
+		Use:   "set ISSUER URL --audience TEXT",
+		Short: "Register an issuer of tokens, or replace its settings",
+		Long: `Register an issuer of tokens under the name ISSUER, or replace its settings.
+Its mappings stay. If the URL or the audience changes, its logins end.
+
+URL must be exactly the claim iss of its tokens. Nodes fetch its keys from
+there by OpenID Connect Discovery, unless you give them with --keys.`,
+		Example: `  fencekv access issuer set k8s https://kubernetes.default.svc.cluster.local \
+    --audience fencekv --keys keys.json`,
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if audience == "" {
+				return errors.New("an issuer needs an audience\nGive --audience a name that only this cluster uses, and ask for tokens with it.")
+			}
+			ca, err := readIssuerFile(cmd, "ca", caFile)
+			if err != nil {
+				return err
+			}
+			keys, err := readIssuerFile(cmd, "keys", keysFile)
+			if err != nil {
+				return err
+			}
+			issuer := wire.Issuer{Name: args[0], URL: args[1], Audience: audience, CA: ca, Keys: keys}
+			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				old, _ := now.issuer(issuer.Name)
+				issuer.Mappings = old.Mappings
+				return &wire.AccessChange{Issuers: []wire.Issuer{issuer}}, nil
+			})
+			if err != nil {
+				return err
+			}
+			if len(issuer.Mappings) == 0 {
+				cli.Notef(a.App, "Nobody can log in with it yet. Run: fencekv access issuer map %s SUBJECT NAME\n", issuer.Name)
+			}
+			return a.say(issuer, fmt.Sprintf("%s is the issuer %s, for the audience %s\n", issuer.Name, term.Printable(issuer.URL), term.Printable(audience)))
+		},
+	}
+	cmd.Flags().StringVar(&audience, "audience", "", "`text` that tokens must have in their claim aud")
+	cmd.Flags().StringVar(&caFile, "ca", "", "`file` with the CA certificates to trust when keys are fetched")
+	cmd.Flags().StringVar(&keysFile, "keys", "", "`file` with its public keys, as a JSON Web Key Set or in PEM")
+	return cmd
+}
+
+// readIssuerFile refuses an empty file, which would stand for another source of trust.
+func readIssuerFile(cmd *cobra.Command, flag, path string) (string, error) {
+	if !cmd.Flag(flag).Changed {
+		return "", nil
+	}
+	text, err := textfile.Read(path, fsm.MaxIssuerKeyBytes)
+	if err == nil && strings.TrimSpace(string(text)) == "" {
+		err = fmt.Errorf("%s is empty", path)
+	}
+	if err != nil {
+		return "", fmt.Errorf("--%s: %w", flag, err)
+	}
+	return string(text), nil
+}
+
+func issuerMapCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:   "map ISSUER SUBJECT NAME",
+		Short: "Let the tokens with a subject log in as a principal",
+		Long: `Let the tokens of ISSUER whose claim sub is exactly SUBJECT log in as the
+principal NAME. There are no wildcards. A refused login names its subject.`,
+		Example:           "  fencekv access issuer map k8s system:serviceaccount:shop:bill bill",
+		Args:              cobra.ExactArgs(3),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m := wire.Mapping{Subject: args[1], Principal: args[2]}
+			var before string
+			err := a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				issuer, err := now.issuer(args[0])
+				if err != nil {
+					return nil, err
+				}
+				before = unmap(&issuer, m.Subject)
+				issuer.Mappings = append(issuer.Mappings, m)
+				return &wire.AccessChange{Issuers: []wire.Issuer{issuer}}, checkMapping(now.Principals, m)
+			})
+			if err != nil {
+				return err
+			}
+			if before != "" && before != m.Principal {
+				cli.Notef(a.App, "Its logins as %s have ended\n", before)
+			}
+			if strings.Contains(m.Subject, "*") {
+				cli.Notef(a.App, "The * in %s is no wildcard. Map each subject by itself\n", term.Printable(m.Subject))
+			}
+			return a.say(m, fmt.Sprintf("%s of %s logs in as %s\n", term.Printable(m.Subject), args[0], m.Principal))
+		},
+	}
+}
+
+func issuerUnmapCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "unmap ISSUER SUBJECT",
+		Short:             "Remove a mapping, and end its logins",
+		Example:           "  fencekv access issuer unmap k8s system:serviceaccount:shop:bill",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m := wire.Mapping{Subject: args[1]}
+			err := a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
+				issuer, err := now.issuer(args[0])
+				if err != nil {
+					return nil, err
+				}
+				if m.Principal = unmap(&issuer, m.Subject); m.Principal == "" {
+					return nil, fmt.Errorf("mapping of %s: %w\nfencekv access issuer ls lists the mappings", term.Printable(m.Subject), cli.ErrNotFound)
+				}
+				return &wire.AccessChange{Issuers: []wire.Issuer{issuer}}, nil
+			})
+			if err != nil {
+				return err
+			}
+			return a.say(m, fmt.Sprintf("%s of %s can't log in as %s any more, and its logins have ended\n", term.Printable(m.Subject), args[0], m.Principal))
+		},
+	}
+}
+
+func issuerRemoveCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "remove ISSUER",
+		Short:             "Remove an issuer with its mappings, and end its logins",
+		Example:           "  fencekv access issuer remove k8s",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var issuer wire.Issuer
+			err := a.changeAccess(cmd.Context(), func(now *accessNow) (_ *wire.AccessChange, err error) {
+				issuer, err = now.issuer(args[0])
+				return &wire.AccessChange{RemoveIssuers: args}, err
+			})
+			if err != nil {
+				return err
+			}
+			return a.say(issuer, fmt.Sprintf("%s is removed, with its mappings (%d) and their logins\n", issuer.Name, len(issuer.Mappings)))
+		},
+	}
+}
+
+func issuerListCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:               "ls",
+		Short:             "List issuers and their mappings",
+		Example:           "  fencekv access issuer ls",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			now, err := a.access(cmd.Context())
+			if err != nil {
+				return err
+			}
+			body := struct {
+				Issuers []wire.Issuer `json:"issuers"`
+			}{append([]wire.Issuer{}, now.Issuers...)}
+			return a.ShowAs(body, func() term.Sheet {
+				s := term.Sheet{Head: []string{"issuer", "subject", "principal", "audience", "keys", "url"}}
+				for _, i := range now.Issuers {
+					if len(i.Mappings) == 0 {
+						i.Mappings = []wire.Mapping{{Subject: "none"}}
+					}
+					for _, m := range i.Mappings {
+						s.Rows = append(s.Rows, []string{i.Name, m.Subject, m.Principal, i.Audience, cmp.Or(term.Mark(i.Keys != "", "given"), "fetched"), i.URL})
+					}
+				}
+				return s
+			})
+		},
+	}
+}
+
+func accessLoginCommand(a *accessApp) *cobra.Command {
+	return &cobra.Command{
+		Use:   "login",
+		Short: "Log in with a token, and print the secret for another program",
+		Long: `Log in with --login-token-file, and print the secret. It is valid until the
+token expires, and for an hour at most. Use it for curl or Terraform. The
+commands and clients of fencekv log in by themselves.`,
+		Example:           "  TF_HTTP_PASSWORD=$(fencekv access login --login-token-file token)",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if a.Flags.LoginTokenFile == "" || a.data != "" {
+				return errors.New("there is no token to log in with\nName its file with --login-token-file, and leave out --data.")
+			}
+			c, err := a.caller()
+			if err != nil {
+				return err
+			}
+			me, err := whoami(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			secret := c.AuthToken()
+			return a.say(newSecret{wire.Credential{ID: me.Credential, Principal: me.Name, Expires: me.Expires}, secret}, secret+"\n")
+		},
+	}
+}
+
+func (now *accessNow) issuer(name string) (wire.Issuer, error) {
+	i := slices.IndexFunc(now.Issuers, func(i wire.Issuer) bool { return i.Name == name })
+	if i < 0 {
+		return wire.Issuer{}, fmt.Errorf("issuer %s: %w\nfencekv access issuer ls lists the issuers", term.Printable(name), cli.ErrNotFound)
+	}
+	return now.Issuers[i], nil
+}
+
+// unmap removes the mapping of a subject. It returns its principal, or "" if there was none.
+func unmap(issuer *wire.Issuer, subject string) (principal string) {
+	if i := slices.IndexFunc(issuer.Mappings, func(m wire.Mapping) bool { return m.Subject == subject }); i >= 0 {
+		principal = issuer.Mappings[i].Principal
+		issuer.Mappings = slices.Delete(slices.Clone(issuer.Mappings), i, i+1)
+	}
+	return principal
+}
+
+// checkMapping refuses a mapping that the store would drop.
+func checkMapping(principals []wire.Principal, m wire.Mapping) error {
+	if !slices.ContainsFunc(principals, func(p wire.Principal) bool { return p.Name == m.Principal && !isRevoked(&p) }) {
+		return fmt.Errorf("principal %s of the subject %s: %w\nGive it a grant first", term.Printable(m.Principal), term.Printable(m.Subject), cli.ErrNotFound)
+	}
+	return nil
+}
+
+// loginRows returns the subjects that log in as a principal, for its sheet.
+func (now *accessNow) loginRows(principal string) (rows [][]string) {
+	for _, i := range now.Issuers {
+		for _, m := range i.Mappings {
+			if m.Principal == principal {
+				rows = append(rows, []string{"logins of", m.Subject + " at " + i.Name})
+			}
+		}
+	}
+	return rows
+}

@@ -1,0 +1,35 @@
+package wire
+
+import "time"
+
+// Issuer signs the tokens with which workloads log in.
+type Issuer struct {
+	Name     string    `json:"name"`
+	URL      string    `json:"url"`            // the claim iss of its tokens
+	Audience string    `json:"audience"`       // must be in their claim aud
+	CA       string    `json:"ca,omitempty"`   // PEM certificates to trust when keys are fetched from URL
+	Keys     string    `json:"keys,omitempty"` // a JSON Web Key Set or PEM; nothing is fetched then
+	Mappings []Mapping `json:"mappings,omitempty"`
+}
+
+// Mapping lets the tokens with exactly this subject log in as a principal.
+type Mapping struct {
+	Subject   string `json:"subject"`
+	Principal string `json:"principal"`
+}
+
+// Login is what the store knows about the credential that a workload got for a token.
+type Login struct {
+	ID        string    `json:"id"`
+	Principal string    `json:"principal"`
+	Issuer    string    `json:"issuer"` // its name
+	Subject   string    `json:"subject"`
+	Expires   time.Time `json:"expires"`
+}
+
+// LoggedIn is the response to POST /v1/access/login.
+type LoggedIn struct {
+	Login
+	Secret      string `json:"secret"`
+	RemainingMs int64  `json:"remainingMs"` // until Expires, for callers whose clock differs
+}

@@ -1,0 +1,117 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+const (
+	errMalformed = Refusal("the token is no JSON Web Token that is signed with RS256, ES256 or EdDSA")
+
+	// errUnsigned is the same for both reasons, so that strangers don't learn which issuers there are.
+	errUnsigned = Refusal("the token's issuer is not registered, or none of its keys has signed the token. A new key can take a minute to be known")
+)
+
+// token is a JSON Web Token. Its claims prove nothing until its signature is checked.
+type token struct {
+	text   string
+	claims jwt.Claims
+}
+
+// identity is what a valid token proves.
+type identity struct {
+	issuer    *fsm.Issuer
+	subject   string
+	principal string
+	expires   time.Time
+}
+
+func parseToken(text string) (*token, error) {
+	t := &token{text: text}
+	parsed, err := jwt.ParseSigned(text, []jose.SignatureAlgorithm{jose.RS256, jose.ES256, jose.EdDSA})
+	if err != nil || parsed.UnsafeClaimsWithoutVerification(&t.claims) != nil {
+		return nil, errMalformed // err may quote the token
+	}
+	return t, nil
+}
+
+// issuersIn returns the issuers that the token claims to be from. There can be several, because
+// Kubernetes clusters have the same URL by default, each with its own keys.
+func (t *token) issuersIn(rules *fsm.Access) (named []*fsm.Issuer) {
+	for i := range rules.Issuers() {
+		if i.URL == t.claims.Issuer {
+			named = append(named, i)
+		}
+	}
+	return named
+}
+
+// identify returns whom the token stands for. It uses only the keys in rules.
+func (t *token) identify(ctx context.Context, rules *fsm.Access, now time.Time) (*identity, error) {
+	var refusal, noKeys error
+	for _, i := range t.issuersIn(rules) {
+		who, err := t.verify(ctx, i, now)
+		if err == nil {
+			if p := rules.MappedPrincipal(i.Name, who.subject); p != nil {
+				who.principal = p.Name
+				return who, nil
+			}
+			err = Refusal(fmt.Sprintf("the subject %.512q of the issuer %s is mapped to no principal, or to a disabled one", who.subject, i.Name))
+		}
+		if errors.Is(err, ErrNoKeys) {
+			noKeys = err
+		} else if !errors.Is(err, errUnsigned) {
+			refusal = err
+		}
+	}
+	return nil, cmp.Or(refusal, noKeys, error(errUnsigned))
+}
+
+// verify checks the signature, the issuer, the audience and the time.
+func (t *token) verify(ctx context.Context, i *fsm.Issuer, now time.Time) (*identity, error) {
+	public, err := parseKeys(cmp.Or(i.Keys, i.Fetched))
+	if err != nil {
+		return nil, ErrNoKeys
+	}
+	keys := &signatureCheck{keys: oidc.StaticKeySet{PublicKeys: public}}
+	valid, err := oidc.NewVerifier(i.URL, keys, &oidc.Config{
+		ClientID: i.Audience, SupportedSigningAlgs: []string{oidc.RS256, oidc.ES256, oidc.EdDSA},
+		Now: func() time.Time { return now.Add(time.Millisecond) }, // a credential needs some time left
+	}).Verify(ctx, t.text)
+	expired, isExpired := errors.AsType[*oidc.TokenExpiredError](err)
+	switch {
+	case err == nil:
+		return &identity{issuer: i, subject: valid.Subject, expires: valid.Expiry}, nil
+	case !keys.passed:
+		return nil, errUnsigned
+	case !t.claims.Audience.Contains(i.Audience):
+		return nil, Refusal(fmt.Sprintf("the token is not for the audience %q", i.Audience))
+	case t.claims.Expiry == nil:
+		return nil, Refusal("the token has no expiry")
+	case isExpired:
+		return nil, Refusal("the token expired at " + expired.Expiry.UTC().Format(time.RFC3339))
+	}
+	return nil, Refusal("the token is not valid yet, or has malformed claims")
+}
+
+// signatureCheck notes whether a signature was right. The errors of package oidc don't say.
+type signatureCheck struct {
+	keys   oidc.StaticKeySet
+	passed bool
+}
+
+// VerifySignature implements oidc.KeySet.
+func (c *signatureCheck) VerifySignature(ctx context.Context, token string) ([]byte, error) {
+	payload, err := c.keys.VerifySignature(ctx, token)
+	c.passed = err == nil
+	return payload, err
+}

@@ -1,0 +1,177 @@
+//go:build linux
+
+package clients
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/issuer"
+)
+
+// Each workload holds the lock NAME/held, watches NAME/go, and waits for the lock NAME/queue. It writes
+// under that lock, and after the change of NAME/go under the first one.
+const (
+	shellWorkload = `"$0" watch shell/go >events & "$0" lock shell/queue --wait 2m -- "$0" put shell/queue v || exit 1
+until grep -q shell/go events; do sleep 0.1; done; kill $!; exec "$0" put shell/held v`
+
+	pythonWorkload = `import fencekv, concurrent.futures
+kv = fencekv.Client()
+with kv.lock("python/held") as held:
+    event = concurrent.futures.ThreadPoolExecutor().submit(next, kv.watch("python/go", after=kv.put("python/start", "v").revision))
+    with kv.lock("python/queue", wait=120) as lease:
+        lease.put("python/queue", "v")
+    event.result()
+    held.put("python/held", "v")`
+
+	javaScriptWorkload = `import { Client } from "../../clients/javascript/fencekv.js";
+const kv = Client.fromEnv();
+await kv.withLock("js/held", async (held) => {
+  const event = (async () => { for await (const e of kv.watch({ prefix: "js/go" })) if (e.changes) return; })();
+  await kv.withLock("js/queue", { waitMs: 120000 }, (lock) => lock.put("js/queue", "v"));
+  await event;
+  await held.put("js/held", "v");
+});`
+)
+
+func goWorkload(t *testing.T, address, file string) error {
+	ctx := t.Context()
+	kv, err := client.New(client.Config{Endpoints: []string{address}, LoginTokenFile: file})
+	if err != nil {
+		return err
+	}
+	defer kv.Close()
+	held, err := kv.Lock(ctx, "go/held", client.LockOptions{})
+	if err != nil {
+		return err
+	}
+	start, err := kv.Put(ctx, "go/start", nil)
+	if err != nil {
+		return err
+	}
+	event := make(chan error, 1)
+	go func() {
+		for _, err := range kv.Watch(ctx, "go/go", start.Revision) {
+			event <- err
+			return
+		}
+	}()
+	lease, err := kv.Lock(ctx, "go/queue", client.LockOptions{Wait: 2 * time.Minute})
+	if err != nil {
+		return err
+	}
+	_, err = kv.Put(ctx, "go/queue", []byte("v"), lease.Fence())
+	if err = errors.Join(err, lease.Release(ctx), <-event); err != nil {
+		return err
+	}
+	_, err = kv.Put(ctx, "go/held", nil, held.Fence())
+	return errors.Join(err, held.Release(ctx))
+}
+
+// The first token of each workload expires, and later its login is revoked. If this fails, a workload
+// loses a lock, its place in a queue or a watch when it has to log in again.
+func TestLoginAgain(t *testing.T) {
+	i, node := issuer.Start(t), harness.StartProtected(t, 1).Nodes[0]
+	binary, names := os.Getenv(harness.BinaryVariable), []string{"go", "shell", "python", "js"}
+	change := wire.AccessChange{Issuers: []wire.Issuer{{Name: "ci", URL: i.URL, Audience: issuer.Audience}}}
+	for _, name := range names {
+		change.Principals = append(change.Principals, wire.Principal{Name: name, Grants: []wire.Grant{{Prefix: name + "/", Rights: []string{"read", "write", "lock"}}}})
+		change.Issuers[0].Mappings = append(change.Issuers[0].Mappings, wire.Mapping{Subject: name, Principal: name})
+	}
+	harness.Decode[wire.AccessChanged](t, node.Send(t, "POST", wire.RouteAccess, nil, change))
+	programs := map[string][]string{
+		"shell":  {binary, "lock", "shell/held", "--", "sh", "-c", shellWorkload, binary},
+		"python": {*python, "-B", "-c", pythonWorkload},
+		"js":     {"node", "--input-type=module", "-e", javaScriptWorkload},
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, name := range names {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				changeLogins(t, i, node, name, func(file string) error {
+					if name == "go" {
+						return goWorkload(t, node.URL, file)
+					}
+					cmd := exec.CommandContext(t.Context(), programs[name][0], programs[name][1:]...)
+					cmd.Env = append(os.Environ(), "FENCEKV_ADDR="+node.URL, "FENCEKV_AUTH_TOKEN=", "FENCEKV_LOGIN_TOKEN_FILE="+file, "PYTHONPATH=../../clients/python/src")
+					if name == "shell" {
+						cmd.Dir = filepath.Dir(file)
+					}
+					if output, err := cmd.CombinedOutput(); err != nil {
+						return fmt.Errorf("%w\n%s", err, output)
+					}
+					return nil
+				})
+			})
+		})
+	}
+}
+
+// changeLogins plays everybody else while a workload runs.
+func changeLogins(t *testing.T, i *issuer.Issuer, node *harness.Node, name string, workload func(file string) error) {
+	file, queue := filepath.Join(t.TempDir(), "token"), name+"/queue"
+	save := func(expires time.Time) {
+		if err := errors.Join(os.WriteFile(file+".new", []byte(i.Token(name, expires, nil)), 0o600), os.Rename(file+".new", file)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	logins := func() (ids []string) {
+		for _, l := range harness.Decode[wire.Access](t, node.Send(t, "GET", wire.RouteAccess, nil, nil)).Logins {
+			if l.Subject == name {
+				ids = append(ids, l.ID)
+			}
+		}
+		return ids
+	}
+	blocker := harness.Decode[wire.Granted](t, node.Acquire(t, queue, nil, wire.Acquire{Holder: "blocker", TTLMs: 600_000}))
+	expires := time.Now().Add(9 * time.Second)
+	save(expires)
+	ended := make(chan error, 1)
+	go func() { ended <- workload(file) }()
+	await := func(what string, met func() bool) {
+		t.Helper()
+		harness.Await(t, what, func() bool {
+			if len(ended) > 0 {
+				err := <-ended
+				if errors.Is(err, exec.ErrNotFound) {
+					t.Skip(err)
+				}
+				t.Fatalf("the workload has ended before %s: %v", what, err)
+			}
+			return met()
+		})
+	}
+	await("the wait", func() bool {
+		return harness.Decode[wire.LockDetail](t, node.Send(t, "GET", wire.RouteLocks+"/"+queue, nil, nil)).Waiting > 0
+	})
+	save(time.Now().Add(time.Hour))
+	rival := make(chan harness.Answer, 1)
+	go func() {
+		a, _ := node.Try("POST", wire.RouteAcquire+queue, nil, wire.Acquire{Holder: "rival", TTLMs: 1000, WaitMs: 120_000}) // checked below
+		rival <- a
+	}()
+	await("the expiry", func() bool { return time.Since(expires) > 3*time.Second && len(logins()) > 1 })
+	node.Release(t, queue, nil, blocker.LeaseID)
+	await("the rival's turn", func() bool { return len(rival) > 0 })
+	token := harness.Decode[wire.Granted](t, <-rival).Token
+	if written := node.Entry(t, queue); written.Token > token {
+		t.Errorf("the workload has lost its place: its token is %d, the rival's %d", written.Token, token)
+	}
+
+	node.Send(t, "POST", wire.RouteAccess, nil, wire.AccessChange{RemoveCredentials: logins()})
+	node.Put(t, name+"/go", "v", nil)
+	harness.Await(t, "the end of the workload", func() bool { return len(ended) > 0 })
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
