@@ -30,6 +30,8 @@ type announcer struct {
 	log       hclog.Logger
 	fail      func(error) // ends the node
 
+	contradicted func(*fsm.Member) bool // finder.contradicts
+
 	record fsm.Member // of this node, but for Moves
 }
 
@@ -173,6 +175,9 @@ func (a *announcer) serveAnnounce(ctx context.Context, from raft.ServerID, paylo
 		return nil, fmt.Errorf("%s is no member any more", from)
 	}
 	a.peers.updateFromState(a.store.head.Load())
+	if a.contradicted(found) {
+		return nil, fmt.Errorf("%s is expected at another URL than %s", from, found.HTTPAddress)
+	}
 	a.peers.update(false, found)
 	known, leads := string(a.peers.addressOf(from)), a.members.leads()
 	m := a.store.head.Load().Member(found.Name)

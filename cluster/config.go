@@ -31,7 +31,7 @@ type Config struct {
 	Issued func() *certs.Content
 
 	// How a node without Raft state becomes part of a cluster. At most one of the two may be set.
-	// With neither, the node founds a cluster alone.
+	// With neither, the node founds a cluster alone. Later it looks there for members that have moved.
 	Expect map[string]string // name → base URL of every founding member, this one included
 	Join   string            // base URL of any node of the cluster to join
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -87,7 +88,7 @@ func (c *memberChanges) join(ctx context.Context, j Joiner, by fsm.Who) (Joined,
 	if err := c.checkJoiner(j); err != nil {
 		return Joined{}, err
 	}
-	id, address := raft.ServerID(j.ServerID), raft.ServerAddress(j.RaftAddress)
+	id, address := raft.ServerID(j.ServerID), configAddress(j, c.members.servers())
 	again := c.members.has(id)
 	if !again {
 		if err := c.record(ctx, j, by); err != nil {
@@ -172,6 +173,9 @@ func (c *memberChanges) checkJoiner(j Joiner) error {
 	}
 	if NameOf(id) != j.Name || j.RaftAddress == "" {
 		return &Error{Reason: Conflict, Err: fmt.Errorf("server ID %q is not one of %q", j.ServerID, j.Name)}
+	}
+	if strings.Contains(j.RaftAddress, " ") {
+		return &Error{Reason: Conflict, Err: fmt.Errorf("%q is no host and port", j.RaftAddress)}
 	}
 	if !c.members.leads() {
 		return c.members.noLeader()

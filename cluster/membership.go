@@ -94,6 +94,12 @@ func (m *membership) named(name string) (raft.Server, bool) {
 // leads reports whether this node leads and may propose.
 func (m *membership) leads() bool { return m.lead.Load() != nil }
 
+// hasLeader reports whether this node leads or hears a leader.
+func (m *membership) hasLeader() bool {
+	_, heard := m.otherLeader()
+	return heard || m.leads()
+}
+
 // stopLeading ends this node's leadership, and returns it if there was one.
 func (m *membership) stopLeading() *leadership {
 	lead := m.lead.Swap(nil)

@@ -40,10 +40,7 @@ func newMetrics(members *membership) *metrics {
 	m.tokensEnforced = m.counter("fencekv_tokens_enforced_total", "Times that the maxToken of a resource rose while this node led.")
 	m.leasesExpired = m.counter("fencekv_leases_expired_total", "Leases that ran out while this node led.")
 	m.gauge("fencekv_voters", "Members that have a vote.", func() float64 { return float64(len(members.voters())) })
-	m.flag("fencekv_has_leader", "1 if this node leads or knows the leader.", func() bool {
-		_, known := members.otherLeader()
-		return known || members.leads()
-	})
+	m.flag("fencekv_has_leader", "1 if this node leads or knows the leader.", members.hasLeader)
 	return m
 }
 

@@ -45,6 +45,7 @@ type Node struct {
 	commits     *commitWatch
 	comparer    *comparer
 	announcer   *announcer
+	finder      *finder
 	snapshotter *snapshotter
 	disk        *diskGuard
 	writes      *recentWrites
@@ -117,6 +118,10 @@ func newNode(cfg Config) *Node {
 		life: life, members: members, peers: peers, store: store, changes: n.changes,
 		heartbeat: heartbeat, log: log, fail: n.fail, record: cfg.memberRecord(),
 	}
+	n.finder = &finder{
+		life: life, members: members, peers: peers, announcer: n.announcer, greet: cfg.Greet, urls: cfg.Expect, join: cfg.Join,
+	}
+	n.announcer.contradicted = n.finder.contradicts
 	n.formation = &formation{
 		cfg: cfg, life: life, members: members, announcer: n.announcer,
 		transport: n.transport, log: log, identity: onDisk, waits: make(map[string]wait),

@@ -46,6 +46,7 @@ type peers struct {
 	fail    func(error) // ends the node
 
 	own    memberAddress               // where this node is reached; set before Raft starts
+	moved  bool                        // own is not where it ran last; set with own
 	moving sync.Mutex                  // held to change others
 	others atomic.Pointer[addressBook] // where the others are
 }
@@ -68,7 +69,7 @@ func (p *peers) open(address raft.ServerAddress) error {
 		return err
 	}
 	p.own = memberAddress{Address: address, Moves: former.Moves}
-	if former.Address != "" && former.Address != address {
+	if p.moved = former.Address != "" && former.Address != address; p.moved {
 		p.own.Moves++
 	}
 	return saveRecord(p.stable, keyOwnAddress, p.own)
@@ -113,7 +114,7 @@ func (p *peers) address(s raft.Server) raft.ServerAddress {
 	if found, ok := (*p.others.Load())[s.ID]; ok {
 		return found.Address
 	}
-	return s.Address
+	return joinedAt(s)
 }
 
 // addressOf returns where the member id is reached. It is empty if id is not a member.

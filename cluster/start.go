@@ -72,6 +72,7 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.run(n.leader.run)
 	n.life.run(n.commits.run)
 	n.life.run(n.announcer.run)
+	n.life.run(n.finder.run)
 	n.life.run(n.voterURLs.run)
 	n.life.run(func() { n.clock.run(n.life) })
 	n.life.run(n.snapshotter.watchLog)

@@ -17,14 +17,14 @@ const (
 // only changes the candidate of an earlier term. Raft has stored its new term by then, and refuses all
 // requests of earlier ones.
 //
-// An earlier release may have left half a vote, which looks like a whole one. So a vote from before the
-// start counts as given to nobody: the node grants none in that term. Raft only asks once in a term anyway.
+// Raft repeats a vote for the same candidate, whom it knows only by address. But nodes may swap their
+// addresses, and an earlier release may have left half a vote. So a stored vote counts as given to nobody:
+// the node grants no other in that term. Raft only asks once in a term anyway.
 //
 // Only Raft's main loop reads and writes votes.
 type atomicVotes struct {
 	raft.StableStore
-	term      uint64 // of the vote that is being stored
-	candidate []byte // of the newest vote since the start; nil for none
+	term uint64 // of the vote that is being stored
 }
 
 // SetUint64 implements raft.StableStore.
@@ -41,24 +41,16 @@ func (s *atomicVotes) Set(key, value []byte) error {
 	if string(key) != keyVoteCandidate {
 		return s.StableStore.Set(key, value)
 	}
-	s.candidate = nil
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
-	if err := s.StableStore.SetUint64([]byte(keyVoteTerm), s.term); err != nil {
-		return err
-	}
-	s.candidate = value
-	return nil
+	return s.StableStore.SetUint64([]byte(keyVoteTerm), s.term)
 }
 
 // Get implements raft.StableStore.
 func (s *atomicVotes) Get(key []byte) ([]byte, error) {
-	switch {
-	case string(key) != keyVoteCandidate:
+	if string(key) != keyVoteCandidate {
 		return s.StableStore.Get(key)
-	case s.candidate == nil:
-		return []byte("nobody"), nil // no address looks like this
 	}
-	return s.candidate, nil
+	return []byte("nobody"), nil // no address looks like this
 }

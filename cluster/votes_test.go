@@ -65,8 +65,8 @@ func TestCrashInMidVote(t *testing.T) {
 		term := last.Term + 1
 		net.restartWith(voter, &crashingVotes{StableStore: disk, left: 3})
 		first, again := earlier.askForVote(voter, term, last), earlier.askForVote(voter, term, last)
-		if !first || !again || later.askForVote(voter, term+1, last) {
-			t.Fatal("only the first candidate should get the vote, as often as it asks")
+		if !first || again || later.askForVote(voter, term+1, last) {
+			t.Fatal("only the first candidate should get the vote, and only once, because another node may have its address next")
 		}
 		if stored, _ := disk.GetUint64([]byte("LastVoteTerm")); stored != term {
 			t.Errorf("the disk has a vote of term %d, want %d", stored, term)

@@ -44,6 +44,11 @@ func TestChecks(t *testing.T) {
 		{"quorum", Warn, "Start n1", 1, silent(syscall.ECONNREFUSED)},
 		{"quorum", Warn, "Writes work", 2, silent(errors.New("\x1b[2J" + strings.Repeat("x", 200)))},
 		{"quorum", Fail, "--raft ports", 3, func(n *node) { n.ready = false }},
+		{"quorum", Fail, "don't reach each other", 3, func(n *node) { n.ready, n.Status.LeaderName = false, "" }},
+		{"quorum", Fail, "n1 runs at new, but n2 looks for it at old", 3, func(n *node) {
+			n.ready, n.Status.ServerID = false, n.Name
+			n.Status.Members = []wire.Member{{ServerID: "n1", RaftAddress: map[string]string{"n1": "new", "n2": "old"}[n.Name]}}
+		}},
 		{"quorum", Fail, `right "metrics"`, 3, func(n *node) { n.Status, n.Member = nil, nil }},
 		{"quorum", Warn, "not sent to n1", 1, func(n *node) { n.Status, n.Withheld = nil, true }},
 		{"quorum", Warn, "fewer than 3", 1, func(n *node) { n.Member.Voter = false }},

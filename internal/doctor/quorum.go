@@ -28,15 +28,23 @@ func checkQuorum(c *Check, f *facts) string {
 		}
 	}
 	majority := voters/2 + 1
+	missed := missedMoves(f)
 	switch {
+	case !f.commits() && len(missed) > 0:
+		for _, finding := range missed {
+			c.add(Fail, moveAdvice, "No leader: %s.", finding)
+		}
 	case voters == 0:
 		c.add(Fail, "", "The members are unknown, because no node lists them.")
 	case !f.commits() && answer < majority:
 		c.add(Fail, "Bring the missing voters back with their data. If they run, ask them too: they may only be cut off from here. Use `fencekv recover` only if their data is lost for good.",
 			"No quorum: reached %d of %d voters, and writes need %d.", answer, voters, majority)
+	case !f.commits() && !slices.ContainsFunc(f.seen, func(n node) bool { return n.Status.LeaderName != "" }):
+		c.add(Fail, "An election takes seconds, so try again. Then check that the nodes reach each other's --raft ports. "+moveAdvice,
+			"No leader: the voters run, but most of them don't reach each other, or can't vote.")
 	case !f.commits():
 		c.add(Fail, "An election takes seconds, so try again. Then check that the nodes reach each other's --raft ports, and that their disks work.",
-			"The cluster commits no writes, although %d of %d voters answer.", answer, voters)
+			"The cluster commits no writes, although it has a leader.")
 	case ready < voters:
 		c.add(Warn, "Stop no other node until all are ready.",
 			"Writes work. Ready voters: %d of %d, and writes need %d.", ready, voters, majority)
@@ -48,6 +56,30 @@ func checkQuorum(c *Check, f *facts) string {
 		explainNode(c, f, n)
 	}
 	return fmt.Sprintf("All %d voters are ready, and %s leads.", voters, leader)
+}
+
+const moveAdvice = "If their addresses have changed, restart all nodes with a --peers that names the new ones."
+
+// missedMoves says which nodes run at another Raft address than some other node believes.
+func missedMoves(f *facts) (findings []string) {
+	addressOf := func(id string, knownBy node) string {
+		for _, m := range knownBy.Status.Members {
+			if m.ServerID == id {
+				return m.RaftAddress
+			}
+		}
+		return ""
+	}
+	for _, n := range f.seen {
+		own := addressOf(n.Status.ServerID, n)
+		for _, other := range f.seen {
+			if believed := addressOf(n.Status.ServerID, other); own != "" && believed != "" && believed != own {
+				findings = append(findings, fmt.Sprintf("%s runs at %s, but %s looks for it at %s", n, own, other, believed))
+				break
+			}
+		}
+	}
+	return findings
 }
 
 // explainNode says why a node did not show its status, or does not count for the quorum.

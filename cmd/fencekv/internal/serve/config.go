@@ -72,7 +72,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.node.RaftAdvertise, "advertise-raft", "", "`address` where others reach --raft (default: --raft itself)")
 	f.StringVar(&c.nodeTLS.Cert, "peer-cert", "", "`file` with a certificate for --raft, if your company must issue it; see fencekv tls request")
 	f.StringVar(&c.nodeTLS.CA, "peer-ca", "", "`file` with the CAs that other nodes' --peer-cert must come from")
-	f.Func("peers", "all nodes of a new cluster, as a `list` n1=URL,n2=URL,n3=URL", c.setPeers)
+	f.Func("peers", "all nodes of a new or moved cluster, as a `list` n1=URL,n2=URL,n3=URL", c.setPeers)
 	f.StringVar(&c.node.Join, "join", "", "`URL` of any node of the cluster to join")
 	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret for --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
 	f.StringVar(&c.secret, "admin-secret-file", "", "`file` with the first secret of a new cluster, the same for all nodes (default: DATA/admin.secret gets a new one)")

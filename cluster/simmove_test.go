@@ -1,0 +1,85 @@
+package cluster_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/cluster"
+)
+
+// crashAll stops all nodes, and waits until nothing is left of their processes.
+func (net *simNet) crashAll() {
+	for _, name := range net.names {
+		net.crash(name)
+	}
+	time.Sleep(5 * time.Second)
+	synctest.Wait()
+}
+
+// rotateAddresses gives each of the three stopped nodes the address of another one.
+func (net *simNet) rotateAddresses() {
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	net.names = slices.Concat(net.names[1:3], net.names[:1], net.names[3:])
+}
+
+// If this fails, a cluster whose nodes have swapped their addresses never elects a leader, or a node
+// can't be replaced afterwards because Raft remembers another one at its address.
+func TestAllAddressesChange(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		if _, err := w.put(w.awaitLeader(""), "r1"); err != nil {
+			return false
+		}
+		net.crashAll()
+		net.rotateAddresses()
+		w.recover()
+		if state := w.agree("after the move")[0]; state.Record("k", "r1") == nil {
+			t.Error("the write from before the move is lost")
+		}
+		lost, _ := w.followers(w.awaitLeader(""))
+		net.crash(lost)
+		if err := net.node(w.awaitLeader(lost)).Remove(context.Background(), lost, operator); err != nil {
+			t.Fatal(err)
+		}
+		w.rejoin(lost)
+		w.agree("after a replacement")
+		for _, m := range net.node(w.awaitLeader("")).Members() {
+			if m.RaftAddress != net.address(m.Name) {
+				t.Errorf("%s is shown at %s, want %s", m.Name, m.RaftAddress, net.address(m.Name))
+			}
+		}
+		return true
+	})
+}
+
+// If this fails, an old copy of a node takes the place of the original while the whole cluster moves.
+// With one other member it would be a majority.
+func TestOldCopyWhileAllMove(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		if _, err := w.put(w.awaitLeader(""), "r1"); err != nil {
+			return false
+		}
+		net.crashAll()
+		net.copyData("n2", "copy")
+		net.rotateAddresses()
+		net.start("copy")
+		net.start("n1")
+		time.Sleep(10 * time.Second)
+		if slices.ContainsFunc([]*cluster.Node{net.node("copy"), net.node("n1")}, (*cluster.Node).IsLeader) {
+			t.Fatal("n1 and the copy of n2 have elected a leader")
+		}
+		net.start("n2")
+		time.Sleep(time.Second)
+		net.start("n3")
+		w.awaitCopied("copy")
+		net.crash("n3") // so that the original is needed
+		time.Sleep(3 * time.Second)
+		if _, err := w.put(w.awaitLeader("n3"), "r2"); err != nil {
+			t.Errorf("write with the original: %v", err)
+		}
+		return true
+	})
+}
