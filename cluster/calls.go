@@ -27,6 +27,8 @@ const (
 
 	methodRecord = 10 // → own member record
 	methodClock  = 11 // → wall clock in Unix milliseconds
+
+	methodWitness = 20 // → whether the node has been current since its start, and its wall clock
 )
 
 var errMethod = errors.New("method unknown to this build")
@@ -76,6 +78,8 @@ func (n *Node) ServePeer(ctx context.Context, from raft.ServerID, method byte, p
 		return encodeMember(n.announcer.ownRecord()), nil
 	case methodClock:
 		return encodeNumber(uint64(n.cfg.Wall().UnixMilli())), nil
+	case methodWitness:
+		return n.continuity.serve(), nil
 	case methodStorage:
 		return n.disk.serve(), nil
 	case methodAudit:

@@ -47,7 +47,7 @@ type Config struct {
 
 	// For a store that this node founds.
 	MaxSize      int64 // fsm.Settings.MaxSize; 0 for the default
-	SmallNumbers bool  // tokens and revisions begin at 1, which is easier to read when trying things out
+	SmallNumbers bool  // tokens and revisions begin at 1 and don't jump at a restart, which is easier to read
 
 	// FirstAccess returns the first administrator of that store, and whether access control is on. The
 	// node calls it each time before it tries to found the store. Default: access control is off.
@@ -79,7 +79,7 @@ type Parts struct {
 
 	FreeSpace       func() (uint64, error) // free bytes for the stores; default: those of Dir
 	Elapsed         func() time.Duration   // monotonic time since a fixed point; default: since the node started
-	Wall            func() time.Time       // wall clock, decides only when credentials expire; default time.Now
+	Wall            func() time.Time       // wall clock, decides when credentials expire and where tokens begin; default time.Now
 	TrailingEntries uint64                 // small log entries kept behind a snapshot for slow followers
 }
 

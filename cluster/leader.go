@@ -21,17 +21,18 @@ const (
 // leader follows Raft's elections. While this node leads, it keeps the cluster clock going and
 // does the leader's regular duties.
 type leader struct {
-	cfg      Config
-	life     *lifetime
-	members  *membership
-	store    *store
-	proposer *proposer
-	comparer *comparer
-	expirer  *expirer
-	waiters  *waiters
-	changes  *memberChanges
-	log      hclog.Logger
-	fail     func(error) // ends the node
+	cfg        Config
+	life       *lifetime
+	members    *membership
+	store      *store
+	proposer   *proposer
+	comparer   *comparer
+	expirer    *expirer
+	waiters    *waiters
+	changes    *memberChanges
+	continuity *continuity
+	log        hclog.Logger
+	fail       func(error) // ends the node
 }
 
 // run begins and ends this node's leadership as Raft says, until the node stops. If Raft ends by
@@ -82,6 +83,8 @@ func (l *leader) begin(r *raft.Raft, term uint64) *leadership {
 	prepare := func() {
 		if err = r.Barrier(0).Error(); err == nil && l.store.head.Load().ClusterID == "" {
 			err = l.foundStore(r, term)
+		} else if err == nil && !l.cfg.SmallNumbers {
+			err = l.continuity.secureTokens(r, l.firstStamp(term))
 		}
 		if err == nil {
 			err = l.waiters.takeOver(r, l.firstStamp(term))

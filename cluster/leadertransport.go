@@ -18,9 +18,10 @@ var (
 // the members respond. Raft keeps that to itself.
 type leaderTransport struct {
 	measuredTransport
-	transfers *transfers
-	commits   *commitWatch
-	heartbeat time.Duration
+	transfers  *transfers
+	commits    *commitWatch
+	continuity *continuity
+	heartbeat  time.Duration
 }
 
 // checkLeads refuses a call of a term that is over, or in which this node gave way.
@@ -68,6 +69,15 @@ func (t leaderTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress,
 		return errAbstaining
 	}
 	return t.measuredTransport.RequestPreVote(id, to, q, a)
+}
+
+// RequestVote implements raft.Transport.
+func (t leaderTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	err := t.measuredTransport.RequestVote(id, to, q, a)
+	if err == nil && a.Granted {
+		t.continuity.noteVote(id, q.Term)
+	}
+	return err
 }
 
 // TimeoutNow implements raft.Transport. It is the last step of a transfer. Raft refuses all entries until

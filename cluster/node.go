@@ -43,6 +43,7 @@ type Node struct {
 	// What it does by itself.
 	leader      *leader
 	commits     *commitWatch
+	continuity  *continuity
 	comparer    *comparer
 	announcer   *announcer
 	finder      *finder
@@ -110,8 +111,12 @@ func newNode(cfg Config) *Node {
 		members: members, peers: peers, store: store, proposer: n.proposer,
 		heartbeat: heartbeat, wall: cfg.Wall, log: log,
 	}
+	n.continuity = &continuity{
+		life: life, members: members, peers: peers, store: store, fresh: &n.reader.fresh,
+		wall: cfg.Wall, limit: heartbeat, log: log, votes: map[raft.ServerID]uint64{},
+	}
 	n.leader = &leader{
-		cfg: cfg, life: life, members: members, store: store, proposer: n.proposer,
+		cfg: cfg, life: life, members: members, store: store, proposer: n.proposer, continuity: n.continuity,
 		comparer: n.comparer, expirer: expirer, waiters: n.waiters, changes: n.changes, log: log, fail: n.fail,
 	}
 	n.announcer = &announcer{

@@ -111,6 +111,9 @@ func (p *peers) termOf(ctx context.Context, s raft.Server) uint64 {
 
 // address returns where s is reached: where it was found last, or else where it joined.
 func (p *peers) address(s raft.Server) raft.ServerAddress {
+	if s.ID == p.members.self {
+		return p.own.Address
+	}
 	if found, ok := (*p.others.Load())[s.ID]; ok {
 		return found.Address
 	}

@@ -151,7 +151,7 @@ func (n *Node) startRaft() error {
 		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
 		slot: &n.snapshotter.slot, installed: new(atomic.Uint64),
 	}
-	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.cfg.heartbeat()}
+	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.continuity, n.cfg.heartbeat()}
 	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}
 	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, stable, n.cfg.Stores.Snapshots, over)
 	if err != nil {

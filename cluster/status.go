@@ -82,9 +82,6 @@ func (n *Node) Members() []MemberStatus {
 		if known := state.Member(m.Name); known != nil && known.ServerID == m.ServerID {
 			m.HTTPAddress, m.Build, m.KnownLevel = known.HTTPAddress, known.Build, known.Format
 		}
-		if s.ID == n.members.self { // the others may not know of a move yet
-			m.RaftAddress = n.announcer.record.RaftAddress
-		}
 		all = append(all, m)
 	}
 	slices.SortFunc(all, func(a, b MemberStatus) int { return strings.Compare(a.Name, b.Name) })

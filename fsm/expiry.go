@@ -30,8 +30,11 @@ func (s *State) mostEnded(op Op) int {
 	if s.level < Level2 {
 		return math.MaxInt
 	}
-	if _, tick := op.(*Tick); tick {
+	switch op.(type) {
+	case *Tick:
 		return maxEndedByTick
+	case *AdvanceTokens: // a waiter would get one of the old numbers
+		return 0
 	}
 	return maxEnded
 }

@@ -37,6 +37,8 @@ const (
 	KindSetPresence  Kind = 27
 	KindLogIn        Kind = 33
 	KindKeepKeys     Kind = 34
+
+	KindAdvanceTokens Kind = 35
 )
 
 // effects say how other packages treat an operation.
@@ -84,6 +86,8 @@ var kinds = [...]struct {
 	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0},
 	KindLogIn:        {"login", func() Op { return new(LogIn) }, "", 0},
 	KindKeepKeys:     {"keep_keys", func() Op { return new(KeepKeys) }, "", 0},
+
+	KindAdvanceTokens: {"advance_tokens", func() Op { return new(AdvanceTokens) }, "", 0},
 }
 
 // String returns the name of the kind in JSON and metrics.

@@ -253,6 +253,8 @@ func bubbled() map[string]string {
 		"cluster/simwatch_test.go":     "clients of the simulation",
 		"cluster/simguests_test.go":    "clients of the simulation",
 		"cluster/simattacks_test.go":   "stories told in bubbles",
+		"cluster/simmove_test.go":      "stories told in bubbles",
+		"cluster/simoldfiles_test.go":  "stories told in bubbles",
 		"cluster/simcopy_test.go":      "stories told in bubbles",
 		"cluster/simmembers_test.go":   "stories told in bubbles",
 		"cluster/simexpiry_test.go":    "a story told in bubbles",

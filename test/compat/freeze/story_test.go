@@ -169,6 +169,7 @@ func (s *story) proposeRest() {
 		request("expired", &fsm.ChangeAccess{Credentials: []fsm.Credential{{ID: "expired", Principal: "app", Sum: sha256.Sum256(nil), Expires: 1}}}),
 		{Op: &fsm.ExpireCredentials{ByMs: 2}},
 		{Op: &fsm.Audit{}},
+		{Op: &fsm.AdvanceTokens{Above: 1}},
 		{Op: &fsm.Stage{Upload: "dropped", Data: []byte("a part")}},
 		{Op: &fsm.Unstage{Upload: "dropped"}},
 		{Op: &fsm.Stage{Upload: "pending", Data: []byte("a part")}},

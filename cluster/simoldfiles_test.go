@@ -1,0 +1,145 @@
+package cluster_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/epoch"
+)
+
+// toToday sets the wall clocks to a time that has an epoch. A bubble begins in the year 2000.
+const toToday = 26 * 365 * 24 * time.Hour
+
+func (net *simNet) setClocks(ahead time.Duration, names ...string) {
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	for _, name := range names {
+		net.nodes[name].ahead = ahead
+	}
+}
+
+// tokenOf takes a lock for an hour, as soon as the cluster can grant it.
+func (w *simWorld) tokenOf(resource string) uint64 {
+	w.t.Helper()
+	acquire := &fsm.Acquire{Resource: resource, Holder: "h", LeaseID: resource, TTLMs: 3_600_000}
+	for range 100 {
+		d, err := w.net.node(w.awaitLeader("")).Propose(context.Background(), time.Second, fsm.NewCommand(fsm.Request{ID: resource}, acquire))
+		if err == nil && d.Code == fsm.Granted {
+			return d.Token
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	w.t.Fatalf("no lock on %s", resource)
+	return 0
+}
+
+// saveDisk copies the data of a stopped node. The returned function stops it and puts the copy back.
+func (net *simNet) saveDisk(name string) (revert func()) {
+	net.copyData(name, "saved")
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	saved := net.nodes["saved"].stores
+	saved.Log.(*simLog).owner = name
+	net.names = net.names[:len(net.names)-1]
+	return func() {
+		net.crash(name)
+		net.nodes[name].stores = saved
+	}
+}
+
+// If this fails, a cluster that starts from old files issues a token twice, or an ordinary restart of all
+// nodes ends a lease.
+func TestOldFilesRepeatNoToken(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		net.setClocks(toToday, net.names...)
+		held := w.tokenOf("held")
+		net.crashAll()
+		reverts := []func(){net.saveDisk("n1"), net.saveDisk("n2"), net.saveDisk("n3")}
+		w.recover()
+		forgotten := w.tokenOf("a")
+		for _, revert := range reverts {
+			revert()
+		}
+		w.recover()
+		if next := w.tokenOf("b"); next <= forgotten {
+			t.Errorf("token %d was issued after %d", next, forgotten)
+		}
+		write := &fsm.Put{Key: "held", Value: []byte("v"), Token: held}
+		d, err := net.node(w.awaitLeader("")).Propose(context.Background(), time.Minute, fsm.NewCommand(fsm.Request{ID: "w"}, write))
+		if lock := w.agree("at the end")[0].Fence("held").Lock; err != nil || d.Code != fsm.Written || lock == nil {
+			t.Errorf("the holder from before the restarts gets %s, %v, and has the lock %+v", d.Code, err, lock)
+		}
+		return true
+	})
+}
+
+// If this fails, a leader trusts its log because it has been running all the time, although it has missed
+// tokens that its voters have forgotten.
+func TestOldFilesOfAMajority(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		net.setClocks(toToday, net.names...)
+		w.tokenOf("first")
+		net.crashAll()
+		reverts := []func(){net.saveDisk("n1"), net.saveDisk("n2")}
+		w.recover()
+		w.agree("before the cut")
+		net.isolate("n3")
+		forgotten := w.tokenOf("a")
+		for _, revert := range reverts {
+			revert()
+		}
+		time.Sleep(2 * time.Second)
+		w.recover()
+		if w.awaitLeader("") != "n3" {
+			return false
+		}
+		if next := w.tokenOf("b"); next <= forgotten {
+			t.Errorf("token %d was issued after %d", next, forgotten)
+		}
+		return true
+	})
+}
+
+// If this fails, tokens jump at each election, which then also takes longer.
+func TestRollingRestartKeepsCounting(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		net.setClocks(toToday, net.names...)
+		last := w.tokenOf("first")
+		for _, step := range []string{"crash", "transfer", "crash2"} {
+			w.agree("before the step")
+			leader := w.awaitLeader("")
+			if step == "transfer" {
+				net.node(leader).HandOver()
+			}
+			net.crash(leader)
+			next := w.tokenOf(step)
+			if next != last+1 {
+				t.Errorf("%s: token %d follows %d", step, next, last)
+			}
+			last = next
+			net.start(leader)
+		}
+		return true
+	})
+}
+
+// If this fails, one wrong clock moves the tokens into the future for good.
+func TestWrongClockAtRestart(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		w.tokenOf("first")
+		net.crashAll()
+		net.setClocks(toToday, "n2", "n3")
+		net.setClocks(3*toToday, "n1")
+		before := epoch.Least(time.Now().Add(toToday), 0)
+		w.recover()
+		if w.awaitLeader("") != "n1" {
+			return false
+		}
+		if next, now := w.tokenOf("a"), epoch.Least(time.Now().Add(toToday), 0); next <= before || next > now+1 {
+			t.Errorf("the token is %d, want one between %d and %d", next, before, now)
+		}
+		return true
+	})
+}
