@@ -133,6 +133,10 @@ func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
 		done(nil, err)
 		return
 	}
+	if p.needsTurn(c) {
+		go p.serveInTurn(min(patience, maxPatience), c, done)
+		return
+	}
 	p.enqueue(time.Now().Add(min(patience, maxPatience)), c.Op.Kind(), entry, done)
 }
 

@@ -59,6 +59,9 @@ func (c *memberChanges) finalize(ctx context.Context, by fsm.Who) (before uint64
 	if before >= level {
 		return before, nil
 	}
+	if err := checkNoTreeSchemas(c.store.state()); err != nil {
+		return before, err
+	}
 	if err := c.checkMembersKnow(ctx, level); err != nil {
 		return before, err
 	}

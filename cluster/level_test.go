@@ -78,6 +78,16 @@ func TestNothingAboveTheLevel(t *testing.T) {
 			t.Errorf("the refusals wrote %d log entries", now-index)
 		}
 
+		const reserved = "_schema/app/@tree" // an ordinary schema so far
+		if _, err := node.Propose(ctx, time.Second, fsm.NewCommand(fsm.Request{ID: "p"}, &fsm.Put{Key: reserved})); err != nil {
+			t.Fatal(err)
+		}
+		_, err = node.FinalizeUpgrade(ctx, operator)
+		wantRefusal(t, err, cluster.Conflict, reserved)
+		if _, err := node.Propose(ctx, time.Second, fsm.NewCommand(fsm.Request{ID: "d"}, &fsm.Delete{Key: reserved})); err != nil {
+			t.Fatal(err)
+		}
+
 		for _, want := range []uint64{fsm.Level1, fsm.Level2} {
 			if before, err := node.FinalizeUpgrade(ctx, operator); before != want || err != nil {
 				t.Fatalf("finalize: level %d before, %v; want %d", before, err, want)

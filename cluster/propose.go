@@ -37,6 +37,8 @@ type proposer struct {
 
 	queue    *proposalQueue
 	unproven atomic.Bool // a proposal has begun or failed since the last one succeeded
+
+	awaitTurn atomic.Pointer[awaitTurn] // see Node.OrderTreeWrites
 }
 
 // decided is the callback of a write. The decision is nil if there is an error.
@@ -86,6 +88,9 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 
 // propose is start for a caller that waits.
 func (p *proposer) propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
+	if p.needsTurn(c) {
+		return p.commitInTurn(ctx, patience, c)
+	}
 	return awaitDecision(ctx, func(done decided) Call { return p.start(time.Now().Add(patience), c, done) })
 }
 

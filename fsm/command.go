@@ -32,6 +32,7 @@ type Request struct {
 	Credential  string   // Who.Credential
 	Issued      int64    // Who.Issued
 	Reason      string
+	TreeSum     uint64 // State.TreeSum of the trees that a node has checked, 0 for none; needs Level2
 }
 
 // hasCaller reports whether somebody has asked for the command, and not the cluster itself.

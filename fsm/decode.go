@@ -61,9 +61,16 @@ func (r *Decoder) emptyOp(kind Kind) Op {
 }
 
 func decodeRequest(d *codec.Decoder) Request {
-	r := Request{ID: d.String(maxBlob), HasBase: d.Bool()}
-	if r.HasBase {
+	r := Request{ID: d.String(maxBlob)}
+	with := d.Byte()
+	if r.HasBase = with&withBase != 0; r.HasBase {
 		r.Base = d.Uint()
+	}
+	if with&withTreeSum != 0 {
+		r.TreeSum = d.Fixed()
+	}
+	if with > withBase|withTreeSum || with&withTreeSum != 0 && r.TreeSum == 0 {
+		d.Fail(codec.ErrCanonical)
 	}
 	r.Fingerprint = d.Sum()
 	r.Author = d.String(maxBlob)

@@ -83,11 +83,27 @@ func sizeHint(op Op) int {
 	return overhead
 }
 
+// One byte of a request says which of its optional fields follow. Level1 has only the first.
+const (
+	withBase byte = 1 << iota
+	withTreeSum
+)
+
 func encodeRequest(e *codec.Encoder, r Request) {
 	e.String(r.ID)
-	e.Bool(r.HasBase)
+	var with byte
+	if r.HasBase {
+		with |= withBase
+	}
+	if r.TreeSum != 0 {
+		with |= withTreeSum
+	}
+	e.Byte(with)
 	if r.HasBase {
 		e.Uint(r.Base)
+	}
+	if r.TreeSum != 0 {
+		e.Fixed(r.TreeSum)
 	}
 	e.Sum(r.Fingerprint)
 	e.String(r.Author)

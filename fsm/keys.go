@@ -24,7 +24,7 @@ func newKeyTable() keyTable {
 		entries:   new(btree.Map[string, *Entry]),
 		deleted:   new(btree.Map[string, *Entry]),
 		deletions: newDeadlines(),
-		schemas:   schemaIndex{new(btree.Map[string, *Entry])},
+		schemas:   newSchemaIndex(),
 	}
 }
 

@@ -100,6 +100,11 @@ func (d *draft) checkLeaseKey(k *LeaseKey, resource string) *Decision {
 	if refusal := d.checkSchema(put); refusal != nil {
 		return refusal
 	}
+	if d.s.TreesOf(put.Key) != nil { // the end of the lease could not be refused
+		refusal := d.refuse(SchemaChanged)
+		refusal.Key = put.Key
+		return refusal
+	}
 	return d.checkValueSize(put)
 }
 

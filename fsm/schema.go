@@ -15,19 +15,29 @@ const SchemaPrefix = "_schema/"
 // with the longest path wins. Keys that begin with an underscore have none.
 func (t *keyTable) Schema(key string) *Entry { return t.schemas.find(key) }
 
-// HasSchema reports whether a schema is in force for key.
-func (h *Head) HasSchema(key string) bool { return h.schemas.find(key) != nil }
+// HasSchema reports whether a schema is in force for key, or for a tree that it is in.
+func (h *Head) HasSchema(key string) bool {
+	return h.schemas.find(key) != nil || h.schemas.trees.appendOf(nil, h.Level, key) != nil
+}
 
 // schemaIndex finds the entries of schemas. It rarely changes, so a Head can share it without
 // making later writes copy anything.
 type schemaIndex struct {
 	byPath *btree.Map[string, *Entry] // without SchemaPrefix
+	trees  treeIndex
 }
 
-func (s schemaIndex) copy() schemaIndex { return schemaIndex{s.byPath.Copy()} }
+func newSchemaIndex() schemaIndex {
+	return schemaIndex{new(btree.Map[string, *Entry]), treeIndex{new(btree.Map[string, []string])}}
+}
+
+func (s schemaIndex) copy() schemaIndex {
+	return schemaIndex{s.byPath.Copy(), treeIndex{s.trees.byStart.Copy()}}
+}
 
 // update notes the newest entry of a key.
 func (s schemaIndex) update(e *Entry) {
+	s.trees.update(e)
 	switch path, isSchema := strings.CutPrefix(e.Key, SchemaPrefix); {
 	case !isSchema:
 	case e.Now.Deleted:

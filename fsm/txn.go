@@ -145,6 +145,9 @@ func (op *Txn) apply(b *Batch) Decision {
 		}
 		return *refusal
 	}
+	if refusal := b.checkTrees(op); refusal != nil {
+		return *refusal
+	}
 	next, places := op.nextEntries(b, owners)
 	if refusal := b.checkGrowth(0, next...); refusal != nil {
 		return *refusal

@@ -35,6 +35,9 @@ func (b *Batch) write(op Op) Decision {
 	if refusal := b.checkSchema(op); refusal != nil {
 		return *refusal
 	}
+	if refusal := b.checkTrees(op); refusal != nil {
+		return *refusal
+	}
 	if refusal := b.checkValueSize(op); refusal != nil {
 		return *refusal
 	}

@@ -170,10 +170,10 @@ func (a *answerer) decisionBody(c *call, d *fsm.Decision) any {
 	case fsm.KindPut, fsm.KindDelete:
 		return &wire.Written{
 			Key: d.Resource, Version: d.Version, Created: d.Created, Deleted: d.Op == fsm.KindDelete,
-			Token: d.Token, MaxToken: d.MaxToken, Receipt: receipt,
+			Token: d.Token, MaxToken: d.MaxToken, Warning: c.warning, Receipt: receipt,
 		}
 	case fsm.KindTxn:
-		return &wire.Committed{Resource: d.Resource, Versions: append([]uint64{}, d.Versions...), Receipt: receipt}
+		return &wire.Committed{Resource: d.Resource, Versions: append([]uint64{}, d.Versions...), Warning: c.warning, Receipt: receipt}
 	case fsm.KindAcquire:
 		return &wire.Granted{
 			Resource: d.Resource, Holder: d.Holder, Token: d.Token, LeaseID: d.LeaseID,

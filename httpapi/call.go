@@ -30,6 +30,7 @@ type call struct {
 	names      []string // of principals, credentials or members that the caller wants to change, if the path has none
 
 	answerHeaders headerValues
+	warning       string // for the body of the response to a write
 
 	ticket      admit.Ticket  // what is counted for the call until release
 	bodyTimeout time.Duration // Config.BodyTimeout

@@ -214,7 +214,7 @@ func (n *fakeNode) own() (*fsm.State, time.Duration) {
 
 func (n *fakeNode) HasSchema(key string) bool {
 	state, _ := n.own()
-	return state.Schema(key) != nil
+	return state.Schema(key) != nil || state.TreesOf(key) != nil
 }
 
 func (n *fakeNode) Access() *fsm.Access {

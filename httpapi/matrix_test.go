@@ -61,6 +61,7 @@ var routes = []route{
 	{"GET /v1/diff?from=0&prefix=#", "", "read", forPrefix},
 	{"POST /v1/rollback/#", `{"to":9007199254740000}`, "read+write", forResource},
 	{"POST /v1/rollback/#?dry-run", `{"to":9007199254740000}`, "read", forResource},
+	{"POST /v1/write-only", `{"keys":["#"]}`, "read write", forKey},
 	{"POST /v1/batch", `{"op":"put","key":"#","value":"1"}`, "write", forKey},
 	{"POST /v1/purge?prefix=#", "", "admin", forPrefix},
 	{"POST /v1/acquire/#", `{"holder":"A","ttlMs":1000}`, "lock", forResource},

@@ -47,6 +47,7 @@ func (h *Handler) router() *mux.Router {
 		endpoint{"GET", []string{"revision", "version", "meta", "wait", consistency}, []string{wire.HeaderIfNoneMatch}, onKey(fsm.RightRead), h.getKey},
 		endpoint{"PUT", nil, write, onKey(fsm.RightWrite), h.putKey},
 		endpoint{"DELETE", nil, write, onKey(fsm.RightWrite), h.deleteKey})
+	h.route(m, wire.RouteWriteOnly, endpoint{"POST", nil, nil, authenticated, h.findWriteOnly})
 	h.route(m, wire.RouteWatch, endpoint{"GET", []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), h.watches.watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", nil, nil, nothing, h.links.upgrade})
 	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})

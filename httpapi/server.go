@@ -89,6 +89,7 @@ func New(cfg Config) (*Handler, error) {
 	h.watches = newWatches(cfg.Node, h.states, h.gate, h.metrics, draining)
 	h.links = newLinks(h)
 	h.routes = h.router()
+	h.orderTreeWrites()
 	go h.access.catchUp(draining)
 	return h, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
@@ -34,10 +35,14 @@ func (h *Handler) submit(w http.ResponseWriter, c *call, op fsm.Op) error {
 
 // propose checks command against the schemas, proposes it, and answers with the decision.
 func (h *Handler) propose(w http.ResponseWriter, c *call, command *fsm.Command) error {
+	if err := h.access.requireTreeReads(c, command.Op); err != nil {
+		return err
+	}
 	decision, err := h.schemas.Propose(c.Context(), h.node, proposeTimeout, command)
 	if err != nil {
 		return withOutcome(h.doubtFullDisk(c, command, err))
 	}
+	c.warning = strings.Join(schema.Warnings(h.node, command.Op), "\n")
 	return h.answers.sendDecision(w, c, &decision)
 }
 

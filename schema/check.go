@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -41,9 +42,9 @@ type Error struct {
 	Revision   uint64      // of Schema
 	Violations []Violation // at most 8
 
-	InTxn    bool
+	InTxn    bool   // an operation of a transaction names Key
 	Resource string // of the transaction
-	FailedOp int64  // index of the put in the transaction
+	FailedOp int64  // index of that operation
 }
 
 // Error returns the detail.
@@ -59,16 +60,42 @@ type Violation struct {
 	At      string // place in the value, shortened if it is very long
 	Rule    string // place in the schema
 	Message string // such as "is above the maximum of 1000"
+	Key     string // for a tree schema, the key or folder; At is inside its value
 }
 
 // Checker compares values with schemas.
 type Checker struct {
 	validators validators
 	maxSteps   int // for one value
+	turns      *turns
 }
 
 // NewChecker returns a Checker.
-func NewChecker() *Checker { return &Checker{validators: newValidators(), maxSteps: maxSteps} }
+func NewChecker() *Checker {
+	return &Checker{validators: newValidators(), maxSteps: maxSteps, turns: newTurns()}
+}
+
+// checkCommand compares the values in command, and the trees that it changes, with the schemas in state.
+func (c *Checker) checkCommand(ctx context.Context, state *fsm.State, command *fsm.Command) error {
+	command.Request.TreeSum = 0
+	if err := c.check(ctx, state, command.Op); err != nil {
+		return err
+	}
+	return c.checkTrees(ctx, state, command, state.TreesToCheck(command.Op))
+}
+
+// checkTrees notes the sum of trees on command if it leaves them valid. The state machine refuses the
+// command if that sum changes.
+func (c *Checker) checkTrees(ctx context.Context, state *fsm.State, command *fsm.Command, trees []fsm.SchemaTree) error {
+	if len(trees) == 0 {
+		return nil
+	}
+	for refusal := range c.treeRefusals(newBudget(ctx, c.maxSteps), state, command.Op, trees) {
+		return refusal.with(command.Op, refusal.Violations)
+	}
+	command.Request.TreeSum = state.TreeSum(trees)
+	return nil
+}
 
 // check compares the values in op with the schemas in state. It notes the revision of the
 // schema on each put, so that the state machine can refuse the put if the schema changes.
@@ -79,20 +106,43 @@ func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error 
 			return refusal
 		}
 	case *fsm.Acquire:
-		if op.Put != nil {
-			return c.check(ctx, state, op.Put)
+		if op.Put == nil {
+			return nil
 		}
+		if refusal := checkLeaseKey(state, op.Put); refusal != nil {
+			return refusal
+		}
+		return c.check(ctx, state, op.Put)
 	case *fsm.Txn:
-		for refusal := range c.Refusals(ctx, state, op) {
+		for refusal := range c.valueRefusals(ctx, state, op) {
 			return refusal
 		}
 	}
 	return nil
 }
 
-// Refusals compares all values in op with the schemas in state, like check, and yields the reasons
-// for which Propose would refuse op.
+// Refusals compares all values in op, and the trees that it changes, with the schemas in state. It yields
+// the reasons for which Propose would refuse op, one for each key and schema.
 func (c *Checker) Refusals(ctx context.Context, state *fsm.State, op *fsm.Txn) iter.Seq[*Error] {
+	return func(yield func(*Error) bool) {
+		trees := state.TreesToCheck(op)
+		for refusal := range c.valueRefusals(ctx, state, op) {
+			if !yield(refusal) {
+				return
+			}
+			trees = slices.DeleteFunc(trees, func(t fsm.SchemaTree) bool { return t.Schema == refusal.Key })
+		}
+		for ofTree := range c.treeRefusals(newBudget(ctx, c.maxSteps), state, op, trees) {
+			for refusal := range ofTree.byKey(op) {
+				if !yield(refusal) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (c *Checker) valueRefusals(ctx context.Context, state *fsm.State, op *fsm.Txn) iter.Seq[*Error] {
 	return func(yield func(*Error) bool) {
 		work := newBudget(ctx, c.maxSteps)
 		for i, one := range op.Ops {
@@ -116,6 +166,8 @@ func Concerns(node Node, op fsm.Op) bool {
 	switch op := op.(type) {
 	case *fsm.Put:
 		return node.HasSchema(op.Key) || strings.HasPrefix(op.Key, fsm.SchemaPrefix)
+	case *fsm.Delete:
+		return node.HasSchema(op.Key)
 	case *fsm.Acquire:
 		return op.Put != nil && Concerns(node, op.Put)
 	case *fsm.Txn:
@@ -131,6 +183,9 @@ func Concerns(node Node, op fsm.Op) bool {
 func (c *Checker) checkPut(work *budget, state *fsm.State, put *fsm.Put) *Error {
 	put.Schema = 0
 	if strings.HasPrefix(put.Key, fsm.SchemaPrefix) {
+		if refusal := checkTreeLevel(state, put.Key); refusal != nil {
+			return refusal
+		}
 		err := c.validators.use(work.ctx, func(v *validator) error {
 			_, err := v.prepare(put.Value)
 			return err
@@ -208,14 +263,18 @@ func violations(all []Violation, e *jsonschema.ValidationError) []Violation {
 		return all
 	}
 	if len(e.Causes) == 0 || isChoice(e.ErrorKind) {
-		_, rule, _ := strings.Cut(e.SchemaURL, "#")
-		broken := ruleOf(e)
-		return append(all, Violation{At: shorten(pointer(e.InstanceLocation)), Rule: rule + pointer(broken.KeywordPath()), Message: message(broken)})
+		return append(all, violationOf(e))
 	}
 	for _, cause := range e.Causes {
 		all = violations(all, cause)
 	}
 	return all
+}
+
+func violationOf(e *jsonschema.ValidationError) Violation {
+	_, rule, _ := strings.Cut(e.SchemaURL, "#")
+	broken := ruleOf(e)
+	return Violation{At: shorten(pointer(e.InstanceLocation)), Rule: rule + pointer(broken.KeywordPath()), Message: message(broken)}
 }
 
 // pointer returns path as a JSON pointer.

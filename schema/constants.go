@@ -45,11 +45,15 @@ func (v *validator) takeConstants(s *jsonschema.Schema) {
 }
 
 func (c *constants) allow(values []any, fails func(got any) jsonschema.ErrorKind) {
+	c.allowed = append(c.allowed, allowedValues{canonicalSet(values), fails})
+}
+
+func canonicalSet(values []any) map[string]bool {
 	texts := make(map[string]bool, len(values))
 	for _, one := range values {
 		texts[string(appendCanonical(nil, one, nil))] = true
 	}
-	c.allowed = append(c.allowed, allowedValues{texts, fails})
+	return texts
 }
 
 // Validate implements jsonschema.SchemaExt.

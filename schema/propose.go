@@ -6,6 +6,10 @@
 // the comparison, and notes the revision of the schema on the write. When the write is
 // decided, the state machine refuses it if that schema is no longer the current one, and
 // Propose compares again.
+//
+// A tree schema, _schema/P/@tree, is for the document that the keys under P/ form. It works the
+// same way, but every write to the tree outdates the comparison. So these writes take turns at
+// the leader, see AwaitTurn.
 package schema
 
 import (
@@ -23,7 +27,7 @@ const maxAttempts = 5
 // Node proposes writes and knows the schemas. A *cluster.Node is one.
 type Node interface {
 	Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error)
-	// HasSchema reports whether key has a schema in the state of Stale.
+	// HasSchema reports whether key or one of its trees has a schema in the state of Stale.
 	HasSchema(key string) bool
 	// Stale returns the state this node has, which may be old.
 	Stale() (*fsm.State, time.Duration)
@@ -50,19 +54,20 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 		state, _ = node.Stale()
 	}
 	for attempt := 1; ; attempt++ {
-		refusal := c.check(ctx, state, command.Op)
+		refusal := c.checkCommand(ctx, state, command)
 		if refusal != nil {
 			// node.Propose would find this out, but the command may not get there.
 			if err := fsm.Validate(command); err != nil {
 				return fsm.Decision{}, err
 			}
 			// This node may have an old schema, so a refusal needs the newest state.
+			checked := state
 			var err error
 			if state, err = newest(); err != nil {
 				return fsm.Decision{}, err
 			}
-			if schemaChanged(refusal, state) {
-				refusal = c.check(ctx, state, command.Op)
+			if schemaChanged(refusal, state) || treesChanged(command.Op, checked, state) {
+				refusal = c.checkCommand(ctx, state, command)
 			}
 		}
 		if refusal != nil {
@@ -78,6 +83,11 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 	}
 }
 
+// treesChanged reports whether the trees that op changes differ between two states.
+func treesChanged(op fsm.Op, before, now *fsm.State) bool {
+	return before.Level() != now.Level() || before.TreeSum(before.TreesToCheck(op)) != now.TreeSum(now.TreesToCheck(op))
+}
+
 // schemaChanged reports whether state has another schema for the refused value than the
 // one that refused it.
 func schemaChanged(refusal error, state *fsm.State) bool {
@@ -86,5 +96,8 @@ func schemaChanged(refusal error, state *fsm.State) bool {
 		return false
 	}
 	now := state.Schema(r.Key)
+	if _, isTree := fsm.TreePattern(r.Schema); isTree && r.Revision != 0 {
+		now = state.Entry(r.Schema)
+	}
 	return now == nil || now.Key != r.Schema || now.Now.Revision != r.Revision
 }

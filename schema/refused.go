@@ -33,21 +33,30 @@ func proposeRefused(ctx context.Context, node Node, patience time.Duration, comm
 	return decision, err
 }
 
-// asTxn returns a transaction with the puts and tokens of op, which is a put, a transaction, or an
-// acquire with a key.
+// asTxn returns a transaction with the puts and tokens of op, which is a put, a delete, a transaction, or
+// an acquire with a key.
 func asTxn(op fsm.Op) *fsm.Txn {
 	if acquire, ok := op.(*fsm.Acquire); ok {
 		op = acquire.Put
 	}
-	put, ok := op.(*fsm.Put)
-	if !ok {
-		return op.(*fsm.Txn)
+	if txn, ok := op.(*fsm.Txn); ok {
+		return txn
 	}
-	txn := &fsm.Txn{Resource: put.Key, Ops: []fsm.Op{put}}
-	if put.Token != 0 {
-		txn.Tokens = []uint64{put.Token}
+	txn := &fsm.Txn{Resource: fsm.Scope(op), Ops: []fsm.Op{op}}
+	if token, _ := tokenAndSequence(op); token != 0 {
+		txn.Tokens = []uint64{token}
 	}
 	return txn
+}
+
+func tokenAndSequence(op fsm.Op) (token, sequence uint64) {
+	switch op := op.(type) {
+	case *fsm.Put:
+		return op.Token, op.Sequence
+	case *fsm.Delete:
+		return op.Token, op.Sequence
+	}
+	return 0, 0
 }
 
 // isTokenRefused reports whether s refuses txn because a token is missing or not valid.
@@ -76,15 +85,15 @@ func mayBeResend(s *fsm.State, command *fsm.Command) bool {
 	if r.ID != "" && (s.Record(fsm.Scope(command.Op), r.ID) != nil || r.HasBase && r.Base < s.Horizon()) {
 		return true
 	}
-	put, ok := command.Op.(*fsm.Put)
-	return ok && put.Sequence != 0 && put.Sequence != lastSequence(s, put)+1
+	token, sequence := tokenAndSequence(command.Op)
+	return sequence != 0 && sequence != lastSequence(s, fsm.Scope(command.Op), token)+1
 }
 
-// lastSequence returns the sequence number of the newest write with the token of put, or 0.
-func lastSequence(s *fsm.State, put *fsm.Put) uint64 {
-	for end := 1; end <= len(put.Key); end++ {
-		if resource := put.Key[:end]; fsm.Covers(resource, put.Key) {
-			if f := s.Fence(resource); f != nil && f.Sequence != nil && f.Sequence.Token == put.Token {
+// lastSequence returns the sequence number of the newest write with a token for key, or 0.
+func lastSequence(s *fsm.State, key string, token uint64) uint64 {
+	for end := 1; end <= len(key); end++ {
+		if resource := key[:end]; fsm.Covers(resource, key) {
+			if f := s.Fence(resource); f != nil && f.Sequence != nil && f.Sequence.Token == token {
 				return f.Sequence.Number
 			}
 		}

@@ -103,6 +103,7 @@ type validator struct {
 type prepared struct {
 	*jsonschema.Schema
 	nesting int // the most schemas that can be open at once for one place in a value
+	outline *outline
 }
 
 // schemaRevision identifies one version of a schema.
@@ -113,12 +114,21 @@ type schemaRevision struct {
 
 // validate compares value with the schema in e.
 func (v *validator) validate(e *fsm.Entry, value any, b *budget) error {
+	schema, err := v.load(e, b)
+	if err != nil {
+		return err
+	}
+	return v.compare(schema, value)
+}
+
+// load returns the schema in e, and starts to count the steps for one value.
+func (v *validator) load(e *fsm.Entry, b *budget) (prepared, error) {
 	at := schemaRevision{e.Key, e.Now.Revision}
 	schema, cached := v.cache[at]
 	if !cached {
 		var err error
 		if schema, err = v.prepare(e.Now.Data); err != nil {
-			return err
+			return prepared{}, err
 		}
 		size := v.parts + len(e.Now.Data)/100 // a long enum has few parts
 		if v.cache == nil || v.cachedParts+size > maxCachedParts {
@@ -127,10 +137,14 @@ func (v *validator) validate(e *fsm.Entry, value any, b *budget) error {
 		v.cache[at] = schema
 		v.cachedParts += size
 	}
-	// The library looks for a cycle among the open schemas, and copies the place of each error.
-	v.stepsToOpen = stepsToOpen + schema.nesting/8 + depthOf(value)
 	v.parts, v.budget = 0, b
 	b.startValue()
+	return schema, nil
+}
+
+func (v *validator) compare(schema prepared, value any) error {
+	// The library looks for a cycle among the open schemas, and copies the place of each error.
+	v.stepsToOpen = stepsToOpen + schema.nesting/8 + depthOf(value)
 	return schema.Validate(value)
 }
 
@@ -155,7 +169,8 @@ func (v *validator) prepare(text []byte) (prepared, error) {
 	if err != nil {
 		return prepared{}, err
 	}
-	return prepared{schema, v.checkOpened(schema)}, nil
+	outline := (&outliner{document, map[*jsonschema.Schema]*outline{}}).of(schema)
+	return prepared{schema, v.checkOpened(schema), outline}, nil
 }
 
 // schemaURL is the name of the schema itself in the library's messages.

@@ -218,7 +218,8 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes:
         [stale_owner, token_retired, token_not_issued, token_not_yours, token_required,
-         revision_mismatch, sequence_gap, sequence_passed, key_not_found]
+         revision_mismatch, sequence_gap, sequence_passed, key_not_found, schema_violation,
+         schema_invalid, schema_changed]
 
   /v1/txn:
     post:
@@ -671,6 +672,28 @@ paths:
               schema: {$ref: '#/components/schemas/LockDetail'}
         default: {$ref: '#/components/responses/ReadProblem'}
       x-codes: [lock_not_found]
+
+  /v1/write-only:
+    post:
+      operationId: findWriteOnly
+      tags: [keys]
+      summary: Ask which values to mask
+      description: >-
+        Lists the keys that a schema marks as `writeOnly`. They need not exist. Changes nothing.
+        Needs the right `read` or `write` on each key.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/WriteOnlyQuery'}
+      responses:
+        '200':
+          description: The keys whose values should not be shown.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WriteOnly'}
+        default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/fenced/{key}:
     get:
@@ -1703,6 +1726,25 @@ components:
               type: integer
               format: int64
               description: Tokens below this one are refused.
+            warning:
+              type: string
+              description: Where a schema that was written can't do what it seems to. One on each line.
+
+    WriteOnlyQuery:
+      description: The keys to ask about.
+      type: object
+      required: [keys]
+      properties:
+        keys: {type: array, items: {type: string}, description: "1 to 4,000 keys."}
+
+    WriteOnly:
+      description: The keys that a schema marks as `writeOnly`.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [writeOnly]
+          properties:
+            writeOnly: {type: array, items: {type: string}}
 
     Value:
       description: A value in JSON. At most one of the fields is set, and readers must handle both.
@@ -1836,6 +1878,7 @@ components:
               type: array
               items: {type: integer, format: int64}
               description: One for each operation, and 0 for a check.
+            warning: {type: string, description: The same as for a put.}
 
     Changes:
       description: A page of the changes of a tree, newest first.
@@ -2369,6 +2412,9 @@ components:
         at: {type: string, description: A JSON pointer into the value.}
         rule: {type: string, description: A JSON pointer into the schema.}
         message: {type: string}
+        key:
+          type: string
+          description: For a tree schema, the key or folder that breaks the rule. It may not exist.
 
     Fate:
       description: What became of a request.

@@ -24,6 +24,7 @@ type Written struct {
 	Deleted  bool   `json:"deleted,omitempty"`
 	Token    uint64 `json:"token,omitempty"`
 	MaxToken uint64 `json:"maxToken,omitempty"`
+	Warning  string `json:"warning,omitempty"` // about a schema that was written, one on each line
 	Receipt
 }
 

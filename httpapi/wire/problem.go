@@ -70,6 +70,9 @@ type Violation struct {
 	At      string `json:"at"`      // place in the value
 	Rule    string `json:"rule"`    // place in the schema
 	Message string `json:"message"` // such as "is above the maximum of 1000"; never quotes the value
+
+	// Key is set for a tree schema. It is the key or folder that breaks the rule, and may not exist.
+	Key string `json:"key,omitempty"`
 }
 
 // Enforcement says why tokens below MaxToken are refused.

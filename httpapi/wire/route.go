@@ -10,6 +10,7 @@ const (
 	RouteKV            = "/v1/kv"
 	RouteWatch         = "/v1/watch"
 	RouteLink          = "/v1/link"
+	RouteWriteOnly     = "/v1/write-only"
 	RouteTxn           = "/v1/txn"
 	RouteHistory       = "/v1/history"
 	RouteDiff          = "/v1/diff"

@@ -163,7 +163,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeSchemaViolation, 422, ExitUsage, "Schema violation",
-		"The value does not match the JSON Schema of its key. `violations` says where in the value, and which rule. Nothing was changed. Correct the value or the schema.",
+		"The value does not match the JSON Schema of its key, or the write would leave a tree that does not match its schema. `violations` says where, and which rule. Nothing was changed. Correct the value or the schema.",
 		"Correct the value, or change the schema.",
 	},
 	{

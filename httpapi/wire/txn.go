@@ -44,6 +44,7 @@ type Refusals struct {
 // Committed answers a transaction. All its writes have the same revision.
 type Committed struct {
 	Resource string   `json:"resource"`
-	Versions []uint64 `json:"versions"` // one for each operation; 0 for a check
+	Versions []uint64 `json:"versions"`          // one for each operation; 0 for a check
+	Warning  string   `json:"warning,omitempty"` // see Written
 	Receipt
 }

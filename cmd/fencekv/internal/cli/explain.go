@@ -190,7 +190,7 @@ func problemFacts(p *wire.Problem) [][]string {
 		rows = append(rows, []string{"schema", fmt.Sprintf("%s at revision %d", p.Schema, p.SchemaRevision)})
 	}
 	for _, v := range p.Violations[min(1, len(p.Violations)):] { // the detail has the first
-		rows = append(rows, []string{"also", p.Key + v.At + " " + v.Message})
+		rows = append(rows, []string{"also", cmp.Or(v.Key, p.Key) + v.At + " " + v.Message})
 	}
 	return append(rows,
 		[]string{"expected sequence", term.Number(p.Expected)},

@@ -116,6 +116,7 @@ func (a *App) Write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 		return err
 	}
 	var w wire.Written
+	defer func() { a.ShowWarnings(w.Warning) }()
 	return a.Show(answered.Body, &w, func() term.Sheet {
 		if f.Summary != nil {
 			return f.Summary(w)

@@ -47,6 +47,7 @@ written. To write under several locks, list their tokens in the file.`,
 			}
 			op.Header.Set("Content-Type", wire.TypeJSON)
 			var done wire.Committed
+			defer func() { a.ShowWarnings(done.Warning) }()
 			return a.Ask(cmd, op, &done, func() term.Sheet {
 				return term.Sheet{Rows: [][]string{
 					{"resource", done.Resource},

@@ -39,6 +39,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		}
 		applied, revision = applied+len(changes), done.Revision
 		count.Store(int64(applied))
+		a.ShowWarnings(done.Warning)
 	}
 	return revision, nil
 }

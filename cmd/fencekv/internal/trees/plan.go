@@ -9,7 +9,6 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // LoadUnlessInterrupted is like Load, but returns as soon as ctx ends, also while it waits for input.
@@ -39,31 +38,11 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 		if err != nil {
 			return cli.AsRefusal(err)
 		}
-		found = append(found, locateRefusals(path, part, refusals, lines)...)
+		found = append(found, p.locateRefusals(path, part, refusals, lines)...)
 		checked.Add(int64(len(part)))
 	}
 	if found == nil {
 		return nil
-	}
-	return found
-}
-
-// locateRefusals turns the refusals of a transaction into mistakes in the files.
-func locateRefusals(path string, changes []tree.Change, refusals []client.Problem, lines partLines) (found mistakes) {
-	for _, p := range refusals {
-		switch {
-		case p.Code == wire.CodeRevisionMismatch || p.Code == wire.CodeKeyNotFound:
-		// Somebody has just changed the key. That is no mistake in the file.
-		case p.FailedOp == nil || changes[*p.FailedOp].Kind == tree.Delete:
-			found = append(found, &tree.Error{File: path, Text: p.Detail})
-		case len(p.Violations) == 0:
-			found.add(changes[*p.FailedOp].Want, 0, "%s", p.Detail)
-		default:
-			for _, v := range p.Violations {
-				want := changes[*p.FailedOp].Want
-				found.add(want, lines.find(want, v.At), "%s%s %s", p.Key, v.At, v.Message)
-			}
-		}
 	}
 	return found
 }

@@ -1,0 +1,187 @@
+package schema
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// A tree with a schema is always valid or empty. These limits let one transaction fill or delete it.
+const (
+	maxTreeKeys  = fsm.MaxTxnOps
+	maxTreeBytes = fsm.MaxTxnBytes
+)
+
+// change is what an operation writes. The put of a deleted key is nil.
+type change struct {
+	puts map[string]*fsm.Put
+	keys []string // in order
+}
+
+func changeOf(op fsm.Op) *change {
+	c := &change{puts: map[string]*fsm.Put{}}
+	for key, put := range fsm.Writes(op) {
+		c.puts[key], c.keys = put, append(c.keys, key)
+	}
+	slices.Sort(c.keys)
+	return c
+}
+
+func (c *change) has(key string) bool {
+	_, has := c.puts[key]
+	return has
+}
+
+// treeRefusals yields a refusal with all violations for each of trees that op would leave invalid.
+func (c *Checker) treeRefusals(work *budget, state *fsm.State, op fsm.Op, trees []fsm.SchemaTree) iter.Seq[*Error] {
+	return func(yield func(*Error) bool) {
+		if len(trees) == 0 {
+			return
+		}
+		change := changeOf(op)
+		for _, tree := range trees {
+			if refusal := c.checkTree(work, state, change, tree); refusal != nil && !yield(refusal) {
+				return
+			}
+		}
+	}
+}
+
+func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree fsm.SchemaTree) *Error {
+	refusal := Error{Key: tree.Prefix, Schema: tree.Schema}
+	schema := state.Entry(tree.Schema)
+	if put := change.puts[tree.Schema]; put != nil { // it has no revision yet, so it is cached by its text
+		schema = fsm.NewEntry(fmt.Sprintf("%x", sha256.Sum256(put.Value)), 0, fsm.Value{Data: put.Value})
+	}
+	refusal.Revision = schema.Now.Revision
+	d := &document{prefix: tree.Prefix, root: &node{}, work: work}
+	if d.load(state, change); len(d.violations) == 0 && d.root.children != nil {
+		err := c.validators.use(work.ctx, func(v *validator) error { return v.validateTree(schema, d) })
+		invalid, ok := errors.AsType[*jsonschema.ValidationError](err)
+		if ok {
+			d.explain(invalid)
+		} else if err != nil {
+			return unusable(err, fmt.Sprintf("the schema %q is not usable", tree.Schema), refusal)
+		}
+	}
+	if len(d.violations) == 0 {
+		return nil
+	}
+	// The keys that the caller wrote come first, because a response has space for only a few.
+	rank := func(v Violation) int {
+		if change.puts[v.Key] != nil {
+			return 0
+		}
+		return 1
+	}
+	slices.SortFunc(d.violations, func(a, b Violation) int {
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Key, b.Key), cmp.Compare(a.At, b.At), cmp.Compare(a.Rule, b.Rule))
+	})
+	refusal.Violations = slices.CompactFunc(d.violations, func(a, b Violation) bool {
+		return a.Key == b.Key && a.At == b.At && a.Message == b.Message
+	})
+	return &refusal
+}
+
+func (v *validator) validateTree(e *fsm.Entry, d *document) error {
+	schema, err := v.load(e, d.work)
+	if err != nil {
+		return err
+	}
+	return v.compare(schema, d.object(d.root, place{schema.outline}))
+}
+
+// load adds the keys that the tree has after change.
+func (d *document) load(state *fsm.State, change *change) {
+	keys, bytes := 0, 0
+	add := func(key string, data []byte, contentType string) bool {
+		keys, bytes = keys+1, bytes+len(key)+len(data)+len(contentType)
+		if keys > maxTreeKeys || bytes > maxTreeBytes {
+			d.report(Violation{Key: d.prefix, Message: fmt.Sprintf("has more than %d keys or %d MiB, the limit for a tree with a schema", maxTreeKeys, maxTreeBytes>>20)})
+			return false
+		}
+		if state.LeaseOfKey(key) != nil {
+			d.report(leaseViolation(key))
+		}
+		d.root.add(key[len(d.prefix):], key, data, contentType)
+		return true
+	}
+	for e := range state.TreeEntries(d.prefix) {
+		if !change.has(e.Key) && !add(e.Key, e.Now.Data, e.Now.ContentType) {
+			return
+		}
+	}
+	first, _ := slices.BinarySearch(change.keys, d.prefix)
+	for _, key := range change.keys[first:] {
+		if put := change.puts[key]; !strings.HasPrefix(key, d.prefix) || put != nil && !add(key, put.Value, put.ContentType) {
+			return
+		}
+	}
+}
+
+// leaseViolation refuses a key that ends with a lease. Nobody could refuse its end, whatever the tree
+// needs by then.
+func leaseViolation(key string) Violation {
+	return Violation{Key: key, Message: "cannot expire with a lease, because its tree has a schema"}
+}
+
+// checkLeaseKey refuses the key of an acquire if it is in a tree with a schema.
+func checkLeaseKey(state *fsm.State, put *fsm.Put) *Error {
+	trees := state.TreesOf(put.Key)
+	if len(trees) == 0 {
+		return nil
+	}
+	refusal := Error{Schema: trees[0].Schema, Revision: state.Entry(trees[0].Schema).Now.Revision}
+	return refusal.with(nil, []Violation{leaseViolation(put.Key)})
+}
+
+// checkTreeLevel refuses a new tree schema that the store would not enforce.
+func checkTreeLevel(state *fsm.State, key string) *Error {
+	if _, isTree := fsm.TreePattern(key); !isTree || state.Level() >= fsm.Level2 {
+		return nil
+	}
+	if e := state.Entry(key); e != nil && !e.Now.Deleted { // the schema of a key with this name
+		return nil
+	}
+	return &Error{Reason: Unusable, Key: key, Detail: "a tree schema needs cluster level 2: upgrade every node, then run fencekv upgrade finalize"}
+}
+
+// with returns the refusal of a tree as one about the first of violations, which may be empty.
+func (e *Error) with(op fsm.Op, violations []Violation) *Error {
+	e = new(*e)
+	if len(violations) > 0 {
+		first := violations[0]
+		e.Key, e.Detail = first.Key, first.Key+first.At+" "+first.Message
+		e.Violations = violations[:min(len(violations), maxViolations)]
+	}
+	if txn, ok := op.(*fsm.Txn); ok {
+		e.Resource = txn.Resource
+		i := slices.IndexFunc(txn.Ops, func(one fsm.Op) bool { return one.Kind() != fsm.KindCheck && fsm.Scope(one) == e.Key })
+		e.InTxn, e.FailedOp = i >= 0, int64(max(i, 0))
+	}
+	return e
+}
+
+// byKey yields the refusal of a tree as one refusal for each key.
+func (e *Error) byKey(op fsm.Op) iter.Seq[*Error] {
+	return func(yield func(*Error) bool) {
+		for rest := e.Violations; ; {
+			n := 0
+			for n < len(rest) && rest[n].Key == rest[0].Key {
+				n++
+			}
+			if !yield(e.with(op, rest[:n])) || n == len(rest) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
