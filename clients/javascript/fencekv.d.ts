@@ -41,6 +41,21 @@ export class Client {
     transaction: { resource: string; tokens?: readonly number[]; ops: readonly Op[] },
     options?: WriteOptions,
   ): Promise<Committed>;
+  /** Returns why the store would refuse a transaction now, and changes nothing. */
+  checkTxn(
+    transaction: { resource: string; tokens?: readonly number[]; ops: readonly Op[] },
+    options?: Abortable,
+  ): Promise<Problem[]>;
+  /** Returns a tree to an earlier revision, in one transaction. It takes no lock. */
+  rollback(prefix: string, target?: RollbackTarget, options?: WriteOptions): Promise<Committed>;
+  /** Returns what `rollback` would change and why it would be refused, and changes nothing. */
+  checkRollback(
+    prefix: string,
+    target?: RollbackTarget,
+    options?: Abortable,
+  ): Promise<RollbackPlan>;
+  /** Returns those of 1 to 4,000 keys that a schema marks writeOnly. Don't show their values. */
+  writeOnly(keys: readonly string[], options?: Abortable): Promise<string[]>;
   /** Makes earlier tokens stale without writing a value. For locks with `fence: "write"`. */
   touch(resource: string, options: RequestOptions & { token: number }): Promise<Changed>;
 
@@ -240,6 +255,20 @@ export type Op = { key: string; ifRevision?: number; ifExists?: boolean } & (
   | { op: "put"; value: string | Uint8Array; contentType?: string }
   | { op: "delete" | "check" }
 );
+
+export interface RollbackTarget {
+  /** The revision to return to. By default, the one before the tree's last change. */
+  to?: number;
+  /** Refuses the rollback if the tree has changed after this revision. */
+  ifUnchangedSince?: number;
+  tokens?: readonly number[];
+}
+
+export interface RollbackPlan extends Read {
+  to: number;
+  keys: { key: string; action: "add" | "update" | "delete" }[];
+  refusals: Problem[];
+}
 
 export interface WatchOptions extends Abortable {
   prefix?: string;

@@ -136,10 +136,23 @@ export class Client {
   }
 
   async txn(transaction, options) {
-    const ops = transaction.ops.map(({ value, ...op }) =>
-      value instanceof Uint8Array ? { ...op, valueBase64: btoa(latin1(value)) } : { ...op, value });
-    const request = post("/v1/txn", { ...transaction, ops });
-    return this.#write({ ...request, scope: transaction.resource }, options);
+    return this.#write({ ...txnRequest(transaction), scope: transaction.resource }, options);
+  }
+
+  async checkTxn(transaction, options) {
+    return (await this.#ask(txnRequest(transaction), { "dry-run": true }, options)).refusals;
+  }
+
+  async rollback(prefix, target, options) {
+    return this.#write(post(pathOf("rollback", prefix), { ...target }), options);
+  }
+
+  async checkRollback(prefix, target, options) {
+    return this.#ask(post(pathOf("rollback", prefix), { ...target }), { "dry-run": true }, options);
+  }
+
+  async writeOnly(keys, options) {
+    return (await this.#ask(post("/v1/write-only", { keys }), {}, options)).writeOnly;
   }
 
   async touch(resource, options) {
@@ -263,6 +276,12 @@ export class Client {
       throw invalid(`"${path}" is not a path.\nBegin with a slash. Pass parameters as options.`);
     }
     return jsonOf(await this.#nodes.read({ path, query, signal }));
+  }
+
+  // Sends a POST that changes nothing.
+  async #ask(request, query, { signal, ...unknown } = {}) {
+    checkNoOptions(unknown);
+    return jsonOf(await this.#nodes.read({ ...request, query, signal }));
   }
 
   async #listPages(query, signal) {
@@ -567,7 +586,7 @@ class Nodes {
   read(request) {
     const once = !this.#retryReads && { attemptMs: this.#timeoutMs, once: true };
     const storeId = request.query?.revision ? this.storeId : undefined;
-    return this.send({ method: "GET", storeId, ...request, ...once });
+    return this.send({ method: "GET", storeId, ...request, ...once, reads: true });
   }
 
   // Gives all attempts the same ID and base, so that the write takes effect at most once.
@@ -600,6 +619,7 @@ class Nodes {
     probes = !once,
     inDoubt = false, // an earlier attempt may have taken effect, or still may
     newId = false, // nobody else knows the request ID
+    reads = false, // the request changes nothing, so its outcome is never in doubt
     ...request
   }) {
     const { signal } = request;
@@ -627,7 +647,7 @@ class Nodes {
           if (until(deadline) > 0) continue;
           throw errorOf({ ...error.problem, outcome: "not_applied" });
         }
-        inDoubt ||= request.method !== "GET" && mayHaveApplied(request, error);
+        inDoubt ||= !reads && mayHaveApplied(request, error);
         if (signal?.aborted) break;
         const retry = shouldRetry(error);
         if (!retry && !this.#isLasting(error)) {
@@ -1251,6 +1271,12 @@ function pathOf(route, name) {
     throw invalid(`"${name}" is not a valid key.\nUse a string such as "app/report".`);
   }
   return `/v1/${route}/${encodeURIComponent(name)}`;
+}
+
+function txnRequest(transaction) {
+  const ops = transaction.ops.map(({ value, ...op }) =>
+    value instanceof Uint8Array ? { ...op, valueBase64: btoa(latin1(value)) } : { ...op, value });
+  return post("/v1/txn", { ...transaction, ops });
 }
 
 function post(path, fields) {

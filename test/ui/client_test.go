@@ -39,6 +39,10 @@ func TestJavaScriptClient(t *testing.T) {
 	expect("LockLostError,stale_owner,not_applied", `const {token} = await kv.acquire("job", {holder: "kim", ttlMs: 60000});
 		await kv.revoke("job", {token}); await kv.put("job", "late", {token})`)
 
+	// A dry run without a response is not in doubt.
+	expect("FencekvError,unreachable,not_applied", `const fetch = () => Promise.reject(new TypeError("lost"));
+		await new Client(location.origin, {fetch, retryReads: false}).checkTxn({resource: "b", ops: [{op: "delete", key: "b"}]})`)
+
 	// A lock is renewed, and its signal notices a revoke.
 	expect("LockLostError,lock_lost,not_applied", `await kv.withLock("held", {ttlMs: 3000}, async (lock) => {
 		await lock.put("held", "v", {signal: lock.signal});

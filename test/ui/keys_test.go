@@ -46,12 +46,12 @@ func TestKeys(t *testing.T) {
 
 	// A large folder comes page by page, and hides nothing behind it.
 	p.see("vault/")
-	p.press("users/")
+	p.click(`[aria-label="Keys in users/"]`)
 	p.see("u00099")
 	p.press("Next keys")
 	p.see("u00100")
 	p.seeNo("u00099")
-	p.press("users/")
+	p.click(`[aria-label="Keys in users/"]`)
 
 	p.press("app/")
 	p.press("web/")
@@ -73,7 +73,7 @@ func TestKeys(t *testing.T) {
 	p.see("Deleted", "Changes from v2 to v3")
 	p.await(`document.activeElement.ariaLabel == "Changes in v3"`)
 
-	p.fill("[type=search]", "CONF")
+	p.fill(".keys-search input", "CONF")
 	p.see("1 match")
 	p.press("vault/config")
 	p.see("<img src=x>‹U+202E›")

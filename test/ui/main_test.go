@@ -45,6 +45,11 @@ func run(m *testing.M) int {
 	return harness.Run(m)
 }
 
+func awaitLevel2(t *testing.T, n *harness.Node) {
+	t.Helper()
+	harness.Await(t, "cluster level 2", func() bool { return n.Status(t).Level >= 2 })
+}
+
 // addPrincipal creates a principal with rights on a prefix, and returns its secret.
 func addPrincipal(t *testing.T, n *harness.Node, name, prefix string, rights ...string) string {
 	t.Helper()

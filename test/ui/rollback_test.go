@@ -23,8 +23,7 @@ func TestRollback(t *testing.T) {
 	n := harness.Start(t, 1).Nodes[0]
 	network := newRollbackNetwork(t, n)
 	p := open(t, network.URL+"/ui/#/keys")
-	// A faster clock shortens the pauses between polls and between resends.
-	eval[bool](p, `((real) => !!(window.setTimeout = (f, ms) => real(f, ms / 5)))(setTimeout)`)
+	p.hurry()
 	const first = "\xff\x00first"
 	create := func(key string) {
 		n.Put(t, key, first, harness.Header{"Content-Type": "image/png"})
@@ -39,9 +38,7 @@ func TestRollback(t *testing.T) {
 	}
 	expect := func(key string, version uint64, texts ...string) wire.Entry {
 		t.Helper()
-		p.see(texts...)
-		p.press("Close")
-		p.await(`!document.querySelector("dialog")`)
+		p.closeResult(texts...)
 		e := harness.Decode[wire.Entry](t, n.Send(t, "GET", "/v1/kv/"+key+"?meta", nil, nil))
 		if e.Version != version {
 			t.Errorf("%s is at v%d, want v%d", key, e.Version, version)

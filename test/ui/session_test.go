@@ -53,6 +53,7 @@ func TestSession(t *testing.T) {
 			{"#/timeline", "app/report"},
 			{"#/locks?resource=app/report", "worker-1"},
 			{"#/keys?key=app/report", "second of worker-1"},
+			{"#/keys?key=app/", "second of worker-1"},
 			{"#/refusals", "app/report"},
 			{"#/locks", "app/report"},
 		} {
@@ -62,7 +63,7 @@ func TestSession(t *testing.T) {
 				t.Errorf("%s shows another tree:\n%s", page[0], p.text())
 			}
 			buttons := `[...document.querySelectorAll("button:enabled")].map((b) => b.innerText)`
-			if offered := eval[string](p, buttons+`.filter((b) => /revoke|roll back|story/i.test(b)).join()`); offered != "" {
+			if offered := eval[string](p, buttons+`.filter((b) => /revoke|roll back|story|edit|delete|new key/i.test(b)).join()`); offered != "" {
 				t.Errorf("%s offers %s", page[0], offered)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 func TestSlotsAndKeysOfLeases(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t, 1).Leader()
-	harness.Await(t, "cluster level 2", func() bool { return n.Status(t).Level >= 2 })
+	awaitLevel2(t, n)
 	slot := func(holder string, ttlMs int64) wire.Acquire {
 		return wire.Acquire{Holder: holder, TTLMs: ttlMs, WaitMs: 600_000, Slots: 2, Key: "address", Value: new(holder + ":8080")}
 	}

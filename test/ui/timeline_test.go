@@ -18,7 +18,7 @@ func TestTimelineStory(t *testing.T) {
 	p.signIn(addPrincipal(t, n, "team", "team/", "read", "write", "lock"))
 	p.see("No locks on record yet")
 	p.click("#story")
-	p.see("team/demo/report-", "A late write of worker A", "worker B had taken over", "silent for at least", "worker B deleted", "worker B released")
+	p.see("team/demo/report-", "A late write of worker A", "worker B had taken over", "silent for at least", "(worker B) deleted", "(worker B) released")
 	p.await(`document.activeElement.id == "story" && document.querySelector(".tl-silence")`)
 	p.await(`[...document.querySelectorAll(".tl-names strong")].map((e) => e.innerText).join() == "worker A,worker B,The store"`)
 	p.await(`["granted", "written", "expired", "late"].every((kind) => document.querySelector(".tl-mark.tl-" + kind))`)

@@ -4,20 +4,24 @@ import { errorNotice, field } from "./ui.js";
 /**
  * Asks before a change, and then runs `action(reason)`. If that throws, the dialog stays open and
  * shows why. `reason` is "required", "optional" or absent. Resolves to whether the action worked.
+ * Without `confirm`, the dialog only informs.
  */
-export function confirmDialog({ title, body, confirm, danger, reason, action }) {
+export function confirmDialog(options) {
+  const { title, body, wide, confirm, danger, reason, action } = options;
   const required = reason === "required";
   const input = h("input", { name: "reason", required, pattern: ".*\\S.*", maxlength: 256 });
   const failure = h("div");
-  const cancel = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
+  const cancel = h("button", { type: "button", onclick: () => dialog.close() },
+    confirm ? "Cancel" : "Close");
   const submit = h("button", { type: "submit", class: danger ? "danger" : "primary" }, confirm);
-  const dialog = h("dialog", { "aria-labelledby": "dialog-title", oncancel },
+  const dialog = h("dialog", { class: wide && "wide", "aria-labelledby": "dialog-title", oncancel },
     h("form", { class: "stack", autocomplete: "off", onsubmit },
-      h("h2", { id: "dialog-title" }, title),
+      // A long dialog is read from the top, so its title gets the focus.
+      h("h2", { id: "dialog-title", tabindex: wide && -1 }, title),
       h("div", { class: "stack" }, body),
       reason && field(required ? "Reason" : "Reason (optional)", input),
       failure,
-      h("div", { class: "row end" }, cancel, submit)));
+      h("div", { class: "row end" }, cancel, confirm && submit)));
 
   function oncancel(event) {
     if (cancel.disabled) event.preventDefault(); // the change is already on its way

@@ -4,6 +4,11 @@ export function count(number) {
   return number.toLocaleString("en-US");
 }
 
+/** Returns "1 key" or "2 keys". */
+export function plural(number, noun) {
+  return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+}
+
 /** Rounds down, so that "at least" stays true. */
 export function duration(ms) {
   if (ms > 50 * 365 * 86400000) return "no end"; // the lock of a Terraform state

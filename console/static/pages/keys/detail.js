@@ -1,12 +1,13 @@
 // One key: its value, the changes between two versions, and its history.
 
 import { h, render } from "../../lib/dom.js";
-import { bytes, duration, time } from "../../lib/format.js";
+import { bytes, duration } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { badge, emptyState } from "../../lib/ui.js";
-import { senderName } from "../refusals/wording.js";
-import { offerRollback } from "./rollback-dialog.js";
-import { diffView, readVersion, valueView } from "./value.js";
+import { deleteKey, editKey } from "./editor.js";
+import { backLink, breadcrumbs, byline, reasonOf } from "./parts.js";
+import { offerRollback } from "./rollback.js";
+import { diffView, maskedKeys, readVersion, valueView } from "./value.js";
 
 export class KeyDetail {
   element = h("section", { class: "stack key-detail", tabindex: -1, "aria-label": "Selected key" });
@@ -15,7 +16,7 @@ export class KeyDetail {
   // What the user asked for: {key, shown, base}. Without `shown`, the page follows the newest
   // version. With `base`, it compares the two.
   #choice = {};
-  #drawn = {}; // {choice, revision}
+  #drawn = {}; // {choice, revision, masked}
   #values = []; // the versions on screen, which stay even if the store forgets them
 
   constructor(context) {
@@ -26,7 +27,8 @@ export class KeyDetail {
   select(key) {
     this.#values = [];
     this.#choose({ key, shown: undefined, base: undefined });
-    if (!key) this.#say("Select a key", "See its value, compare versions, or roll it back.");
+    this.element.hidden = !key;
+    if (!key) render(this.element);
     else if (this.#context.rights.can("read", key)) this.#say(key, "Loading…");
     else this.#say("You may not read this key", "Ask an administrator for access.");
   }
@@ -45,15 +47,17 @@ export class KeyDetail {
       readVersion(client, choice.key, version);
     try {
       const entry = await client.meta(choice.key);
-      const drawn = this.#drawn.choice === choice && this.#drawn.revision === entry.revision;
+      const masked = (await maskedKeys(client, [choice.key])).has(choice.key);
+      const state = { choice, revision: entry.revision, masked };
+      const drawn = Object.keys(state).every((name) => this.#drawn[name] === state[name]);
       if (drawn && !entry.lock) return; // the time of a lease changes by itself
       const shown = await withValue(choice.shown ?? entry);
       const base = choice.base && (await withValue(choice.base));
       if (choice !== this.#choice) return;
       this.#values = [shown, base];
-      this.#drawn = { choice, revision: entry.revision };
-      render(this.element, backLink(), heading(entry),
-        this.#valueCard(entry, shown, base), this.#historyCard(entry, shown));
+      this.#drawn = state;
+      render(this.element, backLink(), this.#heading(entry),
+        this.#valueCard(entry, shown, base, masked), this.#historyCard(entry, shown));
     } catch (error) {
       if (choice !== this.#choice) return;
       if (["key_not_found", "invalid_request"].includes(error.code)) {
@@ -70,7 +74,25 @@ export class KeyDetail {
     render(this.element, backLink(), h("div", { class: "card" }, emptyState(title, text)));
   }
 
-  #valueCard(entry, shown, base) {
+  #heading({ key, deleted, maxToken, lock, remainingMs = 0 }) {
+    const { rights } = this.#context;
+    const link = (page, text, resource = key) => h("a", { href: href(page, { resource }) }, text);
+    const button = (text, open) =>
+      h("button", { onclick: () => open(this.#context, key).finally(this.#refresh) }, text);
+    return h("header", { class: "row spread" },
+      h("div", { class: "row" }, h("h2", breadcrumbs(key, rights)),
+        deleted && badge("Deleted", "danger"),
+        lock && badge(`Ends with its lease in ${duration(remainingMs)}`, "warn")),
+      h("div", { class: "row spread" },
+        link("timeline", "Timeline"),
+        maxToken && link("locks", "Lock", lock),
+        link("refusals", "Refusals"),
+        rights.can("write", key) && h("div", { class: "row" },
+          button(deleted ? "Create again" : "Edit", editKey),
+          !deleted && button("Delete", deleteKey))));
+  }
+
+  #valueCard(entry, shown, base, masked) {
     const others = [entry, ...entry.history].filter((v) => v.revision !== shown.revision);
     if (base && !others.some((v) => v.revision === base.revision)) others.push(base);
     const onchange = ({ currentTarget }) => {
@@ -87,7 +109,7 @@ export class KeyDetail {
     const title = base
       ? `Changes from v${from.version} to v${to.version}`
       : `Value of v${shown.version}`;
-    const facts = [shown.contentType, bytes(shown.size)].filter(Boolean).join(" · ");
+    const facts = [shown.contentType, !masked && bytes(shown.size)].filter(Boolean).join(" · ");
     return h("div", { class: "card key-value", "data-key": "value" },
       h("div", { class: "card-header" },
         h("div", { class: "row" },
@@ -97,7 +119,7 @@ export class KeyDetail {
         others.length > 0 && h("select", { "aria-label": "Compare with", onchange },
           option(0, base ? "Don't compare" : "Compare with…"),
           others.map((v) => option(v.revision, `Compare with v${v.version}`)))),
-      base ? diffView(from, to) : valueView(shown));
+      base ? diffView(from, to, masked) : valueView(shown, masked));
   }
 
   #historyCard(entry, shown) {
@@ -137,31 +159,9 @@ export class KeyDetail {
   }
 }
 
-function backLink() {
-  return h("a", { class: "keys-back", href: href("keys") }, "← All keys");
-}
-
-function heading({ key, deleted, maxToken, lock, remainingMs = 0 }) {
-  const link = (page, text, resource = key) => h("a", { href: href(page, { resource }) }, text);
-  return h("header", { class: "row spread" },
-    h("div", { class: "row" }, h("h2", key),
-      deleted && badge("Deleted", "danger"),
-      lock && badge(`Ends with its lease in ${duration(remainingMs)}`, "warn")),
-    h("div", { class: "row spread" },
-      link("timeline", "Timeline"),
-      maxToken && link("locks", "Lock", lock),
-      link("refusals", "Refusals")));
-}
-
 function versionSummary(version, current) {
-  const { reason, deleted, at, revision, token } = version;
   return h("div",
-    h("p",
-      reason || h("span", { class: "muted" }, "No reason given"), " ",
-      deleted ? badge("Deleted", "danger") : current && badge("Current", "ok")),
-    h("p", { class: "muted small" },
-      senderName(version) || "anonymous",
-      at && [" · ", h("time", { datetime: at, title: at }, time(at))],
-      ` · revision ${revision}`,
-      token && ` · token ${token}`));
+    h("p", reasonOf(version), " ",
+      version.deleted ? badge("Deleted", "danger") : current && badge("Current", "ok")),
+    byline(version));
 }

@@ -1,98 +1,140 @@
-// Writes an earlier value again, as `fencekv rollback` does.
-//
-// A result is {outcome, detail}, where the outcome is applied, not_applied or unknown. An unknown
-// one has a `request` for findOut. `warning` is set if the lock may still be held.
+// Shows what the rollback of a key or a tree would change, and asks for the reason.
 
-const HOLDER = "console";
-const LEASE_MS = 15000;
-const LOCK_WAIT_MS = 2000;
-const STILL_LOCKED = `The key may stay locked for up to ${LEASE_MS / 1000} seconds.`;
-const CHANGED = "The key has changed since you saw it. Look at the new version, and decide again.";
+import { LEASE_ENDED } from "../../lib/decisions.js";
+import { confirmDialog } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { count, plural } from "../../lib/format.js";
+import { covers } from "../../lib/rights.js";
+import { authorOf, reasonOf, verdict } from "./parts.js";
+import { showResult } from "./result.js";
+import { goneNotice, treeDiff } from "./treediff.js";
+import { diffView, maskedKeys, readVersion } from "./value.js";
+import { applyChange, checkReason, keyChange } from "./write.js";
 
-/**
- * The plan is {seen, target, reason}. It writes the version `target`, but only if the key
- * is still as in the entry `seen`. A fenced key is locked for the write.
- */
-export async function rollBack(client, plan) {
-  const { key } = plan.seen;
-  let lease;
-  try {
-    // Ask first, because operators alert on refused writes.
-    if (!(await client.fenced(key))) {
-      const result = await write(client, plan);
-      if (result.code !== "token_required") return result;
-    }
-    await checkUnchanged(client, plan.seen); // a new token would shut out the last one for nothing
-    lease = await client.acquire(key, { holder: HOLDER, ttlMs: LEASE_MS, waitMs: LOCK_WAIT_MS });
-  } catch (error) {
-    // Even if the outcome of the acquire is unknown, no write is on its way.
-    return { ...notApplied(error), warning: error.outcome === "unknown" && STILL_LOCKED };
-  }
-  const result = await write(client, plan, lease.token);
-  try {
-    await client.release(lease);
-  } catch (error) {
-    if (error.code !== "not_holder") result.warning = STILL_LOCKED;
-  }
-  return result;
-}
+const MAX_UNDONE = 5;
 
-/** Seals a request whose answer was lost. Then it has either taken effect, or never will. */
-export async function findOut(client, request) {
-  const { key, seen, requestId, requestBase } = request;
-  try {
-    const fate = await client.seal(key, requestId, { requestBase });
-    if (fate.state === "applied") return applied(fate, seen);
-    if (fate.state === "refused") return notApplied({ message: CHANGED });
-    if (fate.state === "sealed") {
-      return notApplied({ message: "The write did not take effect, and now it never will." });
-    }
-    const entry = await client.meta(key);
-    const version = [entry, ...entry.history].find((v) => v.requestId === requestId);
-    if (version) return applied(version, seen);
-    return unknown(request, "The store no longer remembers. Check the value of the key.");
-  } catch (error) {
-    return unknown(request, error.message);
-  }
-}
-
-// It never throws, so that nobody can mistake its failure for one from before the write.
-async function write(client, { seen, target, reason }, token) {
+/** `seen` is the entry on screen. Live updates don't change what the dialog acts on. */
+export function offerRollback(context, seen, version) {
+  const { client } = context;
   const { key } = seen;
+  return offer(context, async () => {
+    const [current, target, fenced, masked] = await Promise.all([
+      readVersion(client, key, seen),
+      readVersion(client, key, version),
+      client.fenced(key),
+      maskedKeys(client, [key]),
+    ]);
+    return {
+      title: `Roll back to v${target.version}?`,
+      body: [
+        h("p", `This writes the value of v${target.version} to `, h("code", key),
+          ` as a new version, if the key is still at v${seen.version}.`,
+          fenced && " The key is fenced, so the console takes its lock for the write."),
+        (seen.lock || seen.reason === LEASE_ENDED) && h("p", { class: "notice warn" },
+          "The value will not end with a lease. It stays until somebody deletes it."),
+        h("div", { class: "card key-value" }, diffView(current, target, masked.has(key))),
+      ],
+      change: (text) =>
+        keyChange(client, key, { seen, target, reason: `rollback to v${target.version}: ${text}` }),
+    };
+  });
+}
+
+/** Offers to return a tree to the revision `to`, which undoes all later changes. */
+export function offerTreeRollback(context, prefix, to) {
+  const { client } = context;
+  return offer(context, async () => {
+    const impossible = (body) => ({ title: "This can't be rolled back", body });
+    let plan;
+    try {
+      plan = await client.checkRollback(prefix, { to });
+    } catch (/** @type {any} */ error) {
+      if (error.code === "compacted") return impossible(goneNotice(error, prefix));
+      if (error.code === "limit_exceeded") return impossible(verdict([error.problem]));
+      throw error;
+    }
+    if (plan.keys.length === 0) {
+      const body = h("p", "The folder has the same keys and values as before that change.");
+      return { title: "Nothing to roll back", body };
+    }
+    const seen = plan.storeRevision;
+    const range = { prefix, after: to, before: seen + 1, limit: MAX_UNDONE };
+    const [undone, diff, fenced] = await Promise.all([
+      client.read("/v1/history", range),
+      treeDiff(client, prefix, seen, to),
+      isTreeFenced(client, prefix, plan.keys),
+    ]);
+    const body = [
+      h("p", `This changes ${plural(plan.keys.length, "key")} in one transaction, `,
+        "unless the folder changes meanwhile.",
+        fenced && " The console takes the folder's lock for the write."),
+      undoneList(undone),
+      diff,
+      verdict(plan.refusals),
+    ];
+    if (plan.refusals.length > 0) return impossible(body.slice(1));
+    const change = (text) =>
+      treeChange(client, prefix, plan, `rollback to revision ${to}: ${text}`);
+    return { title: `Roll back ${prefix}?`, body, change };
+  });
+}
+
+// `prepare` returns {title, body, change(reason)}. Without `change`, the dialog only explains.
+async function offer({ client, signal, showError }, prepare) {
+  let question;
   try {
-    // The condition for a deleted key is only "does not exist", which a later delete meets, too.
-    await checkUnchanged(client, seen);
-    const ifRevision = seen.deleted ? 0 : seen.revision;
-    const { bytes, contentType } = target;
-    return applied(await client.put(key, bytes, { contentType, ifRevision, reason, token }), seen);
-  } catch (error) {
-    if (error.problem?.applied) return applied(error.problem.applied, seen);
-    if (error.outcome !== "unknown") return notApplied(error);
-    const { requestId, requestBase } = error;
-    return findOut(client, { key, seen, requestId, requestBase });
+    question = await prepare();
+    showError();
+  } catch (/** @type {any} */ error) {
+    showError(error);
+    scrollTo(0, 0);
+    return;
   }
+  if (signal.aborted || document.querySelector("dialog")) return; // left, or clicked twice
+
+  const { title, body, change } = question;
+  let result; // a promise, because the dialog can be closed while the write is on its way
+  await confirmDialog({
+    title,
+    body,
+    wide: true,
+    confirm: change && "Roll back",
+    reason: change && "required",
+    action: (text) => (result = applyChange(client, change(text))),
+  });
+  if (result) showResult(client, "rollback", await result);
 }
 
-async function checkUnchanged(client, { key, revision }) {
-  if ((await client.meta(key)).revision !== revision) throw new Error(CHANGED);
+function undoneList({ changes, next }) {
+  const number = `${next ? "more than " : ""}${count(changes.length)}`;
+  return h("div", { class: changes.length > 1 ? "notice warn" : "notice" },
+    h("strong", changes.length > 1 ? `It undoes ${number} changes` : "It undoes this change"),
+    h("ul", changes.map((change) => h("li", reasonOf(change), ` (${authorOf(change)})`))));
 }
 
-function applied({ version, revision }, seen) {
-  let detail = `It was written as v${version}, at revision ${revision}.`;
-  if (version > seen.version + 1) {
-    detail += " Somebody created and deleted the key just before. Check its history.";
-  }
-  return { outcome: "applied", detail };
-}
-
-function notApplied({ code, message, problem }) {
-  const details = {
-    revision_mismatch: CHANGED,
-    lock_held: `${problem?.holder ?? "Somebody"} holds the lock. Try again when it is free.`,
+function treeChange(client, prefix, { to, keys, storeRevision: seen }, reason) {
+  checkReason(reason);
+  const changesSince = async (limit) =>
+    (await client.read("/v1/history", { prefix, after: seen, limit })).changes;
+  return {
+    resource: prefix,
+    isFenced: () => isTreeFenced(client, prefix, keys),
+    isUnchanged: async () => (await changesSince(1)).length === 0,
+    send: (token) =>
+      client.rollback(prefix, { to, ifUnchangedSince: seen, tokens: token && [token] }, { reason }),
+    findVersion: async (id) => (await changesSince(100)).find((c) => c.requestId === id),
+    describe: ({ revision }) => `It changed ${plural(keys.length, "key")} at revision ${revision}.`,
   };
-  return { outcome: "not_applied", code, detail: details[code] ?? message };
 }
 
-function unknown(request, why) {
-  return { outcome: "unknown", request, detail: `The write may have taken effect. ${why}` };
+// A lock fences the whole tree from then on, so it is taken only if one of the keys needs it.
+async function isTreeFenced(client, prefix, keys) {
+  try {
+    await client.getLock(prefix);
+    return true;
+  } catch (/** @type {any} */ error) {
+    if (error.code !== "lock_not_found") throw error;
+  }
+  const { locks } = await client.listLocks({ prefix, all: true, limit: 1000 });
+  return locks.some(({ resource }) => keys.some(({ key }) => covers(resource, key)));
 }

@@ -21,7 +21,7 @@ export class KeyTree {
     this.#refresh = poll(() => this.#readFolders(), 3000);
   }
 
-  /** Marks a key, and opens the folders that lead to it. */
+  /** Marks a key or a folder, and opens the folders that lead to it. */
   select(path) {
     this.#selected = path;
     for (const { index } of path.matchAll(/\//g)) {
@@ -88,16 +88,21 @@ export class KeyTree {
   #item(path, label) {
     if (!isFolder(path)) return keyItem(path, label, this.#selected);
     const open = this.#open.has(path);
+    const onclick = () => this.#toggle(path);
+    const name = { "aria-label": `Keys in ${path}`, "aria-expanded": open };
     return h("li", { "data-key": path },
-      h("button", { class: "expander", "aria-expanded": open, onclick: () => this.#toggle(path) },
-        label),
+      h("button", { class: "expander", ...name, onclick }),
+      treeLink(path, label, this.#selected),
       open && this.#contents(path));
   }
 }
 
 export function keyItem(key, label, selected) {
-  return h("li", { "data-key": key },
-    h("a", { href: href("keys", { key }), "aria-current": key === selected }, label));
+  return h("li", { "data-key": key }, treeLink(key, label, selected));
+}
+
+function treeLink(key, label, selected) {
+  return h("a", { href: href("keys", { key }), "aria-current": key === selected }, label);
 }
 
 export function isFolder(path) {

@@ -1,23 +1,41 @@
 // Reads and shows the value of a version, and the difference between two.
 
+import { bytesOf } from "../../fencekv.js";
 import { h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
+import { ifSupported } from "../../lib/supported.js";
 import { diffLines, foldUnchanged, splitAtChange } from "./diff.js";
-import { hexOf } from "./text.js";
+import { hexOf, textOf } from "./text.js";
 
 const MAX_ROWS = 2000;
 const MAX_CHARACTERS = 100_000;
 const SIGNS = { added: "+", removed: "−" };
+const MASKED = "The value is hidden, because a schema marks it writeOnly.";
+
+/** Stands for a key that has no value and no history. */
+export const ABSENT = { deleted: true, revision: 0, version: 0, bytes: new Uint8Array(), text: "" };
 
 /** Returns a version from the history of a key, with its `bytes` and `text`. */
 export async function readVersion(client, key, version) {
   if (version.deleted) return { ...version, bytes: new Uint8Array(), text: "" };
-  const { bytes, text } = await client.get(key, { revision: version.revision });
-  return { ...version, bytes, text: bytes.includes(0) ? null : text };
+  const { bytes } = await client.get(key, { revision: version.revision });
+  return { ...version, bytes, text: textOf(bytes) };
 }
 
-export function valueView({ deleted, bytes, text }) {
+/** Is readVersion for a version that came with its value, as in a list. */
+export function decodeVersion(version) {
+  const bytes = bytesOf(version);
+  return { ...version, bytes, text: textOf(bytes) };
+}
+
+/** Returns the set of those keys whose values a schema marks writeOnly. */
+export async function maskedKeys(client, keys) {
+  return new Set(keys.length > 0 ? await ifSupported(client.writeOnly(keys)) : []);
+}
+
+export function valueView({ deleted, bytes, text }, masked) {
   if (deleted) return note("This version is a delete, so it has no value.");
+  if (masked) return note(MASKED);
   if (bytes.length === 0) return note("The value is empty.");
   const whole = text ?? hexOf(bytes);
   return [
@@ -27,22 +45,24 @@ export function valueView({ deleted, bytes, text }) {
   ];
 }
 
-export function diffView(from, to) {
+export function diffView(from, to, masked) {
+  if (masked) return note(MASKED);
   const binary = from.text === null || to.text === null;
   const [before, after] = [from, to].map(({ bytes, text }) => (binary ? hexOf(bytes) : text));
   const rows = foldUnchanged(diffLines(before, after));
   const deletes = [from, to].filter((version) => version.deleted);
-  const [oldType, newType] = [from, to].map((version) => version.contentType ?? "none");
+  const [oldType, newType] = [from, to].map((version) => version.contentType || "none");
   const marksEnd = before !== "" && after !== "" && before.endsWith("\n") !== after.endsWith("\n");
   const lines = rows.slice(0, MAX_ROWS).map((row, i) => diffRow(row, partnerOf(rows, i), marksEnd));
   return [
-    deletes.map(({ version }) => note(`v${version} is a delete, so it has no value.`)),
-    deletes.length === 0 && [
-      oldType !== newType && note(`The content type changes from ${oldType} to ${newType}.`),
-      before === after && note("The values are the same."),
-    ],
+    deletes.map(({ version }) =>
+      version > 0 && note(`v${version} is a delete, so it has no value.`)),
+    deletes.length === 0 && oldType !== newType &&
+      note(`The content type changes from ${oldType} to ${newType}.`),
+    deletes.length < 2 && before === after &&
+      note(deletes.length === 0 ? "The values are the same." : "The value is empty."),
     binary && note("A value is binary, so this compares bytes in hexadecimal."),
-    before !== after && scroller(`Changes from v${from.version} to v${to.version}`, lines),
+    before !== after && scroller("Changed lines", lines),
     rows.length > MAX_ROWS && note("These are only the first changes. Use fencekv diff for all."),
   ];
 }
@@ -76,6 +96,6 @@ function scroller(label, content) {
   return h("div", { class: "key-text", tabindex: 0, role: "group", "aria-label": label }, content);
 }
 
-function note(text) {
+export function note(text) {
   return h("p", { class: "keys-note" }, text);
 }

@@ -25,6 +25,9 @@ export function buildModel(resource, page) {
   for (const event of events) {
     event.lane = event.lease?.lane ?? laneWithoutLease(lanes, event);
   }
+  for (const { lane, lease, kind, author } of events) {
+    if (lease && ["granted", "written"].includes(kind)) nameAfter(lane, author, resource);
+  }
   const used = (lane) => lane.leases.length > 0 || events.some((event) => event.lane === lane);
   return {
     resource,
@@ -74,6 +77,14 @@ function laneFor(lanes, name, note) {
   const id = JSON.stringify([name, note]);
   if (!lanes.has(id)) lanes.set(id, { name, note, leases: [], silences: [] });
   return lanes.get(id);
+}
+
+// By default, a holder is named host:pid, which does not tell readers who it was.
+function nameAfter(lane, author, resource) {
+  if (author && author !== "anonymous" && !lane.renamed && /:\d+$/.test(lane.name)) {
+    const note = lane.note === resource ? lane.name : lane.note;
+    Object.assign(lane, { name: author, note, renamed: true });
+  }
 }
 
 // Returns nothing for what the store or an administrator did. That belongs in the store's lane.

@@ -32,7 +32,7 @@ export function evidencePanel(event) {
   const { target, lease } = event;
   const links = target && h("div", { class: "row tl-links" },
     h("a", { href: href("locks", { resource: lease?.resource ?? target }) }, "Lock"),
-    !target.endsWith("/") && h("a", { href: href("keys", { key: target }) }, "Key"),
+    h("a", { href: href("keys", { key: target }) }, target.endsWith("/") ? "Folder" : "Key"),
     h("a", { href: href("refusals", { resource: target }) }, "Refusals"));
   return panel("Evidence", links, facts(evidence(event)));
 }

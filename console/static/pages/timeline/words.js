@@ -39,18 +39,24 @@ export function caption(event) {
 }
 
 export function sentence(event) {
+  const given = event.reason && event.kind !== "cleared";
+  return whatHappened(event) + (given ? ` Reason: “${event.reason}”` : "");
+}
+
+function whatHappened(event) {
   const { target, token, count } = event;
   const author = event.author === "anonymous" ? undefined : event.author;
   const who = event.holder ?? author ?? "Somebody";
+  const sender = author && author !== who ? `${author} (${who})` : who;
   const administrator = author ?? "An administrator";
   const times = count > 1 ? ` ${count} times` : "";
   switch (event.kind) {
     case "granted":
-      return `${who} got the lock on ${target} with token ${token}.`;
+      return `${sender} got the lock on ${target} with token ${token}.`;
     case "written":
-      return `${who} ${change(event)} ${token ? `with token ${token}` : "without a token"}.`;
+      return `${sender} ${change(event)} ${token ? `with token ${token}` : "without a token"}.`;
     case "released":
-      return `${who} released the lock on ${target}.`;
+      return `${sender} released the lock on ${target}.`;
     case "expired":
       return `The lease of ${who} ran out after ${duration(event.ttlMs)} without a renewal.`;
     case "cleared":

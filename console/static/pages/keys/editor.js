@@ -1,0 +1,257 @@
+// Creates, edits and deletes a key in two steps: the user writes a draft, and reviews its effect.
+
+// ESLint 6 takes all private methods for duplicates. tsc finds the real ones.
+/* eslint-disable no-dupe-class-members */
+
+import { h, render } from "../../lib/dom.js";
+import { navigate } from "../../lib/router.js";
+import { errorNotice, field } from "../../lib/ui.js";
+import { Draft } from "./draft.js";
+import { authorOf, reasonOf, verdict } from "./parts.js";
+import { showResult } from "./result.js";
+import { ABSENT, diffView, maskedKeys, readVersion } from "./value.js";
+import { applyChange, entryOf, keyChange } from "./write.js";
+
+// Unsaved drafts, by user and key. They are only in memory, because they may have secrets.
+const drafts = new Map();
+
+addEventListener("beforeunload", (event) => {
+  if ([...drafts.values()].some((draft) => draft.touched)) event.preventDefault();
+});
+
+export async function createKey(context, prefix) {
+  const key = await open(context, "create", prefix);
+  if (key && !context.signal.aborted) navigate("keys", { key });
+}
+
+export function editKey(context, key) {
+  return open(context, "edit", key);
+}
+
+export function deleteKey(context, key) {
+  return open(context, "delete", key);
+}
+
+// Resolves to the key if it was changed.
+async function open(context, mode, key) {
+  const { client, rights, signal, showError } = context;
+  const id = JSON.stringify([rights.name, mode, key]);
+  let draft = drafts.get(id);
+  try {
+    draft ??= await newDraft(client, mode, key);
+    showError();
+  } catch (error) {
+    showError(error);
+    scrollTo(0, 0);
+    return undefined;
+  }
+  // The user may have left, or clicked twice.
+  if (signal.aborted || document.querySelector("dialog")) return undefined;
+
+  drafts.set(id, draft);
+  const { result, discarded } = await new Editor(context, mode, draft).run();
+  if (discarded || !draft.touched || result?.outcome === "applied") drafts.delete(id);
+  if (!result || (await showResult(client, "change", result)) !== "applied") return undefined;
+  drafts.delete(id);
+  return draft.key;
+}
+
+async function newDraft(client, mode, key) {
+  if (mode === "create") return new Draft(key, ABSENT, { naming: true });
+  const seen = await currentVersion(client, key);
+  return new Draft(key, seen, { masked: (await maskedKeys(client, [key])).has(key) });
+}
+
+async function currentVersion(client, key) {
+  const entry = await entryOf(client, key);
+  return entry ? readVersion(client, key, entry) : ABSENT;
+}
+
+class Editor {
+  #context;
+  #mode;
+  #draft;
+  #review; // {target, masked, fenced, refusals}, or undefined while the user writes
+  #conflict; // what somebody else has done meanwhile
+  #saving; // a promise of the result, because the dialog can be closed before it is there
+  #busy = false;
+  #discarded = false;
+
+  #notices = h("div", { class: "stack" });
+  #effect = h("div", { class: "stack editor-effect", tabindex: -1 });
+  #reasonField;
+  #failure = h("div", { class: "stack" });
+  #buttons = h("div", { class: "row end" });
+  #dialog;
+
+  constructor(context, mode, draft) {
+    this.#context = context;
+    this.#mode = mode;
+    this.#draft = draft;
+    this.#reasonField = field("Reason", draft.reason);
+    const title = { create: "New key", edit: `Edit ${draft.key}`, delete: `Delete ${draft.key}?` };
+    const onsubmit = (event) => {
+      event.preventDefault();
+      this.#step(() => (this.#review ? this.#save() : this.#check()));
+    };
+    const oncancel = (event) => this.#busy && event.preventDefault();
+    this.#dialog = h("dialog", { class: "wide", "aria-labelledby": "dialog-title" },
+      h("form", { class: "stack", autocomplete: "off", onsubmit },
+        h("h2", { id: "dialog-title" }, title[mode]),
+        this.#notices, draft.element, this.#effect, this.#reasonField,
+        this.#failure, this.#buttons));
+    this.#dialog.addEventListener("cancel", oncancel);
+  }
+
+  /** Resolves when the dialog closes. It has a `result` unless the user has seen it there. */
+  async run() {
+    const restored = this.#draft.touched;
+    this.#draw();
+    if (restored) render(this.#failure, h("p", { class: "notice" }, "This is your unsaved draft."));
+    document.body.append(this.#dialog);
+    this.#dialog.showModal();
+    if (this.#mode === "delete") this.#step(() => this.#check());
+    else this.#draft.focus();
+    await new Promise((resolve) => (this.#dialog.onclose = resolve));
+    this.#dialog.remove();
+    return { result: await this.#saving, discarded: this.#discarded };
+  }
+
+  async #step(task) {
+    if (this.#busy) return;
+    this.#busy = true;
+    render(this.#failure);
+    this.#draw();
+    try {
+      await task();
+    } catch (error) {
+      render(this.#failure, errorNotice(error));
+    }
+    this.#busy = false;
+    this.#draw();
+    if (!this.#dialog.open) return;
+    if (this.#review && this.#maySave() && !this.#conflict) this.#draft.reason.focus();
+    else if (this.#review) this.#effect.focus({ preventScroll: true });
+    else if (this.#mode !== "delete") this.#draft.focus();
+    this.#failure.firstChild?.scrollIntoView({ block: "nearest" });
+  }
+
+  // Compares the draft with what the key is now, and asks the store for its verdict.
+  async #check() {
+    const { client, rights } = this.#context;
+    const draft = this.#draft;
+    const { key } = draft;
+    this.#review = undefined;
+    if (key.endsWith("/")) throw new Error("Add the name of the key after the last slash.");
+    const target = this.#mode === "delete" ? ABSENT : draft.target;
+    const op = target.deleted
+      ? { op: "delete", key }
+      : { op: "put", key, value: target.bytes, contentType: target.contentType || undefined };
+    const current = await currentVersion(client, key);
+    const [refusals, fenced, maskedOnes] = await Promise.all([
+      client.checkTxn({ resource: key, ops: [op] }),
+      client.fenced(key),
+      maskedKeys(client, [key]),
+    ]);
+    const masked = maskedOnes.has(key);
+    if (fenced && !rights.can("lock", key)) {
+      refusals.push({ detail: "The key is fenced, and you lack the right “lock” on it." });
+    }
+    // A draft of a new key must never replace a value without saying so.
+    if (this.#mode === "create") {
+      this.#conflict = !current.deleted && { current };
+    } else if (current.revision !== draft.seen.revision) {
+      this.#conflict = { before: draft.seen, current };
+    }
+    if (this.#conflict) this.#conflict.masked = masked;
+    this.#review = { seen: current, target, masked, fenced, refusals };
+  }
+
+  async #save() {
+    if (!this.#maySave()) return;
+    const { client } = this.#context;
+    const { key, reason } = this.#draft;
+    const change = keyChange(client, key, { ...this.#review, reason: reason.value.trim() });
+    this.#saving = applyChange(client, change);
+    const { outcome, code, detail, warning } = await this.#saving;
+    if (outcome !== "not_applied" || !this.#dialog.open) {
+      this.#dialog.close();
+      return;
+    }
+    this.#saving = undefined;
+    render(this.#failure, h("div", { class: "notice danger", role: "alert" },
+      h("strong", "The change was not applied"), h("p", detail, " ", warning)));
+    if (code === "revision_mismatch") await this.#check();
+  }
+
+  #maySave() {
+    const { refusals, seen, target, masked } = this.#review;
+    // For a masked key, that would tell whether a guess is right.
+    return refusals.length === 0 && (masked || !isSame(seen, target));
+  }
+
+  #draw() {
+    const review = this.#review;
+    const writing = !review && this.#mode !== "delete";
+    this.#draft.element.hidden = !writing;
+    this.#draft.element.inert = this.#busy;
+    this.#reasonField.hidden = this.#draft.reason.disabled = !review || !this.#maySave();
+    render(this.#notices, this.#conflict && conflictView(this.#conflict));
+    render(this.#effect, review && effectView(review, this.#conflict));
+
+    const button = (text, onclick) =>
+      h("button", { type: "button", "data-key": text, disabled: this.#busy, onclick }, text);
+    const back = () => {
+      this.#review = undefined;
+      render(this.#failure);
+      this.#draw();
+      this.#draft.focus();
+    };
+    const discard = () => {
+      this.#discarded = true;
+      this.#dialog.close();
+    };
+    const verb = this.#mode === "delete" ? "Delete" : this.#conflict ? "Overwrite" : "Save";
+    const submit = {
+      type: "submit",
+      class: review && verb !== "Save" ? "danger" : "primary",
+      disabled: this.#busy || (review !== undefined && !this.#maySave()),
+    };
+    render(this.#buttons,
+      button(this.#mode === "delete" ? "Cancel" : "Discard", discard),
+      review && this.#mode !== "delete" && button("Back", back),
+      h("button", submit, review ? verb : "Review"));
+  }
+}
+
+function isSame(a, b) {
+  if (a.deleted || b.deleted) return a.deleted === b.deleted;
+  return (a.contentType ?? "") === b.contentType && a.bytes.length === b.bytes.length &&
+    a.bytes.every((byte, i) => byte === b.bytes[i]);
+}
+
+function conflictView({ before, current, masked }) {
+  const verb = current.deleted ? "deleted" : "changed";
+  const who = current.revision ? authorOf(current) : "Somebody";
+  return [
+    h("div", { class: "notice warn", role: "alert" },
+      h("strong", before ? `${who} has ${verb} this key meanwhile` : "This key exists already"),
+      h("p", reasonOf(current))),
+    before && diffCard("Their change", diffView(before, current, masked)),
+  ];
+}
+
+function effectView({ seen, target, masked, fenced, refusals }, conflict) {
+  const title = conflict ? "Your change, which replaces theirs" : "Your change";
+  return [
+    diffCard(title, diffView(seen, target, masked)),
+    verdict(refusals),
+    fenced && refusals.length === 0 &&
+      h("p", { class: "muted" }, "The key is fenced, so the console takes its lock for the write."),
+  ];
+}
+
+function diffCard(title, diff) {
+  return h("div", { class: "card key-value" },
+    h("div", { class: "card-header" }, h("h3", title)), diff);
+}

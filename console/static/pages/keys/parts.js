@@ -1,0 +1,99 @@
+// What the views of keys and folders have in common.
+
+import { h } from "../../lib/dom.js";
+import { count, time } from "../../lib/format.js";
+import { href } from "../../lib/router.js";
+import { badge } from "../../lib/ui.js";
+
+const ACTIONS = { add: ["Add", "ok"], update: ["Update", "accent"], delete: ["Delete", "danger"] };
+
+export function backLink() {
+  return h("a", { class: "keys-back", href: href("keys") }, "← All keys");
+}
+
+/** Returns a path with links to the folders above it. */
+export function breadcrumbs(path, rights) {
+  return path.split(/(?<=\/)/).map((part, i, parts) => {
+    const key = parts.slice(0, i + 1).join("");
+    const linked = key !== path && rights.can("read", key);
+    return linked ? h("a", { href: href("keys", { key }) }, part) : part;
+  });
+}
+
+/** Links to a key by its name within a folder. */
+export function keyLink(key, prefix) {
+  return h("a", { class: "mono", href: href("keys", { key }) }, key.slice(prefix.length));
+}
+
+export function actionBadge(action) {
+  return badge(...(ACTIONS[action] ?? [action]));
+}
+
+export function reasonOf({ reason }) {
+  return reason || h("span", { class: "muted" }, "No reason given");
+}
+
+/** Prefers the principal, because a holder is often only a process ID. */
+export function authorOf({ author, holder }) {
+  return (author !== "anonymous" && author) || holder || "anonymous";
+}
+
+/** Says who made a version or a change, and when. */
+export function byline(change) {
+  const { at, revision, token, holder } = change;
+  const author = authorOf(change);
+  return h("p", { class: "muted small" },
+    author,
+    at && [" · ", h("time", { datetime: at, title: at }, time(at))],
+    ` · revision ${revision}`,
+    token && ` · token ${token}`,
+    token && holder && holder !== author && ` of ${holder}`);
+}
+
+/** Says why the store would refuse a change. `refusals` are the problems from a dry run. */
+export function verdict(refusals) {
+  if (refusals.length === 0) {
+    return h("p", { class: "notice ok" }, "This passes the store's schemas and limits.");
+  }
+  const lines = refusals.flatMap(({ key, resource, detail, violations }) =>
+    violations?.map((v) => [h("code", v.key ?? key ?? resource, v.at), ` ${v.message}`]) ?? detail);
+  return h("div", { class: "notice danger", role: "alert" },
+    h("strong", "The store would refuse this"),
+    h("ul", lines.map((line) => h("li", line))));
+}
+
+/** Keeps the place in a list that is read page by page. */
+export class Pages {
+  #cursors = []; // the last is where the page begins, and the others lead back
+  #onTurn;
+
+  constructor(onTurn) {
+    this.#onTurn = onTurn;
+  }
+
+  get cursor() {
+    return this.#cursors.at(-1);
+  }
+
+  reset() {
+    this.#cursors = [];
+  }
+
+  /** The buttons are never really disabled, because they would lose the focus. */
+  buttons(next, backLabel, nextLabel) {
+    const cursors = this.#cursors;
+    const button = (label, to) => {
+      const onclick = () => {
+        if (!to) return;
+        this.#cursors = to;
+        this.#onTurn();
+      };
+      return h("button", { type: "button", "aria-disabled": !to, onclick }, label);
+    };
+    const first = cursors.length === 0;
+    return (next || !first) && h("div", { class: "row end keys-pages", "data-key": "pages" },
+      h("span", { class: "muted small", role: "status" }, `Page ${count(cursors.length + 1)}`),
+      button(backLabel, !first && cursors.slice(0, -1)),
+      button(nextLabel, next && [...cursors, next]));
+  }
+}

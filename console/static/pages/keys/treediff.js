@@ -1,0 +1,53 @@
+// Shows how the keys of a folder differ between two revisions.
+
+import { h, render } from "../../lib/dom.js";
+import { errorNotice } from "../../lib/ui.js";
+import { Pages, actionBadge } from "./parts.js";
+import { ABSENT, decodeVersion, diffView, maskedKeys, note } from "./value.js";
+
+const PAGE = 10;
+
+/** Resolves to an element with the first keys, which reads the others when the user asks. */
+export async function treeDiff(client, prefix, from, to) {
+  const element = h("div", { class: "card tree-diff" });
+  const failure = h("div");
+  const pages = new Pages(() => read().then(
+    () => render(failure),
+    (error) => render(failure, errorNotice(error))));
+
+  async function read() {
+    const after = pages.cursor;
+    const query = { prefix, from, to, after, values: true, limit: PAGE };
+    const { keys, next } = await client.read("/v1/diff", query);
+    const masked = await maskedKeys(client, keys.map(({ key }) => key));
+    if (after !== pages.cursor) return;
+    render(element,
+      h("div", { class: "tree-diff-keys", "data-key": after },
+        keys.length === 0 && note("No value is different."),
+        keys.map((diff) => keyDiff(diff, prefix, masked.has(diff.key)))),
+      pages.buttons(next, "Previous", "More keys"));
+  }
+
+  await read();
+  return h("div", { class: "stack" }, element, failure);
+}
+
+/** Explains the refusal "compacted". */
+export function goneNotice({ problem }, prefix) {
+  const { keys = [] } = problem;
+  return h("div", { class: "notice danger", role: "alert" },
+    h("strong", "That state is no longer kept"),
+    keys.length === 0
+      ? h("p", "The store has forgotten keys that were deleted since then.")
+      : [
+        h("p", "The store has forgotten the values that these keys had:"),
+        h("ul", keys.map((key) => h("li", h("code", key.slice(prefix.length))))),
+      ]);
+}
+
+function keyDiff(diff, prefix, masked) {
+  const [from, to] = [diff.old, diff.new].map((side) => (side ? decodeVersion(side) : ABSENT));
+  return h("div", { class: "key-value", "data-key": diff.key },
+    h("p", { class: "row" }, actionBadge(diff.action), h("code", diff.key.slice(prefix.length))),
+    diffView(from, to, masked));
+}
