@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -88,6 +89,8 @@ func addRollbackTo(a *cli.App, cmd *cobra.Command) {
 			return errors.New("give a version or --to, not both")
 		case revision == 0:
 			return errors.New("--to 0 is not a revision\nName a version that fencekv history lists")
+		case strings.HasSuffix(args[0], "/"):
+			return run(cmd, []string{args[0], wire.FormatNumber(revision)})
 		}
 		c, err := a.Caller()
 		if err != nil {

@@ -147,7 +147,8 @@ func GuardProduction(a *App, cmd *cobra.Command) error {
 
 // asksByItself reports whether a command shows what it will do and asks, in every context.
 func asksByItself(cmd *cobra.Command) bool {
-	return ImpactOf(cmd) == impactDestroy || isOn(cmd, "prune") || isOn(cmd, "prefix")
+	rollsBackTree := cmd.CommandPath() == "fencekv rollback" && strings.HasSuffix(cmd.Flags().Arg(0), "/")
+	return ImpactOf(cmd) == impactDestroy || isOn(cmd, "prune") || isOn(cmd, "prefix") || rollsBackTree
 }
 
 // isOn reports whether a command has this boolean flag, and it is true.

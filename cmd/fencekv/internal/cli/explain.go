@@ -192,6 +192,9 @@ func problemFacts(p *wire.Problem) [][]string {
 	for _, v := range p.Violations[min(1, len(p.Violations)):] { // the detail has the first
 		rows = append(rows, []string{"also", cmp.Or(v.Key, p.Key) + v.At + " " + v.Message})
 	}
+	for _, key := range p.Keys {
+		rows = append(rows, []string{"not kept", key})
+	}
 	return append(rows,
 		[]string{"expected sequence", term.Number(p.Expected)},
 		[]string{"horizon", term.Number(p.Horizon)},

@@ -62,6 +62,9 @@ func KeptVersions(e *wire.Entry) string {
 	for _, m := range WritesOf(*e) {
 		names = append(names, VersionName(m.Version)+cmp.Or(term.Mark(m.Deleted, " (deleted)"), term.Mark(m.Revision == e.Revision, " (current)")))
 	}
+	if most := 12; len(names) > most {
+		names = slices.Replace(names, most-2, len(names)-1, "...")
+	}
 	return "Choose one of those that are kept: " + strings.Join(names, ", ") + "."
 }
 

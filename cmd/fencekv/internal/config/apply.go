@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,13 +11,14 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 func ApplyCommand(a *cli.App) *cobra.Command {
 	var f trees.Flags
 	cmd := &cobra.Command{
-		Use:   "apply FILE|DIR|- PREFIX/",
+		Use:   "apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
 		Short: "Write a file of configuration to the keys under a prefix",
 		Long: `Write a file of configuration to the keys under a prefix. It can also be a
 directory with one file for each key. See what would change with fencekv diff.
@@ -32,14 +34,18 @@ and reads an export of any size.
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
 
+PLAN is a file from fencekv diff --out PLAN. apply makes exactly its changes,
+without a question. If anything under the prefix has changed since, it says who
+changed what, and ends with exit code 4. A plan is never applied twice.
+
 FILE can also be the output of consul kv export, or of etcdctl get --prefix
 -w json. Its keys keep their names, without a leading slash, and must be under
 PREFIX/ unless you give --from. The plan lists what is left out: locks, keys
 with a lease, folders and flags.`,
-		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
-		Args:              cobra.ExactArgs(2),
+		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
+		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
-		RunE:              func(cmd *cobra.Command, args []string) error { return apply(a, cmd, args, &f) },
+		RunE:              func(cmd *cobra.Command, args []string) error { return trees.Report(a, apply(a, cmd, args, &f)) },
 	}
 	f.Define(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
@@ -48,33 +54,25 @@ with a lease, folders and flags.`,
 	return cmd
 }
 
-// apply changes the keys under a prefix to those of a file. With --dry-run it only shows the
-// changes.
+// apply changes the keys under a prefix to those of a file, or as a saved plan says. With --dry-run
+// it only shows the changes.
 func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error {
-	path, prefix := args[0], args[1]
-	if err := trees.ParsePrefix(prefix); err != nil {
-		return err
-	}
-	// Check this first, so that a wrong lock is an error even if there is nothing to change.
-	if err := a.CheckLock(prefix); err != nil {
-		return err
-	}
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
-	want, err := trees.LoadUnlessInterrupted(cmd.Context(), a, path, prefix, f)
+	var p *trees.Plan
+	if len(args) == 1 {
+		p, err = reviewSaved(a, cmd, c, args[0], f)
+	} else if err = cmp.Or(trees.ParsePrefix(args[1]), a.CheckLock(args[1])); err == nil {
+		p, err = reviewFile(cmd.Context(), a, c, args[0], args[1], f)
+	}
 	if err != nil {
 		return err
 	}
-	counted, compared := trees.ShowKeysRead(cmd.Context(), a, "comparing with "+prefix)
-	p, err := want.Review(counted, c, path, prefix, f)
-	compared()
-	if err != nil {
-		return err
-	}
+	prefix := p.Have.Prefix
 	if p.Refused != nil || f.Dry || len(p.Changes) == 0 {
 		return cmp.Or(p.Show(cmd.Context(), a, f), p.Refused)
 	}
@@ -92,18 +90,50 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
-		if !asks && !p.Have.IsCurrent(ctx, c.Client) {
-			if p, err = want.Plan(ctx, c.Client, prefix, f.Prune); err != nil {
+		if !asks {
+			if p, err = p.Refresh(ctx, f); err != nil {
 				return err
 			}
-		}
-		if !asks {
 			if err := cmp.Or(p.Show(cmd.Context(), a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 {
 				return err
 			}
 		}
 		return writePlan(ctx, a, c, p, token, f)
 	}))
+}
+
+// reviewFile returns the plan for a file or directory.
+func reviewFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix string, f *trees.Flags) (*trees.Plan, error) {
+	want, err := trees.LoadUnlessInterrupted(ctx, a, path, prefix, f)
+	if err != nil {
+		return nil, err
+	}
+	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+prefix)
+	defer hide()
+	return want.Review(ctx, c, path, prefix, f)
+}
+
+// reviewSaved returns what remains to do of a saved plan.
+func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *trees.Flags) (*trees.Plan, error) {
+	saved, err := loadSaved(a, cmd, path)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.CheckLock(saved.Prefix()); err != nil {
+		return nil, err
+	}
+	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "checking the plan for "+saved.Prefix())
+	defer hide()
+	return saved.Review(ctx, c, f)
+}
+
+// loadSaved reads the only argument of diff or apply, which must be a saved plan.
+func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*trees.Saved, error) {
+	saved, err := trees.LoadSaved(cmd.Context(), a, path)
+	if errors.Is(err, trees.ErrNoPlan) {
+		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/", cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
+	}
+	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", trees.PlanFlags...))
 }
 
 // writePlan writes the changes with a token of the prefix, and says that it did.

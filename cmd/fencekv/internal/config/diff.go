@@ -3,7 +3,11 @@ package config
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
@@ -18,65 +23,151 @@ import (
 // exitDifferent is the exit code of diff --exit-code if there are differences.
 const exitDifferent = cli.ExitStatus(8)
 
-func DiffCommand(a *cli.App) *cobra.Command {
-	f := trees.Flags{Dry: true}
-	var exitCode bool
-	cmd := &cobra.Command{
-		Use:   "diff FILE|DIR|- PREFIX/  |  diff KEY@vN [KEY@vM]",
-		Short: "Show what apply would change, or how two versions of a key differ",
-		Long: `Show what apply would change, or how two versions of a key differ. If you give
-only one version, it is compared with the newest. fencekv history KEY lists the
-versions.
+// planFlags are the flags of diff that only mean something for a file or directory.
+var planFlags = append([]string{"out", "mode"}, trees.PlanFlags...)
 
-If the store would refuse the changes, diff says why and ends with exit code 1,
-also with --exit-code.`,
-		Example:           "  fencekv diff web.yaml app/web/ --prune\n  fencekv diff app/web/limits@v3 app/web/limits@v5",
+// diffFlags are the flags of diff.
+type diffFlags struct {
+	trees.Flags
+	exitCode bool
+	out      string
+	mode     safefile.Mode
+	backup   trees.Backup
+}
+
+func DiffCommand(a *cli.App) *cobra.Command {
+	f := diffFlags{Flags: trees.Flags{Dry: true}}
+	cmd := &cobra.Command{
+		Use:   "diff FILE|DIR|- PREFIX/  |  diff PLAN  |  diff OLD [NEW]",
+		Short: "Show what apply would change, or how two trees or versions differ",
+		Long: `Show what apply would change. If the store would refuse the changes, diff says
+why and ends with exit code 1, also with --exit-code.
+
+--out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
+then checks that it can still be applied.
+
+OLD and NEW compare what is in the store. Without NEW, OLD is compared with the
+present. fencekv history lists the versions and revisions.
+
+  KEY@v3            a version of a key
+  PREFIX/@REVISION  a tree at a revision
+  PREFIX/           a tree now; write PREFIX/@now if a directory has that name
+
+Values that a schema marks as writeOnly are hidden. A saved plan contains the
+new ones in plain text, but not the old ones.`,
+		Example: `  fencekv diff web.yaml app/web/ --prune --out web.plan
+  fencekv diff app/staging/ app/prod/
+  fencekv diff app/web/@17 app/web/@25
+  fencekv diff app/web/limits@v3 app/web/limits@v5
+  fencekv diff app/web/ --from-backup monday.backup`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.OrFiles(cli.CompleteKeys(a)), cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Caller()
+			changes, err := diff(a, cmd, args, &f)
 			if err != nil {
-				return err
+				return trees.Report(a, err)
 			}
-			var changes []tree.Change
-			switch _, version := cli.CutVersion(args[0]); {
-			case version != "" && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-				changes, err = diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)
-			case len(args) != 2:
-				return fmt.Errorf("diff needs a file and a prefix, or a version of a key such as app/web@v3")
-			default:
-				changes, err = diffFile(cmd.Context(), a, c, args[0], args[1], &f)
-			}
-			if err != nil {
-				return cli.AsRefusal(err)
-			}
-			if exitCode && len(changes) > 0 {
+			if f.exitCode && len(changes) > 0 {
 				return exitDifferent
 			}
 			return nil
 		},
 	}
 	f.Define(cmd)
-	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "end with exit code 8 if there are differences")
+	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "end with exit code 8 if there are differences")
+	cmd.Flags().StringVar(&f.out, "out", "", "save the plan to this `file`, or with - to standard output")
+	f.mode.Define(cmd)
+	f.backup.Define(cmd)
 	return cmd
 }
 
-// diffFile prints and returns the changes that apply would make.
-func diffFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix string, f *trees.Flags) ([]tree.Change, error) {
-	if err := trees.ParsePrefix(prefix); err != nil {
-		return nil, err
-	}
-	want, err := trees.LoadUnlessInterrupted(ctx, a, path, prefix, f)
+// diff prints and returns the changes for each form of the command.
+func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.Change, error) {
+	c, err := a.Caller()
 	if err != nil {
 		return nil, err
 	}
-	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+prefix)
+	// With the flags of a plan, a name that ends in a slash is a directory, even if it is missing.
+	plans := strings.HasSuffix(args[0], "/") && slices.ContainsFunc(planFlags, cmd.Flags().Changed)
+	switch _, version := cli.CutVersion(args[0]); {
+	case f.backup.IsGiven() || namesStoredTree(args[0]) && !plans:
+		return diffTrees(a, cmd, c.Client, args, f)
+	case version != "" && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
+		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode"); err != nil {
+			return nil, err
+		}
+		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)
+	case len(args) == 1:
+		return diffSaved(a, cmd, c, args[0], &f.Flags)
+	}
+	return diffFile(a, cmd, c, args[0], args[1], f)
+}
+
+// diffFile prints and returns the changes that apply would make, and saves them if asked.
+func diffFile(a *cli.App, cmd *cobra.Command, c *cli.Caller, path, prefix string, f *diffFlags) ([]tree.Change, error) {
+	ctx, saves := cmd.Context(), cmd.Flags().Changed("out")
+	err := trees.ParsePrefix(prefix)
+	if err == nil && saves {
+		err = trees.CheckPlanPath(f.out)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p, err := reviewFile(ctx, a, c, path, prefix, &f.Flags)
+	if err != nil {
+		return nil, err
+	}
+	reviewer := *a
+	if f.out == "-" {
+		reviewer.Stdout = a.Stderr
+	}
+	if err := cmp.Or(p.Show(ctx, &reviewer, &f.Flags), p.Refused); err != nil || !saves {
+		return p.Changes, err
+	}
+	return p.Changes, p.Save(ctx, a, f.out, os.FileMode(f.mode), &f.Flags)
+}
+
+// diffSaved prints a saved plan, and returns those of its changes that apply would still make.
+func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *trees.Flags) ([]tree.Change, error) {
+	saved, err := loadSaved(a, cmd, path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("there is no saved plan %s\ndiff needs a plan, a file and a prefix, or a version of a key such as app/web@v3", path)
+	}
+	if err = cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", "out", "mode")); err != nil {
+		return nil, err
+	}
+	if err := saved.Show(cmd.Context(), a, f); err != nil {
+		return nil, err
+	}
+	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "checking the plan for "+saved.Prefix())
 	defer hide()
-	p, err := want.Review(ctx, c, path, prefix, f)
+	p, err := saved.Review(ctx, c, f)
 	if err != nil {
 		return nil, err
 	}
-	return p.Changes, cmp.Or(p.Show(ctx, a, f), p.Refused)
+	if applied := p.Applied(); applied != "" {
+		cli.Notef(a, "%s\n", applied)
+	}
+	return p.Changes, p.Refused
+}
+
+// diffTrees prints and returns the differences between two stored trees.
+func diffTrees(a *cli.App, cmd *cobra.Command, c *client.Client, args []string, f *diffFlags) (_ []tree.Change, err error) {
+	if err := cli.RefuseFlags(cmd, "a tree in the store", planFlags...); err != nil {
+		return nil, err
+	}
+	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "comparing "+strings.Join(args, " with "))
+	defer hide()
+	var found *trees.Comparison
+	if f.backup.IsGiven() {
+		found, err = compareBackup(ctx, a, c, f.backup, args)
+	} else {
+		found, err = compareTrees(ctx, c, args)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return found.Changes, found.Show(ctx, a, &f.Flags)
 }
 
 // diffVersions prints and returns the difference between two versions, which may be of two keys.
@@ -107,15 +198,7 @@ func diffVersions(ctx context.Context, a *cli.App, c *client.Client, args []stri
 		position := term.Mark(key != first, key+"@") + cli.VersionName(v.Version) + cli.AtRevision(revisions, v.Revision)
 		sides[i][first] = tree.Value{Data: e.Value, ContentType: v.ContentType, Position: position}
 	}
-	return showVersions(a, first, sides)
-}
-
-// showVersions prints and returns the difference between two trees that have at most this one key.
-func showVersions(a *cli.App, key string, sides [2]tree.Tree) ([]tree.Change, error) {
+	second, _ := cli.CutVersion(args[1])
 	changes := tree.Compare(sides[0], sides[1], true)
-	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
-	for _, change := range changes {
-		d.Change(key, change)
-	}
-	return changes, trees.ShowChanges(a, "", changes, d)
+	return changes, trees.ShowVersions(ctx, a, c, changes, first, second)
 }

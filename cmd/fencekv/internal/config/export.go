@@ -2,6 +2,8 @@ package config
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 
@@ -17,6 +19,7 @@ import (
 func ExportCommand(a *cli.App) *cobra.Command {
 	var format string
 	var typed bool
+	var revision uint64
 	var mode safefile.Mode
 	var backup trees.Backup
 	cmd := &cobra.Command{
@@ -38,6 +41,9 @@ export names each value that they would not.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := trees.ParsePrefix(args[0]); err != nil {
 				return err
+			}
+			if revision == 0 && cmd.Flags().Changed("revision") {
+				return errors.New("revisions begin at 1\nName one that fencekv history lists for the prefix")
 			}
 			if args[len(args)-1] == "-" {
 				args = args[:1]
@@ -63,7 +69,7 @@ export names each value that they would not.`,
 			if backup.IsGiven() {
 				t, err = backup.Read(ctx, a, args[0])
 			} else {
-				t, err = trees.Read(ctx, c.Client, args[0])
+				t, err = trees.ReadAt(ctx, c.Client, args[0], revision)
 			}
 			if err != nil {
 				return err
@@ -87,13 +93,14 @@ export names each value that they would not.`,
 			if err := safefile.Replace(args[1], os.FileMode(mode), bytes.NewReader(text)); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.Stderr, "%s at revision %d\n", trees.CountOf(len(t.Values), "key"), t.Revision)
+			_, err = fmt.Fprintf(a.Stderr, "%s at revision %d\n", trees.CountOf(len(t.Values), "key"), cmp.Or(revision, t.Revision))
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
 	cmd.Flags().BoolVar(&typed, "typed", false, "write numbers and booleans without quotes")
 	mode.Define(cmd)
-	backup.Define(cmd)
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "write the keys as they were at this `revision`, from fencekv history")
+	backup.Define(cmd, "revision")
 	return cmd
 }

@@ -12,24 +12,40 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func RollbackCommand(a *cli.App) *cobra.Command {
 	var f cli.WriteFlags
+	var treeFlags trees.Flags
 	cmd := &cobra.Command{
-		Use:   "rollback KEY [VERSION]",
-		Short: "Write an earlier value of a key again",
+		Use:   "rollback KEY [VERSION]  |  rollback PREFIX/ [REVISION]",
+		Short: "Go back to an earlier value of a key, or state of a tree",
 		Long: `Write an earlier value of a key again. Name its version, such as v1, which
 fencekv history KEY lists. Without one, rollback undoes the last write or
 delete. So a second rollback undoes the first.
 
 This is a new write with the same rules as put, so the history keeps both. It is
-refused if somebody else writes the key at the same time.`,
-		Example:           "  fencekv rollback app/web/rps",
+refused if somebody else writes the key at the same time.
+
+With PREFIX/, all keys under it return to a revision that fencekv history lists,
+in one transaction. Keys that were added since are deleted. Without a revision,
+rollback undoes the last change, unless that was a rollback of the tree.
+
+It shows the changes and asks first. A script must pass --yes. Then it takes the
+lock of the prefix, or uses the token you give. It changes nothing if an old
+value is no longer kept, or if the tree changes meanwhile.`,
+		Example:           "  fencekv rollback app/web/rps\n  fencekv rollback app/web/ --reason 'too many errors'",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if strings.HasSuffix(args[0], "/") {
+				return rollbackTree(a, cmd, args, &f, &treeFlags)
+			}
+			if err := cli.RefuseFlags(cmd, "a single key", "dry-run", "full"); err != nil {
+				return err
+			}
 			key, version := cli.CutVersion(args[0])
 			if len(args) == 2 {
 				if args[1] == "" { // probably a variable that is not set
@@ -49,6 +65,7 @@ refused if somebody else writes the key at the same time.`,
 			}
 			h, err := c.History(cmd.Context(), key)
 			if err != nil {
+				trees.HintPrefix(cmd.Context(), a, c.Client, key, err)
 				return cli.AsRefusal(err)
 			}
 			wrote := rewindHistory(h, f.RequestID)
@@ -85,6 +102,8 @@ refused if somebody else writes the key at the same time.`,
 		},
 	}
 	f.Define(cmd)
+	treeFlags.DefineFull(cmd)
+	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
 	return cmd
 }
 

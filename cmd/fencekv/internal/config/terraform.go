@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -79,8 +80,12 @@ compared with the newest. The output can contain secrets.`,
 				}
 				sides[i] = tree.Tree{name: {Data: state.Body, ContentType: wire.TypeJSON, Position: "v" + state.Header.Get(wire.HeaderVersion)}}
 			}
-			_, err = showVersions(a, name, sides)
-			return err
+			changes := tree.Compare(sides[0], sides[1], true)
+			d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
+			for _, change := range changes {
+				d.Change(name, change)
+			}
+			return trees.ShowChanges(a, "", changes, d)
 		},
 	}
 }

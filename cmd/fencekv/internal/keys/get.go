@@ -107,7 +107,9 @@ func getVersion(ctx context.Context, c *client.Client, arg string, options []cli
 		return nil, failed
 	}
 	v, err := cli.FindVersion(h, name)
-	switch {
+	switch number, _ := wire.ParseNumber(name[1:]); {
+	case err != nil && len(h.History) == wire.MaxPage: // the store may keep more than it lists
+		return c.Get(ctx, key, append(options, client.AtVersion(number))...)
 	case err != nil:
 		return nil, notFoundError{err}
 	case v.Deleted:

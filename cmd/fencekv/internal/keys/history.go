@@ -2,34 +2,61 @@ package keys
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
+// historyFlags are the flags of history.
+type historyFlags struct {
+	stale bool
+	since moment
+	limit int
+	view  trees.HistoryView
+}
+
 func HistoryCommand(a *cli.App) *cobra.Command {
-	var stale, revisions bool
+	var f historyFlags
 	cmd := &cobra.Command{
-		Use:   "history KEY",
-		Short: "List the newest writes to a key",
+		Use:   "history KEY|PREFIX/",
+		Short: "List the newest writes to a key, or the changes of a tree",
 		Long: `List the versions of a key that the store still has, the newest first. Compare
 one with the current value with fencekv diff KEY@v1, and go back to it with
-fencekv rollback KEY v1.`,
-		Example:           "  fencekv history app/web/rps",
+fencekv rollback KEY v1.
+
+With PREFIX/, list the changes of the keys under it, with their revisions. See
+what has changed since one with fencekv diff PREFIX/@REVISION, and go back to it
+with fencekv rollback PREFIX/ REVISION.`,
+		Example:           "  fencekv history app/web/rps\n  fencekv history app/web/ --since 24h",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return showEntry(a, cmd, args[0], cli.ReadOptions(stale), func(e wire.Entry) term.Sheet { return historySheet(e, revisions) })
+			if strings.HasSuffix(args[0], "/") {
+				if !f.since.IsZero() && !cmd.Flags().Changed("limit") {
+					f.limit = 0
+				}
+				return showTreeHistory(cmd.Context(), a, args[0], &f)
+			}
+			if slices.ContainsFunc([]string{"since", "limit", "full"}, cmd.Flags().Changed) {
+				return errors.New("--since, --limit and --full are for a tree\nGive a prefix that ends in a slash, or leave them out")
+			}
+			return showEntry(a, cmd, args[0], cli.ReadOptions(f.stale), func(e wire.Entry) term.Sheet { return historySheet(e, f.view.Tokens) })
 		},
 	}
-	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
-	cmd.Flags().BoolVar(&revisions, "revisions", false, "also show the store's revisions, the tokens and their holders")
+	cmd.Flags().BoolVar(&f.stale, "stale", false, "read what one node has, without asking the others")
+	cmd.Flags().BoolVar(&f.view.Tokens, "revisions", false, "also show the store's revisions, the tokens and their holders")
+	cmd.Flags().Var(&f.since, "since", "show all changes of a tree since this `time`, such as 24h, 7d or 2026-01-31 (UTC)")
+	cmd.Flags().IntVar(&f.limit, "limit", wire.DefaultPage, "`number` of changes of a tree to show at most; 0 for all")
+	cmd.Flags().BoolVar(&f.view.AllKeys, "full", false, "name every key of a large change")
 	return cmd
 }
 
@@ -43,6 +70,7 @@ func showEntry(a *cli.App, cmd *cobra.Command, key string, options []client.Read
 	e, err := c.History(ctx, key, options...)
 	done()
 	if err != nil {
+		trees.HintPrefix(cmd.Context(), a, c.Client, key, err)
 		return cli.AsRefusal(err)
 	}
 	return a.ShowResult(e, func() term.Sheet { return view(*e) })

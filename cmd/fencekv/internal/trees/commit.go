@@ -1,6 +1,7 @@
 package trees
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,14 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		if applied+len(changes) == len(p.Changes) {
 			ops = append(ops, extra...)
 		}
-		done, err := c.Txn(calls, p.Have.Prefix, ops, client.Fence(token), client.Reason(f.Reason))
+		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason)}
+		if p.saved != nil {
+			options = append(options, p.saved.options(progress{p.done.changes + applied, cmp.Or(revision, p.done.revision)}, token)...)
+		}
+		done, err := c.Txn(calls, p.Have.Prefix, ops, options...)
+		if outdated := p.findOutdated(ctx, err); outdated != nil {
+			return 0, Report(a, outdated)
+		}
 		if err != nil {
 			if applied > 0 {
 				cli.Notef(a, "fencekv: %d of %d changes were applied, then a part failed\nRun the command again for the rest. The error below is only about that part.\n", applied, len(p.Changes))
@@ -42,6 +50,16 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		a.ShowWarnings(done.Warning)
 	}
 	return revision, nil
+}
+
+// findOutdated says who has changed what, if that is why the store has refused a saved plan with err.
+func (p *Plan) findOutdated(ctx context.Context, err error) *OutdatedError {
+	if _, unknown := errors.AsType[*client.UnknownError](err); p.saved == nil || unknown || !isConflict(client.CodeOf(err)) {
+		return nil
+	}
+	_, err = p.saved.readProgress(ctx, p.client, p.Have.store)
+	outdated, _ := errors.AsType[*OutdatedError](err)
+	return outdated
 }
 
 // withGrace returns a context that ends half a second after ctx. So a write that is under way at

@@ -41,6 +41,9 @@ func loadDir(a *cli.App, path string, f *Flags) (t wantedTree, err error) {
 	defer hide()
 	t.untyped = true
 	t.Tree, err = tree.Reader{Files: files, Progress: progress}.Load(path)
+	if err := findPlan(t.Tree); err != nil {
+		return wantedTree{}, err
+	}
 	if f.files != "" {
 		t.typed = typedKeys(t.Tree)
 	}
@@ -66,6 +69,9 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t wantedTree, err erro
 	name, text, err := textfile.ReadArg(path, a.Stdin, f.maxBytes())
 	if err != nil {
 		return t, err
+	}
+	if isPlan(text) {
+		return t, fmt.Errorf("%s is a saved plan, not configuration\nGive it to diff or apply without a prefix. Nothing was changed", name)
 	}
 	progress, hide := showReading(a, name, "lines")
 	defer hide()

@@ -3,6 +3,8 @@ package trees
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -25,40 +27,72 @@ func (f *Flags) DefineFull(cmd *cobra.Command) {
 // Show prints the plan for a review. It shortens a long one, unless --full is given.
 // It returns as soon as ctx ends, also if nobody reads the output.
 func (p *Plan) Show(ctx context.Context, a *cli.App, f *Flags) error {
-	_, err := cli.Interruptible(ctx, func() (any, error) { return nil, p.show(a, f) })
+	m, err := p.readMask(ctx)
+	if err == nil {
+		_, err = cli.Interruptible(ctx, func() (any, error) { return nil, p.show(a, m, f) })
+	}
 	return err
 }
 
-func (p *Plan) show(a *cli.App, f *Flags) error {
+// readMask returns the keys that are writeOnly now, or were when the plan was saved.
+func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
+	if p.mask == nil {
+		if p.mask, err = readMask(ctx, p.client, p.Changes, p.Have.Prefix); err == nil && p.saved != nil {
+			maps.Copy(p.mask, p.saved.mask())
+		}
+	}
+	return p.mask, err
+}
+
+func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
+	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m}
+	if f.Revisions && p.Have.revisions != nil {
+		shown.Changes = slices.Clone(p.Changes)
+		for i, c := range p.Changes {
+			shown.Changes[i].Have.Position += cli.AtRevision(c.Kind != tree.Add, p.Have.revisions[c.Key])
+		}
+	}
 	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
 	// A pipe gets all of a review. Only the log of a run in several parts is shortened there.
 	long := d.Screen.IsTerminal() && len(p.Changes) > longPlan || !f.Dry && len(p.Changes) > fsm.MaxTxnOps
 	if a.Flags.Output != cli.AsJSON {
-		p.writeChanges(d, f.Revisions, long && !f.full)
+		shown.write(d, long && !f.full)
 	}
 	switch at := cli.AtRevision(f.Revisions, p.Have.Revision); {
-	case len(p.Changes) == 0 && len(p.Want.Tree) == 0:
+	case len(p.Changes) > 0:
+		d.Line("", "", "plan"+at+": "+CountChanges(p.Changes))
+	case p.done.changes > 0:
+		d.Line("", "", "no changes: "+p.Applied())
+	case len(p.Want.Tree) == 0 && p.saved == nil:
 		d.Line("", "", "no changes: there is nothing to compare with "+p.Have.Prefix)
-	case len(p.Changes) == 0:
-		d.Line("", "", "no changes: "+p.Have.Prefix+" already matches"+at)
 	default:
-		d.Line("", "", fmt.Sprintf("plan%s: %d to add, %d to update, %d to delete", at, p.Count(tree.Add), p.Count(tree.Update), p.Count(tree.Delete)))
+		d.Line("", "", "no changes: "+p.Have.Prefix+" already matches"+at)
 	}
-	err := ShowChanges(a, p.Have.Prefix, p.Changes, d)
+	err := shown.print(a, d)
+	if len(p.Changes) > 0 && p.done.changes > 0 {
+		cli.Notef(a, "%s, and this is the rest\n", p.Applied())
+	}
 	for _, note := range p.Want.Notes { // last, so that a long plan doesn't hide them
 		cli.Notef(a, "%s\n", note)
 	}
 	return err
 }
 
-func (p *Plan) writeChanges(d *term.DiffText, revisions, shorten bool) {
+// Applied says that a saved plan was applied before, or a part of it. Otherwise it returns "".
+func (p *Plan) Applied() string {
+	if p.done.changes == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s was already applied at revision %d", p.saved.appliedPart(p.done), p.done.revision)
+}
+
+func (c *Comparison) write(d *term.DiffText, shorten bool) {
 	seen := map[tree.Kind]int{}
-	for _, c := range p.Changes {
-		if seen[c.Kind]++; shorten && seen[c.Kind] > shownOfKind {
+	for _, change := range c.Changes {
+		if seen[change.Kind]++; shorten && seen[change.Kind] > shownOfKind {
 			continue
 		}
-		c.Have.Position += cli.AtRevision(revisions && c.Kind != tree.Add, p.Have.revisions[c.Key])
-		d.Change(p.Have.Prefix+c.Key, c)
+		d.Change(c.Prefix+change.Key, c.mask.hide(change))
 		d.WriteByte('\n')
 	}
 	for _, kind := range []tree.Kind{tree.Add, tree.Update, tree.Delete} {

@@ -33,13 +33,24 @@ type Tree struct {
 	store     string            // its ID
 }
 
+// Read returns the keys that are under prefix now.
 func Read(ctx context.Context, c *client.Client, prefix string) (*Tree, error) {
-	now, err := c.Tree(ctx, prefix)
+	return ReadAt(ctx, c, prefix, 0)
+}
+
+// ReadAt returns the keys that were under prefix at a revision. The revision 0 means now.
+func ReadAt(ctx context.Context, c *client.Client, prefix string, revision uint64) (_ *Tree, err error) {
+	var read *client.Tree
+	if revision == 0 {
+		read, err = c.Tree(ctx, prefix)
+	} else {
+		read, err = c.TreeAt(ctx, prefix, revision)
+	}
 	if err != nil {
 		return nil, cli.AsRefusal(err)
 	}
-	t := &Tree{prefix, make(tree.Tree, len(now.Keys)), make(map[string]uint64, len(now.Keys)), now.Revision, now.StoreID}
-	for key, k := range now.Keys {
+	t := &Tree{prefix, make(tree.Tree, len(read.Keys)), make(map[string]uint64, len(read.Keys)), read.Revision, read.StoreID}
+	for key, k := range read.Keys {
 		key = strings.TrimPrefix(key, prefix)
 		t.Values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}
 		t.revisions[key] = k.Revision
@@ -172,6 +183,23 @@ type Plan struct {
 	Want    wantedTree
 	Changes []tree.Change
 	Refused error // why the store would refuse the changes; only review sets it
+
+	client *client.Client
+	source wantedTree // Want without the notes of this plan
+	mask   mask       // nil until it is read
+	saved  *Saved     // nil unless the plan comes from diff --out
+	done   progress   // of the saved plan; Changes has the rest
+}
+
+// Refresh returns the plan for the keys that the store has now.
+func (p *Plan) Refresh(ctx context.Context, f *Flags) (*Plan, error) {
+	switch {
+	case p.Have.IsCurrent(ctx, p.client):
+		return p, nil
+	case p.saved != nil:
+		return p.saved.plan(ctx, p.client)
+	}
+	return p.source.Plan(ctx, p.client, p.Have.Prefix, f.Prune)
 }
 
 // Plan compares w with the keys under prefix.
@@ -180,7 +208,11 @@ func (w wantedTree) Plan(ctx context.Context, c *client.Client, prefix string, p
 	if err != nil {
 		return nil, err
 	}
-	return cli.Interruptible(ctx, func() (*Plan, error) { return w.compare(have, prune), nil })
+	return cli.Interruptible(ctx, func() (*Plan, error) {
+		p := w.compare(have, prune)
+		p.client, p.source = c, w
+		return p, nil
+	})
 }
 
 func (w wantedTree) compare(have *Tree, prune bool) *Plan {
@@ -221,14 +253,7 @@ func (w wantedTree) Review(ctx context.Context, c *cli.Caller, path, prefix stri
 	return p, err
 }
 
-func (p *Plan) Count(kind tree.Kind) (n int) {
-	for _, c := range p.Changes {
-		if c.Kind == kind {
-			n++
-		}
-	}
-	return n
-}
+func (p *Plan) Count(kind tree.Kind) int { return countKind(p.Changes, kind) }
 
 // shownChange is a change in the output of -o json.
 type shownChange struct {
@@ -236,6 +261,8 @@ type shownChange struct {
 	Kind tree.Kind   `json:"kind"`
 	Have *shownValue `json:"have,omitempty"`
 	Want *shownValue `json:"want,omitempty"`
+
+	WriteOnly bool `json:"writeOnly,omitempty"` // Have and Want have no values then
 }
 
 type shownValue struct {
@@ -247,20 +274,31 @@ func shownBytes(data []byte, contentType string) *shownValue {
 	return &shownValue{wire.MakeValue(data), contentType}
 }
 
+func showValue(v tree.Value, hidden bool) *shownValue {
+	if hidden {
+		return &shownValue{ContentType: v.ContentType}
+	}
+	return shownBytes(v.Data, v.ContentType)
+}
+
 // ShowChanges prints text, or the changes with -o json.
 func ShowChanges(a *cli.App, prefix string, changes []tree.Change, text *term.DiffText) error {
+	return (&Comparison{Prefix: prefix, Changes: changes}).print(a, text)
+}
+
+func (c *Comparison) print(a *cli.App, text *term.DiffText) error {
 	if a.Flags.Output != cli.AsJSON {
 		_, err := io.WriteString(a.Stdout, cmp.Or(text.String(), "no changes\n"))
 		return err
 	}
-	shown := make([]shownChange, 0, len(changes))
-	for _, c := range changes {
-		s := shownChange{Key: prefix + c.Key, Kind: c.Kind}
-		if c.Kind != tree.Add {
-			s.Have = shownBytes(c.Have.Data, c.Have.ContentType)
+	shown := make([]shownChange, 0, len(c.Changes))
+	for _, change := range c.Changes {
+		s := shownChange{Key: c.Prefix + change.Key, Kind: change.Kind, WriteOnly: c.mask[change.Key]}
+		if change.Kind != tree.Add {
+			s.Have = showValue(change.Have, s.WriteOnly)
 		}
-		if c.Kind != tree.Delete {
-			s.Want = shownBytes(c.Want.Data, c.Want.ContentType)
+		if change.Kind != tree.Delete {
+			s.Want = showValue(change.Want, s.WriteOnly)
 		}
 		shown = append(shown, s)
 	}

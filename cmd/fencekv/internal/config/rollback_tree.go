@@ -1,0 +1,190 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// rollbackReason begins the reason of a tree's rollback.
+const rollbackReason = "rollback to revision "
+
+// treeRollback is one run of rollback PREFIX/.
+type treeRollback struct {
+	app    *cli.App
+	caller *cli.Caller
+	write  *cli.WriteFlags
+	flags  *trees.Flags
+	prefix string
+	to     uint64 // 0 undoes the last change
+	repeat bool   // write has the request base of an earlier try
+}
+
+func rollbackTree(a *cli.App, cmd *cobra.Command, args []string, write *cli.WriteFlags, f *trees.Flags) (err error) {
+	r := &treeRollback{app: a, write: write, flags: f, prefix: args[0], repeat: cmd.Flags().Changed("request-base")}
+	if len(args) == 2 {
+		if r.to, err = parseRevision(args[1]); err != nil {
+			return err
+		}
+	}
+	err = cmp.Or(
+		trees.ParsePrefix(r.prefix), a.CheckLock(r.prefix), cli.RefuseFlags(cmd, "a prefix", "sequence", "if-revision", "no-lock"),
+		write.Apply(cmd, &client.Call{}, 0), // checks the flags of a repeat
+	)
+	if err != nil {
+		return err
+	}
+	if r.caller, err = a.Caller(); err != nil {
+		return err
+	}
+	defer a.Progress.Show("rolling back " + r.prefix)()
+	return trees.Report(a, r.run(cmd.Context()))
+}
+
+// parseRevision parses a revision that the user has copied from the history.
+func parseRevision(text string) (uint64, error) {
+	revision, err := wire.ParseNumber(text)
+	if err != nil || revision == 0 {
+		return 0, fmt.Errorf("%q is not a revision\nName a number that fencekv history lists for the prefix", text)
+	}
+	return revision, nil
+}
+
+func (r *treeRollback) run(ctx context.Context) error {
+	if done, err := r.findEarlierTry(ctx); done || err != nil {
+		return err
+	}
+	plan, err := r.caller.CheckRollback(ctx, r.prefix, r.to, client.Reason(r.write.Reason))
+	if err != nil {
+		return trees.AsRefusal(err)
+	}
+	// A repeat is about the tree that the first try saw, whatever has become of that try.
+	reviewed := plan.StoreRevision
+	if r.repeat {
+		reviewed = r.write.RequestBase
+	}
+	if err := r.checkTarget(ctx, plan, reviewed); err != nil {
+		return err
+	}
+	if err := r.show(ctx, plan); err != nil {
+		return err
+	}
+	if len(plan.Refusals) > 0 {
+		return &plan.Refusals[0]
+	}
+	if r.flags.Dry || len(plan.Keys) == 0 {
+		return nil
+	}
+	if err := cli.Confirm(ctx, r.app, "", "Roll back "+trees.CountOf(len(plan.Keys), "key")+"?"); err != nil {
+		return err
+	}
+	return r.app.WithToken(ctx, r.caller, r.prefix, r.write.Wait, func(ctx context.Context, token uint64) error {
+		return r.commit(ctx, plan.To, reviewed, token)
+	})
+}
+
+// findEarlierTry reports whether the request that the user repeats has taken effect, and says so.
+func (r *treeRollback) findEarlierTry(ctx context.Context) (bool, error) {
+	if r.write.RequestID == "" {
+		return false, nil
+	}
+	since, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 0, client.AfterRevision(r.write.RequestBase))
+	if err != nil {
+		return false, err
+	}
+	i := slices.IndexFunc(since.Changes, func(c wire.TreeChange) bool { return c.RequestID == r.write.RequestID })
+	switch {
+	case i >= 0 && !strings.HasPrefix(since.Changes[i].Reason, rollbackReason):
+		return false, errors.New("this request ID belongs to a change that is no rollback\nUse another ID. Nothing was changed")
+	case i >= 0:
+		cli.Notef(r.app, "this request has already rolled back %s, at revision %d\n", term.Printable(r.prefix), since.Changes[i].Revision)
+		return true, r.showNothing()
+	case r.repeat && (len(since.Changes) > 0 || !since.Complete):
+		return false, trees.Outdated(r.prefix, since.Changes, "Nothing was changed now. Check fencekv history, and name the revision that you want.")
+	}
+	return false, nil
+}
+
+// showNothing gives programs the list of changes that they expect.
+func (r *treeRollback) showNothing() error {
+	if r.app.Flags.Output != cli.AsJSON {
+		return nil
+	}
+	return r.app.ShowAs([]any{}, nil)
+}
+
+// checkTarget refuses to undo a rollback unless the user names the revision. Otherwise a script that
+// is simply run again would bring the bad change back.
+func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPlan, reviewed uint64) error {
+	if r.to != 0 {
+		return nil
+	}
+	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 1, client.BeforeRevision(reviewed+1))
+	if err != nil || len(newest.Changes) == 0 {
+		return err
+	}
+	last := newest.Changes[0]
+	if strings.HasPrefix(last.Reason, rollbackReason) {
+		return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. Name a revision that fencekv history lists. This one undoes the rollback:\n  %s",
+			r.prefix, r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To)))
+	}
+	cli.Notef(r.app, "%s\n", term.Printable(fmt.Sprintf("This undoes the change by %s at %s%s", last.Author, last.At, term.Mark(last.Reason != "", ": "+last.Reason))))
+	return nil
+}
+
+// show prints the changes of the plan with their values.
+func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) error {
+	// Ask in this direction, because plan.To can be 0, which means now as the end of a diff.
+	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values())
+	if err != nil {
+		return err
+	}
+	planned := make(map[string]bool, len(plan.Keys)) // a rollback leaves out the keys of leases
+	for _, k := range plan.Keys {
+		planned[k.Key] = true
+	}
+	var keys []wire.KeyDiff
+	for _, k := range diff.Keys {
+		if planned[k.Key] {
+			keys = append(keys, wire.KeyDiff{Key: k.Key, Old: k.New, New: k.Old})
+		}
+	}
+	shown, err := trees.CompareKeys(ctx, r.caller.Client, r.prefix, keys)
+	if err != nil {
+		return err
+	}
+	shown.Summary = fmt.Sprintf("%s%d: %s", rollbackReason, plan.To, trees.CountChanges(shown.Changes))
+	return shown.Show(ctx, r.app, r.flags)
+}
+
+// commit rolls back, unless the tree has changed since the revision reviewed. That condition also keeps
+// any number of tries from taking effect twice.
+func (r *treeRollback) commit(ctx context.Context, to, reviewed, token uint64) error {
+	reason := strings.TrimSuffix(fmt.Sprintf("%s%d: %s", rollbackReason, to, r.write.Reason), ": ")
+	done, err := r.caller.Rollback(ctx, r.prefix, to,
+		client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.Reason(reason), client.RequestID(r.write.RequestID))
+	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
+		unknown.RequestBase = &reviewed // for the flags that the advice names
+		return err
+	}
+	if client.CodeOf(err) == wire.CodeRevisionMismatch {
+		if since, failed := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 0, client.AfterRevision(reviewed)); failed == nil {
+			return trees.Outdated(r.prefix, since.Changes, "Nothing was changed. Check these changes before you roll back.")
+		}
+	}
+	if err == nil {
+		fmt.Fprintf(r.app.Stderr, "%s rolled back, at revision %d\n", trees.CountOf(len(done.Versions), "key"), done.Revision)
+	}
+	return err
+}
