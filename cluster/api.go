@@ -60,7 +60,7 @@ type Status struct {
 	Name         string
 	ServerID     string // Raft server ID: name, "-", instance ID
 	ClusterID    string
-	Role         string // leader, follower, candidate or shutdown
+	Role         string // leader, follower, replica, candidate or shutdown
 	Build        string // version of the binary
 	Term         uint64
 	AppliedIndex uint64
@@ -88,6 +88,7 @@ type MemberStatus struct {
 	Voter       bool
 	Leader      bool
 	KnownLevel  uint64 // of its build; 0 until the member has announced itself
+	Replica     bool   // it gets no vote until it is promoted
 }
 
 // Joiner is a node that asks to become a member.
@@ -95,6 +96,9 @@ type Joiner struct {
 	Name        string `json:"name"`
 	ServerID    string `json:"serverId"`
 	RaftAddress string `json:"raftAddress"`
+
+	// Replica asks for no vote. Nodes of level 1 refuse the field, and would otherwise give it one.
+	Replica bool `json:"replica,omitempty"`
 
 	// JoinSecret is the ID of the secret with which the node joins. It is empty if the caller may add
 	// nodes anyway. Only the node that checked the secret sets it.
@@ -132,6 +136,7 @@ type Hello struct {
 	Servers     []string `json:"servers,omitempty"`    // Raft server IDs of its newest configuration
 	Fresh       bool     `json:"fresh"`                // it has no state and belongs to no cluster yet
 	Unlisted    bool     `json:"unlisted,omitempty"`   // it belongs to a cluster, and the asker does not
+	Replica     bool     `json:"replica,omitempty"`    // it is fresh, and wants to join as a replica
 }
 
 // Level returns the highest level that the node knows. Builds of level 1 don't say it.

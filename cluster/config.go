@@ -35,6 +35,9 @@ type Config struct {
 	Expect map[string]string // name → base URL of every founding member, this one included
 	Join   string            // base URL of any node of the cluster to join
 
+	// Replica makes the node join without a vote. The cluster remembers that, so later it has no effect.
+	Replica bool
+
 	// JoinSecret returns the secret with which the node joins, and the CA of the servers that may see it.
 	// Without a CA, HTTP decides. It is only called to join. Default: none.
 	JoinSecret func() (string, *certs.Pin, error)

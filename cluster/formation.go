@@ -70,6 +70,8 @@ func planFormation(cfg Config) (func(*formation) error, error) {
 		return nil, fmt.Errorf("the identity names cluster %s but the raft state is gone: %s", cfg.Identity.ClusterID, storage.RejoinAdvice)
 	case exists:
 		return (*formation).resume, nil
+	case cfg.Replica && cfg.Join == "":
+		return nil, errors.New("a replica can't found a cluster: give --join with the URL of a member")
 	case len(cfg.Expect) > 1:
 		return (*formation).formWithPeers, nil
 	case cfg.Join != "":
@@ -190,7 +192,7 @@ func (f *formation) join() error {
 		ctx, cancel := context.WithTimeout(f.life.ctx, 10*time.Second)
 		joined, err := f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
 			Name: f.identity.Name, ServerID: string(f.members.self), RaftAddress: string(f.transport.LocalAddr()),
-			KnownLevel: fsm.KnownLevel(),
+			KnownLevel: fsm.KnownLevel(), Replica: f.cfg.Replica,
 		})
 		cancel()
 		if err == nil {

@@ -38,6 +38,10 @@ func (t leaderTransport) checkLeads(term uint64) error {
 
 // AppendEntries implements raft.Transport.
 func (t leaderTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	toReplica := len(q.Entries) > 0 && t.members.isReplica(id)
+	if toReplica && len(q.Entries) == maxGroup { // before the check, which covers all that was read from the log
+		extendGroup(q, t.entries, t.members.raft.Load().LastIndex())
+	}
 	if err := t.checkLeads(q.Term); err != nil {
 		return err
 	}
@@ -47,7 +51,7 @@ func (t leaderTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		return err
 	}
 	t.transfers.noteAccepted(id, q, due < maxGroup && len(q.Entries) == due)
-	if due > 0 {
+	if due > 0 && !toReplica { // no commit waits for a replica
 		t.commits.stored.Store(true)
 	}
 	return nil
@@ -57,6 +61,9 @@ func (t leaderTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 func (t leaderTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.checkLeads(q.Term); err != nil {
 		return err
+	}
+	if t.members.isReplica(id) {
+		return t.measuredTransport.InstallSnapshot(id, to, q, a, data)
 	}
 	sending := &sentSnapshot{Reader: data, commits: t.commits}
 	defer sending.end()

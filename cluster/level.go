@@ -38,6 +38,9 @@ func needsLevel(what string, needed, level uint64) error {
 
 // checkJoinerLevel refuses a node whose build could not apply the log.
 func checkJoinerLevel(j Joiner, level uint64) error {
+	if j.Replica && level < fsm.Level2 { // a leader with an older build would give it a vote
+		return &Error{Reason: Conflict, Err: needsLevel("a replica", fsm.Level2, level)}
+	}
 	if j.KnownLevel == 0 || j.KnownLevel >= level {
 		return nil
 	}

@@ -197,10 +197,10 @@ func (c *memberChanges) checkJoiner(j Joiner) error {
 	return nil
 }
 
-// promote gives a vote to each member that has caught up.
+// promote gives a vote to each member that has caught up, except for replicas.
 func (c *memberChanges) promote() {
 	for _, s := range c.members.servers() {
-		if s.Suffrage == raft.Voter {
+		if s.Suffrage == raft.Voter || isReplica(s) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(c.life.ctx, c.heartbeat)
@@ -222,6 +222,9 @@ func (c *memberChanges) giveVote(ctx context.Context, s raft.Server) error {
 	}
 	defer c.endChange()
 	if !c.members.has(s.ID) {
+		return nil
+	}
+	if c.members.isReplica(s.ID) { // it was removed, and has joined again
 		return nil
 	}
 	return c.awaitConfiguration(ctx, c.members.raft.Load().AddVoter(s.ID, s.Address, 0, c.heartbeat))

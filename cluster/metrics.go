@@ -40,6 +40,7 @@ func newMetrics(members *membership) *metrics {
 	m.tokensEnforced = m.counter("fencekv_tokens_enforced_total", "Times that the maxToken of a resource rose while this node led.")
 	m.leasesExpired = m.counter("fencekv_leases_expired_total", "Leases that ran out while this node led.")
 	m.gauge("fencekv_voters", "Members that have a vote.", func() float64 { return float64(len(members.voters())) })
+	m.flag("fencekv_replica", "1 if this node is a replica, which never votes.", func() bool { return members.isReplica(members.self) })
 	m.flag("fencekv_has_leader", "1 if this node leads or knows the leader.", members.hasLeader)
 	return m
 }

@@ -206,9 +206,9 @@ func (n *Node) Forecast(ctx context.Context, r io.Reader, o RestoreOrder) (*fsm.
 	return n.restorer.forecast(ctx, r, o)
 }
 
-// Join adds a node as a member without a vote. The node gets a vote once it has caught up. If a
-// member has the same name and another instance ID, that one must be removed first. To join a
-// member again changes nothing, because the first answer may have been lost.
+// Join adds a node as a member without a vote. Unless it is a replica, it gets one once it has
+// caught up. If a member has the same name and another instance ID, that one must be removed first. To
+// join a member again changes nothing, because the first answer may have been lost.
 //
 // A Joiner only says where to find the node at first, because anybody who may add nodes can send
 // it. The node itself announces the rest, see announcer. The evidence log says that by has added it.
@@ -221,6 +221,12 @@ func (n *Node) Join(ctx context.Context, j Joiner, by fsm.Who) (Joined, error) {
 // by has removed it.
 func (n *Node) Remove(ctx context.Context, name string, by fsm.Who) error {
 	return n.changes.remove(ctx, name, by)
+}
+
+// Promote gives the named replica a vote. It refuses one that does not respond or is far behind, and changes
+// nothing for a voter. The evidence log says that by has changed the member.
+func (n *Node) Promote(ctx context.Context, name string, by fsm.Who) error {
+	return n.changes.promoteReplica(ctx, name, by)
 }
 
 // Transfer transfers leadership to the named member, or to any if name is empty.

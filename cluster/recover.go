@@ -95,7 +95,11 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 		return r, fmt.Errorf("%s is no member of its cluster any more: it was removed", identity.ServerID())
 	}
 	r = Recovery{Lost: was.others(self.ID), Index: was.index, Term: was.term, Cluster: randomid.New()}
-	next, facts, err := restoreInto(was, self, r.Cluster, epoch.Least(o.Wall, o.MinEpoch), o.Wall)
+	least := epoch.Least(o.Wall, o.MinEpoch)
+	if isReplica(self) {
+		least = leastAfterReplica(was.state, o.Wall, o.MinEpoch)
+	}
+	next, facts, err := restoreInto(was, self, r.Cluster, least, o.Wall)
 	if err != nil {
 		return r, err
 	}

@@ -44,7 +44,11 @@ func TestSimulation(t *testing.T) {
 }
 
 func simulate(t *testing.T, seed uint64) {
-	net := newSimNet(t, seed, "n1", "n2", "n3")
+	names := []string{"n1", "n2", "n3"}
+	if seed%2 == 0 {
+		names = append(names, "r1")
+	}
+	net := newSimNet(t, seed, names...)
 	defer net.close()
 	invariants := net.checkRaft()
 	w := newSimWorld(t, net)

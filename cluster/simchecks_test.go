@@ -24,6 +24,7 @@ func (w *simWorld) checkAll() {
 	}
 	w.t.Logf("%d calls, %d acknowledged writes, %d grants, %d restores, %d members replaced; index %d", w.calls, len(w.writes), len(w.grants), len(w.restores), w.removals, states[0].Index())
 	w.t.Logf("%v", w.codes)
+	w.checkRoles()
 	w.checkWrites(states[0])
 	w.checkAccess(states[0])
 	w.checkFences()
@@ -92,7 +93,7 @@ func (w *simWorld) agreed() []*fsm.State {
 		}
 		states = append(states, state)
 	}
-	if states[0].Index() != states[1].Index() || states[0].Index() != states[2].Index() {
+	if slices.ContainsFunc(states, func(s *fsm.State) bool { return s.Index() != states[0].Index() }) {
 		return nil
 	}
 	return states

@@ -154,7 +154,7 @@ func (w *simWorld) try(rng *rand.Rand, id string, times int, op func(attempt str
 	unknown, scope, kind := false, "", fsm.Kind(0)
 	var errs []string
 	for attempt := range times {
-		node := w.net.node(w.net.names[rng.IntN(3)])
+		node := w.net.node(pick(rng, w.net.names))
 		if node == nil {
 			time.Sleep(50 * time.Millisecond)
 			continue
@@ -270,7 +270,7 @@ func (w *simWorld) checkValue(v simVersion, text string) {
 }
 
 func (w *simWorld) linearizable(rng *rand.Rand) (*fsm.State, error) {
-	node := w.net.node(w.net.names[rng.IntN(3)])
+	node := w.net.node(pick(rng, w.net.names))
 	if node == nil {
 		return nil, errRefused
 	}

@@ -39,7 +39,7 @@ func (w *simWorld) delayCatchingUp(rng *rand.Rand) {
 }
 
 func (w *simWorld) fault(rng *rand.Rand) {
-	victim, other := w.net.names[rng.IntN(3)], w.net.names[rng.IntN(3)]
+	victim, other := pick(rng, w.net.names), pick(rng, w.net.names)
 	if rng.IntN(2) == 0 {
 		victim = w.leader()
 	}

@@ -63,6 +63,7 @@ type simNode struct {
 	node     *cluster.Node // nil while crashed
 	die      context.CancelFunc
 	join     bool          // it replaces a removed member
+	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
 }
@@ -85,6 +86,7 @@ const (
 	simSnapshotInterval = 5 * time.Second
 )
 
+// newSimNet starts the nodes. Those whose names begin with "r" join as replicas.
 func newSimNet(t *testing.T, seed uint64, names ...string) *simNet {
 	net := &simNet{
 		t: t, names: names, links: map[[2]string]simLink{}, healed: make(chan struct{}), nodes: map[string]*simNode{},
@@ -96,7 +98,8 @@ func newSimNet(t *testing.T, seed uint64, names ...string) *simNet {
 		net.log.SetLevel(hclog.Debug)
 	}
 	for _, name := range names {
-		net.nodes[name] = &simNode{name: name, free: 1 << 40}
+		replica := strings.HasPrefix(name, "r")
+		net.nodes[name] = &simNode{name: name, free: 1 << 40, replica: replica, join: replica}
 		net.wipe(name)
 	}
 	for _, name := range names {
@@ -118,7 +121,9 @@ func (net *simNet) start(name string) {
 	sim := net.nodes[name]
 	expect := map[string]string{}
 	for _, n := range net.names {
-		expect[n] = n
+		if !net.nodes[n].replica {
+			expect[n] = n
+		}
 	}
 	join := ""
 	if sim.join {
@@ -134,7 +139,7 @@ func (net *simNet) start(name string) {
 	}
 	history, retention := int64(64), int64(3_600_000)
 	node, err := cluster.Start(cluster.Config{
-		Name: name, HTTPAddress: "http://" + name, Build: "sim", Expect: expect, Join: join, StorageLow: simStorageLow,
+		Name: name, HTTPAddress: "http://" + name, Build: "sim", Expect: expect, Join: join, Replica: sim.replica, StorageLow: simStorageLow,
 		Settings:        cluster.SettingsChange{History: &history, RequestRetentionMs: &retention},
 		SnapshotEntries: simSnapshotEntries, SnapshotInterval: simSnapshotInterval, Logger: net.log.Named(name),
 		Parts: cluster.Parts{

@@ -47,7 +47,7 @@ func (w *simWorld) restorer(rng *rand.Rand, end time.Time) {
 // restore asks one node after the other, until one has restored the backup.
 func (w *simWorld) restore(rng *rand.Rand, id string, backup []byte) (fsm.Decision, bool) {
 	for range 30 {
-		if node := w.net.node(w.net.names[rng.IntN(3)]); node != nil {
+		if node := w.net.node(pick(rng, w.net.names)); node != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			d, err := node.Restore(ctx, bytes.NewReader(backup), cluster.RestoreOrder{Request: w.request(id)})
 			cancel()

@@ -20,10 +20,16 @@ const tries = 300
 // runStory runs a story in simulated time, until its situation has come about.
 func runStory(t *testing.T, story func(w *simWorld, net *simNet) bool) {
 	t.Helper()
+	runStoryOf(t, []string{"n1", "n2", "n3"}, story)
+}
+
+// runStoryOf is runStory with other nodes.
+func runStoryOf(t *testing.T, names []string, story func(w *simWorld, net *simNet) bool) {
+	t.Helper()
 	for seed := range uint64(tries) {
 		happened := false
 		synctest.Test(t, func(t *testing.T) {
-			net := newSimNet(t, seed, "n1", "n2", "n3")
+			net := newSimNet(t, seed, names...)
 			defer net.close()
 			happened = story(newSimWorld(t, net), net)
 		})

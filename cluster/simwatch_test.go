@@ -55,7 +55,7 @@ type reports struct {
 // follow watches one node after the other until end.
 func (f *follower) follow(rng *rand.Rand, c *reports, end time.Time) {
 	for time.Now().Before(end) {
-		if node := f.w.net.node(f.w.net.names[rng.IntN(3)]); node != nil {
+		if node := f.w.net.node(pick(rng, f.w.net.names)); node != nil {
 			f.watch(node, c, time.Duration(rng.IntN(3_000))*time.Millisecond)
 		}
 		time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)

@@ -179,6 +179,9 @@ func (n *Node) startRaft() error {
 		// ends a question that Raft does not answer.
 		go watchMainLoop(r, watch, n.life)
 	}
+	if n.cfg.Replica && lists(n.members.voters(), n.members.self) {
+		n.log.Warn("this node is a voter: --role replica only counts when a node joins")
+	}
 	n.log.Info("raft started", "server", n.members.self, "cluster", n.ClusterID())
 	return nil
 }

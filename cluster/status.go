@@ -20,6 +20,7 @@ func (n *Node) Hello() Hello {
 		Build: own.Build, Format: own.Format, KnownLevel: own.Format, Servers: n.members.serverIDs(),
 	}
 	h.Fresh = h.ClusterID == "" && n.members.raft.Load() == nil
+	h.Replica = h.Fresh && n.cfg.Replica
 	return h
 }
 
@@ -38,6 +39,9 @@ func (n *Node) Status() Status {
 		return s
 	}
 	s.Role = strings.ToLower(r.State().String())
+	if r.State() == raft.Follower && n.members.isReplica(n.members.self) {
+		s.Role = "replica"
+	}
 	s.Term, s.CommitIndex = r.CurrentTerm(), r.CommitIndex()
 	s.Leader, _ = n.Leader()
 	if own := n.disk.own.Load(); own != nil {
@@ -77,7 +81,7 @@ func (n *Node) Members() []MemberStatus {
 	for _, s := range n.members.servers() {
 		m := MemberStatus{
 			Name: NameOf(s.ID), ServerID: string(s.ID), RaftAddress: string(n.peers.address(s)),
-			Voter: s.Suffrage == raft.Voter, Leader: NameOf(s.ID) == leader.Name,
+			Voter: s.Suffrage == raft.Voter, Leader: NameOf(s.ID) == leader.Name, Replica: isReplica(s),
 		}
 		if known := state.Member(m.Name); known != nil && known.ServerID == m.ServerID {
 			m.HTTPAddress, m.Build, m.KnownLevel = known.HTTPAddress, known.Build, known.Format

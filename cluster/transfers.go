@@ -60,6 +60,9 @@ func (t *transfers) toName(ctx context.Context, name string) error {
 	if name == NameOf(t.members.self) {
 		return nil // it already leads
 	}
+	if s, ok := t.members.named(name); ok && isReplica(s) {
+		return &Error{Reason: Conflict, Err: fmt.Errorf("%s is a replica, and only a voter can lead", name)}
+	}
 	to := t.otherVoters()
 	if name != "" {
 		if to = slices.DeleteFunc(to, func(s raft.Server) bool { return NameOf(s.ID) != name }); len(to) == 0 {

@@ -317,6 +317,10 @@ func (n *fakeNode) Remove(ctx context.Context, name string, _ fsm.Who) error {
 	return n.ask(ctx, "remove "+name)
 }
 
+func (n *fakeNode) Promote(ctx context.Context, name string, _ fsm.Who) error {
+	return n.ask(ctx, "promote "+name)
+}
+
 func (n *fakeNode) Transfer(ctx context.Context, name string) error {
 	return n.ask(ctx, "transfer "+name)
 }

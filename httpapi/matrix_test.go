@@ -93,6 +93,7 @@ var routes = []route{
 	{"GET /v1/cluster/health", "", "metrics", forStore},
 	{"POST /v1/cluster/members", "{}", "members", forStore},
 	{"DELETE /v1/cluster/members/n9", "", "members", forStore},
+	{"POST /v1/cluster/promote", `{"name":"n9"}`, "members", forStore},
 	{"POST /v1/cluster/transfer", "{}", "members", forStore},
 	{"POST /v1/upgrade/finalize", "", "members", forStore},
 	{"GET /metrics", "", "metrics", forStore},

@@ -93,6 +93,7 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteClusterHealth, endpoint{"GET", nil, nil, nothing, h.getClusterHealth}) // checks the right itself
 	h.route(m, wire.RouteMembers, endpoint{"POST", nil, slow, nothing, h.joinMember})
 	h.route(m, wire.RouteMembers+"/{arg:[^/]*}", endpoint{"DELETE", nil, slow, onStore(fsm.RightMembers), h.removeMember})
+	h.route(m, wire.RoutePromote, endpoint{"POST", nil, slow, onStore(fsm.RightMembers), h.promoteMember})
 	h.route(m, wire.RouteTransfer, endpoint{"POST", nil, slow, onStore(fsm.RightMembers), h.transferLeadership})
 	h.route(m, wire.RouteFinalize, endpoint{"POST", nil, slow, onStore(fsm.RightMembers), h.finalizeUpgrade})
 	h.route(m, wire.RoutePeer, endpoint{"GET", []string{"server"}, nil, nothing, h.getPeer})

@@ -255,6 +255,7 @@ func bubbled() map[string]string {
 		"cluster/simattacks_test.go":   "stories told in bubbles",
 		"cluster/simmove_test.go":      "stories told in bubbles",
 		"cluster/simoldfiles_test.go":  "stories told in bubbles",
+		"cluster/simreplicas_test.go":  "stories told in bubbles",
 		"cluster/simcopy_test.go":      "stories told in bubbles",
 		"cluster/simmembers_test.go":   "stories told in bubbles",
 		"cluster/simexpiry_test.go":    "a story told in bubbles",

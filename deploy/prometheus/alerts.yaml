@@ -42,7 +42,8 @@ groups:
       # coming back at new addresses has none that lasts for FencekvNodeDown.
       - alert: FencekvNodeMissing
         expr: |
-          max by (cluster) (fencekv_voters) - count by (cluster) (up{job=~"fencekv.*"} == 1) > 0
+          max by (cluster) (fencekv_voters)
+          - count by (cluster) (up{job=~"fencekv.*"} == 1 unless fencekv_replica == 1) > 0
           unless on (cluster) ALERTS{alertname="FencekvNodeDown", alertstate="firing"}
         for: 5m
         labels:

@@ -1154,6 +1154,30 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [member_not_found]
 
+  /v1/cluster/promote:
+    post:
+      operationId: promoteMember
+      tags: [cluster]
+      summary: Give a replica a vote
+      description: It must respond and have caught up. A voter stays as it is. Needs the right `members`.
+      parameters:
+        - $ref: '#/components/parameters/Heartbeat'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Promote'}
+      responses:
+        '200':
+          description: The member is a voter.
+          headers: *memberHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cluster'}
+        '202': {$ref: '#/components/responses/Heartbeats'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [member_not_found]
+
   /v1/cluster/transfer:
     post:
       operationId: transferLeadership
@@ -2834,6 +2858,7 @@ components:
         raftAddress: {type: string}
         build: {type: string}
         voter: {type: boolean}
+        replica: {type: boolean, description: It gets no vote until it is promoted.}
         leader: {type: boolean}
         knownLevel: {type: integer, format: int64, description: The highest level that its build knows.}
 
@@ -2845,6 +2870,13 @@ components:
         level: {type: integer, format: int64}
         levelBefore: {type: integer, format: int64, description: The same if there was nothing to raise.}
         node: {type: string, description: The node that answered.}
+
+    Promote:
+      description: A request to give a replica a vote.
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
 
     Transfer:
       description: A request for another leader.
@@ -2912,7 +2944,7 @@ components:
         name: {type: string}
         serverId: {type: string}
         clusterId: {type: string}
-        role: {type: string, description: Such as `leader` or `follower`.}
+        role: {type: string, description: "Such as `leader`, `follower` or `replica`."}
         build: {type: string}
         level: {type: integer, format: int64, description: "The level of the cluster. If absent, it is 1."}
         knownLevel: {type: integer, format: int64, description: The highest level that this build knows.}
@@ -3062,6 +3094,7 @@ components:
         name: {type: string}
         serverId: {type: string}
         raftAddress: {type: string}
+        replica: {type: boolean, description: It joins without a vote.}
 
     Joined:
       description: The answer to a join.
@@ -3083,4 +3116,5 @@ components:
         servers: {type: array, items: {type: string}, description: The server IDs of the members.}
         knownLevel: {type: integer, format: int64, description: The highest level that its build knows.}
         fresh: {type: boolean, description: It belongs to no cluster yet.}
+        replica: {type: boolean, description: "It is fresh, and wants to join as a replica."}
         unlisted: {type: boolean, description: "It belongs to a cluster, and the asker does not."}

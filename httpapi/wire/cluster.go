@@ -19,6 +19,12 @@ type Member struct {
 	Voter       bool   `json:"voter"`
 	Leader      bool   `json:"leader"`
 	KnownLevel  uint64 `json:"knownLevel,omitempty"` // of its build; absent until it has announced itself
+	Replica     bool   `json:"replica,omitempty"`    // it gets no vote until it is promoted
+}
+
+// Promote asks the leader to give a replica a vote.
+type Promote struct {
+	Name string `json:"name"`
 }
 
 // Transfer asks the leader to let another node lead.

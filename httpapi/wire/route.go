@@ -37,6 +37,7 @@ const (
 	RouteCluster       = "/v1/cluster"
 	RouteClusterHealth = "/v1/cluster/health"
 	RouteMembers       = "/v1/cluster/members"
+	RoutePromote       = "/v1/cluster/promote"
 	RouteTransfer      = "/v1/cluster/transfer"
 	RouteFinalize      = "/v1/upgrade/finalize"
 	RoutePeer          = "/v1/peer"

@@ -71,6 +71,7 @@ func TestChecks(t *testing.T) {
 		{"clock", Pass, "lately", 1, func(n *node) { n.Status.WallClock.Steps, n.Status.WallClock.LastStepAgoMs = 1, 601_000 }},
 		{"lag", Warn, "behind: 40", 1, func(n *node) { n.ready, n.Status.AppliedIndex = false, 10 }},
 		{"lag", Fail, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName = false, "" }},
+		{"lag", Warn, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName, n.Member = false, "", &wire.Member{Replica: true} }},
 		{"certificates", Warn, "tls renew", 1, func(n *node) { n.Status.CertificateEndsMs["http"] = in(20 * day) }},
 		{"certificates", Fail, "tls request", 1, func(n *node) { n.Status.CertificateEndsMs["raft"] = in(-day) }},
 		{"certificates", Fail, "rotate-ca", 3, func(n *node) { n.Chain = []*x509.Certificate{{}, {NotAfter: now.Add(day)}} }},

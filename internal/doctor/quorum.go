@@ -115,7 +115,7 @@ func explainNode(c *Check, f *facts, n node) {
 		c.add(Fail, "Clients that use both can hold the same lock twice. Give them the addresses of one cluster only.", "%s belongs to another cluster.", who)
 	case n.Member == nil:
 		c.add(Warn, "Take it out of --addr, or let it join.", "%s is not a member.", who)
-	case !n.Member.Voter:
+	case !n.Member.Voter && !n.Member.Replica:
 		c.add(Warn, "A new node gets its vote once it has caught up.", "%s has no vote yet.", n)
 	}
 }
@@ -137,7 +137,7 @@ func checkLag(c *Check, f *facts) string {
 		switch s := n.Status; {
 		case n.ready || n.Member == nil:
 		case s.LeaderName == "":
-			c.add(Fail, fmt.Sprintf("Check the network between %s (%s) and the --raft ports of the others, in both directions.", n, n.Member.RaftAddress),
+			c.add(failIf(!n.Member.Replica), fmt.Sprintf("Check the network between %s (%s) and the --raft ports of the others, in both directions.", n, n.Member.RaftAddress),
 				"%s is cut off from the leader. Entries behind: %d.", n, committed-s.AppliedIndex)
 		default:
 			c.add(Warn, "That is normal after a start. If it lasts, check the node's disk, CPU and network.",

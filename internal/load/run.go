@@ -116,7 +116,7 @@ func askTargets(ctx context.Context, c *client.Client, to string) (nodes []strin
 		return nil, false, fmt.Errorf("read answer: %w", err)
 	}
 	for _, m := range cluster.Members {
-		if to == ToLeader && !m.Leader || to == ToFollowers && m.Leader {
+		if m.Replica || to == ToLeader && !m.Leader || to == ToFollowers && m.Leader {
 			continue
 		}
 		if m.HTTPAddress == "" {

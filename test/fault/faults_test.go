@@ -121,10 +121,15 @@ func networkFaults() []fault {
 			for _, other := range others {
 				other.Deafen(n)
 			}
-			return func() bool { return others[0].Hear()+others[1].Hear() > 0 }
+			return func() (felt bool) {
+				for _, other := range others {
+					felt = other.Hear() > 0 || felt
+				}
+				return felt
+			}
 		}},
 		{"two nodes that lose each other", 4 * time.Second, func(r *run, n *harness.Node) func() bool {
-			other := r.cluster.Others(n)[r.random.IntN(2)]
+			other := r.cluster.Others(n)[r.random.IntN(len(r.cluster.Nodes)-1)]
 			n.Deafen(other)
 			other.Deafen(n)
 			return func() bool { return n.Hear()+other.Hear() > 0 }

@@ -106,6 +106,19 @@ func (r *run) addRestores(h *history) {
 	}
 }
 
+// makeReplica replaces a voter with a replica, before the faults begin. It keeps its role if it is replaced.
+func (r *run) makeReplica(n *harness.Node) {
+	via := r.cluster.Others(n)[0]
+	n.Stop()
+	r.cluster.Leader()
+	via.Remove(r.t, n.Name)
+	n.Wipe()
+	n.SetFlag("--role", "replica")
+	n.SetJoin(via)
+	n.Start()
+	n.AwaitReady()
+}
+
 // replace removes a node from the cluster, and adds an empty one with the same name.
 func (r *run) replace(i int) {
 	n := r.cluster.Nodes[i]

@@ -120,6 +120,11 @@ func (r *run) missing() (names []string) {
 	wanted := r.faults
 	if r.disks != nil {
 		wanted = append([]fault{{name: "restore"}, {name: "replaced member"}}, wanted...)
+		for _, name := range []string{leaseKeyHeld, leaseKeyReleased, leaseKeyExpired} {
+			if r.counts[name] == 0 {
+				names = append(names, name)
+			}
+		}
 	}
 	for _, f := range wanted {
 		if !slices.ContainsFunc(r.past, func(a *active) bool { return a.name == f.name && a.felt }) {
@@ -139,18 +144,19 @@ func TestFaults(t *testing.T) {
 	r.do(*duration)
 }
 
-// TestAllFaults is TestFaults with faults of networks, disks and clocks, with restores, and with members
-// that are replaced.
+// TestAllFaults is TestFaults with faults of networks, disks and clocks, with restores, with members
+// that are replaced, with a replica, and with keys of leases.
 func TestAllFaults(t *testing.T) {
 	if *results == "" {
 		t.Skip("needs -args -results DIR, see make chaos")
 	}
 	var disks []*harness.Disk
-	for range 3 {
+	for range 4 {
 		disks = append(disks, harness.NewDisk(t, 320))
 	}
 	// With these flags, nodes often take snapshots and forget requests.
-	r := newRun(t, harness.StartOnNetwork(t, 3, "--storage-low", fmt.Sprint(64<<20), "--snapshot-entries", "8192", "--request-retention", retention.String()), "t")
+	r := newRun(t, harness.StartOnNetwork(t, 4, "--storage-low", fmt.Sprint(64<<20), "--snapshot-entries", "8192", "--request-retention", retention.String()), "t")
+	r.makeReplica(r.cluster.Nodes[3])
 	r.disks = r.cluster.OnDisks(disks...)
 	r.faults = slices.Concat(faults(), networkFaults(), clockFaults(t), diskFaults())
 	r.teams = *teams
@@ -182,6 +188,10 @@ func (r *run) do(lasts time.Duration) {
 	if r.disks != nil {
 		operator := rand.New(rand.NewPCG(*seed, uint64(r.teams)+1))
 		tasks.Go(func() { r.operate(operator) })
+		for i := range uint64(3) {
+			g := &registrant{run: r, key: fmt.Sprint("registered-", i), random: rand.New(rand.NewPCG(*seed, uint64(r.teams)+2+i))}
+			tasks.Go(g.work)
+		}
 	}
 	for i := range r.teams {
 		random := rand.New(rand.NewPCG(*seed, uint64(i)+1))

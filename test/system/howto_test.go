@@ -18,6 +18,12 @@ func TestHowTo(t *testing.T) {
 	}
 }
 
+// If TestReplicasPage fails, the steps that save a store after the loss of a site don't work.
+func TestReplicasPage(t *testing.T) {
+	t.Parallel()
+	followPage(t, "replicas", "")
+}
+
 func needTools(t *testing.T, tools ...string) {
 	t.Helper()
 	for _, tool := range tools {

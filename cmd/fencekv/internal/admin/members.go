@@ -35,8 +35,8 @@ func MembersCommand(a *cli.App) *cobra.Command {
 		Use:   "join URL",
 		Short: "Add the node at URL to the cluster",
 		Long: `Add the node at URL to the cluster. It must be running and belong to no cluster
-yet. It gets a vote once it has caught up. A node started with serve --join
-does this itself.`,
+yet. Unless it is a replica, it gets a vote once it has caught up. A node
+started with serve --join does this itself.`,
 		Example:           "  fencekv members join https://10.0.0.4:8700",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -57,6 +57,21 @@ does this itself.`,
 			return callMembers(a, cmd, client.Call{Method: http.MethodDelete, Path: wire.RouteMembers + "/" + url.PathEscape(args[0]), AtMostOnce: true})
 		},
 	}
+	promote := &cobra.Command{
+		Use:               "promote NAME",
+		Short:             "Give a replica a vote",
+		Example:           "  fencekv members promote r1",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteMembers(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			body, err := json.Marshal(wire.Promote{Name: args[0]})
+			if err != nil {
+				return fmt.Errorf("encode request: %w", err)
+			}
+			h := http.Header{"Content-Type": {wire.TypeJSON}}
+			return callMembers(a, cmd, client.Call{Method: http.MethodPost, Path: wire.RoutePromote, Header: h, Body: body, AtMostOnce: true})
+		},
+	}
 	transfer := &cobra.Command{
 		Use:               "transfer [NAME]",
 		Short:             "Make another node the leader",
@@ -71,7 +86,7 @@ does this itself.`,
 			return transferLeadership(cmd.Context(), a, t)
 		},
 	}
-	cmd.AddCommand(list, join, remove, transfer)
+	cmd.AddCommand(list, join, promote, remove, transfer)
 	return cmd
 }
 
@@ -101,7 +116,7 @@ func join(a *cli.App, cmd *cobra.Command, address string) error {
 	if !hello.Fresh {
 		return fmt.Errorf("%s at %s already belongs to a cluster", hello.Name, nodes[0])
 	}
-	data, err := json.Marshal(cluster.Joiner{Name: hello.Name, ServerID: hello.ServerID, RaftAddress: hello.RaftAddress})
+	data, err := json.Marshal(cluster.Joiner{Name: hello.Name, ServerID: hello.ServerID, RaftAddress: hello.RaftAddress, Replica: hello.Replica})
 	if err != nil {
 		return fmt.Errorf("encode request: %w", err)
 	}
@@ -191,6 +206,8 @@ func role(m wire.Member) string {
 		return "leader"
 	case m.Voter:
 		return "voter"
+	case m.Replica:
+		return "replica"
 	}
 	return "non-voter"
 }

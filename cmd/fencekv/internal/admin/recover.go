@@ -27,7 +27,8 @@ first. Without --yes, recover only shows what it would do.
 
 The node becomes a new cluster of one. It keeps every write it has. Writes that
 only the lost nodes had are gone. All locks end, and all tokens issued before
-become stale. Lost nodes that come back can't join again.
+become stale. Lost nodes that come back can't join again. Keep them off, because
+a majority of them would continue as the old cluster. The node may be a replica.
 
 If several nodes are left, run recover without --yes on each. Choose the one
 with the highest term, and among equal terms the one with the highest entry.

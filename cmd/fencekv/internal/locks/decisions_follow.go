@@ -66,7 +66,7 @@ func clusterCaller(ctx context.Context, a *cli.App) (*cli.Caller, error) {
 	wider := *a
 	for _, m := range status.Members {
 		address, err := wire.ParseEndpoint(m.HTTPAddress)
-		if err != nil || slices.Contains(a.Flags.Endpoints, m.HTTPAddress) {
+		if err != nil || m.Replica || slices.Contains(a.Flags.Endpoints, m.HTTPAddress) { // a replica may be far away
 			continue
 		}
 		unprotected := c.AuthToken() == "" && !slices.ContainsFunc(a.Flags.Endpoints, isHTTPS)

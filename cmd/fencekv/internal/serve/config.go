@@ -74,6 +74,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.nodeTLS.CA, "peer-ca", "", "`file` with the CAs that other nodes' --peer-cert must come from")
 	f.Func("peers", "all nodes of a new or moved cluster, as a `list` n1=URL,n2=URL,n3=URL", c.setPeers)
 	f.StringVar(&c.node.Join, "join", "", "`URL` of any node of the cluster to join")
+	f.Func("role", "`role` in which the node joins: voter (default), or replica, which never votes", c.setRole)
 	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret for --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
 	f.StringVar(&c.secret, "admin-secret-file", "", "`file` with the first secret of a new cluster, the same for all nodes (default: DATA/admin.secret gets a new one)")
 	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that is out of date still accepts credentials; 0 for ever")
@@ -152,6 +153,14 @@ func (c *serveConfig) addProxies(list string) error {
 		}
 		c.proxies = append(c.proxies, network)
 	}
+	return nil
+}
+
+func (c *serveConfig) setRole(role string) error {
+	if role != "voter" && role != "replica" {
+		return errors.New("must be voter or replica")
+	}
+	c.node.Replica = role == "replica"
 	return nil
 }
 

@@ -72,6 +72,8 @@ func describeRole(s cluster.Status) string {
 		return "no leader"
 	case s.Leader.Name == s.Name:
 		return "leader"
+	case s.Role == "replica":
+		return "replica of " + s.Leader.Name
 	}
 	return "follower of " + s.Leader.Name
 }
