@@ -134,3 +134,10 @@ func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
 	}
 	return op, opts.setRequestFields(&op)
 }
+
+// Erase drops all earlier values of key for good, also if the key is deleted. The current value stays, so
+// overwrite or delete a secret first. Backups keep the values. It needs the right admin, and accepts
+// Reason, RequestID and RequestBase.
+func (c *Client) Erase(ctx context.Context, key string, options ...WriteOption) (*Changed, error) {
+	return write[Changed](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteErase + wire.KeyPath(key)}, options)
+}

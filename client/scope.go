@@ -23,6 +23,7 @@ func (op *Call) scope() string {
 	}
 	for _, route := range []string{
 		wire.RouteKV + "/", wire.RouteAcquire, wire.RouteRelease, wire.RouteRevoke, wire.RouteRequire, wire.RouteTouch, wire.RoutePoints,
+		wire.RouteRollback, wire.RouteErase, wire.RoutePolicies + "/",
 	} {
 		if escaped, found := strings.CutPrefix(op.Path, route); found {
 			scope, _ := url.PathUnescape(escaped) // a call with a bad path is never sent

@@ -132,6 +132,7 @@ func newNode(cfg Config) *Node {
 		transport: n.transport, log: log, identity: onDisk, waits: make(map[string]wait),
 	}
 	n.snapshotter = &snapshotter{cfg: cfg, life: life, members: members, store: store, tuning: n.tuning, log: log, fail: n.fail}
+	n.metrics.flag("fencekv_erase_pending", "1 while files of this node may still have values that were erased.", n.snapshotter.holdsErased)
 	n.writes = &recentWrites{elapsed: cfg.Elapsed}
 	n.clock = &clockWatch{wall: cfg.Wall, elapsed: cfg.Elapsed, log: log}
 	n.voterURLs = &voterURLs{life: life, members: members, store: store, greet: cfg.Greet}

@@ -23,8 +23,9 @@ type snapshotter struct {
 	log     hclog.Logger
 	fail    func(error) // ends the node
 
-	failures atomic.Uint64 // snapshots that could not be taken
-	slot     snapshotSlot
+	failures  atomic.Uint64 // snapshots that could not be taken
+	slot      snapshotSlot
+	scrubbing scrubbing
 }
 
 // snapshotSlot keeps a node from taking a snapshot and installing one at the same time. Raft records its
@@ -49,6 +50,7 @@ func (c *snapshotter) run() {
 		case <-tick.C:
 		case <-c.store.backlog.long:
 		}
+		c.scrub()
 		behind, head := &c.store.backlog, c.store.head.Load()
 		old := head.Index > behind.index.Load() && c.cfg.Elapsed()-newest >= snapshotMaxAge
 		if !old && !behind.due(head, c.cfg.SnapshotEntries, stretch) {
@@ -66,12 +68,15 @@ func (c *snapshotter) run() {
 
 // takeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
 // followers may still need.
-func (c *snapshotter) takeSnapshot() error {
+func (c *snapshotter) takeSnapshot() error { return c.snapshotKeeping(c.cfg.TrailingEntries) }
+
+// snapshotKeeping is takeSnapshot, but keeps at most so many entries.
+func (c *snapshotter) snapshotKeeping(entries uint64) error {
 	if !c.slot.begin() {
 		return raft.ErrNothingNewToSnapshot // the leader's is being installed
 	}
 	defer c.slot.end()
-	trailing := min(c.cfg.TrailingEntries, c.store.backlog.trailing(c.store.head.Load().Index))
+	trailing := min(entries, c.store.backlog.trailing(c.store.head.Load().Index))
 	c.tuning.change(func(settings *raft.ReloadableConfig) { settings.TrailingLogs = trailing })
 	return c.members.raft.Load().Snapshot().Error()
 }

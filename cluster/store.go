@@ -126,6 +126,9 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 		s.changes.Reset(events.restored, watch.ErrRestored)
 	}
 	s.changes.Publish(events.list, s.head.Load().Revision)
+	for _, e := range events.erased {
+		s.changes.Erase(e.key, e.before)
+	}
 	if events.access {
 		s.changes.Wake() // watchers whose right is gone must end
 	}
@@ -156,11 +159,21 @@ type batchEvents struct {
 	restored uint64         // revision of the last restore among the entries; 0 for none
 	list     []*watch.Event // since then
 	access   bool           // somebody's rights have changed
+	erased   []erasure
+}
+
+// erasure says that the values of key below a revision were erased.
+type erasure struct {
+	key    string
+	before uint64
 }
 
 func (b *batchEvents) add(d *fsm.Decision, changes []fsm.Change) {
 	if d.Code == fsm.Restored && d.Outcome == fsm.OutcomeApplied {
 		b.restored, b.list = d.Revision, nil
+	}
+	if d.Code == fsm.Erased && d.Outcome == fsm.OutcomeApplied {
+		b.erased = append(b.erased, erasure{d.Resource, d.Current})
 	}
 	b.list = watch.AppendEvents(b.list, changes)
 	b.access = b.access || d.Code == fsm.AccessChanged

@@ -58,7 +58,7 @@ func (b *Batch) Head() Head {
 		Settings: b.s.settings, Held: int64(b.s.entries.Len() + b.s.deleted.Len() + b.s.fences.Len() + b.s.byAge.len()),
 		RequestWindowMs: b.s.requestWindow(b.s.clockMs, &b.s.settings),
 		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, schemas: b.s.schemas.copy(), members: b.s.members.Copy(),
-		Locks: int64(b.s.locked.Len()), Activity: b.activity, Level: b.s.level,
+		Locks: int64(b.s.locked.Len()), Activity: b.activity, Level: b.s.level, ErasedIndex: b.s.erasedIndex,
 	}
 }
 

@@ -54,6 +54,8 @@ func (b *Batch) addToSum(d *Decision) {
 	if b.s.level >= Level2 {
 		e.Uint(b.s.level)
 		e.Uint(uint64(b.s.absences.Len()))
+		e.Uint(uint64(b.s.policies.Len()))
+		e.Int(b.s.retainedBytes)
 	}
 	if len(b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))

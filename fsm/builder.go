@@ -66,6 +66,18 @@ func (b *Builder) AddEntry(e *Entry) {
 	b.s.entryBytes += e.Size()
 }
 
+// AddRetained adds r, which must not be changed afterwards.
+func (b *Builder) AddRetained(r *RetainedValue) { b.s.addRetained(r) }
+
+// AddPolicy adds p, or replaces the policy of its prefix. State counts its usage.
+func (b *Builder) AddPolicy(p Policy) { b.s.policies.Set(p.Prefix, p) }
+
+// AddForgetting adds f.
+func (b *Builder) AddForgetting(f Forgetting) { b.s.forgettings.Set(f.Folder, f) }
+
+// SetErasedIndex sets State.ErasedIndex.
+func (b *Builder) SetErasedIndex(index uint64) { b.s.erasedIndex = index }
+
 // AddFence adds f, which must not be changed afterwards. If the resource already has a fence, that
 // one stays.
 func (b *Builder) AddFence(f *Fence) {
@@ -132,6 +144,13 @@ func (b *Builder) State() (*State, error) {
 		if !b.s.fenceInUse(f) {
 			b.s.idle.Set(deadline{atMs: f.KeptUntilMs, resource: f.Resource})
 		}
+	}
+	for _, p := range b.s.policies.Values() {
+		p.Usage = b.s.usageUnder(p.Prefix)
+		b.s.policies.Set(p.Prefix, p)
+	}
+	for _, due := range b.s.expiriesUnder("") {
+		b.s.expiries.Set(due)
 	}
 	return b.s, nil
 }

@@ -23,7 +23,7 @@ func (t *keyTable) Changes(prefix string, after uint64) (changes []Change, compl
 		return nil, false
 	}
 	for e := range t.Entries(prefix, "") {
-		if changes, complete = e.appendChanges(changes, after); !complete {
+		if changes, complete = t.appendChanges(changes, e, after); !complete {
 			return nil, false
 		}
 	}
@@ -35,14 +35,15 @@ func (t *keyTable) Changes(prefix string, after uint64) (changes []Change, compl
 
 // appendChanges appends the entry's values after a revision, and reports whether these are all
 // there were. They are if the value before them is kept too, or if there was none.
-func (e *Entry) appendChanges(to []Change, after uint64) ([]Change, bool) {
-	v := e.Now
-	for i := 0; v.Revision > after; i++ {
-		to = append(to, Change{e.Key, v})
-		if i == len(e.Earlier) {
-			return to, v.Version == 1
-		}
-		v = e.Earlier[i]
+func (t *keyTable) appendChanges(to []Change, e *Entry, after uint64) ([]Change, bool) {
+	if e.Now.Revision <= after {
+		return to, true
 	}
-	return to, true
+	for v := range t.Values(e) {
+		if v.Revision <= after {
+			return to, true
+		}
+		to = append(to, Change{e.Key, v})
+	}
+	return to, to[len(to)-1].Value.Version == 1
 }

@@ -44,6 +44,8 @@ const (
 	Expired   Code = "expired"
 	Revoked   Code = "revoked"
 	Required  Code = "required"
+	Erased    Code = "erased"
+	PolicySet Code = "policy_set"
 	Touched   Code = "touched"
 	Reported  Code = "reported"
 	Sealed    Code = "sealed"

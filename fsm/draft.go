@@ -63,6 +63,9 @@ func (d *draft) checkStoreSize(growth, limit int64) *Decision {
 
 // setEntry replaces the entry of a key.
 func (d *draft) setEntry(e *Entry) {
+	if d.s.retains(e.Key) {
+		d.s.retainDropped(e)
+	}
 	if d.s.setEntry(e) {
 		d.updateIdleFences(e.Key)
 	}

@@ -7,7 +7,7 @@ type Entry struct {
 	CreateRevision uint64   // of the write that created the key, the last time if it was deleted in between
 	Now            *Value   // the newest value; a tombstone if the key is deleted
 	Earlier        []*Value // newest first, bounded by Settings.History and MaxEarlierBytes
-	DeletedMs      int64    // cluster clock of the deletion, 0 while the key exists
+	DeletedMs      int64    // cluster clock of the deletion, 0 while the key exists; but see IsRetained
 }
 
 // Value is what one write stored. It never changes, and successive entries of a key share it.

@@ -20,7 +20,7 @@ type Event struct {
 const (
 	RingRefusals       = iota // refused and sealed requests
 	RingLocks                 // what happened to locks
-	RingAdministration        // revoke, require, restore, and changes of access and members
+	RingAdministration        // revoke, require, erase, restore, and changes of policies, access and members
 	rings
 )
 
@@ -34,7 +34,7 @@ func (e *Event) Ring() int {
 		return RingRefusals
 	}
 	switch d.Code {
-	case Revoked, Required, Restored, AccessChanged, BreakGlass, Recorded:
+	case Revoked, Required, Erased, PolicySet, Restored, AccessChanged, BreakGlass, Recorded:
 		return RingAdministration
 	case Granted, Released, Expired, WaitOver, Withdrawn:
 		return RingLocks

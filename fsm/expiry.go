@@ -51,7 +51,7 @@ func firstDeadline(s *State) (deadline, bool) {
 	return end, locked
 }
 
-// cleanUp forgets request records, fences and deleted keys whose time is over. op is the
+// cleanUp forgets request records, fences, retained values and deleted keys whose time is over. op is the
 // operation that will run next.
 func (d *draft) cleanUp(op Op) {
 	limit := maxDropped
@@ -70,6 +70,13 @@ func (d *draft) cleanUp(op Op) {
 		}
 		d.s.removeFence(next.resource)
 		d.updateIdleFences(next.resource) // the fence of a prefix may have been kept only for this one
+	}
+	for range limit {
+		next, ok := d.s.expiries.Min()
+		if !ok || next.atMs > d.s.clockMs {
+			break
+		}
+		d.s.dropRetained(next.resource)
 	}
 	for range limit {
 		next, ok := d.s.deletions.Min()
@@ -91,6 +98,9 @@ func (s *State) NextCleanup() (int64, bool) {
 		}
 	}
 	if d, ok := s.idle.Min(); ok {
+		earliest(d.atMs)
+	}
+	if d, ok := s.expiries.Min(); ok {
 		earliest(d.atMs)
 	}
 	if d, ok := s.deletions.Min(); ok {

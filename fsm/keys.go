@@ -11,20 +11,30 @@ import (
 type keyTable struct {
 	entries   *btree.Map[string, *Entry] // keys that exist
 	deleted   *btree.Map[string, *Entry] // keys that were deleted lately, with their history
-	deletions *btree.BTreeG[deadline]    // the deleted keys, by time of deletion
+	deletions *btree.BTreeG[deadline]    // the deleted keys that are not retained, by time of deletion
 	schemas   schemaIndex
 	compacted uint64 // revision of the newest deletion that was forgotten
 
-	entryBytes   int64 // of entries
-	deletedBytes int64 // of deleted
+	forgettings *btree.Map[string, Forgetting] // by folder. If there is none, compacted counts for all
+	policies    *btree.Map[string, Policy]     // by prefix
+	retained    *btree.BTreeG[retainedItem]
+	expiries    *btree.BTreeG[deadline] // of the oldest retained value of each key
+
+	entryBytes    int64 // of entries
+	deletedBytes  int64 // of deleted, unless they are retained
+	retainedBytes int64 // of retained values and tombstones
 }
 
 func newKeyTable() keyTable {
 	return keyTable{
-		entries:   new(btree.Map[string, *Entry]),
-		deleted:   new(btree.Map[string, *Entry]),
-		deletions: newDeadlines(),
-		schemas:   newSchemaIndex(),
+		entries:     new(btree.Map[string, *Entry]),
+		deleted:     new(btree.Map[string, *Entry]),
+		deletions:   newDeadlines(),
+		forgettings: new(btree.Map[string, Forgetting]),
+		policies:    new(btree.Map[string, Policy]),
+		retained:    newRetained(),
+		expiries:    newDeadlines(),
+		schemas:     newSchemaIndex(),
 	}
 }
 
@@ -32,6 +42,8 @@ func (t *keyTable) copy() keyTable {
 	next := *t
 	next.entries, next.deleted, next.deletions = t.entries.Copy(), t.deleted.Copy(), t.deletions.Copy()
 	next.schemas = t.schemas.copy()
+	next.forgettings, next.policies = t.forgettings.Copy(), t.policies.Copy()
+	next.retained, next.expiries = t.retained.Copy(), t.expiries.Copy()
 	return next
 }
 
@@ -91,6 +103,10 @@ func (c *cursor) move(found bool) { c.found = found && strings.HasPrefix(c.at.Ke
 // addDeleted adds the entry of a deleted key that has none.
 func (t *keyTable) addDeleted(e *Entry) {
 	t.deleted.Set(e.Key, e)
+	if e.IsRetained() {
+		t.retainedBytes += e.Size()
+		return
+	}
 	t.deletions.Set(deadline{atMs: e.DeletedMs, resource: e.Key})
 	t.deletedBytes += e.Size()
 }
@@ -110,7 +126,10 @@ func (t *keyTable) setEntry(e *Entry) bool {
 	if existed {
 		t.entryBytes -= old.Size()
 	} else {
-		t.removeDeleted(e.Key)
+		old = t.removeDeleted(e.Key)
+	}
+	if t.policies.Len() > 0 {
+		t.charge(e.Key, e.usage().minus(old.usage()))
 	}
 	if e.Now.Deleted {
 		t.addDeleted(e)
@@ -124,26 +143,33 @@ func (t *keyTable) removeDeleted(key string) *Entry {
 	if !found {
 		return nil
 	}
+	if e.IsRetained() {
+		t.retainedBytes -= e.Size()
+		return e
+	}
 	t.deletions.Delete(deadline{atMs: e.DeletedMs, resource: key})
 	t.deletedBytes -= e.Size()
 	return e
 }
 
 // forgetDeleted forgets the history of the key that was deleted first.
-func (t *keyTable) forgetDeleted() {
-	first, _ := t.deletions.Min()
-	e := t.removeDeleted(first.resource)
-	t.compacted = max(t.compacted, e.Now.Revision)
+func (s *State) forgetDeleted() {
+	first, _ := s.deletions.Min()
+	e := s.removeDeleted(first.resource)
+	if s.level >= Level2 {
+		s.noteForgotten(e)
+	}
+	s.compacted = max(s.compacted, e.Now.Revision)
 }
 
 // limitDeleted forgets the oldest deleted keys if all of them take up more than share bytes.
 // The command has written so many keys. One call forgets more than that, so it catches up. It does
 // not forget everything at once, because the share may just have become much smaller.
-func (t *keyTable) limitDeleted(share int64, written int) {
+func (s *State) limitDeleted(share int64, written int) {
 	for range written + maxDropped {
-		if t.deletedBytes <= share {
+		if s.deletedBytes <= share {
 			return
 		}
-		t.forgetDeleted()
+		s.forgetDeleted()
 	}
 }

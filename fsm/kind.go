@@ -35,6 +35,8 @@ const (
 	KindRenewals     Kind = 25
 	KindRaise        Kind = 26
 	KindSetPresence  Kind = 27
+	KindErase        Kind = 28
+	KindSetPolicy    Kind = 29
 	KindLogIn        Kind = 33
 	KindKeepKeys     Kind = 34
 
@@ -84,6 +86,8 @@ var kinds = [...]struct {
 	KindRenewals:     {"renewals", func() Op { return new(Renewals) }, "", 0},
 	KindRaise:        {"raise_level", func() Op { return new(Raise) }, "", 0},
 	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0},
+	KindErase:        {"erase", func() Op { return new(Erase) }, Erased, 0},
+	KindSetPolicy:    {"set_policy", func() Op { return new(SetPolicy) }, PolicySet, 0},
 	KindLogIn:        {"login", func() Op { return new(LogIn) }, "", 0},
 	KindKeepKeys:     {"keep_keys", func() Op { return new(KeepKeys) }, "", 0},
 

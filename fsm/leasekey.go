@@ -105,7 +105,10 @@ func (d *draft) checkLeaseKey(k *LeaseKey, resource string) *Decision {
 		refusal.Key = put.Key
 		return refusal
 	}
-	return d.checkValueSize(put)
+	if refusal := d.checkValueSize(put); refusal != nil {
+		return refusal
+	}
+	return d.checkLeasedQuota(put, k.Reason)
 }
 
 // RefusesValue returns why the store would not write the key of op any more, or nil. An acquire that

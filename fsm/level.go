@@ -14,7 +14,8 @@ const (
 
 	// Level2 adds Raise itself, and lets the log decide that a waiting caller is gone (SetPresence).
 	// An acquire may carry a key (LeaseKey) or ask for a slot (SlotChoice). One entry ends only so
-	// many leases (mostEnded). A transaction may depend on a whole tree (Unchanged).
+	// many leases (mostEnded). A transaction may depend on a whole tree (Unchanged). A prefix may have
+	// a Policy, forgotten keys are noted by folder (Forgetting), and there is Erase.
 	// Trees can have schemas (TreePattern).
 	Level2 = 2
 )

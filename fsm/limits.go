@@ -20,6 +20,8 @@ const (
 	MaxTTLMs  = 24 * 3_600_000 // longest lease that a client can ask for, milliseconds
 	MaxWaitMs = 24 * 3_600_000 // longest wait for a lock, milliseconds
 
+	MaxRetentionMs = 3650 * 24 * 3_600_000 // longest Policy.RetentionMs
+
 	MaxValidTokens  = 8         // tokens of one resource that are valid at the same time
 	MaxPoints       = 64        // enforcement points of one resource
 	MaxEvents       = 10_000    // events in each ring of the evidence log
@@ -27,6 +29,8 @@ const (
 	MaxWaiters      = 10_000    // waiters of one resource
 	MaxWaitersTotal = 100_000   // waiters of the whole store
 	MaxRequired     = 10_000    // resources marked by a Require
+	MaxPolicies     = 1_000     // prefixes with a Policy
+	MaxForgettings  = 4_096     // folders with a Forgetting; more are joined
 	MaxMembers      = 64        // members of the cluster
 	MaxEarlierBytes = 1 << 20   // bytes of the earlier values kept for one key
 	MaxPartBytes    = 1 << 20   // bytes of one part of an image

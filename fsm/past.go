@@ -2,51 +2,47 @@ package fsm
 
 import "iter"
 
-// Moment is a revision with the leader's wall clock at the time. WallMs is 0 if that is not known.
-type Moment struct {
-	Revision uint64
-	WallMs   int64
-}
-
-// Later returns the later one of m and other.
-func (m Moment) Later(other Moment) Moment {
-	if other.Revision > m.Revision {
-		return other
-	}
-	return m
-}
-
-// Forgotten returns a moment from which on the store knows which keys existed that start with prefix.
-// A key that was deleted up to then may be gone without a trace.
-func (t *keyTable) Forgotten(prefix string) Moment { return Moment{Revision: t.compacted} }
-
 // Values yields the values of a key that are kept, the newest first. None is missing in between.
 func (t *keyTable) Values(e *Entry) iter.Seq[*Value] {
 	return func(yield func(*Value) bool) {
-		if !yield(e.Now) {
+		last := e.Now
+		if !yield(last) {
 			return
 		}
-		for _, v := range e.Earlier {
-			if !yield(v) {
+		for _, last = range e.Earlier {
+			if !yield(last) {
 				return
 			}
+		}
+		if last.Version > 1 {
+			t.descendRetained(e.Key, last.Revision-1, yield)
 		}
 	}
 }
 
 // Oldest returns the oldest value of a key that is kept. If its version is 1, all are kept.
 func (t *keyTable) Oldest(e *Entry) *Value {
+	last := e.Now
 	if n := len(e.Earlier); n > 0 {
-		return e.Earlier[n-1]
+		last = e.Earlier[n-1]
 	}
-	return e.Now
+	if last.Version > 1 {
+		if r := t.oldestRetained(e.Key); r != nil {
+			return r.Value
+		}
+	}
+	return last
 }
 
 // ValueAt returns the value or tombstone that a key had at revision, and whether that is known. The
 // value is nil if the key was first written later.
-func (t *keyTable) ValueAt(e *Entry, revision uint64) (v *Value, known bool) {
-	if v, kept := e.At(revision); kept {
-		return v, true
+func (t *keyTable) ValueAt(e *Entry, revision uint64) (*Value, bool) {
+	v, kept := e.At(revision)
+	if !kept {
+		t.descendRetained(e.Key, revision, func(retained *Value) bool {
+			v = retained
+			return false
+		})
 	}
-	return nil, t.Oldest(e).Version == 1
+	return v, v != nil || t.Oldest(e).Version == 1
 }

@@ -43,6 +43,9 @@ func renumber(image *State, above uint64) renumbering {
 			all = append(all, v.Revision)
 		}
 	}
+	for r := range image.Retained("") {
+		all = append(all, r.Value.Revision)
+	}
 	for r := range image.Records() {
 		all = append(all, r.Revision)
 	}
@@ -60,6 +63,24 @@ func (r *renumbering) newNumber(revision uint64) uint64 {
 	return r.above + 1 + uint64(at)
 }
 
+// newValue returns v with its new revision.
+func (r *renumbering) newValue(v *Value) *Value {
+	if r.above == 0 {
+		return v
+	}
+	next := *v
+	next.Revision = r.newNumber(v.Revision)
+	return &next
+}
+
+// newMoment returns m with the first new number that is not before it. Its revision may have none.
+func (r *renumbering) newMoment(m Moment) Moment {
+	if m.Revision != 0 {
+		m.Revision = min(r.newNumber(m.Revision), r.last)
+	}
+	return m
+}
+
 // renumbered returns the entry with its new revisions. If the key is deleted, the time of that
 // moves by laterMs.
 func (e *Entry) renumbered(numbers renumbering, laterMs int64) *Entry {
@@ -67,22 +88,17 @@ func (e *Entry) renumbered(numbers renumbering, laterMs int64) *Entry {
 		return e
 	}
 	next := *e
-	if e.Now.Deleted {
+	if e.Now.Deleted && !e.IsRetained() {
 		next.DeletedMs += laterMs
 	}
 	if numbers.above == 0 {
 		return &next
 	}
-	withNewNumber := func(v *Value) *Value {
-		next := *v
-		next.Revision = numbers.newNumber(v.Revision)
-		return &next
-	}
 	next.CreateRevision = numbers.newNumber(e.CreateRevision)
-	next.Now = withNewNumber(e.Now)
+	next.Now = numbers.newValue(e.Now)
 	next.Earlier = slices.Clone(e.Earlier)
 	for i, v := range next.Earlier {
-		next.Earlier[i] = withNewNumber(v)
+		next.Earlier[i] = numbers.newValue(v)
 	}
 	return &next
 }

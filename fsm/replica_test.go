@@ -146,6 +146,8 @@ func FuzzHistory(f *testing.F) {
 // everyOp has at least one operation of each kind.
 var everyOp = []fsm.Op{
 	&fsm.Raise{Level: fsm.Level2}, &fsm.AdvanceTokens{Above: 7},
+	&fsm.Erase{Key: "a"}, &fsm.SetPolicy{Prefix: "a/", RetentionMs: 1000, MaxBytes: fsm.KeepSetting, MaxKeys: 3},
+	&fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a"}}, Unchanged: []fsm.Unchanged{{Prefix: "b/", Since: 7}}},
 	&fsm.SetPresence{Waits: []fsm.Wait{{Resource: "a", RequestID: "r"}, {Resource: "b/", RequestID: "s"}}, Present: true},
 	&fsm.Put{Key: "a", Value: []byte("v"), Token: 1, Sequence: 1}, &fsm.Delete{Key: "a"},
 	&fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}, &fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a", Schema: 7}, &fsm.Put{Key: "b"}}},

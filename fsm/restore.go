@@ -132,6 +132,10 @@ func (op *Restore) apply(b *Batch) Decision {
 		b.dropUpload(op.Upload)
 		return *refusal
 	}
+	if next.policies.Len() > MaxPolicies {
+		b.dropUpload(op.Upload)
+		return *b.refuseLimit("policies", MaxPolicies)
+	}
 	b.s = next
 	d := Decision{
 		Op: KindRestore, Outcome: OutcomeApplied, Code: Restored, Revision: next.revision,
@@ -162,6 +166,8 @@ func (op *Restore) replay(b *Batch, by *Enforcement) Decision {
 //
 //   - Keys, their history and the request records come from the image. Keys that end with a lease
 //     are left out.
+//   - Policies come from both. If both have one for a prefix, the running store's quota and the longer
+//     retention count.
 //   - The cluster's ID, its level, its members and its settings stay.
 //   - Principals and credentials stay too. Otherwise a revoked credential would be valid again. A new
 //     cluster that replaces a lost one needs those of the image. With access, it gets them in
@@ -207,6 +213,9 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 		b.AddRecord(&next)
 	}
 	b.addFencesOf(s, image, laterMs)
+	if s.level >= Level2 {
+		b.addHistoryOf(s, image, numbers.image, laterMs)
+	}
 	for m := range s.Members() {
 		b.AddMember(m)
 	}
@@ -254,6 +263,29 @@ func (t *accessTable) addIssuersOf(image, running *State) {
 	for i := range image.Issuers() {
 		if running.Issuer(i.Name) == nil {
 			t.keepMappings(i, func(name string) bool { return running.Principal(name) == nil })
+		}
+	}
+}
+
+// addHistoryOf adds the retained values of image, what it has forgotten, and the policies of s and image.
+func (b *Builder) addHistoryOf(s, image *State, numbers renumbering, laterMs int64) {
+	b.SetErasedIndex(s.erasedIndex)
+	for r := range image.Retained("") {
+		if image.LeaseOfKey(r.Key) == nil {
+			b.AddRetained(&RetainedValue{r.Key, numbers.newValue(r.Value), r.SinceMs + laterMs})
+		}
+	}
+	if image.forgettings.Len() == 0 { // without any, the whole past before the restore would count as forgotten
+		b.AddForgetting(Forgetting{Deep: numbers.newMoment(Moment{Revision: image.compacted})})
+	}
+	for f := range image.Forgettings() {
+		b.AddForgetting(Forgetting{f.Folder, numbers.newMoment(f.Direct), numbers.newMoment(f.Deep)})
+	}
+	for _, past := range []*State{image, s} {
+		for p := range past.Policies() {
+			saved, _ := image.policies.Get(p.Prefix)
+			p.RetentionMs, p.Forgotten = max(p.RetentionMs, saved.RetentionMs), numbers.newMoment(image.Forgotten(p.Prefix))
+			b.AddPolicy(p)
 		}
 	}
 }

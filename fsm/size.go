@@ -4,7 +4,7 @@ package fsm
 // unpacked. Settings.MaxSize limits it as follows:
 //
 //   - Writes are refused if the store would be larger than MaxSize after them. This counts
-//     everything but deleted keys and request records.
+//     everything but request records, and deleted keys that are not retained.
 //   - Locks may use another eighth of MaxSize. They must still work in a full store, because a
 //     fenced key can only be deleted under its lock.
 //   - For the same reason, a resource that has been locked before can be locked again until the
@@ -17,7 +17,7 @@ func (s *Settings) recordShare() int64  { return s.MaxSize / 8 }
 
 // size returns what counts towards Settings.MaxSize.
 func (s *State) size() int64 {
-	return s.entryBytes + s.fenceBytes + s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes
+	return s.entryBytes + s.retainedBytes + s.fenceBytes + s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes
 }
 
 // lockSizeLimit returns how large the store may get with a lock on resource.

@@ -40,6 +40,8 @@ type State struct {
 	lost   []Span  // see Lost
 	staged []*Part // see Staged
 
+	erasedIndex uint64 // see ErasedIndex
+
 	sum     [32]byte // see Sum
 	audited AuditedSum
 }
@@ -97,6 +99,8 @@ type Head struct {
 	// RequestWindowMs is how long a request record written now will be kept, at the current
 	// rate of writes.
 	RequestWindowMs int64
+
+	ErasedIndex uint64 // see State.ErasedIndex
 
 	Level     uint64
 	ClusterID string

@@ -1,6 +1,9 @@
 package fsm
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // write applies a put or delete. The checks are the rules of a write. They run in this order, and
 // the first that refuses decides.
@@ -132,9 +135,18 @@ func (d *draft) checkValueSize(op Op) *Decision {
 	return refusal
 }
 
-// checkGrowth refuses writes that would make the store too large. If the store is full, it first
-// drops the earlier values of entries. growth is how many bytes the command adds besides entries.
+// checkGrowth refuses writes that would exceed a quota or make the store too large. If the store is full, it
+// first drops the earlier values of entries, unless they are retained. growth is how many bytes the command
+// adds besides entries.
 func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
+	if d.s.policies.Len()+d.s.retained.Len() > 0 && slices.ContainsFunc(entries, func(e *Entry) bool { return !e.Now.Deleted }) {
+		if refusal := d.checkQuotas(entries); refusal != nil {
+			return refusal
+		}
+		for _, e := range entries {
+			growth += d.s.retainedGrowth(e)
+		}
+	}
 	for _, e := range entries {
 		if !e.Now.Deleted {
 			growth += e.Size()
@@ -152,7 +164,7 @@ func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 		return nil
 	}
 	for _, e := range entries {
-		if !e.Now.Deleted {
+		if !e.Now.Deleted && !d.s.retains(e.Key) {
 			growth -= e.earlierSize()
 			e.Earlier = nil
 		}

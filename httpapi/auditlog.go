@@ -53,7 +53,7 @@ func (a *auditor) addChange(c *call, code fsm.Code, revision uint64) {
 // addDecision adds a decision of the store if it is about the work of an administrator.
 func (a *auditor) addDecision(c *call, d *fsm.Decision) {
 	switch d.Op {
-	case fsm.KindRevoke, fsm.KindRequire, fsm.KindRestore, fsm.KindChangeAccess:
+	case fsm.KindRevoke, fsm.KindRequire, fsm.KindErase, fsm.KindSetPolicy, fsm.KindRestore, fsm.KindChangeAccess:
 		a.addChange(c, d.Code, d.Revision)
 	}
 }

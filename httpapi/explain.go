@@ -60,7 +60,7 @@ func refusalReason(d *fsm.Decision) string {
 		return forbiddenReason(fsm.Need{Right: d.Right, Key: d.Key})
 	case fsm.RevisionMismatch:
 		if strings.HasSuffix(d.Key, "/") {
-			return fmt.Sprintf("the tree %q is not as expected. Its newest change is at revision %d", d.Key, d.Current)
+			return fmt.Sprintf("the tree %q is not as expected. The newest change is at revision %d", d.Key, d.Current)
 		}
 		if d.Current == 0 {
 			return doesNotExist(subject)
@@ -89,6 +89,10 @@ func refusalReason(d *fsm.Decision) string {
 		switch d.Limit {
 		case "size":
 			return fmt.Sprintf("the store is full. Its size is limited to %d bytes. Delete keys, or raise --max-size", d.Bound)
+		case fsm.LimitQuotaKeys:
+			return fmt.Sprintf("%q has a quota of %d keys. Delete keys, or have an administrator raise it", subject, d.Bound)
+		case fsm.LimitQuotaBytes:
+			return fmt.Sprintf("%q has a quota of %d bytes, history included. Delete keys, or have an administrator raise it or shorten the retention", subject, d.Bound)
 		case "value":
 			return fmt.Sprintf("the value of %q is longer than %d bytes. Store large data elsewhere, or raise --max-value", subject, d.Bound)
 		}

@@ -142,7 +142,7 @@ func (c *call) sendKey(w http.ResponseWriter, q keyQuery, state *fsm.State, read
 	case q.known.has(value.Revision):
 		w.WriteHeader(http.StatusNotModified)
 	case q.meta:
-		sendOK(w, describeLease(state, entryOf(entry, maxToken, by, read)))
+		sendOK(w, describeLease(state, entryOf(state, entry, maxToken, by, read)))
 	default:
 		c.answerHeaders.set(w.Header(), "Last-Modified", lastModified(state, value, time.Now()))
 		c.sendValue(w, value)
@@ -170,10 +170,16 @@ func (c *call) sendValue(w http.ResponseWriter, v *fsm.Value) {
 	sendBody(w, v.Data)
 }
 
-func entryOf(e *fsm.Entry, maxToken uint64, by *fsm.Enforcement, read wire.Read) *wire.Entry {
+// entryOf describes a key with its newest earlier values.
+func entryOf(state *fsm.State, e *fsm.Entry, maxToken uint64, by *fsm.Enforcement, read wire.Read) *wire.Entry {
 	history := make([]wire.ValueMeta, 0, len(e.Earlier))
-	for _, v := range e.Earlier {
-		history = append(history, metaOf(v))
+	for v := range state.Values(e) {
+		if len(history) == wire.MaxPage {
+			break
+		}
+		if v != e.Now {
+			history = append(history, metaOf(v))
+		}
 	}
 	return &wire.Entry{
 		Key: e.Key, CreateRevision: e.CreateRevision, ValueMeta: metaOf(e.Now),

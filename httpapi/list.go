@@ -49,7 +49,7 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	source := state // of the keys and values; everything else is decided by the newest state
 	if !past {
 		revision = state.Revision()
-	} else if source, err = h.stateAt(state, revision); err != nil {
+	} else if source, err = h.stateAt(state, prefix, revision); err != nil {
 		return err
 	}
 	read.StoreRevision = revision
@@ -145,14 +145,14 @@ func encodeKeys(c *call, keys []keyAt, values bool) (*jsonList, error) {
 //
 // It refuses to use newest if some keys may be missing. A deleted key is forgotten after a while,
 // and then nothing shows that it existed.
-func (h *Handler) stateAt(newest *fsm.State, revision uint64) (*fsm.State, error) {
+func (h *Handler) stateAt(newest *fsm.State, prefix string, revision uint64) (*fsm.State, error) {
 	if err := checkRevision(newest, revision); err != nil {
 		return nil, err
 	}
 	if earlier := h.lists.find(newest, revision); earlier != nil {
 		return earlier, nil
 	}
-	if !newest.KnowsChangesSince(revision) {
+	if newest.Forgotten(prefix).Revision > revision {
 		return nil, &problem{
 			code: wire.CodeCompacted, detail: "the store has forgotten keys that were deleted after that revision, or a restore replaced them",
 			facts: wire.Facts{Revision: newest.Revision()},

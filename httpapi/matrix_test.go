@@ -61,6 +61,8 @@ var routes = []route{
 	{"GET /v1/diff?from=0&prefix=#", "", "read", forPrefix},
 	{"POST /v1/rollback/#", `{"to":9007199254740000}`, "read+write", forResource},
 	{"POST /v1/rollback/#?dry-run", `{"to":9007199254740000}`, "read", forResource},
+	{"POST /v1/erase/#", "", "admin", forKey},
+	{"PUT /v1/policies/#", `{"retentionMs":0}`, "admin", forResource},
 	{"POST /v1/write-only", `{"keys":["#"]}`, "read write", forKey},
 	{"POST /v1/batch", `{"op":"put","key":"#","value":"1"}`, "write", forKey},
 	{"POST /v1/purge?prefix=#", "", "admin", forPrefix},
@@ -299,7 +301,7 @@ func (g *guarded) checkRoutes() {
 			path := strings.ReplaceAll(strings.ReplaceAll(template, "{arg:.*}", "#"), "{arg:[^/]*}", "")
 			path = strings.Replace(strings.Replace(path, "/points/#", "/points/#/db", 1), "/members/", "/members/n9", 1)
 			path = strings.Replace(path, "/ui/#", "/ui/", 1)
-			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && !tested[method+" "+path] {
+			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && path != wire.RoutePolicies && !tested[method+" "+path] {
 				g.t.Errorf("%s %s is not tested", method, path)
 			}
 		}

@@ -52,8 +52,7 @@ func findMentions(c *call, state *fsm.State, revision uint64, walk *keyWalk, tex
 		if last, keys = e.Key, keys+1; !walk.matches(e.Key) {
 			continue
 		}
-		search(e, e.Now)
-		for _, v := range e.Earlier {
+		for v := range state.Values(e) {
 			search(e, v)
 		}
 	}

@@ -71,7 +71,7 @@ func newMetrics(cfg *Config, gate *admit.Gate) *metrics {
 		}, func() float64 { return float64(cfg.AuditLog.Dropped()) }))
 	}
 	m.registry.MustRegister(
-		gate.Metrics(), m.requests, m.refusals, m.replays, m.problems, m.watchEnds, m.watchEvents, dropped, nodeCollector{cfg.Node, gate},
+		gate.Metrics(), m.requests, m.refusals, m.replays, m.problems, m.watchEnds, m.watchEvents, dropped, nodeCollector{cfg.Node, gate}, policyCollector{cfg.Node},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -53,10 +53,11 @@ type openList struct {
 
 // find returns a state that has all values of a revision, or nil if there is no such open list.
 // After a restore it finds no list from before: callers must not continue to read what newest has
-// replaced.
+// replaced. The same goes for values that were erased.
 func (o *openLists) find(newest *fsm.State, revision uint64) *fsm.State {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.lists = slices.DeleteFunc(o.lists, func(l *openList) bool { return l.state.ErasedIndex() < newest.ErasedIndex() })
 	if l := o.list(newest.Epoch(), revision); l != nil {
 		return l.state
 	}

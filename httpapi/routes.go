@@ -54,6 +54,9 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteHistory, endpoint{"GET", []string{"prefix", "since", "after", "before", "limit", consistency}, nil, onPrefix(fsm.RightRead), h.listChanges})
 	h.route(m, wire.RouteDiff, endpoint{"GET", []string{"prefix", "from", "to", "values", "after", "limit", consistency}, nil, onPrefix(fsm.RightRead), h.getDiff})
 	h.route(m, wire.RouteRollback+"{arg:.*}", endpoint{"POST", []string{"dry-run"}, identified, onRollback, h.rollback})
+	h.route(m, wire.RouteErase+"{arg:.*}", endpoint{"POST", nil, identified, onKey(fsm.RightAdmin), h.withoutBody(erase)})
+	h.route(m, wire.RoutePolicies, endpoint{"GET", []string{"prefix", consistency}, nil, authenticated, h.listPolicies})
+	h.route(m, wire.RoutePolicies+"/{arg:.*}", endpoint{"PUT", nil, identified, onResource(fsm.RightAdmin), withJSON(h, setPolicy)})
 	h.route(m, wire.RouteBatch, endpoint{"POST", nil, identified, authenticated, h.serveBatch})
 
 	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", nil, slices.Concat(identified, slow), onResource(fsm.RightLock), withJSON(h, h.acquire)})

@@ -28,6 +28,8 @@ type checker struct {
 
 	lastRequest uint64 // its revision
 	lastEvent   uint64 // its number
+	policies    int    // so far
+	forgettings int    // so far
 	parts       uint64 // of the upload so far
 	absences    int64  // so far
 
@@ -70,6 +72,14 @@ func (c *checker) checkRecord(k kind, record any) error {
 	switch record := record.(type) {
 	case *fsm.Entry:
 		err = errors.Join(c.checkOrder(k, record.Key), c.checkEntry(record))
+	case *fsm.RetainedValue:
+		err = c.checkRetained(record)
+	case fsm.Policy:
+		err = c.checkPolicy(record)
+	case fsm.Forgetting:
+		err = c.checkForgetting(record)
+	case erasure:
+		err = c.checkErasure(record)
 	case *fsm.Fence:
 		err = errors.Join(c.checkOrder(k, record.Resource), c.checkFence(record))
 	case required:

@@ -8,13 +8,19 @@ type stateCounts fsm.Counts
 func (t *stateCounts) add(record any) {
 	switch record := record.(type) {
 	case *fsm.Entry:
-		if record.Now.Deleted {
-			t.Tombstones++
-			t.DeletedBytes += record.Size()
-		} else {
+		switch {
+		case !record.Now.Deleted:
 			t.Keys++
 			t.Bytes += record.Size()
+		case record.IsRetained():
+			t.Tombstones++
+			t.Bytes += record.Size()
+		default:
+			t.Tombstones++
+			t.DeletedBytes += record.Size()
 		}
+	case *fsm.RetainedValue:
+		t.Bytes += record.Size()
 	case *fsm.Fence:
 		t.Fences++
 		t.Bytes += record.Size()

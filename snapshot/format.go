@@ -63,6 +63,10 @@ const (
 	kindSlotChoice
 	kindIssuer
 	kindLogin
+	kindRetained
+	kindPolicy
+	kindForgetting
+	kindErasure
 
 	kinds // one more than the highest
 )
@@ -74,6 +78,7 @@ var kindNames = [...]string{
 	kindPart: "part of an image", kindEnd: "end", kindAbsence: "absence",
 	kindLeaseKey: "key of a lease", kindSlotChoice: "choice of a slot",
 	kindIssuer: "issuer", kindLogin: "login",
+	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
 }
 
 func (k kind) String() string {

@@ -31,6 +31,14 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 		switch record := record.(type) {
 		case *fsm.Entry:
 			builder.AddEntry(record)
+		case *fsm.RetainedValue:
+			builder.AddRetained(record)
+		case fsm.Policy:
+			builder.AddPolicy(record)
+		case fsm.Forgetting:
+			builder.AddForgetting(record)
+		case erasure:
+			builder.SetErasedIndex(uint64(record))
 		case *fsm.Fence:
 			builder.AddFence(record)
 		case required:
@@ -278,6 +286,14 @@ func (r *reader) decode(fields []byte) error {
 		return nil
 	case kindEntry:
 		record = decodeEntry(d, r.intern)
+	case kindRetained:
+		record = decodeRetained(d, r.intern)
+	case kindPolicy:
+		record = decodePolicy(d)
+	case kindForgetting:
+		record = decodeForgetting(d)
+	case kindErasure:
+		record = erasure(d.Uint())
 	case kindFence:
 		record = decodeFence(d, r.intern)
 	case kindRequired:

@@ -166,6 +166,7 @@ func (w *writer) writeState(s *fsm.State) {
 			w.writeRecord(kindLogin, l)
 		}
 	}
+	w.writeHistory(s)
 }
 
 // writeEnd writes the last record.

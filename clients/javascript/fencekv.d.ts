@@ -14,8 +14,8 @@ export class Client {
    */
   readonly storeId: string | undefined;
 
-  /** Reads a key, now or at an earlier `revision`. A missing key throws "key_not_found". */
-  get(key: string, options?: ReadOptions & { revision?: number }): Promise<Value>;
+  /** Reads a key, or an earlier `revision` or `version`. A missing key throws "key_not_found". */
+  get(key: string, options?: ReadOptions & { revision?: number; version?: number }): Promise<Value>;
   /** Describes a key and its earlier versions. */
   meta(key: string, options?: ReadOptions): Promise<Entry>;
   /** Returns one page of keys. */
@@ -24,6 +24,19 @@ export class Client {
   listAll(
     options?: Omit<ListOptions, "after" | "revision" | "consistency">,
   ): Promise<{ keys: ListedKey[]; storeRevision: number; storeId?: string }>;
+
+  /** Returns one page of the changes under a prefix, the newest first. */
+  changes(options?: ChangesOptions): Promise<Changes>;
+  /** Returns all keys that differ between two revisions. Throws "compacted" if values are gone. */
+  diff(
+    options: Omit<PageOptions, "after"> & { from: number; to?: number; values?: boolean },
+  ): Promise<Diff>;
+  /** Drops all earlier values of a key. The current one stays, and backups keep the others. */
+  erase(key: string, options?: WriteOptions): Promise<Changed>;
+  /** Lists the retentions and quotas on, above and under a prefix that you may see. */
+  policies(options?: ReadOptions & { prefix?: string }): Promise<Policy[]>;
+  /** Changes the retention or quota of a prefix. An absent setting stays, and 0 turns it off. */
+  setPolicy(prefix: string, change: PolicyChange, options?: WriteOptions): Promise<Changed>;
 
   put(key: string, value: string | Uint8Array, options?: PutOptions & Fence): Promise<Written>;
   /**
@@ -421,6 +434,63 @@ export interface List extends Read {
   next?: string;
 }
 
+export interface ChangesOptions extends Omit<PageOptions, "after"> {
+  /** A duration such as "24h", or a time in the form of `toISOString`. */
+  since?: string;
+  /** Only changes above this revision. */
+  after?: number;
+  /** `next` from the previous page. */
+  before?: number;
+}
+
+export interface Changes extends Read {
+  changes: TreeChange[];
+  next?: number;
+  /** No change is missing that `since` and `after` ask for. */
+  complete: boolean;
+  /** The tree is known at this revision and all later ones. */
+  completeFrom: number;
+  completeFromAt?: string;
+}
+
+export interface TreeChange {
+  revision: number;
+  at?: string;
+  author: string;
+  reason?: string;
+  /** Keys may be missing, and an "update" may have been an "add". */
+  partial?: boolean;
+  /** `action` is "add", "update" or "delete". */
+  keys: { key: string; action: string; version: number }[];
+}
+
+export interface Diff extends Read {
+  from: number;
+  to: number;
+  /** An "add" has no `old`, and a "delete" no `new`. */
+  keys: {
+    key: string;
+    action: string;
+    old?: Omit<WatchedKey, "key">;
+    new?: Omit<WatchedKey, "key">;
+  }[];
+}
+
+export interface PolicyChange {
+  /** How long all changes are kept. */
+  retentionMs?: number;
+  maxBytes?: number;
+  maxKeys?: number;
+}
+
+export interface Policy extends PolicyChange {
+  prefix: string;
+  bytes: number;
+  keys: number;
+  /** The part of `bytes` that is not for current values. */
+  historyBytes: number;
+}
+
 /** A bookmark says that nothing else has changed up to its revision. One comes every 10 seconds. */
 export type WatchEvent =
   | { type: "change"; revision: number; changes: WatchedKey[] }
@@ -466,6 +536,8 @@ export interface Problem {
   field?: string;
   resource?: string;
   key?: string;
+  /** The keys whose earlier values are no longer kept. */
+  keys?: string[];
   token?: number;
   maxToken?: number;
   /** Who or what made your token stale. */

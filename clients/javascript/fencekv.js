@@ -121,6 +121,34 @@ export class Client {
     }
   }
 
+  async changes(options) {
+    return this.read("/v1/history", options);
+  }
+
+  async diff({ signal, ...options } = {}) {
+    const keys = [];
+    for (let query = { limit: 1000, ...options }, { storeId } = this; ; ) {
+      const answer = await this.#nodes.read({ path: "/v1/diff", query, storeId, signal });
+      const { next, ...page } = jsonOf(answer);
+      keys.push(...page.keys);
+      if (!next) return { ...page, keys };
+      query = { ...query, after: next, to: page.to };
+      storeId = storeIdOf(answer);
+    }
+  }
+
+  async erase(key, options) {
+    return this.#write(post(pathOf("erase", key)), options);
+  }
+
+  async policies(options) {
+    return (await this.read("/v1/policies", options)).policies;
+  }
+
+  async setPolicy(prefix, change, options) {
+    return this.#write({ ...post(pathOf("policies", prefix), change), method: "PUT" }, options);
+  }
+
   async put(key, value, options) {
     return this.#write({ method: "PUT", path: pathOf("kv", key), body: encode(value) }, options);
   }

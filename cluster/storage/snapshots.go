@@ -152,16 +152,11 @@ func (s *sealedSnapshots) newestReadable() (uint64, error) {
 	return 0, nil
 }
 
-// newest returns the index of the newest snapshot, even if it cannot be read. The name of its
-// directory has it: term, index and time, separated by dashes.
+// newest returns the index of the newest snapshot, even if it cannot be read.
 func (s *sealedSnapshots) newest() uint64 {
 	newest := uint64(0)
-	names, _ := filepath.Glob(filepath.Join(s.dir, "*-*-*"))
-	for _, name := range names {
-		var term, index, ms uint64
-		if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d-%d", &term, &index, &ms); err == nil && filepath.Ext(name) != snapshotTmp {
-			newest = max(newest, index)
-		}
+	for _, index := range s.finished() {
+		newest = max(newest, index)
 	}
 	return newest
 }

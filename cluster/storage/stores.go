@@ -93,9 +93,10 @@ type Stores struct {
 
 	Watch *Watchdog // over all of them; nil for stores in memory
 
-	recent *recentLog     // nil for stores in memory
-	fault  *firstFault    // nil for stores in memory
-	close  []func() error // steps of Close, run from the last to the first
+	recent *recentLog                       // nil for stores in memory
+	fault  *firstFault                      // nil for stores in memory
+	scrub  func(index uint64) (bool, error) // nil for stores in memory
+	close  []func() error                   // steps of Close, run from the last to the first
 }
 
 // OnFault calls report once, with the first fault after which the node must not continue: damaged
@@ -208,6 +209,7 @@ func (s *Stores) open(cfg Config) error {
 	s.Stable = watchedStable{inner: stable, watch: watch}
 	s.Snapshots = snapshots
 	s.Watch = watch
+	s.scrub = func(index uint64) (bool, error) { return scrub(snapshots, walMeta{stable}, index) }
 	s.close = append(s.close, func() error {
 		watch.Stop()
 		if fault.disarm() {

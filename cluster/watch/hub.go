@@ -75,6 +75,10 @@ func (h *Hub) Reset(revision uint64, reason error) {
 	h.startDelivery()
 }
 
+// Erase drops the recent events up to the newest one that has a value of key from before a revision. A watch
+// from before that event then has to read the state.
+func (h *Hub) Erase(key string, before uint64) { h.recent.erase(key, before) }
+
 // Wake makes all watchers ready, though there may be no new events for them.
 func (h *Hub) Wake() {
 	go func() {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+
+	"github.com/fencekv/fencekv/fsm"
 )
 
 // recentEvents holds the newest events of the store. It has every change above the revision start.
@@ -42,6 +44,23 @@ func (r *recentEvents) restart(revision uint64, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events, r.bytes, r.start, r.newest, r.reset = nil, 0, revision, revision, reason
+}
+
+// erase does what Hub.Erase promises.
+func (r *recentEvents) erase(key string, before uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, e := range slices.Backward(r.events) {
+		if e.Revision >= before || !slices.ContainsFunc(e.Changes, func(c fsm.Change) bool { return c.Key == key }) {
+			continue
+		}
+		for _, dropped := range r.events[:i+1] {
+			r.bytes -= dropped.size()
+		}
+		clear(r.events[:i+1])
+		r.events, r.start = r.events[i+1:], e.Revision
+		return
+	}
 }
 
 // after returns the events after revision. Callers hold mu.

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/keys"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/locks"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/policy"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/postgres"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/publish"
@@ -99,7 +100,7 @@ store refuses the worker's late writes.`,
 		publish.PublishCommand(a), publish.FetchCommand(a), publish.GcCommand(a),
 		keys.RequestCommand(a), locks.DecisionsCommand(a), config.TerraformCommand(a),
 		admin.BackupCommand(a), admin.VerifyCommand(a), admin.InspectCommand(a), admin.RestoreCommand(a),
-		admin.DoctorCommand(a), admin.DebugCommand(a),
+		admin.DoctorCommand(a), admin.DebugCommand(a), policy.Command(a),
 		admin.MembersCommand(a), admin.UpgradeCommand(a), access.Command(a), access.TlsCommand(a), admin.RecoverCommand(a), admin.MigrateCommand(a), admin.StatusCommand(a), versionCommand(a),
 		contexts.Command(a), help.CompletionCommand(a), help.ManCommand(),
 	)

@@ -243,6 +243,21 @@ groups:
           summary: "Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its limit on {{ $labels.limit }}."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLimitNear.md
 
+      - alert: FencekvQuotaNear
+        expr: |
+          label_replace(
+            max by (cluster, prefix) (fencekv_prefix_bytes / fencekv_prefix_bytes_limit) > 0.8,
+            "limit", "bytes", "", "")
+          or label_replace(
+            max by (cluster, prefix) (fencekv_prefix_keys / fencekv_prefix_keys_limit) > 0.8,
+            "limit", "keys", "", "")
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.prefix }} in cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.limit }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvQuotaNear.md
+
       - alert: FencekvRequestWindowShort
         expr: min by (cluster) (fencekv_request_window_seconds) < 60
         for: 10m

@@ -348,6 +348,75 @@ paths:
         [stale_owner, token_retired, token_not_issued, token_not_yours, token_required, compacted,
          revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
 
+  /v1/erase/{key}:
+    post:
+      operationId: eraseKey
+      tags: [keys]
+      summary: Drop all earlier values of a key
+      description: Needs the right `admin`. The current value stays, and backups keep the others.
+      parameters:
+        - $ref: '#/components/parameters/Key'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      responses:
+        '200':
+          description: The key has no earlier values, or is not known.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
+  /v1/policies:
+    get:
+      operationId: listPolicies
+      tags: [keys]
+      summary: List retentions and quotas, with their usage
+      description: >-
+        Lists the policies on, above and under the prefix. Callers without the right `metrics` get
+        those on whose prefix they have `read` or `admin`.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The policies.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Policies'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/policies/{resource}:
+    put:
+      operationId: setPolicy
+      tags: [keys]
+      summary: Change the retention or quota of a prefix
+      description: >-
+        Needs the right `admin` on the resource, which must end in a slash. A quota needs it on the
+        folder above.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PolicyChange'}
+      responses:
+        '200':
+          description: The policy was changed.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Changed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+
   /v1/batch:
     post:
       operationId: writeBatch
@@ -2013,6 +2082,39 @@ components:
             to: {type: integer, format: int64}
             refusals: {type: array, items: {$ref: '#/components/schemas/Problem'}}
 
+    Policies:
+      description: Policies in order of prefix.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [policies]
+          properties:
+            policies: {type: array, items: {$ref: '#/components/schemas/Policy'}}
+
+    Policy:
+      description: The retention and the quota of a prefix, with what its keys use.
+      type: object
+      required: [prefix, bytes, keys, historyBytes]
+      properties:
+        prefix: {type: string}
+        retentionMs: {type: integer, format: int64}
+        maxBytes: {type: integer, format: int64}
+        maxKeys: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        keys: {type: integer, format: int64}
+        historyBytes:
+          type: integer
+          format: int64
+          description: The part of `bytes` that is not for current values.
+
+    PolicyChange:
+      description: The settings of a policy. In a request, 0 turns one off, and an absent one stays.
+      type: object
+      properties:
+        retentionMs: {type: integer, format: int64, description: How long all changes are kept.}
+        maxBytes: {type: integer, format: int64}
+        maxKeys: {type: integer, format: int64}
+
     BatchLine:
       description: One line of a batch. `op` is `put` or `delete`.
       allOf:
@@ -2189,7 +2291,7 @@ components:
         leaseId: {type: string}
 
     Changed:
-      description: The answer to the other operations on a lock.
+      description: The answer to the other operations on a lock, key or prefix.
       allOf:
         - $ref: '#/components/schemas/Receipt'
         - type: object
@@ -2198,7 +2300,7 @@ components:
             resource: {type: string}
             code:
               type: string
-              x-extensible-enum: [released, revoked, required, touched, reported]
+              x-extensible-enum: [released, revoked, required, touched, reported, erased, policy_set]
             holder: {type: string}
             token: {type: integer, format: int64}
             maxToken:

@@ -15,6 +15,8 @@ const (
 	RouteHistory       = "/v1/history"
 	RouteDiff          = "/v1/diff"
 	RouteRollback      = "/v1/rollback/"
+	RouteErase         = "/v1/erase/"
+	RoutePolicies      = "/v1/policies"
 	RouteAcquire       = "/v1/acquire/"
 	RouteRenew         = "/v1/renew/"
 	RouteRelease       = "/v1/release/"

@@ -42,7 +42,7 @@ func TestJavaScriptTypes(t *testing.T) {
 		"Written": wire.Written{}, "Committed": wire.Committed{}, "Granted": wire.Granted{}, "Renewed": wire.Renewed{},
 		"Changed": wire.Changed{}, "Entry": wire.Entry{}, "List": wire.List{}, "ListedKey": wire.ListedKey{},
 		"WatchedKey": wire.WatchedKey{}, "LockState": wire.Lock{}, "Locks": wire.Locks{}, "Fate": wire.Fate{},
-		"Problem": wire.Problem{},
+		"Problem": wire.Problem{}, "Changes": wire.Changes{}, "Diff": wire.Diff{}, "Policy": wire.Policy{},
 	} {
 		answers += fmt.Sprintf("\ntype %s = True<Describes<declared.%[1]s, %s>>;", name, typeScriptOf(reflect.TypeOf(answer)))
 	}

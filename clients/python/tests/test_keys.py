@@ -16,6 +16,28 @@ WATCH = "GET /v1/watch"
 
 
 class Keys(Story):
+    def test_history(self):
+        """Go: TestReviewedRollback."""
+        tree = self.key + "/"
+        a, b = tree + "a", tree + "b"
+        self.kv.set_policy(tree, retention=3600, max_keys=2)
+        good = self.kv.put(a, "good").revision
+        self.kv.txn(tree, [Put(a, "bad"), Put(b, "new")], reason="why", unchanged={tree: good})
+        with self.assertRaises(fencekv.RevisionMismatchError):
+            self.kv.rollback(tree, good, if_unchanged_since=good)
+        (change,) = self.kv.changes(tree, since=3600, after=good).changes
+        self.assertEqual((change.reason, change.keys), ("why", {a: "update", b: "add"}))
+        changed, added = self.kv.diff(tree, good)
+        self.assertEqual((changed.old.text, changed.new.text, added.old), ("good", "bad", None))
+        self.assertEqual(list(self.kv.tree(tree, revision=good)), [a])
+        with self.kv.lock(tree) as lease:
+            lease.rollback(tree)
+        self.assertEqual(self.kv.diff(tree, good), [])
+        (policy,) = self.kv.policies(tree)
+        self.assertEqual((policy.retention, policy.max_keys, policy.keys), (3600, 2, 1))
+        self.kv.erase(a)
+        self.assertRaises(fencekv.CompactedError, self.kv.diff, tree, good)
+
     def test_writes(self):
         """Go: TestWrites. Each way to read must give the same entry."""
         key = self.key + "/ü ?#%2F+&"

@@ -6,6 +6,7 @@ import { setTimeout } from "node:timers";
 import cluster from "./cluster.js";
 import { gates } from "./driver.js";
 import endpoints from "./endpoints.js";
+import history from "./history.js";
 import locks from "./locks.js";
 import requests from "./requests.js";
 import stores from "./stores.js";
@@ -17,7 +18,7 @@ Reflect.deleteProperty(AbortSignal, "any");
 
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
-  ...cluster, ...endpoints, ...requests, ...stores, ...watches, ...locks,
+  ...cluster, ...endpoints, ...requests, ...stores, ...history, ...watches, ...locks,
 });
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 180_000 }, story)));

@@ -28,6 +28,7 @@ from ._errors import (
     UnavailableError,
     UnknownOutcomeError,
 )
+from ._history import Change, Difference, History, Policy
 from ._lease import Lease
 from ._types import Check, Delete, Entry, Event, Fate, Put, Receipt, Request, Tree
 from ._watch import Watch
@@ -38,20 +39,24 @@ __all__ = [
     "AsyncLease",
     "AsyncLock",
     "AsyncWatch",
+    "Change",
     "Check",
     "Client",
     "CompactedError",
     "Delete",
+    "Difference",
     "Entry",
     "Error",
     "Event",
     "Fate",
+    "History",
     "Lease",
     "LeaseLostError",
     "LimitError",
     "LockHeldError",
     "NotFoundError",
     "NotHolderError",
+    "Policy",
     "Put",
     "Receipt",
     "RefusedError",

@@ -91,6 +91,7 @@ class AsyncLease:
     put = _awaitable(Lease.put)
     delete = _awaitable(Lease.delete)
     txn = _awaitable(Lease.txn)
+    rollback = _awaitable(Lease.rollback)
     touch = _awaitable(Lease.touch)
 
     @property
@@ -270,6 +271,12 @@ class AsyncClient:
     put_with_ttl = _awaitable(Client.put_with_ttl)
     delete = _awaitable(Client.delete)
     txn = _awaitable(Client.txn)
+    changes = _awaitable(Client.changes)
+    diff = _awaitable(Client.diff)
+    rollback = _awaitable(Client.rollback)
+    erase = _awaitable(Client.erase)
+    policies = _awaitable(Client.policies)
+    set_policy = _awaitable(Client.set_policy)
     fate = _awaitable(Client.fate)
     seal = _awaitable(Client.seal)
 

@@ -11,6 +11,7 @@ from typing import Any, Literal
 
 from ._caller import Caller, parse_fate
 from ._errors import CompactedError
+from ._history import Difference, History, Policy, parse_difference, parse_history, parse_policy
 from ._lease import Lease, acquire
 from ._nodes import Call, Credential, Login, Nodes, without_none
 from ._transport import Certificates, Endpoint, File, Pool
@@ -170,12 +171,77 @@ class Client(Writer):
             token=int(answer.headers.get("Fence-Token", 0)),
         )
 
-    def tree(self, prefix: str) -> Tree:
-        """Read all keys that begin with prefix, as they are at one moment."""
+    def tree(self, prefix: str, *, revision: int | None = None) -> Tree:
+        """Read all keys that begin with prefix, as they are at one moment or were at a revision."""
+        if revision is not None:
+            return self._read_tree(prefix, revision)
         for _ in range(_TREE_TRIES - 1):
             with suppress(CompactedError):  # the revision or the whole store went between pages
                 return self._read_tree(prefix)
         return self._read_tree(prefix)
+
+    def changes(
+        self,
+        prefix: str,
+        *,
+        since: float | None = None,
+        after: int | None = None,
+        before: int | None = None,
+        limit: int = 100,
+    ) -> History:
+        """List who changed the keys that begin with prefix, the newest change first.
+
+        Args:
+            since: Only the changes of the last so many seconds.
+            after: Only those above this revision.
+            before: Only those below this revision. Pass History.next to get the next page.
+        """
+        query = {"prefix": prefix or None, "after": after, "before": before, "limit": limit}
+        query["since"] = None if since is None else f"{since:f}s"
+        return parse_history(self._caller.run(Call("GET", "/v1/history", query)).json())
+
+    def diff(self, prefix: str, old: int, new: int | None = None) -> list[Difference]:
+        """Compare a tree at the revision old with new, or with now. May raise CompactedError."""
+        query = {"prefix": prefix or None, "from": old, "to": new, "values": "true", "limit": 1000}
+        found: list[Difference] = []
+        store_id = self._caller.nodes.latest_store()
+        while True:
+            call = Call("GET", "/v1/diff", query, {"Fence-Store": store_id or None})
+            answer = self._caller.run(call)
+            page, store_id = answer.json(), answer.store_id()
+            found.extend(map(parse_difference, page["keys"]))
+            if not page.get("next"):
+                return found
+            query.update(after=page["next"], to=page["to"])
+
+    def erase(
+        self, key: str, *, reason: str | None = None, request: Request | None = None
+    ) -> Receipt:
+        """Drop all earlier values of a key. The current one stays, and backups keep the others."""
+        return self._write(Call("POST", "/v1/erase/" + key, request=request), reason)
+
+    def policies(self, prefix: str = "") -> list[Policy]:
+        """List the retentions and quotas on, above and under a prefix that you may see."""
+        answer = self._caller.run(Call("GET", "/v1/policies", {"prefix": prefix or None}))
+        return [parse_policy(item) for item in answer.json()["policies"]]
+
+    def set_policy(
+        self,
+        prefix: str,
+        *,
+        retention: float | None = None,
+        max_bytes: int | None = None,
+        max_keys: int | None = None,
+        reason: str | None = None,
+        request: Request | None = None,
+    ) -> Receipt:
+        """Change the retention or quota of a prefix. None leaves a setting, and 0 turns it off."""
+        if retention:
+            _check_seconds("retention", retention, 1, 3650 * _DAY)
+        ms = None if retention is None else round(retention * 1000)
+        body = without_none({"retentionMs": ms, "maxBytes": max_bytes, "maxKeys": max_keys})
+        call = Call("PUT", "/v1/policies/" + prefix, body=body, request=request)
+        return self._write(call, reason)
 
     def watch(self, prefix: str, *, after: int | None = None, store_id: str | None = None) -> Watch:
         """Watch the keys that begin with prefix, from now on or after a revision.
@@ -216,11 +282,11 @@ class Client(Writer):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _read_tree(self, prefix: str) -> Tree:
-        query = {"prefix": prefix or None, "values": "true", "limit": 1000}
+    def _read_tree(self, prefix: str, revision: int | None = None) -> Tree:
+        query = {"prefix": prefix or None, "values": "true", "limit": 1000, "revision": revision}
         entries: dict[str, Entry] = {}
         endpoint = None  # only the node of the first page keeps its revision for us
-        store_id = ""
+        store_id = "" if revision is None else self._caller.nodes.latest_store()
         while True:
             call = Call("GET", "/v1/kv", query, {"Fence-Store": store_id or None})
             answer = self._caller.run(call, first=endpoint)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ._caller import Caller
@@ -62,6 +62,7 @@ class Writer:
         *,
         reason: str | None = None,
         tokens: Iterable[int] = (),
+        unchanged: Mapping[str, int] | None = None,
         request: Request | None = None,
     ) -> Receipt:
         """Apply all operations or none.
@@ -69,13 +70,38 @@ class Writer:
         Args:
             scope: A key, or a prefix that ends in a slash. The request is recorded under it.
             tokens: The fencing tokens of the locks that cover the keys. A lease adds its own.
+            unchanged: Prefixes, each with a revision after which no key under it may have changed.
         """
+        trees = [{"prefix": prefix, "since": since} for prefix, since in (unchanged or {}).items()]
         body = {
             "resource": scope,
-            "tokens": [t for t in dict.fromkeys((self._token, *tokens)) if t is not None] or None,
+            "tokens": self._tokens(tokens),
             "ops": [_encode_op(op) for op in ops],
+            **({"unchanged": trees} if trees else {}),
         }
         return self._write(Call("POST", "/v1/txn", body=body, request=request), reason)
+
+    def rollback(
+        self,
+        prefix: str,
+        to: int | None = None,
+        *,
+        if_unchanged_since: int | None = None,
+        reason: str | None = None,
+        tokens: Iterable[int] = (),
+        request: Request | None = None,
+    ) -> Receipt:
+        """Return a tree to a revision in one transaction, or undo its last change.
+
+        Raises CompactedError unless the store still has all old values, and RevisionMismatchError
+        if a key of the tree changes meanwhile or has changed after if_unchanged_since.
+        """
+        body = {"to": to, "ifUnchangedSince": if_unchanged_since, "tokens": self._tokens(tokens)}
+        call = Call("POST", "/v1/rollback/" + prefix, body=without_none(body), request=request)
+        return self._write(call, reason)
+
+    def _tokens(self, others: Iterable[int]) -> list[int] | None:
+        return [t for t in dict.fromkeys((self._token, *others)) if t is not None] or None
 
     def _conditions(self, token: int | None, if_revision: int | None) -> dict[str, Any]:
         return {

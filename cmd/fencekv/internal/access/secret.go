@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -41,14 +40,9 @@ func (l *lifetime) Type() string { return "time" }
 
 // Set implements pflag.Value.
 func (l *lifetime) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		var n uint64
-		n, err = strconv.ParseUint(days, 10, 16)
-		d = time.Duration(n) * day
-	}
-	if err != nil || d < 0 {
-		return errors.New("must be a time such as 90d or 12h")
+	d, err := cli.ParseDays(text)
+	if err != nil {
+		return err
 	}
 	*l = lifetime(d)
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/internal/textfile/saved"
 )
 
@@ -50,8 +51,8 @@ func TestUnclearSettings(t *testing.T) {
 func FuzzParseSize(f *testing.F) {
 	f.Add("1.5 GiB")
 	f.Fuzz(func(t *testing.T, text string) {
-		n, err := parseSize(text)
-		if again, _ := parseSize(strconv.FormatInt(n, 10) + "B"); err == nil && text[0] != '-' && again != n {
+		n, err := cli.ParseSize(text)
+		if again, _ := cli.ParseSize(strconv.FormatInt(n, 10) + "B"); err == nil && text[0] != '-' && again != n {
 			t.Errorf("%q is %d bytes, but that is %d", text, n, again)
 		}
 	})

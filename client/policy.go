@@ -1,0 +1,46 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Policy is the retention and the quota of a prefix, with what its keys use.
+type Policy = wire.Policy
+
+// PolicyChange says what SetPolicy changes. A nil field stays as it is, and 0 turns it off.
+type PolicyChange = wire.PolicyChange
+
+// Policies returns the policies on, above and under prefix that you may see, in order of prefix.
+func (c *Client) Policies(ctx context.Context, prefix string, options ...ReadOption) ([]Policy, error) {
+	q := readQuery(options)
+	q.Set("prefix", prefix)
+	list, _, err := doJSON[wire.Policies](ctx, c, Call{Method: http.MethodGet, Path: wire.RoutePolicies, Query: q})
+	if err != nil {
+		return nil, err
+	}
+	return list.Policies, nil
+}
+
+// SetPolicy changes the policy of a prefix that ends in a slash. A shorter retention drops older values for
+// good. It needs the right admin on the prefix, and for a quota on the folder above. It accepts Reason,
+// RequestID and RequestBase.
+func (c *Client) SetPolicy(ctx context.Context, prefix string, change PolicyChange, options ...WriteOption) (*Changed, error) {
+	opts := collectOptions(options)
+	if len(opts.tokens)+len(opts.unchanged) > 0 || opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
+		return nil, errors.New("client: SetPolicy accepts only Reason, RequestID and RequestBase")
+	}
+	op, err := newPost(wire.RoutePolicies+"/"+wire.KeyPath(prefix), change)
+	if err != nil {
+		return nil, err
+	}
+	op.Method = http.MethodPut
+	if err := opts.setRequestFields(&op); err != nil {
+		return nil, err
+	}
+	changed, _, err := doJSON[Changed](ctx, c, op)
+	return changed, err
+}

@@ -1,0 +1,86 @@
+"""What the calls about the history of a tree and about policies return."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._types import Entry, parse_entry
+
+
+@dataclass(frozen=True)
+class Change:
+    """What one revision did to a tree."""
+
+    revision: int
+    at: str  # RFC 3339
+    author: str
+    reason: str
+    keys: dict[str, Literal["add", "update", "delete"]]
+    partial: bool  # keys may be missing, and an update may have been an add
+
+
+@dataclass(frozen=True)
+class History:
+    """One page of the changes of a tree, the newest first."""
+
+    changes: tuple[Change, ...]
+    next: int | None  # pass it as before to get the next page; None on the last
+    complete: bool  # no change is missing that since and after ask for
+    complete_from: int  # the tree is known at this revision and all later ones
+
+
+@dataclass(frozen=True)
+class Difference:
+    """How a key differs between two revisions. A side is None where the key doesn't exist."""
+
+    key: str
+    old: Entry | None
+    new: Entry | None
+
+
+@dataclass(frozen=True)
+class Policy:
+    """The retention and the quota of a prefix, with what its keys use. A zero sets nothing."""
+
+    prefix: str
+    retention: float  # seconds
+    max_bytes: int
+    max_keys: int
+    bytes: int
+    keys: int
+    history_bytes: int  # the part of bytes that is not for current values
+
+
+def parse_history(page: dict[str, Any]) -> History:
+    changes = tuple(
+        Change(
+            revision=item["revision"],
+            at=item.get("at", ""),
+            author=item["author"],
+            reason=item.get("reason", ""),
+            keys={one["key"]: one["action"] for one in item["keys"]},
+            partial=item.get("partial", False),
+        )
+        for item in page["changes"]
+    )
+    return History(changes, page.get("next"), page["complete"], page["completeFrom"])
+
+
+def parse_difference(item: dict[str, Any]) -> Difference:
+    def side(name: str) -> Entry | None:
+        return parse_entry({"key": item["key"], **item[name]}) if name in item else None
+
+    return Difference(item["key"], side("old"), side("new"))
+
+
+def parse_policy(item: dict[str, Any]) -> Policy:
+    return Policy(
+        prefix=item["prefix"],
+        retention=item.get("retentionMs", 0) / 1000,
+        max_bytes=item.get("maxBytes", 0),
+        max_keys=item.get("maxKeys", 0),
+        bytes=item["bytes"],
+        keys=item["keys"],
+        history_bytes=item["historyBytes"],
+    )

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/cluster/watch"
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// If this fails, a password that was erased can still be watched, or read from the files of a node.
+func TestErasedValuesLeaveTheNode(t *testing.T) {
+	dir := t.TempDir()
+	start := func() *Node {
+		n, err := Start(Config{
+			Name: "n1", Dir: dir, HTTPAddress: "http://n1", RaftBind: "127.0.0.1:0", RTT: 10 * time.Millisecond, SnapshotInterval: 10 * time.Millisecond,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = n.Close(context.Background()) })
+		await(t, "the node is ready", func() bool { return n.IsLeader() && n.store.head.Load().Level >= fsm.Level2 })
+		return n
+	}
+	n, requests := start(), 0
+	do := func(op fsm.Op) fsm.Decision {
+		requests++
+		d, err := n.Propose(t.Context(), time.Minute, fsm.NewCommand(fsm.Request{ID: fmt.Sprint("r", requests)}, op))
+		if err != nil || d.Outcome != fsm.OutcomeApplied {
+			t.Fatalf("%s: %+v, %v", op.Kind(), d, err)
+		}
+		return d
+	}
+	files := func() []string {
+		segments, _ := filepath.Glob(filepath.Join(dir, "raft", "wal", "*.wal"))
+		snapshots, _ := filepath.Glob(filepath.Join(dir, "raft", "snapshots", "*"))
+		return append(segments, snapshots...)
+	}
+	leaked := do(&fsm.Put{Key: "password", Value: []byte("hunter2")}).Revision
+	if err := n.snapshotter.takeSnapshot(); err != nil {
+		t.Fatal(err)
+	}
+	do(&fsm.Put{Key: "password", Value: []byte("new")})
+	tainted := files()
+	if len(tainted) != 2 {
+		t.Fatalf("want a segment and a snapshot, got %q", tainted)
+	}
+
+	do(&fsm.Erase{Key: "password"})
+	if _, err := n.store.changes.Watch(t.Context(), "", leaked-1); !errors.Is(err, watch.ErrCompacted) {
+		t.Errorf("a watch from before the erased value: %v", err)
+	}
+	for restarts := 0; ; restarts++ {
+		await(t, "the node has tried", func() bool { return !n.snapshotter.holdsErased() || !slices.Contains(files(), tainted[1]) })
+		clean, err := n.cfg.Stores.Scrub(n.store.head.Load().ErasedIndex)
+		if err := errors.Join(err, n.Close(t.Context())); err != nil || restarts == 5 {
+			t.Fatalf("after %d restarts: %v", restarts, err)
+		}
+		n = start() // it tries again at once, in case another entry kept the segment
+		if clean {
+			break
+		}
+	}
+	if left := files(); slices.Contains(left, tainted[0]) || slices.Contains(left, tainted[1]) {
+		t.Errorf("files with the value are left: %q", left)
+	}
+	await(t, "the metric says so", func() bool { return !n.snapshotter.holdsErased() })
+	if e := n.store.state().Entry("password"); e == nil || !bytes.Equal(e.Now.Data, []byte("new")) || len(e.Earlier) > 0 {
+		t.Errorf("after a restart the key is %+v", e)
+	}
+}

@@ -1,0 +1,62 @@
+package storage
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/fencekv/fencekv/internal/durable"
+)
+
+// Scrub removes the snapshots from before a log entry, if a later one can be read. It reports whether all
+// files are gone that have anything from before that entry. The log's go when Raft has removed all their
+// entries.
+func (s *Stores) Scrub(index uint64) (clean bool, err error) {
+	if s.scrub == nil {
+		return true, nil
+	}
+	return s.scrub(index)
+}
+
+func scrub(snapshots *sealedSnapshots, log walMeta, index uint64) (clean bool, err error) {
+	newest, err := snapshots.newestReadable()
+	if err != nil || newest < index {
+		return false, err
+	}
+	if err := snapshots.removeBefore(index); err != nil {
+		return false, fmt.Errorf("remove old snapshots: %w", err)
+	}
+	list, err := log.Load("the log")
+	return err == nil && (len(list.Segments) == 0 || list.Segments[0].BaseIndex > index), err
+}
+
+// removeBefore removes the snapshots that end before index, damaged ones too.
+func (s *sealedSnapshots) removeBefore(index uint64) error {
+	for dir, end := range s.finished() {
+		if end >= index {
+			continue
+		}
+		// After a crash in between, the next start removes the rest.
+		if err := os.Rename(dir, dir+snapshotTmp); err != nil {
+			return err
+		}
+		if err := os.RemoveAll(dir + snapshotTmp); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(s.dir)
+}
+
+// finished returns the index of each snapshot by its directory, even if it cannot be read. The name of the
+// directory has it: term, index and time, separated by dashes.
+func (s *sealedSnapshots) finished() map[string]uint64 {
+	indexes := make(map[string]uint64)
+	names, _ := filepath.Glob(filepath.Join(s.dir, "*-*-*"))
+	for _, name := range names {
+		var term, index, ms uint64
+		if _, err := fmt.Sscanf(filepath.Base(name), "%d-%d-%d", &term, &index, &ms); err == nil && filepath.Ext(name) != snapshotTmp {
+			indexes[name] = index
+		}
+	}
+	return indexes
+}

@@ -1,0 +1,124 @@
+package fsm
+
+import "slices"
+
+// The names of the quotas in Decision.Limit. Decision.Key is the prefix of their policy.
+const (
+	LimitQuotaBytes = "quota_bytes"
+	LimitQuotaKeys  = "quota_keys"
+)
+
+// Usage is what the keys under a prefix add to the size of the store. Deleted keys only count while they
+// are retained, so that a delete frees space at once.
+type Usage struct {
+	Keys         int64 // that exist
+	Bytes        int64
+	HistoryBytes int64 // the part of Bytes that is not for current values
+}
+
+func (u Usage) plus(more Usage) Usage {
+	return Usage{u.Keys + more.Keys, u.Bytes + more.Bytes, u.HistoryBytes + more.HistoryBytes}
+}
+
+func (u Usage) minus(less Usage) Usage {
+	return u.plus(Usage{-less.Keys, -less.Bytes, -less.HistoryBytes})
+}
+
+func historyUsage(bytes int64) Usage { return Usage{Bytes: bytes, HistoryBytes: bytes} }
+
+// usage returns what e uses without its retained values. e may be nil.
+func (e *Entry) usage() Usage {
+	switch {
+	case e == nil:
+	case !e.Now.Deleted:
+		return Usage{1, e.Size(), e.earlierSize()}
+	case e.IsRetained():
+		return historyUsage(e.Size())
+	}
+	return Usage{}
+}
+
+// usageUnder counts what the keys under prefix use.
+func (t *keyTable) usageUnder(prefix string) (u Usage) {
+	for e := range t.Entries(prefix, "") {
+		u = u.plus(e.usage())
+	}
+	for r := range t.Retained(prefix) {
+		u = u.plus(historyUsage(r.Size()))
+	}
+	return u
+}
+
+// charge adds to the usage of all policies that cover key.
+func (t *keyTable) charge(key string, more Usage) {
+	for p := range t.policiesOf(key) {
+		p.Usage = p.Usage.plus(more)
+		t.policies.Set(p.Prefix, p)
+	}
+}
+
+// checkQuotas refuses writes that would grow beyond a quota. As in a full store, their keys first lose
+// the earlier values that nobody was promised.
+func (d *draft) checkQuotas(entries []*Entry) *Decision {
+	for {
+		refusal := d.findExceededQuota(entries)
+		if refusal == nil {
+			return nil
+		}
+		freed := false
+		for _, e := range entries {
+			if len(e.Earlier) > 0 && !e.Now.Deleted && Covers(refusal.Key, e.Key) && !d.s.retains(e.Key) {
+				e.Earlier, freed = nil, true
+			}
+		}
+		if !freed {
+			return refusal
+		}
+	}
+}
+
+// findExceededQuota returns the refusal by the first quota that entries would exceed, or nil. Writes
+// that don't grow pass even above a quota, and so do deletes alone.
+func (d *draft) findExceededQuota(entries []*Entry) *Decision {
+	var written []Policy // with a put under them
+	var growth map[string]Usage
+	for _, e := range entries {
+		for p := range d.s.policiesOf(e.Key) {
+			if p.MaxBytes == 0 && p.MaxKeys == 0 {
+				continue
+			}
+			if growth == nil {
+				growth = make(map[string]Usage)
+			}
+			more := e.usage().minus(d.s.Entry(e.Key).usage()).plus(historyUsage(d.s.retainedGrowth(e)))
+			growth[p.Prefix] = growth[p.Prefix].plus(more)
+			if !e.Now.Deleted && !slices.ContainsFunc(written, func(q Policy) bool { return q.Prefix == p.Prefix }) {
+				written = append(written, p)
+			}
+		}
+	}
+	for _, p := range written {
+		var refusal *Decision
+		switch more := growth[p.Prefix]; {
+		case p.MaxKeys > 0 && more.Keys > 0 && p.Usage.Keys+more.Keys > p.MaxKeys:
+			refusal = d.refuseLimit(LimitQuotaKeys, p.MaxKeys)
+		case p.MaxBytes > 0 && more.Bytes > 0 && p.Usage.Bytes+more.Bytes > p.MaxBytes:
+			refusal = d.refuseLimit(LimitQuotaBytes, p.MaxBytes)
+		default:
+			continue
+		}
+		refusal.Key = p.Prefix
+		return refusal
+	}
+	return nil
+}
+
+// checkLeasedQuota is checkQuotas for the key that a grant writes. It leaves out the names of the holder
+// and the author, so the last such key may exceed a quota by these.
+func (d *draft) checkLeasedQuota(put *Put, reason string) *Decision {
+	if d.s.policies.Len() == 0 {
+		return nil
+	}
+	v := Value{Attributes: &Attributes{ContentType: put.ContentType, Reason: reason}, Data: put.Value}
+	return d.findExceededQuota([]*Entry{d.s.Entry(put.Key).successor(put.Key, v, d.s.settings.History)})
+}

@@ -1,0 +1,21 @@
+// If this fails, a program can't find out what has changed, or can't set how long that is kept.
+
+import assert from "node:assert/strict";
+import { fails, setUp } from "./driver.js";
+
+export default {
+  async "history is kept, compared and erased"() {
+    const { kv, key } = await setUp({ timeoutMs: 45_000 });
+    const prefix = `${key}/`;
+    await kv.setPolicy(prefix, { retentionMs: 3_600_000 });
+    const { revision: from } = await kv.put(`${prefix}a`, "old");
+    await kv.put(`${prefix}a`, "new");
+    await kv.put(`${prefix}b`, "new", { reason: "why" });
+    assert.equal((await kv.changes({ prefix, since: "1h" })).changes[0]?.reason, "why");
+    const { keys } = await kv.diff({ prefix, from, values: true, limit: 1 });
+    assert.deepEqual(keys.map(({ old }) => old?.value), ["old", undefined]);
+    assert.equal((await kv.policies({ prefix }))[0]?.keys, 2);
+    await kv.erase(`${prefix}a`);
+    await fails(kv.get(`${prefix}a`, { version: 1 }), "FencekvError compacted not_applied");
+  },
+};
