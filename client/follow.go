@@ -65,6 +65,7 @@ func AllowEmpty() FollowOption { return func(f *follower) { f.allowEmpty = true 
 //   - A [NoKeysError] says that there are no keys. With [AllowEmpty], you get an empty Tree
 //     instead.
 //   - A [ReplacedError] says that the next Tree comes from another cluster.
+//   - With [Report], your own error says that you have refused the newest keys.
 //
 // Follow ends only when ctx ends, and the last error is that of ctx.
 func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOption) iter.Seq2[*Tree, error] {
@@ -73,6 +74,11 @@ func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOpt
 		f.watch = watch{client: c, prefix: prefix, heard: time.Now()}
 		for _, option := range options {
 			option(f)
+		}
+		if f.use != nil {
+			r := c.NewReporter(ReporterOptions{Prefixes: []string{prefix}})
+			defer r.Close()
+			f.reportTo(r)
 		}
 		if err := f.run(ctx); !errors.Is(err, errStopped) {
 			yield(nil, err)
@@ -85,6 +91,7 @@ func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOpt
 type follower struct {
 	yield      func(*Tree, error) bool
 	allowEmpty bool
+	use        func(*Tree) error // see Report; may be nil
 
 	watch watch // owned by readStream while that runs
 	tree  *Tree // the keys that the caller knows; nil before the first read

@@ -76,6 +76,7 @@ var routes = []route{
 	{"GET /v1/locks?prefix=#", "", "read", forPrefix},
 	{"GET /v1/locks/#", "", "read", forResource},
 	{"GET /v1/timeline/#", "", "read", forResource},
+	{"GET /v1/rollouts/#", "", "read", forResource},
 	{"GET /v1/fenced/#", "", "write", forKey},
 	{"GET /v1/requests/#?id=x", "", "read", forResource},
 	{"POST /v1/seal/#?id=x", "", "write lock admin", forResource},
@@ -301,7 +302,7 @@ func (g *guarded) checkRoutes() {
 			path := strings.ReplaceAll(strings.ReplaceAll(template, "{arg:.*}", "#"), "{arg:[^/]*}", "")
 			path = strings.Replace(strings.Replace(path, "/points/#", "/points/#/db", 1), "/members/", "/members/n9", 1)
 			path = strings.Replace(path, "/ui/#", "/ui/", 1)
-			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && path != wire.RoutePolicies && !tested[method+" "+path] {
+			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && path != wire.RoutePolicies && path != wire.RouteRollouts && !tested[method+" "+path] {
 				g.t.Errorf("%s %s is not tested", method, path)
 			}
 		}

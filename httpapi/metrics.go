@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/admit"
+	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
 // metrics are the numbers that Prometheus reads from a node. The code that answers requests
@@ -168,6 +169,7 @@ func gauges() []gauge {
 		newGauge("locks_limit", "Most locks that can be held.", func(sample) float64 { return fsm.MaxLocks }),
 		newGauge("waiters", "Acquires in queues.", func(s sample) float64 { return float64(s.counts.Waiters) }),
 		newGauge("waiters_limit", "Most acquires that can be in queues.", func(sample) float64 { return fsm.MaxWaitersTotal }),
+		newGauge("rollouts_stuck", "Rollouts whose pipeline has ended without finishing or undoing them.", func(s sample) float64 { return float64(rollouts.CountStuck(s.state)) }),
 		newGauge("request_records", "Request records kept.", func(s sample) float64 { return float64(s.counts.Requests) }),
 		newGauge("request_records_limit", "Most request records that can be kept.", func(s sample) float64 { return float64(s.state.Settings().MaxRequests) }),
 		newGauge("request_window_seconds", "How long a request record is kept at the current rate of writes.", func(s sample) float64 { return s.window }),

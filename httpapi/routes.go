@@ -71,6 +71,9 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteFenced+"{arg:.*}", endpoint{"GET", []string{consistency}, nil, onKey(fsm.RightWrite), locks.getFenced})
 	h.route(m, wire.RouteTimeline+"{arg:.*}", endpoint{"GET", []string{"before", "until", "limit", consistency}, nil, onResource(fsm.RightRead), locks.getTimeline})
 
+	h.route(m, wire.RouteRollouts, endpoint{"GET", []string{"limit", consistency}, nil, authenticated, h.listRollouts})
+	h.route(m, wire.RouteRollouts+"/{arg:.*}", endpoint{"GET", []string{"limit", consistency}, nil, onResource(fsm.RightRead), h.getRollout})
+
 	h.route(m, wire.RouteRequests+"{arg:.*}", endpoint{"GET", []string{"id", consistency}, nil, onResource(fsm.RightRead), h.getRequest})
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.sealRequest})
 	h.route(m, wire.RouteDecisions, endpoint{"GET", []string{"resource", "request", "code", "outcome", "since", "before", "after", "order", "limit", consistency}, nil, onDecisions, h.listDecisions})

@@ -222,6 +222,15 @@ groups:
           summary: "Cluster {{ $labels.cluster }} refused a worker that no longer had its lock."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLateWrites.md
 
+      - alert: FencekvRolloutStuck
+        expr: max by (cluster) (fencekv_rollouts_stuck) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "In cluster {{ $labels.cluster }}, a pipeline has died during its rollout."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvRolloutStuck.md
+
       - alert: FencekvLimitNear
         expr: |
           label_replace(

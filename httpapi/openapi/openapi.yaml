@@ -901,6 +901,45 @@ paths:
               schema: {$ref: '#/components/schemas/Timeline'}
         default: {$ref: '#/components/responses/ReadProblem'}
 
+  /v1/rollouts:
+    get:
+      operationId: listRollouts
+      tags: [evidence]
+      summary: List the latest rollout of each prefix
+      description: Lists the prefixes on which the caller has the right `read`.
+      parameters:
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The rollouts, stuck ones first.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Rollouts'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/rollouts/{resource}:
+    get:
+      operationId: getRollout
+      tags: [evidence]
+      summary: Show which consumers run the keys under a prefix
+      description: >-
+        Needs the right `read` on the prefix, which must end in a slash. Reasons of refusals also need
+        it on their keys under `rollouts/`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The consumers, and the latest rollout.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RolloutStatus'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
   /v1/terraform/{state}:
     # This path also has the methods `LOCK` and `UNLOCK`, which OpenAPI can't describe.
     get:
@@ -2625,6 +2664,96 @@ components:
               type: array
               items: {type: string}
               description: The principals, credentials or members that changed.
+
+    Rollouts:
+      description: The latest rollout of each prefix.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [rollouts, more]
+          properties:
+            rollouts: {type: array, items: {$ref: '#/components/schemas/Rollout'}}
+            more: {type: integer, format: int64, description: How many are beyond the limit.}
+
+    Rollout:
+      type: object
+      description: A change that `fencekv apply --rollout` has written.
+      required: [prefix, phase, holder, token, revision, previous, changes, at]
+      properties:
+        prefix: {type: string}
+        phase:
+          type: string
+          description: >-
+            `rolling`, `baking`, `done` or `rolled-back`. If the pipeline has ended early, `stuck`,
+            or `superseded` once the keys have changed again.
+        holder: {type: string}
+        author: {type: string}
+        token: {type: integer, format: int64}
+        revision: {type: integer, format: int64, description: Of the change.}
+        previous:
+          type: integer
+          format: int64
+          description: A revision with the keys before the change, or 0 if none is known.
+        changes: {type: integer, format: int64}
+        reason: {type: string}
+        failure: {type: string, description: Why it was rolled back.}
+        at: {type: string, format: date-time}
+
+    RolloutStatus:
+      description: The consumers of a prefix.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [consumers, prefix, state, revision, counts]
+          properties:
+            consumers:
+              type: array
+              items: {$ref: '#/components/schemas/Consumer'}
+              description: The worst first.
+            prefix: {type: string}
+            state:
+              type: string
+              description: >-
+                The first that applies of `stuck`, `refused` (a consumer has refused or is lost),
+                `rolling` (one is trying or waiting), `healthy` and `unwatched` (none reports).
+            revision: {type: integer, format: int64, description: Of the newest change.}
+            counts: {$ref: '#/components/schemas/ConsumerCounts'}
+            rollout: {$ref: '#/components/schemas/Rollout'}
+
+    Consumer:
+      type: object
+      description: >-
+        A program that follows keys. It stores these fields, without `at`, as the value of an acquire
+        of `rollouts/{prefix}@consumers/{id}`. If it stops while it is healthy, it deletes that key
+        with the reason `the consumer has stopped`.
+      required: [name, prefixes, state, revision, running, at]
+      properties:
+        name: {type: string}
+        prefixes: {type: array, items: {type: string}}
+        state:
+          type: string
+          description: >-
+            It reports `trying`, `healthy` or `refused`. It is `waiting` if its keys have changed
+            since. If it dies during a rollout, it is `lost` with the new values, or `gone` without.
+        revision: {type: integer, format: int64, description: Of the keys that it reports on.}
+        running:
+          type: integer
+          format: int64
+          description: Of the last keys with which it was healthy, or 0.
+        reason: {type: string, description: Of a refusal.}
+        at: {type: string, format: date-time}
+
+    ConsumerCounts:
+      type: object
+      description: The number of consumers in each state, including those beyond the limit.
+      required: [healthy, trying, waiting, refused, lost, gone]
+      properties:
+        healthy: {type: integer, format: int64}
+        trying: {type: integer, format: int64}
+        waiting: {type: integer, format: int64}
+        refused: {type: integer, format: int64}
+        lost: {type: integer, format: int64}
+        gone: {type: integer, format: int64}
 
     Timeline:
       description: A page of the history of a resource.

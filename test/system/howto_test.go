@@ -9,7 +9,10 @@ import (
 
 // If TestHowTo fails, a recipe that people copy does not work, or lets a late worker through.
 func TestHowTo(t *testing.T) {
-	for name, tools := range map[string][]string{"cron": nil, "deploy": nil, "move-cluster": nil, "task-queue": {"jq"}, "leader-election": {"jq"}} {
+	for name, tools := range map[string][]string{
+		"cron": nil, "deploy": nil, "move-cluster": nil, "task-queue": {"jq"}, "leader-election": {"jq"},
+		"change-configuration": {"nginx", "curl"},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			needTools(t, tools...)

@@ -66,6 +66,7 @@ func faults() map[string]fault {
 		"a complete upgrade":  {"", 3, "build_info", func(s *series) { s.labels["version"] = "next" }},
 		"plain text":          {"Unprotected warning", 1, "insecure", set(1)},
 		"late writes":         {"LateWrites warning", 1, "refusals.*stale_owner", rise(1)},
+		"a pipeline dies":     {"RolloutStuck warning", 3, "rollouts_stuck", set(1)},
 		"large store":         {"LimitNear warning", 3, "size_limit", set(1)},
 		"many locks":          {"LimitNear warning", 3, `fencekv_locks"`, set(900_000)},
 		"many waiters":        {"LimitNear warning", 3, `fencekv_waiters"`, set(90_000)},

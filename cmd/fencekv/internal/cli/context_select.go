@@ -46,11 +46,11 @@ var impacts = map[impact][]string{
 		"get", "list", "history", "watch", "diff", "export", "decisions", "backup", "status", "ready", "doctor", "debug",
 		"locks ls", "locks show", "request show", "members ls", "access ls", "access show", "access whoami", "access can",
 		"access login", "access issuer ls",
-		"terraform history", "terraform diff", "fetch", "policy ls",
+		"terraform history", "terraform diff", "fetch", "policy ls", "rollout status",
 	},
 	impactWrite: {
 		"put", "delete", "txn", "rollback", "apply", "import", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
-		"terraform rollback", "publish", "gc", "policy set", "policy remove",
+		"terraform rollback", "publish", "gc", "policy set", "policy remove", "rollout accept",
 		"locks touch", "locks report", "locks require", "request seal", "members join", "members promote", "members transfer",
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
 		"access issuer set", "access issuer map", "access issuer unmap", "access issuer remove",

@@ -17,6 +17,7 @@ import (
 
 func ApplyCommand(a *cli.App) *cobra.Command {
 	var f trees.Flags
+	var r rolloutFlags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
 		Short: "Write a file of configuration to the keys under a prefix",
@@ -34,6 +35,8 @@ and reads an export of any size.
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
 
+` + rolloutHelp + `
+
 PLAN is a file from fencekv diff --out PLAN. apply makes exactly its changes,
 without a question. If anything under the prefix has changed since, it says who
 changed what, and ends with exit code 4. A plan is never applied twice.
@@ -45,9 +48,10 @@ with a lease, folders and flags.`,
 		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
-		RunE:              func(cmd *cobra.Command, args []string) error { return trees.Report(a, apply(a, cmd, args, &f)) },
+		RunE:              func(cmd *cobra.Command, args []string) error { return trees.Report(a, apply(a, cmd, args, &f, &r)) },
 	}
 	f.Define(cmd)
+	r.define(cmd)
 	cmd.Flags().BoolVar(&f.Dry, "dry-run", false, "only show what would change, and whether the store would accept it")
 	cmd.Flags().StringVar(&f.Reason, "reason", "", "`text` kept in the history")
 	cmd.Flags().DurationVar(&f.Wait, "wait", 2*time.Second, "how long to wait for the lock of the prefix, unless you give a token")
@@ -56,7 +60,10 @@ with a lease, folders and flags.`,
 
 // apply changes the keys under a prefix to those of a file, or as a saved plan says. With --dry-run
 // it only shows the changes.
-func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error {
+func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags, r *rolloutFlags) error {
+	if err := r.complete(cmd); err != nil {
+		return err
+	}
 	c, err := a.Caller()
 	if err != nil {
 		return err
@@ -74,7 +81,10 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 	}
 	prefix := p.Have.Prefix
 	if p.Refused != nil || f.Dry || len(p.Changes) == 0 {
-		return cmp.Or(p.Show(cmd.Context(), a, f), p.Refused)
+		if err := cmp.Or(p.Show(cmd.Context(), a, f), p.Refused); err != nil {
+			return err
+		}
+		return r.verify(cmd.Context(), a, c, p, f)
 	}
 	asks := f.Prune && !a.Flags.Yes
 	if asks {
@@ -94,9 +104,12 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags) error 
 			if p, err = p.Refresh(ctx, f); err != nil {
 				return err
 			}
-			if err := cmp.Or(p.Show(cmd.Context(), a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 {
+			if err := cmp.Or(p.Show(cmd.Context(), a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 && !r.on {
 				return err
 			}
+		}
+		if r.on {
+			return r.run(ctx, a, c, p, token, f)
 		}
 		return writePlan(ctx, a, c, p, token, f)
 	}))

@@ -19,7 +19,7 @@ var CommandGroups = []struct{ title, Commands string }{
 	{"Locks", "lock acquire renew release locks postgres"},
 	{"Configuration", "diff apply export history rollback exec render terraform"},
 	{"Files", "publish fetch gc"},
-	{"Incidents", "status decisions doctor request debug"},
+	{"Incidents", "status decisions rollout doctor request debug"},
 	{"Cluster", "serve ready members upgrade migrate access tls bench"},
 	{"Backups", "backup verify inspect restore recover"},
 	{"Your shell", "context completion man version"},
@@ -46,6 +46,7 @@ const exitCodes = `  0        done
   6        somebody else holds the lock
   7        nobody knows whether the write took effect; see fencekv request
   8        doctor has warnings, or diff --exit-code found differences
+  9        a rollout has failed or is stuck
   123-127  see fencekv lock --help and fencekv exec --help`
 
 // Add adds the aliases, the help topics and the layout of --help to a finished tree of commands.

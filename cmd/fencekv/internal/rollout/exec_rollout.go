@@ -30,6 +30,7 @@ type rollout struct {
 	order      *trees.Order
 	settle     *trees.Settling
 	turns      *turns
+	standing
 
 	newest  *configuration // what the store has; the running one if the command can't use that
 	running *configuration // what the command has
@@ -65,10 +66,16 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 		settle: trees.NewSettling(x.cfg.Quiescence), turns: newTurns(x.app, c, x.cfg.Prefix, filepath.Base(x.path), x.cfg.MaxParallel),
 	}
 	r.quit.Stop()
+	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
+	defer r.reporter.Close()
 	proc.ReapOrphans()
 	if err := r.readFirst(ctx, c); err != nil {
 		return proc.ExitFailed, err
 	}
+	if r.seen == nil {
+		r.seen = r.newest.tree
+	}
+	r.tried = r.newest.tree
 	r.signals = proc.CatchSignals("")
 	defer r.signals.Stop()
 	if ctx.Err() != nil {
@@ -80,7 +87,9 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	r.changes, r.order = x.cfg.Follow(ctx, x.app, c, r.newest.tree), x.cfg.NewTreeOrder(r.newest.tree)
-	return r.supervise()
+	code, err := r.supervise()
+	r.reportEnd(code, err)
+	return code, err
 }
 
 // readFirst decides with which values to start. They come from the store, or from the cache if
@@ -89,7 +98,11 @@ func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
 	store := r.cfg.ConsumerFlags
 	store.Cache = "" // values are saved when they have worked
 	err := store.First(ctx, r.app, c, func(t *client.Tree) (err error) {
-		r.newest, err = r.configure(t)
+		r.seen = t
+		if r.newest, err = r.configure(t); err != nil {
+			r.problem = err.Error()
+			r.reporter.Refused(t, err)
+		}
 		return err
 	})
 	if r.cfg.Cache == "" || ctx.Err() != nil {
@@ -160,6 +173,7 @@ func (r *rollout) supervise() (int, error) {
 			err = r.try(r.newest)
 			continue
 		}
+		r.report()
 		r.wait()
 	}
 	return proc.CannotRun(err), err
@@ -173,6 +187,8 @@ func (r *rollout) wait() {
 		r.forward(s)
 	case <-r.quit.C:
 		r.quitting = false
+	case <-r.signaled:
+		r.signaled = nil
 	case t := <-r.changes:
 		if r.order.IsReplaced(t) {
 			r.refused = "" // it names revisions of the old store
@@ -188,7 +204,7 @@ func (r *rollout) wait() {
 			r.learn(turn.tree)
 		}
 		if r.newest.id == turn.refused && r.refused != turn.refused {
-			r.refused = turn.refused
+			r.refused, r.reason = turn.refused, errRefusedElsewhere
 			cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another replica did not work with those of revision %d\n", r.newest.tree.Revision)
 		}
 	case r.failure = <-r.health.result:
@@ -214,7 +230,7 @@ func (r *rollout) learn(t *client.Tree) {
 	if problem != "" && problem != r.problem {
 		cli.Notef(r.app, "fencekv: the command keeps the values it has: %s\n", problem)
 	}
-	r.problem = problem
+	r.seen, r.problem = t, problem
 	if c.id != r.newest.id || !c.same(r.newest) { // another store may have other values at the same revisions
 		r.newest = c
 		r.settle.Change()
@@ -234,13 +250,15 @@ func (r *rollout) missing() bool {
 // the command reads them itself and can't be given the old ones back.
 func (r *rollout) notify(c *configuration) {
 	r.health.stop()
-	r.running, r.worked = c, c
+	r.reportTrial()
+	r.running, r.worked, r.signaled = c, c, time.After(r.cfg.healthyAfter)
 	r.cfg.Keep(r.app, c.tree)
 	r.Signal(proc.Signal{Number: r.cfg.signal})
 }
 
 // try restarts the command with new values.
 func (r *rollout) try(c *configuration) error {
+	r.reportTrial()
 	if err := r.restart(c); err != nil {
 		return r.goBack(err)
 	}
@@ -254,17 +272,21 @@ func (r *rollout) goBack(reason error) error {
 		r.stop()
 		return fmt.Errorf("the command does not work with the values of revision %d: %w", r.running.tree.Revision, reason)
 	}
+	r.tried = r.worked.tree
 	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
 		// The values may be good. Try them again in another turn.
 		cli.Notef(r.app, "fencekv: the command gets the values of revision %d again, because its turn ended before it was healthy with those of revision %d: %v\n",
 			r.worked.tree.Revision, r.running.tree.Revision, reason)
 		return r.restart(r.worked)
 	}
-	r.refused = r.running.id
+	r.refused, r.reason = r.running.id, fmt.Errorf("the command did not work: %w", reason)
 	r.turns.refuse(r.refused)
 	cli.Notef(r.app, "fencekv: the command does not work with the values of revision %d, and gets those of revision %d again: %v\n"+
 		"Correct the values. To try the same ones again, write one of them again.\n",
 		r.running.tree.Revision, r.worked.tree.Revision, reason)
+	if r.newest.id == r.refused {
+		r.reporter.Refused(r.seen, r.reason) // now, because the command may take long to stop
+	}
 	return r.restart(r.worked)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -29,6 +30,9 @@ type renderer struct {
 	turnLost bool       // --exec was ended with its turn, and must wait for the next one
 
 	printed []byte // what standard output got last
+
+	reporter *client.Reporter // nil without --watch
+	updated  bool             // it has had a first try at the files, with a turn if that needed one
 }
 
 // scriptGrace is the time between SIGTERM and SIGKILL for --check and --exec. It is shorter than the
@@ -92,10 +96,33 @@ func (r *renderer) check(ctx context.Context, out string, content []byte) (err e
 	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	if err := r.run(ctx, proc.Shell(r.cfg.check, file.Name()), "--check-timeout", r.cfg.checkTimeout); err != nil {
-		return fmt.Errorf("%s was not changed: --check: %w", out, err)
+	var said proc.Tail
+	check := proc.Shell(r.cfg.check, file.Name())
+	if r.reporter != nil {
+		check.Stderr = io.MultiWriter(&said, term.HandOver(r.app.Stderr))
+	}
+	if err := r.run(ctx, check, "--check-timeout", r.cfg.checkTimeout); err != nil {
+		return &checkError{fmt.Errorf("%s was not changed: --check: %w", out, err), bytes.TrimSpace(said)}
 	}
 	return nil
+}
+
+// checkError is a failure of --check. The log has its output already, so only a report repeats it.
+type checkError struct {
+	error
+	said []byte
+}
+
+func (e *checkError) Unwrap() error { return e.error }
+
+// reportRefusal tells the store why the values of a tree are not in use.
+func (r *renderer) reportRefusal(ctx context.Context, t *client.Tree, err error) {
+	if check, ok := errors.AsType[*checkError](err); ok && len(check.said) > 0 {
+		err = fmt.Errorf("%w: %s", err, check.said)
+	}
+	if ctx.Err() == nil && !errors.Is(err, proc.ErrLeaseLost) { // those say nothing about the values
+		r.reporter.Refused(t, err)
+	}
 }
 
 // run runs --check or --exec, for at most the time that a flag allows.
@@ -105,7 +132,9 @@ func (r *renderer) run(ctx context.Context, c proc.Command, flag string, limit t
 		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("it was ended after %s %s", flag, limit))
 		defer cancel()
 	}
-	c.Stdout, c.Stderr = term.HandOver(r.app.Stdout), term.HandOver(r.app.Stderr)
+	if c.Stdout = term.HandOver(r.app.Stdout); c.Stderr == nil {
+		c.Stderr = term.HandOver(r.app.Stderr)
+	}
 	c.Env, c.Grace = cli.WithoutCredential(childEnvironment(r.app)), scriptGrace
 	return proc.Run(ctx, c)
 }
@@ -204,11 +233,15 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
+	r.reporter = r.cfg.NewReporter(r.app, c, "render")
+	defer r.reporter.Close()
 	var newest *client.Tree
 	var changes []fileChange
 	err := r.cfg.First(ctx, r.app, c, func(t *client.Tree) (err error) {
 		newest = t
-		changes, err = r.compare(ctx, t)
+		if changes, err = r.compare(ctx, t); err != nil {
+			r.reportRefusal(ctx, t, err)
+		}
 		return err
 	})
 	if err != nil {
@@ -225,6 +258,7 @@ func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
 	update := func(changes []fileChange, refused error) {
 		if err := r.update(ctx, newest, changes, refused, turns); err != nil && ctx.Err() == nil {
 			cli.Notef(r.app, "fencekv: %v\n", err)
+			r.reportRefusal(ctx, newest, err)
 			settle.Again()
 		}
 	}
@@ -275,8 +309,15 @@ func (r *renderer) update(ctx context.Context, t *client.Tree, changes []fileCha
 	// A new file is for a program that does not run yet, so it does not have to wait.
 	replaces := slices.ContainsFunc(changes, func(c fileChange) bool { return !c.create })
 	if (replaces || r.turnLost) && !turns.mine() {
+		if !r.updated {
+			r.reporter.Healthy(&client.Tree{}) // it runs with files of an unknown revision, and must be waited for
+		}
 		turns.request()
 		return nil
+	}
+	r.updated = true
+	if refused == nil && (len(changes) > 0 || len(r.reloadsDue()) > 0) {
+		r.reporter.Trying(t)
 	}
 	r.turn = nil
 	if turns.lease != nil && (replaces || r.turnLost || turns.mine()) {
@@ -289,6 +330,7 @@ func (r *renderer) update(ctx context.Context, t *client.Tree, changes []fileCha
 	turns.giveBack()
 	if refused == nil {
 		r.cfg.Keep(r.app, t)
+		r.reporter.Healthy(t)
 	}
 	return refused
 }

@@ -18,6 +18,7 @@ type ConsumerFlags struct {
 	Watch  bool
 	wait   string
 	Cache  string
+	name   string // in reports; empty for the default
 	// allowEmpty accepts a prefix without keys. Otherwise it counts as a mistake, such as a typo or a
 	// new cluster, and not as a configuration.
 	AllowEmpty bool
@@ -33,6 +34,7 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
 	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of replicas that may apply a change at the same time; 0 for all")
+	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this replica in fencekv rollout status (default: program, host and process)")
 	flags.BoolVar(&f.AllowEmpty, "allow-empty", false, "accept that there are no keys under PREFIX/")
 }
 

@@ -1,0 +1,267 @@
+package config
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
+)
+
+const rolloutHelp = `With --rollout, apply keeps the lock until all consumers work with the change,
+see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
+old values back with the same token and exits with 9.`
+
+// rolloutFlags are the flags of apply --rollout.
+type rolloutFlags struct {
+	on        bool
+	bake      time.Duration
+	check     string
+	timeout   time.Duration
+	consumers int // at least
+}
+
+func (r *rolloutFlags) define(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.BoolVar(&r.on, "rollout", false, "wait until all consumers work with the change, and undo it if one does not")
+	flags.DurationVar(&r.bake, "bake", 0, "with --rollout, keep watching for this time after all are healthy")
+	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
+	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
+	flags.IntVar(&r.consumers, "min-consumers", 1, "with --rollout, the `number` of consumers that must report")
+}
+
+func (r *rolloutFlags) complete(cmd *cobra.Command) error {
+	switch {
+	case !r.on:
+		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
+	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
+		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
+	case r.check != "":
+		return proc.Supported()
+	}
+	return nil
+}
+
+// verify is run for a plan without changes, before any lock is taken. A job that is run again must not
+// succeed just because its first run has written the values.
+func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p *trees.Plan, f *trees.Flags) error {
+	if !r.on || f.Dry {
+		return nil
+	}
+	prefix := p.Have.Prefix
+	s, err := trees.ReadRollout(ctx, c, prefix, namedConsumers)
+	switch {
+	case err != nil:
+		return err
+	case s.State == wire.RolloutRefused:
+		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseUndo(prefix, 0)))
+	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
+		return a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error { return r.run(ctx, a, c, p, token, f) })
+	}
+	return r.checkConsumers(&s)
+}
+
+// checkConsumers returns an error if too few consumers report. Otherwise a missing right would make
+// every rollout succeed.
+func (r *rolloutFlags) checkConsumers(s *wire.RolloutStatus) error {
+	n := trees.CountConsumers(s.Counts)
+	if n >= r.consumers {
+		return nil
+	}
+	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
+		"To report, consumers need --watch, the rights write and lock on %s%[1]s, and a cluster whose upgrade is finalized",
+		s.Prefix, trees.CountOf(n, "consumer"), r.consumers, wire.RolloutPrefix)
+}
+
+// pipeline writes a change, watches its consumers, and undoes the change if they don't work with it.
+// It makes all writes with one token, so the store refuses them once somebody else has taken over.
+type pipeline struct {
+	*rolloutFlags
+	app    *cli.App
+	client *cli.Caller
+	prefix string
+
+	changes []tree.Change
+	before  *client.Tree // read under the lock, so the undo doesn't depend on the store's history
+	record  rollouts.Record
+}
+
+// run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
+func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan *trees.Plan, token uint64, f *trees.Flags) error {
+	p := &pipeline{rolloutFlags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes}
+	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason}
+	if err := p.prepare(ctx, plan); err != nil {
+		return err
+	}
+	alive, err := c.Lock(ctx, rollouts.PipelineLock(p.prefix, token), client.LockOptions{Holder: p.record.Holder})
+	if err != nil {
+		return fmt.Errorf("--rollout takes a lock under %s%s: %w", wire.RolloutPrefix, p.prefix, err)
+	}
+	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
+	if len(p.changes) == 0 {
+		p.record.Revision, err = p.write(ctx, "", p.fenceOp())
+	} else if p.record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, p.recordOp()); err == nil {
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
+	}
+	if err != nil {
+		return err
+	}
+	s, err := p.watch(alive.Context())
+	if err != nil {
+		return p.undo(ctx, err)
+	}
+	return p.finish(ctx, s)
+}
+
+// recordSize is more than the key and the value of a record need in a transaction.
+const recordSize = 16 << 10
+
+// prepare reads the old values. It returns an error if the change could not be watched or undone.
+func (p *pipeline) prepare(ctx context.Context, plan *trees.Plan) error {
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1)
+	if err != nil {
+		return err
+	}
+	if err := p.checkConsumers(&s); err != nil {
+		return err
+	}
+	if p.before, err = p.client.Tree(ctx, p.prefix); err != nil {
+		return err
+	}
+	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+	if len(p.changes) > 0 {
+		p.record.Previous = p.before.Revision
+		return p.checkUndo(ctx)
+	}
+	if s.State == wire.RolloutStuck { // this run continues it
+		p.record.Previous, p.record.Reason = s.Rollout.Previous, s.Rollout.Reason
+	}
+	return nil
+}
+
+// checkUndo returns an error unless the change and its undo each fit into one transaction, and the
+// store would still accept the old values. Its schemas may have changed since they were written.
+func (p *pipeline) checkUndo(ctx context.Context) error {
+	var puts []client.Op
+	forward, back := recordSize, recordSize
+	for _, c := range p.changes {
+		key := p.prefix + c.Key
+		old, existed := p.before.Keys[key]
+		forward += len(key) + len(c.Want.ContentType) + len(c.Want.Data)
+		back += len(key) + len(old.ContentType) + len(old.Value)
+		if existed {
+			puts = append(puts, client.PutOp(key, old.Value, client.Condition{}).WithContentType(old.ContentType))
+		}
+	}
+	const advice = "Leave out --rollout, or split the change. Nothing was changed"
+	if len(p.changes) >= fsm.MaxTxnOps || max(forward, back) > fsm.MaxTxnBytes {
+		return fmt.Errorf("--rollout needs a change that can be made and undone in one transaction, but this one is too large\n%s", advice)
+	}
+	if len(puts) == 0 {
+		return nil
+	}
+	refusals, err := p.client.CheckTxn(ctx, p.prefix, puts)
+	if err == nil && len(refusals) > 0 {
+		err = fmt.Errorf("--rollout could not undo this change, because the store would refuse the current values (%s %s)\n%s", refusals[0].Code, refusals[0].Key, advice)
+	}
+	return err
+}
+
+func (p *pipeline) recordOp() client.Op {
+	return client.PutOp(rollouts.RecordKey(p.prefix), p.record.Encode(), client.Condition{}).WithContentType(wire.TypeJSON)
+}
+
+// fenceOp makes a transaction depend on the token, although it writes only the record, which is outside
+// the prefix.
+func (p *pipeline) fenceOp() client.Op { return client.CheckOp(p.prefix+"@rollout", client.Absent()) }
+
+// write stores the record together with ops, and returns the revision. It continues after ctx has
+// ended, because only the store knows whether the token is still valid.
+func (p *pipeline) write(ctx context.Context, reason string, ops ...client.Op) (uint64, error) {
+	done, err := p.client.Txn(context.WithoutCancel(ctx), p.prefix, append(ops, p.recordOp()), client.Fence(p.record.Token), client.Reason(reason))
+	if err != nil {
+		return 0, err
+	}
+	return done.Revision, nil
+}
+
+// finish records that the rollout has succeeded.
+func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
+	p.record.Phase = wire.PhaseDone
+	if _, err := p.write(ctx, "", p.fenceOp()); err != nil {
+		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
+		return err
+	}
+	if s.Counts.Gone > 0 {
+		cli.Notef(p.app, "fencekv: %s stopped reporting without trying the change%s\n", trees.CountOf(int(s.Counts.Gone), "consumer"), namesOf(s, wire.ConsumerGone))
+	}
+	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
+	return nil
+}
+
+// maxFailure limits the text of a failure in a record, in characters.
+const maxFailure = 1000
+
+// undo writes the old values back, waits until the consumers have them, and returns how the command exits.
+func (p *pipeline) undo(ctx context.Context, failure error) error {
+	p.printFailure("the rollout failed", failure)
+	if len(p.changes) == 0 {
+		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+		return cli.ExitStatus(wire.ExitRollout)
+	}
+	var ops []client.Op
+	for _, c := range p.changes {
+		key, unchanged := p.prefix+c.Key, client.AtRevision(p.record.Revision)
+		if c.Kind == tree.Delete {
+			unchanged = client.Absent()
+		}
+		if old, existed := p.before.Keys[key]; existed {
+			ops = append(ops, client.PutOp(key, old.Value, unchanged).WithContentType(old.ContentType))
+		} else {
+			ops = append(ops, client.DeleteOp(key, unchanged))
+		}
+	}
+	p.record.Phase, p.record.Failure = wire.PhaseRolledBack, fmt.Sprintf("%.*s", maxFailure, failure.Error())
+	if _, err := p.write(ctx, fmt.Sprintf("rollback to revision %d, because the rollout failed", p.record.Previous), ops...); err != nil {
+		p.explainFailedUndo(err)
+		return err
+	}
+	fmt.Fprintln(p.app.Stderr, "the old values are back in the store")
+	if ctx.Err() == nil {
+		p.awaitOldValues(ctx)
+	}
+	return cli.ExitStatus(wire.ExitRollout)
+}
+
+// printFailure prints an error that doesn't end the command. Consumers have written parts of it.
+func (p *pipeline) printFailure(what string, err error) {
+	lines := strings.Split(err.Error(), "\n")
+	for i, line := range lines {
+		lines[i] = term.Printable(line)
+	}
+	cli.Notef(p.app, "fencekv: %s: %s\n", what, strings.Join(lines, "\n"))
+}
+
+func (p *pipeline) explainFailedUndo(err error) {
+	_, unknown := errors.AsType[*client.UnknownError](err)
+	switch code := client.CodeOf(err); {
+	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
+		cli.Notef(p.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(p.prefix))
+	case unknown:
+		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+	default:
+		cli.Notef(p.app, "nothing was undone, so the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+	}
+}

@@ -1,0 +1,188 @@
+package config
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const (
+	pollInterval   = time.Second // at most; the first polls come faster
+	logInterval    = 5 * time.Second
+	checkInterval  = 5 * time.Second
+	checkTimeout   = time.Minute
+	namedConsumers = 5 // in a message
+)
+
+var errLockLost = errors.New("this pipeline has lost its lock")
+
+// watch returns the last status when the change has worked, or why it has not.
+func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
+	s, err := p.await(ctx, "rolling out", p.isRolledOut)
+	if err != nil || p.bake == 0 && p.check == "" {
+		return s, err
+	}
+	if p.bake > 0 {
+		p.record.Phase = wire.PhaseBaking
+		_, _ = p.write(ctx, "", p.fenceOp()) // it is only shown, and the next poll finds a lost lock
+		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", trees.DescribeCounts(s.Counts), p.bake)
+	}
+	end, nextCheck := time.Now().Add(p.bake), time.Now()
+	defer p.app.Progress.ShowFunc(func() string { return fmt.Sprintf("baking: %s left", max(0, time.Until(end)).Round(time.Second)) })()
+	for {
+		last := !time.Now().Before(end)
+		if p.check != "" && (last || !time.Now().Before(nextCheck)) {
+			if err := p.runCheck(ctx); err != nil {
+				return nil, err
+			}
+			nextCheck = time.Now().Add(checkInterval)
+		}
+		if s, err = p.await(ctx, "baking", p.isRolledOut); err != nil || last {
+			return s, err
+		}
+		if err := pause(ctx, min(pollInterval, time.Until(end))); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// isRolledOut reports whether all consumers work with the change. It returns an error if one does not.
+func (p *pipeline) isRolledOut(s *wire.RolloutStatus) (bool, error) {
+	switch {
+	case !trees.IsUnderWay(s.Rollout) || s.Rollout.Token != p.record.Token:
+		return false, errLockLost
+	case s.State == wire.RolloutRefused:
+		return false, refusalOf(s)
+	}
+	return s.State != wire.RolloutRolling && int(s.Counts.Healthy) >= p.consumers, nil
+}
+
+// awaitOldValues waits until the consumers have gone back, and says whether they did.
+func (p *pipeline) awaitOldValues(ctx context.Context) {
+	s, err := p.await(ctx, "rolling back", func(s *wire.RolloutStatus) (bool, error) { return s.Counts.Trying+s.Counts.Waiting == 0, nil })
+	if err == nil && s.State == wire.RolloutRefused {
+		err = refusalOf(s)
+	}
+	if err != nil {
+		p.printFailure("not all consumers are known to work with the old values", err)
+		return
+	}
+	fmt.Fprintf(p.app.Stderr, "rolled back: %s\n", trees.DescribeCounts(s.Counts))
+}
+
+// await polls the status and shows it, until reached returns true or an error. The timeout starts again
+// whenever more consumers are healthy, because a large fleet takes its turns for hours.
+func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
+	var label atomic.Pointer[string]
+	label.Store(&task)
+	defer p.app.Progress.ShowFunc(func() string { return *label.Load() })()
+	healthy, advancedAt := int64(0), time.Now()
+	logged, loggedAt := "", time.Now()
+	for interval := pollInterval / 20; ; interval = min(interval*3/2, pollInterval) {
+		s, err := trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers)
+		if ctx.Err() != nil {
+			return nil, whyEnded(ctx)
+		}
+		if err == nil {
+			if done, err := reached(&s); done || err != nil {
+				return &s, err
+			}
+			if s.Counts.Healthy > healthy {
+				healthy, advancedAt = s.Counts.Healthy, time.Now()
+			}
+			label.Store(new(task + ": " + trees.DescribeCounts(s.Counts)))
+			err = fmt.Errorf("%s%s", trees.DescribeCounts(s.Counts), namesOf(&s, wire.ConsumerTrying, wire.ConsumerWaiting))
+		} else {
+			label.Store(new(task + ": " + cli.WaitingForCluster))
+		}
+		if time.Since(advancedAt) > p.timeout {
+			return nil, fmt.Errorf("no progress for %s (--rollout-timeout): %w", p.timeout, err)
+		}
+		// A log has no progress line.
+		if now := *label.Load(); p.app.Progress == nil && now != logged && time.Since(loggedAt) > logInterval {
+			logged, loggedAt = now, time.Now()
+			fmt.Fprintln(p.app.Stderr, now)
+		}
+		if err := pause(ctx, interval); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// runCheck runs --check. If that fails, it prints the end of its output, which stays out of the store.
+func (p *pipeline) runCheck(ctx context.Context) error {
+	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was ended after %s", checkTimeout))
+	defer cancel()
+	var output proc.Tail
+	c := proc.Shell(p.check)
+	c.Env, c.Stdout, c.Stderr, c.Background = cli.WithoutCredential(p.app.Environ), &output, &output, true
+	err := proc.Run(limited, c)
+	switch {
+	case ctx.Err() != nil:
+		return whyEnded(ctx)
+	case err == nil:
+		return nil
+	}
+	for line := range strings.Lines(string(output)) {
+		fmt.Fprintln(p.app.Stderr, "--check:", term.Printable(strings.TrimSpace(line)))
+	}
+	return fmt.Errorf("--check: %w", err)
+}
+
+// pause waits for d. It returns an error if ctx ends first.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return whyEnded(ctx)
+	}
+}
+
+// whyEnded says why the context of a pipeline has ended.
+func whyEnded(ctx context.Context) error {
+	if _, lost := errors.AsType[*client.LeaseLostError](context.Cause(ctx)); lost {
+		return errLockLost
+	}
+	return context.Cause(ctx)
+}
+
+// refusalOf says which consumers don't work with the keys, and why, one on each line.
+func refusalOf(s *wire.RolloutStatus) error {
+	var lines []string
+	for _, c := range s.Consumers {
+		why := term.Mark(c.Reason != "", ": "+c.Reason)
+		switch {
+		case c.State == wire.ConsumerRefused:
+			lines = append(lines, c.Name+" refused the values"+why)
+		case c.State == wire.ConsumerLost:
+			lines = append(lines, c.Name+" died with the new values"+why)
+		}
+	}
+	if more := int(s.Counts.Refused+s.Counts.Lost) - len(lines); more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	return errors.New(strings.Join(lines, "\n"))
+}
+
+// namesOf returns the first consumers in some states, in parentheses after a space.
+func namesOf(s *wire.RolloutStatus, states ...string) string {
+	var names []string
+	for _, c := range s.Consumers {
+		if slices.Contains(states, c.State) {
+			names = append(names, term.Printable(c.Name))
+		}
+	}
+	return term.Mark(names != nil, " ("+strings.Join(names, ", ")+")")
+}

@@ -1,0 +1,55 @@
+package trees
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// ReadRollout asks which consumers run the keys under a prefix. The response lists the worst ones, up
+// to limit.
+func ReadRollout(ctx context.Context, c *cli.Caller, prefix string, limit int) (wire.RolloutStatus, error) {
+	return cli.Fetch[wire.RolloutStatus](ctx, c, wire.RouteRollouts+"/"+wire.KeyPath(prefix), url.Values{"limit": {strconv.Itoa(limit)}})
+}
+
+// IsUnderWay reports whether there is a rollout that its pipeline is watching.
+func IsUnderWay(r *wire.Rollout) bool {
+	return r != nil && (r.Phase == wire.PhaseRolling || r.Phase == wire.PhaseBaking)
+}
+
+// CountConsumers returns how many consumers are alive.
+func CountConsumers(n wire.ConsumerCounts) int {
+	return int(n.Healthy + n.Trying + n.Waiting + n.Refused)
+}
+
+// DescribeCounts returns a text such as "1 of 3 consumers healthy, 1 trying, 1 waiting".
+func DescribeCounts(n wire.ConsumerCounts) string {
+	text := fmt.Sprintf("%d of %s healthy", n.Healthy, CountOf(CountConsumers(n)+int(n.Lost), "consumer"))
+	add := func(count int64, state string) {
+		if count > 0 {
+			text += fmt.Sprintf(", %d %s", count, state)
+		}
+	}
+	add(n.Refused, wire.ConsumerRefused)
+	add(n.Lost, wire.ConsumerLost)
+	add(n.Trying, wire.ConsumerTrying)
+	add(n.Waiting, wire.ConsumerWaiting)
+	return text
+}
+
+// AdviseUndo says how to go back from the keys under a prefix. previous is 0 if no revision is known.
+func AdviseUndo(prefix string, previous uint64) string {
+	if previous == 0 {
+		return fmt.Sprintf("To find the change to undo: fencekv history %s", cli.ShellWord(prefix))
+	}
+	return fmt.Sprintf("To undo the change: fencekv rollback %s %d", cli.ShellWord(prefix), previous)
+}
+
+// AdviseStuck says how to end a stuck rollout.
+func AdviseStuck(prefix string, previous uint64) string {
+	return AdviseUndo(prefix, previous) + "\nTo keep it: fencekv rollout accept " + cli.ShellWord(prefix)
+}
