@@ -1,5 +1,11 @@
 # This file is not generated, and tests compare it with the code. docs/openapi.md says how to
-# generate a client from it, and what the fields that begin with x- mean.
+# generate a client from it. Generators can ignore its extensions:
+#
+# - x-codes lists an operation's error codes, apart from the shared ones in ReadProblem and
+#   WriteProblem.
+# - x-extensible-enum lists the values of a string in this version.
+# - x-schema-with is the schema of the body with a query flag, such as meta.
+# - x-event-schema is the schema of each event in a stream.
 openapi: 3.1.0
 info:
   title: fencekv
@@ -28,7 +34,28 @@ tags:
   - {name: keys, description: 'Values, transactions and watches'}
   - {name: locks, description: Leases and their fencing tokens}
   - {name: evidence, description: What became of requests}
-  - {name: terraform, description: States of OpenTofu and Terraform}
+  - name: terraform
+    description: |
+      States of OpenTofu and Terraform. Their path also has the methods `LOCK` and `UNLOCK`, which
+      OpenAPI can't describe.
+
+      `LOCK` takes the lock for the lock document in the body, such as `{"ID":"1f3a","Who":"me"}`.
+
+      - If the lock is held, the response is 423 with the holder's document. If yours has a
+        `Version`, as the tools' do, a warning for people follows the `ID` on new lines.
+      - A second `LOCK` with the same ID changes nothing. An ID whose lock has ended gets 409.
+      - Other routes show a lock without expiry as a lease of a hundred years.
+
+      `UNLOCK` releases the lock if its principal sends its `ID` and `Who`.
+
+      - With only the `ID`, with an empty body or from another principal, it revokes the lock and
+        needs the right `admin`. With `?require-id`, an empty body gets 428.
+      - If the lock has already ended, the response is 200 and nothing changes.
+      - An unknown `ID` without `Who` gets 409 while the state is locked.
+
+      Requests for a state take several steps, so `/v1/requests` and `/v1/seal` don't apply to them.
+      Look at the history instead. Their 429 and 503 have no `Retry-After`, which would replace the
+      tools' longer pauses.
   - {name: backups, description: The whole store as a file}
   - {name: access, description: Who may do what}
   - {name: cluster, description: Members and their health}
@@ -49,15 +76,20 @@ paths:
         - $ref: '#/components/parameters/After'
         - name: contains
           in: query
-          description: Only keys that contain this text, in upper or lower case.
+          description: >-
+            Only keys that contain this text, in upper or lower case. A page passes over at most
+            10,000 others.
           schema: {type: string}
         - name: mentions
           in: query
-          description: List the kept versions whose value contains this text, also of deleted keys.
+          description: >-
+            List the kept versions whose value contains this text, also of deleted keys. All
+            versions of a key are on one page, even above `limit`. `revision` then works only for
+            the next page of a list.
           schema: {type: string}
         - name: shallow
           in: query
-          description: Only the first key of each folder under the prefix.
+          description: Only the first key of each folder, which ends at the next slash after `prefix`.
           schema: {type: boolean}
         - name: values
           in: query
@@ -97,7 +129,9 @@ paths:
           schema: {type: boolean}
         - name: revision
           in: query
-          description: Return the value that the key had at this revision of the store.
+          description: >-
+            Return the value that the key had at this revision of the store, or `compacted` if it is
+            gone.
           schema: {type: integer, format: int64}
         - name: version
           in: query
@@ -106,11 +140,13 @@ paths:
         - name: wait
           in: query
           description: >-
-            With `If-None-Match`, wait this long for a change, such as `30s`. At most `10m`.
+            With `If-None-Match`, wait this long for a change, such as `30s`. At most `10m`. Without
+            it, the 304 comes at once. A node that is out of date ends the wait with 503, as it ends
+            a watch, unless the read is stale.
           schema: {type: string}
         - name: If-None-Match
           in: header
-          description: The `ETag` that you have, with its quotes, or a list of them. They may be weak.
+          description: The `ETag` that you have, with its quotes, a list of them, or `*`. They may be weak.
           schema: {type: string}
         - $ref: '#/components/parameters/Consistency'
       responses:
@@ -226,8 +262,12 @@ paths:
       operationId: commitTxn
       tags: [keys]
       summary: Change several keys, all or none
-      description: >-
+      description: |
         Needs the right `write` on the resource and on changed keys, and `read` on checked keys.
+
+        A dry run lists why the store would refuse the transaction now, beginning with any problem
+        of a token. If you leave out `tokens`, they are not checked, so you can ask before you take
+        a lock.
       parameters:
         - $ref: '#/components/parameters/DryRun'
         - $ref: '#/components/parameters/IdempotencyKey'
@@ -287,7 +327,11 @@ paths:
       operationId: getDiff
       tags: [keys]
       summary: Compare a tree at two revisions
-      description: Needs the right `read` on all keys with the prefix.
+      description: |
+        Needs the right `read` on all keys with the prefix.
+
+        If values are gone, the response is 410 `compacted`, which names the `keys`. So is that of a
+        rollback.
       parameters:
         - $ref: '#/components/parameters/Prefix'
         - name: from
@@ -422,9 +466,15 @@ paths:
       operationId: writeBatch
       tags: [keys]
       summary: Make many independent writes
-      description: >-
+      description: |
         Each line is a put or delete with its own outcome, and needs the right `write` on its key.
         Its request ID is that of the batch, a dot and the number of the line.
+
+        - Lines run concurrently, but those of one key run in order, and so do those with a
+          `sequence` and the same token.
+        - Each line has its own limits. You may wait for its result before you send the next line.
+        - After an undecided line (429, 503 or 504), no further line begins. The rest get 503, or
+          507 if the disk is full.
       parameters:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
@@ -451,9 +501,12 @@ paths:
       operationId: watchKeys
       tags: [keys]
       summary: Follow the changes under a prefix
-      description: >-
+      description: |
         The answer does not end, so read it as a stream. `Accept` chooses the format. Needs the
         right `read` on all keys with the prefix.
+
+        A server-sent event has the revision as its `id`, the type as its `event`, and the JSON as
+        its `data`.
       parameters:
         - $ref: '#/components/parameters/Prefix'
         - name: after
@@ -577,7 +630,10 @@ paths:
       operationId: revokeLock
       tags: [locks]
       summary: Free a lock without its lease ID
-      description: All earlier tokens become stale. Needs the right `admin`.
+      description: |
+        All earlier tokens become stale. Needs the right `admin`.
+
+        Locks on keys under a revoked prefix stay held.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - name: token
@@ -603,7 +659,10 @@ paths:
       operationId: requireToken
       tags: [locks]
       summary: Refuse writes without a token forever
-      description: Needs the right `admin`.
+      description: |
+        Needs the right `admin`.
+
+        It applies even if nobody locks the resource.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/IdempotencyKey'
@@ -670,7 +729,10 @@ paths:
       operationId: reportPoint
       tags: [locks]
       summary: Report the highest token that another store has seen
-      description: Needs the right `lock`.
+      description: |
+        Needs the right `lock`.
+
+        A report is refused if its token is lower than the previous one, or was never issued.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - name: name
@@ -728,7 +790,10 @@ paths:
       operationId: getLock
       tags: [locks]
       summary: Show the holder, tokens and queue of a lock
-      description: Needs the right `read`.
+      description: |
+        Needs the right `read`.
+
+        It also shows the latest refusals, and works for a key that the lock of a prefix covers.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/Consistency'
@@ -769,7 +834,10 @@ paths:
       operationId: getFenced
       tags: [locks]
       summary: Ask whether a write needs a token
-      description: Needs the right `write`.
+      description: |
+        Needs the right `write`.
+
+        Unlike a write, it causes no refusal in the decisions and metrics.
       parameters:
         - $ref: '#/components/parameters/Key'
         - $ref: '#/components/parameters/Consistency'
@@ -849,7 +917,7 @@ paths:
           schema: {type: string, enum: [applied, refused]}
         - name: since
           in: query
-          description: Only the recent past, such as `10m`.
+          description: Only the recent past, such as `10m`, by the node's clock.
           schema: {type: string}
         - name: before
           in: query
@@ -879,7 +947,19 @@ paths:
       operationId: getTimeline
       tags: [evidence]
       summary: Show the locks, writes and refusals of a resource in order
-      description: Needs the right `read`.
+      description: |
+        Needs the right `read`.
+
+        It joins the decisions and the kept versions of keys into one history. That covers
+        everything under the resource, the locks on prefixes above it that you may read, and
+        restores. It leaves out waits and `lock_held`.
+
+        - A page has the newest `limit` events, oldest first.
+        - The writes of a transaction with one token are one event, named after the first key, and
+          so are equal refusals in a row.
+        - `leases` describes the tokens in these events, and up to eight other leases of that time.
+        - Only the writes of the first 2,000 keys are read. `reach` says how complete the history
+          is.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - name: before
@@ -941,12 +1021,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/terraform/{state}:
-    # This path also has the methods `LOCK` and `UNLOCK`, which OpenAPI can't describe.
+    # The tag terraform describes the methods `LOCK` and `UNLOCK`.
     get:
       operationId: getTerraformState
       tags: [terraform]
       summary: Read a Terraform state or its history
-      description: Needs the right `read` on `terraform/{state}/`.
+      description: |
+        Needs the right `read` on `terraform/{state}/`.
+
+        The status is 404 if there is no state.
       security: &withPassword [{secret: []}, {password: []}, {}]
       parameters:
         - $ref: '#/components/parameters/StateName'
@@ -981,9 +1064,14 @@ paths:
       operationId: storeTerraformState
       tags: [terraform]
       summary: Store a new version of a Terraform state
-      description: >-
+      description: |
         Send either `ID` and a body, or `rollback`. Only a rollback needs a request ID. Needs the
         rights `read`, `write` and `lock`.
+
+        - With `ID`, the status is 409 if that lock was released or revoked, or if somebody has
+          locked the state since. A second request with the same ID and body changes nothing.
+        - With `rollback`, it is 423 while the state is locked. Send an `Idempotency-Key` if you may
+          retry it.
       security: *withPassword
       parameters:
         - $ref: '#/components/parameters/StateName'
@@ -1021,7 +1109,10 @@ paths:
       operationId: deleteTerraformState
       tags: [terraform]
       summary: Delete a Terraform state with all its versions
-      description: Needs the rights `read`, `write` and `lock`.
+      description: |
+        Needs the rights `read`, `write` and `lock`.
+
+        The status is 423 while the state is locked. Send an `Idempotency-Key` if you may retry it.
       security: *withPassword
       parameters:
         - $ref: '#/components/parameters/StateName'
@@ -1044,8 +1135,10 @@ paths:
       operationId: getBackup
       tags: [backups]
       summary: Download the whole store
-      description: >-
+      description: |
         The download may break off, so check it with `fencekv verify`. Needs the right `backup`.
+
+        A node sends two backups at a time.
       parameters:
         - $ref: '#/components/parameters/Consistency'
       responses:
@@ -1120,7 +1213,11 @@ paths:
       operationId: changeAccess
       tags: [access]
       summary: Change principals and credentials
-      description: Needs the right `access`.
+      description: |
+        Needs the right `access`.
+
+        A change works at once, also on open connections, and closes the affected watches and waits.
+        `prefix`, `disabled`, `since` and `expires` must not be `null`.
       parameters:
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
@@ -1199,7 +1296,10 @@ paths:
       operationId: getClusterHealth
       tags: [cluster]
       summary: Ask all members how they are doing
-      description: Works without a leader. Needs the right `metrics`.
+      description: |
+        Works without a leader. Needs the right `metrics`.
+
+        A member that doesn't say is `unknown`.
       responses:
         '200':
           description: What the members said within three seconds.
@@ -1379,6 +1479,20 @@ paths:
       operationId: getReady
       tags: [cluster]
       summary: Check that the node can serve reads and writes
+      description: |
+        With `verbose`, the body has a line for each check, also with status 503:
+
+        - `started`: the node has caught up with a leader since its start.
+        - `leader`: it knows a leader.
+        - `commits`: the cluster commits writes, and the node has applied them within two seconds.
+        - `current`: the node was up to date in the last five seconds. The line only appears if it
+          fails.
+        - `disk-space`: it is above `--storage-low`. This only warns.
+        - `certificate-http`, `certificate-raft`: 30 days are left. This only warns. After expiry,
+          the days are negative.
+
+        Callers without the right `metrics` get the plain response, with the same status. Until
+        `started` passes, the node does not know who has that right, so ask over its admin socket.
       parameters:
         - name: verbose
           in: query
@@ -1517,7 +1631,10 @@ paths:
       operationId: openLink
       tags: [internal]
       summary: Switch to the protocol of the Go client
-      description: Needs HTTP/1.1 and the headers `Connection` and `Upgrade`. See docs/link.md.
+      description: |
+        Needs HTTP/1.1 and the headers `Connection` and `Upgrade`. See docs/link.md.
+
+        Only the calls on the link need rights.
       responses:
         '101':
           description: The connection is a link now.
@@ -1529,6 +1646,8 @@ paths:
       operationId: getPeer
       tags: [internal]
       summary: Tell another node who this one is
+      description: |
+        A member says only its name, unless the ID is that of a member.
       security: []
       parameters:
         - name: server
@@ -1570,7 +1689,9 @@ components:
       name: state
       in: path
       required: true
-      description: The name of a Terraform state, such as `shop/prod`.
+      description: >-
+        The name of a Terraform state, such as `shop/prod`. It is like a key, but has at most 256
+        bytes and no segment that begins with a dot.
       schema: {type: string}
     Key:
       name: key
@@ -1637,7 +1758,9 @@ components:
     FenceSequence:
       name: Fence-Sequence
       in: header
-      description: Numbers the writes with one token, from 1. Each is applied once and in order.
+      description: >-
+        Numbers the writes with one token, from 1. Each is applied once and in order, and needs no
+        request ID.
       schema: {type: integer, format: int64, minimum: 1}
     IfMatch:
       name: If-Match
@@ -1668,7 +1791,8 @@ components:
       in: header
       description: >-
         The `Fence-Revision` of any answer from before you first sent this request. If the store has
-        forgotten the request, a resend then gets `request_expired` instead of a second write.
+        forgotten the request, a resend then gets `request_expired` instead of a second write. Send
+        the same one in each retry.
       schema: {type: integer, format: int64}
     ChangeReason:
       name: Change-Reason
@@ -1720,7 +1844,15 @@ components:
     Last-Modified:
       description: >-
         When the value was written or restored, for tools that can't compare ETags. It is not a
-        condition, so `If-Modified-Since` always gets the value.
+        condition, so `If-Modified-Since` always gets the value, and `If-Unmodified-Since` is
+        refused. Responses have `Cache-Control: no-store`.
+
+        It comes from the leader's clock, so it can go back if that clock does. A rollback is a
+        write, and a restore counts as a write of all keys.
+
+        It is rounded down to a second for the first minute, and up afterwards. So it changes once
+        more after the last write, and a tool that polls also finds the second of two writes in one
+        second.
       schema: {type: string}
     Idempotency-Key:
       description: The request ID. The node generates one if you send none.
@@ -2254,19 +2386,21 @@ components:
           description: >-
             A key under the lock. The grant writes it, and the end of the lease deletes it. With
             `slots` it is the name in the slot. By default it is the resource, if there is a value.
+            It needs the mode `issue`.
         value: {type: string, description: The value of the key as text.}
         valueBase64: {type: string, format: byte, description: The value of the key as bytes.}
         contentType: {type: string}
         ifRevision:
           type: integer
           format: int64
-          description: The key must be at this revision, or with 0 not exist.
-        ifExists: {type: boolean, description: Whether the key must exist.}
+          description: The key must be at this revision, or with 0 not exist. Not with `waitMs` or `slots`.
+        ifExists: {type: boolean, description: Whether the key must exist. Not with `waitMs` or `slots`.}
         replace:
           type: boolean
           description: >-
             Takes the place of a lease that has `replace` too, unless somebody waits. The key must
             be the resource. A retry succeeds even if the key is gone by then, with an empty `leaseId`.
+            This is `fencekv put --ttl`.
         adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
@@ -2636,7 +2770,8 @@ components:
               type: integer
               format: int64
               description: >-
-                With `after`, how many entries in the range of this page are no longer kept.
+                With `after`, how many entries in the range of this page are no longer kept, whether
+                or not they would have matched. The numbers that a restore skips count, too.
             oldest:
               type: integer
               format: int64
@@ -2663,7 +2798,10 @@ components:
             names:
               type: array
               items: {type: string}
-              description: The principals, credentials or members that changed.
+              description: >-
+                The principals, credentials or members that changed. For a node that joins, also the
+                ID of its join secret. Only callers with the right `access` see who changed which
+                principals.
 
     Rollouts:
       description: The latest rollout of each prefix.
@@ -2914,7 +3052,9 @@ components:
             logins: {type: array, items: {$ref: '#/components/schemas/Login'}}
 
     AccessChange:
-      description: Changes in one step. Removals come first.
+      description: >-
+        Changes in one step. Removals come first. Then principals, credentials and issuers are
+        replaced, and `accessControl` is applied last.
       type: object
       properties:
         ifRevision:
@@ -2927,7 +3067,9 @@ components:
         removePrincipals:
           type: array
           items: {type: string}
-          description: Names. Their credentials are removed, too.
+          description: >-
+            Names. Their credentials are removed, too. A principal's certificates count again if you
+            create it again, so prefer `disabled` and `since`.
         removeCredentials: {type: array, items: {type: string}, description: IDs.}
         principals:
           type: array
