@@ -113,13 +113,47 @@ func playWay(ctx context.Context, b *backend, index int, all []story) *result {
 	return r
 }
 
-// row is the row of a result in the table.
-func (r result) row() string {
-	cells := []string{"**" + r.way.Store + "**, " + r.way.How}
+// cells is the row of a result in the table, without the name of the store.
+func (r result) cells() string {
+	cells := []string{r.way.How}
 	for _, v := range r.verdicts {
 		cells = append(cells, string(v))
 	}
-	return "| " + strings.Join(cells, " | ") + " |\n"
+	return strings.Join(cells, " | ") + " |"
+}
+
+// rows returns the rows of the table. Stores share a row if they are used in the same way and have
+// the same results. The rows of fencekv come first, and then the usual way of each other store.
+func rows(results []result) string {
+	var first, others []string
+	stores, seen := map[string][]string{}, map[string]bool{}
+	for _, r := range results {
+		cells := r.cells()
+		switch {
+		case stores[cells] != nil:
+		case r.way.Store == "fencekv" || !seen[r.way.Store]:
+			first = append(first, cells)
+		default:
+			others = append(others, cells)
+		}
+		stores[cells], seen[r.way.Store] = append(stores[cells], r.way.Store), true
+	}
+	var text strings.Builder
+	for _, cells := range slices.Concat(first, others) {
+		fmt.Fprintf(&text, "| **%s**, %s\n", strings.Join(stores[cells], ", "), cells)
+	}
+	return text.String()
+}
+
+// isOn reports whether the table on a page has this result. A row may go on with more stories.
+func (r result) isOn(page string) bool {
+	for line := range strings.Lines(page) {
+		stores, cells, _ := strings.Cut(strings.TrimPrefix(line, "| **"), "**, ")
+		if strings.HasPrefix(cells, r.cells()) && slices.Contains(strings.Split(stores, ", "), r.way.Store) {
+			return true
+		}
+	}
+	return false
 }
 
 // compare prints the table, and writes it into the docs if asked.
@@ -133,9 +167,12 @@ func compare(ctx context.Context, o options) error {
 	fmt.Fprintf(&text, "| %s |\n|%s\n", strings.Join(heads, " | "), strings.Repeat("---|", len(heads)))
 	versions := []string{"fencekv " + revision()}
 	var history strings.Builder
-	history.WriteString("What each worker did and saw: seconds since the story began, seconds that the step took, who, what, answer.\n")
+	for _, s := range stories() {
+		history.WriteString(wrap(s.name+": "+s.what, "  "))
+	}
+	history.WriteString("\nWhat each worker did and saw: seconds since the story began, seconds that the step took, who, what, response.\n")
+	text.WriteString(rows(results))
 	for _, r := range results {
-		text.WriteString(r.row())
 		history.WriteString(strings.Join(r.history, "\n") + "\n")
 		if v := r.way.Store + " " + r.version; r.version != "" && !slices.Contains(versions, v) {
 			versions = append(versions, v)
@@ -143,10 +180,6 @@ func compare(ctx context.Context, o options) error {
 	}
 	for _, line := range missing {
 		fmt.Fprintf(&text, "\nSkipped: %s\n", line)
-	}
-	text.WriteString("\n")
-	for _, s := range stories() {
-		text.WriteString(wrap("- **"+s.name+"**: "+s.what, "  "))
 	}
 	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make campaign NAME=comparison` on %s, with %s.", today(), strings.Join(versions, ", ")), ""))
 	os.Stdout.Write(text.Bytes())
@@ -173,8 +206,8 @@ func check(ctx context.Context, o options) error {
 	results, missing, err := playAll(ctx, o, quick)
 	errs := []error{err, <-experimented}
 	for _, r := range results {
-		if !strings.Contains(string(page), strings.TrimSuffix(r.row(), "\n")) { // the other stories come last
-			errs = append(errs, fmt.Errorf("comparison.md does not have this row:\n%s%s", r.row(), strings.Join(r.history, "\n")))
+		if !r.isOn(string(page)) {
+			errs = append(errs, fmt.Errorf("comparison.md does not have this row:\n%s%s", rows([]result{r}), strings.Join(r.history, "\n")))
 		}
 	}
 	for _, line := range missing {

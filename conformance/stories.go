@@ -18,15 +18,15 @@ type story struct {
 func stories() []story {
 	return []story{
 		{name: "paused", tell: tellPaused, what: "The process of A is stopped (SIGSTOP) before it writes. " +
-			"Its lease ends, and B takes over and writes. Then A continues."},
-		{name: "not written yet", tell: tellNotWritten, what: "A falls silent, and its lease ends. B has taken the lock and read the report, but has not written yet. Now A writes."},
-		{name: "expired", tell: tellExpired, what: "A falls silent, and its lease ends. Nobody takes over. Then A writes."},
+			"Its lease expires, and B takes over and writes. Then A continues."},
+		{name: "not written yet", tell: tellNotWritten, what: "A falls silent, and its lease expires. B has taken the lock and read the report, but has not written yet. Now A writes."},
+		{name: "expired", tell: tellExpired, what: "A falls silent, and its lease expires. Nobody takes over. Then A writes."},
 		{name: "released", tell: tellReleased, what: "A write of A is held up in the network, and A releases the lock. Nobody takes over. Then the write arrives."},
 		{name: "handed over", tell: tellHandedOver, what: "A write of A is held up in the network, and A releases the lock. B takes it, writes and releases it. Then the write of A arrives."},
 		{name: "deleted", tell: tellDeleted, what: "B takes over and deletes the report. The late write of A would bring it back."},
 		{name: "two keys", tell: tellTwoKeys, what: "One lock covers two keys. B takes over and writes only one of them. A writes the other one late."},
 		{name: "second turn", tell: tellSecondTurn, what: "A loses the lock to B, takes it again and writes. Then a write from its first turn arrives."},
-		{name: "sent again", tell: tellSentAgain, what: "A has written, but the answer is lost. B takes over and writes. Then A sends its write again."},
+		{name: "sent again", tell: tellSentAgain, what: "A has written, but the response is lost. B takes over and writes. Then A sends its write again."},
 		{name: "delivered twice", tell: tellTwice, what: "A writes twice under its lock. Then the first write arrives again."},
 		{name: "late release", tell: tellLateRelease, what: "A has lost the lock to B, and releases it. C must not get it while B has it."},
 		{name: "no lock", tell: tellNoLock, what: "While A has the lock, a program that knows nothing about locks writes."},
