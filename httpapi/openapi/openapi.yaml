@@ -3053,8 +3053,8 @@ components:
 
     AccessChange:
       description: >-
-        Changes in one step. Removals come first. Then principals, credentials and issuers are
-        replaced, and `accessControl` is applied last.
+        Changes in one step, in this order: `ifRevision`, the removals of principals and
+        credentials, `principals`, `credentials`, `removeIssuers`, `issuers`, `accessControl`.
       type: object
       properties:
         ifRevision:

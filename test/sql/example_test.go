@@ -26,8 +26,10 @@ func TestDatabasesPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, program, _ := strings.Cut(string(source), "\npackage main\n"); !strings.Contains(page, "```go\npackage main\n"+program+"```") {
-		t.Error("the program on the page is not examples/postgres/main.go")
+	_, excerpt, _ := strings.Cut(page, "```go\n")
+	excerpt, _, _ = strings.Cut(excerpt, "\n```")
+	if excerpt == "" || !strings.Contains(string(source), strings.ReplaceAll(excerpt, "\n", "\n\t")) {
+		t.Error("the code on the page is not that of examples/postgres/main.go")
 	}
 
 	url, store := newDatabase(t).url(), clienttest.New(t)
