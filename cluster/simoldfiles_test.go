@@ -85,6 +85,9 @@ func TestOldFilesOfAMajority(t *testing.T) {
 		reverts := []func(){net.saveDisk("n1"), net.saveDisk("n2")}
 		w.recover()
 		w.agree("before the cut")
+		if w.awaitLeader("") == "n3" { // it would keep the next acquire in its log
+			return false
+		}
 		net.isolate("n3")
 		forgotten := w.tokenOf("a")
 		for _, revert := range reverts {

@@ -42,7 +42,7 @@ func (g *registrant) register(value string) {
 	begin := g.run.now()
 	acquire := wire.Acquire{Holder: "registrant", TTLMs: ttl.Milliseconds(), Value: &value}
 	a := g.send("POST", "/v1/acquire/"+g.key, harness.Header{"Request-Id": value}, acquire)
-	if a.Status != http.StatusOK {
+	if a.Status != http.StatusCreated {
 		return
 	}
 	granted := harness.Decode[wire.Granted](g.run.t, a)

@@ -255,6 +255,8 @@ func understand(c *call, a harness.Answer) answer {
 		return answer{Fate: refused, Code: in.Code} // the model has no such answer
 	case reads && a.Status != http.StatusNotFound, out.Fate == "not_applied":
 		return answer{Fate: unsent}
+	case strings.Contains(string(a.Body), "This node changed nothing"): // it has noticed the proxy, which never resends
+		return answer{Fate: unsent}
 	case in.Code == string(wire.CodeOutcomeUnknown):
 		return answer{Fate: unknown}
 	case c.Op == opAcquire && in.Code == string(wire.CodeNotHolder): // it had the lock, and has lost it
