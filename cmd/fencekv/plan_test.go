@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -21,25 +22,21 @@ type pipeline struct {
 	t      *testing.T
 	store  *clienttest.Server
 	flags  []string
-	plan   string // the file for PLAN
-	meddle atomic.Pointer[func(forward func(respond bool))]
+	plan   string                           // the file for PLAN
+	meddle atomic.Pointer[http.HandlerFunc] // handles the next change instead of node
+	node   http.Handler
 }
 
 func newPipeline(t *testing.T) *pipeline {
 	p := &pipeline{t: t, store: clienttest.New(t), plan: filepath.Join(t.TempDir(), "plan")}
-	node := proxy.HTTP(p.store.URL)
+	p.node = proxy.HTTP(p.store.URL)
 	front := httptest.NewServer(proxy.WithoutLinks(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		changes := !r.URL.Query().Has("dry-run") && (r.URL.Path == wire.RouteTxn || strings.HasPrefix(r.URL.Path, wire.RouteRollback))
 		if meddle := p.meddle.Load(); changes && meddle != nil && p.meddle.CompareAndSwap(meddle, nil) {
-			(*meddle)(func(respond bool) {
-				if !respond {
-					w = httptest.NewRecorder()
-				}
-				node.ServeHTTP(w, r)
-			})
+			(*meddle)(w, r)
 			return
 		}
-		node.ServeHTTP(w, r)
+		p.node.ServeHTTP(w, r)
 	})))
 	t.Cleanup(front.Close)
 	p.flags = []string{"--addr", front.URL, "--timeout", "1m", "--yes"}
@@ -47,6 +44,8 @@ func newPipeline(t *testing.T) *pipeline {
 	p.flags = append(p.flags, "--fence-token", regexp.MustCompile(`"token":(\d+)`).FindStringSubmatch(granted)[1])
 	return p
 }
+
+func (p *pipeline) atNextChange(handle http.HandlerFunc) { p.meddle.Store(&handle) }
 
 // run checks the exit code of a command line, and that its output matches a pattern.
 func (p *pipeline) run(line, stdin string, want int, pattern string) string {
@@ -77,13 +76,13 @@ func (p *pipeline) interrupt(line string, arrives bool) string {
 	defer cancel()
 	over := make(chan struct{})
 	defer close(over)
-	p.meddle.Store(new(func(forward func(respond bool)) {
+	p.atNextChange(func(_ http.ResponseWriter, r *http.Request) {
 		if arrives {
-			forward(false)
+			p.node.ServeHTTP(httptest.NewRecorder(), r)
 		}
 		cancel()
 		<-over
-	}))
+	})
 	out, code := p.runUntil(ctx, line, "")
 	if code != wire.ExitUnknown {
 		p.t.Fatalf("%s: exit code %d after the interrupt:\n%s", line, code, out[max(0, len(out)-2000):])
@@ -96,10 +95,10 @@ func TestPlanIsCheckedInTheLog(t *testing.T) {
 	t.Parallel()
 	p := newPipeline(t)
 	p.run("diff - app/ --out PLAN", "a: 1", 0, "")
-	p.meddle.Store(new(func(forward func(respond bool)) {
+	p.atNextChange(func(w http.ResponseWriter, r *http.Request) {
 		p.runUntil(t.Context(), "put app/hot 1 --reason outage", "")
-		forward(true)
-	}))
+		p.node.ServeHTTP(w, r)
+	})
 	p.run("apply PLAN", "", 4, `outage +add hot`)
 	p.run("get app/a", "", wire.ExitNotFound, "")
 }
@@ -148,4 +147,24 @@ func TestRollbackIsRepeatedSafely(t *testing.T) {
 	p.run(line, "", 4, "newer")
 	p.run(repeat(false), "", 0, "1 key rolled back")
 	p.run("get app/a", "", 0, "^3\n")
+}
+
+// If this fails, a rollback that may have taken effect is reported as refused.
+func TestRollbackStaysUnknown(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	p.run("put app/a 1", "", 0, "")
+	respond := func(w http.ResponseWriter, problem wire.Problem) {
+		w.Header().Set(wire.HeaderNode, "n1")
+		w.Header().Set("Content-Type", wire.TypeProblem)
+		w.WriteHeader(problem.Status)
+		_ = json.NewEncoder(w).Encode(problem) // the exit code shows a failure
+	}
+	p.atNextChange(func(w http.ResponseWriter, _ *http.Request) {
+		p.atNextChange(func(w http.ResponseWriter, _ *http.Request) {
+			respond(w, wire.Problem{Code: wire.CodeUnauthenticated, Status: http.StatusUnauthorized, Outcome: wire.NotApplied})
+		})
+		respond(w, wire.Problem{Code: wire.CodeOutcomeUnknown, Status: http.StatusGatewayTimeout, Outcome: wire.Unknown})
+	})
+	p.run("rollback app/ --request-id undo", "", wire.ExitUnknown, "--request-id undo --request-base")
 }

@@ -65,7 +65,7 @@ new ones in plain text, but not the old ones.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes, err := diff(a, cmd, args, &f)
 			if err != nil {
-				return trees.Report(a, err)
+				return trees.Report(a, cli.AsRefusal(err))
 			}
 			if f.exitCode && len(changes) > 0 {
 				return exitDifferent

@@ -148,7 +148,7 @@ func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) erro
 	// Ask in this direction, because plan.To can be 0, which means now as the end of a diff.
 	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values())
 	if err != nil {
-		return err
+		return cli.AsRefusal(err)
 	}
 	planned := make(map[string]bool, len(plan.Keys)) // a rollback leaves out the keys of leases
 	for _, k := range plan.Keys {

@@ -108,12 +108,12 @@ func Outdated(prefix string, changes []wire.TreeChange, advice string) *Outdated
 }
 
 // Report prints an *OutdatedError with its changes, and returns its exit status. It returns other
-// errors as cli.AsRefusal does.
+// errors as they are.
 func Report(a *cli.App, err error) error {
 	const shown = 10
 	e, outdated := errors.AsType[*OutdatedError](err)
 	if !outdated {
-		return cli.AsRefusal(err)
+		return err
 	}
 	info, _ := wire.Lookup(wire.CodeRevisionMismatch)
 	if a.Flags.Output == cli.AsJSON {
