@@ -94,7 +94,7 @@ store refuses the worker's late writes.`,
 	}
 	root.AddCommand(
 		serve.Command(a), admin.ReadyCommand(a), demo.DevCommand(a), demo.Command(a), admin.BenchCommand(a),
-		keys.PutCommand(a), keys.GetCommand(a), keys.DeleteCommand(a), keys.ListCommand(a), keys.HistoryCommand(a), keys.WatchCommand(a),
+		keys.PutCommand(a), keys.GetCommand(a), keys.DeleteCommand(a), keys.EraseCommand(a), keys.ListCommand(a), keys.HistoryCommand(a), keys.WatchCommand(a),
 		config.DiffCommand(a), config.RollbackCommand(a), keys.TxnCommand(a), config.ImportCommand(a), config.ExportCommand(a), config.ApplyCommand(a), rollout.ExecCommand(a), rollout.RenderCommand(a),
 		rollout.Command(a),
 		locks.AcquireCommand(a), locks.RenewCommand(a), locks.ReleaseCommand(a), locks.LockCommand(a), locks.LocksCommand(a), postgres.Command(a),

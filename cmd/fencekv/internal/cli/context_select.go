@@ -55,7 +55,7 @@ var impacts = map[impact][]string{
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
 		"access issuer set", "access issuer map", "access issuer unmap", "access issuer remove",
 	},
-	impactDestroy: {"restore", "locks revoke", "members remove", "upgrade finalize"},
+	impactDestroy: {"restore", "erase", "locks revoke", "members remove", "upgrade finalize"},
 }
 
 func ImpactOf(cmd *cobra.Command) impact {

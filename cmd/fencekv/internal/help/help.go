@@ -15,7 +15,7 @@ const helpColumns = 80
 // CommandGroups is the overview in fencekv --help.
 var CommandGroups = []struct{ title, Commands string }{
 	{"Try it", "dev demo"},
-	{"Keys", "get put delete list watch txn import policy"},
+	{"Keys", "get put delete erase list watch txn import policy"},
 	{"Locks", "lock acquire renew release locks postgres"},
 	{"Configuration", "diff apply export history rollback exec render terraform"},
 	{"Files", "publish fetch gc"},

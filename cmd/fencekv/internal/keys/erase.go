@@ -1,0 +1,93 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const afterErase = `The values usually leave the disks within a minute. That takes longer under
+steady writes, or while a node is down. Until then, its metric
+fencekv_erase_pending is 1. Backups keep the values, so change the secret too.`
+
+func EraseCommand(a *cli.App) *cobra.Command {
+	var f cli.WriteFlags
+	cmd := &cobra.Command{
+		Use:   "erase KEY",
+		Short: "Remove the earlier values of a key for good",
+		Long: `Remove the earlier values of a key for good, for example a password that was
+stored by mistake. The current value stays, so overwrite or delete the key
+first. erase needs the right admin, and asks first. A script must pass --yes.
+
+` + afterErase,
+		Example:           "  fencekv erase app/web/db --reason 'had a password'",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE:              func(cmd *cobra.Command, args []string) error { return erase(a, cmd, args[0], &f) },
+	}
+	f.DefineRequest(cmd)
+	return cmd
+}
+
+func erase(a *cli.App, cmd *cobra.Command, key string, f *cli.WriteFlags) error {
+	if problem := fsm.KeyProblem(key); problem != "" {
+		return fmt.Errorf("key %q %s", key, problem)
+	}
+	op := client.Call{Method: http.MethodPost, Path: wire.RouteErase + wire.KeyPath(key)}
+	if err := f.Apply(cmd, &op, 0); err != nil {
+		return err
+	}
+	c, err := a.Caller()
+	if err != nil {
+		return err
+	}
+	effect, err := describeErase(cmd.Context(), c.Client, key)
+	if err != nil {
+		return err
+	}
+	if err := cli.Confirm(cmd.Context(), a, effect, "Erase for good?"); err != nil {
+		return err
+	}
+	var done wire.Changed
+	err = a.Ask(cmd, op, &done, func() term.Sheet {
+		return term.Sheet{Head: []string{"key", "revision", ""}, Rows: [][]string{{key, term.Number(done.Revision), done.Code}}}
+	})
+	if err == nil {
+		fmt.Fprintln(a.Stderr, afterErase)
+	}
+	return err
+}
+
+// describeErase says what goes and what stays.
+func describeErase(ctx context.Context, c *client.Client, key string) (string, error) {
+	h, err := c.History(ctx, key)
+	name := term.Printable(key)
+	switch code := client.CodeOf(err); {
+	case code == wire.CodeKeyNotFound:
+		return "The store knows no key " + name + ", so check the spelling. If it was deleted long ago, this removes what is left on the disks.", nil
+	case code == wire.CodeForbidden: // an administrator may lack the right to read
+		return "This erases all earlier values of " + name + ". Its current value stays.", nil
+	case err != nil:
+		return "", cli.AsRefusal(err)
+	}
+	values := 0
+	for _, v := range h.History {
+		if !v.Deleted {
+			values++
+		}
+	}
+	effect := fmt.Sprintf("This erases %s%s of %s.", term.Mark(len(h.History) == wire.MaxPage, "at least "), trees.CountOf(values, "earlier value"), name)
+	if !h.Deleted {
+		effect += fmt.Sprintf("\nThe current value (%s) stays. If that is the secret, overwrite or delete the key first.", cli.VersionName(h.Version))
+	}
+	return effect, nil
+}
