@@ -46,10 +46,10 @@ chaos: ## workers on a cluster in which everything fails, for DURATION, with fau
 	mkdir -p bin/chaos
 	$(GO) test ./test/fault -run AllFaults -count=1 -v -timeout 0 -args -results $(CURDIR)/bin/chaos -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
-bench: $(if $(NAME),build bin/etcd) ## micro-benchmarks, or NAME=protection, overload, leases, growth, endurance, connections or restart; writes to bin/bench/
+bench: $(if $(NAME),build) ## micro-benchmarks, or NAME=protection, overload, leases, growth, endurance, connections or restart; writes to bin/bench/
 	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi)
 
-bench-peers: build bin/etcd ## fencekv against etcd, three processes each; writes to bin/bench/
+bench-peers: build bin/etcd bin/nats-server ## fencekv against etcd and NATS, three processes each; writes to bin/bench/
 	$(call measure,peers)
 
 measure = cd test/bench && $(GO) build -o ../../bin/fencekv-bench . && ../../bin/fencekv-bench $(1) -reports ../../bin/bench \
@@ -57,6 +57,9 @@ measure = cd test/bench && $(GO) build -o ../../bin/fencekv-bench . && ../../bin
 
 bin/etcd: test/bench/go.mod
 	cd test/bench && $(GO) build -o ../../bin/etcd go.etcd.io/etcd/server/v3
+
+bin/nats-server: test/bench/go.mod
+	cd test/bench && $(GO) build -o ../../bin/nats-server github.com/nats-io/nats-server/v2
 
 # A release uses exactly the Go version of go.mod, because another one would give other bytes.
 RELEASE = GOTOOLCHAIN=$(shell sed -n 's/^toolchain //p' go.mod) $(GO) run -C deploy/release .

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -50,7 +49,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &bench{Options: o, control: control, value: make([]byte, o.ValueSize)}
+	b := &bench{Options: o, control: control}
 	defer b.close()
 	nodes, err := targets(ctx, control, o.To)
 	if err != nil {
@@ -58,9 +57,6 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	if err := b.connect(nodes); err != nil {
 		return nil, err
-	}
-	for i := range b.value {
-		b.value[i] = byte('a' + rand.IntN(26))
 	}
 	fill, err := b.missesKeys(ctx)
 	if err != nil {

@@ -3,8 +3,10 @@ package load
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +23,6 @@ type bench struct {
 	control *client.Client       // prepares the run and cleans up
 	clients []*client.Client     // carry the load, each to one node
 	fence   []client.WriteOption // token of the lock that covers the keys; empty for plain writes
-	value   []byte
 }
 
 // connect makes the clients that carry the load.
@@ -63,8 +64,17 @@ func (b *bench) operation() (string, Operation) {
 func (b *bench) clientOf(caller int) *client.Client { return b.clients[caller%len(b.clients)] }
 
 func (b *bench) put(ctx context.Context, caller int, key string) string {
-	_, err := b.clientOf(caller).Put(ctx, key, b.value, b.fence...)
+	_, err := b.clientOf(caller).Put(ctx, key, RandomValue(b.ValueSize), b.fence...)
 	return codeOf(err)
+}
+
+// RandomValue returns a new value that doesn't compress. Equal values would make snapshots too cheap.
+func RandomValue(size int) []byte {
+	value := make([]byte, 0, size+8)
+	for len(value) < size {
+		value = binary.LittleEndian.AppendUint64(value, rand.Uint64())
+	}
+	return value[:size]
 }
 
 func (b *bench) getWith(options ...client.ReadOption) Operation {

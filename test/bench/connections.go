@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -24,20 +22,16 @@ const (
 // connections compares reads that each open a connection, like those of curl and nginx, with reads over
 // kept connections. All callers have one address.
 func connections(ctx context.Context, o *options) error {
-	s, err := newFencekv(o.fencekv, o.data)
+	s, err := startFencekv(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer s.remove()
-	defer s.stop()
-	if err := s.start(ctx); err != nil {
-		return err
-	}
-	leader, _, err := s.leader(ctx)
+	defer discard(s)
+	leader, err := s.leaderURL(ctx)
 	if err != nil {
 		return err
 	}
-	url := s.http[slices.Index(s.members, leader)] + "/v1/kv/poke"
+	url := leader + "/v1/kv/poke"
 	var kept, fresh, ratios []float64
 	var failed readFailures
 	for range o.rounds {
@@ -52,11 +46,7 @@ func connections(ctx context.Context, o *options) error {
 	t.head("kept connections", "a connection for each request", "ratio", "resets", "other failures", "target")
 	t.row(fmt.Sprintf("%.0f", median(kept)), fmt.Sprintf("%.0f", median(fresh)), spread(ratios),
 		strconv.FormatInt(failed.resets.Load(), 10), strconv.FormatInt(failed.others.Load(), 10), fmt.Sprintf("%.2f, no reset", connectionTarget))
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	return saveReport(o.reports, "connections", t.Bytes())
+	return t.publish(o.reports, "connections")
 }
 
 // readFailures counts the reads that got no value.

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/fencekv/fencekv/internal/local"
 )
 
 // Endurance keeps a cluster at its full rate, in so many parts.
@@ -28,22 +26,11 @@ type sample struct {
 // endurance writes at the full rate for o.duration and looks at what the members
 // hold meanwhile.
 func endurance(ctx context.Context, o *options) error {
-	s, err := newFencekv(o.fencekv, o.data)
+	s, err := startFencekv(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer s.remove()
-	defer s.stop()
-	profiles, err := local.FreeAddresses(len(s.members))
-	if err != nil {
-		return err
-	}
-	for i, m := range s.members {
-		m.Args = append(m.Args, "--pprof", profiles[i])
-	}
-	if err := s.start(ctx); err != nil {
-		return err
-	}
+	defer discard(s)
 	if err := fill(ctx, s, enduranceKeys, enduranceKeys); err != nil {
 		return err
 	}
@@ -53,7 +40,7 @@ func endurance(ctx context.Context, o *options) error {
 	t.head("after", "writes a second", "p99 ms", "request records", "heap, collected", "resident", "goroutines", "on disk")
 	row := func(after time.Duration, r result) error {
 		var sum sample
-		for _, address := range profiles {
+		for _, address := range s.profiles {
 			one, err := sampleOf(address)
 			if err != nil {
 				return err
@@ -95,11 +82,7 @@ func endurance(ctx context.Context, o *options) error {
 			return err
 		}
 	}
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	return saveReport(o.reports, "endurance", t.Bytes())
+	return t.publish(o.reports, "endurance")
 }
 
 // sampleOf asks the profiles of a node for the size of its heap and the number of

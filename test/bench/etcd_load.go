@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -29,29 +28,29 @@ func (s *etcd) run(ctx context.Context, w work) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	l := &etcdLoad{clients: clients, value: strings.Repeat("v", w.size), id: strconv.FormatInt(time.Now().UnixNano(), 36)}
-	var operate etcdOperation
+	l := &etcdLoad{clients: clients, work: w, id: strconv.FormatInt(time.Now().UnixNano(), 36)}
+	operate := l.fencedWrite
 	switch w.kind {
 	case linearizable:
-		operate, err = l.get, l.fill(ctx, w.keys)
-	case acquireRelease:
+		operate = l.get
+	case treeRead:
+		operate = l.getTree
+	case acquireRelease, handover:
 		operate = l.lockUnlock
-		l.mutexes, err = s.newMutexes(ctx, clients, w.clients)
+		l.mutexes, err = s.newMutexes(ctx, clients, w)
 	default:
-		operate = l.fencedWrite
 		_, err = clients[0].Put(ctx, fenceKey, fenceToken)
 	}
 	if err != nil {
 		return result{}, err
 	}
-	loop := load.Loop{Clients: w.clients, Warmup: w.warmup, Duration: w.duration, Count: w.count, Prefix: "bench", Keys: w.keys, Sequential: w.inOrder}
-	return resultOf(loop.Run(ctx, operate.code)), ctx.Err()
+	return w.loop(ctx, operate)
 }
 
-// newMutexes returns a lock for each caller. All runs share the leases, so that granting them does
+// newMutexes returns the mutex of each caller. All runs share the leases, so that granting them does
 // not count as part of a measurement.
-func (s *etcd) newMutexes(ctx context.Context, clients []*clientv3.Client, callers int) (mutexes []*concurrency.Mutex, err error) {
-	for i := range callers {
+func (s *etcd) newMutexes(ctx context.Context, clients []*clientv3.Client, w work) (mutexes []*concurrency.Mutex, err error) {
+	for i := range w.clients {
 		client := clients[i%len(clients)]
 		if i == len(s.leases) {
 			granted, err := client.Grant(ctx, 24*60*60)
@@ -64,45 +63,32 @@ func (s *etcd) newMutexes(ctx context.Context, clients []*clientv3.Client, calle
 		if err != nil {
 			return nil, err
 		}
-		mutexes = append(mutexes, concurrency.NewMutex(session, "bench-locks/"+strconv.Itoa(i)))
+		name := "bench-locks/" + strconv.Itoa(i)
+		if w.kind == handover {
+			name = contendedLock
+		}
+		mutexes = append(mutexes, concurrency.NewMutex(session, name))
 	}
 	return mutexes, nil
-}
-
-type etcdOperation func(ctx context.Context, caller int, key string) error
-
-// code is the operation as a load.Operation.
-func (operate etcdOperation) code(ctx context.Context, caller int, key string) string {
-	if err := operate(ctx, caller, key); err != nil {
-		return err.Error()
-	}
-	return ""
 }
 
 // etcdLoad has the operations of one run.
 type etcdLoad struct {
 	clients  []*clientv3.Client
 	mutexes  []*concurrency.Mutex // by caller
-	value    string
+	work     work
 	id       string // begins the request IDs of this run
 	requests atomic.Int64
 }
 
 func (l *etcdLoad) clientOf(caller int) *clientv3.Client { return l.clients[caller%len(l.clients)] }
 
-// fill writes the keys that reads ask for, unless they are all there.
-func (l *etcdLoad) fill(ctx context.Context, keys int64) error {
-	found, err := l.clients[0].Get(ctx, "bench/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-	if err != nil || found.Count >= keys {
+func (l *etcdLoad) getTree(ctx context.Context, caller int, _ string) error {
+	found, err := l.clientOf(caller).Get(ctx, l.work.keyPrefix()+"/", clientv3.WithPrefix())
+	if err != nil {
 		return err
 	}
-	loop := load.Loop{Clients: 64, Duration: time.Hour, Count: keys, Prefix: "bench", Keys: keys, Sequential: true}
-	return loop.Run(ctx, etcdOperation(l.put).code).Err()
-}
-
-func (l *etcdLoad) put(ctx context.Context, caller int, key string) error {
-	_, err := l.clientOf(caller).Put(ctx, key, l.value)
-	return err
+	return l.work.checkCount(len(found.Kvs))
 }
 
 func (l *etcdLoad) get(ctx context.Context, caller int, key string) error {
@@ -126,7 +112,7 @@ func (l *etcdLoad) fencedWrite(ctx context.Context, caller int, key string) erro
 	request := "requests/" + l.id + "-" + strconv.FormatInt(l.requests.Add(1), 10)
 	answer, err := l.clientOf(caller).Txn(ctx).
 		If(clientv3.Compare(clientv3.Value(fenceKey), "=", fenceToken), clientv3.Compare(clientv3.CreateRevision(request), "=", 0)).
-		Then(clientv3.OpPut(key, l.value), clientv3.OpPut(request, key+" "+fenceToken)).
+		Then(clientv3.OpPut(key, string(load.RandomValue(l.work.size))), clientv3.OpPut(request, key+" "+fenceToken)).
 		Commit()
 	if err == nil && !answer.Succeeded {
 		return errors.New("refused")

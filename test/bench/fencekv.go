@@ -7,13 +7,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/internal/load"
 	"github.com/fencekv/fencekv/internal/local"
 )
@@ -21,11 +25,13 @@ import (
 // fencekv is three fencekv processes with their default settings.
 type fencekv struct {
 	trio
-	binary string
-	http   []string // base URLs
-	client *http.Client
-	secret string   // of a principal with all rights; empty if the cluster is open
-	env    []string // gives `fencekv bench` its credential
+	binary   string
+	http     []string      // base URLs
+	profiles []string      // addresses of --pprof
+	config   client.Config // for Go clients in this process
+	client   *http.Client
+	secret   string   // of a principal with all rights; empty if the cluster is open
+	env      []string // gives `fencekv bench` its credential
 }
 
 // newFencekv lays out a cluster; extra are flags for every member.
@@ -42,8 +48,26 @@ func newFencekv(binary, root string, extra ...string) (*fencekv, error) {
 		trio: trio{label: "fencekv", dir: dir}, binary: binary, http: cluster.Endpoints(),
 		client: &http.Client{Timeout: 10 * time.Second},
 	}
-	for _, n := range cluster.Nodes {
+	s.config.Endpoints = s.http
+	if s.profiles, err = local.FreeAddresses(len(cluster.Nodes)); err != nil {
+		return nil, err
+	}
+	for i, n := range cluster.Nodes {
+		n.SetFlag("--pprof", s.profiles[i])
 		s.members = append(s.members, &n.Process)
+	}
+	return s, nil
+}
+
+// startFencekv starts a new cluster. Call discard when you are done with it.
+func startFencekv(ctx context.Context, o *options, extra ...string) (*fencekv, error) {
+	s, err := newFencekv(o.fencekv, o.data, extra...)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx); err != nil {
+		discard(s)
+		return nil, err
 	}
 	return s, nil
 }
@@ -94,13 +118,66 @@ func (s *fencekv) leader(ctx context.Context) (found *local.Process, term uint64
 }
 
 func (s *fencekv) run(ctx context.Context, w work) (result, error) {
+	switch {
+	case w.wrk:
+		return s.runWrk(ctx, w)
+	case w.kind == treeRead || w.kind == handover:
+		return s.runHere(ctx, w)
+	}
 	command := map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
-	return s.bench(ctx, "bench", command[w.kind],
+	return s.bench(ctx, "bench", command[w.kind], "--prefix", w.keyPrefix(),
 		"--clients", strconv.Itoa(w.clients), "--duration", w.duration.String(), "--warmup", w.warmup.String(),
 		"--count", strconv.FormatInt(w.count, 10), "--keys", strconv.FormatInt(w.keys, 10),
 		"--sequential="+strconv.FormatBool(w.inOrder), "--value-size", strconv.Itoa(w.size),
 		"--to", cmp.Or(w.to, load.ToLeader), "--connections", strconv.Itoa(max(1, w.connections)),
 		"--http="+strconv.FormatBool(w.http), "-o", "json")
+}
+
+// runHere does the work that fencekv's own load tool doesn't know.
+func (s *fencekv) runHere(ctx context.Context, w work) (result, error) {
+	c, err := client.New(s.config)
+	if err != nil {
+		return result{}, err
+	}
+	defer c.Close()
+	if w.kind == treeRead {
+		return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
+			tree, err := c.Tree(ctx, w.keyPrefix()+"/")
+			if err != nil {
+				return err
+			}
+			return w.checkCount(len(tree.Keys))
+		})
+	}
+	return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
+		lease, err := c.Lock(ctx, contendedLock, client.LockOptions{Holder: "bench", TTL: time.Minute, Wait: time.Minute})
+		if err != nil {
+			return err
+		}
+		return lease.Release(ctx)
+	})
+}
+
+// profile saves a CPU profile of the leader, from now until d has passed.
+func (s *fencekv) profile(ctx context.Context, d time.Duration, path string) error {
+	leader, _, err := s.leader(ctx)
+	if err != nil {
+		return err
+	}
+	address := s.profiles[slices.Index(s.members, leader)]
+	response, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", address, max(1, d/time.Second)))
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	profile, err := io.ReadAll(response.Body)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(path), 0o755)
+	}
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, profile, 0o644)
 }
 
 // bench runs fencekv's own load tool. It leaves the keys to the next run, because some

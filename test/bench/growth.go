@@ -59,14 +59,10 @@ func growth(ctx context.Context, o *options) error {
 	for _, g := range sizes {
 		t.row(g.cells()...)
 	}
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	if err := plotSizes(o.reports, sizes); err != nil {
+	if err := t.publish(o.reports, "growth"); err != nil || o.reports == "" {
 		return err
 	}
-	return saveReport(o.reports, "growth", t.Bytes())
+	return plotSizes(o.reports, sizes)
 }
 
 func (g grown) cells() []string {
@@ -79,15 +75,11 @@ func (g grown) cells() []string {
 
 // withCluster runs do on a new cluster whose request records stay.
 func withCluster(ctx context.Context, o *options, do func(s *fencekv) error) error {
-	s, err := newFencekv(o.fencekv, o.data, "--request-retention", "24h", "--max-value", "1048576")
+	s, err := startFencekv(ctx, o, "--request-retention", "24h", "--max-value", "1048576")
 	if err != nil {
 		return err
 	}
-	defer s.remove()
-	defer s.stop()
-	if err := s.start(ctx); err != nil {
-		return err
-	}
+	defer discard(s)
 	return do(s)
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,15 +23,11 @@ const (
 
 // leases measures how much of their rate writes keep while Go clients renew many leases.
 func leases(ctx context.Context, o *options) error {
-	s, err := newFencekv(o.fencekv, o.data)
+	s, err := startFencekv(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer s.remove()
-	defer s.stop()
-	if err := s.start(ctx); err != nil {
-		return err
-	}
+	defer discard(s)
 	// Writes get slower until the store has as many request records as it keeps.
 	writes := work{kind: fencedWrite, clients: 256, duration: time.Hour, count: fsm.DefaultSettings().MaxRequests, keys: 1000, size: 256}
 	if _, err := s.run(ctx, writes); err != nil {
@@ -68,11 +63,7 @@ func leases(ctx context.Context, o *options) error {
 	t.row("their p99 in ms", fmt.Sprintf("%.0f / %.0f", before.P99, with.P99))
 	t.row("share of the rate that writes keep (target: 0.8)", fmt.Sprintf("%.2f", with.PerSecond/before.PerSecond))
 	t.row("failed writes / elections with leases", fmt.Sprintf("%d / %d", with.Errors, with.Elections))
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	return saveReport(o.reports, "leases", t.Bytes())
+	return t.publish(o.reports, "leases")
 }
 
 // takeLeases takes the locks. Their clients renew them until ctx ends.

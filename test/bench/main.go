@@ -1,7 +1,7 @@
 // Command bench measures fencekv on this machine, as processes and over its API,
-// and holds it against etcd doing the same work:
+// and holds it against etcd and NATS doing the same work:
 //
-//	bench peers       the table of ratios against etcd
+//	bench peers       the table of ratios to etcd and NATS
 //	bench protection  what access control and TLS cost
 //	bench overload    what three times its capacity does to a node
 //	bench connections what it costs to open a connection for each request
@@ -21,6 +21,9 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -28,14 +31,17 @@ import (
 type options struct {
 	fencekv  string        // binary
 	etcd     string        // binary
+	nats     string        // binary
+	profiles string        // directory for CPU profiles; empty for none
+	peers    []string      // to compare with
 	data     string        // directory on the disk to measure
 	reports  string        // directory for tables and plots; empty to print only
 	rounds   int           // of each measurement
 	duration time.Duration // of one
 	keys     int64         // of the large state
 	rows     []string      // of peers
-	callers  []int         // of peers and protection
-	partial  bool          // rows or callers were chosen
+	callers  []int         // of peers and protection; nil for those of each row
+	partial  bool          // rows, peers or callers were chosen
 	quick    bool
 }
 
@@ -56,30 +62,61 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
 		return errors.New("which of peers, protection, overload, connections, growth, endurance, leases, restart?")
 	}
-	o := options{rows: rowNames, callers: []int{1, 64}, duration: 5 * time.Second}
+	o := options{rows: rowNames(), peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second}
 	if args[0] == "peers" {
-		o.callers, o.duration = []int{1, 16, 64, 256}, 2*time.Second
+		o.callers, o.duration = nil, 10*time.Second // a busy node takes a snapshot in that time
 	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
+	f.StringVar(&o.nats, "nats", "../../bin/nats-server", "`binary` to compare with")
+	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection")
 	f.StringVar(&o.data, "data", "../../bin/bench-data", "scratch `directory`, on the disk to measure")
 	f.StringVar(&o.reports, "reports", "", "`directory` for the tables and plots; empty to print them only")
 	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
 	f.DurationVar(&o.duration, "duration", o.duration, "how long to measure one thing")
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
-	f.Func("rows", "`list` of the rows of peers: write, followers, read, lock, tls, failover; http adds plain HTTP to them", o.setRows)
+	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
+	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers and protection, such as 1,64", o.setCallers)
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
-	var err error
-	if o.fencekv, err = filepath.Abs(o.fencekv); err != nil {
-		return err
+	if o.rounds < 1 || o.duration <= 0 {
+		return errors.New("-rounds and -duration must be above zero")
 	}
-	if o.etcd, err = filepath.Abs(o.etcd); err != nil {
-		return err
+	for _, binary := range []*string{&o.fencekv, &o.etcd, &o.nats} {
+		var err error
+		if *binary, err = filepath.Abs(*binary); err != nil {
+			return err
+		}
 	}
 	return commands[args[0]](ctx, &o)
+}
+
+// setList returns the reader of a flag that chooses among names.
+func (o *options) setList(chosen *[]string, names []string) func(string) error {
+	return func(list string) error {
+		*chosen, o.partial = strings.Split(list, ","), true
+		for _, name := range *chosen {
+			if !slices.Contains(names, name) {
+				return fmt.Errorf("%q is not one of %s", name, strings.Join(names, ", "))
+			}
+		}
+		return nil
+	}
+}
+
+// setCallers reads the flag -callers.
+func (o *options) setCallers(list string) error {
+	o.callers, o.partial = nil, true
+	for text := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 {
+			return fmt.Errorf("%q is not a number above zero", text)
+		}
+		o.callers = append(o.callers, n)
+	}
+	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,15 +19,11 @@ const (
 
 // overload writes what becomes of a node that is offered more than it can do.
 func overload(ctx context.Context, o *options) error {
-	s, err := newFencekv(o.fencekv, o.data)
+	s, err := startFencekv(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer s.remove()
-	defer s.stop()
-	if err := s.start(ctx); err != nil {
-		return err
-	}
+	defer discard(s)
 	usual, err := s.run(ctx, work{kind: fencedWrite, clients: 256, duration: 10 * time.Second, keys: 1000, size: 256})
 	if err != nil {
 		return err
@@ -76,11 +71,7 @@ func overload(ctx context.Context, o *options) error {
 	})
 	fmt.Fprintf(t, "\nElections meanwhile: %d. Resident memory of the three nodes: %d MB before, at most %d MB meanwhile.\n",
 		now-term, before.resident>>20, peak>>20)
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	return saveReport(o.reports, "overload", t.Bytes())
+	return t.publish(o.reports, "overload")
 }
 
 // mostResident samples the memory of the members until ctx ends.

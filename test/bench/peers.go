@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,33 +16,19 @@ import (
 )
 
 const (
-	warmup     = 300 * time.Millisecond // before each measured run
-	failovers  = 5
-	tlsCallers = 64
-	peerKeys   = 1000
+	warmup    = 300 * time.Millisecond // before each measured run
+	trialTime = 500 * time.Millisecond // of a run that tries a route
+	failovers = 5
 )
 
-// rowNames are the values of -rows.
-var rowNames = []string{"write", "followers", "read", "lock", "http", "tls", "failover"}
+// peerNames are the values of -peers.
+var peerNames = []string{"etcd", "nats"}
 
-// peerWorks are the kinds of work, with the least ratio to etcd that we aim for by number of callers.
-var peerWorks = []struct {
-	name, kind string
-	targets    map[int]float64
-}{
-	{"write", fencedWrite, map[int]float64{1: 1.2, 16: 2, 64: 3.5, 256: 4.2}},
-	{"followers", followersWrites, nil},
-	{"read", linearizable, map[int]float64{1: 3, 16: 7, 64: 10, 256: 12}},
-	{"lock", acquireRelease, map[int]float64{1: 1.2, 16: 2.5, 64: 3, 256: 4.5}},
-}
-
-// comparison is one kind of work with one number of callers, on both stores.
+// comparison is one row with one number of callers. A series that is not measured is nil.
 type comparison struct {
-	label        string
-	callers      int
-	target       float64 // 0 for none
-	ours, theirs *series
-	http         *series // ours over plain HTTP; nil if it is not measured
+	row              *row
+	ours, etcd, nats *series
+	alone            *series // our writes of one caller, if the target is a share of them
 }
 
 // series is the same run on the same store, once in each round.
@@ -52,177 +41,167 @@ type series struct {
 // peersRun is one run of the command.
 type peersRun struct {
 	*options
-	started     []store
 	comparisons []*comparison
-	failover    [2][]float64 // seconds, of fencekv and etcd
+	series      []*series            // each once, although rows share them
+	failover    map[string][]float64 // seconds, by store
 }
 
-// peers runs the same work on fencekv and etcd in turn.
+// peers runs the same work on fencekv and its peers in turn.
 func peers(ctx context.Context, o *options) error {
-	p := &peersRun{options: o}
-	defer p.stopStores()
-	if err := p.compareOpen(ctx); err != nil {
+	p := &peersRun{options: o, failover: map[string][]float64{}}
+	if err := p.compare(ctx, nil); err != nil {
 		return err
 	}
-	p.stopStores()
 	if p.wants("tls") {
-		if err := p.compareProtected(ctx); err != nil {
+		dir, err := scratch(p.data, "credentials")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		keys, err := newCredentials(p.fencekv, dir)
+		if err == nil {
+			err = p.compare(ctx, keys)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return p.report()
 }
 
-// setRows reads the flag -rows.
-func (o *options) setRows(list string) error {
-	o.rows, o.partial = strings.Split(list, ","), true
-	for _, name := range o.rows {
-		if !slices.Contains(rowNames, name) {
-			return fmt.Errorf("%q is not one of %s", name, strings.Join(rowNames, ", "))
-		}
-	}
-	return nil
-}
-
-// setCallers reads the flag -callers.
-func (o *options) setCallers(list string) error {
-	o.callers, o.partial = nil, true
-	for text := range strings.SplitSeq(list, ",") {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 {
-			return fmt.Errorf("%q is not a number above zero", text)
-		}
-		o.callers = append(o.callers, n)
-	}
-	return nil
-}
-
 func (p *peersRun) wants(row string) bool { return slices.Contains(p.rows, row) }
 
-func (p *peersRun) startStores(ctx context.Context, stores ...store) error {
-	p.started = stores
+// compare measures the rows that need the credentials in keys, or with nil those that need none.
+func (p *peersRun) compare(ctx context.Context, keys *credentials) error {
+	var chosen []*row
+	for _, r := range rows {
+		if _, err := exec.LookPath("wrk"); err != nil && r.work.wrk && p.wants(r.name) {
+			fmt.Fprintln(os.Stderr, "skipped the row wrk, because wrk is not installed")
+		} else if p.wants(r.name) && (r.name == "tls") == (keys != nil) {
+			chosen = append(chosen, r)
+		}
+	}
+	withFailover := keys == nil && p.wants("failover")
+	if len(chosen) == 0 && !withFailover {
+		return nil
+	}
+	stores, err := p.startStores(ctx, keys, slices.ContainsFunc(chosen, (*row).suitsNATS))
 	for _, s := range stores {
-		if err := s.start(ctx); err != nil {
+		defer discard(s)
+	}
+	if err == nil && withFailover {
+		err = p.measureFailovers(ctx, stores)
+	}
+	if err != nil {
+		return err
+	}
+	earlier := len(p.series)
+	for _, r := range chosen {
+		if err := r.fill(ctx, stores); err != nil {
 			return err
 		}
+		p.addComparisons(r, stores)
 	}
-	return nil
+	return p.runRounds(ctx, p.series[earlier:])
 }
 
-func (p *peersRun) stopStores() {
-	for _, s := range p.started {
-		s.stop()
-		s.remove()
+// startStores starts fencekv and the chosen peers. The caller must discard them, also after an error.
+func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS bool) (stores []store, err error) {
+	var f *fencekv
+	if keys == nil {
+		f, err = newFencekv(p.fencekv, p.data)
+	} else {
+		f, err = keys.newFencekv(p.options, true)
 	}
-	p.started = nil
-}
-
-// compareOpen measures the stores without TLS and credentials.
-func (p *peersRun) compareOpen(ctx context.Context) error {
-	f, err := newFencekv(p.fencekv, p.data)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	e, err := newEtcd(p.etcd, p.data)
+	stores = append(stores, f)
+	if err = f.start(ctx); err == nil && keys != nil {
+		err = f.liftRate(ctx)
+	}
 	if err != nil {
-		return err
+		return stores, err
 	}
-	if err := p.startStores(ctx, f, e); err != nil {
-		return err
-	}
-	if p.wants("failover") {
-		if err := p.measureFailovers(ctx); err != nil {
-			return err
+	if slices.Contains(p.peers, "etcd") {
+		e, err := newEtcd(p.etcd, p.data)
+		if err != nil {
+			return stores, err
+		}
+		if stores = append(stores, e); keys != nil {
+			e.useTLS(keys)
+		}
+		if err = e.start(ctx); err == nil && keys != nil {
+			err = e.requirePassword(ctx, keys.secret)
+		}
+		if err != nil {
+			return stores, err
 		}
 	}
-	// Random writes could leave gaps among the keys, and reads of those would fail.
-	if _, err := f.run(ctx, work{kind: fencedWrite, clients: 64, duration: time.Hour, count: peerKeys, keys: peerKeys, inOrder: true, size: 256}); err != nil {
-		return err
+	if !withNATS || !slices.Contains(p.peers, "nats") {
+		return stores, nil
 	}
-	var all []*comparison
-	for _, callers := range p.callers {
-		for _, w := range peerWorks {
-			if !p.wants(w.name) {
-				continue
-			}
-			c := p.newComparison(f, e, w.kind, callers)
-			c.target = w.targets[callers]
-			if p.wants("http") && w.kind != followersWrites {
-				c.http = &series{store: f, work: c.ours.work}
-				// A Go client keeps 64 idle connections. With more callers it would keep dialing.
-				c.http.work.route = route{to: load.ToLeader, connections: (callers + 63) / 64, http: true}
-			}
-			all = append(all, c)
-		}
+	n, err := newNATS(p.nats, p.data)
+	if err != nil {
+		return stores, err
 	}
-	return p.runRounds(ctx, all...)
+	return append(stores, n), n.start(ctx)
 }
 
-// compareProtected measures the stores with TLS and credentials.
-func (p *peersRun) compareProtected(ctx context.Context) error {
-	dir, err := scratch(p.data, "credentials")
-	if err != nil {
-		return err
+func (p *peersRun) addComparisons(r *row, stores []store) {
+	callers := p.callers
+	if callers == nil {
+		callers = slices.Sorted(maps.Keys(r.targets))
 	}
-	defer os.RemoveAll(dir)
-	keys, err := newCredentials(p.fencekv, dir)
-	if err != nil {
-		return err
-	}
-	f, err := keys.newFencekv(p.options, true)
-	if err != nil {
-		return err
-	}
-	e, err := newEtcd(p.etcd, p.data)
-	if err != nil {
-		return err
-	}
-	e.useTLS(keys)
-	if err := p.startStores(ctx, f, e); err != nil {
-		return err
-	}
-	if err := f.liftRate(ctx); err != nil {
-		return fmt.Errorf("fencekv: raise the limit of writes: %w", err)
-	}
-	if err := e.requirePassword(ctx, keys.secret); err != nil {
-		return fmt.Errorf("etcd: turn authentication on: %w", err)
-	}
-	c := p.newComparison(f, e, fencedWrite, tlsCallers)
-	c.label += ", TLS and credentials"
-	return p.runRounds(ctx, c)
-}
-
-func (p *peersRun) newComparison(ours, theirs store, kind string, callers int) *comparison {
-	w := work{kind: kind, clients: callers, duration: p.duration, keys: peerKeys, size: 256, route: route{to: load.ToLeader, connections: 1}}
-	if kind == followersWrites {
-		w.to = load.ToFollowers
-	}
-	return &comparison{label: kind, callers: callers, ours: &series{store: ours, work: w}, theirs: &series{store: theirs, work: w}}
-}
-
-// runRounds measures each comparison once in each round. The stores take turns to go first.
-func (p *peersRun) runRounds(ctx context.Context, all ...*comparison) error {
-	p.comparisons = append(p.comparisons, all...)
-	for round := range p.rounds {
-		for i, c := range all {
-			order := []*series{c.ours, c.theirs}
-			if c.http != nil {
-				order = append(order, c.http)
-			}
-			if (round+i)%2 == 1 {
-				slices.Reverse(order)
-			}
-			for _, s := range order {
-				if round == 0 && !p.quick {
-					if err := s.chooseRoute(ctx); err != nil {
-						return err
-					}
+	for _, n := range callers {
+		c, w := &comparison{row: r}, r.workOf(n, p.duration)
+		theirs := w // always with the peer's own client
+		theirs.http, theirs.wrk = false, false
+		for _, s := range stores {
+			switch s.(type) {
+			case *fencekv:
+				if c.ours = p.seriesOf(s, w); w.kind == handover {
+					c.alone = p.seriesOf(s, rows[0].workOf(1, p.duration))
 				}
-				if err := s.addRun(ctx); err != nil {
+			case *etcd:
+				c.etcd = p.seriesOf(s, theirs)
+			case *natsKV:
+				if r.suitsNATS() {
+					c.nats = p.seriesOf(s, theirs)
+				}
+			}
+		}
+		p.comparisons = append(p.comparisons, c)
+	}
+}
+
+// seriesOf returns the series of w on a store, which it adds if it is new.
+func (p *peersRun) seriesOf(on store, w work) *series {
+	for _, s := range p.series {
+		if s.store == on && s.work == w {
+			return s
+		}
+	}
+	s := &series{store: on, work: w}
+	p.series = append(p.series, s)
+	return s
+}
+
+// runRounds measures each series once in each round. The order alternates, so no store is always first.
+func (p *peersRun) runRounds(ctx context.Context, all []*series) error {
+	order := slices.Clone(all)
+	for round := range p.rounds {
+		for _, s := range order {
+			if round == 0 && !p.quick {
+				if err := s.chooseRoute(ctx); err != nil {
 					return err
 				}
 			}
+			if err := s.addRun(ctx, p.profiles); err != nil {
+				return err
+			}
 		}
+		slices.Reverse(order)
 	}
 	return nil
 }
@@ -230,7 +209,7 @@ func (p *peersRun) runRounds(ctx context.Context, all ...*comparison) error {
 // chooseRoute tries each route in two short runs, and keeps the fastest.
 func (s *series) chooseRoute(ctx context.Context) error {
 	trial := s.work
-	if trial.clients < 4 || trial.http {
+	if trial.clients < 4 || trial.http || trial.wrk || trial.kind == handover {
 		return nil
 	}
 	routes := []route{{to: trial.to, connections: 1}, {to: trial.to, connections: 2}, {to: trial.to, connections: 4}}
@@ -240,7 +219,7 @@ func (s *series) chooseRoute(ctx context.Context) error {
 	}
 	best := 0.0
 	for _, r := range slices.Repeat(routes, 2) {
-		trial.route, trial.duration = r, s.work.duration/4
+		trial.route, trial.duration = r, min(s.work.duration, trialTime)
 		found, err := s.store.run(ctx, trial)
 		if err != nil {
 			return fmt.Errorf("%s, %s: %w", s.store.name(), trial.cell(), err)
@@ -252,11 +231,19 @@ func (s *series) chooseRoute(ctx context.Context) error {
 	return nil
 }
 
-// addRun warms the store up, and measures one run.
-func (s *series) addRun(ctx context.Context) error {
+// addRun warms the store up, and measures one run. It saves a profile unless profiles is empty.
+func (s *series) addRun(ctx context.Context, profiles string) error {
 	w := s.work
 	w.warmup = warmup
+	profiled := make(chan error, 1)
+	if ours, ok := s.store.(*fencekv); ok && profiles != "" {
+		name := strings.ReplaceAll(fmt.Sprint(ours.name(), " ", w.kind, " ", w.size, " ", w.clients, " ", w.describe()), " ", "-")
+		go func() { profiled <- ours.profile(ctx, w.duration, filepath.Join(profiles, name+".pprof")) }()
+	} else {
+		profiled <- nil
+	}
 	found, err := measure(ctx, s.store, w)
+	err = errors.Join(err, <-profiled)
 	if err == nil && found.Operations == 0 {
 		err = fmt.Errorf("no operation succeeded: %v", found.Codes)
 	}
@@ -280,15 +267,18 @@ func (s *series) ratiosTo(other *series, of func(result) float64) (ratios []floa
 	return ratios
 }
 
-func (p *peersRun) measureFailovers(ctx context.Context) error {
+func (p *peersRun) measureFailovers(ctx context.Context, stores []store) error {
 	for range failovers {
-		for i, s := range p.started {
+		for _, s := range stores {
+			if _, skipped := s.(*natsKV); skipped {
+				continue
+			}
 			took, err := failover(ctx, s)
 			if err != nil {
 				return fmt.Errorf("failover of %s: %w", s.name(), err)
 			}
 			fmt.Fprintf(os.Stderr, "%-8s failover %s\n", s.name(), took.Round(time.Millisecond))
-			p.failover[i] = append(p.failover[i], took.Seconds())
+			p.failover[s.name()] = append(p.failover[s.name()], took.Seconds())
 		}
 	}
 	return nil

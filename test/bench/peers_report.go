@@ -2,128 +2,110 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"slices"
 	"strconv"
 	"strings"
 )
 
-// More targets for fenced writes.
-const (
-	leastFollowersShare = 0.8  // of the rate at the leader
-	mostCPURatio        = 0.25 // of etcd's processor time, from cpuTargetCallers on
-	cpuTargetCallers    = 64
-)
-
 // report prints the tables. After a full run, it also saves them and a plot.
 func (p *peersRun) report() error {
-	first := map[string]int{} // to keep the rows of one kind together
-	for i, c := range slices.Backward(p.comparisons) {
-		first[c.label] = i
-	}
-	slices.SortStableFunc(p.comparisons, func(a, b *comparison) int { return first[a.label] - first[b.label] })
-
 	t := &table{}
-	fmt.Fprintf(t, "Medians of %d rounds of %s. %s\n\n", p.rounds, p.duration, machine())
-	p.writeRates(t)
-	p.writeCosts(t)
-	if p.wants("http") {
-		p.writeHTTP(t)
+	fmt.Fprintf(t, "Medians of %d rounds of %s. %s\n", p.rounds, p.duration, machine())
+	if len(p.comparisons) > 0 {
+		p.writeRates(t)
+		p.writeCosts(t)
 	}
-	p.writeFailures(t)
-	os.Stdout.Write(t.Bytes())
+	if p.wants("failover") {
+		p.writeFailover(t)
+	}
 	if p.reports == "" || p.partial || p.quick {
-		return nil
+		return t.publish("", "peers")
 	}
-	if err := p.plot(p.reports); err != nil {
+	if err := t.publish(p.reports, "peers"); err != nil {
 		return err
 	}
-	return saveReport(p.reports, "peers", t.Bytes())
+	return p.plot(p.reports)
 }
 
 func (p *peersRun) writeRates(t *table) {
-	t.head("Go client", "callers", "fencekv/s", "etcd/s", "ratio", "target")
+	t.WriteString("\nThree figures in a cell are those of fencekv / etcd / NATS. Ratios are to etcd.\n\n")
+	t.head("work", "callers", "a second", "ratio", "NATS's ratio", "p99 ms", "failed", "targets")
 	for _, c := range p.comparisons {
-		t.row(append(c.rateCells(c.ours), p.rateVerdict(c))...)
+		t.row(c.row.label, strconv.Itoa(c.ours.work.clients), c.medians(0, perSecond), ratio(c.ours, c.etcd), ratio(c.nats, c.etcd),
+			c.medians(1, p99), c.cell(func(s *series) string { return fmt.Sprint(s.total().Errors) }), c.verdicts())
 	}
-}
-
-func (p *peersRun) rateVerdict(c *comparison) string {
-	if c.target > 0 {
-		return verdict(fmt.Sprint("≥ ", c.target), median(c.ours.ratiosTo(c.theirs, perSecond)) >= c.target)
-	}
-	for _, leader := range p.comparisons {
-		if c.label == followersWrites && leader.label == fencedWrite && leader.callers == c.callers {
-			share := median(c.ours.ratiosTo(leader.ours, perSecond))
-			return verdict(fmt.Sprintf("≥ %g of the rate at the leader, is %.2f", leastFollowersShare, share), share >= leastFollowersShare)
-		}
-	}
-	return ""
 }
 
 func (p *peersRun) writeCosts(t *table) {
-	t.WriteString("\nWhat one of these operations costs, as fencekv / etcd:\n\n")
-	t.head("Go client", "callers", "connections", "p50 ms", "p99 ms", "client CPU µs", "server CPU µs", "ratio", "target")
+	t.WriteString("\nWhat one of these operations costs:\n\n")
+	t.head("work", "callers", "connections", "p50 ms", "client CPU µs", "server CPU µs", "elections")
 	for _, c := range p.comparisons {
-		cpu := median(c.ours.ratiosTo(c.theirs, serverMicros))
-		var verdicts []string
-		if c.label == fencedWrite {
-			verdicts = append(verdicts, verdict("p99 ≤ etcd's", c.ours.median(p99) <= c.theirs.median(p99)))
-			if c.callers >= cpuTargetCallers {
-				verdicts = append(verdicts, verdict(fmt.Sprint("CPU ≤ ", mostCPURatio), cpu <= mostCPURatio))
-			}
-		}
-		t.row(c.label, strconv.Itoa(c.callers), c.ours.work.describe()+" / "+c.theirs.work.describe(),
-			c.pair(c.ours, 2, p50), c.pair(c.ours, 2, p99), c.pair(c.ours, 0, clientMicros), c.pair(c.ours, 0, serverMicros),
-			fmt.Sprintf("%.2f", cpu), strings.Join(verdicts, ", "))
+		t.row(c.row.label, strconv.Itoa(c.ours.work.clients), c.cell(func(s *series) string { return s.work.describe() }),
+			c.medians(2, p50), c.medians(0, clientMicros), c.medians(0, serverMicros),
+			c.cell(func(s *series) string { return fmt.Sprint(s.total().Elections) }))
 	}
 }
 
-func (p *peersRun) writeHTTP(t *table) {
-	t.WriteString("\nPlain HTTP, against the same runs of etcd's Go client:\n\n")
-	t.head("plain HTTP", "callers", "fencekv/s", "etcd/s", "ratio", "p99 ms", "server CPU µs")
-	for _, c := range p.comparisons {
-		if c.http != nil {
-			t.row(append(c.rateCells(c.http), c.pair(c.http, 2, p99), c.pair(c.http, 0, serverMicros))...)
-		}
-	}
-}
-
-func (p *peersRun) writeFailures(t *table) {
-	var ours, theirs []result
-	for _, c := range p.comparisons {
-		ours, theirs = append(ours, c.ours.runs...), append(theirs, c.theirs.runs...)
-		if c.http != nil {
-			ours = append(ours, c.http.runs...)
-		}
-	}
-	count := func(runs []result) string {
-		var sum result
-		for _, r := range runs {
-			sum.Errors += r.Errors
-			sum.Elections += r.Elections
-		}
-		return fmt.Sprintf("%d / %d", sum.Errors, sum.Elections)
+func (p *peersRun) writeFailover(t *table) {
+	ours, theirs := p.failover["fencekv"], p.failover["etcd"]
+	cells := []string{fmt.Sprintf("seconds from `kill -9` of the leader to the next write, median of %d", failovers), spread(ours), "–", "–"}
+	if theirs != nil {
+		share := median(ours) / median(theirs)
+		cells[2], cells[3] = spread(theirs), verdict(fmt.Sprintf("≤ %g of etcd's, is %.2f", failoverTarget, share), share <= failoverTarget)
 	}
 	t.WriteString("\n")
-	t.head("", "fencekv", "etcd")
-	t.row("failed operations / elections in these runs", count(ours), count(theirs))
-	if p.wants("failover") {
-		t.row(fmt.Sprintf("seconds from `kill -9` of the leader to the next write, median of %d", failovers), spread(p.failover[0]), spread(p.failover[1]))
-	}
+	t.head("", "fencekv", "etcd", "target")
+	t.row(cells...)
 }
 
-// rateCells compares the rate of s with etcd's.
-func (c *comparison) rateCells(s *series) []string {
-	return []string{
-		c.label, strconv.Itoa(c.callers), fmt.Sprintf("%.0f", s.median(perSecond)), fmt.Sprintf("%.0f", c.theirs.median(perSecond)),
-		spread(s.ratiosTo(c.theirs, perSecond)),
+// verdicts says which targets were met, as far as that was measured.
+func (c *comparison) verdicts() string {
+	var all []string
+	switch target := c.row.targets[c.ours.work.clients]; {
+	case target == 0:
+	case c.alone != nil:
+		share := median(c.ours.ratiosTo(c.alone, perSecond))
+		all = append(all, verdict(fmt.Sprintf("≥ %g of one caller's writes, is %.2f", target, share), share >= target))
+	case c.etcd != nil:
+		all = append(all, verdict(fmt.Sprint("≥ ", target), median(c.ours.ratiosTo(c.etcd, perSecond)) >= target))
 	}
+	if c.etcd != nil {
+		all = append(all, verdict("p99 ≤ etcd's", c.ours.median(p99) <= c.etcd.median(p99)))
+	}
+	if c.ours.total().Errors > 0 {
+		all = append(all, verdict("no failure", false))
+	}
+	return strings.Join(all, ", ")
 }
 
-// pair shows a figure of s and of etcd.
-func (c *comparison) pair(s *series, decimals int, of func(result) float64) string {
-	return fmt.Sprintf("%.*f / %.*f", decimals, s.median(of), decimals, c.theirs.median(of))
+// cell shows something of each store.
+func (c *comparison) cell(show func(*series) string) string {
+	texts := []string{"–", "–", "–"}
+	for i, s := range []*series{c.ours, c.etcd, c.nats} {
+		if s != nil {
+			texts[i] = show(s)
+		}
+	}
+	return strings.Join(texts, " / ")
+}
+
+func (c *comparison) medians(decimals int, of func(result) float64) string {
+	return c.cell(func(s *series) string { return fmt.Sprintf("%.*f", decimals, s.median(of)) })
+}
+
+// total returns the failures and elections of all runs.
+func (s *series) total() (sum result) {
+	for _, r := range s.runs {
+		sum.Errors += r.Errors
+		sum.Elections += r.Elections
+	}
+	return sum
+}
+
+func ratio(s, to *series) string {
+	if s == nil || to == nil {
+		return "–"
+	}
+	return spread(s.ratiosTo(to, perSecond))
 }
 
 func verdict(target string, met bool) string {

@@ -25,9 +25,9 @@ func (p *peersRun) plot(dir string) error {
 	var names []string
 	var rates [2]plotter.Values
 	for _, c := range p.comparisons {
-		if c.label == fencedWrite {
-			names = append(names, strconv.Itoa(c.callers))
-			rates[0], rates[1] = append(rates[0], c.ours.median(perSecond)), append(rates[1], c.theirs.median(perSecond))
+		if c.row.name == "write" {
+			names = append(names, strconv.Itoa(c.ours.work.clients))
+			rates[0], rates[1] = append(rates[0], c.ours.median(perSecond)), append(rates[1], c.etcd.median(perSecond))
 		}
 	}
 	chart := plot.New()

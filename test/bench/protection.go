@@ -26,8 +26,7 @@ func protection(ctx context.Context, o *options) error {
 	defer os.RemoveAll(dir)
 	stores, err := protectedStores(o, dir)
 	for _, s := range stores {
-		defer s.remove()
-		defer s.stop()
+		defer discard(s)
 	}
 	if err != nil {
 		return err
@@ -54,7 +53,7 @@ func protection(ctx context.Context, o *options) error {
 	order := slices.Clone(all)
 	for range o.rounds {
 		for _, s := range order {
-			if err := s.addRun(ctx); err != nil {
+			if err := s.addRun(ctx, o.profiles); err != nil {
 				return err
 			}
 		}
@@ -74,11 +73,7 @@ func protection(ctx context.Context, o *options) error {
 				fmt.Sprintf("%.2f", s.median(result.clientCPUPer10k)))
 		}
 	}
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	return saveReport(o.reports, "protection", t.Bytes())
+	return t.publish(o.reports, "protection")
 }
 
 // liftRate lets admin write faster than a principal may by default.
@@ -164,6 +159,7 @@ func (c *credentials) newFencekv(o *options, useTLS bool) (*fencekv, error) {
 		return nil, err
 	}
 	s.secret, s.env = c.secret, []string{"FENCEKV_AUTH_TOKEN=" + c.secret, "FENCEKV_CACERT=" + c.client.CA}
+	s.config.AuthToken, s.config.TLS.CA = c.secret, c.client.CA
 	s.client.Transport = &http.Transport{TLSClientConfig: c.trust.Clone()}
 	return s, nil
 }

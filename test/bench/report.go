@@ -68,16 +68,19 @@ func machine() string {
 	if text, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
 		kernel = strings.TrimSpace(string(text))
 	}
-	return fmt.Sprintf("Measured %s on %d × %s, %d MB of memory, Linux %s, %s; etcd v3.7.3.",
+	return fmt.Sprintf("Measured %s on %d × %s, %d MB of memory, Linux %s, %s; etcd v3.7.3, NATS v2.15.3.",
 		time.Now().UTC().Format(time.DateOnly), runtime.NumCPU(), model, memory, kernel, runtime.Version())
 }
 
-// saveReport writes text to the file name.md in dir.
-func saveReport(dir, name string, text []byte) error {
+// publish prints the table. Unless dir is empty, it also saves it there as name.md.
+func (t *table) publish(dir, name string) error {
+	if _, err := os.Stdout.Write(t.Bytes()); err != nil || dir == "" {
+		return err
+	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, name+".md"), wrap(text), 0o644)
+	return os.WriteFile(filepath.Join(dir, name+".md"), wrap(t.Bytes()), 0o644)
 }
 
 // firstLine matches as many words as fit into a line of a report.

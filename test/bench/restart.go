@@ -16,15 +16,11 @@ var killAfter = []time.Duration{2 * time.Second, 14 * time.Second, 5 * time.Seco
 // restart fills a cluster and measures its memory. Then it kills all nodes under load, several
 // times, and measures how long it takes until a write is acknowledged again.
 func restart(ctx context.Context, o *options) error {
-	s, err := newFencekv(o.fencekv, o.data, "--request-retention", "24h")
+	s, err := startFencekv(ctx, o, "--request-retention", "24h")
 	if err != nil {
 		return err
 	}
-	defer s.remove()
-	defer s.stop()
-	if err := s.start(ctx); err != nil {
-		return err
-	}
+	defer discard(s)
 	filled, err := s.run(ctx, work{kind: fencedWrite, clients: 256, duration: time.Hour, count: o.keys, keys: o.keys, inOrder: true, size: 256})
 	if err != nil {
 		return err
@@ -70,11 +66,7 @@ func restart(ctx context.Context, o *options) error {
 	t.row("the same at the end of a restart, before the first collection", perKey(peak))
 	t.row(fmt.Sprintf("restart to the first acknowledged write, median of %d", len(times)), fmt.Sprintf("%.2f s", median(times)))
 	t.row("slowest of those restarts", fmt.Sprintf("%.2f s", slices.Max(times)))
-	os.Stdout.Write(t.Bytes())
-	if o.reports == "" {
-		return nil
-	}
-	return saveReport(o.reports, "restart", t.Bytes())
+	return t.publish(o.reports, "restart")
 }
 
 // killUnderLoad writes at the full rate for a while and then kills all nodes. It returns what they

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -15,7 +17,12 @@ const (
 	linearizable    = "linearizable read"
 	acquireRelease  = "acquire + release"
 	followersWrites = "fenced write to followers"
+	treeRead        = "read a tree"
+	handover        = "handover of one lock"
 )
+
+// contendedLock is the lock of all callers of a handover.
+const contendedLock = "bench-contended"
 
 // store is a cluster of three processes.
 type store interface {
@@ -34,13 +41,20 @@ type store interface {
 	poke(ctx context.Context, members []int) error
 }
 
+// discard stops a store, and deletes its data.
+func discard(s store) {
+	s.stop()
+	s.remove()
+}
+
 // work is one run.
 type work struct {
 	kind     string
 	clients  int
 	warmup   time.Duration
 	duration time.Duration
-	count    int64 // stop after so many; 0 for the duration alone
+	count    int64  // stop after so many; 0 for the duration alone
+	prefix   string // of the keys; default: bench
 	keys     int64
 	inOrder  bool // keys one after the other, so that count of them are written once each
 	size     int  // bytes of a value
@@ -50,15 +64,42 @@ type work struct {
 // cell names a kind of work with a number of clients.
 func (w work) cell() string { return w.kind + " @ " + strconv.Itoa(w.clients) }
 
+func (w work) keyPrefix() string { return cmp.Or(w.prefix, "bench") }
+
+// loop does w with the loop of fencekv bench.
+func (w work) loop(ctx context.Context, operate func(ctx context.Context, caller int, key string) error) (result, error) {
+	loop := load.Loop{
+		Clients: w.clients, Warmup: w.warmup, Duration: w.duration, Count: w.count, Prefix: w.keyPrefix(), Keys: w.keys, Sequential: w.inOrder,
+	}
+	return resultOf(loop.Run(ctx, func(ctx context.Context, caller int, key string) string {
+		if err := operate(ctx, caller, key); err != nil {
+			return err.Error()
+		}
+		return ""
+	})), ctx.Err()
+}
+
+// checkCount returns an error unless a tree had all keys of w.
+func (w work) checkCount(keys int) error {
+	if int64(keys) != w.keys {
+		return fmt.Errorf("got %d of %d keys", keys, w.keys)
+	}
+	return nil
+}
+
 // route says how the callers reach a store. The zero value is one connection to the leader.
 type route struct {
 	to          string // load.ToLeader, load.ToFollowers or load.ToAll
 	connections int    // to each of these nodes
 	http        bool   // plain HTTP, only for fencekv
+	wrk         bool   // plain HTTP from wrk, only for writes to fencekv
 }
 
 // describe shows the number of connections, times the number of nodes if there are several.
 func (r route) describe() string {
+	if r.wrk {
+		return "wrk"
+	}
 	if r.http {
 		return "HTTP"
 	}
