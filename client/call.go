@@ -181,7 +181,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		case triedAll && failed.endRound():
 			return failed.fault.answer, op.finalError(failed.fault.endpoint.url, failed.fault.err, false, mayHaveApplied)
 		case mayHaveApplied && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
-		case !triedAll || sleep(ctx, until, max(pause.NextBackOff(), retryAfter(a))):
+		case !triedAll || sleep(ctx, until, failed.nextPause(pause, a)):
 			continue
 		case !mayHaveApplied:
 			last = cmp.Or(failed.report, failed.fault, last)

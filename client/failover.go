@@ -2,7 +2,11 @@ package client
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net/http"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -43,6 +47,7 @@ type failover struct {
 	tried   []target // in this round
 	passing bool     // a try of this round has failed in a way that may pass
 	busy    bool     // in this round, a node has said that it can't serve at the moment
+	hurried int      // pauses that were short because of an election
 
 	// These explain more than the silence of the other targets.
 	report *failure // the last answer of a busy node
@@ -77,4 +82,21 @@ func (t *failover) endRound() (hopeless bool) {
 	hopeless = t.fault != nil && (!t.passing || !t.busy && CodeOf(t.fault.err) == wire.CodeUnauthenticated)
 	t.tried, t.passing, t.busy = t.tried[:0], false, false
 	return hopeless
+}
+
+// electionPauses are the first pauses while there is no leader, before their jitter. A leader whose process
+// has died is replaced much sooner than the one second that Retry-After can say.
+var electionPauses = [...]time.Duration{
+	20 * time.Millisecond, 30 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond,
+	200 * time.Millisecond, 300 * time.Millisecond, 400 * time.Millisecond,
+}
+
+// nextPause returns how long to wait after a round, whose last answer may be nil.
+func (t *failover) nextPause(usual backoff.BackOff, last *Answer) time.Duration {
+	if t.report == nil || CodeOf(t.report.err) != wire.CodeNoLeader || t.hurried == len(electionPauses) {
+		return max(usual.NextBackOff(), retryAfter(last))
+	}
+	pause := electionPauses[t.hurried]
+	t.hurried++
+	return pause/2 + rand.N(pause)
 }

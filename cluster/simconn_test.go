@@ -7,6 +7,7 @@ import (
 	"io"
 	tcp "net"
 	"os"
+	"syscall"
 	"time"
 )
 
@@ -21,8 +22,8 @@ const simWindow = 256 << 10
 const simKeepAlive = 20 * time.Second
 
 var (
-	errRefused = errors.New("connection refused")
-	errReset   = errors.New("connection reset")
+	errRefused error = syscall.ECONNREFUSED
+	errReset         = errors.New("connection reset")
 )
 
 // simPort accepts the connections to one node.
@@ -97,12 +98,12 @@ func (net *simNet) dial(life context.Context, from string) func(context.Context,
 			return nil, err
 		}
 		net.mu.Lock()
-		port := net.nodes[to].port
+		port, refusing := net.nodes[to].port, net.refusing[[2]string{from, to}]
 		net.mu.Unlock()
 		if err := net.deliver(ctx, simMessage{from: to, to: from, answer: true}); err != nil {
 			return nil, err
 		}
-		if port == nil {
+		if port == nil || refusing {
 			return nil, errRefused
 		}
 		here, there := net.connect(from, to)

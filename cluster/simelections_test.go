@@ -42,7 +42,9 @@ func (w *simWorld) election(rng *rand.Rand) {
 		_ = w.probe(w.leader()) // so that it may fall behind
 	}
 	endOvertaking := w.overtake(rng)
+	endRefusals := w.feignDeath(rng)
 	w.unseat(rng, slow)
+	endRefusals()
 	endOvertaking()
 	w.awaitCommit(slow)
 	endSlowness()

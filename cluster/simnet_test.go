@@ -40,6 +40,7 @@ type simNet struct {
 	conns  map[*simConn]bool
 	dials  int
 
+	refusing  map[[2]string]bool // by dialer and port, see refuse
 	holds     []*simHold
 	heldKinds map[simKind]int // how many packets were held back
 
@@ -91,7 +92,7 @@ func newSimNet(t *testing.T, seed uint64, names ...string) *simNet {
 	net := &simNet{
 		t: t, names: names, links: map[[2]string]simLink{}, healed: make(chan struct{}), nodes: map[string]*simNode{},
 		conns: map[*simConn]bool{}, rng: rand.New(rand.NewPCG(seed, 1)), slow: 2 * time.Millisecond,
-		heldKinds: map[simKind]int{},
+		heldKinds: map[simKind]int{}, refusing: map[[2]string]bool{},
 	}
 	net.log = hclog.New(&hclog.LoggerOptions{Level: hclog.Off, Output: os.Stdout, TimeFormat: "05.000"})
 	if *simLogged {

@@ -174,6 +174,10 @@ func (n *Node) startRaft() error {
 	n.members.raft.Store(r)
 	go checked.deliver()
 	go beats.run()
+	go (&takeover{
+		life: n.life, members: n.members, peers: n.peers, port: n.cfg.Port, transport: over,
+		rtt: n.cfg.RTT, limit: n.cfg.heartbeat(), log: n.log,
+	}).run()
 	if watch != nil {
 		// Not one of the node's tasks: Close waits for those before it stops Raft. Only that
 		// ends a question that Raft does not answer.

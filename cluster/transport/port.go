@@ -70,6 +70,7 @@ type Port struct {
 	address  net.Addr
 	node     Node          // set by Serve
 	streams  chan net.Conn // for Raft
+	hungUp   chan raft.ServerID
 	http     httpListener
 	arriving handshakes
 	held     sync.Map // bytes of the calls that are served for a node, *atomic.Int64 by raft.ServerID
@@ -106,7 +107,7 @@ func Listen(cfg Config) (*Port, error) {
 	p := &Port{
 		cfg: cfg, tls: secure, listener: listener, address: listener.Addr(),
 		streams: make(chan net.Conn), arriving: handshakes{members: make(map[netip.Addr]bool)},
-		conns: make(map[net.Conn]struct{}), closed: make(chan struct{}),
+		conns: make(map[net.Conn]struct{}), closed: make(chan struct{}), hungUp: make(chan raft.ServerID, maxHangUps),
 	}
 	p.http.port, p.http.conns, p.http.closed = p, make(chan net.Conn), make(chan struct{})
 	if p.address, err = advertised(cfg, p.address); err != nil {
@@ -393,7 +394,7 @@ func (s raftStreams) Close() error { return s.closeNow() }
 func (s raftStreams) Accept() (net.Conn, error) {
 	select {
 	case conn := <-s.streams:
-		return &raftStream{Conn: conn, limit: s.limit}, nil
+		return &raftStream{Conn: conn, port: s.Port, limit: s.limit}, nil
 	case <-s.closed:
 		return nil, net.ErrClosed
 	}
@@ -423,6 +424,7 @@ func (s raftStreams) Dial(address raft.ServerAddress, limit time.Duration) (net.
 // while it sends one, this node could otherwise not vote.
 type raftStream struct {
 	net.Conn
+	port      *Port
 	limit     time.Duration
 	receiving bool // a call has begun to arrive and is not answered yet
 }
@@ -439,6 +441,9 @@ func (s *raftStream) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
 	if err != nil {
 		_ = s.Close() // Raft reads again after an error, and would wait again
+		if member, ok := s.Conn.(*memberConn); ok {
+			s.port.noteHangUp(member.id)
+		}
 	}
 	s.receiving = true
 	return n, err

@@ -1,0 +1,104 @@
+package cluster_test
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// refuse makes a live node look dead to others, as a firewall can: its connections to them break, and
+// its port refuses theirs. It can still connect to them.
+func (net *simNet) refuse(name string, others ...string) (end func()) {
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	for _, other := range others {
+		net.refusing[[2]string{other, name}] = true
+		for conn := range net.conns {
+			if conn.out.from == name && conn.out.to == other {
+				conn.sever()
+			}
+		}
+	}
+	return func() {
+		net.mu.Lock()
+		defer net.mu.Unlock()
+		clear(net.refusing)
+	}
+}
+
+// feignDeath sometimes makes the leader look dead to one follower or to both.
+func (w *simWorld) feignDeath(rng *rand.Rand) (end func()) {
+	leader := w.leader()
+	if leader == "" || rng.IntN(6) > 0 {
+		return func() {}
+	}
+	first, second := w.followers(leader)
+	return w.net.refuse(leader, pick(rng, [][]string{{first}, {second}, {first, second}})...)
+}
+
+// settledLeader returns a leader that all nodes follow, and its term.
+func (w *simWorld) settledLeader() (string, uint64) {
+	w.awaitLeader("")
+	time.Sleep(4 * simElectionTimeout)
+	return w.raftLeader()
+}
+
+// If this fails, nobody can write for a second after the leader's process has died.
+func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
+	for behind := range 3 { // either follower may lack entries, or none
+		runStory(t, func(w *simWorld, net *simNet) bool {
+			leader, term := w.settledLeader()
+			first, second := w.followers(leader)
+			slow := []string{first, second, ""}[behind]
+			release := net.hold(func(m simMessage) bool { return m.from == leader && m.to == slow && m.kind == kindEntries && !m.answer })
+			if _, err := w.put(leader, "before"); err != nil {
+				t.Fatal(err)
+			}
+			died := time.Now()
+			net.crash(leader)
+			defer release()
+			next := w.awaitLeader(leader)
+			if took, now := time.Since(died), net.node(next).Status().Term; took > simElectionTimeout/2 || now != term+1 {
+				t.Errorf("with %q behind, %s led term %d after %s, want term %d at once", slow, next, now, took, term+1)
+			}
+			return true
+		})
+	}
+}
+
+// If this fails, a short pause of the leader or of the network causes an election.
+func TestQuietLeaderKeepsItsTime(t *testing.T) {
+	for name, fault := range map[string]func(*simNet, string){"silent": (*simNet).silence, "unreachable": (*simNet).isolate} {
+		runStory(t, func(w *simWorld, net *simNet) bool {
+			leader, term := w.settledLeader()
+			fault(net, leader)
+			time.Sleep(simElectionTimeout * 3 / 4) // the last heartbeat may be a fifth of the timeout old
+			for _, node := range net.names {
+				if now := net.node(node).Status().Term; now != term {
+					t.Errorf("%s leader: %s went from term %d to %d before the timeout", name, node, term, now)
+				}
+			}
+			return true
+		})
+	}
+}
+
+// If this fails, a wrong firewall rule on one follower deposes a leader that works.
+func TestOneRefusedFollowerDeposesNobody(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, term := w.settledLeader()
+		first, second := w.followers(leader)
+		for _, follower := range []string{first, second, first, second} {
+			end := net.refuse(leader, follower)
+			time.Sleep(2 * simElectionTimeout)
+			end()
+			if now, nowTerm := w.raftLeader(); now != leader || nowTerm != term {
+				t.Fatalf("after %s was refused, %q leads term %d instead of %s term %d", follower, now, nowTerm, leader, term)
+			}
+			if _, err := w.put(follower, follower); err != nil {
+				t.Errorf("%s has not found back to the leader: %v", follower, err)
+			}
+		}
+		return true
+	})
+}
