@@ -90,6 +90,10 @@ func onlyHTTP1(t *http.Transport) *http.Transport {
 // a write does not hit a connection that the server has just closed.
 const idleTimeout = time.Minute
 
+// maxIdleConnections is how many connections to a node stay open between calls. Over HTTP/1.1 each caller
+// needs one, and a write answers many callers at once. With fewer they would keep closing and dialing.
+const maxIdleConnections = 4096
+
 // proxyOf returns the proxy for a request. A credential that goes over http:// would be readable there.
 func proxyOf(r *http.Request) (*url.URL, error) {
 	if r.URL.Scheme == "http" && r.Header.Get("Authorization") != "" {
@@ -104,7 +108,7 @@ func newHTTPTransport(content *certs.Content) *http.Transport {
 		TLSClientConfig:     content.ClientConfig(),
 		ForceAttemptHTTP2:   true,
 		DisableCompression:  true,
-		MaxIdleConnsPerHost: 64,
+		MaxIdleConnsPerHost: maxIdleConnections,
 		IdleConnTimeout:     idleTimeout,
 		// Keep-alive probes notice within 4 s that a node has vanished. That is soon enough to ask
 		// another one before an acquire loses its place in the queue: see fsm.AbsenceMs.

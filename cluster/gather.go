@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	leastGathered = 4                    // writers; to wait for fewer saves too little
+	leastGathered = 2                    // writers, such as the old and the new holder of a contended lock
 	maxGatherTime = 2 * time.Millisecond // however slow the commits are
 	maxGatherRest = 64                   // groups
 )

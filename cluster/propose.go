@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxGroup      = 128     // proposals that Raft gets as one group, and entries of one AppendEntries
+	maxGroup      = 512     // proposals that Raft gets as one group, and entries of one AppendEntries
 	maxGroupBytes = 4 << 20 // their bytes, so that a group cannot hold up heartbeats on the same connection
 
 	// enqueueLimit is how long Raft may take to accept a proposal. Its main loop accepts within

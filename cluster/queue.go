@@ -8,10 +8,10 @@ import (
 	"github.com/fencekv/fencekv/internal/memory"
 )
 
-// Limits of the proposals that wait for Raft. A longer queue lowers the rate of writes under
-// overload, see make bench NAME=overload.
+// Limits of the proposals that wait for Raft. A refused caller pauses for a second, so the queue has
+// room for thousands of them. A still longer one would only add delay under overload.
 const (
-	maxPending      = 1_024
+	maxPending      = 4_096
 	maxPendingBytes = 64 << 20
 )
 

@@ -7,7 +7,7 @@ import (
 )
 
 // maxPendingRenewals limits the renewals that wait for Raft. They have their own queue, so renewals
-// and writes cannot crowd each other out. It is empty after eight groups, like that of the writes.
+// and writes cannot crowd each other out. It is empty after eight groups.
 const maxPendingRenewals = 8 * fsm.MaxRenewals
 
 // renewalGroup is the renewals that share one log entry. The goroutine of the proposer owns it.
