@@ -74,6 +74,8 @@ type Call struct {
 	hasSpare bool
 	// inParts means that the call is an acquire that waits, see splitWait.
 	inParts bool
+	// asTree means that the call asks for a page in the compact form, see Answer.page.
+	asTree bool
 	// compact replaces Path, Query, Header and Body, see newCompact.
 	compact *link.Call
 	// loginToken replaces the credential, because the call is a login.
@@ -91,9 +93,10 @@ type Answer struct {
 	Body   []byte
 	Sent   time.Time // when the try that got this answer was sent, with its monotonic reading
 
-	endpoint target    // that answered
-	resent   bool      // an earlier try may have taken effect
-	compact  *linkCall // has a result, which replaces Status, Header and Body; may be nil
+	endpoint target     // that answered
+	resent   bool       // an earlier try may have taken effect
+	compact  *linkCall  // has a result, which replaces Status, Header and Body; may be nil
+	page     *storePage // replaces Body if the node has sent a page in the compact form
 }
 
 // header returns the header of a, which may be nil.

@@ -65,7 +65,7 @@ func (call *linkCall) sendCompact(ctx context.Context, op *Call) error {
 }
 
 // sendRequest sends r, and waits for the beginning of the answer.
-func (call *linkCall) sendRequest(r *http.Request, waits bool) error {
+func (call *linkCall) sendRequest(r *http.Request, op *Call) error {
 	head := link.Request{Method: r.Method, Target: r.URL.RequestURI(), Length: r.ContentLength, Header: r.Header}
 	payload := head.Append(nil)
 	// The node would close the link because of a request that it can't parse.
@@ -74,7 +74,7 @@ func (call *linkCall) sendRequest(r *http.Request, waits bool) error {
 		return errUseHTTP
 	}
 	call.lane, call.cost = &call.conn.requests, link.Cost(len(payload), r.ContentLength)
-	if waits {
+	if op.Wait > 0 {
 		call.lane = &call.conn.waits
 	}
 	alone, err := call.conn.start(r.Context(), call, link.KindRequest, payload)
@@ -82,10 +82,25 @@ func (call *linkCall) sendRequest(r *http.Request, waits bool) error {
 		r.Body.Close()
 		return err
 	}
-	if r.ContentLength > 0 {
+	switch {
+	case r.ContentLength == 0:
+	case r.ContentLength <= link.MaxValue && (op.GetBody == nil || op.inParts): // it is in memory
+		call.queueBody(r)
+		if !alone {
+			call.conn.frames.FlushSoon()
+		}
+	default:
 		go call.upload(r)
 	}
 	return call.wait(r.Context(), alone)
+}
+
+// queueBody lets a short body leave together with its request, which saves both ends a wake-up. The row
+// handover of make bench-peers needs that. The body is too short to ever get a credit.
+func (call *linkCall) queueBody(r *http.Request) {
+	body := make([]byte, r.ContentLength)
+	_, _ = io.ReadFull(r.Body, body) // reading from memory doesn't fail
+	call.conn.frames.Queue(link.Frame{Kind: link.KindData, ID: call.id, Payload: body})
 }
 
 func (call *linkCall) upload(r *http.Request) {

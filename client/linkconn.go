@@ -279,6 +279,7 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 		if call.stream == nil {
 			call.stream = link.NewStream(c.frames, call.id, math.MaxInt64)
 		}
+		call.stream.Expect(announcedLength(call.head.Header))
 		call.answered = true
 		c.unanswered--
 		call.wake(nil)

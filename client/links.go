@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,9 @@ const (
 	// After a failed Upgrade, calls use plain HTTP. The client tries again after these times.
 	retryRefusedUpgrade = time.Minute
 	retryFailedUpgrade  = time.Second // the node may only have been busy or restarting
+
+	// linkReadSize is how much one system call can read: many frames of a large value.
+	linkReadSize = 128 << 10
 )
 
 var (
@@ -69,7 +73,7 @@ func (l *links) send(ctx context.Context, op *Call, endpoint target, token strin
 		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
 			var request *http.Request
 			if request, err = l.client.request(ctx, op, endpoint.url, ""); err == nil {
-				err = call.sendRequest(request, op.Wait > 0)
+				err = call.sendRequest(request, op)
 			}
 		}
 		if !again || !errors.Is(err, errRetired) {
@@ -193,7 +197,8 @@ func (u *upgrade) run(c *Client, endpoint target) {
 	switch {
 	case err != nil:
 	case response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") == link.Protocol:
-		if u.conn, err = newLinkConn(link.NewConn(conn, response.Body), response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
+		frames := link.NewConn(conn, bufio.NewReaderSize(response.Body, linkReadSize))
+		if u.conn, err = newLinkConn(frames, response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
 			return
 		}
 	default:

@@ -129,22 +129,16 @@ type ListedKey = wire.ListedKey
 // List returns one page of the keys that begin with prefix, in order. An empty prefix means all
 // keys. Use All if you don't want to deal with pages.
 func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) (*Page, error) {
-	page, _, err := c.list(ctx, prefix, options, nil)
+	page, _, err := doJSON[Page](ctx, c, newList(prefix, options))
 	return page, err
 }
 
-// list is List. Given the answer with the previous page, it asks the same node first, and accepts only
-// the same store.
-func (c *Client) list(ctx context.Context, prefix string, options []ReadOption, previous *Answer) (*Page, *Answer, error) {
+func newList(prefix string, options []ReadOption) Call {
 	q := readQuery(options)
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
-	op := Call{Method: http.MethodGet, Path: wire.RouteKV, Query: q}
-	if previous != nil {
-		op.first, op.store = previous.endpoint, previous.Header.Get(wire.HeaderStore)
-	}
-	return doJSON[Page](ctx, c, op)
+	return Call{Method: http.MethodGet, Path: wire.RouteKV, Query: q}
 }
 
 // All yields all keys that begin with prefix, in order. They are all from the same revision of the
@@ -155,7 +149,7 @@ func (c *Client) list(ctx context.Context, prefix string, options []ReadOption, 
 // longer keeps that revision, or if the cluster was replaced meanwhile.
 func (c *Client) All(ctx context.Context, prefix string, options ...ReadOption) iter.Seq2[ListedKey, error] {
 	return func(yield func(ListedKey, error) bool) {
-		for page, err := range c.pages(ctx, prefix, options) {
+		for page, err := range c.pages(ctx, prefix, options, false) {
 			if err != nil {
 				yield(ListedKey{}, err)
 				return
@@ -169,32 +163,53 @@ func (c *Client) All(ctx context.Context, prefix string, options ...ReadOption) 
 	}
 }
 
-// storePage is a page with the ID of its store.
+// storePage is a page with the ID of its store. A page in the compact form has no Keys.
 type storePage struct {
 	*Page
 	store string
+	tree  map[string]TreeKey // replaces Keys
 }
 
-// pages yields the pages of All. It gets them all from the same node, if possible. Only that one
-// keeps the revision of the first page until the last one is read.
-func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption) iter.Seq2[storePage, error] {
+// pages yields the pages of All, or with asTree those of Tree. It gets them all from the same node, if
+// possible. Only that one keeps the revision of the first page until the last one is read.
+func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption, asTree bool) iter.Seq2[storePage, error] {
 	return func(yield func(storePage, error) bool) {
-		var previous *Answer
-		for pageOptions := options; ; {
-			page, answer, err := c.list(ctx, prefix, pageOptions, previous)
+		for op := newList(prefix, options); ; {
+			if asTree {
+				op.Header, op.asTree = http.Header{"Accept": {link.TypeTree}}, true
+			}
+			var page storePage
+			answer, err := c.Do(ctx, op)
+			if err == nil {
+				page, err = decodePage(answer)
+			}
 			if err != nil {
 				yield(storePage{}, err)
 				return
 			}
-			keycount.Add(ctx, len(page.Keys))
-			if !yield(storePage{page, answer.Header.Get(wire.HeaderStore)}, nil) || page.Next == "" {
+			keycount.Add(ctx, len(page.Keys)+len(page.tree))
+			if !yield(page, nil) || page.Next == "" {
 				return
 			}
-			previous = answer
-			pageOptions = append(slices.Clip(options), After(page.Next))
+			next := append(slices.Clip(options), After(page.Next))
 			if page.AgeMs == nil { // not a stale read
-				pageOptions = append(pageOptions, AsOf(page.StoreRevision))
+				next = append(next, AsOf(page.StoreRevision))
 			}
+			if asTree && page.tree == nil { // an older node, whose pages are short unless it gets a limit
+				next = append(next, Limit(wire.MaxPage))
+			}
+			op = newList(prefix, next)
+			op.first, op.store = answer.endpoint, page.store
 		}
 	}
+}
+
+func decodePage(a *Answer) (page storePage, err error) {
+	if a.page != nil {
+		page = *a.page
+	} else {
+		page.Page, err = decodeAnswer[Page](a)
+	}
+	page.store = a.Header.Get(wire.HeaderStore)
+	return page, err
 }

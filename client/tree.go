@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // Tree holds all keys that begin with a prefix, as they were at one revision of the store.
@@ -47,18 +50,42 @@ func (c *Client) Tree(ctx context.Context, prefix string) (t *Tree, err error) {
 
 func (c *Client) readTree(ctx context.Context, prefix string, options ...ReadOption) (*Tree, error) {
 	t := &Tree{Keys: map[string]TreeKey{}}
-	for page, err := range c.pages(ctx, prefix, append(options, Values(), Limit(wire.MaxPage))) {
+	for page, err := range c.pages(ctx, prefix, append(options, Values()), true) {
+		if err == nil {
+			err = t.addPage(page)
+		}
 		if err != nil {
 			return nil, err
 		}
-		for _, k := range page.Keys {
-			if err := t.set(k.Key, k.ValueMeta, k.Value); err != nil {
-				return nil, err
-			}
-		}
-		t.Revision, t.StoreID = page.StoreRevision, page.store
 	}
 	return t, nil
+}
+
+func (t *Tree) addPage(page storePage) error {
+	t.Revision, t.StoreID = page.StoreRevision, page.store
+	if len(t.Keys) == 0 && page.tree != nil {
+		t.Keys = page.tree
+		return nil
+	}
+	maps.Copy(t.Keys, page.tree)
+	for _, k := range page.Keys {
+		if err := t.set(k.Key, k.ValueMeta, k.Value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readTreePage reads a page in the compact form.
+func readTreePage(body io.Reader) (*storePage, error) {
+	r := link.NewTreeReader(io.LimitReader(body, maxAnswer))
+	head := r.Page()
+	keys := make(map[string]TreeKey, head.Keys)
+	for range head.Keys {
+		k := r.Key()
+		keys[k.Key] = TreeKey{k.Value, k.ContentType, k.Revision, k.Version}
+	}
+	return &storePage{Page: &Page{Next: head.Next, Read: wire.Read{StoreRevision: head.Revision}}, tree: keys}, r.End()
 }
 
 // set stores a key from a list or a watch in t.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // maxAnswer is the largest answer in bytes that the client reads. The server sends at most 4 MiB of
@@ -175,7 +176,11 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		}
 		return a, op.Sink(response.Body)
 	}
-	a.Body, err = io.ReadAll(io.LimitReader(response.Body, maxAnswer+1))
+	if op.asTree && a.Header.Get("Content-Type") == link.TypeTree {
+		a.page, err = readTreePage(response.Body)
+	} else {
+		a.Body, err = readBody(response)
+	}
 	switch {
 	case err != nil:
 		return nil, &tryError{err: fmt.Errorf("read answer: %w", err), sent: true}

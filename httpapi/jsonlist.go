@@ -24,12 +24,7 @@ func (l *jsonList) reserve(bytes int) error {
 		return nil
 	}
 	l.reserved = bytes
-	if bytes > pieceSize {
-		if err := l.call.startBuilding(); err != nil {
-			return err
-		}
-	}
-	return l.call.holdAnswer(bytes)
+	return l.call.reserveList(bytes)
 }
 
 // add adds an item, unless there is no memory left for it.
@@ -62,6 +57,16 @@ func (l *jsonList) send(w http.ResponseWriter, page any) {
 	header["Content-Length"] = []string{strconv.Itoa(len(start) + l.bytes + len(end))}
 	w.WriteHeader(http.StatusOK)
 	sendInPieces(w, slices.Concat([][]byte{start}, l.chunks, [][]byte{end})...)
+}
+
+// reserveList waits until c may build a list of so many bytes, and counts their memory.
+func (c *call) reserveList(bytes int) error {
+	if bytes > pieceSize {
+		if err := c.startBuilding(); err != nil {
+			return err
+		}
+	}
+	return c.holdAnswer(bytes)
 }
 
 // startBuilding waits until c may build a long list.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
 // maxListBytes limits the values on one page. The last one may exceed it.
@@ -38,6 +39,10 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+	compact := values && c.wantsTree()
+	if compact && !c.query.Has("limit") {
+		limit = link.MaxTreeKeys
+	}
 	revision, past, err := c.queryNumber("revision")
 	if err != nil {
 		return err
@@ -62,6 +67,9 @@ func (h *Handler) listKeys(w http.ResponseWriter, c *call) error {
 	}
 	if err != nil {
 		return err
+	}
+	if compact {
+		return sendTree(w, c, &page, found, func() { h.lists.keep(source, revision) })
 	}
 	list, err := encodeKeys(c, found, values)
 	if err != nil {

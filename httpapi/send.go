@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strconv"
@@ -112,11 +113,14 @@ func flushShort(w http.ResponseWriter) {
 // sendInPieces sends a long body. It gives up if the caller doesn't read a piece in time, or
 // takes longer than answerTimeout for everything. The server then closes the connection,
 // because the body is shorter than its Content-Length.
-func sendInPieces(w http.ResponseWriter, body ...[]byte) {
+func sendInPieces(w http.ResponseWriter, body ...[]byte) { sendParts(w, slices.Values(body)) }
+
+// sendParts is sendInPieces for a body that is made meanwhile. It keeps no part.
+func sendParts(w http.ResponseWriter, body iter.Seq[[]byte]) {
 	sender := newPieceSender(w)
 	defer sender.end()
 	start := time.Now()
-	for _, part := range body {
+	for part := range body {
 		for piece := range slices.Chunk(part, pieceSize) {
 			if sender.err != nil || time.Since(start) > answerTimeout {
 				return

@@ -112,6 +112,11 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/List'}
+            application/vnd.fencekv.tree:
+              schema:
+                type: string
+                format: binary
+                description: The compact form that the Go client asks for with `Accept`.
         default: {$ref: '#/components/responses/ReadProblem'}
       x-codes: [compacted]
 

@@ -98,6 +98,31 @@ func (s *Stream) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Expect makes room for an incoming body of so many bytes, so that the buffer need not grow.
+func (s *Stream) Expect(length int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.in.Grow(min(length, 2*Window)) // a bytes.Buffer reuses its space only while it is half empty
+}
+
+// ReadShort waits until the incoming body has ended, and returns it without a copy. It sends no credit,
+// so the body must not be longer than Window.
+func (s *Stream) ReadShort() ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.err == nil {
+		if !s.await(s.readable, s.ReadDeadline) {
+			return nil, os.ErrDeadlineExceeded
+		}
+	}
+	if s.err != io.EOF {
+		return nil, s.err
+	}
+	body := s.in.Bytes()
+	s.in = bytes.Buffer{}
+	return body, nil
+}
+
 // Write sends a part of the outgoing body. Frames of other calls get between its pieces.
 func (s *Stream) Write(p []byte) (sent int, err error) {
 	for sent < len(p) {
