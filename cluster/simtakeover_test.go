@@ -45,15 +45,16 @@ func (w *simWorld) settledLeader() (string, uint64) {
 
 // If this fails, nobody can write for a second after the leader's process has died.
 func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
-	for behind := range 3 { // either follower may lack entries, or none
+	for try := range 9 { // either follower may lack entries, or none
 		runStory(t, func(w *simWorld, net *simNet) bool {
 			leader, term := w.settledLeader()
 			first, second := w.followers(leader)
-			slow := []string{first, second, ""}[behind]
+			slow := []string{first, second, ""}[try%3]
 			release := net.hold(func(m simMessage) bool { return m.from == leader && m.to == slow && m.kind == kindEntries && !m.answer })
 			if _, err := w.put(leader, "before"); err != nil {
 				t.Fatal(err)
 			}
+			time.Sleep(simElectionTimeout / 2) // for a heartbeat, because the end of the held stream is held too
 			died := time.Now()
 			net.crash(leader)
 			defer release()
@@ -93,7 +94,8 @@ func TestOneRefusedFollowerDeposesNobody(t *testing.T) {
 			time.Sleep(2 * simElectionTimeout)
 			end()
 			if now, nowTerm := w.raftLeader(); now != leader || nowTerm != term {
-				t.Fatalf("after %s was refused, %q leads term %d instead of %s term %d", follower, now, nowTerm, leader, term)
+				t.Errorf("after %s was refused, %q leads term %d instead of %s term %d", follower, now, nowTerm, leader, term)
+				break
 			}
 			if _, err := w.put(follower, follower); err != nil {
 				t.Errorf("%s has not found back to the leader: %v", follower, err)

@@ -243,6 +243,7 @@ func bubbled() map[string]string {
 		"cluster/simaccess_test.go":    "principals of the simulation",
 		"cluster/simsnapshot_test.go":  "a story told in bubbles",
 		"cluster/simstart_test.go":     "a story told in bubbles",
+		"cluster/simtakeover_test.go":  "stories told in bubbles",
 		"cluster/simchecks_test.go":    "checks of the simulation",
 		"cluster/simelections_test.go": "elections of the simulation",
 		"cluster/simhold_test.go":      "a story told in bubbles",
