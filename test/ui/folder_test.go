@@ -120,3 +120,62 @@ func TestFolder(t *testing.T) {
 	p.await(`document.querySelector("dialog li").textContent == "counter" && !document.querySelector("dialog [type=submit]")`)
 	p.checkLooks("folder-gone")
 }
+
+// If this fails, a password is on the screen of everybody who opens its folder.
+func TestWriteOnly(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	commit(t, n.Client, "db/", "", map[string]string{"host": "alpha", "password": "hunter1"})
+	change := commit(t, n.Client, "db/", "", map[string]string{"host": "beta", "password": "hunter2"})
+	p := open(t, n.URL+"/ui/#/keys?key=db/password")
+	hidden := func(texts ...string) {
+		t.Helper()
+		p.see(texts...)
+		p.await(`!document.body.outerHTML.includes("hunter")`)
+	}
+	const note = "a schema marks it writeOnly"
+	p.see("hunter2")
+	n.Put(t, "_schema/db/@tree", `{"required":["host"],"properties":{"password":{"type":"string","writeOnly":true}}}`, nil)
+	hidden(note)
+	p.click(`[aria-label="View v1"]`)
+	hidden("Value of v1")
+	p.click(`[aria-label="Changes in v2"]`)
+	hidden("Changes from v1 to v2")
+	p.click(`[aria-label="Roll back to v1"]`)
+	hidden("Roll back to v1?")
+	p.press("Cancel")
+
+	p.visit("#/keys?key=db/")
+	hidden("beta", "Hidden")
+	p.click(fmt.Sprintf(`[aria-label="Changes in revision %d"]`, change))
+	hidden("alpha", note)
+	p.closeResult()
+	p.click(fmt.Sprintf(`[aria-label="Roll back revision %d"]`, change))
+	hidden("alpha", note)
+	p.press("Cancel")
+	p.click(`[aria-label="Edit db/password"]`)
+	p.await(`document.querySelector("textarea").value == "" && !document.querySelector("dialog form").checkValidity()`)
+	p.fill("textarea", "hunter3")
+	p.checkLooks("edit-masked")
+	p.press("Review")
+	hidden("Your change", note)
+	p.save("Save", "rotation")
+	if got := string(n.Get(t, "db/password").Body); got != "hunter3" {
+		t.Errorf("the password is %q", got)
+	}
+
+	// The schema of a tree also judges deletes, and a misspelled one gets a warning.
+	p.visit("#/keys?key=db/host")
+	p.press("Delete")
+	p.see("The store would refuse this", "db/host is required")
+	p.checkLooks("delete-refused")
+	p.press("Cancel")
+	p.press("New key")
+	p.fill("[name=key]", "_schema/db/port")
+	p.fill("textarea", `{"type":"integer","maximun":9}`)
+	p.press("Review")
+	p.fill("[name=reason]", "a limit")
+	p.press("Save")
+	p.closeResult("was applied", "maximun")
+}

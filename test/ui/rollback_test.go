@@ -100,9 +100,25 @@ func TestRollback(t *testing.T) {
 	if answer := (<-network.delayed)(); !strings.Contains(answer, "request_sealed") {
 		t.Errorf("the delayed write got %s", answer)
 	}
+
+	awaitLevel2(t, n)
+	for _, c := range []struct{ folder, outcome, value string }{
+		{"raced/", "rollback was not applied", "unseen"},
+		{"lost/", "rollback was applied", first},
+	} {
+		create(c.folder + "key")
+		p.visit("#/keys?key=" + c.folder)
+		p.press("Roll back")
+		p.fill("dialog input", "too much")
+		confirm(c.folder+"key", 3, c.outcome)
+		if got := string(n.Get(t, c.folder+"key").Body); got != c.value {
+			t.Errorf("%skey is %q, want %q", c.folder, got, c.value)
+		}
+	}
 }
 
-// rollbackNetwork is a proxy that disturbs the writes of the keys raced, lost-answer and delayed.
+// rollbackNetwork is a proxy that disturbs the writes of the keys raced, lost-answer and delayed,
+// and the rollbacks of the folders raced/ and lost/.
 type rollbackNetwork struct {
 	*httptest.Server
 	passSeals atomic.Bool
@@ -122,13 +138,17 @@ func newRollbackNetwork(t *testing.T, n *harness.Node) *rollbackNetwork {
 			return answer.Body.String()
 		}
 		lost := true
-		switch r.Method + " " + path.Base(r.URL.Path) {
-		case "PUT raced":
-			if _, err := n.Try("PUT", r.URL.Path, nil, "unseen"); err != nil {
+		action, name := r.Method, path.Base(r.URL.Path)
+		if strings.HasPrefix(r.URL.Path, "/v1/rollback/") && !r.URL.Query().Has("dry-run") {
+			action, name = "ROLLBACK", name+"/key"
+		}
+		switch action + " " + name {
+		case "PUT raced", "ROLLBACK raced/key":
+			if _, err := n.Try("PUT", harness.KV(name), nil, "unseen"); err != nil {
 				t.Error(err)
 			}
 			lost = false
-		case "PUT lost-answer":
+		case "PUT lost-answer", "ROLLBACK lost/key":
 			deliver()
 		case "POST lost-answer":
 			lost = !network.passSeals.Load()

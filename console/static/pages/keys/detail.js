@@ -16,7 +16,7 @@ export class KeyDetail {
   // What the user asked for: {key, shown, base}. Without `shown`, the page follows the newest
   // version. With `base`, it compares the two.
   #choice = {};
-  #drawn = {}; // {choice, revision, masked}
+  #drawn = {}; // {choice, revision, kept, masked}
   #values = []; // the versions on screen, which stay even if the store forgets them
 
   constructor(context) {
@@ -48,7 +48,7 @@ export class KeyDetail {
     try {
       const entry = await client.meta(choice.key);
       const masked = (await maskedKeys(client, [choice.key])).has(choice.key);
-      const state = { choice, revision: entry.revision, masked };
+      const state = { choice, revision: entry.revision, kept: entry.history.length, masked };
       const drawn = Object.keys(state).every((name) => this.#drawn[name] === state[name]);
       if (drawn && !entry.lock) return; // the time of a lease changes by itself
       const shown = await withValue(choice.shown ?? entry);

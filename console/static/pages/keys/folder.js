@@ -1,4 +1,4 @@
-// One folder: its keys and its changes.
+// One folder: its rollout, its quota, its keys and its changes.
 
 // ESLint 6 takes all private methods for duplicates. tsc finds the real ones.
 /* eslint-disable no-dupe-class-members */
@@ -9,10 +9,15 @@ import { emptyState } from "../../lib/ui.js";
 import { FolderChanges } from "./changes.js";
 import { FolderKeys } from "./folderkeys.js";
 import { backLink, breadcrumbs } from "./parts.js";
+import { FolderQuotas } from "./quotas.js";
+import { Rollout, RolloutList } from "./rollout.js";
 
 // A card is made with (context, prefix, refresh), and has an `element` and a method `read`.
 // Each has its own poll, so that one failure does not stop the others.
 const CARDS = [
+  { Card: RolloutList, everyMs: 3000 },
+  { Card: Rollout, everyMs: 1000 },
+  { Card: FolderQuotas, everyMs: 5000 },
   { Card: FolderKeys, everyMs: 2000 },
   { Card: FolderChanges, everyMs: 2000 },
 ];
@@ -47,7 +52,7 @@ export class FolderDetail {
     if (prefix === "") {
       const hint = say("Select a folder or a key", "See values and changes, edit, or roll back.");
       hint.classList.add("keys-hint");
-      return [hint];
+      return [card(RolloutList), hint];
     }
     if (!rights.can("read", prefix)) {
       return [backLink(), say("You may not read this folder", "Ask an administrator for access.")];
@@ -59,7 +64,7 @@ export class FolderDetail {
         h("h2", breadcrumbs(prefix, rights)),
         h("div", { class: "row spread" },
           link("timeline", "Timeline"), link("locks", "Lock"), link("refusals", "Refusals"))),
-      ...[FolderKeys, FolderChanges].map(card),
+      ...[Rollout, FolderQuotas, FolderKeys, FolderChanges].map(card),
     ];
   }
 

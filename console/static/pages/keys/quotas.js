@@ -1,0 +1,46 @@
+// Shows how much of its quotas a folder uses, and for how long it keeps its changes.
+
+import { h, render } from "../../lib/dom.js";
+import { bytes, count, duration, plural } from "../../lib/format.js";
+import { ifSupported } from "../../lib/supported.js";
+
+const NEARLY_FULL = 0.8; // as in the alert
+
+export class FolderQuotas {
+  element = h("div");
+  #client;
+  #prefix;
+
+  constructor({ client }, prefix) {
+    this.#client = client;
+    this.#prefix = prefix;
+  }
+
+  async read() {
+    const prefix = this.#prefix;
+    const page = await ifSupported(this.#client.read("/v1/policies", { prefix }));
+    const covering = page?.policies.filter((policy) => prefix.startsWith(policy.prefix)) ?? [];
+    render(this.element, covering.length > 0 &&
+      h("div", { class: "card padded stack" }, covering.map(policyView)));
+  }
+}
+
+function policyView(policy) {
+  const { prefix, maxBytes, maxKeys, retentionMs, historyBytes } = policy;
+  const history = historyBytes > 0 ? `, with ${bytes(historyBytes)} of history` : "";
+  return h("div", { class: "quota", "data-key": prefix },
+    h("h3", maxBytes || maxKeys ? "Quota of " : "History of ", h("code", prefix)),
+    maxBytes &&
+      usage(policy.bytes, maxBytes, `${bytes(policy.bytes)} of ${bytes(maxBytes)}${history}`),
+    maxKeys && usage(policy.keys, maxKeys, `${count(policy.keys)} of ${plural(maxKeys, "key")}`),
+    retentionMs && h("p", { class: "muted" }, `Changes are kept for ${duration(retentionMs)}.`));
+}
+
+function usage(used, most, text) {
+  const percent = Math.floor((100 * used) / most);
+  const tone = used >= most ? "danger" : used >= NEARLY_FULL * most ? "warn" : "accent";
+  return h("div",
+    h("p", { class: "row spread" }, h("span", text), h("strong", `${percent} %`)),
+    h("div", { class: "meter", "aria-hidden": true },
+      h("div", { class: tone, style: { width: `${Math.min(percent, 100)}%` } })));
+}

@@ -1,0 +1,72 @@
+//go:build linux
+
+package ui
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// If this fails, an operator can't see who refuses a change, or can't undo a stuck rollout.
+func TestRollout(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	acquire := func(resource string, want wire.Acquire) wire.Granted {
+		t.Helper()
+		want.Holder, want.TTLMs = "ci@runner-7:4242", 600_000
+		return harness.Decode[wire.Granted](t, n.Acquire(t, resource, nil, want))
+	}
+	previous := commit(t, n.Client, "app/web/", "First rollout", map[string]string{"limits/rps": "100", "timeout": "2s"})
+	tokens := map[string]uint64{}
+	report := func(name, state string, revision, running uint64, reason string) {
+		t.Helper()
+		key := "rollouts/app/web/@consumers/" + name
+		value := fmt.Sprintf(`{"name":%q,"prefixes":["app/web/"],"state":%q,"revision":%d,"running":%d,"reason":%q}`,
+			name, state, revision, running, reason)
+		if tokens[name] == 0 {
+			tokens[name] = acquire(key, wire.Acquire{Value: &value}).Token
+			return
+		}
+		harness.Decode[wire.Written](t, n.Put(t, key, value, harness.Header{wire.HeaderToken: fmt.Sprint(tokens[name])}))
+	}
+	for _, name := range []string{"web-1", "web-2", "web-3"} {
+		report(name, "healthy", previous, previous, "")
+	}
+	p := open(t, n.URL+"/ui/#/keys?key=app/web/")
+	p.see("3 healthy")
+
+	tree := acquire("app/web/", wire.Acquire{})
+	pipeline := acquire(fmt.Sprint("rollouts/app/web/@pipelines/", tree.Token), wire.Acquire{})
+	record := fmt.Sprintf(`{"phase":"rolling","holder":"ci@runner-7:4242","token":%d,"previous":%d,"changes":1,"keys":2,"reason":"Raise the limit"}`,
+		tree.Token, previous)
+	txn := wire.Txn{Resource: "app/web/", Tokens: []uint64{tree.Token}, Ops: []wire.TxnOp{
+		{Op: wire.OpPut, Key: "app/web/limits/rps", Value: wire.MakeValue([]byte("2500"))},
+		{Op: wire.OpPut, Key: "rollouts/app/web/@rollout", Value: wire.MakeValue([]byte(record))},
+	}}
+	change := harness.Decode[wire.Committed](t, n.Send(t, "POST", "/v1/txn", harness.Header{"Change-Reason": "Raise the limit"}, txn)).Revision
+	report("web-1", "healthy", change, change, "")
+	report("web-2", "trying", change, previous, "")
+	p.see("Rolling out", "1 healthy · 1 trying · 1 waiting", "2500")
+	p.checkLooks("rollout")
+	report("web-2", "refused", change, previous, "the check got <h1>502 Bad Gateway</h1>")
+	p.see("1 refused", "<h1>502 Bad Gateway</h1>")
+
+	n.Release(t, pipeline.Resource, nil, pipeline.LeaseID)
+	n.Release(t, tree.Resource, nil, tree.LeaseID)
+	p.visit("#/keys")
+	p.see("Unfinished rollouts", "Stuck")
+	p.checkLooks("rollout-list")
+	p.click(".rollout-list a")
+	p.see("The pipeline died")
+	p.checkLooks("rollout-stuck")
+	p.click(`[aria-label="Roll back the rollout"]`)
+	p.save("Roll back", "web-2 refuses it")
+	p.seeNo("The pipeline died")
+	if got := string(n.Get(t, "app/web/limits/rps").Body); got != "100" {
+		t.Errorf("the limit is %q after the rollback", got)
+	}
+}
