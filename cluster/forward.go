@@ -123,6 +123,7 @@ func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
 		}
 	case *fsm.Unstage: // must work after the uploader has lost the right
 	case *fsm.LogIn, *fsm.KeepKeys: // the member has checked the token, or fetched the keys
+	case *fsm.NoteUses: // each member reports its own callers
 	default:
 		if fsm.Needs(c.Op) == nil {
 			answer(nil, fmt.Errorf("only the leader itself may propose a %s", c.Op.Kind()))

@@ -233,7 +233,7 @@ func TestEveryOpNeedsARight(t *testing.T) {
 	internal := map[fsm.Kind]bool{
 		fsm.KindTick: true, fsm.KindConfigure: true, fsm.KindSetMember: true, fsm.KindRemoveMember: true, fsm.KindFoundCluster: true,
 		fsm.KindAudit: true, fsm.KindStage: true, fsm.KindUnstage: true, fsm.KindWithdraw: true, fsm.KindExpire: true, fsm.KindRenewals: true,
-		fsm.KindRaise: true, fsm.KindSetPresence: true, fsm.KindLogIn: true, fsm.KindKeepKeys: true,
+		fsm.KindRaise: true, fsm.KindSetPresence: true, fsm.KindNoteUses: true, fsm.KindLogIn: true, fsm.KindKeepKeys: true,
 		fsm.KindAdvanceTokens: true,
 	}
 	seen := map[fsm.Kind]bool{fsm.KindCheck: true}

@@ -126,6 +126,9 @@ func (b *Builder) AddIssuer(i *Issuer) { b.s.setIssuer(i) }
 // AddLogin adds l, which must not be changed afterwards.
 func (b *Builder) AddLogin(l *Login) { b.s.putLogin(l) }
 
+// AddUse adds u, which must not be changed afterwards.
+func (b *Builder) AddUse(u *Use) { b.s.uses.Set(u.Key(), u) }
+
 // AddEvent adds e, which must not be changed afterwards.
 func (b *Builder) AddEvent(e *Event) { b.s.putEvent(e) }
 

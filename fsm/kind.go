@@ -37,6 +37,7 @@ const (
 	KindSetPresence  Kind = 27
 	KindErase        Kind = 28
 	KindSetPolicy    Kind = 29
+	KindNoteUses     Kind = 30
 	KindLogIn        Kind = 33
 	KindKeepKeys     Kind = 34
 
@@ -88,6 +89,7 @@ var kinds = [...]struct {
 	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0},
 	KindErase:        {"erase", func() Op { return new(Erase) }, Erased, 0},
 	KindSetPolicy:    {"set_policy", func() Op { return new(SetPolicy) }, PolicySet, 0},
+	KindNoteUses:     {"note_uses", func() Op { return new(NoteUses) }, "", 0},
 	KindLogIn:        {"login", func() Op { return new(LogIn) }, "", 0},
 	KindKeepKeys:     {"keep_keys", func() Op { return new(KeepKeys) }, "", 0},
 

@@ -38,6 +38,8 @@ const (
 
 	MaxPrincipals         = 10_000
 	MaxCredentials        = 50_000
+	MaxCertificates       = 10_000  // client certificates whose use is on record
+	MaxNotedUses          = 1_000   // of one NoteUses
 	MaxGrants             = 64      // grants of one principal
 	MaxSubjects           = 16      // subjects of one principal
 	MaxPrincipalBytes     = 4 << 10 // bytes of all prefixes and subjects of one principal

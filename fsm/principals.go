@@ -18,6 +18,7 @@ type accessTable struct {
 	issuers         []*Issuer                  // in order of name
 	logins          *btree.Map[string, *Login] // by ID
 	loginsBySubject *btree.Map[string, *Login] // by Login.subjectKey and ID
+	uses            *btree.Map[string, *Use]   // by Use.Key
 }
 
 func newAccessTable() accessTable {
@@ -27,6 +28,7 @@ func newAccessTable() accessTable {
 
 		logins:          new(btree.Map[string, *Login]),
 		loginsBySubject: new(btree.Map[string, *Login]),
+		uses:            new(btree.Map[string, *Use]),
 	}
 }
 
@@ -198,7 +200,8 @@ func (t *accessTable) isEnabled(principal string) bool {
 // Access is the part of a state that says who may do what, and how much.
 type Access struct {
 	accessTable
-	rate int64 // default of PrincipalLimits.Rate
+	rate  int64 // default of PrincipalLimits.Rate
+	level uint64
 }
 
 // AccessOf returns the part of s that says who may do what, and how much.
@@ -208,7 +211,7 @@ type Access struct {
 // as a record is kept.
 func AccessOf(s *State) *Access {
 	perSecond := s.settings.MaxRequests * 1000 / max(1, s.settings.RequestRetentionMs)
-	return &Access{s.accessTable, max(1, perSecond/max(1, int64(s.members.Len())))}
+	return &Access{s.accessTable, max(1, perSecond/max(1, int64(s.members.Len()))), s.level}
 }
 
 // LimitsOf returns the limits of a principal, with the defaults for those that are not set.

@@ -170,6 +170,7 @@ var everyOp = []fsm.Op{
 	&fsm.ChangeAccess{RemoveIssuers: []string{"old"}, Issuers: []fsm.Issuer{ci}},
 	&fsm.KeepKeys{Issuer: "ci", Sum: [32]byte{1}, Before: [32]byte{2}, Keys: "k"},
 	&fsm.LogIn{Login: fsm.Login{Credential: fsm.Credential{ID: "l", Principal: "q", Expires: 1}, Issuer: "ci", Subject: "s"}, IssuerSum: [32]byte{1}},
+	&fsm.NoteUses{Uses: []fsm.Use{{Principal: "q", ID: "d"}, {Principal: "q", ID: "1f", Issued: 1, Expires: 2}}},
 	&fsm.ExpireCredentials{ByMs: 1}, &fsm.Revoke{Resource: "a", Token: 1, HasToken: true},
 	&fsm.Renewals{Each: []fsm.Renewal{
 		renewalOf(fsm.Request{ID: "1", Author: "a"}, fsm.Renew{Resource: "a", LeaseID: "l"}),

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/admit"
+	"github.com/fencekv/fencekv/internal/expiry"
 )
 
 // access finds out who sends a request, and whether they may. The rules are those of package fsm.
@@ -27,6 +28,7 @@ type access struct {
 	limit    time.Duration // Config.RevocationLimit
 	newest   pacedReader
 	subjects subjects
+	uses     *expiry.Recorder
 	caughtUp atomic.Bool // this node has had the newest state since it started
 }
 
@@ -47,6 +49,7 @@ type permission struct {
 	revision uint64    // State.AccessRevision
 	until    time.Time // when the credential expires; zero for never
 	limits   fsm.PrincipalLimits
+	checked  time.Time
 }
 
 // holds reports whether p is valid by these rules too.
@@ -165,7 +168,7 @@ func (a *access) requireOps(c *call, txn *fsm.Txn, dryRun bool) error {
 // check returns nil if the caller of c may do what c needs, according to rules.
 func (a *access) check(c *call, rules *fsm.Access) error {
 	now := time.Now()
-	if c.needs == nil || c.permission.holds(rules, now) {
+	if c.needs == nil || c.permission.holds(rules, now) && now.Sub(c.permission.checked) < expiry.Interval { // a long watch is a use, too
 		return nil
 	}
 	c.permission = permission{}
@@ -182,9 +185,10 @@ func (a *access) check(c *call, rules *fsm.Access) error {
 	if code := rules.CheckAccess(who); code != "" {
 		return refuse(wire.Code(code))
 	}
-	c.permission = permission{granted: true, revision: rules.AccessRevision(), until: until}
+	c.permission = permission{granted: true, revision: rules.AccessRevision(), until: until, checked: now}
 	if who.Principal != "" {
 		c.permission.limits = rules.LimitsOf(who.Principal)
+		a.noteUse(c, rules)
 	}
 	return nil
 }

@@ -51,7 +51,16 @@ func (r lockReader) getLock(w http.ResponseWriter, c *call) error {
 // getFenced tells a writer whether a key needs a token. Trying a write would tell it the same, but
 // would leave a refusal in the evidence and the metrics.
 func (r lockReader) getFenced(w http.ResponseWriter, c *call) error {
-	key, err := c.key()
+	if _, err := c.key(); err != nil {
+		return err
+	}
+	return r.getFencedResource(w, c)
+}
+
+// getFencedResource is getFenced for a key or a prefix. Whoever manages access needs it to tell which
+// rights a write takes.
+func (r lockReader) getFencedResource(w http.ResponseWriter, c *call) error {
+	key, err := c.resource()
 	if err != nil {
 		return err
 	}

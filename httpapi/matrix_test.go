@@ -91,6 +91,7 @@ var routes = []route{
 	{"HEAD /v1/backup", "", "backup", forStore},
 	{"POST /v1/restore", "no backup", "restore", forStore},
 	{"GET /v1/access", "", "access", forStore},
+	{"GET /v1/access/fenced/#", "", "access", forStore},
 	{"POST /v1/access", "{}", "access", forStore},
 	{"GET /v1/cluster", "", "members metrics", forStore},
 	{"GET /v1/cluster/health", "", "metrics", forStore},

@@ -38,6 +38,12 @@ func onResource(right fsm.Right) needs {
 	}
 }
 
+// onAccessToResource is for whoever manages access, and asks about the resource in the path.
+func onAccessToResource(c *call) ([]fsm.Need, error) {
+	_, err := c.resource()
+	return []fsm.Need{{Right: fsm.RightAccess}}, err
+}
+
 // onPoint is for the resource in the path whose last segment is an enforcement point.
 func onPoint(right fsm.Right) needs {
 	return func(c *call) ([]fsm.Need, error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/accessjson"
+	"github.com/fencekv/fencekv/internal/expiry"
 )
 
 // maxAccessBody has room for MaxAccessBytes of names and prefixes in JSON.
@@ -34,6 +35,7 @@ func (h *Handler) getAccess(w http.ResponseWriter, c *call) error {
 	for l := range state.Logins() {
 		page.Logins = append(page.Logins, loginOf(l))
 	}
+	page.Expiries = expiry.List(fsm.AccessOf(state), time.Now())
 	list := jsonList{call: c}
 	for p := range state.Principals() {
 		if err := list.add(principalOf(p)); err != nil {

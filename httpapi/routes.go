@@ -92,6 +92,7 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteAccess,
 		endpoint{"GET", []string{consistency}, nil, onStore(fsm.RightAccess), h.getAccess},
 		endpoint{"POST", nil, identified, onStore(fsm.RightAccess), h.changeAccess})
+	h.route(m, wire.RouteAccessFenced+"{arg:.*}", endpoint{"GET", []string{consistency}, nil, onAccessToResource, locks.getFencedResource})
 	h.route(m, wire.RouteWhoami, endpoint{"GET", []string{consistency}, nil, authenticated, h.whoami})
 	h.route(m, wire.RouteLogin, endpoint{"POST", nil, nil, nothing, h.logIn})
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/internal/admit"
+	"github.com/fencekv/fencekv/internal/expiry"
 	"github.com/fencekv/fencekv/internal/login"
 	"github.com/fencekv/fencekv/schema"
 )
@@ -82,6 +83,8 @@ func New(cfg Config) (*Handler, error) {
 	h.store = &storeID{node: cfg.Node}
 	h.states = stateReader{node: cfg.Node, store: h.store, name: self.Name, access: h.access}
 	h.metrics = newMetrics(&cfg, h.gate)
+	h.access.uses = expiry.NewRecorder(draining, cfg.Node)
+	h.metrics.registry.MustRegister(expiry.Collector(cfg.Node.Access))
 	h.logins = login.New(cfg.Node, h.access.newest.read, h.log)
 	h.metrics.registry.MustRegister(h.logins.Metrics()...)
 	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, gate: h.gate, proxies: h.proxies}

@@ -71,6 +71,7 @@ func (h *Handler) fullStatus(state *fsm.State) *wire.Status {
 			LastStepMs: s.ClockSteps.Last.Milliseconds(), LastStepAgoMs: s.ClockSteps.Ago.Milliseconds(),
 		},
 	}
+	addExpiring(status, state)
 	addDeprecatedToStatus(status)
 	return status
 }

@@ -33,7 +33,7 @@ type checker struct {
 	parts       uint64 // of the upload so far
 	absences    int64  // so far
 
-	issuers, mappings, logins int // so far
+	issuers, mappings, logins, uses int // so far
 
 	state  stateCounts // of the records so far
 	upload int64       // bytes of the uploaded parts so far
@@ -116,6 +116,8 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), checkSlotChoice(record))
 	case *fsm.Issuer:
 		err = errors.Join(c.checkOrder(k, record.Name), c.checkIssuer(record))
+	case *fsm.Use:
+		err = errors.Join(c.checkOrder(k, record.Key()), c.checkUse(record))
 	case *fsm.Login:
 		err = errors.Join(c.checkOrder(k, record.ID), c.checkLogin(record))
 	}
@@ -270,6 +272,16 @@ func (c *checker) checkIssuer(i *fsm.Issuer) error {
 		if n > 0 && m.Subject <= i.Mappings[n-1].Subject {
 			return errOrder
 		}
+	}
+	return nil
+}
+
+func (c *checker) checkUse(u *fsm.Use) error {
+	if c.uses++; c.uses > fsm.MaxCredentials+fsm.MaxCertificates {
+		return errAccess
+	}
+	if len(u.Principal)+len(u.ID) > maxSmallRecord {
+		return errLength
 	}
 	return nil
 }

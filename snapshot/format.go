@@ -63,6 +63,7 @@ const (
 	kindSlotChoice
 	kindIssuer
 	kindLogin
+	kindUse
 	kindRetained
 	kindPolicy
 	kindForgetting
@@ -77,7 +78,7 @@ var kindNames = [...]string{
 	kindPrincipal: "principal", kindCredential: "credential", kindEvent: "event",
 	kindPart: "part of an image", kindEnd: "end", kindAbsence: "absence",
 	kindLeaseKey: "key of a lease", kindSlotChoice: "choice of a slot",
-	kindIssuer: "issuer", kindLogin: "login",
+	kindIssuer: "issuer", kindLogin: "login", kindUse: "use of a credential",
 	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
 }
 

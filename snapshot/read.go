@@ -67,6 +67,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddIssuer(record)
 		case *fsm.Login:
 			builder.AddLogin(record)
+		case *fsm.Use:
+			builder.AddUse(record)
 		}
 	})
 	if err != nil {
@@ -323,6 +325,8 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeSlotChoice(d)
 	case kindIssuer:
 		record = new(fsm.DecodeIssuer(d))
+	case kindUse:
+		record = new(fsm.DecodeUse(d))
 	case kindLogin:
 		record = new(fsm.DecodeLogin(d))
 	default:

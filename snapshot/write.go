@@ -159,11 +159,16 @@ func (w *writer) writeState(s *fsm.State) {
 		fsm.EncodeIssuer(&w.record, i)
 		w.writeRecord(kindIssuer, i)
 	}
-	if !w.backup { // workloads log in again
+	if !w.backup { // workloads log in again, and a restore keeps the uses of the running store
 		for l := range s.Logins() {
 			w.startRecord()
 			fsm.EncodeLogin(&w.record, l)
 			w.writeRecord(kindLogin, l)
+		}
+		for u := range s.Uses() {
+			w.startRecord()
+			fsm.EncodeUse(&w.record, u)
+			w.writeRecord(kindUse, u)
 		}
 	}
 	w.writeHistory(s)

@@ -194,6 +194,15 @@ groups:
           summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} has less than three days left."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCertificateEnding.md
 
+      - alert: FencekvCredentialExpiring
+        expr: min by (cluster, principal, kind) (fencekv_credential_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A {{ $labels.kind }} of {{ $labels.principal }} expires within 14 days."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCredentialExpiring.md
+
       - alert: FencekvMixedVersions
         expr: count by (cluster) (count by (cluster, version) (fencekv_build_info)) > 1
         for: 1h

@@ -1262,6 +1262,24 @@ paths:
               schema: {$ref: '#/components/schemas/LoggedIn'}
         default: {$ref: '#/components/responses/WriteProblem'}
 
+  /v1/access/fenced/{resource}:
+    get:
+      operationId: getFencedResource
+      tags: [access]
+      summary: Ask whether a writer also needs the right to lock
+      description: Like `/v1/fenced`, but also for a prefix. Needs the right `access`.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: Whether a write there needs a token.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fenced'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
   /v1/access/whoami:
     get:
       operationId: whoami
@@ -3048,6 +3066,10 @@ components:
           properties:
             principals: {type: array, items: {$ref: '#/components/schemas/Principal'}}
             credentials: {type: array, items: {$ref: '#/components/schemas/Credential'}}
+            expiries:
+              type: array
+              items: {$ref: '#/components/schemas/Expiry'}
+              description: All secrets and known client certificates. The first to expire come first.
             accessControl: {type: boolean, description: Whether access control is on.}
             accessRevision:
               type: integer
@@ -3197,6 +3219,18 @@ components:
           properties:
             secret: {type: string}
             remainingMs: {type: integer, format: int64, description: Until it expires.}
+
+    Expiry:
+      description: When a secret or client certificate expires, and when it was last used.
+      type: object
+      required: [principal, kind, state]
+      properties:
+        principal: {type: string}
+        kind: {type: string, x-extensible-enum: [secret, certificate]}
+        id: {type: string, description: "Of the secret, or the serial number. Not in a status."}
+        expires: {type: string, format: date-time}
+        lastUsed: {type: string, format: date-time, description: Up to ten minutes too early.}
+        state: {type: string, x-extensible-enum: [ok, expiring, expired, replaced]}
 
     Caller:
       description: The principal of a request.
@@ -3363,6 +3397,11 @@ components:
         members: {type: array, items: {$ref: '#/components/schemas/Member'}}
         logWrites: {$ref: '#/components/schemas/LogWrites'}
         wallClock: {$ref: '#/components/schemas/WallClock'}
+        expiring:
+          type: array
+          items: {$ref: '#/components/schemas/Expiry'}
+          description: The first 20 credentials that need a renewal.
+        expiringCount: {type: integer, format: int64, description: How many need one.}
         certificateEndsMs:
           type: object
           additionalProperties: {type: integer, format: int64}

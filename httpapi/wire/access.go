@@ -5,9 +5,10 @@ import "time"
 // Access lists who may do what. It answers GET /v1/access.
 type Access struct {
 	Principals     []Principal  `json:"principals"`
-	Credentials    []Credential `json:"credentials"`    // without their sums
-	AccessControl  bool         `json:"accessControl"`  // while it is off, everybody may do everything but this
-	AccessRevision uint64       `json:"accessRevision"` // of the newest change to any of this
+	Credentials    []Credential `json:"credentials"`        // without their sums
+	AccessControl  bool         `json:"accessControl"`      // while it is off, everybody may do everything but this
+	AccessRevision uint64       `json:"accessRevision"`     // of the newest change to any of this
+	Expiries       []Expiry     `json:"expiries,omitempty"` // the first to expire come first
 
 	Issuers []Issuer `json:"issuers,omitempty"`
 	Logins  []Login  `json:"logins,omitempty"` // they come and go without a new accessRevision

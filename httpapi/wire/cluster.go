@@ -71,6 +71,9 @@ type Status struct {
 	WallClock         WallClock        `json:"wallClock"`
 	CertificateEndsMs map[string]int64 `json:"certificateEndsMs,omitempty"` // Unix time, for the ports http and raft
 
+	Expiring      []Expiry `json:"expiring,omitzero"`       // the first 20 credentials that need a renewal; nil without access control, and from older builds
+	ExpiringCount int      `json:"expiringCount,omitempty"` // all of them
+
 	// Deprecated: LogStore is always wal.
 	LogStore string `json:"logStore,omitempty"`
 }

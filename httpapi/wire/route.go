@@ -34,6 +34,7 @@ const (
 	RouteBackup        = "/v1/backup"
 	RouteRestore       = "/v1/restore"
 	RouteAccess        = "/v1/access"
+	RouteAccessFenced  = "/v1/access/fenced/"
 	RouteWhoami        = "/v1/access/whoami"
 	RouteLogin         = "/v1/access/login"
 	RouteCluster       = "/v1/cluster"

@@ -106,6 +106,7 @@ func diagnose(nodes []node, now time.Time) *Report {
 		{"clock", hasFormed, checkClock},
 		{"lag", hasFormed, checkLag},
 		{"certificates", hasFormed, checkCertificates},
+		{"credentials", hasState, checkCredentials},
 		{"backups", hasState, checkBackups},
 		{"versions", hasFormed, checkVersions},
 		{"protection", hasState, checkProtection},

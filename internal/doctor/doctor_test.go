@@ -19,8 +19,8 @@ func healthy(now time.Time) (nodes []node) {
 			LeaderName: "n1", Build: "v1", AppliedIndex: 50, CommitIndex: 50, AccessControl: true,
 			FreeSpace: 1 << 30, StorageMark: 128 << 20, Settings: wire.Settings{MaxSize: 100},
 			LogWrites: wire.LogWrites{Count: 1, TypicalUs: 900}, WallClock: wire.WallClock{NowMs: now.UnixMilli()},
-			CertificateEndsMs: map[string]int64{"http": now.Add(90 * day).UnixMilli()},
-			Backup:            &wire.Backup{IntervalMs: 60_000, LastAt: wire.FormatTime(now.UnixMilli())},
+			Expiring: []wire.Expiry{}, CertificateEndsMs: map[string]int64{"http": now.Add(90 * day).UnixMilli()},
+			Backup: &wire.Backup{IntervalMs: 60_000, LastAt: wire.FormatTime(now.UnixMilli())},
 		}}})
 	}
 	return nodes
@@ -40,7 +40,7 @@ func TestChecks(t *testing.T) {
 		nodes  int // how many are changed
 		change func(*node)
 	}{
-		{"quorum", Pass, "10 pass", 0, nil},
+		{"quorum", Pass, "11 pass", 0, nil},
 		{"quorum", Warn, "Start n1", 1, silent(syscall.ECONNREFUSED)},
 		{"quorum", Warn, "Writes work", 2, silent(errors.New("\x1b[2J" + strings.Repeat("x", 200)))},
 		{"quorum", Fail, "--raft ports", 3, func(n *node) { n.ready = false }},
@@ -53,7 +53,7 @@ func TestChecks(t *testing.T) {
 		{"quorum", Warn, "not sent to n1", 1, func(n *node) { n.Status, n.Withheld = nil, true }},
 		{"quorum", Warn, "fewer than 3", 1, func(n *node) { n.Member.Voter = false }},
 		{"quorum", Fail, "another cluster", 1, func(n *node) { n.Member, n.Status.ClusterID = nil, "other" }},
-		{"quorum", Warn, "not checked n1 0 pass, 1 warn, 0 fail, 9 incomplete", 1, func(n *node) { n.Status = &wire.Status{Role: "forming"} }},
+		{"quorum", Warn, "not checked n1 0 pass, 1 warn, 0 fail, 10 incomplete", 1, func(n *node) { n.Status = &wire.Status{Role: "forming"} }},
 		{"disk-latency", Warn, "takes 60ms on n1", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 60_000 }},
 		{"disk-latency", Fail, "faster", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 600_000 }},
 		{"disk-latency", Warn, "took 2s", 1, func(n *node) { n.Status.LogWrites.SlowestUs = 2e6 }},
@@ -72,6 +72,10 @@ func TestChecks(t *testing.T) {
 		{"lag", Warn, "behind: 40", 1, func(n *node) { n.ready, n.Status.AppliedIndex = false, 10 }},
 		{"lag", Fail, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName = false, "" }},
 		{"lag", Warn, "cut off", 1, func(n *node) { n.ready, n.Status.LeaderName, n.Member = false, "", &wire.Member{Replica: true} }},
+		{"credentials", Warn, "don't report", 3, func(n *node) { n.Status.Expiring = nil }},
+		{"credentials", Warn, "No use is on record", 3, expiring(wire.Expiry{Expires: now.Add(day)})},
+		{"credentials", Warn, "web expires in 9 days", 3, expiring(wire.Expiry{Expires: now.Add(9 * day), LastUsed: now})},
+		{"credentials", Fail, "access secret", 3, expiring(wire.Expiry{Expires: now.Add(2 * day), LastUsed: now})},
 		{"certificates", Warn, "tls renew", 1, func(n *node) { n.Status.CertificateEndsMs["http"] = in(20 * day) }},
 		{"certificates", Fail, "tls request", 1, func(n *node) { n.Status.CertificateEndsMs["raft"] = in(-day) }},
 		{"certificates", Fail, "rotate-ca", 3, func(n *node) { n.Chain = []*x509.Certificate{{}, {NotAfter: now.Add(day)}} }},
@@ -119,4 +123,9 @@ func TestChecks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func expiring(e wire.Expiry) func(*node) {
+	e.Principal, e.Kind, e.State = "web", "secret", wire.ExpiryExpiring
+	return func(n *node) { n.Status.Expiring = []wire.Expiry{e} }
 }

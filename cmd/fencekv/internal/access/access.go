@@ -84,7 +84,7 @@ use --data instead.`,
 func accessListCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:               "ls",
-		Short:             "List principals, their grants and their secrets",
+		Short:             "List principals, their grants, and when their credentials expire",
 		Example:           "  fencekv access ls",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -93,10 +93,14 @@ func accessListCommand(a *accessApp) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.ShowAs(&now.Access, func() term.Sheet {
+			err = a.ShowAs(&now.Access, func() term.Sheet {
 				a.warnOpen(now.AccessControl)
 				return accessSheet(now)
 			})
+			if err != nil {
+				return err
+			}
+			return a.showExpiries(now.Expiries)
 		},
 	}
 }
@@ -214,58 +218,6 @@ func accessWhoamiCommand(a *accessApp) *cobra.Command {
 			})
 		},
 	}
-}
-
-func accessCanCommand(a *accessApp) *cobra.Command {
-	return &cobra.Command{
-		Use:   "can NAME RIGHT [KEY]",
-		Short: "Say whether a principal may do something, and which grant decides",
-		Long: `Say whether a principal may do something, and which grant decides. The exit code
-is 0 for yes and 3 for no. Without KEY, it is about the whole store. Everybody
-may ask about themselves.`,
-		Example:           "  fencekv access can bill write app/bill/limits",
-		Args:              cobra.RangeArgs(2, 3),
-		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			right, key := fsm.ParseRight(args[1]), ""
-			if len(args) == 3 {
-				key = args[2]
-			}
-			if right == 0 || strings.Contains(args[1], ",") {
-				return fmt.Errorf("%q is no right\nUse one of %s", args[1], fsm.AllRights)
-			}
-			c, err := a.caller()
-			if err != nil {
-				return err
-			}
-			p, accessControl, err := principal(cmd.Context(), c, args[0])
-			if err != nil {
-				return err
-			}
-			a.warnOpen(accessControl)
-			return a.answerCan(&p, fsm.Need{Right: right, Key: key})
-		},
-	}
-}
-
-// answerCan says whether p meets a need.
-func (a *accessApp) answerCan(p *wire.Principal, need fsm.Need) error {
-	answer := struct {
-		Allowed bool        `json:"allowed"`
-		Grant   *wire.Grant `json:"grant,omitempty"` // that decides
-	}{}
-	least := need.Grant()
-	text := fmt.Sprintf("no: %s has no grant for that. It takes %s on %s\n", p.Name, least.Rights, place(least.Prefix))
-	if p.Disabled {
-		text = fmt.Sprintf("no: %s is %s\n", p.Name, stateOf(p))
-	} else if g := principalOf(p).GrantFor(need.Right, need.Key); g != nil {
-		answer.Allowed, answer.Grant = true, &wire.Grant{Prefix: g.Prefix, Rights: g.Rights.Names()}
-		text = fmt.Sprintf("yes: %s has %s on %s\n", p.Name, g.Rights, place(g.Prefix))
-	}
-	if err := a.say(answer, text); err != nil || answer.Allowed {
-		return err
-	}
-	return cli.ExitStatus(wire.ExitNotFound)
 }
 
 // accessNow is who may do what at the moment.
