@@ -25,14 +25,21 @@ func (op *Erase) decode(d *codec.Decoder) { *op = Erase{Key: d.String(maxBlob)} 
 
 func (op *Erase) fingerprint(e *codec.Encoder) { op.encode(e) }
 
-// apply also succeeds for a key that the store has forgotten, because its values may still be on the
-// disks. Decision.Current is the revision of the value that stays, or of the erasure if there is none.
+// apply also succeeds for a key that may have been forgotten, or replaced by a restore, because its values
+// may still be on the disks.
+//
+// Decision.Current is the revision of the value that stays, or of the erasure if there is none.
 func (op *Erase) apply(b *Batch) Decision {
 	if known := b.answerFromRecord(); known != nil {
 		return *known
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
+	}
+	if b.s.Entry(op.Key) == nil && b.s.Forgotten(op.Key).Revision == 0 && len(b.s.lost) == 0 {
+		refusal := b.refuse(KeyNotFound)
+		refusal.Key = op.Key
+		return b.recordRefusal(refusal)
 	}
 	d := Decision{Op: KindErase, Outcome: OutcomeApplied, Code: Erased, Resource: op.Key, Revision: b.nextRevision()}
 	d.Current = d.Revision

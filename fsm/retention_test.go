@@ -81,17 +81,23 @@ func TestPastAgreesWithJournal(t *testing.T) {
 		w := newLevel2(outer, "c")
 		w.retain("kept/", promisedMs)
 		journal, erasedAt := []pastKeys{{keys: map[string]string{}}}, uint64(0)
-		for _, step := range rapid.SliceOfN(rapid.SliceOfN(rapid.Byte(), 8, 8), 10, 50).Draw(t, "steps") {
+		steps := rapid.SliceOfN(rapid.SliceOfN(rapid.Byte(), 8, 8), 20, 60).Draw(t, "steps")
+		replica, snapshotAt := *w, rapid.IntRange(0, len(steps)-1).Draw(t, "snapshot before")
+		for i, step := range steps {
 			c := choices(step)
 			op := historyOp(&c)
 			w.sleep(pick(&c, int64(0), 0, 1000, dayMs, 2*dayMs))
-			replica := *w
-			replica.s = reread(t, w.s)
-			before, d := w.s, w.next(op)
-			if replica.next(op); !bytes.Equal(image(t, replica.s), image(t, w.s)) {
-				t.Fatalf("after %+v, a replica that started from a snapshot differs", op)
+			if i == snapshotAt {
+				replica = *w
+				replica.s = reread(t, w.s)
 			}
-			checkUsage(t, before, w.s, op)
+			before, d := w.s, w.next(op)
+			if i >= snapshotAt {
+				replica.clock = w.clock
+				replica.next(op)
+				sameCounts(t, replica.s, w.s)
+			}
+			checkLimitsHold(t, before, w.s, op)
 			if d.Code == fsm.Erased {
 				erasedAt = d.Revision
 			}
@@ -111,6 +117,10 @@ func TestPastAgreesWithJournal(t *testing.T) {
 				}
 			}
 		}
+		if !bytes.Equal(image(t, replica.s), image(t, w.s)) {
+			t.Fatal("a replica that started from a snapshot differs")
+		}
+		sameCounts(t, reread(t, w.s), w.s)
 		w.pass(6 * dayMs)
 		if left := slices.Collect(w.s.Retained("")); len(left) > 0 {
 			t.Fatalf("%d values outlive every retention", len(left))
@@ -156,15 +166,19 @@ func afterTxn(keys map[string]string, txn *fsm.Txn) map[string]string {
 	return keys
 }
 
-// checkUsage compares the running counts with new ones, and checks that no put has grown beyond a limit.
-func checkUsage(t *rapid.T, before, after *fsm.State, op fsm.Op) {
-	derived := func(s *fsm.State) []any {
+// sameCounts compares what is not in a snapshot, and is counted again when one is read.
+func sameCounts(t *rapid.T, read, running *fsm.State) {
+	counts := func(s *fsm.State) string {
 		next, _ := s.NextCleanup()
-		return []any{slices.Collect(s.Policies()), s.Counts(), next}
+		return fmt.Sprintf("%+v %+v, next cleanup at %d", slices.Collect(s.Policies()), s.Counts(), next)
 	}
-	if diff := cmp.Diff(derived(reread(t, after)), derived(after)); diff != "" {
-		t.Fatalf("after %+v (-counted again +running):\n%s", op, diff)
+	if a, b := counts(read), counts(running); a != b {
+		t.Fatalf("from a snapshot:\n%s\nrunning:\n%s", a, b)
 	}
+}
+
+// checkLimitsHold checks that no put has grown beyond a quota or the size of the store.
+func checkLimitsHold(t *rapid.T, before, after *fsm.State, op fsm.Op) {
 	txn, ok := op.(*fsm.Txn)
 	if !ok || slices.ContainsFunc(txn.Ops, func(op fsm.Op) bool { return op.Kind() == fsm.KindDelete }) {
 		return
@@ -218,6 +232,9 @@ func TestFullStoreWithRetention(t *testing.T) {
 	w.retain("app/", 90*dayMs)
 	first := w.write("app/k", "first").Revision
 	for w.write("app/k", "again").Outcome == fsm.OutcomeApplied {
+	}
+	if size := w.s.Counts().Bytes; size > 100_000 {
+		t.Errorf("the store has grown to %d bytes", size)
 	}
 	w.is(w.next(&fsm.Delete{Key: "app/k"}), fsm.OutcomeApplied, fsm.Deleted)
 	w.pass(2 * dayMs)

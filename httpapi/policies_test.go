@@ -30,6 +30,7 @@ func TestRetainedAndErasedValues(t *testing.T) {
 	for _, outcome := range []wire.Outcome{wire.Applied, wire.Replayed} {
 		s.do("POST", "/v1/erase/app/password", "", "Idempotency-Key: e", "Change-Reason: leaked").is(200, outcome)
 	}
+	s.do("POST", "/v1/erase/app/pasword", "").fails(wire.CodeKeyNotFound)
 	s.do("POST", "/v1/erase/app/gone", "").is(200, wire.Applied)
 	equal(t, "mentions after the erasure", 0, mentions())
 	equal(t, "tree", "password=19 z=1", s.tree())

@@ -204,6 +204,9 @@ func (t *timeline) noteLease(d *fsm.Decision) {
 	}
 }
 
+// maxTimelineVersions limits the earlier values of each key, of which a retention can keep thousands.
+const maxTimelineVersions = 64
+
 func (t *timeline) addWrites() {
 	compacted := t.state.Header().Compacted // deleted keys up to here may be gone without a trace
 	if _, restore := t.state.Floor(); restore != nil {
@@ -219,11 +222,14 @@ func (t *timeline) addWrites() {
 			break
 		}
 		last = e.Key
-		values := append([]*fsm.Value{e.Now}, e.Earlier...)
-		for _, v := range values {
+		oldest := e.Now
+		for v := range t.state.Values(e) {
+			if e.Now.Version-v.Version > maxTimelineVersions {
+				break
+			}
+			oldest = v
 			t.moments = append(t.moments, moment{position: position{v.Revision, v.Token}, wallMs: v.WallMs, token: v.Token, write: fsm.Change{Key: e.Key, Value: v}})
 		}
-		oldest := values[len(values)-1]
 		if oldest.Version > 1 {
 			t.writesSince = max(t.writesSince, oldest.Revision)
 		}

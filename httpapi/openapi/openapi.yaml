@@ -411,12 +411,13 @@ paths:
         - $ref: '#/components/parameters/ChangeReason'
       responses:
         '200':
-          description: The key has no earlier values, or is not known.
+          description: The key has no earlier values any more.
           headers: *writeHeaders
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Changed'}
         default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes: [key_not_found]
 
   /v1/policies:
     get:
