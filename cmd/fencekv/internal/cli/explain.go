@@ -186,7 +186,7 @@ func problemFacts(p *wire.Problem) [][]string {
 	if p.FailedOp != nil {
 		rows = append(rows, []string{"failed operation", fmt.Sprint(*p.FailedOp)})
 	}
-	if p.Schema != "" {
+	if p.SchemaRevision != 0 { // otherwise the refused write itself has the schema
 		rows = append(rows, []string{"schema", fmt.Sprintf("%s at revision %d", p.Schema, p.SchemaRevision)})
 	}
 	for _, v := range p.Violations[min(1, len(p.Violations)):] { // the detail has the first
