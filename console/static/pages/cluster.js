@@ -3,6 +3,7 @@
 import { h, render } from "../lib/dom.js";
 import { bytes, count } from "../lib/format.js";
 import { emptyState, pageHeader } from "../lib/ui.js";
+import { expiriesCard, readExpiries } from "./cluster/expiries.js";
 import { leaderOf, newestStatus, verdictOf } from "./cluster/health.js";
 import { nodeCard } from "./cluster/nodes.js";
 import { plot } from "./cluster/plot.js";
@@ -24,8 +25,13 @@ const UNKNOWN = {
   problems: [],
 };
 
-export function mount(root, { client, rights, signal, poll }) {
-  root.append(pageHeader("Cluster", "The health and the traffic of all nodes."));
+export function mount(root, context) {
+  const { client, rights, signal, poll } = context;
+  const expiries = h("div");
+  root.append(pageHeader("Cluster", "The health and the traffic of all nodes."), expiries);
+  if (rights.can("metrics") || rights.can("access")) {
+    poll(async () => render(expiries, expiriesCard(await readExpiries(context))), 10_000);
+  }
   if (!rights.can("metrics")) {
     root.append(h("div", { class: "card" }, emptyState("You may not see the cluster",
       "This page needs the right “metrics”. Ask an administrator for it.")));

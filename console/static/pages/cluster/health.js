@@ -72,9 +72,16 @@ export function verdictOf({ members, node }) {
   const ready = voters.filter((m) => m.health === "ready").length;
   const spare = ready - majority;
   const margin = spare > 0 ? `can lose ${spare} of them` : "cannot lose any";
-  const text = `${ready} of ${voters.length} voters are ready. The cluster ${margin}.`;
+  const text = `${ready} of ${voters.length} voters are ready. The cluster ${margin}.` +
+    replicasText(members.filter((m) => m.replica));
   if (problems.length > 0) return { tone: "warn", title: "Needs attention", text, problems };
   return { tone: "ok", title: "Healthy", text, problems };
+}
+
+function replicasText(replicas) {
+  if (replicas.length === 0) return "";
+  const ready = replicas.filter((m) => m.health === "ready").length;
+  return ` ${ready} of ${replicas.length} replicas are ready. Writes don't need them.`;
 }
 
 function problemsOf(member, members) {

@@ -9,7 +9,8 @@ export function nodeCard(member, { members, node }) {
   const { status } = member;
   const { label, tone } = stateOf(member);
   const leads = member === leaderOf(members);
-  const role = leads ? "leader" : status?.role.replace("leader", "former leader");
+  const ownRole = member.replica ? "replica" : status?.role.replace("leader", "former leader");
+  const role = leads ? "leader" : ownRole;
   const facts = [
     ["Lag", lagText(lagOf(member, members))],
     ["Leader contact", status && !leads && `${duration(status.lastContactMs)} ago`],
@@ -21,7 +22,7 @@ export function nodeCard(member, { members, node }) {
       h("div", { class: "row" },
         h("h3", member.name),
         role && badge(role[0].toUpperCase() + role.slice(1), leads ? "accent" : ""),
-        !member.voter && badge("No vote")),
+        !member.voter && !member.replica && badge("No vote")),
       badge(label, tone)),
     h("dl", { class: "padded" },
       facts.map(([name, value]) => [h("dt", name), h("dd", value || "–")])),
