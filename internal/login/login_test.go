@@ -21,6 +21,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/hashicorp/go-hclog"
+	"github.com/oauth2-proxy/mockoidc"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/test/issuer"
@@ -133,6 +134,42 @@ func TestTokens(t *testing.T) {
 	}
 	if own, others := good.Fetches.Load(), stranger.Fetches.Load(); own != 1 || others != 0 {
 		t.Errorf("%d fetches from the issuer, and %d from one that is not registered", own, others)
+	}
+}
+
+// Package encoding/json takes "Sub" for "sub". If this fails, whoever may add claims to their own tokens
+// chooses their subject, audience or expiry.
+func TestLookalikeClaims(t *testing.T) {
+	i := issuer.Start(t)
+	db := newStore(t, fsm.Issuer{URL: i.URL, Keys: i.Keys()})
+	s, later := db.node(), db.now().Add(time.Hour)
+	pair, err := mockoidc.DefaultKeypair()
+	if err != nil {
+		t.Fatal(err)
+	}
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: pair.PrivateKey}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for claims, want := range map[string]string{
+		`"sub":"main","aud":"fencekv","exp":%d`:               "p0",
+		`"sub":"other","aud":"fencekv","exp":%d,"Sub":"main"`: `subject "other"`,
+		`"sub":"other","aud":"fencekv","exp":%d,"ſub":"main"`: `subject "other"`,
+		`"sub":"main","aud":"other","exp":%d,"AUD":"fencekv"`: "not for the audience",
+		`"sub":"main","aud":"fencekv","exp":1,"Exp":%d`:       "expired at",
+		`"sub":"main","aud":"fencekv","Exp":%d`:               "no expiry",
+
+		`"sub":"main","aud":"fencekv","exp":%d,"nbf":%[2]d,"Nbf":1`: "not valid yet",
+	} {
+		signed, err := signer.Sign(fmt.Appendf(nil, `{"iss":%q,`+claims+"}", i.URL, later.Unix()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		token, err := signed.CompactSerialize()
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(t, s, claims, token, want)
 	}
 }
 

@@ -21,6 +21,9 @@ const (
 	errUnsigned = Refusal("the token's issuer is not registered, or none of its keys has signed the token. A new key can take a minute to be known")
 )
 
+// maxEarly is how long before its claim nbf a token counts, because clocks differ. Package oidc allows the same.
+const maxEarly = 5 * time.Minute
+
 // token is a JSON Web Token. Its claims prove nothing until its signature is checked.
 type token struct {
 	text   string
@@ -83,24 +86,27 @@ func (t *token) verify(ctx context.Context, i *fsm.Issuer, now time.Time) (*iden
 		return nil, ErrNoKeys
 	}
 	keys := &signatureCheck{keys: oidc.StaticKeySet{PublicKeys: public}}
-	valid, err := oidc.NewVerifier(i.URL, keys, &oidc.Config{
+	now = now.Add(time.Millisecond) // a credential needs some time left
+	_, err = oidc.NewVerifier(i.URL, keys, &oidc.Config{
 		ClientID: i.Audience, SupportedSigningAlgs: []string{oidc.RS256, oidc.ES256, oidc.EdDSA},
-		Now: func() time.Time { return now.Add(time.Millisecond) }, // a credential needs some time left
+		Now: func() time.Time { return now },
 	}).Verify(ctx, t.text)
-	expired, isExpired := errors.AsType[*oidc.TokenExpiredError](err)
-	switch {
-	case err == nil:
-		return &identity{issuer: i, subject: valid.Subject, expires: valid.Expiry}, nil
+	// Package oidc ignores the case of names, so a custom claim "Sub" would replace "sub". t.claims has
+	// only exact names.
+	switch expires := t.claims.Expiry.Time(); {
 	case !keys.passed:
 		return nil, errUnsigned
 	case !t.claims.Audience.Contains(i.Audience):
 		return nil, Refusal(fmt.Sprintf("the token is not for the audience %q", i.Audience))
 	case t.claims.Expiry == nil:
 		return nil, Refusal("the token has no expiry")
-	case isExpired:
-		return nil, Refusal("the token expired at " + expired.Expiry.UTC().Format(time.RFC3339))
+	case expires.Before(now):
+		return nil, Refusal("the token expired at " + expires.UTC().Format(time.RFC3339))
+	case err != nil || t.claims.NotBefore.Time().After(now.Add(maxEarly)):
+		return nil, Refusal("the token is not valid yet, or has malformed claims")
+	default:
+		return &identity{issuer: i, subject: t.claims.Subject, expires: expires}, nil
 	}
-	return nil, Refusal("the token is not valid yet, or has malformed claims")
 }
 
 // signatureCheck notes whether a signature was right. The errors of package oidc don't say.
