@@ -57,7 +57,7 @@ func (b *Batch) addToSum(d *Decision) {
 		e.Uint(uint64(b.s.policies.Len()))
 		e.Int(b.s.retainedBytes)
 	}
-	if len(b.s.issuers) > 0 {
+	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
 	}
 	b.s.sum = sha256.Sum256(e.Bytes)
@@ -72,7 +72,7 @@ func (t *accessTable) encodeAccessTable(e *codec.Encoder) {
 	for c := range t.Credentials() {
 		EncodeCredential(e, c)
 	}
-	for _, i := range t.issuers {
+	for i := range t.Issuers() {
 		EncodeIssuer(e, i)
 	}
 }

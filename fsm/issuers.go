@@ -32,12 +32,12 @@ func (i *Issuer) Sum() [32]byte {
 }
 
 // Issuers yields the issuers in order of name.
-func (t *accessTable) Issuers() iter.Seq[*Issuer] { return slices.Values(t.issuers) }
+func (t *accessTable) Issuers() iter.Seq[*Issuer] { return slices.Values(*t.issuers) }
 
 // Issuer returns an issuer by name, or nil.
 func (t *accessTable) Issuer(name string) *Issuer {
 	if at, found := t.findIssuer(name); found {
-		return t.issuers[at]
+		return (*t.issuers)[at]
 	}
 	return nil
 }
@@ -57,25 +57,27 @@ func (t *accessTable) MappedPrincipal(issuer, subject string) *Principal {
 }
 
 func (t *accessTable) findIssuer(name string) (at int, found bool) {
-	return slices.BinarySearchFunc(t.issuers, name, func(i *Issuer, name string) int { return strings.Compare(i.Name, name) })
+	return slices.BinarySearchFunc(*t.issuers, name, func(i *Issuer, name string) int { return strings.Compare(i.Name, name) })
 }
 
 // setIssuer adds or replaces an issuer. Other states share the slice, so it makes a new one.
 func (t *accessTable) setIssuer(i *Issuer) {
 	at, found := t.findIssuer(i.Name)
-	if t.issuers = slices.Clone(t.issuers); found {
-		t.issuers[at] = i
+	next := slices.Clone(*t.issuers)
+	if found {
+		next[at] = i
 	} else {
-		t.issuers = slices.Insert(t.issuers, at, i)
+		next = slices.Insert(next, at, i)
 	}
+	t.issuers = &next
 }
 
 // changeIssuers makes the changes of op to issuers, after those to principals. Then it ends the logins
 // that have lost their reason.
 func (t *accessTable) changeIssuers(op *ChangeAccess) {
 	void := slices.Clone(op.RemoveIssuers) // issuers whose logins end
-	t.issuers = slices.DeleteFunc(slices.Clone(t.issuers), func(i *Issuer) bool { return slices.Contains(void, i.Name) })
-	for _, i := range t.issuers {
+	t.issuers = new(slices.DeleteFunc(slices.Clone(*t.issuers), func(i *Issuer) bool { return slices.Contains(void, i.Name) }))
+	for i := range t.Issuers() {
 		t.keepMappings(i, func(name string) bool { return !slices.Contains(op.RemovePrincipals, name) })
 	}
 	for _, next := range op.Issuers {
@@ -90,7 +92,7 @@ func (t *accessTable) changeIssuers(op *ChangeAccess) {
 		t.setIssuer(&next)
 	}
 	// Whoever gets the name of a removed or revoked principal must not inherit its subjects.
-	for _, i := range t.issuers {
+	for i := range t.Issuers() {
 		t.keepMappings(i, func(name string) bool {
 			p := t.Principal(name)
 			return p != nil && (!p.Disabled || len(p.Grants) > 0)
@@ -121,11 +123,11 @@ func (t *accessTable) keepMappings(i *Issuer, keep func(principal string) bool) 
 
 // checkIssuerLimits refuses a table with too many issuers or mappings.
 func (d *draft) checkIssuerLimits(t *accessTable) *Decision {
-	if len(t.issuers) > MaxIssuers {
+	if len(*t.issuers) > MaxIssuers {
 		return d.refuseLimit("issuers", MaxIssuers)
 	}
 	mappings := 0
-	for _, i := range t.issuers {
+	for i := range t.Issuers() {
 		mappings += len(i.Mappings)
 	}
 	if mappings > MaxMappings {

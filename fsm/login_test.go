@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -157,5 +158,12 @@ func TestLoginsNeedLevel2(t *testing.T) {
 		if level := fsm.LevelOf(op); level != fsm.Level2 {
 			t.Errorf("%+v has level %d", op, level)
 		}
+	}
+}
+
+// If this fails, programs that compare two values of the released type don't compile any more.
+func TestAccessIsComparable(t *testing.T) {
+	if !reflect.TypeFor[fsm.Access]().Comparable() {
+		t.Error("fsm.Access is not comparable")
 	}
 }

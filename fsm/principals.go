@@ -15,7 +15,7 @@ type accessTable struct {
 	credentials    *btree.Map[string, *Credential] // by ID
 
 	// Copies of the table share these until they change, so that other commands don't pay for them.
-	issuers         []*Issuer                  // in order of name
+	issuers         *[]*Issuer                 // in order of name; a pointer keeps Access comparable
 	logins          *btree.Map[string, *Login] // by ID
 	loginsBySubject *btree.Map[string, *Login] // by Login.subjectKey and ID
 	uses            *btree.Map[string, *Use]   // by Use.Key
@@ -26,6 +26,7 @@ func newAccessTable() accessTable {
 		principals:  new(btree.Map[string, *Principal]),
 		credentials: new(btree.Map[string, *Credential]),
 
+		issuers:         new([]*Issuer),
 		logins:          new(btree.Map[string, *Login]),
 		loginsBySubject: new(btree.Map[string, *Login]),
 		uses:            new(btree.Map[string, *Use]),
