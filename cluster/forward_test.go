@@ -161,6 +161,9 @@ func TestAnnounceBesideSilentMember(t *testing.T) {
 
 // peersBehind returns the peers of a node without Raft. call answers its calls.
 func peersBehind(members *membership, call callerFunc) *peers {
+	if members == nil {
+		members = newMembership("", "")
+	}
 	return newPeers(members, call, nil, hclog.NewNullLogger(), nil)
 }
 

@@ -73,7 +73,7 @@ func (c *memberChanges) checkPromotion(ctx context.Context, s raft.Server) error
 }
 
 // extendGroup adds the next entries of the log to a full call. Raft sends one call at a time, so a replica
-// at a distance of 80 ms could otherwise follow only 1,600 entries a second. Raft continues after the last
+// at a distance of 80 ms could otherwise follow only 12 full calls a second. Raft continues after the last
 // entry that it finds in q.
 func extendGroup(q *raft.AppendEntriesRequest, log raft.LogStore, last uint64) {
 	size := 0
