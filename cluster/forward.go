@@ -53,7 +53,7 @@ func (p *proposer) checkForward(c *fsm.Command) error {
 		// The leader must notice when the caller hangs up, so the caller has to connect to it.
 		return p.members.noLeader()
 	}
-	return checkLevel(c.Op, p.store.head.Load().Level) // the leader may have an older build
+	return CheckLevel(c.Op, p.store.head.Load().Level) // the leader may have an older build
 }
 
 func (p *proposer) forwardTo(tenure context.Context, leader raft.Server, deadline time.Time, c *fsm.Command, done decided) Call {

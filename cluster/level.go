@@ -12,9 +12,9 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 )
 
-// checkLevel refuses an operation above the cluster's level, because a member with an older build
+// CheckLevel refuses an operation above the cluster's level, because a member with an older build
 // would have to stop at the entry. finalize checks a Raise.
-func checkLevel(op fsm.Op, level uint64) error {
+func CheckLevel(op fsm.Op, level uint64) error {
 	if needed := fsm.LevelOf(op); needed > level && op.Kind() != fsm.KindRaise {
 		what := op.Kind().String()
 		if op.Kind() == fsm.KindAcquire {

@@ -80,7 +80,7 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 	if !p.members.leads() {
 		return p.members.noLeader()
 	}
-	if err := checkLevel(c.Op, p.store.head.Load().Level); err != nil {
+	if err := CheckLevel(c.Op, p.store.head.Load().Level); err != nil {
 		return err
 	}
 	return p.disk.checkGrowth(c.Op)

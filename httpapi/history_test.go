@@ -103,7 +103,7 @@ func TestIncompletePast(t *testing.T) {
 
 // If this fails, a bad change can't be undone, or a retry undoes the rollback itself.
 func TestRollback(t *testing.T) {
-	s := newSite(t)
+	s := newSiteAtLevel2(t)
 	s.do("POST", "/v1/rollback/app/", `{}`).fails(wire.CodeKeyNotFound)
 	s.do("POST", "/v1/rollback/app", `{}`).fails(wire.CodeInvalidRequest)
 	good := s.commit("a=1 b=1 same=1")
@@ -187,4 +187,12 @@ func TestUnchangedTree(t *testing.T) {
 		equal(t, "refusal after "+hotfix, fmt.Sprint("app/", changed, true), fmt.Sprint(refusal.Key, *refusal.Current, refusal.FailedOp == nil))
 		txn(changed).is(200, wire.Applied)
 	}
+}
+
+// If this fails, people review a plan or a rollback that the cluster can't apply yet.
+func TestDryRunKnowsLevel(t *testing.T) {
+	s := newSite(t)
+	s.commit("a=1")
+	s.do("POST", "/v1/rollback/app/?dry-run", `{}`).fails(wire.CodeClusterConflict)
+	s.do("POST", "/v1/txn?dry-run", `{"resource":"app/","unchanged":[{"prefix":"app/","since":1}]}`).fails(wire.CodeClusterConflict)
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/schema"
@@ -71,6 +72,9 @@ func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 // txnRefusals returns why state would refuse txn, for the response to a dry run. The token comes first.
 func (h *Handler) txnRefusals(w http.ResponseWriter, c *call, state *fsm.State, request fsm.Request, txn *fsm.Txn) ([]wire.Problem, error) {
 	w.Header()[wire.HeaderOutcome] = outcomes[wire.NotApplied]
+	if err := cluster.CheckLevel(txn, state.Level()); err != nil {
+		return nil, err
+	}
 	var ofValues, ofToken, others []*problem
 	for refusal := range h.schemas.Refusals(c.Context(), state, txn) {
 		if refusal.Reason == schema.Busy {
