@@ -191,7 +191,7 @@ func (r *Reporter) run(ctx context.Context) {
 				refusal = ""
 				afterFault.Reset()
 				afterRefusal.Reset()
-			case key.lease == nil && isLastingRefusal(err):
+			case key.lease == nil && r.isLastingRefusal(err):
 				if CodeOf(err) != refusal && r.options.OnError != nil && ctx.Err() == nil {
 					r.options.OnError(err)
 				}
@@ -212,11 +212,15 @@ func (r *Reporter) run(ctx context.Context) {
 }
 
 // isLastingRefusal reports whether an acquire will fail until an operator changes something. A refused
-// credential is often replaced soon, and the lock is free when the reporter's own earlier lease ends.
-func isLastingRefusal(err error) bool {
+// credential is often replaced soon, unlike a missing one. The lock is free when the reporter's own
+// earlier lease ends.
+func (r *Reporter) isLastingRefusal(err error) bool {
 	retry, _ := shouldRetry(err, false)
 	code := CodeOf(err)
-	return !retry && code != "" && code != wire.CodeUnauthenticated && code != wire.CodeLockHeld
+	if code == wire.CodeUnauthenticated {
+		return r.client.login == nil && r.client.AuthToken() == ""
+	}
+	return !retry && code != "" && code != wire.CodeLockHeld
 }
 
 // reportKey is the key of a Reporter. Only its goroutine uses it.
