@@ -68,9 +68,26 @@ func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p 
 	case s.State == wire.RolloutRefused:
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseUndo(prefix, 0)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
-		return a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error { return r.run(ctx, a, c, p, token, f) })
+		return a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 	}
 	return r.checkConsumers(&s)
+}
+
+// resume watches the rollout of keys that matched the plan before the lock was taken. The previous holder
+// may have undone them since, and consumers that work with the old values say nothing about the plan.
+func (r *rolloutFlags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *trees.Plan, token uint64, f *trees.Flags) error {
+	now, err := p.Refresh(ctx, f)
+	if err != nil {
+		return err
+	}
+	if len(now.Changes) == 0 {
+		return r.run(ctx, a, c, now, token, f)
+	}
+	since, err := trees.ReadChanges(ctx, c.Client, p.Have.Prefix, 0, client.AfterRevision(p.Have.Revision))
+	if err != nil {
+		return err
+	}
+	return trees.Outdated(p.Have.Prefix, since.Changes, "Nothing was applied. Check these changes before you run the command again.")
 }
 
 // checkConsumers returns an error if too few consumers report. Otherwise a missing right would make
@@ -111,7 +128,7 @@ func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan 
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
 	if len(p.changes) == 0 {
-		p.record.Revision, err = p.write(ctx, "", p.fenceOp())
+		p.record.Revision, err = p.writeRecord(ctx)
 	} else if p.record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, p.recordOp()); err == nil {
 		fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
 	}
@@ -183,14 +200,15 @@ func (p *pipeline) recordOp() client.Op {
 	return client.PutOp(rollouts.RecordKey(p.prefix), p.record.Encode(), client.Condition{}).WithContentType(wire.TypeJSON)
 }
 
-// fenceOp makes a transaction depend on the token, although it writes only the record, which is outside
-// the prefix.
-func (p *pipeline) fenceOp() client.Op { return client.CheckOp(p.prefix+"@rollout", client.Absent()) }
+// writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
+func (p *pipeline) writeRecord(ctx context.Context) (uint64, error) {
+	return p.write(ctx, []client.Op{client.CheckOp(p.prefix+"@rollout", client.Absent())})
+}
 
 // write stores the record together with ops, and returns the revision. It continues after ctx has
 // ended, because only the store knows whether the token is still valid.
-func (p *pipeline) write(ctx context.Context, reason string, ops ...client.Op) (uint64, error) {
-	done, err := p.client.Txn(context.WithoutCancel(ctx), p.prefix, append(ops, p.recordOp()), client.Fence(p.record.Token), client.Reason(reason))
+func (p *pipeline) write(ctx context.Context, ops []client.Op, options ...client.WriteOption) (uint64, error) {
+	done, err := p.client.Txn(context.WithoutCancel(ctx), p.prefix, append(ops, p.recordOp()), append(options, client.Fence(p.record.Token))...)
 	if err != nil {
 		return 0, err
 	}
@@ -200,7 +218,7 @@ func (p *pipeline) write(ctx context.Context, reason string, ops ...client.Op) (
 // finish records that the rollout has succeeded.
 func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 	p.record.Phase = wire.PhaseDone
-	if _, err := p.write(ctx, "", p.fenceOp()); err != nil {
+	if _, err := p.writeRecord(ctx); err != nil {
 		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
 		return err
 	}
@@ -234,7 +252,7 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		}
 	}
 	p.record.Phase, p.record.Failure = wire.PhaseRolledBack, fmt.Sprintf("%.*s", maxFailure, failure.Error())
-	if _, err := p.write(ctx, fmt.Sprintf("rollback to revision %d, because the rollout failed", p.record.Previous), ops...); err != nil {
+	if err := p.writeBack(ctx, ops); err != nil {
 		p.explainFailedUndo(err)
 		return err
 	}
@@ -243,6 +261,21 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		p.awaitOldValues(ctx)
 	}
 	return cli.ExitStatus(wire.ExitRollout)
+}
+
+// writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
+// doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
+// whole tree, for its size or the cluster's level, the conditions of ops have to do.
+func (p *pipeline) writeBack(ctx context.Context, ops []client.Op) error {
+	reason := client.Reason(fmt.Sprintf("%s%d, because the rollout failed", rollbackReason, p.record.Previous))
+	_, err := p.write(ctx, ops, reason, client.IfUnchanged(p.prefix, p.record.Revision))
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
+		return err
+	}
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && (refusal.Limit == "unchanged_keys" || refusal.Code == wire.CodeClusterConflict) {
+		_, err = p.write(ctx, ops, reason)
+	}
+	return err
 }
 
 // printFailure prints an error that doesn't end the command. Consumers have written parts of it.

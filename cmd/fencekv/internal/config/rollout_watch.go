@@ -35,7 +35,7 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 	}
 	if p.bake > 0 {
 		p.record.Phase = wire.PhaseBaking
-		_, _ = p.write(ctx, "", p.fenceOp()) // it is only shown, and the next poll finds a lost lock
+		_, _ = p.writeRecord(ctx) // it is only shown, and the next poll finds a lost lock
 		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", trees.DescribeCounts(s.Counts), p.bake)
 	}
 	end, nextCheck := time.Now().Add(p.bake), time.Now()

@@ -26,8 +26,8 @@ func DeleteCommand(a *cli.App) *cobra.Command {
 key's lock itself. The history of a deleted key is kept for a day.
 
 With --prefix, delete says how many keys there are and asks first. A script must
-pass --yes. It takes the lock of the prefix, and deletes 4,000 keys in each
-transaction. Keys that are added or changed after the question stay.`,
+pass --yes. It takes the lock of the prefix, and deletes up to 4,000 keys in
+each transaction. Keys that are added or changed after the question stay.`,
 		Example:           "  fencekv delete app/web/rps\n  fencekv delete --prefix app/old/",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),

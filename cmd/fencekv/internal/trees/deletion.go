@@ -16,7 +16,7 @@ import (
 func PlanDeletion(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f *Flags) (*Plan, error) {
 	ctx, hide := ShowKeysRead(ctx, a, "listing "+prefix)
 	defer hide()
-	p := &Plan{Have: &Tree{Prefix: prefix, revisions: map[string]uint64{}}}
+	p := &Plan{Have: &Tree{Prefix: prefix, revisions: map[string]uint64{}}, byFolder: true}
 	for k, err := range c.All(ctx, prefix, client.Limit(wire.MaxPage)) {
 		if err != nil {
 			return nil, cli.AsRefusal(err)
@@ -40,6 +40,22 @@ func PlanDeletion(ctx context.Context, a *cli.App, c *cli.Caller, prefix string,
 		}
 	}
 	return p, nil
+}
+
+// highestBorder returns the index of the last change that shares the fewest folders with the one before it.
+// A tree with a schema must be deleted whole. It fits into one transaction, so a cut there is outside it.
+func highestBorder(changes []tree.Change) (border int) {
+	fewest := fsm.MaxKeyBytes
+	for i := 1; i < len(changes); i++ {
+		before, key, shared := changes[i-1].Key, changes[i].Key, 0
+		for shared < min(len(before), len(key)) && before[shared] == key[shared] {
+			shared++
+		}
+		if folders := strings.Count(key[:shared], "/"); folders <= fewest {
+			border, fewest = i, folders
+		}
+	}
+	return border
 }
 
 // isConflict reports whether a refusal says that somebody has changed a key since it was read.

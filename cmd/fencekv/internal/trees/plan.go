@@ -91,10 +91,13 @@ func OpsOf(t *Tree, changes []tree.Change) []client.Op {
 // have. Deletes stay last.
 func (p *Plan) Split(most int) (parts [][]tree.Change) {
 	start, bytes := 0, 0
-	for i, c := range p.Changes {
-		if bytes += p.sizeOf(c); i-start == most || bytes > fsm.MaxTxnBytes {
+	for i := 0; i < len(p.Changes); i++ {
+		if bytes += p.sizeOf(p.Changes[i]); i-start == most || bytes > fsm.MaxTxnBytes {
+			if p.byFolder {
+				i = start + highestBorder(p.Changes[start:i+1])
+			}
 			parts = append(parts, p.Changes[start:i])
-			start, bytes = i, p.sizeOf(c)
+			start, bytes = i, p.sizeOf(p.Changes[i])
 		}
 	}
 	return append(parts, p.Changes[start:])

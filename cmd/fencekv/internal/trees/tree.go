@@ -189,6 +189,8 @@ type Plan struct {
 	mask   mask       // nil until it is read
 	saved  *Saved     // nil unless the plan comes from diff --out
 	done   progress   // of the saved plan; Changes has the rest
+
+	byFolder bool // Split keeps folders whole where it can
 }
 
 // Refresh returns the plan for the keys that the store has now.

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/proxy"
+)
+
+// withoutToken returns a pipeline for the same store whose commands take their own locks.
+func (p *pipeline) withoutToken(addr string) *pipeline {
+	return &pipeline{t: p.t, flags: []string{"--addr", addr, "--timeout", "1m", "--yes"}}
+}
+
+// If this fails, a stalled pipeline takes away what a hotfix of another key relies on. Such a hotfix
+// locks only its own key, so the pipeline's token stays valid.
+func TestStalledRolloutLeavesHotfixAlone(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	operator := p.withoutToken(p.store.URL)
+	operator.run("apply - db/", "{host: old, port: 1}", 0, "")
+	granted := operator.run("acquire db/ --ttl 1s -o json", "", 0, "")
+	p.flags = append(slices.Clone(p.flags[:len(p.flags)-1]), regexp.MustCompile(`"token":(\d+)`).FindStringSubmatch(granted)[1])
+	p.atNextChange(func(w http.ResponseWriter, r *http.Request) {
+		p.atNextChange(func(w http.ResponseWriter, undo *http.Request) {
+			operator.runUntil(t.Context(), "put db/port 2 --wait 1m", "")
+			p.node.ServeHTTP(w, undo)
+		})
+		p.node.ServeHTTP(w, r)
+	})
+	p.run("apply - db/ --rollout --min-consumers 0 --check false", "host: new", 4, "nothing was undone, because somebody else")
+	operator.run("diff - db/ --exit-code", "{host: new, port: 2}", 0, "")
+}
+
+// If this fails, a job that waits for the rollout of the same file succeeds after that was undone.
+func TestRepeatedRolloutNoticesUndo(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	operator := p.withoutToken(p.store.URL)
+	operator.run("apply - db/", "host: bad", 0, "")
+	operator.run(`put rollouts/db/@rollout {"phase":"rolling","keys":1}`, "", 0, "")
+	undo := sync.OnceFunc(func() { operator.runUntil(t.Context(), "apply - db/", "host: old") })
+	front := httptest.NewServer(proxy.WithoutLinks(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, wire.RouteAcquire) {
+			undo()
+		}
+		p.node.ServeHTTP(w, r)
+	})))
+	defer front.Close()
+	p.withoutToken(front.URL).run("apply - db/ --rollout --min-consumers 0", "host: bad", 4, "db/ has changed")
+	operator.run("get db/host", "", 0, "^old")
+}
+
+// If this fails, delete --prefix cuts a tree with a schema in two, and the store refuses the first part.
+func TestDeletePrefixKeepsTreesWhole(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	var file strings.Builder
+	for i := range 2010 {
+		fmt.Fprintf(&file, "k%d: v\n", i)
+	}
+	p.run("apply - app/prod/", file.String(), 0, "")
+	p.run("apply - app/test/", file.String(), 0, "")
+	p.withoutToken(p.store.URL).run(`put _schema/app/*/@tree {"required":["k0"]}`, "", 0, "")
+	p.run("delete --prefix app/", "", 0, "4020 keys")
+}
