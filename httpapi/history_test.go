@@ -196,3 +196,16 @@ func TestDryRunKnowsLevel(t *testing.T) {
 	s.do("POST", "/v1/rollback/app/?dry-run", `{}`).fails(wire.CodeClusterConflict)
 	s.do("POST", "/v1/txn?dry-run", `{"resource":"app/","unchanged":[{"prefix":"app/","since":1}]}`).fails(wire.CodeClusterConflict)
 }
+
+// If this fails, a rollback deletes a key whose old value is gone, only because it had a lease in between.
+func TestRollbackDoesNotGuess(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	good := s.commit("w=1")
+	leased := s.acquire("app/w", "w", `,"key":"app/w","value":"up"`)
+	for range 10 {
+		s.do("PUT", "/v1/kv/app/w", "up", "Fence-Token: "+wire.FormatNumber(leased.Token)).is(200, wire.Applied)
+	}
+	s.do("POST", "/v1/release/app/w", fmt.Sprintf(`{"leaseId":%q}`, leased.LeaseID)).is(200, wire.Applied)
+	s.do("PUT", "/v1/kv/app/w", "2", "Fence-Token: "+wire.FormatNumber(s.acquire("app/", "ci", "").Token)).is(201, wire.Applied)
+	s.do("POST", "/v1/rollback/app/?dry-run", fmt.Sprintf(`{"to":%d}`, good)).fails(wire.CodeCompacted)
+}

@@ -23,7 +23,8 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 			continue
 		}
 		target, known := s.ValueAt(e, to)
-		if !known && !s.IsLeased(e, s.Oldest(e)) {
+		// The key of a lease soon outruns its history. That is no loss, unless it has a value of its own now.
+		if !known && (!s.IsLeased(e, s.Oldest(e)) || !e.Now.Deleted && !s.IsLeased(e, e.Now)) {
 			gone.add(e.Key)
 			continue
 		}
