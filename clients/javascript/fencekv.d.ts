@@ -1,5 +1,5 @@
-// The reference of the fencekv client. docs/javascript.md is the guide, and docs/http.md explains
-// the fields of the answers.
+// The reference of the fencekv client. docs/javascript.md is the guide, and openapi.yaml explains
+// the fields of the responses.
 
 /** Talks to one cluster. Share it in your program. It does not need to be closed. */
 export class Client {
