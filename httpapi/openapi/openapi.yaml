@@ -1656,7 +1656,8 @@ paths:
       tags: [internal]
       summary: Switch to the protocol of the Go client
       description: |
-        Needs HTTP/1.1 and the headers `Connection` and `Upgrade`. See docs/link.md.
+        Needs HTTP/1.1 and the headers `Connection` and `Upgrade`.
+        See httpapi/wire/link/README.md.
 
         Only the calls on the link need rights.
       responses:

@@ -1,5 +1,5 @@
 // Package link is the format in which the Go client sends many calls to a node over one connection.
-// Both ends use it. It knows nothing about the rules of the store. docs/link.md describes the bytes.
+// Both ends use it. It knows nothing about the rules of the store. README.md describes the bytes.
 //
 // A link begins as an HTTP/1.1 Upgrade. Every call on it means an HTTP request. The frequent ones
 // have a compact form, [Call] and [Result]. All others are a [Request] and a [Response], with their

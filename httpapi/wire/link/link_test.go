@@ -10,7 +10,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
-// If this fails, the format has changed. It needs a new link.Protocol, and docs/link.md is wrong.
+// If this fails, the format has changed. It needs a new link.Protocol, and README.md is wrong.
 func TestBytes(t *testing.T) {
 	call := link.Call{
 		Key: "k", Stale: true, RequestID: "r", HasBase: true, Base: 300, HasToken: true, Token: 7, Sequence: 8, If: link.IfRevision, Revision: 9,
