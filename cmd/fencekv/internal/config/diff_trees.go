@@ -65,6 +65,11 @@ func compareTrees(ctx context.Context, c *client.Client, args []string) (*trees.
 		if err != nil {
 			return nil, trees.AsRefusal(err)
 		}
+		if len(diff.Keys) == 0 { // a wrong prefix or revision must not look like an unchanged tree
+			if then, err := trees.ReadAt(ctx, c, from.prefix, from.revision); err == nil && len(then.Values) == 0 {
+				return nil, noKeysAt(from.prefix, from.revision)
+			}
+		}
 		return trees.CompareKeys(ctx, c, from.prefix, diff.Keys)
 	}
 	var sides [2]*trees.Tree
@@ -80,6 +85,11 @@ func compareTrees(ctx context.Context, c *client.Client, args []string) (*trees.
 		}
 	}
 	return trees.Compare(ctx, c, sides[0], sides[1])
+}
+
+// noKeysAt is the error for a tree that had no keys at a revision.
+func noKeysAt(prefix string, revision uint64) error {
+	return fmt.Errorf("%w at revision %d\nCheck the prefix, and name a revision that fencekv history lists", &client.NoKeysError{Prefix: prefix}, revision)
 }
 
 // compareBackup compares a tree in a backup with the present.

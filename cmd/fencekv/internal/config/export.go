@@ -74,7 +74,9 @@ export names each value that they would not.`,
 			if err != nil {
 				return err
 			}
-			if len(t.Values) == 0 {
+			if len(t.Values) == 0 && revision != 0 {
+				return noKeysAt(args[0], revision)
+			} else if len(t.Values) == 0 {
 				return fmt.Errorf("%w\nCheck the prefix: fencekv list shows all keys", &client.NoKeysError{Prefix: args[0]})
 			}
 			write := tree.Write

@@ -40,6 +40,9 @@ value is no longer kept, or if the tree changes meanwhile.`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if m := storedTree.FindStringSubmatch(args[0]); len(args) == 1 && m != nil && m[2] != "" {
+				args = m[1:] // PREFIX/@REVISION, as in diff
+			}
 			if strings.HasSuffix(args[0], "/") {
 				return rollbackTree(a, cmd, args, &f, &treeFlags)
 			}

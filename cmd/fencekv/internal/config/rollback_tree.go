@@ -124,11 +124,25 @@ func (r *treeRollback) showNothing() error {
 	return r.app.ShowAs([]any{}, nil)
 }
 
+// refuseEmptyTarget refuses a named revision at which the tree had no keys. Any number that is too
+// small is such a revision, so a lost digit would delete the whole tree.
+func (r *treeRollback) refuseEmptyTarget(ctx context.Context, plan *client.RollbackPlan) error {
+	if len(plan.Keys) == 0 || slices.ContainsFunc(plan.Keys, func(k wire.KeyDiff) bool { return k.Action != wire.ActionDelete }) {
+		return nil
+	}
+	then, err := trees.ReadAt(ctx, r.caller.Client, r.prefix, r.to)
+	if err != nil || len(then.Values) > 0 {
+		return err
+	}
+	return fmt.Errorf("%s had no keys at revision %d, so this would delete them all\nNothing was changed. Name a revision that fencekv history lists, or run:\n  %s",
+		r.prefix, r.to, r.app.Flags.Suggest("delete --prefix", r.prefix))
+}
+
 // checkTarget refuses to undo a rollback unless the user names the revision. Otherwise a script that
 // is simply run again would bring the bad change back.
 func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPlan, reviewed uint64) error {
 	if r.to != 0 {
-		return nil
+		return r.refuseEmptyTarget(ctx, plan)
 	}
 	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 1, client.BeforeRevision(reviewed+1))
 	if err != nil || len(newest.Changes) == 0 {

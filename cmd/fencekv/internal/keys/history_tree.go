@@ -47,7 +47,7 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 		cli.Notef(a, "There are older changes, which --limit 0 shows.\n")
 	}
 	if !found.Complete && (found.Next == 0 || found.Next <= found.CompleteFrom) {
-		cli.Notef(a, "Changes up to revision %d%s are not all kept.\nTo keep more from now on, see: fencekv policy set --help\n", found.CompleteFrom, term.Mark(found.CompleteFromAt != "", " ("+found.CompleteFromAt+")"))
+		cli.Notef(a, "Changes up to revision %d%s are not all kept.\nThey were too old, or erased. To keep more, see: fencekv policy set --help\n", found.CompleteFrom, term.Mark(found.CompleteFromAt != "", " ("+found.CompleteFromAt+")"))
 	}
 	return nil
 }
