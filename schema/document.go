@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -150,8 +151,9 @@ func (d *document) report(v Violation) {
 
 // explain reports the rules that e is about, each with the key that breaks it.
 func (d *document) explain(e *jsonschema.ValidationError) {
-	if meant := meantAlternative(e); meant != nil {
-		d.explain(meant)
+	meant, otherTypes := meantAlternatives(e)
+	if len(meant) == 1 {
+		d.explain(meant[0])
 		return
 	}
 	if len(e.Causes) > 0 && !isChoice(e.ErrorKind) {
@@ -162,6 +164,9 @@ func (d *document) explain(e *jsonschema.ValidationError) {
 	}
 	v := violationOf(e)
 	v.Key, v.At = d.locate(e.InstanceLocation)
+	if len(meant) == 0 && len(otherTypes) > 0 {
+		v.Message = message(&kind.Type{Want: otherTypes})
+	}
 	names, message := namesOf(e.ErrorKind)
 	if len(names) == 0 || !strings.HasSuffix(v.Key, "/") { // the names inside a value are a part of it
 		d.report(v)
@@ -183,32 +188,37 @@ func namesOf(broken jsonschema.ErrorKind) (names []string, message string) {
 		return k.Missing, shorten(fmt.Sprintf("is required by %q", k.Prop))
 	case *kind.AdditionalProperties:
 		return k.Properties, "is not allowed by the schema"
+	case *kind.PropertyNames:
+		return []string{k.Property}, "is not allowed by the schema"
 	}
 	return nil, ""
 }
 
-// meantAlternative returns the only alternative of an anyOf or oneOf that is for the type of the value,
-// or nil. "An object or null" would otherwise hide which key of the object is wrong.
-func meantAlternative(e *jsonschema.ValidationError) (meant *jsonschema.ValidationError) {
+// meantAlternatives returns the alternatives of an anyOf or oneOf that are for the type of the value, and
+// the types of the others. "An object or null" would otherwise hide which key of the object is wrong.
+func meantAlternatives(e *jsonschema.ValidationError) (meant []*jsonschema.ValidationError, otherTypes []string) {
 	switch e.ErrorKind.(type) {
 	case *kind.AnyOf, *kind.OneOf:
 	default:
-		return nil
+		return nil, nil
 	}
 	for _, alternative := range e.Causes {
 		cause := alternative
 		for len(cause.Causes) == 1 {
 			cause = cause.Causes[0]
 		}
-		if _, wrongType := ruleOf(cause).(*kind.Type); wrongType && len(cause.InstanceLocation) == len(e.InstanceLocation) {
+		other, wrongType := ruleOf(cause).(*kind.Type)
+		if !wrongType || len(cause.InstanceLocation) != len(e.InstanceLocation) {
+			meant = append(meant, alternative)
 			continue
 		}
-		if meant != nil {
-			return nil
+		for _, name := range other.Want {
+			if !slices.Contains(otherTypes, name) {
+				otherTypes = append(otherTypes, name)
+			}
 		}
-		meant = alternative
 	}
-	return meant
+	return meant, otherTypes
 }
 
 // locate returns the key or folder at a path in the document, and the rest of the path inside its value.

@@ -24,6 +24,7 @@ const chartSchema = `{"$schema":"http://json-schema.org/draft-07/schema#","$id":
 		"ingress":{"additionalProperties":false,"properties":{"example.com/tls":{"type":"boolean"},"example.com/key":{"writeOnly":true}}},
 		"tls":{"anyOf":[{"type":"null"},{"type":"object","properties":{"days":{"type":"integer"}}}]},
 		"users":{"type":"array","items":{"required":["name"],"properties":{"password":{"writeOnly":true}}}},
+		"env":{"propertyNames":{"pattern":"^[A-Z]+$"}}, "selector":{"required":["example.com/zone"]},
 		"vault":{"writeOnly":true}, "a token":{"$ref":"#/definitions/secret","writeOnly":true}},
 		"if":{"required":["debug"],"properties":{"debug":{"const":true}}},"then":{"properties":{"replicas":{"maximum":1}}}}}}`
 
@@ -44,6 +45,11 @@ func TestDocumentOfFile(t *testing.T) {
 		`{free: {a: 1, a/b: 2, $$c: 3}, ingress: {example.com/tls: true}}`:                  "",
 		`{tls: null, tls/days: 1, image: {}, image/tag: v1}`:                                "",
 		`users: '[{"name": "a"}]'`:                     "",
+		`selector: {example.com/zone: a}`:              "",
+		`selector: {example.com/region: a}`:            "app/selector/example.com/zone is required",
+		`env: {A: 1, b: 2, c: 3}`:                      "app/env/b is not allowed by the schema; app/env/c is not allowed by the schema",
+		`port: [80]`:                                   "app/port must be of type string or integer",
+		`tls: 1`:                                       "app/tls must be of type null or object",
 		`replicas: many`:                               "app/replicas must be of type integer",
 		`replicas: {a: 1}`:                             "app/replicas/ must be of type integer",
 		`{replicas: 2, debug: true}`:                   "app/replicas is above the maximum of 1",

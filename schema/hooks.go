@@ -87,19 +87,21 @@ func isInteger(number string) bool {
 
 // fields checks the fields of an object instead of the library. Under not, if and oneOf, the library
 // stops at the first wrong field, in the random order of a map. The same value would then take a
-// different number of steps each time.
+// different number of steps each time. And the library reports a wrong name at a place that it
+// overwrites when it goes on to the next field.
 type fields struct {
 	validator *validator
 	named     map[string]*jsonschema.Schema
 	matched   map[jsonschema.Regexp]*jsonschema.Schema
 	others    any // nil, a bool or a schema
+	names     *jsonschema.Schema
 }
 
-// takeFields lets fields check properties, patternProperties and additionalProperties of s.
+// takeFields lets fields check properties, patternProperties, additionalProperties and propertyNames of s.
 func (v *validator) takeFields(s *jsonschema.Schema) {
-	if len(s.Properties) > 0 || len(s.PatternProperties) > 0 || s.AdditionalProperties != nil {
-		s.Extensions = append(s.Extensions, &fields{v, s.Properties, s.PatternProperties, s.AdditionalProperties})
-		s.Properties, s.PatternProperties, s.AdditionalProperties = nil, nil, nil
+	if len(s.Properties) > 0 || len(s.PatternProperties) > 0 || s.AdditionalProperties != nil || s.PropertyNames != nil {
+		s.Extensions = append(s.Extensions, &fields{v, s.Properties, s.PatternProperties, s.AdditionalProperties, s.PropertyNames})
+		s.Properties, s.PatternProperties, s.AdditionalProperties, s.PropertyNames = nil, nil, nil, nil
 	}
 }
 
@@ -109,6 +111,11 @@ func (f *fields) Validate(ctx *jsonschema.ValidatorContext, value any) {
 	var forbidden []string
 	for name, field := range object {
 		f.validator.budget.spend(len(name) / 64) // to look it up
+		if f.names != nil && ctx.Validate(f.names, name, []string{name}) != nil {
+			ctx.AddErr(&jsonschema.ValidationError{
+				SchemaURL: f.names.Location, InstanceLocation: slices.Clone(ctx.ValueLocation()), ErrorKind: &kind.PropertyNames{Property: name},
+			})
+		}
 		known := false
 		check := func(s *jsonschema.Schema) {
 			ctx.AddErr(ctx.Validate(s, field, []string{name}))

@@ -37,6 +37,7 @@ func TestMessages(t *testing.T) {
 		{`"dependentRequired":{"a":["b"]}`, `{"a":4711}`, `k is missing "b", which "a" needs`},
 		{`"additionalProperties":false`, `{"4711":1}`, "k has a field that the schema does not allow"},
 		{`"propertyNames":{"maxLength":1}`, `{"4711":1}`, "k has a field that the schema does not allow"},
+		{`"properties":{"a":{"propertyNames":false}},"allOf":[{"properties":{"b":{}}}],"unevaluatedProperties":{}`, `{"a":{"4711":1},"c":1}`, "k/a has a field that the schema does not allow"},
 		{`"uniqueItems":true`, `[4711,4711]`, "k has the same item twice"},
 		{`"anyOf":[{"const":1},{"const":2}]`, `4711`, "k matches none of the alternatives"},
 		{`"oneOf":[{},{}]`, `4711`, "k must match exactly one of the alternatives"},
@@ -50,5 +51,15 @@ func TestMessages(t *testing.T) {
 		} else if all := fmt.Sprint(*refusal); strings.Contains(all, "4711") {
 			t.Errorf("%s: the refusal shows the value: %s", test.rules, all)
 		}
+	}
+}
+
+// If this fails, the author of a malformed schema can't see what is wrong, or which draft was assumed.
+func TestMalformedSchemaMessage(t *testing.T) {
+	put := &fsm.Put{Key: "_schema/k", Value: []byte(`{"properties":{"a":{"items":[{}]}}}`)}
+	refusal := NewChecker().checkPut(newBudget(t.Context(), maxSteps), stateWith(t, nil), put)
+	if refusal == nil || strings.Contains(refusal.Detail, "\n") ||
+		!strings.Contains(refusal.Detail, "draft/2020-12/schema: at '/properties/a/items': ") {
+		t.Errorf("got %v", refusal)
 	}
 }

@@ -81,12 +81,14 @@ func (m *outliner) ofAll(schemas []*jsonschema.Schema) (all []*outline) {
 func (m *outliner) addFields(o *outline, s *jsonschema.Schema) {
 	others, _ := s.AdditionalProperties.(*jsonschema.Schema)
 	o.others, o.closed, o.unevaluated = m.of(others), s.AdditionalProperties == false, m.of(s.UnevaluatedProperties)
-	if len(s.Properties)+len(s.PatternProperties) == 0 {
+	if len(s.Properties)+len(s.PatternProperties)+len(s.Required) == 0 {
 		return
 	}
 	o.named, o.slashed, o.matched = map[string]*outline{}, map[string]bool{}, map[jsonschema.Regexp]*outline{}
 	for name, field := range s.Properties {
 		o.named[name] = m.of(field)
+	}
+	for _, name := range slices.AppendSeq(slices.Clone(s.Required), maps.Keys(s.Properties)) {
 		for i := range min(len(name), fsm.MaxKeyBytes) {
 			if name[i] == '/' {
 				o.slashed[name[:i]] = true

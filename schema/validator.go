@@ -167,10 +167,29 @@ func (v *validator) prepare(text []byte) (prepared, error) {
 	}
 	schema, err := c.Compile(schemaURL)
 	if err != nil {
-		return prepared{}, err
+		return prepared{}, inOneLine(err)
 	}
 	outline := (&outliner{document, map[*jsonschema.Schema]*outline{}}).of(schema)
 	return prepared{schema, v.checkOpened(schema), outline}, nil
+}
+
+// inOneLine reduces the library's report on a malformed schema to one mistake. It names the draft,
+// because a schema without $schema may have been written for an older one.
+func inOneLine(err error) error {
+	malformed, ok := errors.AsType[*jsonschema.SchemaValidationError](err)
+	if !ok {
+		return err
+	}
+	mistake, ok := errors.AsType[*jsonschema.ValidationError](malformed.Err)
+	if !ok {
+		return err
+	}
+	draft := strings.TrimSuffix(mistake.SchemaURL, "#")
+	for len(mistake.Causes) > 0 {
+		mistake = mistake.Causes[0]
+	}
+	// Not wrapped, or callers would take it for a mistake in the value.
+	return fmt.Errorf("it breaks the rules of %s: %s", draft, mistake.Error())
 }
 
 // schemaURL is the name of the schema itself in the library's messages.

@@ -104,7 +104,11 @@ func appendKeywordWarnings(to []string, schema any, path []string) []string {
 			for _, name := range slices.Sorted(maps.Keys(inner)) {
 				to = appendKeywordWarnings(to, inner[name], append(at, name))
 			}
-		case slices.Contains(allKeywords, word), strings.HasPrefix(word, "x-"), word == "example":
+		case slices.Contains(allKeywords, word), strings.HasPrefix(word, "x-"), word == "example", word == "note":
+		case word == "nullable": // from OpenAPI
+			if _, oneType := keywords["type"].(string); oneType && keywords[word] == true {
+				to = append(to, fmt.Sprintf(`%q is not a keyword, so it has no effect. To allow null, add "null" to "type"`, shorten(pointer(at))))
+			}
 		case meantKeyword(word) != "":
 			to = append(to, fmt.Sprintf("%q is not a keyword, so it has no effect. Did you mean %q?", shorten(pointer(at)), meantKeyword(word)))
 		case inner["type"] != nil:
