@@ -144,7 +144,7 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 	if r.to != 0 {
 		return r.refuseEmptyTarget(ctx, plan)
 	}
-	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 1, client.BeforeRevision(reviewed+1))
+	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 2, client.BeforeRevision(reviewed+1))
 	if err != nil || len(newest.Changes) == 0 {
 		return err
 	}
@@ -154,6 +154,9 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 			r.prefix, r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To)))
 	}
 	cli.Notef(r.app, "%s\n", term.Printable(fmt.Sprintf("This undoes the change by %s at %s%s", last.Author, last.At, term.Mark(last.Reason != "", ": "+last.Reason))))
+	if len(newest.Changes) > 1 && last.Token != 0 && newest.Changes[1].Token == last.Token {
+		cli.Notef(r.app, "The change before it was made under the same lock, and stays. To undo a change\nin several parts, name a revision that fencekv history lists before them.\n")
+	}
 	return nil
 }
 
