@@ -2884,12 +2884,21 @@ components:
             rollout: {$ref: '#/components/schemas/Rollout'}
 
     Consumer:
+      description: A program that follows keys.
+      allOf:
+        - $ref: '#/components/schemas/ConsumerReport'
+        - type: object
+          required: [at]
+          properties:
+            at: {type: string, format: date-time, description: Of its report.}
+
+    ConsumerReport:
       type: object
       description: >-
-        A program that follows keys. It stores these fields, without `at`, as the value of an acquire
+        What a consumer says about itself. It stores this as the value of an acquire
         of `rollouts/{prefix}@consumers/{id}`. If it stops while it is healthy, it deletes that key
         with the reason `the consumer has stopped`.
-      required: [name, prefixes, state, revision, running, at]
+      required: [name, prefixes, state, revision, running]
       properties:
         name: {type: string}
         prefixes: {type: array, items: {type: string}}
@@ -2904,7 +2913,6 @@ components:
           format: int64
           description: Of the last keys with which it was healthy, or 0.
         reason: {type: string, description: Of a refusal.}
-        at: {type: string, format: date-time}
 
     ConsumerCounts:
       type: object
