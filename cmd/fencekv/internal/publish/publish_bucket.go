@@ -46,7 +46,7 @@ func parseBucket(text string) (publish.Bucket, error) {
 	case u.Scheme != "file":
 		program, err := exec.LookPath(bucketHelper)
 		if err != nil {
-			return nil, fmt.Errorf("--bucket %s: %w\nInstall it with: go install github.com/fencekv/fencekv/client/buckets/cmd/%s@latest", text, err, bucketHelper)
+			return nil, fmt.Errorf("--bucket %s: %w\nInstall it from a checkout of fencekv: go install -C client/buckets ./cmd/%s", text, err, bucketHelper)
 		}
 		return &helper{program, text}, nil
 	case u.Host != "" || u.Path == "" || u.RawQuery != "":
