@@ -76,7 +76,7 @@ func (d *draft) cleanUp(op Op) {
 		if !ok || next.atMs > d.s.clockMs {
 			break
 		}
-		d.s.dropRetained(next.resource)
+		d.s.expireRetained(next.resource)
 	}
 	for range limit {
 		next, ok := d.s.deletions.Min()

@@ -15,6 +15,7 @@ import (
 //  2. A deleted key retains all its values at once. Its tombstone stays as long as one of them does.
 //  3. Both count towards Settings.MaxSize. A full store refuses writes instead of dropping them.
 //  4. A value expires when it has been retained for the longest retention that covers its key now.
+//  5. If that is less than DeletedKeptMs, a deleted key then gets back the values it would have without one.
 //
 // A key with retained values continues to retain after its policy is gone, until they have expired.
 // Otherwise its history could get a gap.
@@ -156,6 +157,38 @@ func (t *keyTable) expiriesUnder(prefix string) (all []deadline) {
 		all = append(all, t.expiryOf(r))
 	}
 	return all
+}
+
+// expireRetained ends the retention of the oldest retained value of key.
+func (s *State) expireRetained(key string) {
+	last := s.lastValues(key)
+	if last == nil {
+		s.dropRetained(key)
+		return
+	}
+	for s.dropRetained(key) {
+	}
+	ordinary := *s.Entry(key)
+	ordinary.Earlier = earlierValues(last[0], last[1:], s.settings.History)
+	s.setEntry(&ordinary)
+	s.limitDeleted(s.settings.deletedShare(), 1)
+}
+
+// lastValues returns the retained values of a deleted key, the newest first, if they all expire together
+// and the key would still have them without a retention. Otherwise it returns nil.
+func (s *State) lastValues(key string) (last []*Value) {
+	e, oldest := s.Entry(key), s.oldestRetained(key)
+	if e == nil || !e.IsRetained() || oldest.SinceMs+DeletedKeptMs <= s.clockMs || int64(e.Now.Version-oldest.Value.Version) > s.settings.History {
+		return nil
+	}
+	s.descendRetained(key, e.Now.Revision, func(v *Value) bool {
+		last = append(last, v)
+		return true
+	})
+	if newest, _ := s.retained.Get(retainedItem{key: key, revision: last[0].Revision}); newest.SinceMs != oldest.SinceMs {
+		return nil
+	}
+	return last
 }
 
 // dropRetained drops the oldest retained value of key, and reports whether there was one. After the last

@@ -284,3 +284,29 @@ func TestForgettingStaysInItsTree(t *testing.T) {
 	w.is(guarded("app/"), fsm.OutcomeApplied, fsm.Committed)
 	w.is(guarded("jobs/0-0/"), fsm.OutcomeRefused, fsm.RevisionMismatch)
 }
+
+// If this fails, asking for a retention makes a deleted key impossible to bring back on the same day.
+func TestShortRetentionKeepsDeletedKeys(t *testing.T) {
+	const hourMs = dayMs / 24
+	for _, laterMs := range []int64{hourMs, 0} { // 0 removes the retention
+		w := newLevel2(t, "c")
+		w.retain("app/", hourMs)
+		var last uint64
+		for i := range 20 {
+			last = w.write("app/k", fmt.Sprint(i)).Revision
+		}
+		w.next(&fsm.Delete{Key: "app/k"})
+		w.retain("app/", laterMs)
+		w.pass(2 * hourMs)
+		w.s = reread(t, w.s)
+		if tree := treeAt(w.s, "app/", last); tree["app/k"] != "19" {
+			t.Errorf("after two hours, the tree before the delete is %v", tree)
+		}
+		if size := w.s.Counts().Bytes; size != 0 {
+			t.Errorf("%d bytes still count after the retention", size)
+		}
+		if w.pass(22 * hourMs); w.s.Entry("app/k") != nil {
+			t.Error("the deleted key is kept for more than a day")
+		}
+	}
+}
