@@ -5,6 +5,7 @@ package fsm
 type Attributes struct {
 	ContentType string
 	Deleted     bool   // a tombstone, which has no Data
+	Leased      bool   // written by a lease that the key ends with, or under it; from Level2 on
 	Holder      string // to whom the token was issued
 	Author      string
 	Reason      string

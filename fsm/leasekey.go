@@ -169,7 +169,7 @@ func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
 // setLeasedValue writes or deletes key at the newest revision. The value has no request ID, because
 // that of the acquire is secret.
 func (d *draft) setLeasedValue(key string, data []byte, lock *Lock, a Attributes) {
-	a.Holder = lock.Holder
+	a.Holder, a.Leased = lock.Holder, true
 	v := Value{Attributes: d.attributes.Share(a), Data: data, Version: 1, Revision: d.s.revision, Token: lock.Token, WallMs: d.wallMs}
 	old := d.s.Entry(key)
 	if old != nil {
@@ -201,25 +201,6 @@ func (s *State) LeaseOfKey(key string) *Fence {
 		}
 	}
 	return nil
-}
-
-// IsLeased reports whether v, a value of e, ends with a lease or has done so, or is that end.
-func (s *State) IsLeased(e *Entry, v *Value) bool {
-	if v.Token == 0 {
-		return false
-	}
-	if f := s.LeaseOfKey(e.Key); f != nil && f.Lock.Token == v.Token {
-		return true
-	}
-	for later := range s.Values(e) {
-		if later.Revision < v.Revision {
-			break
-		}
-		if later.Deleted && later.Token == v.Token && later.RequestID == "" && later.Reason == leaseEnded {
-			return true
-		}
-	}
-	return false
 }
 
 // LeaseKeys yields the keys of all acquires, in order of resource and request ID.

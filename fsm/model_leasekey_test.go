@@ -129,7 +129,7 @@ func (m *model) beginTerms(w *fsm.Waiter, f *fsm.Fence) {
 func (m *model) endTerms(f *fsm.Fence) {
 	name := nameOf(m.scopeOfLock(f), f.Lock.RequestID)
 	key := m.leaseKeys[name]
-	delete(m.leaseKeys, name)
+	defer delete(m.leaseKeys, name) // the deletion of the key still belongs to the lease
 	delete(m.choices, name)
 	if key == nil {
 		return

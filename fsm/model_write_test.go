@@ -427,6 +427,9 @@ func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bo
 	if w.put != nil {
 		v.Data, v.ContentType = slices.Clone(w.put.Value), w.put.ContentType
 	}
+	for _, key := range m.leaseKeys {
+		v.Leased = v.Leased || !key.Pending && key.Key == w.key
+	}
 	deletedMs := int64(0)
 	if v.Deleted {
 		deletedMs = m.header.ClockMs

@@ -31,8 +31,8 @@ const Format = 1
 // CRC32C of everything before, beginning with magic. Nothing follows it. The encoders in records.go
 // show the fields of each kind.
 //
-// Later formats add kinds and leave the others as they are. The end counts the kinds of format 1
-// first. Then it has the number and the count of each later kind that the file contains.
+// Later formats add kinds and leave the others as they are, except for flagLeased. The end counts the
+// kinds of format 1 first. Then it has the number and the count of each later kind that the file contains.
 //
 // magic and format are outside the frame, so that a build can tell a newer format from a file that is
 // no snapshot.

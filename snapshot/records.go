@@ -79,10 +79,23 @@ func decodeEntry(d *codec.Decoder, in *interner) *fsm.Entry {
 	return entry
 }
 
+// The flags of a value. Only a state of level 2 has leased ones, so in format 1 this byte is a boolean.
+const (
+	flagDeleted = 1 << iota
+	flagLeased
+)
+
 func encodeValue(e *codec.Encoder, v *fsm.Value) {
+	var flags byte
+	if v.Deleted {
+		flags |= flagDeleted
+	}
+	if v.Leased {
+		flags |= flagLeased
+	}
 	e.Blob(v.Data)
 	e.String(v.ContentType)
-	e.Bool(v.Deleted)
+	e.Byte(flags)
 	e.Uint(v.Version)
 	e.Uint(v.Revision)
 	e.Uint(v.Token)
@@ -96,7 +109,12 @@ func encodeValue(e *codec.Encoder, v *fsm.Value) {
 // decodeValue leaves it to the caller to copy the request ID into the value.
 func decodeValue(d *codec.Decoder, in *interner) (v fsm.Value, requestID []byte) {
 	var a fsm.Attributes
-	v.Data, a.ContentType, a.Deleted = in.data(d), in.string(d), d.Bool()
+	v.Data, a.ContentType = in.data(d), in.string(d)
+	flags := d.Byte()
+	if flags > flagDeleted|flagLeased {
+		d.Fail(codec.ErrCanonical)
+	}
+	a.Deleted, a.Leased = flags&flagDeleted != 0, flags&flagLeased != 0
 	v.Version, v.Revision, v.Token, requestID = d.Uint(), d.Uint(), d.Uint(), d.View(maxText)
 	a.Holder, a.Author, a.Reason, v.WallMs = in.string(d), in.string(d), in.string(d), d.Int()
 	v.Attributes = in.attributes.Share(a)

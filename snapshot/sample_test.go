@@ -50,7 +50,9 @@ func fill(v reflect.Value, n *int) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fill(v.Field(i), n)
+			if v.Type().Field(i).Name != "Leased" { // format 1 has no such values
+				fill(v.Field(i), n)
+			}
 		}
 	default:
 		panic("a field of a kind the sample does not know: " + v.Type().String())

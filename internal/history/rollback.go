@@ -6,7 +6,7 @@ import "github.com/fencekv/fencekv/fsm"
 func LastChange(s *fsm.State, prefix string) uint64 {
 	last := uint64(0)
 	for e := range s.Entries(prefix, "") {
-		if e.Now.Revision > last && !s.IsLeased(e, e.Now) {
+		if e.Now.Revision > last && !e.Now.Leased {
 			last = e.Now.Revision
 		}
 	}
@@ -24,14 +24,14 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 		}
 		target, known := s.ValueAt(e, to)
 		// The key of a lease soon outruns its history. That is no loss, unless it has a value of its own now.
-		if !known && (!s.IsLeased(e, s.Oldest(e)) || !e.Now.Deleted && !s.IsLeased(e, e.Now)) {
+		if !known && (!s.Oldest(e).Leased || !e.Now.Deleted && !e.Now.Leased) {
 			gone.add(e.Key)
 			continue
 		}
-		if target = existing(target); target != nil && s.IsLeased(e, target) {
+		if target = existing(target); target != nil && target.Leased {
 			target = nil
 		}
-		if target == nil && s.IsLeased(e, e.Now) {
+		if target == nil && e.Now.Leased {
 			continue
 		}
 		if change := (KeyChange{e.Key, existing(e.Now), target}); change.differs() {
