@@ -81,11 +81,21 @@ func (c *Client) Txn(ctx context.Context, resource string, ops []Op, options ...
 // most 100. It changes nothing. Without Fence it does not check tokens, so you can call it before you
 // take a lock.
 func (c *Client) CheckTxn(ctx context.Context, resource string, ops []Op, options ...WriteOption) ([]Problem, error) {
+	return c.checkTxn(ctx, url.Values{"dry-run": {""}}, resource, ops, options)
+}
+
+// CheckUndo is like CheckTxn, but quotas and the store must also have space to write the keys under
+// resource back afterwards. That space is not reserved.
+func (c *Client) CheckUndo(ctx context.Context, resource string, ops []Op, options ...WriteOption) ([]Problem, error) {
+	return c.checkTxn(ctx, url.Values{"dry-run": {""}, "undo": {""}}, resource, ops, options)
+}
+
+func (c *Client) checkTxn(ctx context.Context, query url.Values, resource string, ops []Op, options []WriteOption) ([]Problem, error) {
 	op, err := newTxn(resource, ops, collectOptions(options))
 	if err != nil {
 		return nil, err
 	}
-	op.Query, op.WithRequestID = url.Values{"dry-run": {""}}, false
+	op.Query, op.WithRequestID = query, false
 	answer, _, err := doJSON[wire.Refusals](ctx, c, op)
 	if err != nil {
 		return nil, err

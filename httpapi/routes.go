@@ -50,7 +50,7 @@ func (h *Handler) router() *mux.Router {
 	h.route(m, wire.RouteWriteOnly, endpoint{"POST", nil, nil, authenticated, h.findWriteOnly})
 	h.route(m, wire.RouteWatch, endpoint{"GET", []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), h.watches.watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", nil, nil, nothing, h.links.upgrade})
-	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run"}, identified, authenticated, h.txn})
+	h.route(m, wire.RouteTxn, endpoint{"POST", []string{"dry-run", "undo"}, identified, authenticated, h.txn})
 	h.route(m, wire.RouteHistory, endpoint{"GET", []string{"prefix", "since", "after", "before", "limit", consistency}, nil, onPrefix(fsm.RightRead), h.listChanges})
 	h.route(m, wire.RouteDiff, endpoint{"GET", []string{"prefix", "from", "to", "values", "after", "limit", consistency}, nil, onPrefix(fsm.RightRead), h.getDiff})
 	h.route(m, wire.RouteRollback+"{arg:.*}", endpoint{"POST", []string{"dry-run"}, identified, onRollback, h.rollback})

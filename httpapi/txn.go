@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,9 +17,13 @@ const maxTxnRefusals = 100
 
 // txn applies several operations, all or none. With ?dry-run it only says why it would refuse them.
 func (h *Handler) txn(w http.ResponseWriter, c *call) error {
-	dryRun, err := c.queryFlag("dry-run")
-	if err != nil {
+	dryRun, dryRunErr := c.queryFlag("dry-run")
+	undo, undoErr := c.queryFlag("undo")
+	if err := cmp.Or(dryRunErr, undoErr); err != nil {
 		return err
+	}
+	if undo && !dryRun {
+		return invalid("undo", "is only for a dry run")
 	}
 	var body wire.Txn
 	if err := c.readJSON(w, maxTxnBody, &body); err != nil {
@@ -43,13 +48,14 @@ func (h *Handler) txn(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	if dryRun {
-		return h.checkTxn(w, c, txn)
+		return h.checkTxn(w, c, txn, undo)
 	}
 	return h.submit(w, c, txn)
 }
 
-// checkTxn answers with every reason for which txn would be refused now.
-func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
+// checkTxn answers with every reason for which txn would be refused now. With undo, there must also be
+// space to undo it.
+func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn, undo bool) error {
 	request, err := c.request()
 	if err != nil {
 		return err
@@ -64,6 +70,11 @@ func (h *Handler) checkTxn(w http.ResponseWriter, c *call, txn *fsm.Txn) error {
 	refusals, err := h.txnRefusals(w, c, state, request, txn)
 	if err != nil {
 		return err
+	}
+	if undo && len(refusals) == 0 {
+		if refusal := state.RefusesUndo(request, txn); refusal != nil {
+			refusals = append(refusals, *h.answers.problemBody(refusalProblem(refusal)))
+		}
 	}
 	sendOK(w, &wire.Refusals{DryRun: true, Refusals: refusals, Read: read})
 	return nil

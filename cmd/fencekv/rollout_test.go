@@ -71,3 +71,35 @@ func TestDeletePrefixKeepsTreesWhole(t *testing.T) {
 	p.withoutToken(p.store.URL).run(`put _schema/app/*/@tree {"required":["k0"]}`, "", 0, "")
 	p.run("delete --prefix app/", "", 0, "4020 keys")
 }
+
+// If this fails, a nearly full quota takes a bad change and then refuses its undo.
+func TestRolloutNeedsSpaceForUndo(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	operator := p.withoutToken(p.store.URL)
+	const rollout = "apply - app/ --rollout --min-consumers 0 --check false"
+	good, bad := "k: "+strings.Repeat("g", 4000), "k: "+strings.Repeat("b", 4000)
+	operator.run("policy set app/ --retention 90d --max-bytes 10KiB", "", 0, "")
+	p.run("apply - app/", good, 0, "")
+	p.run(rollout, bad, wire.ExitUsage, `(?s)no space to undo.*quota of 10240 bytes.*Nothing was changed`)
+	p.run("diff - app/ --exit-code", good, 0, "")
+
+	operator.run("policy set app/ --max-bytes 14KiB", "", 0, "")
+	p.run(rollout, bad, wire.ExitRollout, "the old values are back")
+
+	// Without a retention, earlier values give way.
+	operator.run("policy set db/ --max-bytes 5KiB", "", 0, "")
+	operator.run("apply - db/", good, 0, "")
+	operator.run(strings.Replace(rollout, "app/", "db/", 1), bad, wire.ExitRollout, "the old values are back")
+
+	// The space can also run out during the rollout.
+	operator.run("policy set app/ --max-bytes 1MiB", "", 0, "")
+	p.atNextChange(func(w http.ResponseWriter, r *http.Request) {
+		p.atNextChange(func(w http.ResponseWriter, undo *http.Request) {
+			operator.runUntil(t.Context(), "policy set app/ --max-bytes 1KiB", "")
+			p.node.ServeHTTP(w, undo)
+		})
+		p.node.ServeHTTP(w, r)
+	})
+	p.run(rollout, bad, wire.ExitServer, `(?s)Make space first.*fencekv rollback app/ \d+`)
+}

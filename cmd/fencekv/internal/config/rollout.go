@@ -160,7 +160,7 @@ func (p *pipeline) prepare(ctx context.Context, plan *trees.Plan) error {
 	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
 	if len(p.changes) > 0 {
 		p.record.Previous = p.before.Revision
-		return p.checkUndo(ctx)
+		return p.checkUndo(ctx, plan)
 	}
 	if s.State == wire.RolloutStuck { // this run continues it
 		p.record.Previous, p.record.Reason = s.Rollout.Previous, s.Rollout.Reason
@@ -170,7 +170,7 @@ func (p *pipeline) prepare(ctx context.Context, plan *trees.Plan) error {
 
 // checkUndo returns an error unless the change and its undo each fit into one transaction, and the
 // store would still accept the old values. Its schemas may have changed since they were written.
-func (p *pipeline) checkUndo(ctx context.Context) error {
+func (p *pipeline) checkUndo(ctx context.Context, plan *trees.Plan) error {
 	var puts []client.Op
 	forward, back := recordSize, recordSize
 	for _, c := range p.changes {
@@ -186,14 +186,33 @@ func (p *pipeline) checkUndo(ctx context.Context) error {
 	if len(p.changes) >= fsm.MaxTxnOps || max(forward, back) > fsm.MaxTxnBytes {
 		return fmt.Errorf("--rollout needs a change that can be made and undone in one transaction, but this one is too large\n%s", advice)
 	}
-	if len(puts) == 0 {
-		return nil
+	if err := p.checkSpace(ctx, plan); err != nil || len(puts) == 0 {
+		return err
 	}
 	refusals, err := p.client.CheckTxn(ctx, p.prefix, puts)
 	if err == nil && len(refusals) > 0 {
 		err = fmt.Errorf("--rollout could not undo this change, because the store would refuse the current values (%s %s)\n%s", refusals[0].Code, refusals[0].Key, advice)
 	}
 	return err
+}
+
+// checkSpace returns an error unless quotas and the store have space for the change and its undo. It
+// leaves other refusals to the change itself.
+func (p *pipeline) checkSpace(ctx context.Context, plan *trees.Plan) error {
+	failed := *p
+	failed.record.Failure = strings.Repeat("x", maxFailure)
+	ops := append(trees.OpsOf(plan.Have, p.changes), failed.recordOp())
+	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
+	if err == nil && len(refusals) > 0 && lacksSpace(&refusals[0]) {
+		err = fmt.Errorf("--rollout would have no space to undo this change: %s\nNothing was changed", refusals[0].Detail)
+	}
+	return err
+}
+
+// lacksSpace reports whether err is the refusal by a quota or a full store.
+func lacksSpace(err error) bool {
+	refusal, ok := errors.AsType[*client.Problem](err)
+	return ok && (refusal.Limit == "size" || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys)
 }
 
 func (p *pipeline) recordOp() client.Op {
@@ -294,6 +313,8 @@ func (p *pipeline) explainFailedUndo(err error) {
 		cli.Notef(p.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(p.prefix))
 	case unknown:
 		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+	case lacksSpace(err):
+		cli.Notef(p.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
 	default:
 		cli.Notef(p.app, "nothing was undone, so the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
 	}
