@@ -36,6 +36,9 @@ func (h *Handler) listChanges(w http.ResponseWriter, c *call) error {
 		Changes: []wire.TreeChange{}, CompleteFrom: from.Revision, CompleteFromAt: wire.FormatTime(from.WallMs), Read: read,
 	}
 	page.Complete = checkRevision(state, after) == nil && (after >= from.Revision || from.WallMs != 0 && from.WallMs < sinceMs)
+	if _, by := state.Floor(); by != nil && by.Cause == fsm.CauseRestore && by.Revision > after && by.WallMs >= sinceMs {
+		page.Complete, page.Restored, page.RestoredAt = false, by.Revision, wire.FormatTime(by.WallMs)
+	}
 	upTo := state.Revision()
 	if paged {
 		upTo = max(before, 1) - 1

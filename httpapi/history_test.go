@@ -209,3 +209,46 @@ func TestRollbackDoesNotGuess(t *testing.T) {
 	s.do("PUT", "/v1/kv/app/w", "2", "Fence-Token: "+wire.FormatNumber(s.acquire("app/", "ci", "").Token)).is(201, wire.Applied)
 	s.do("POST", "/v1/rollback/app/?dry-run", fmt.Sprintf(`{"to":%d}`, good)).fails(wire.CodeCompacted)
 }
+
+// If this fails, a rollback brings back a value without the lease that was to end it.
+func TestRollbackLeavesLeasesWithoutEnd(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	s.commit("a=1")
+	const withTTL = `,"key":"app/ttl","value":"up","replace":true`
+	s.acquire("app/ttl", "ttl", withTTL)
+	worker := s.acquire("app/w", "w", `,"key":"app/w","value":"starting"`)
+	token := "Fence-Token: " + wire.FormatNumber(worker.Token)
+	s.do("PUT", "/v1/kv/app/w", "up", token).is(200, wire.Applied)
+	s.commit("a=2")
+	s.do("DELETE", "/v1/kv/app/w", "", token).is(200, wire.Applied)
+	s.do("POST", "/v1/release/app/w", fmt.Sprintf(`{"leaseId":%q}`, worker.LeaseID)).is(200, wire.Applied)
+	last := s.acquire("app/ttl", "ttl", withTTL)
+	s.do("POST", "/v1/release/app/ttl", fmt.Sprintf(`{"leaseId":%q}`, last.LeaseID)).is(200, wire.Applied)
+	s.do("POST", "/v1/restore", s.do("GET", "/v1/backup", "").body).is(200, wire.Applied) // a snapshot must know it too
+
+	plan := decode[wire.RollbackPlan](s.do("POST", "/v1/rollback/app/?dry-run", `{}`))
+	var keys []string
+	for _, k := range plan.Keys {
+		keys = append(keys, k.Action+" "+k.Key)
+	}
+	equal(t, "plan", []string{"update app/a"}, keys)
+}
+
+// If this fails, the history says that nothing happened on the day when a restore replaced the tree.
+func TestHistoryAcrossRestore(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	first := s.commit("a=1")
+	image := s.do("GET", "/v1/backup", "")
+	s.commit("a=2")
+	s.do("POST", "/v1/restore", image.body).is(200, wire.Applied)
+	restore := s.node.state.Revision()
+	for query, across := range map[string]bool{
+		"": true, "&since=2000-01-01T00:00:00Z": true, fmt.Sprint("&after=", first): true,
+		"&since=2200-01-01T00:00:00Z": false, fmt.Sprint("&after=", restore): false,
+	} {
+		page, _ := s.changes(query)
+		equal(t, "complete with "+query, !across, page.Complete)
+		body := s.do("GET", "/v1/history?prefix=app/"+query, "").body
+		equal(t, "restore with "+query, across, strings.Contains(body, fmt.Sprintf(`"restored":%d,"restoredAt":"2`, restore)))
+	}
+}

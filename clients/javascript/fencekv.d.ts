@@ -451,6 +451,9 @@ export interface Changes extends Read {
   /** The tree is known at this revision and all later ones. */
   completeFrom: number;
   completeFromAt?: string;
+  /** The revision of the newest restore in that range. It may have changed any key. */
+  restored?: number;
+  restoredAt?: string;
 }
 
 export interface TreeChange {

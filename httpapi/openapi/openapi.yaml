@@ -275,6 +275,10 @@ paths:
         a lock.
       parameters:
         - $ref: '#/components/parameters/DryRun'
+        - name: undo
+          in: query
+          description: The dry run also needs space to write the keys under the resource back.
+          schema: {type: boolean}
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
@@ -2189,6 +2193,11 @@ components:
               format: int64
               description: The whole tree is known at this revision and all later ones.
             completeFromAt: {type: string, format: date-time}
+            restored:
+              type: integer
+              format: int64
+              description: The revision of the newest restore in that range. It may have changed any key.
+            restoredAt: {type: string, format: date-time}
 
     TreeChange:
       description: What one revision did to a tree.

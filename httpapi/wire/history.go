@@ -15,6 +15,10 @@ type Changes struct {
 	Complete       bool   `json:"complete"`                 // no change is missing that `since` and `after` ask for
 	CompleteFrom   uint64 `json:"completeFrom"`             // the tree is known at this revision and all later ones
 	CompleteFromAt string `json:"completeFromAt,omitempty"` // the time of that revision, if it is known
+
+	// The revision and time of the newest restore, if `since` and `after` ask for it. It may have changed any key.
+	Restored   uint64 `json:"restored,omitempty"`
+	RestoredAt string `json:"restoredAt,omitempty"`
 	Read
 }
 

@@ -31,6 +31,9 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 	if err != nil {
 		return err
 	}
+	if found.Restored != 0 && a.Flags.Output != cli.AsJSON {
+		cli.Notef(a, "A backup was restored at revision %d%s.\nThat may have changed any key, and the changes that it discarded are not listed.\n", found.Restored, term.Mark(found.RestoredAt != "", " ("+found.RestoredAt+")"))
+	}
 	if len(found.Changes) == 0 { // a misspelled prefix must not look like a quiet day
 		ever, err := trees.ReadChanges(ctx, c.Client, prefix, 1, cli.ReadOptions(f.stale)...)
 		if err != nil {
@@ -46,7 +49,7 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 	if found.Next != 0 {
 		cli.Notef(a, "There are older changes, which --limit 0 shows.\n")
 	}
-	if !found.Complete && (found.Next == 0 || found.Next <= found.CompleteFrom) {
+	if !found.Complete && found.CompleteFrom != 0 && (found.Next == 0 || found.Next <= found.CompleteFrom) {
 		cli.Notef(a, "Changes up to revision %d%s are not all kept.\nThey were too old, or erased. To keep more, see: fencekv policy set --help\n", found.CompleteFrom, term.Mark(found.CompleteFromAt != "", " ("+found.CompleteFromAt+")"))
 	}
 	return nil

@@ -57,7 +57,7 @@ func (p *Plan) findOutdated(ctx context.Context, err error) *OutdatedError {
 	if _, unknown := errors.AsType[*client.UnknownError](err); p.saved == nil || unknown || !isConflict(client.CodeOf(err)) {
 		return nil
 	}
-	_, err = p.saved.readProgress(ctx, p.client, p.Have.store)
+	_, err = p.saved.readProgress(ctx, p.client, p.Have)
 	outdated, _ := errors.AsType[*OutdatedError](err)
 	return outdated
 }

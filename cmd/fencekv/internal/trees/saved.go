@@ -58,7 +58,7 @@ func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.readProgress(ctx, c, have.store)
+	done, err := s.readProgress(ctx, c, have)
 	if err != nil {
 		return nil, err
 	}
@@ -76,9 +76,9 @@ type progress struct {
 }
 
 // readProgress returns an *OutdatedError unless the tree has only changes of this plan.
-func (s *Saved) readProgress(ctx context.Context, c *client.Client, store string) (done progress, err error) {
+func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *Tree) (done progress, err error) {
 	prefix := s.file.Prefix
-	if store != s.file.Store && store != "" { // ReadChanges explains a node that is too old to name its store
+	if have.store != s.file.Store && have.store != "" { // ReadChanges explains a node that is too old to name its store
 		return done, &OutdatedError{Prefix: prefix, Wrong: "the plan was made for another cluster", Advice: "Nothing was applied. Check --addr or --context, or make a new plan."}
 	}
 	since, err := ReadChanges(ctx, c, prefix, 0, client.AfterRevision(s.file.Revision))
@@ -94,7 +94,11 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, store string
 			others = append(others, change)
 		}
 	}
-	if others == nil && since.Complete {
+	// A part of the plan is only applied to an unchanged tree, so it needs no history before it.
+	if others == nil && (since.Complete || done.changes > 0) {
+		if !since.Complete {
+			done.changes = s.countApplied(have, since.Changes)
+		}
 		if unchanged, err := isUnchanged(ctx, c, prefix, done.revision); unchanged || err != nil {
 			return done, err
 		}
@@ -109,6 +113,23 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, store string
 		outdated.Advice = "Nothing was applied now. Make a new plan with fencekv diff --out PLAN."
 	}
 	return done, outdated
+}
+
+// countApplied returns how many changes the parts of the plan have made, although the store may have
+// forgotten the keys that they deleted.
+func (s *Saved) countApplied(have *Tree, parts []wire.TreeChange) int {
+	listed := map[string]bool{}
+	for _, part := range parts {
+		for _, k := range part.Keys {
+			listed[k.Key] = true
+		}
+	}
+	for i, c := range s.file.Changes {
+		if _, exists := have.Values[c.Key]; !listed[s.file.Prefix+c.Key] && (exists || c.Kind != tree.Delete) {
+			return i
+		}
+	}
+	return len(s.file.Changes)
 }
 
 func (s *Saved) appliedPart(done progress) string {
