@@ -17,9 +17,9 @@ import (
 // If this fails, a password that was erased can still be watched, or read from the files of a node.
 func TestErasedValuesLeaveTheNode(t *testing.T) {
 	dir := t.TempDir()
-	start := func() *Node {
+	start := func(interval time.Duration) *Node {
 		n, err := Start(Config{
-			Name: "n1", Dir: dir, HTTPAddress: "http://n1", RaftBind: "127.0.0.1:0", RTT: 10 * time.Millisecond, SnapshotInterval: 10 * time.Millisecond,
+			Name: "n1", Dir: dir, HTTPAddress: "http://n1", RaftBind: "127.0.0.1:0", RTT: 10 * time.Millisecond, SnapshotInterval: interval,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -28,7 +28,7 @@ func TestErasedValuesLeaveTheNode(t *testing.T) {
 		await(t, "the node is ready", func() bool { return n.IsLeader() && n.store.head.Load().Level >= fsm.Level2 })
 		return n
 	}
-	n, requests := start(), 0
+	n, requests := start(10*time.Millisecond), 0
 	do := func(op fsm.Op) fsm.Decision {
 		requests++
 		d, err := n.Propose(t.Context(), time.Minute, fsm.NewCommand(fsm.Request{ID: fmt.Sprint("r", requests)}, op))
@@ -56,21 +56,20 @@ func TestErasedValuesLeaveTheNode(t *testing.T) {
 	if _, err := n.store.changes.Watch(t.Context(), "", leaked-1); !errors.Is(err, watch.ErrCompacted) {
 		t.Errorf("a watch from before the erased value: %v", err)
 	}
-	for restarts := 0; ; restarts++ {
-		await(t, "the node has tried", func() bool { return !n.snapshotter.holdsErased() || !slices.Contains(files(), tainted[1]) })
-		clean, err := n.cfg.Stores.Scrub(n.store.head.Load().ErasedIndex)
-		if err := errors.Join(err, n.Close(t.Context())); err != nil || restarts == 5 {
-			t.Fatalf("after %d restarts: %v", restarts, err)
-		}
-		n = start() // it tries again at once, in case another entry kept the segment
-		if clean {
-			break
-		}
+	await(t, "the old snapshot is gone", func() bool { return !slices.Contains(files(), tainted[1]) })
+	if err := n.Close(t.Context()); err != nil {
+		t.Fatal(err)
 	}
+	// Another entry may have kept the segment. The test makes the next tries itself, without their pauses.
+	n = start(time.Hour)
+	await(t, "the metric says that the disk is clean", func() bool {
+		n.snapshotter.scrubbing.tried = 0
+		n.snapshotter.scrub()
+		return !n.snapshotter.holdsErased()
+	})
 	if left := files(); slices.Contains(left, tainted[0]) || slices.Contains(left, tainted[1]) {
 		t.Errorf("files with the value are left: %q", left)
 	}
-	await(t, "the metric says so", func() bool { return !n.snapshotter.holdsErased() })
 	if e := n.store.state().Entry("password"); e == nil || !bytes.Equal(e.Now.Data, []byte("new")) || len(e.Earlier) > 0 {
 		t.Errorf("after a restart the key is %+v", e)
 	}
