@@ -3,10 +3,27 @@ package httpapi_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/issuer"
 )
+
+// If this fails, a workload can't exchange its token for the rights of its principal, or gets more.
+func TestLogin(t *testing.T) {
+	g, i := newGuarded(t), issuer.Start(t)
+	g.node.wallOffset = time.Since(time.UnixMilli(fakeStartMs))
+	g.node.do(t, &fsm.Raise{Level: fsm.Level2})
+	g.change(&fsm.ChangeAccess{Issuers: []fsm.Issuer{{
+		Name: "ci", URL: i.URL, Audience: issuer.Audience, Mappings: []fsm.Mapping{{Subject: "main", Principal: "web"}},
+	}}})
+	token := i.Token("main", time.Now().Add(time.Hour), nil)
+	in := decode[wire.LoggedIn](g.do("POST", wire.RouteLogin, "", "Authorization: Bearer "+token).is(200, wire.Applied))
+	g.do("GET", "/v1/kv/app/web/k", "", "Authorization: Bearer "+in.Secret).is(404, "")
+	g.do("GET", "/v1/kv/app/bill/k", "", "Authorization: Bearer "+in.Secret).is(403, "")
+}
 
 // If this fails, a stranger can try tokens as fast as the node responds.
 func TestFailedLoginsAreLimited(t *testing.T) {
