@@ -76,7 +76,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a transaction takes effect although one of its locks was lost",
-		file: "fsm/txn.go", old: "if !useful[t] {", new: "if len(op.Tokens) == 1 && !useful[t] {",
+		file: "fsm/txn.go", old: "if useful[t] {", new: "if len(op.Tokens) > 1 || useful[t] {",
 	},
 	{
 		what: "a waiter that asks again loses its place in the queue",
