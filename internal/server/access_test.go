@@ -362,7 +362,10 @@ func TestAttacksOnAllNodes(t *testing.T) {
 		s.checkPeerPort(node)
 		before := s.state()
 		said := s.attack(node, attacks, fill)
-		if after := s.state(); after.Sum() != before.Sum() {
+		after := s.state()
+		// Nodes note the first use of each credential in the log, some seconds later.
+		noted := !slices.Equal(slices.Collect(before.Uses()), slices.Collect(after.Uses()))
+		if after.Revision() != before.Revision() || !noted && after.Sum() != before.Sum() {
 			t.Errorf("an attack on n%d is in the log, at index %d", i+1, after.Index())
 		}
 		if first == nil {
