@@ -88,7 +88,7 @@ func refusalReason(d *fsm.Decision) string {
 	case fsm.LimitExceeded:
 		switch d.Limit {
 		case "size":
-			return fmt.Sprintf("the store is full. Its size is limited to %d bytes. Delete keys, or raise --max-size. Under a retention, shorten that instead of deleting", d.Bound)
+			return fmt.Sprintf("the store is full. Its size is limited to %d bytes. Delete keys, or raise --max-size; under a retention, shorten that instead of deleting", d.Bound)
 		case fsm.LimitQuotaKeys:
 			return fmt.Sprintf("%q has a quota of %d keys. Delete keys, or have an administrator raise it", subject, d.Bound)
 		case fsm.LimitQuotaBytes:
