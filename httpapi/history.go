@@ -82,7 +82,7 @@ func treeChange(writes []history.Write, partial bool) *wire.TreeChange {
 	meta := metaOf(writes[0].Value)
 	change := &wire.TreeChange{
 		Revision: meta.Revision, At: meta.At, Author: meta.Author, Reason: meta.Reason,
-		Token: meta.Token, Holder: meta.Holder, RequestID: meta.RequestID, Partial: partial,
+		Token: meta.Token, Holder: meta.Holder, RequestID: meta.RequestID, Rollback: history.IsRollback(meta.Reason), Partial: partial,
 	}
 	for _, one := range writes {
 		change.Keys = append(change.Keys, wire.ChangedKey{Key: one.Key, Action: action(one.Created, one.Value.Deleted), Version: one.Value.Version})

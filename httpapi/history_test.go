@@ -7,6 +7,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
 // commit applies "key=value" and "-key" under app/ in one transaction, and returns its revision.
@@ -131,6 +132,43 @@ func TestRollback(t *testing.T) {
 	s.commit("a=5")
 	s.do("POST", "/v1/rollback/app/", `{}`).fails(wire.CodeSchemaViolation)
 	equal(t, "tree after the refusals", "a=5 b=1 new=1 same=1", s.tree())
+}
+
+// If this fails, a mistyped revision deletes a tree, or the first change of a tree can't be undone.
+func TestRollbackToEmptyTree(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	to := func(revision uint64) string { return fmt.Sprintf(`{"to":%d}`, revision) }
+	s.acquire("app/w", "w", `,"key":"app/w","value":"up"`)
+	early := s.node.state.Revision()
+	s.do("PUT", "/v1/kv/other", "1")
+	first := s.commit("a=1 b=1")
+	for _, query := range []string{"", "?dry-run"} {
+		equal(t, "field", "to", s.do("POST", "/v1/rollback/app/"+query, to(early)).fails(wire.CodeInvalidRequest).Field)
+	}
+	equal(t, "tree after the refusals", "a=1 b=1 w=up", s.tree())
+	s.do("POST", "/v1/rollback/app/?dry-run", to(first-1)).is(200, wire.NotApplied)
+
+	s.commit("c=1")
+	s.commit("d=1")
+	s.do("POST", "/v1/rollback/app/", to(first-1)).fails(wire.CodeInvalidRequest)
+	s.do("POST", "/v1/rollback/app/", to(first)).is(200, wire.Applied) // it only deletes, but some keys stay
+
+	s.do("PUT", "/v1/kv/"+rollouts.RecordKey("app/"), string((&rollouts.Record{Phase: wire.PhaseRolling, Previous: early, Keys: 3}).Encode()))
+	s.do("POST", "/v1/rollback/app/", to(early-1)).fails(wire.CodeInvalidRequest)
+	s.do("POST", "/v1/rollback/app/", to(early)).is(200, wire.Applied)
+	equal(t, "tree after the undo of its first rollout", "w=up", s.tree())
+}
+
+// If this fails, a script that runs again undoes a rollback, because that had its own reason.
+func TestHistoryMarksRollbacks(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	good := s.commit("a=1")
+	s.commit("a=2")
+	s.do("POST", "/v1/rollback/app/", `{}`, "Change-Reason: "+strings.Repeat("x", fsm.MaxReasonBytes)).fails(wire.CodeInvalidRequest)
+	s.do("POST", "/v1/rollback/app/", `{}`, "Change-Reason: oops").is(200, wire.Applied)
+	page, _ := s.changes()
+	equal(t, "reason", fmt.Sprintf("rollback to revision %d: oops", good), page.Changes[0].Reason)
+	equal(t, "marks", []bool{true, false}, []bool{page.Changes[0].Rollback, page.Changes[1].Rollback})
 }
 
 // If this fails, a rollback says that the tree is as it was, although a key has appeared meanwhile.

@@ -9,6 +9,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
 // onRollback is for the prefix in the path. As for a transaction, a dry run only needs to read.
@@ -66,7 +67,10 @@ func (h *Handler) rollback(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	request.Reason = cmp.Or(request.Reason, fmt.Sprint("rollback to revision ", to))
+	request.Reason = history.RollbackReason(to, request.Reason)
+	if excess := len(request.Reason) - fsm.MaxReasonBytes; excess > 0 {
+		return invalid(wire.HeaderReason, "is %d bytes too long for a rollback, which adds the revision to it", excess)
+	}
 	if !dryRun {
 		return h.propose(w, c, fsm.NewDerivedCommand(request, txn, intent))
 	}
@@ -117,6 +121,9 @@ func planRollback(state *fsm.State, txn *fsm.Txn, revision *uint64) (to uint64, 
 	if changes, err = history.Rollback(state, prefix, to); err != nil {
 		return 0, nil, goneProblem(err, state, prefix)
 	}
+	if err := checkEmptying(state, prefix, to, changes); err != nil {
+		return 0, nil, err
+	}
 	ops, bytes := history.Ops(changes)
 	facts := wire.Facts{Resource: prefix}
 	switch {
@@ -131,6 +138,18 @@ func planRollback(state *fsm.State, txn *fsm.Txn, revision *uint64) (to uint64, 
 	return 0, nil, &problem{code: wire.CodeLimitExceeded, facts: facts, detail: fmt.Sprintf(
 		"%d keys with %d bytes differ, but a transaction takes at most %d keys and %d bytes. Roll back one folder at a time",
 		len(ops), bytes, fsm.MaxTxnOps, fsm.MaxTxnBytes)}
+}
+
+// checkEmptying refuses a revision at which the tree had no keys. Any number that is too small is such a
+// revision, so a lost digit would delete the whole tree. It accepts the two revisions that the store itself
+// suggests: the one that undoes the last change, and the one that undoes a stuck rollout.
+func checkEmptying(state *fsm.State, prefix string, to uint64, changes []history.KeyChange) error {
+	if !history.Empties(state, prefix, changes) || to+1 == history.LastChange(state, prefix) || rollouts.IsUndo(state, prefix, to) {
+		return nil
+	}
+	return &problem{code: wire.CodeInvalidRequest, field: "to", facts: wire.Facts{Resource: prefix}, detail: fmt.Sprintf(
+		"%q had no keys at revision %d, so this would delete them all. Nothing was changed. "+
+			"Use a revision that its history lists, or fencekv delete --prefix", prefix, to)}
 }
 
 // prefix returns the resource in the path, which must be a prefix.

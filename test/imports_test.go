@@ -21,7 +21,7 @@ func imports() map[string][]string {
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
 			"internal/accessjson", "internal/datadir", "internal/format1", "internal/keycount", "internal/migrate",
 			"internal/doctor", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
-			"internal/pgguard", "internal/rollouts",
+			"internal/history", "internal/pgguard", "internal/rollouts",
 		},
 		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/admit", "internal/expiry", "internal/history", "internal/login", "internal/randomid", "internal/memory", "internal/rollouts"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},

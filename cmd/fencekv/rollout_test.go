@@ -103,3 +103,17 @@ func TestRolloutNeedsSpaceForUndo(t *testing.T) {
 	})
 	p.run(rollout, bad, wire.ExitServer, `(?s)Make space first.*fencekv rollback app/ \d+`)
 }
+
+// If this fails, the advice for a stuck first rollout of a tree is refused.
+func TestUndoOfFirstRollout(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	operator := p.withoutToken(p.store.URL)
+	previous := regexp.MustCompile(`"revision":(\d+)`).FindStringSubmatch(operator.run("put other 1 -o json", "", 0, ""))[1]
+	operator.run("put other 2", "", 0, "")
+	p.run("put app/k 1", "", 0, "")
+	operator.run(`put rollouts/app/@rollout {"phase":"rolling","keys":1,"previous":`+previous+`}`, "", 0, "")
+	undo := "rollback app/ " + previous
+	operator.run("rollout status app/", "", wire.ExitRollout, "fencekv "+undo+"\n")
+	p.run(undo, "", 0, "1 key rolled back")
+}

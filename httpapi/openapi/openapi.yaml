@@ -376,7 +376,8 @@ paths:
       summary: Return a tree to an earlier revision, in one transaction
       description: >-
         Needs the rights `read` and `write` on the resource, which must end in a slash. A dry run
-        needs only `read`. Keys that live with a lease are left alone.
+        needs only `read`. Keys that live with a lease are left alone. The stored reason is
+        `rollback to revision N`, followed by yours.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/DryRun'
@@ -2211,6 +2212,9 @@ components:
         token: {type: integer, format: int64, description: The token that wrote the first key.}
         holder: {type: string}
         requestId: {type: string}
+        rollback:
+          type: boolean
+          description: Its reason says that it has returned a tree to an earlier revision.
         partial:
           type: boolean
           description: Keys may be missing, and an `update` may have been an `add`.
@@ -2259,7 +2263,13 @@ components:
       description: A request to return a tree to an earlier revision.
       type: object
       properties:
-        to: {type: integer, format: int64, description: "Without it, the last change is undone."}
+        to:
+          type: integer
+          format: int64
+          description: >-
+            Without it, the last change is undone. A revision that would delete all keys of the tree
+            gets `invalid_request`, unless it is the one just before the last change, or the
+            `previous` of a stuck rollout.
         ifUnchangedSince:
           type: integer
           format: int64

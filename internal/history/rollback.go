@@ -1,6 +1,26 @@
 package history
 
-import "github.com/fencekv/fencekv/fsm"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+const rollbackReason = "rollback to revision "
+
+// RollbackReason returns the reason to store with the rollback of a tree. why may be empty.
+func RollbackReason(to uint64, why string) string {
+	if why == "" {
+		return fmt.Sprint(rollbackReason, to)
+	}
+	return fmt.Sprint(rollbackReason, to, ": ", why)
+}
+
+// IsRollback reports whether a change with this reason is the rollback of a tree. The store keeps no
+// other sign of that.
+func IsRollback(reason string) bool { return strings.HasPrefix(reason, rollbackReason) }
 
 // LastChange returns the revision of the newest change of a tree that no lease has made, or 0.
 func LastChange(s *fsm.State, prefix string) uint64 {
@@ -39,6 +59,20 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 		}
 	}
 	return changes, gone.orNil(s, prefix)
+}
+
+// Empties reports whether the changes of a Rollback delete all keys of a tree, apart from those of leases.
+func Empties(s *fsm.State, prefix string, changes []KeyChange) bool {
+	if len(changes) == 0 || slices.ContainsFunc(changes, func(c KeyChange) bool { return c.New != nil }) {
+		return false
+	}
+	keys := 0
+	for e := range s.Entries(prefix, "") {
+		if !e.Now.Deleted && !e.Now.Leased {
+			keys++
+		}
+	}
+	return keys == len(changes)
 }
 
 // Ops returns the operations that make changes, and how many bytes they count towards fsm.MaxTxnBytes.

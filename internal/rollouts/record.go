@@ -71,6 +71,12 @@ func CountStuck(s *fsm.State) (n int) {
 	return n
 }
 
+// IsUndo reports whether a rollback to a revision undoes a stuck rollout of the prefix.
+func IsUndo(s *fsm.State, prefix string, to uint64) bool {
+	r := latest(s, prefix)
+	return r != nil && r.Phase == wire.PhaseStuck && r.Previous == to
+}
+
 // latest returns the latest rollout of a prefix, or nil.
 func latest(s *fsm.State, prefix string) *wire.Rollout {
 	var r Record

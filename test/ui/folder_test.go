@@ -109,6 +109,13 @@ func TestFolder(t *testing.T) {
 	p.see("No key matches")
 	harness.Decode[wire.Written](t, n.Put(t, "big/k0000", "no token", nil))
 
+	// The undo of several changes does not delete a whole folder.
+	oldest := commit(t, n.Client, "small/", "", map[string]string{"a": "1"})
+	commit(t, n.Client, "small/", "", map[string]string{"b": "1"})
+	p.visit("#/keys?key=small/")
+	rollBack(oldest, "This can't be rolled back", "would delete them all")
+	p.press("Close")
+
 	// Only eight earlier values are kept.
 	commit(t, n.Client, "busy/", "", map[string]string{"counter": "0"})
 	second := commit(t, n.Client, "busy/", "", map[string]string{"counter": "1", "other": "1"})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,9 +15,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
-
-// rollbackReason begins the reason of a tree's rollback.
-const rollbackReason = "rollback to revision "
 
 // treeRollback is one run of rollback PREFIX/.
 type treeRollback struct {
@@ -105,7 +101,7 @@ func (r *treeRollback) findEarlierTry(ctx context.Context) (bool, error) {
 	}
 	i := slices.IndexFunc(since.Changes, func(c wire.TreeChange) bool { return c.RequestID == r.write.RequestID })
 	switch {
-	case i >= 0 && !strings.HasPrefix(since.Changes[i].Reason, rollbackReason):
+	case i >= 0 && !since.Changes[i].Rollback:
 		return false, errors.New("this request ID belongs to a change that is no rollback\nUse another ID. Nothing was changed")
 	case i >= 0:
 		cli.Notef(r.app, "this request has already rolled back %s, at revision %d\n", term.Printable(r.prefix), since.Changes[i].Revision)
@@ -124,32 +120,18 @@ func (r *treeRollback) showNothing() error {
 	return r.app.ShowAs([]any{}, nil)
 }
 
-// refuseEmptyTarget refuses a named revision at which the tree had no keys. Any number that is too
-// small is such a revision, so a lost digit would delete the whole tree.
-func (r *treeRollback) refuseEmptyTarget(ctx context.Context, plan *client.RollbackPlan) error {
-	if len(plan.Keys) == 0 || slices.ContainsFunc(plan.Keys, func(k wire.KeyDiff) bool { return k.Action != wire.ActionDelete }) {
-		return nil
-	}
-	then, err := trees.ReadAt(ctx, r.caller.Client, r.prefix, r.to)
-	if err != nil || len(then.Values) > 0 {
-		return err
-	}
-	return fmt.Errorf("%s had no keys at revision %d, so this would delete them all\nNothing was changed. Name a revision that fencekv history lists, or run:\n  %s",
-		r.prefix, r.to, r.app.Flags.Suggest("delete --prefix", r.prefix))
-}
-
 // checkTarget refuses to undo a rollback unless the user names the revision. Otherwise a script that
 // is simply run again would bring the bad change back.
 func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPlan, reviewed uint64) error {
 	if r.to != 0 {
-		return r.refuseEmptyTarget(ctx, plan)
+		return nil
 	}
 	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 2, client.BeforeRevision(reviewed+1))
 	if err != nil || len(newest.Changes) == 0 {
 		return err
 	}
 	last := newest.Changes[0]
-	if strings.HasPrefix(last.Reason, rollbackReason) {
+	if last.Rollback {
 		return fmt.Errorf("the last change of %s is a rollback itself\nNothing was changed. Name a revision that fencekv history lists. This one undoes the rollback:\n  %s",
 			r.prefix, r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To)))
 	}
@@ -181,16 +163,15 @@ func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) erro
 	if err != nil {
 		return err
 	}
-	shown.Summary = fmt.Sprintf("%s%d: %s", rollbackReason, plan.To, trees.CountChanges(shown.Changes))
+	shown.Summary = fmt.Sprintf("rollback to revision %d: %s", plan.To, trees.CountChanges(shown.Changes))
 	return shown.Show(ctx, r.app, r.flags)
 }
 
 // commit rolls back, unless the tree has changed since the revision reviewed. That condition also keeps
 // any number of tries from taking effect twice.
 func (r *treeRollback) commit(ctx context.Context, to, reviewed, token uint64) error {
-	reason := strings.TrimSuffix(fmt.Sprintf("%s%d: %s", rollbackReason, to, r.write.Reason), ": ")
 	done, err := r.caller.Rollback(ctx, r.prefix, to,
-		client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.Reason(reason), client.RequestID(r.write.RequestID))
+		client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.Reason(r.write.Reason), client.RequestID(r.write.RequestID))
 	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
 		unknown.RequestBase = &reviewed // for the flags that the advice names
 		return err

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/history"
 	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
@@ -286,7 +287,7 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 // doesn't show that, because a hotfix of another key locks only that key. If the store can't check the
 // whole tree, for its size or the cluster's level, the conditions of ops have to do.
 func (p *pipeline) writeBack(ctx context.Context, ops []client.Op) error {
-	reason := client.Reason(fmt.Sprintf("%s%d, because the rollout failed", rollbackReason, p.record.Previous))
+	reason := client.Reason(history.RollbackReason(p.record.Previous, "the rollout failed"))
 	_, err := p.write(ctx, ops, reason, client.IfUnchanged(p.prefix, p.record.Revision))
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
 		return err

@@ -50,7 +50,9 @@ export function offerTreeRollback(context, prefix, to) {
       plan = await client.checkRollback(prefix, { to });
     } catch (/** @type {any} */ error) {
       if (error.code === "compacted") return impossible(goneNotice(error, prefix));
-      if (error.code === "limit_exceeded") return impossible(verdict([error.problem]));
+      if (["limit_exceeded", "invalid_request"].includes(error.code)) {
+        return impossible(verdict([error.problem]));
+      }
       throw error;
     }
     if (plan.keys.length === 0) {
@@ -73,8 +75,7 @@ export function offerTreeRollback(context, prefix, to) {
       verdict(plan.refusals),
     ];
     if (plan.refusals.length > 0) return impossible(body.slice(1));
-    const change = (text) =>
-      treeChange(client, prefix, plan, `rollback to revision ${to}: ${text}`);
+    const change = (reason) => treeChange(client, prefix, plan, reason);
     return { title: `Roll back ${prefix}?`, body, change };
   });
 }
