@@ -135,7 +135,6 @@ func (p *tab) press(label string) {
 // because a live page may move in between.
 func (p *tab) clickElement(expression string) {
 	p.t.Helper()
-	p.await(`!document.querySelector("dialog:not([open])")`) // no editor opens until the last one is gone
 	p.await(`((e) => {
 		e.scrollIntoView({block: "center", inline: "center"});
 		const box = e.getClientRects()[0];

@@ -1,12 +1,28 @@
 import { h, render } from "./dom.js";
 import { errorNotice, field } from "./ui.js";
 
+/** Reports whether a dialog that took time to prepare is still wanted. `signal` is the page's. */
+export function mayOpenDialog(signal) {
+  return !signal.aborted && !document.querySelector("dialog[open]"); // left, or clicked twice
+}
+
+/** Shows a dialog. Once that is closed, it removes it and resolves. */
+export async function showDialog(dialog) {
+  document.body.append(dialog);
+  dialog.showModal();
+  // The event "close" can come after the next click, which would then find a discarded draft.
+  await new Promise((resolve) => {
+    new MutationObserver(resolve).observe(dialog, { attributeFilter: ["open"] });
+  });
+  dialog.remove();
+}
+
 /**
  * Asks before a change, and then runs `action(reason)`. If that throws, the dialog stays open and
  * shows why. `reason` is "required", "optional" or absent. Resolves to whether the action worked.
  * Without `confirm`, the dialog only informs.
  */
-export function confirmDialog(options) {
+export async function confirmDialog(options) {
   const { title, body, wide, confirm, danger, reason, action } = options;
   const required = reason === "required";
   const input = h("input", { name: "reason", required, pattern: ".*\\S.*", maxlength: 256 });
@@ -41,12 +57,6 @@ export function confirmDialog(options) {
     }
   }
 
-  document.body.append(dialog);
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      dialog.remove();
-      resolve(dialog.returnValue === "done");
-    };
-  });
+  await showDialog(dialog);
+  return dialog.returnValue === "done";
 }

@@ -3,7 +3,7 @@
 // ESLint 6 takes all private methods for duplicates. tsc finds the real ones.
 /* eslint-disable no-dupe-class-members */
 
-import { confirmDialog } from "../../lib/dialog.js";
+import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { ifSupported } from "../../lib/supported.js";
@@ -83,7 +83,7 @@ export class FolderChanges {
     const { revision } = change;
     const diff = await treeDiff(client, this.#prefix, revision - 1, revision).catch((error) =>
       error.code === "compacted" ? goneNotice(error, this.#prefix) : errorNotice(error));
-    if (signal.aborted || document.querySelector("dialog")) return; // left, or clicked twice
+    if (!mayOpenDialog(signal)) return;
     const body = [h("div", h("p", reasonOf(change)), byline(change)), diff];
     confirmDialog({ title: `A change of ${this.#prefix}`, body, wide: true });
   }

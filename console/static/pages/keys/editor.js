@@ -3,6 +3,7 @@
 // ESLint 6 takes all private methods for duplicates. tsc finds the real ones.
 /* eslint-disable no-dupe-class-members */
 
+import { mayOpenDialog, showDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
 import { navigate } from "../../lib/router.js";
 import { errorNotice, field } from "../../lib/ui.js";
@@ -45,8 +46,7 @@ async function open(context, mode, key) {
     scrollTo(0, 0);
     return undefined;
   }
-  // The user may have left, or clicked twice.
-  if (signal.aborted || document.querySelector("dialog")) return undefined;
+  if (!mayOpenDialog(signal)) return undefined;
 
   drafts.set(id, draft);
   const { result, discarded } = await new Editor(context, mode, draft).run();
@@ -108,12 +108,10 @@ class Editor {
     const restored = this.#draft.touched;
     this.#draw();
     if (restored) render(this.#failure, h("p", { class: "notice" }, "This is your unsaved draft."));
-    document.body.append(this.#dialog);
-    this.#dialog.showModal();
+    const closed = showDialog(this.#dialog);
     if (this.#mode === "delete") this.#step(() => this.#check());
     else this.#draft.focus();
-    await new Promise((resolve) => (this.#dialog.onclose = resolve));
-    this.#dialog.remove();
+    await closed;
     return { result: await this.#saving, discarded: this.#discarded };
   }
 

@@ -1,12 +1,13 @@
 // Says how a change ended, and helps to find out if that is unknown.
 
+import { showDialog } from "../../lib/dialog.js";
 import { h, render } from "../../lib/dom.js";
 import { href } from "../../lib/router.js";
 import { TONES } from "../refusals/wording.js";
 import { findOut } from "./write.js";
 
 /** `noun` is what the user did, such as "rollback". Resolves to the last outcome once closed. */
-export function showResult(client, noun, first) {
+export async function showResult(client, noun, first) {
   const headlines = {
     applied: `The ${noun} was applied`,
     not_applied: `The ${noun} was not applied`,
@@ -40,12 +41,6 @@ export function showResult(client, noun, first) {
   }
 
   draw();
-  document.body.append(dialog);
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      dialog.remove();
-      resolve(result.outcome);
-    };
-  });
+  await showDialog(dialog);
+  return result.outcome;
 }

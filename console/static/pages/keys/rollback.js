@@ -1,7 +1,7 @@
 // Shows what the rollback of a key or a tree would change, and asks for the reason.
 
 import { LEASE_ENDED } from "../../lib/decisions.js";
-import { confirmDialog } from "../../lib/dialog.js";
+import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { covers } from "../../lib/rights.js";
@@ -91,7 +91,7 @@ async function offer({ client, signal, showError }, prepare) {
     scrollTo(0, 0);
     return;
   }
-  if (signal.aborted || document.querySelector("dialog")) return; // left, or clicked twice
+  if (!mayOpenDialog(signal)) return;
 
   const { title, body, change } = question;
   let result; // a promise, because the dialog can be closed while the write is on its way
