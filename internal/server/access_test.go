@@ -349,6 +349,7 @@ func TestAttacksOnAllNodes(t *testing.T) {
 			t.Fatal(text)
 		}
 	}
+	s.noteUses("ops", "bill", "web", "bak")
 	s.change(&fsm.SetMember{Member: fsm.Member{Name: "n9", ServerID: "n9-1", HTTPAddress: "https://evil.example"}})
 	fill := strings.NewReplacer("SECRET", s.secrets["bill"].Text, "BOMB", packed)
 	var memory runtime.MemStats
@@ -362,10 +363,7 @@ func TestAttacksOnAllNodes(t *testing.T) {
 		s.checkPeerPort(node)
 		before := s.state()
 		said := s.attack(node, attacks, fill)
-		after := s.state()
-		// Nodes note the first use of each credential in the log, some seconds later.
-		noted := !slices.Equal(slices.Collect(before.Uses()), slices.Collect(after.Uses()))
-		if after.Revision() != before.Revision() || !noted && after.Sum() != before.Sum() {
+		if after := s.state(); after.Sum() != before.Sum() {
 			t.Errorf("an attack on n%d is in the log, at index %d", i+1, after.Index())
 		}
 		if first == nil {
@@ -416,6 +414,27 @@ func TestAttacksOnAllNodes(t *testing.T) {
 		if strings.Contains(s.log.String()+s.audit.String(), secret.Text[15:58]) {
 			t.Errorf("a log or an answer has the secret of %s", name)
 		}
+	}
+}
+
+// noteUses makes the first use of the callers' secrets, and waits until all nodes have it on record.
+// Otherwise a node would write it into the log some seconds after any of their later requests.
+func (s *site) noteUses(callers ...string) {
+	s.t.Helper()
+	awaitAll := func(met func(*fsm.State) bool) {
+		for _, node := range s.nodes {
+			s.await(func(ctx context.Context) bool {
+				state, err := node.Node.Read(ctx)
+				return err == nil && met(state)
+			})
+		}
+	}
+	awaitAll(func(state *fsm.State) bool { return state.Level() >= fsm.Level2 }) // no use is noted before
+	for _, who := range callers {
+		s.send(who, s.nodes[0], "GET "+wire.RouteWhoami, "")
+	}
+	for _, who := range callers {
+		awaitAll(func(state *fsm.State) bool { return state.Use(s.secrets[who].ID) != nil })
 	}
 }
 
