@@ -27,6 +27,7 @@ func EraseCommand(a *cli.App) *cobra.Command {
 		Long: `Remove the earlier values of a key for good, for example a password that was
 stored by mistake. The current value stays, so overwrite or delete the key
 first. erase needs the right admin, and asks first. A script must pass --yes.
+It exits with 3 if the store knows no such key.
 
 ` + afterErase,
 		Example:           "  fencekv erase app/web/db --reason 'had a password'",
@@ -50,7 +51,7 @@ func erase(a *cli.App, cmd *cobra.Command, key string, f *cli.WriteFlags) error 
 	if err != nil {
 		return err
 	}
-	effect, err := describeErase(cmd.Context(), c.Client, key)
+	effect, missing, err := describeErase(cmd.Context(), c.Client, key)
 	if err != nil {
 		return err
 	}
@@ -61,23 +62,28 @@ func erase(a *cli.App, cmd *cobra.Command, key string, f *cli.WriteFlags) error 
 	err = a.Ask(cmd, op, &done, func() term.Sheet {
 		return term.Sheet{Head: []string{"key", "revision", ""}, Rows: [][]string{{key, term.Number(done.Revision), done.Code}}}
 	})
-	if err == nil {
-		fmt.Fprintln(a.Stderr, afterErase)
+	if err != nil {
+		return err
 	}
-	return err
+	fmt.Fprintln(a.Stderr, afterErase)
+	if missing { // the store accepts any name that it may have forgotten, or lost in a restore
+		return notFoundError{fmt.Errorf("the store knows no key %s, so check the spelling\n"+
+			"The erase was applied all the same, in case the key was deleted long ago or removed by a restore", term.Printable(key))}
+	}
+	return nil
 }
 
-// describeErase says what goes and what stays.
-func describeErase(ctx context.Context, c *client.Client, key string) (string, error) {
+// describeErase says what goes and what stays, and whether the store is known not to have the key.
+func describeErase(ctx context.Context, c *client.Client, key string) (effect string, missing bool, err error) {
 	h, err := c.History(ctx, key)
 	name := term.Printable(key)
 	switch code := client.CodeOf(err); {
 	case code == wire.CodeKeyNotFound:
-		return "The store knows no key " + name + ", so check the spelling. If it was deleted long ago, this removes what is left on the disks.", nil
+		return "The store knows no key " + name + ", so check the spelling. If it was deleted long ago, this removes what is left on the disks.", true, nil
 	case code == wire.CodeForbidden: // an administrator may lack the right to read
-		return "This erases all earlier values of " + name + ". Its current value stays.", nil
+		return "This erases all earlier values of " + name + ". Its current value stays.", false, nil
 	case err != nil:
-		return "", cli.AsRefusal(err)
+		return "", false, cli.AsRefusal(err)
 	}
 	values := 0
 	for _, v := range h.History {
@@ -85,9 +91,9 @@ func describeErase(ctx context.Context, c *client.Client, key string) (string, e
 			values++
 		}
 	}
-	effect := fmt.Sprintf("This erases %s%s of %s.", term.Mark(len(h.History) == wire.MaxPage, "at least "), trees.CountOf(values, "earlier value"), name)
+	effect = fmt.Sprintf("This erases %s%s of %s.", term.Mark(len(h.History) == wire.MaxPage, "at least "), trees.CountOf(values, "earlier value"), name)
 	if !h.Deleted {
 		effect += fmt.Sprintf("\nThe current value (%s) stays. If that is the secret, overwrite or delete the key first.", cli.VersionName(h.Version))
 	}
-	return effect, nil
+	return effect, false, nil
 }

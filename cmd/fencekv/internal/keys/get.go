@@ -129,6 +129,10 @@ func getFromBackup(ctx context.Context, a *cli.App, backup trees.Backup, key str
 		return err
 	}
 	if len(found.Keys) == 0 || found.Keys[0].Key != key {
+		if _, version := cli.CutVersion(key); version != "" {
+			return notFoundError{fmt.Errorf("%s has no key %s, and --from-backup does not read versions\nLeave out @%s to get the value at the time of the backup",
+				backup.Name(), term.Printable(key), version)}
+		}
 		return notFoundError{fmt.Errorf("%s has no key %s\nTo see its keys, use fencekv list --from-backup FILE", backup.Name(), term.Printable(key))}
 	}
 	k := found.Keys[0]
