@@ -195,7 +195,7 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 	if refusal := op.checkContinuity(b, f); refusal != nil {
 		return *refusal
 	}
-	if refusal := b.checkLeaseKey(key, resource); refusal != nil {
+	if refusal := b.checkLeaseKey(key, w, resource); refusal != nil {
 		return *refusal
 	}
 	if refusal := b.checkLockLimits(w); refusal != nil {

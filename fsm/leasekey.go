@@ -91,8 +91,8 @@ func (op *Acquire) validateKey() error {
 	return nil
 }
 
-// checkLeaseKey refuses a grant of resource if it may not write k, which may be nil.
-func (d *draft) checkLeaseKey(k *LeaseKey, resource string) *Decision {
+// checkLeaseKey refuses a grant of resource to w if it may not write k, which may be nil.
+func (d *draft) checkLeaseKey(k *LeaseKey, w *Waiter, resource string) *Decision {
 	if k == nil {
 		return nil
 	}
@@ -108,14 +108,14 @@ func (d *draft) checkLeaseKey(k *LeaseKey, resource string) *Decision {
 	if refusal := d.checkValueSize(put); refusal != nil {
 		return refusal
 	}
-	return d.checkLeasedQuota(put, k.Reason)
+	return d.checkLeasedQuota(put, w, k.Reason)
 }
 
 // RefusesValue returns why the store would not write the key of op any more, or nil. An acquire that
 // waits leaves its queue for that reason when its turn comes.
 func (s *State) RefusesValue(op *Acquire) *Decision {
 	b := &Batch{draft: draft{s: s}, cmd: &Command{Op: op}} // the checks only read s
-	return b.checkLeaseKey(op.leaseKey(b), op.Resource)
+	return b.checkLeaseKey(op.leaseKey(b), &Waiter{Holder: op.Holder}, op.Resource)
 }
 
 // replaces reports whether the acquire takes the place of the lease on its resource.
@@ -178,6 +178,8 @@ func (d *draft) setLeasedValue(key string, data []byte, lock *Lock, a Attributes
 	next := old.successor(key, v, d.s.settings.History)
 	if v.Deleted {
 		next.DeletedMs = d.s.clockMs
+	} else if d.s.policies.Len() > 0 {
+		d.checkQuotas([]*Entry{next}) // it has passed before the grant, but may have to drop its earlier values
 	}
 	d.setEntry(next)
 }

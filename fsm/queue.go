@@ -11,8 +11,8 @@ type Wait struct{ Resource, RequestID string }
 
 // joinQueue puts the acquire at the end of the queue for its resource.
 func (op *Acquire) joinQueue(b *Batch) Decision {
-	key, choice := op.leaseKey(b), op.slotChoice(b)
-	if refusal := b.checkLeaseKey(key, op.Resource); refusal != nil {
+	w, key, choice := op.waiter(b), op.leaseKey(b), op.slotChoice(b)
+	if refusal := b.checkLeaseKey(key, w, op.Resource); refusal != nil {
 		return *refusal
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
@@ -25,7 +25,6 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	if b.s.waiters.Len() >= MaxWaitersTotal {
 		return *b.refuseLimit("waitersTotal", MaxWaitersTotal)
 	}
-	w := op.waiter(b)
 	w.Node, w.DeadlineMs = op.Node, b.s.clockMs+op.WaitMs
 	if limits := AccessOf(b.s).LimitsOf(w.Principal); b.s.waitsOf.get(w.Principal) >= limits.Waiters {
 		return *b.refuseLimit("principalWaiters", limits.Waiters)
@@ -49,7 +48,7 @@ func (op *Acquire) continueWait(b *Batch, w *Waiter) Decision {
 		return *b.refuseHeld(in)
 	}
 	if key := op.leaseKey(b); key != nil { // the same value, but it may have passed a newer schema
-		if refusal := b.checkLeaseKey(key, op.Resource); refusal != nil {
+		if refusal := b.checkLeaseKey(key, w, op.Resource); refusal != nil {
 			return *refusal
 		}
 		b.s.leaseKeys.set(key)
@@ -146,7 +145,7 @@ func (d *draft) serveQueues(resources ...string) {
 		case resource == "":
 			blocked.Set(w.Resource, struct{}{})
 			continue
-		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKeys.get(w.wait()), resource) != nil:
+		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKeys.get(w.wait()), w, resource) != nil:
 			d.addEffectEvent(d.endWait(w, WaitOver))
 		default:
 			d.leaveQueue(w)

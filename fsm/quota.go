@@ -113,12 +113,11 @@ func (d *draft) findExceededQuota(entries []*Entry) *Decision {
 	return nil
 }
 
-// checkLeasedQuota is checkQuotas for the key that a grant writes. It leaves out the names of the holder
-// and the author, so the last such key may exceed a quota by these.
-func (d *draft) checkLeasedQuota(put *Put, reason string) *Decision {
+// checkLeasedQuota is checkQuotas for the write that a grant to w makes.
+func (d *draft) checkLeasedQuota(put *Put, w *Waiter, reason string) *Decision {
 	if d.s.policies.Len() == 0 {
 		return nil
 	}
-	v := Value{Attributes: &Attributes{ContentType: put.ContentType, Reason: reason}, Data: put.Value}
-	return d.findExceededQuota([]*Entry{d.s.Entry(put.Key).successor(put.Key, v, d.s.settings.History)})
+	v := Value{Attributes: &Attributes{ContentType: put.ContentType, Holder: w.Holder, Author: w.Principal, Reason: reason}, Data: put.Value}
+	return d.checkQuotas([]*Entry{d.s.Entry(put.Key).successor(put.Key, v, d.s.settings.History)})
 }
