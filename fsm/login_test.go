@@ -167,3 +167,31 @@ func TestAccessIsComparable(t *testing.T) {
 		t.Error("fsm.Access is not comparable")
 	}
 }
+
+// A node ends a wait when its credential expires, and the caller comes back with a new one. If this fails,
+// it loses its place in between, or a credential that has long expired gets a lock.
+func TestWaiterHasTimeToLogInAgain(t *testing.T) {
+	const expiresMs = 5_000
+	for lateMs, keepsPlace := range map[int64]bool{0: true, fsm.AbsenceMs - 1: true, fsm.AbsenceMs: false} {
+		w := withIssuer(t)
+		w.changeAccess("locker", fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "job", Grants: []fsm.Grant{{Prefix: "job/", Rights: fsm.RightLock}}}}})
+		w.logIn("short", "main", expiresMs)
+		w.logIn("long", "main", 600_000)
+		send := func(id, credential string, op fsm.Op) fsm.Decision {
+			return w.send(fsm.NewCommand(fsm.Request{ID: id, Author: "job", Credential: credential}, op))
+		}
+		acquire := func(holder, credential string) fsm.Decision {
+			return send(holder, credential, &fsm.Acquire{Resource: "job/x", Holder: holder, LeaseID: holder, TTLMs: 60_000, WaitMs: 60_000})
+		}
+		acquire("holder", "long")
+		acquire("first", "short")
+		acquire("second", "long")
+		w.sleep(expiresMs + lateMs)
+		w.changeAccess("unrelated", fsm.ChangeAccess{Principals: []fsm.Principal{{Name: "other"}}})
+		send("release", "long", &fsm.Release{Resource: "job/x", LeaseID: "holder"})
+		w.is(acquire("first", "short"), fsm.OutcomeRefused, fsm.Unauthenticated)
+		if d := acquire("first", "long"); (d.Code == fsm.Granted) != keepsPlace {
+			t.Errorf("its turn comes %d ms after the expiry, and it gets %s", lateMs, d.Code)
+		}
+	}
+}

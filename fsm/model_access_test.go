@@ -184,6 +184,9 @@ func (m *model) leaseOwnerRule(f *fsm.Fence) *fsm.Decision {
 // mayLock reports whether w may still get its lock.
 func (m *model) mayLock(w *fsm.Waiter) bool {
 	who := fsm.Who{Principal: w.Principal, Credential: w.Credential, Issued: w.Issued, At: m.wallMs}
+	if m.header.Level >= 2 {
+		who.At -= 10_000 // to come back with a new credential
+	}
 	mayWrite := true
 	if name := nameOf(w.Resource, w.RequestID); m.leaseKeys[name] != nil {
 		mayWrite = allows(m, who, fsm.RightWrite, w.Resource) || m.choices[name] == nil && allows(m, who, fsm.RightWrite, m.leaseKeys[name].Key)

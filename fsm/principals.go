@@ -179,8 +179,14 @@ func (d *draft) endRevoked() {
 }
 
 // mayLock reports whether w may still have its lock, and write its key.
+//
+// A node hangs up when the credential of a waiter expires. From Level2 on, the caller has AbsenceMs to
+// come back with a new one, as after any broken connection. Without one, it isn't told of a lock.
 func (d *draft) mayLock(w *Waiter) bool {
 	who := Who{w.Principal, w.Credential, w.Issued, d.wallMs}
+	if d.s.level >= Level2 {
+		who.At -= AbsenceMs
+	}
 	if k := d.s.leaseKeys.get(w.wait()); k != nil {
 		written := k.Key
 		if d.s.slotChoices.get(w.wait()) != nil {

@@ -79,7 +79,7 @@ func goWorkload(t *testing.T, address, file string) error {
 }
 
 // The first login of each workload expires, and a later one is revoked. If this fails, a workload
-// loses a lock, a wait or a watch when it has to log in again.
+// loses a lock, its place in a queue or a watch when it has to log in again.
 func TestLoginAgain(t *testing.T) {
 	i, node := issuer.Start(t), harness.StartProtected(t, 1).Nodes[0]
 	binary, names := os.Getenv(harness.BinaryVariable), []string{"go", "shell", "python", "js"}
@@ -126,13 +126,18 @@ func changeLogins(t *testing.T, i *issuer.Issuer, node *harness.Node, name strin
 			t.Fatal(err)
 		}
 	}
-	logins := func() (ids []string) {
+	logins := func() (ids []string, lastEnd time.Time) {
 		for _, l := range harness.Decode[wire.Access](t, node.Send(t, "GET", wire.RouteAccess, nil, nil)).Logins {
 			if l.Subject == name {
-				ids = append(ids, l.ID)
+				if ids = append(ids, l.ID); l.Expires.After(lastEnd) {
+					lastEnd = l.Expires
+				}
 			}
 		}
-		return ids
+		return ids, lastEnd
+	}
+	lock := func() wire.LockDetail {
+		return harness.Decode[wire.LockDetail](t, node.Send(t, "GET", wire.RouteLocks+"/"+queue, nil, nil))
 	}
 	blocker := harness.Decode[wire.Granted](t, node.Acquire(t, queue, nil, wire.Acquire{Holder: "blocker", TTLMs: 600_000}))
 	// The file always has a new token, so the workload may take any time to start. A try of a login
@@ -163,16 +168,29 @@ func changeLogins(t *testing.T, i *issuer.Issuer, node *harness.Node, name strin
 	}
 	await("the wait", func() bool {
 		refresh()
-		return harness.Decode[wire.LockDetail](t, node.Send(t, "GET", wire.RouteLocks+"/"+queue, nil, nil)).Waiting > 0
+		return lock().Waiting > 0
 	})
+	_, loginEnds := logins()
 	save(time.Now().Add(time.Hour))
-	await("the expiry", func() bool { return time.Since(expires) > time.Second })
+	go func() {
+		_, _ = node.Do(t.Context(), "POST", wire.RouteAcquire+queue, nil, wire.Acquire{Holder: "later", TTLMs: 600_000, WaitMs: 120_000})
+	}()
+	await("a later waiter", func() bool { return lock().Waiting > 1 })
+	// The workload's turn comes at the worst moment, when it may not be back with a new login yet.
+	await("the expiry", func() bool { return time.Now().After(loginEnds) })
 	node.Release(t, queue, nil, blocker.LeaseID)
 	await("the write after the wait", func() bool {
-		return node.Send(t, "GET", wire.RouteKV+"/"+queue, nil, nil).Status == http.StatusOK
+		holder := lock().Holder
+		written := node.Send(t, "GET", wire.RouteKV+"/"+queue, nil, nil).Status == http.StatusOK
+		if holder == "later" && !written {
+			t.Fatal("the workload has lost its place in the queue")
+		}
+		return written
 	})
+	await("the expiry of all short tokens", func() bool { return time.Since(expires) > time.Second })
 
-	node.Send(t, "POST", wire.RouteAccess, nil, wire.AccessChange{RemoveCredentials: logins()})
+	ids, _ := logins()
+	node.Send(t, "POST", wire.RouteAccess, nil, wire.AccessChange{RemoveCredentials: ids})
 	node.Put(t, name+"/go", "v", nil)
 	harness.Await(t, "the end of the workload", func() bool { return len(ended) > 0 })
 	if err := <-ended; err != nil {
