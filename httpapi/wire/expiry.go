@@ -17,7 +17,7 @@ const (
 	ExpiryOK       = "ok"
 	ExpiryExpiring = "expiring" // within 14 days
 	ExpiryExpired  = "expired"
-	ExpiryReplaced = "replaced" // a certificate that was not used since a later one came into use
+	ExpiryReplaced = "replaced" // a certificate that went out of use when a later one came into use
 )
 
 // NeedsRenewal reports whether somebody should act.

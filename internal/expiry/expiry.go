@@ -14,6 +14,13 @@ import (
 // warnBefore leaves time for a holiday, but doesn't warn for a large part of a secret's 90 days.
 const warnBefore = 14 * 24 * time.Hour
 
+// Machines get a new certificate one after another. So uses of the old one during the changeover don't
+// count, once it has been idle for a while.
+const (
+	changeover = 24 * time.Hour
+	idleAfter  = 6 * Interval
+)
+
 // List returns all secrets of principals, and the certificates that were used. The first to expire come
 // first. Logins and join secrets are meant to be short-lived, and are not among them.
 func List(rules *fsm.Access, now time.Time) []wire.Expiry {
@@ -51,13 +58,21 @@ func List(rules *fsm.Access, now time.Time) []wire.Expiry {
 			for ; uses[later].Expires > u.Expires; later++ {
 				newestStart = max(newestStart, uses[later].First)
 			}
-			add(wire.Expiry{Principal: u.Principal, Kind: "certificate", ID: u.ID, Expires: timeOf(u.Expires), LastUsed: timeOf(u.Last)}, u.Last <= newestStart)
+			add(wire.Expiry{Principal: u.Principal, Kind: "certificate", ID: u.ID, Expires: timeOf(u.Expires), LastUsed: timeOf(u.Last)}, isReplaced(u, newestStart, now))
 		}
 	}
 	slices.SortFunc(all, func(a, b wire.Expiry) int {
 		return cmp.Or(end(&a).Compare(end(&b)), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.ID, b.ID))
 	})
 	return all
+}
+
+// isReplaced reports whether the certificate of u went out of use when a later one came into use at startMs.
+func isReplaced(u *fsm.Use, startMs int64, now time.Time) bool {
+	if now.Sub(timeOf(u.Last)) >= idleAfter {
+		startMs += changeover.Milliseconds()
+	}
+	return u.Last <= startMs
 }
 
 func certificatesByPrincipal(rules *fsm.Access, now time.Time) map[string][]*fsm.Use {

@@ -131,7 +131,13 @@ func TestCertificates(t *testing.T) {
 		s.use("", issue(2, 90*day))
 		s.shows("1 replaced", "2 ok")
 		<-time.After(time.Hour)
-		s.use("", old) // one machine was forgotten
+		s.use("", old) // one machine is late
+		s.shows("1 expiring", "2 ok")
+		<-time.After(time.Hour) // it has got the new one, too
+		s.shows("1 replaced", "2 ok")
+		<-time.After(day)
+		s.use("", old) // a nightly job has not
+		<-time.After(2 * time.Hour)
 		s.shows("1 expiring", "2 ok")
 
 		<-time.After(7 * day)
