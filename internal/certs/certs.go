@@ -3,12 +3,15 @@
 package certs
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 )
 
 // Files are the PEM files of one side of a TLS connection. Each may be missing.
@@ -22,6 +25,7 @@ type Files struct {
 type Content struct {
 	CAs  []*x509.Certificate
 	Pair *tls.Certificate // nil without Files.Cert; its Leaf is set
+	Ends time.Time        // when Pair expires, or before that one of the CAs in the files that it depends on
 
 	ca, cert, key string // the text of the files
 }
@@ -69,9 +73,35 @@ func (f Files) LoadWithKey(key crypto.PrivateKey, last *Content) (*Content, erro
 		if err != nil {
 			return nil, fmt.Errorf("%s and %s: %w", f.Cert, f.Key, err)
 		}
-		c.Pair = &pair
+		chain, _ := Parse([]byte(c.cert)) // the other side judges what can't be read here
+		c.Pair, c.Ends = &pair, chainEnd(pair.Leaf, slices.Concat(chain, c.CAs))
 	}
 	return c, nil
+}
+
+// chainEnd returns until when c and one chain of its signers among others are valid.
+func chainEnd(c *x509.Certificate, others []*x509.Certificate) time.Time {
+	if isSignedBy(c, c) {
+		return c.NotAfter
+	}
+	var latest time.Time
+	others = slices.DeleteFunc(slices.Clone(others), c.Equal)
+	for _, signer := range others {
+		if !isSignedBy(c, signer) {
+			continue
+		}
+		if end := chainEnd(signer, others); end.After(latest) {
+			latest = end
+		}
+	}
+	if latest.IsZero() || latest.After(c.NotAfter) {
+		return c.NotAfter
+	}
+	return latest
+}
+
+func isSignedBy(c, signer *x509.Certificate) bool {
+	return bytes.Equal(c.RawIssuer, signer.RawSubject) && c.CheckSignatureFrom(signer) == nil
 }
 
 // Pool returns the CAs for a tls.Config. Without Files.CA it returns nil.

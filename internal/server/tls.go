@@ -129,7 +129,7 @@ func (c *nodeCertificate) load() error {
 	return nil
 }
 
-func (c *nodeCertificate) ends() time.Time { return c.current.Load().Pair.Leaf.NotAfter }
+func (c *nodeCertificate) ends() time.Time { return c.current.Load().Ends }
 
 // replaceable is a certificate whose files are replaced while the node runs.
 type replaceable interface {
@@ -164,7 +164,7 @@ func follow(ctx context.Context, signals <-chan os.Signal, c replaceable, log hc
 	}
 }
 
-func (c *certificates) ends() time.Time { return c.current.Load().content.Pair.Leaf.NotAfter }
+func (c *certificates) ends() time.Time { return c.current.Load().content.Ends }
 
 // forgetUntrusted hides a client's certificate from next if it comes from a CA that was trusted when
 // the connection began, and no longer is. The answer closes the connection, so that the client can
