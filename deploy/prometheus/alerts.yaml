@@ -203,6 +203,14 @@ groups:
           summary: "A {{ $labels.kind }} of {{ $labels.principal }} expires within 14 days."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCredentialExpiring.md
 
+      - alert: FencekvIssuerFailing
+        expr: sum by (cluster, issuer) (increase(fencekv_issuer_fetch_failures_total[1h])) >= 2
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has repeatedly failed to fetch the keys of the issuer {{ $labels.issuer }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvIssuerFailing.md
+
       - alert: FencekvMixedVersions
         expr: count by (cluster) (count by (cluster, version) (fencekv_build_info)) > 1
         for: 1h

@@ -51,6 +51,19 @@ func newKeyring(node Node, log hclog.Logger, now func() time.Time) *keyring {
 	}
 }
 
+// Describe implements prometheus.Collector.
+func (k *keyring) Describe(to chan<- *prometheus.Desc) { k.failures.Describe(to) }
+
+// Collect implements prometheus.Collector. It shows each issuer before its first fetch, because Prometheus
+// sees no increase in the first value of a counter.
+func (k *keyring) Collect(to chan<- prometheus.Metric) {
+	for i := range k.node.Access().Issuers() {
+		if i.Keys == "" {
+			to <- k.failures.WithLabelValues(i.Name)
+		}
+	}
+}
+
 // refresh fetches the keys of those issuers for which it is time. lacking says that the known keys
 // don't fit a token. It reports whether the store may have other keys than issuers now.
 func (k *keyring) refresh(ctx context.Context, issuers []*fsm.Issuer, lacking bool) (changed bool) {
@@ -98,14 +111,13 @@ func (k *keyring) latestFetch(i *fsm.Issuer, lacking bool) *fetch {
 // run fetches and stores keys. It doesn't depend on any one caller's context.
 func (k *keyring) run(f *fetch, i *fsm.Issuer) {
 	defer close(f.done)
-	failures := k.failures.WithLabelValues(i.Name)
 	keys, err := fetchKeys(context.Background(), i)
 	if err == nil && keys != i.Fetched {
 		op := &fsm.KeepKeys{Issuer: i.Name, Sum: i.Sum(), Before: sha256.Sum256([]byte(i.Fetched)), Keys: keys}
 		_, err = k.node.Propose(context.Background(), proposeTimeout, fsm.NewCommand(fsm.Request{}, op))
 	}
 	if f.keys, f.failed = keys, err != nil; f.failed {
-		failures.Inc()
+		k.failures.WithLabelValues(i.Name).Inc()
 		k.log.Warn("can't get the keys of an issuer, so the last good ones stay in use", "issuer", i.Name, "error", err)
 	}
 }

@@ -66,7 +66,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 	stored := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "fencekv_login_credentials", Help: "Credentials of logins in the store.",
 	}, func() float64 { return float64(s.node.Access().LoginCount()) })
-	return []prometheus.Collector{s.attempts, stored, s.keys.failures}
+	return []prometheus.Collector{s.attempts, stored, s.keys}
 }
 
 // Result is a successful login.

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oauth2-proxy/mockoidc"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/test/issuer"
@@ -243,6 +245,36 @@ func TestRotationAndOutage(t *testing.T) {
 		<-f.done
 	}
 	step("withdrawn key", second, string(errUnsigned), 6)
+}
+
+// Prometheus sees no increase in the first value of a counter. If this fails, the alert misses failures, or
+// names an issuer that is gone.
+func TestFailuresAreCountedFromZero(t *testing.T) {
+	i := issuer.Start(t)
+	db := newStore(t, fsm.Issuer{URL: i.URL}, fsm.Issuer{URL: "k8s", Keys: i.Keys()})
+	s, registry := db.node(), prometheus.NewPedanticRegistry()
+	registry.MustRegister(s.Metrics()...)
+	shows := func(want ...string) {
+		t.Helper()
+		families, err := registry.Gather()
+		var got []string
+		for _, family := range families {
+			for _, m := range family.GetMetric() {
+				if family.GetName() == "fencekv_issuer_fetch_failures_total" {
+					got = append(got, fmt.Sprint(m.GetLabel()[0].GetValue(), " ", m.GetCounter().GetValue()))
+				}
+			}
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	shows("i0 0")
+	i.Away.Store(true)
+	expect(t, s, "outage", i.Token("main", db.now().Add(time.Hour), nil), ErrNoKeys.Error())
+	shows("i0 1")
+	db.change(&fsm.ChangeAccess{RemoveIssuers: []string{"i0"}})
+	shows()
 }
 
 // If this fails, a busy workload fills the store, or gets a credential that outlasts its token.

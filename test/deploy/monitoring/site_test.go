@@ -46,6 +46,7 @@ func startSite(t *testing.T) *site {
 	s.env = []string{"FENCEKV_ADDR=" + endpoints, "FENCEKV_CACERT=tls/ca.pem", "FENCEKV_AUTH_TOKEN=" + strings.TrimSpace(string(admin))}
 	s.run(t, "access", "grant", "prometheus", "", "metrics")
 	s.run(t, "access", "secret", "prometheus", "fencekv.secret")
+	s.run(t, "access", "issuer", "set", "ci", "https://ci.test", "--audience", "fencekv") // without a login, no node asks it
 	s.startPrometheus(t, strings.ReplaceAll(endpoints, "https://", ""))
 	return s
 }
