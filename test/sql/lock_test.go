@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/page"
 	"github.com/fencekv/fencekv/test/proxy"
 )
@@ -129,7 +130,7 @@ func TestLostResponses(t *testing.T) {
 		network.Hold(proxy.Answers)
 		heldAt := time.Now()
 		s.owner.must(`SELECT pg_advisory_unlock_all()`)
-		await(t, "the step's effect", func() bool {
+		harness.Await(t, "the step's effect", func() bool {
 			// On a busy machine, the try may have timed out before it got its turn.
 			return s.owner.read(`SELECT count(*) FROM fencekv_fences WHERE `+column+` = $1`, lease.Token()) == "1" || time.Since(heldAt) > 5*time.Second
 		})

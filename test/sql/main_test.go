@@ -23,11 +23,12 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/servers"
 )
 
 // patience is how long a test waits for something that must happen.
-const patience = 90 * time.Second
+const patience = harness.Patience
 
 // What all tests share. The first test that needs a part makes it.
 var (
@@ -125,15 +126,6 @@ func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, met func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !met(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited %s for %s", patience, what)
-		}
 	}
 }
 
@@ -263,7 +255,7 @@ func (s *stage) checkReport(want string) {
 // awaitWaiters waits until so many sessions wait for their turn.
 func (s *stage) awaitWaiters(count int) {
 	s.t.Helper()
-	await(s.t, "the queue", func() bool {
+	harness.Await(s.t, "the queue", func() bool {
 		return s.owner.read(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) == fmt.Sprint(count)
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/test/harness"
 )
 
 // If this fails, some kind of write gets past the guard, or its error names the wrong reason.
@@ -148,7 +149,7 @@ func TestTakeoversUnderLoad(t *testing.T) {
 				}
 			})
 		}
-		await(t, "writes", func() bool { return written.Load() >= 3 })
+		harness.Await(t, "writes", func() bool { return written.Load() >= 3 })
 	}
 	stop()
 	writers.Wait()
