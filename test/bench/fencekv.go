@@ -35,17 +35,17 @@ type fencekv struct {
 }
 
 // newFencekv lays out a cluster; extra are flags for every member.
-func newFencekv(binary, root string, extra ...string) (*fencekv, error) {
-	dir, err := scratch(root, "fencekv")
+func newFencekv(o *options, extra ...string) (*fencekv, error) {
+	dir, err := scratch(o.data, "fencekv")
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := local.New(local.Options{Dir: dir, Nodes: 3, Binary: binary, Flags: extra})
+	cluster, err := local.New(local.Options{Dir: dir, Nodes: 3, Binary: o.fencekv, Flags: extra})
 	if err != nil {
 		return nil, err
 	}
 	s := &fencekv{
-		trio: trio{label: "fencekv", dir: dir}, binary: binary, http: cluster.Endpoints(),
+		trio: trio{label: "fencekv", dir: dir}, binary: o.fencekv, http: cluster.Endpoints(),
 		client: &http.Client{Timeout: 10 * time.Second},
 	}
 	s.config.Endpoints = s.http
@@ -53,7 +53,9 @@ func newFencekv(binary, root string, extra ...string) (*fencekv, error) {
 		return nil, err
 	}
 	for i, n := range cluster.Nodes {
-		n.SetFlag("--pprof", s.profiles[i])
+		if o.pprof {
+			n.SetFlag("--pprof", s.profiles[i])
+		}
 		s.members = append(s.members, &n.Process)
 	}
 	return s, nil
@@ -61,7 +63,7 @@ func newFencekv(binary, root string, extra ...string) (*fencekv, error) {
 
 // startFencekv starts a new cluster. Call discard when you are done with it.
 func startFencekv(ctx context.Context, o *options, extra ...string) (*fencekv, error) {
-	s, err := newFencekv(o.fencekv, o.data, extra...)
+	s, err := newFencekv(o, extra...)
 	if err != nil {
 		return nil, err
 	}

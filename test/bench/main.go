@@ -45,6 +45,7 @@ type options struct {
 	callers  []int         // of peers and protection; nil for those of each row
 	partial  bool          // rows, peers or callers were chosen
 	quick    bool
+	pprof    bool // start the nodes with --pprof, which slows them down a little
 }
 
 func main() {
@@ -89,6 +90,7 @@ func run(ctx context.Context, args []string) error {
 	if o.rounds < 1 || o.duration <= 0 {
 		return errors.New("-rounds and -duration must be above zero")
 	}
+	o.pprof = o.profiles != "" || args[0] == "endurance"
 	for _, binary := range []*string{&o.fencekv, &o.etcd, &o.nats} {
 		var err error
 		if *binary, err = filepath.Abs(*binary); err != nil {

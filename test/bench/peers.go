@@ -109,7 +109,7 @@ func (p *peersRun) compare(ctx context.Context, keys *credentials) error {
 func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS bool) (stores []store, err error) {
 	var f *fencekv
 	if keys == nil {
-		f, err = newFencekv(p.fencekv, p.data)
+		f, err = newFencekv(p.options)
 	} else {
 		f, err = keys.newFencekv(p.options, true)
 	}

@@ -96,7 +96,7 @@ func protectedStores(o *options, dir string) (stores []*fencekv, err error) {
 	if err != nil {
 		return nil, err
 	}
-	open, err := newFencekv(o.fencekv, o.data)
+	open, err := newFencekv(o)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (c *credentials) newFencekv(o *options, useTLS bool) (*fencekv, error) {
 	if useTLS {
 		flags = append(flags, "--tls-ca", c.client.CA, "--tls-client-ca", c.client.CA, "--tls-cert", c.node.Cert, "--tls-key", c.node.Key)
 	}
-	s, err := newFencekv(o.fencekv, o.data, flags...)
+	s, err := newFencekv(o, flags...)
 	if err != nil {
 		return nil, err
 	}
