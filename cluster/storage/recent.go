@@ -10,7 +10,7 @@ import (
 
 // Limits of the entries kept in memory. Older entries are read from the disk.
 const (
-	recentEntries = 512
+	recentEntries = 4096 // a follower applies a group only after it has stored the next one
 	recentBytes   = 16 << 20
 )
 
@@ -23,6 +23,7 @@ type recentLog struct {
 	mu     sync.RWMutex
 	ring   [recentEntries]raft.Log // by index modulo its length; index 0 is none
 	bytes  int                     // of the data in ring
+	oldest uint64                  // no lower index is in ring
 	most   int                     // bytes; set by the first write
 	replay replayCache
 }
@@ -55,8 +56,9 @@ func (l *recentLog) StoreLogs(logs []*raft.Log) error {
 	}
 	for _, log := range logs {
 		l.setSlot(log.Index, *log)
-		for oldest := log.Index + 1; l.bytes > l.most; oldest++ {
-			l.setSlot(oldest, raft.Log{})
+		l.oldest = max(l.oldest, log.Index+1-min(log.Index, recentEntries))
+		for ; l.bytes > l.most; l.oldest++ {
+			l.setSlot(l.oldest, raft.Log{})
 		}
 	}
 	return nil
@@ -70,7 +72,8 @@ func (l *recentLog) setSlot(index uint64, log raft.Log) {
 
 func (l *recentLog) DeleteRange(low, high uint64) error {
 	l.mu.Lock()
-	l.ring, l.bytes = [recentEntries]raft.Log{}, 0
+	clear(l.ring[:])
+	l.bytes, l.oldest = 0, 0
 	l.replay.forgetFrom(low)
 	l.mu.Unlock()
 	return l.LogStore.DeleteRange(low, high)
