@@ -22,6 +22,7 @@ type leaderTransport struct {
 	commits    *commitWatch
 	continuity *continuity
 	heartbeat  time.Duration
+	early      *headStart
 }
 
 // checkLeads refuses a call of a term that is over, or in which this node gave way.
@@ -39,14 +40,11 @@ func (t leaderTransport) checkLeads(term uint64) error {
 // AppendEntries implements raft.Transport.
 func (t leaderTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	toReplica := len(q.Entries) > 0 && t.members.isReplica(id)
-	if toReplica && len(q.Entries) == maxGroup { // before the check, which covers all that was read from the log
+	if toReplica && len(q.Entries) == maxGroup { // before checkLeads, which covers all that was read from the log
 		extendGroup(q, t.entries, t.members.raft.Load().LastIndex())
 	}
-	if err := t.checkLeads(q.Term); err != nil {
-		return err
-	}
 	due := len(q.Entries)
-	err := t.measuredTransport.AppendEntries(id, to, q, a)
+	err := t.early.appendEntries(id, to, q, a)
 	if isHeartbeat := q.PrevLogEntry == 0 && due == 0; err != nil || !a.Success || isHeartbeat {
 		return err
 	}
@@ -55,6 +53,14 @@ func (t leaderTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		t.commits.stored.Store(true)
 	}
 	return nil
+}
+
+// sendEntries sends a call of Raft or of headStart.
+func (t leaderTransport) sendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	if err := t.checkLeads(q.Term); err != nil {
+		return err
+	}
+	return t.measuredTransport.AppendEntries(id, to, q, a)
 }
 
 // InstallSnapshot implements raft.Transport.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -23,6 +24,7 @@ type simLog struct {
 	net   *simNet
 	owner string
 	hung  atomic.Pointer[chan struct{}]
+	fails atomic.Bool // the next write, after a moment
 }
 
 // IsMonotonic is true as for the logs of real nodes.
@@ -41,15 +43,22 @@ func (l *simLog) StoreLogs(entries []*raft.Log) error {
 	if until := l.hung.Load(); until != nil {
 		<-*until
 	}
+	if l.fails.Swap(false) {
+		time.Sleep(50 * time.Millisecond)
+		return errors.New("the disk is full")
+	}
 	if invariants := l.net.invariants.Load(); invariants != nil {
 		invariants.check(l.owner, l, entries)
 	}
 	return l.InmemStore.StoreLogs(entries)
 }
 
+// logOf returns the log of a node.
+func (net *simNet) logOf(name string) *simLog { return net.nodes[name].stores.Log.(*simLog) }
+
 // hang makes the disk of a node hang until the returned function is called.
 func (net *simNet) hang(name string) (thaw func()) {
-	log := net.nodes[name].stores.Log.(*simLog)
+	log := net.logOf(name)
 	until := make(chan struct{})
 	log.hung.Store(&until)
 	return func() {

@@ -43,7 +43,7 @@ func (w *simWorld) fault(rng *rand.Rand) {
 	if rng.IntN(2) == 0 {
 		victim = w.leader()
 	}
-	switch rng.IntN(9) {
+	switch rng.IntN(10) {
 	case 0:
 		w.net.crash(victim)
 	case 1:
@@ -62,6 +62,8 @@ func (w *simWorld) fault(rng *rand.Rand) {
 		w.transfer(rng, victim, pick(rng, []string{"", other}))
 	case 7, 8:
 		w.replace(victim)
+	case 9:
+		w.net.logOf(victim).fails.Store(true)
 	}
 }
 
@@ -84,6 +86,7 @@ func (w *simWorld) replace(victim string) {
 func (w *simWorld) recover() {
 	w.net.heal()
 	for _, name := range w.net.names {
+		w.net.logOf(name).fails.Store(false)
 		if w.net.node(name) == nil {
 			w.net.start(name)
 		}

@@ -14,8 +14,9 @@ import (
 //  1. A term has one leader.
 //  2. Entries with the same index and term are equal, and so are the entries before them.
 //
-// A leader stores an entry before it sends it, and it begins its term with one. So the node that first
-// stores an entry acts as the leader of that entry's term, and no leader goes unnoticed.
+// A leader begins its term with an entry, which it stores before it sends it. So the node that first
+// stores such an entry acts as the leader of that term, and no leader goes unnoticed. A follower may be the
+// first to store later entries, see headStart.
 type raftInvariants struct {
 	t *testing.T
 
@@ -58,7 +59,8 @@ func (c *raftInvariants) check(name string, log raft.LogStore, entries []*raft.L
 func (c *raftInvariants) checkEntry(name string, e madeEntry) {
 	id := entryID{e.Index, e.Term}
 	first, known := c.entries[id]
-	if !known || !first.AppendedAt.Equal(e.AppendedAt) {
+	beginsTerm := e.Type == raft.LogNoop || e.termBefore != 0 && e.termBefore != e.Term
+	if !known && beginsTerm || known && !first.AppendedAt.Equal(e.AppendedAt) {
 		c.checkLeader(name, e)
 	}
 	switch {

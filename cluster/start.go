@@ -151,9 +151,10 @@ func (n *Node) startRaft() error {
 		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
 		slot: &n.snapshotter.slot, installed: new(atomic.Uint64),
 	}
-	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.continuity, n.cfg.heartbeat()}
+	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.continuity, n.cfg.heartbeat(), nil}
+	over.early = newHeadStart(n.members, over.sendEntries, n.life.down)
 	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}
-	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, entries, stable, n.cfg.Stores.Snapshots, over)
+	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, headStartLog{entries, over.early}, stable, n.cfg.Stores.Snapshots, over)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

@@ -65,14 +65,11 @@ func (c *checkedLog) GetLog(index uint64, log *raft.Log) error {
 func (c *checkedLog) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs adds a checksum to entries without one, which are the leader's own, and verifies the
-// checksum of all others. It changes the entries of the caller. That is safe, because only Raft
+// checksum of each. It changes the entries of the caller. That is safe, because only Raft
 // has them until StoreLogs returns.
 func (c *checkedLog) StoreLogs(logs []*raft.Log) error {
+	AddChecksums(logs)
 	for _, log := range logs {
-		if len(log.Extensions) == 0 {
-			log.Extensions = appendSum(log)
-			continue
-		}
 		if err := verifySum(log); err != nil {
 			err = fmt.Errorf("store entry %d in log %s: received %w", log.Index, c.name, err)
 			c.fault.raise(err)
@@ -175,6 +172,16 @@ func (c *checkedLog) end() (uint64, error) {
 func containDamage(name string, err *error) {
 	if cause := recover(); cause != nil {
 		*err = fmt.Errorf("%s is %w: %v", name, ErrDamaged, cause)
+	}
+}
+
+// AddChecksums gives entries the checksums that the log would give them, so that they can be sent to other
+// nodes before they are stored. It leaves those alone that have one.
+func AddChecksums(logs []*raft.Log) {
+	for _, log := range logs {
+		if len(log.Extensions) == 0 {
+			log.Extensions = appendSum(log)
+		}
 	}
 }
 

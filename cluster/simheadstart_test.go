@@ -1,0 +1,72 @@
+package cluster_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// ahead returns how many nodes have more entries on disk than the leader.
+func (net *simNet) ahead(leader string) (count int) {
+	own, _ := net.logOf(leader).LastIndex()
+	for _, name := range net.names {
+		if last, _ := net.logOf(name).LastIndex(); last > own {
+			count++
+		}
+	}
+	return count
+}
+
+// If this fails, a write waits for two syncs in a row, or counts a disk that doesn't have it.
+func TestFollowersStoreWhileLeaderDoes(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, _ := w.settledLeader()
+		thaw := net.hang(leader)
+		done := make(chan error, 1)
+		go func() {
+			_, err := w.put(leader, "w")
+			done <- err
+		}()
+		time.Sleep(200 * time.Millisecond)
+		if got := net.ahead(leader); got != 2 {
+			t.Errorf("%d followers have the entry that the leader is writing, want 2", got)
+		}
+		if len(done) > 0 {
+			t.Error("the write has ended before the leader's disk had it")
+		}
+		// No entry gets through any more, so only the earlier responses can commit it.
+		net.isolate(leader)
+		thaw()
+		if err := <-done; err != nil {
+			t.Errorf("write: %v", err)
+		}
+		return true
+	})
+}
+
+// If this fails, a write that only the followers have is reported as not applied, or is applied twice.
+func TestLeaderLosesWhatFollowersHave(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		old, _ := w.settledLeader()
+		net.logOf(old).fails.Store(true)
+		_, err := w.put(old, "w")
+		if failed, ok := errors.AsType[*cluster.Error](err); !ok || !failed.Unknown {
+			t.Errorf("a write that the leader could not store: %v, want an unknown outcome", err)
+		}
+		if net.ahead(old) != 2 {
+			return false
+		}
+		d, err := w.put(w.awaitLeader(old), "w")
+		if err != nil || d.Outcome != fsm.OutcomeReplayed || d.Version != 1 {
+			t.Errorf("its retry: %v of version %d, %v; want a replay of version 1", d.Outcome, d.Version, err)
+		}
+		time.Sleep(time.Second)
+		if state, _ := net.node(old).Stale(); state.Revision() != d.Revision {
+			t.Errorf("the former leader is at revision %d, want %d", state.Revision(), d.Revision)
+		}
+		return true
+	})
+}
