@@ -77,7 +77,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.Func("role", "`role` in which the node joins: voter (default), or replica, which never votes", c.setRole)
 	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret for --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
 	f.StringVar(&c.secret, "admin-secret-file", "", "`file` with the first secret of a new cluster, the same for all nodes (default: DATA/admin.secret gets a new one)")
-	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that is out of date still accepts credentials; 0 for ever")
+	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that is out of date still accepts credentials; 0 for no limit")
 	f.DurationVar(&c.terraformTTL, "terraform-lock-ttl", 0, "how long the lock of a Terraform state lasts (default: until it is unlocked)")
 	f.DurationVar(&c.node.RTT, "raft-rtt", node.RTT, "unit of time between nodes; a leader is replaced after 50 of them without a heartbeat")
 	f.DurationVar(&c.node.SnapshotInterval, "snapshot-interval", node.SnapshotInterval, "how often to check whether a snapshot is due")
@@ -89,11 +89,11 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.backupCommand, "backup-command", "", "shell `command` that copies each automatic backup elsewhere; {} stands for the file")
 	standard, settings := fsm.DefaultSettings(), &c.node.Settings
 	retention := time.Duration(standard.RequestRetentionMs) * time.Millisecond
-	f.Func("request-retention", fmt.Sprintf("`duration` for which answers stay recorded (cluster-wide, default %s)", retention), c.setting(&settings.RequestRetentionMs, parseMilliseconds))
-	f.Func("max-requests", fmt.Sprintf("`number` of answers that stay recorded at most (cluster-wide, default %d)", standard.MaxRequests), c.setting(&settings.MaxRequests, parseNumber))
+	f.Func("request-retention", fmt.Sprintf("`duration` for which responses stay recorded (cluster-wide, default %s)", retention), c.setting(&settings.RequestRetentionMs, parseMilliseconds))
+	f.Func("max-requests", fmt.Sprintf("`number` of responses that stay recorded at most (cluster-wide, default %d)", standard.MaxRequests), c.setting(&settings.MaxRequests, parseNumber))
 	f.Func("history", fmt.Sprintf("`number` of earlier values kept of each key (cluster-wide, default %d)", standard.History), c.setting(&settings.History, parseNumber))
 	f.Func("max-value", fmt.Sprintf("`bytes` that a value may have (cluster-wide, default %d)", standard.MaxValue), c.setting(&settings.MaxValue, cli.ParseSize))
-	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a seventh of the founding node's memory)", cli.LeastMaxSize), c.setting(&settings.MaxSize, cli.ParseSize))
+	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a seventh of the bootstrapping node's memory)", cli.LeastMaxSize), c.setting(&settings.MaxSize, cli.ParseSize))
 	f.BoolVar(&c.node.SmallNumbers, "small-numbers", false, "let the tokens of a new cluster begin at 1; for trying things out")
 	_ = f.MarkHidden("small-numbers")
 	f.StringVar(&c.logLevel, "log-level", "info", "`level` of the log: trace, debug, info, warn, error or off")
