@@ -33,6 +33,8 @@ class Keys(Story):
         with self.kv.lock(tree) as lease:
             lease.rollback(tree)
         self.assertEqual(self.kv.diff(tree, good), [])
+        changes = self.kv.changes(tree, after=good).changes
+        self.assertEqual([change.rollback for change in changes], [True, False])
         (policy,) = self.kv.policies(tree)
         self.assertEqual((policy.retention, policy.max_keys, policy.keys), (3600, 2, 1))
         self.kv.erase(a)

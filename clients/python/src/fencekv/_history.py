@@ -18,6 +18,7 @@ class Change:
     reason: str
     keys: dict[str, Literal["add", "update", "delete"]]
     partial: bool  # keys may be missing, and an update may have been an add
+    rollback: bool  # its reason says that it has returned the tree to an earlier revision
 
 
 @dataclass(frozen=True)
@@ -61,6 +62,7 @@ def parse_history(page: dict[str, Any]) -> History:
             reason=item.get("reason", ""),
             keys={one["key"]: one["action"] for one in item["keys"]},
             partial=item.get("partial", False),
+            rollback=item.get("rollback", False),
         )
         for item in page["changes"]
     )
