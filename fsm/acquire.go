@@ -201,6 +201,9 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 	if refusal := b.checkLockLimits(w); refusal != nil {
 		return *refusal
 	}
+	if refusal := b.checkAcquireQuota(resource, 0); refusal != nil {
+		return *refusal
+	}
 	if refusal := b.checkAcquireSize(resource, w, key, choice, f.invalidTokensSize(b.s.clockMs)); refusal != nil {
 		return *refusal
 	}

@@ -149,7 +149,7 @@ func (b *Builder) State() (*State, error) {
 		}
 	}
 	for _, p := range b.s.policies.Values() {
-		p.Usage = b.s.usageUnder(p.Prefix)
+		p.Usage, p.LockBytes = b.s.usageUnder(p.Prefix), b.s.countLockBytes(p)
 		b.s.policies.Set(p.Prefix, p)
 	}
 	for _, due := range b.s.expiriesUnder("") {

@@ -74,7 +74,9 @@ func (d *draft) setEntry(e *Entry) {
 
 // setFence replaces the fence of a resource.
 func (d *draft) setFence(f *Fence) {
+	before := d.s.fenceBytes
 	old := d.s.putFence(f)
+	d.s.chargeLocks(f.Resource, d.s.fenceBytes-before)
 	if f.MaxToken > 0 && (old == nil || old.MaxToken < f.MaxToken) {
 		d.activity.TokensEnforced++
 	}

@@ -68,7 +68,8 @@ func (d *draft) cleanUp(op Op) {
 		if !ok || next.atMs > d.s.clockMs {
 			break
 		}
-		d.s.removeFence(next.resource)
+		f := d.s.removeFence(next.resource)
+		d.s.chargeLocks(f.Resource, -f.Size())
 		d.updateIdleFences(next.resource) // the fence of a prefix may have been kept only for this one
 	}
 	for range limit {

@@ -172,11 +172,13 @@ func (t *fenceTable) putLease(old, f *Fence) {
 	t.leases.reindex()
 }
 
-func (t *fenceTable) removeFence(resource string) {
+// removeFence returns the fence that it has removed.
+func (t *fenceTable) removeFence(resource string) *Fence {
 	f, _ := t.fences.Delete(resource)
 	t.fenceBytes -= f.Size()
 	t.idle.Delete(deadline{atMs: f.KeptUntilMs, resource: resource})
 	for _, token := range f.Tokens {
 		t.issuedFor.Delete(token.Token)
 	}
+	return f
 }

@@ -73,6 +73,9 @@ func (op *Report) apply(b *Batch) Decision {
 		if len(next.Points) > MaxPoints {
 			return *b.refuseLimit("points", MaxPoints)
 		}
+		if refusal := b.checkLockQuota(op.Resource); refusal != nil {
+			return *refusal
+		}
 		if refusal := b.checkStoreSize(next.Size()-f.Size(), b.s.settings.MaxSize); refusal != nil {
 			return *refusal
 		}

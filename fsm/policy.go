@@ -17,9 +17,12 @@ type Policy struct {
 
 	Forgotten Moment // see State.Forgotten
 	Usage     Usage  // follows from the keys, so a snapshot doesn't have it
+	LockBytes int64  // of fences, marks and waiters, and 0 without a quota; not in a snapshot either
 }
 
-func (p *Policy) isEmpty() bool { return p.RetentionMs == 0 && p.MaxBytes == 0 && p.MaxKeys == 0 }
+func (p *Policy) isEmpty() bool { return p.RetentionMs == 0 && !p.hasQuota() }
+
+func (p *Policy) hasQuota() bool { return p.MaxBytes > 0 || p.MaxKeys > 0 }
 
 // Policies yields the policies in order of prefix.
 func (t *keyTable) Policies() iter.Seq[Policy] { return withPrefix(t.policies, "", "") }
@@ -88,7 +91,7 @@ func (op *SetPolicy) decode(d *codec.Decoder) {
 func (op *SetPolicy) fingerprint(e *codec.Encoder) { op.encode(e) }
 
 // apply works in a full store, because a shorter retention is how that shrinks. It takes time for each key
-// under the prefix.
+// and fence under the prefix.
 func (op *SetPolicy) apply(b *Batch) Decision {
 	if known := b.answerFromRecord(); known != nil {
 		return *known
@@ -112,6 +115,7 @@ func (op *SetPolicy) apply(b *Batch) Decision {
 	if !exists && !p.isEmpty() && b.s.policies.Len() >= MaxPolicies {
 		return *b.refuseLimit("policies", MaxPolicies)
 	}
+	p.LockBytes = b.s.countLockBytes(p)
 	b.s.putPolicy(p)
 	d := Decision{Op: KindSetPolicy, Outcome: OutcomeApplied, Code: PolicySet, Resource: op.Prefix, Revision: b.nextRevision()}
 	b.recordRequest(Record{Verdict: VerdictApplied, Revision: d.Revision})

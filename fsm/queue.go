@@ -29,6 +29,9 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	if limits := AccessOf(b.s).LimitsOf(w.Principal); b.s.waitsOf.get(w.Principal) >= limits.Waiters {
 		return *b.refuseLimit("principalWaiters", limits.Waiters)
 	}
+	if refusal := b.checkAcquireQuota(op.Resource, op.Slots); refusal != nil {
+		return *refusal
+	}
 	if refusal := b.checkAcquireSize(op.Resource, w, key, choice, 0); refusal != nil {
 		return *refusal
 	}
@@ -81,11 +84,13 @@ func (w *Waiter) decision(ahead, clockMs int64) Decision {
 // enqueue adds a waiter and its deadline.
 func (s *State) enqueue(w *Waiter) {
 	s.addWaiter(w)
+	s.chargeLocks(w.Resource, w.Size())
 	s.deadlines.Set(deadline{atMs: w.DeadlineMs, resource: w.Resource, request: w.RequestID})
 }
 
 func (s *State) dequeue(w *Waiter) {
 	s.removeWaiter(w)
+	s.chargeLocks(w.Resource, -w.Size())
 	s.deadlines.Delete(deadline{atMs: w.DeadlineMs, resource: w.Resource, request: w.RequestID})
 }
 

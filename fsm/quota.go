@@ -4,8 +4,9 @@ import "slices"
 
 // The names of the quotas in Decision.Limit. Decision.Key is the prefix of their policy.
 const (
-	LimitQuotaBytes = "quota_bytes"
-	LimitQuotaKeys  = "quota_keys"
+	LimitQuotaBytes     = "quota_bytes"
+	LimitQuotaKeys      = "quota_keys"
+	LimitQuotaLockBytes = "quota_lock_bytes"
 )
 
 // Usage is what the keys under a prefix add to the size of the store. Deleted keys only count while they
@@ -84,7 +85,7 @@ func (d *draft) findExceededQuota(entries []*Entry) *Decision {
 	var growth map[string]Usage
 	for _, e := range entries {
 		for p := range d.s.policiesOf(e.Key) {
-			if p.MaxBytes == 0 && p.MaxKeys == 0 {
+			if !p.hasQuota() {
 				continue
 			}
 			if growth == nil {

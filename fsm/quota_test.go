@@ -66,8 +66,7 @@ func TestLeaseKeyCountsInFull(t *testing.T) {
 	}
 }
 
-// Quotas don't count fences. If this fails, a team whose values expire leaves a day's worth of them, and
-// fills the store for all.
+// If this fails, a team whose values expire leaves a day's worth of fences, and can soon write no more.
 func TestExpiredValuesFreeTheirSpace(t *testing.T) {
 	w := newLevel2(t, "c")
 	token := w.next(withTTL("sessions/1", "v")).Token

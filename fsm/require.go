@@ -35,7 +35,11 @@ func (op *Require) apply(b *Batch) Decision {
 		if b.s.required.Len() >= MaxRequired {
 			return *b.refuseLimit("required", MaxRequired)
 		}
+		if refusal := b.checkLockQuota(op.Resource); refusal != nil {
+			return *refusal
+		}
 		b.s.markRequired(op.Resource)
+		b.s.chargeLocks(op.Resource, RequiredSize(op.Resource))
 	}
 	d := Decision{Op: KindRequire, Outcome: OutcomeApplied, Code: Required, Resource: op.Resource, Revision: b.nextRevision()}
 	if f := b.s.Fence(op.Resource); f != nil {

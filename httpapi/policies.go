@@ -29,6 +29,7 @@ func (h *Handler) listPolicies(w http.ResponseWriter, c *call) error {
 		err := list.add(&wire.Policy{
 			Prefix: p.Prefix, RetentionMs: p.RetentionMs, MaxBytes: p.MaxBytes, MaxKeys: p.MaxKeys,
 			Bytes: p.Usage.Bytes, Keys: p.Usage.Keys, HistoryBytes: p.Usage.HistoryBytes,
+			LockBytes: p.LockBytes, MaxLockBytes: state.MaxLockBytes(p),
 		})
 		if err != nil {
 			return err

@@ -65,7 +65,7 @@ func TestQuotaOfPrefix(t *testing.T) {
 	}
 	s.commit("-a b=1")
 	p := decode[wire.Policies](s.do("GET", "/v1/policies?prefix=app/b", "")).Policies[0]
-	equal(t, "policy", wire.Policy{Prefix: "app/", MaxBytes: 2000, MaxKeys: 2, Keys: 2, Bytes: p.Bytes}, p)
+	equal(t, "policy", wire.Policy{Prefix: "app/", MaxBytes: 2000, MaxKeys: 2, Keys: 2, Bytes: p.Bytes, LockBytes: p.LockBytes, MaxLockBytes: 4 << 20}, p)
 	if want := `fencekv_prefix_keys_limit{prefix="app/"} 2`; !strings.Contains(s.do("GET", "/metrics", "").body, want) {
 		t.Errorf("the metrics lack %s", want)
 	}
@@ -77,6 +77,25 @@ func TestQuotaOfPrefix(t *testing.T) {
 	}
 	s.do("PUT", "/v1/policies/app/", `{"maxBytes":0,"maxKeys":0,"retentionMs":0}`).is(200, wire.Applied)
 	equal(t, "policies", 0, len(decode[wire.Policies](s.do("GET", "/v1/policies", "")).Policies))
+}
+
+// If this fails, a team can't see that its locks fill its quota, or why the next one is refused.
+func TestQuotaOfLocks(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	settings := fsm.DefaultSettings()
+	settings.MaxSize = 10_000
+	s.node.do(t, &fsm.Configure{Settings: settings})
+	s.do("PUT", "/v1/policies/app/", `{"maxBytes":700}`).is(200, wire.Applied)
+	s.acquire("app/a", "w", "")
+	refusal := s.do("POST", "/v1/acquire/app/b", `{"holder":"w","ttlMs":1000}`).fails(wire.CodeLimitExceeded)
+	equal(t, "refusal", "app/ quota_lock_bytes 700", fmt.Sprint(refusal.Key, " ", refusal.Limit, " ", refusal.Bound))
+	p := decode[wire.Policies](s.do("GET", "/v1/policies", "")).Policies[0]
+	if p.MaxLockBytes != 700 || p.LockBytes < 700 {
+		t.Errorf("locks use %d of %d bytes, want all of 700", p.LockBytes, p.MaxLockBytes)
+	}
+	if want := fmt.Sprint(`fencekv_prefix_lock_bytes{prefix="app/"} `, p.LockBytes); !strings.Contains(s.do("GET", "/metrics", "").body, want) {
+		t.Errorf("the metrics lack %s", want)
+	}
 }
 
 // If this fails, a team lifts its own quota, or sees the prefixes of others.

@@ -11,6 +11,9 @@ var (
 	prefixKeys       = prefixDesc("keys", "Keys under a prefix with a policy.")
 	prefixBytesLimit = prefixDesc("bytes_limit", "Quota of bytes of a prefix, if it has one.")
 	prefixKeysLimit  = prefixDesc("keys_limit", "Quota of keys of a prefix, if it has one.")
+
+	prefixLockBytes      = prefixDesc("lock_bytes", "Size of the locks, fences and waiters under a prefix with a quota.")
+	prefixLockBytesLimit = prefixDesc("lock_bytes_limit", "Size from which a prefix with a quota gets no locks on new names.")
 )
 
 // policyCollector reads the usage of each policy for each scrape.
@@ -18,7 +21,7 @@ type policyCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (policyCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{prefixBytes, prefixKeys, prefixBytesLimit, prefixKeysLimit} {
+	for _, desc := range []*prometheus.Desc{prefixBytes, prefixKeys, prefixBytesLimit, prefixKeysLimit, prefixLockBytes, prefixLockBytesLimit} {
 		to <- desc
 	}
 }
@@ -37,6 +40,10 @@ func (c policyCollector) Collect(to chan<- prometheus.Metric) {
 		}
 		if p.MaxKeys > 0 {
 			send(prefixKeysLimit, p.MaxKeys)
+		}
+		if limit := state.MaxLockBytes(p); limit > 0 {
+			send(prefixLockBytes, p.LockBytes)
+			send(prefixLockBytesLimit, limit)
 		}
 	}
 }

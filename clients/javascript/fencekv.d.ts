@@ -494,6 +494,9 @@ export interface Policy extends PolicyChange {
   keys: number;
   /** The part of `bytes` that is not for current values. */
   historyBytes: number;
+  /** With a quota: what locks and their fences use, and their separate limit. */
+  lockBytes?: number;
+  maxLockBytes?: number;
 }
 
 /** A bookmark says that nothing else has changed up to its revision. One comes every 10 seconds. */

@@ -277,6 +277,9 @@ groups:
           or label_replace(
             max by (cluster, prefix) (fencekv_prefix_keys / fencekv_prefix_keys_limit) > 0.8,
             "limit", "keys", "", "")
+          or label_replace(
+            max by (cluster, prefix) (fencekv_prefix_lock_bytes / fencekv_prefix_lock_bytes_limit) > 0.8,
+            "limit", "locks", "", "")
         for: 5m
         labels:
           severity: warning

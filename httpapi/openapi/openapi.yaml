@@ -2321,6 +2321,14 @@ components:
           type: integer
           format: int64
           description: The part of `bytes` that is not for current values.
+        lockBytes:
+          type: integer
+          format: int64
+          description: What locks, fences and waiters use. Absent if that is 0, or without a quota.
+        maxLockBytes:
+          type: integer
+          format: int64
+          description: The limit of `lockBytes`, at which new names can't be locked. It follows from the quota.
 
     PolicyChange:
       description: The settings of a policy. In a request, 0 turns one off, and an absent one stays.

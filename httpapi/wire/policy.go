@@ -16,6 +16,10 @@ type Policy struct {
 	Bytes        int64 `json:"bytes"`
 	Keys         int64 `json:"keys"`
 	HistoryBytes int64 `json:"historyBytes"` // the part of Bytes that is not for current values
+
+	// With a quota, locks and their fences have a separate limit, which follows from it.
+	LockBytes    int64 `json:"lockBytes,omitempty"`
+	MaxLockBytes int64 `json:"maxLockBytes,omitempty"`
 }
 
 // PolicyChange is the body of PUT /v1/policies/{prefix}. A nil field stays as it is, and 0 turns it off.

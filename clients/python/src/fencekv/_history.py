@@ -51,6 +51,8 @@ class Policy:
     bytes: int
     keys: int
     history_bytes: int  # the part of bytes that is not for current values
+    lock_bytes: int  # what locks and their fences use; only counted with a quota
+    max_lock_bytes: int
 
 
 def parse_history(page: dict[str, Any]) -> History:
@@ -85,4 +87,6 @@ def parse_policy(item: dict[str, Any]) -> Policy:
         bytes=item["bytes"],
         keys=item["keys"],
         history_bytes=item["historyBytes"],
+        lock_bytes=item.get("lockBytes", 0),
+        max_lock_bytes=item.get("maxLockBytes", 0),
     )

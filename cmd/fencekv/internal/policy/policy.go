@@ -174,10 +174,11 @@ func listCommand(a *cli.App) *cobra.Command {
 }
 
 func policySheet(policies []wire.Policy) term.Sheet {
-	s := term.Sheet{Head: []string{"prefix", "retention", "keys", "bytes", "history"}, Optional: []string{"history"}}
+	s := term.Sheet{Head: []string{"prefix", "retention", "keys", "bytes", "history", "locks"}, Optional: []string{"history"}}
 	for _, p := range policies {
 		s.Rows = append(s.Rows, []string{
 			p.Prefix, shownRetention(p.RetentionMs), usage(p.Keys, p.MaxKeys), usage(p.Bytes, p.MaxBytes), usage(p.HistoryBytes, 0),
+			lockUsage(p),
 		})
 	}
 	return s
@@ -188,6 +189,13 @@ func usage(used, most int64) string {
 		return strconv.FormatInt(used, 10)
 	}
 	return fmt.Sprintf("%d of %d (%d%%)", used, most, used*100/most)
+}
+
+func lockUsage(p wire.Policy) string {
+	if p.MaxLockBytes == 0 { // nobody counts them
+		return ""
+	}
+	return usage(p.LockBytes, p.MaxLockBytes)
 }
 
 const day = 24 * time.Hour

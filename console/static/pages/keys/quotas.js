@@ -26,13 +26,15 @@ export class FolderQuotas {
 }
 
 function policyView(policy) {
-  const { prefix, maxBytes, maxKeys, retentionMs, historyBytes } = policy;
+  const { prefix, maxBytes, maxKeys, retentionMs, historyBytes, lockBytes, maxLockBytes } = policy;
   const history = historyBytes > 0 ? `, with ${bytes(historyBytes)} of history` : "";
   return h("div", { class: "quota", "data-key": prefix },
     h("h3", maxBytes || maxKeys ? "Quota of " : "History of ", h("code", prefix)),
     maxBytes &&
       usage(policy.bytes, maxBytes, `${bytes(policy.bytes)} of ${bytes(maxBytes)}${history}`),
     maxKeys && usage(policy.keys, maxKeys, `${count(policy.keys)} of ${plural(maxKeys, "key")}`),
+    lockBytes &&
+      usage(lockBytes, maxLockBytes, `${bytes(lockBytes)} of ${bytes(maxLockBytes)} for locks`),
     retentionMs && h("p", { class: "muted" }, `Changes are kept for ${duration(retentionMs)}.`));
 }
 

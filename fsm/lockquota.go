@@ -1,0 +1,95 @@
+package fsm
+
+// Locks leave fences that outlast them, so a quota limits those too. They count apart from the keys,
+// because a prefix that is full of keys needs locks to delete them. Waiters count as well. Each is larger
+// than the fence that it will get, so its grant needs no check.
+
+const (
+	lockBytesPerKey = 2 << 10 // enough for a held lock on each key, unless the names are very long
+	minLockBytes    = 4 << 20 // about 7,000 fences
+)
+
+// MaxLockBytes returns the limit of p.LockBytes, or 0 if p has no quota.
+func (s *State) MaxLockBytes(p Policy) int64 {
+	if !p.hasQuota() {
+		return 0
+	}
+	limit := p.MaxBytes
+	if limit == 0 {
+		limit = min(p.MaxKeys, MaxNumber/lockBytesPerKey) * lockBytesPerKey
+	}
+	return max(limit, min(minLockBytes, s.settings.MaxSize/16))
+}
+
+// countLockBytes returns what p.LockBytes must be.
+func (s *State) countLockBytes(p Policy) (n int64) {
+	if !p.hasQuota() {
+		return 0
+	}
+	for f := range withPrefix(s.fences, p.Prefix, "") {
+		n += f.Size()
+	}
+	for resource := range s.Required(p.Prefix, "") {
+		n += RequiredSize(resource)
+	}
+	for w := range withPrefix(s.waiters, p.Prefix, "") {
+		n += w.Size()
+	}
+	return n
+}
+
+// chargeLocks adds to the LockBytes of all quotas that cover resource.
+func (s *State) chargeLocks(resource string, bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	for p := range s.policiesOf(resource) {
+		if p.hasQuota() {
+			p.LockBytes += bytes
+			s.policies.Set(p.Prefix, p)
+		}
+	}
+}
+
+// checkLockQuota refuses a new mark or enforcement point if a quota that covers resource is full of locks.
+func (d *draft) checkLockQuota(resource string) *Decision {
+	for p := range d.s.policiesOf(resource) {
+		if d.s.isFullOfLocks(p) {
+			return d.refuseLockQuota(p)
+		}
+	}
+	return nil
+}
+
+// checkAcquireQuota is checkLockQuota for an acquire that may leave a new fence. It asks for resource, or
+// waits for one of so many slots of it.
+func (d *draft) checkAcquireQuota(resource string, slots int64) *Decision {
+	for p := range d.s.policiesOf(resource) {
+		if !d.s.isFullOfLocks(p) {
+			continue
+		}
+		if slots == 0 && !d.s.staysLockable(p, resource) {
+			return d.refuseLockQuota(p)
+		}
+		for slot := range slots {
+			if !d.s.staysLockable(p, SlotResource(resource, slot)) {
+				return d.refuseLockQuota(p)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *State) isFullOfLocks(p Policy) bool { return p.hasQuota() && p.LockBytes >= s.MaxLockBytes(p) }
+
+// staysLockable reports whether resource may be locked although p is full of locks. That goes for the
+// whole tree, and for whatever makes a key need a token, so each key can still be deleted.
+func (s *State) staysLockable(p Policy, resource string) bool {
+	return resource == p.Prefix || s.storedFence(resource) != nil || s.IsRequired(resource)
+}
+
+func (d *draft) refuseLockQuota(p Policy) *Decision {
+	refusal := d.refuseLimit(LimitQuotaLockBytes, d.s.MaxLockBytes(p))
+	refusal.Key = p.Prefix
+	return refusal
+}
