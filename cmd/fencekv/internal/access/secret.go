@@ -93,7 +93,7 @@ Use it with --auth-token-file FILE, or in ` + cli.EnvAuthToken + `.`,
 			return a.deliver(args[1:], c, secret, add)
 		},
 	}
-	cmd.Flags().Var(&ttl, "ttl", "how long it is valid, such as 90d or 12h; 0 for ever")
+	cmd.Flags().Var(&ttl, "ttl", "how long it is valid, such as 90d or 12h; 0 for no expiry")
 	return cmd
 }
 

@@ -53,12 +53,12 @@ fencekv replaces itself with the command, which keeps its process ID. With
 changed: the command gets SIGTERM, and after --kill-after SIGKILL. Signals for
 fencekv are passed on to it.
 
-Replicas with the same prefix restart one after another, each when the one
+Instances with the same prefix restart one after another, each when the one
 before is healthy. If the command does not work with new values, it gets the old
-ones back, and the other replicas don't try the new ones.
+ones back, and the other instances don't try the new ones.
 
 With --signal, a change sends that signal to the command and its children
-instead of restarting it, at all replicas at once. Its environment stays as it
+instead of restarting it, at all instances at once. Its environment stays as it
 was, so the command must read the new values itself.
 
 --keys and --exclude choose the keys, for example --exclude 'tls/*'. The pattern

@@ -35,7 +35,7 @@ type rollout struct {
 	newest  *configuration // what the store has; the running one if the command can't use that
 	running *configuration // what the command has
 	worked  *configuration // the last one with which the command was healthy; nil if none is known
-	refused string         // ID of the one that did not work here or at another replica; nobody tries it again
+	refused string         // ID of the one that did not work here or at another instance; nobody tries it again
 	problem string         // why the command can't use the newest keys; empty if it can
 
 	health  healthCheck // of the command while its values are on trial
@@ -160,7 +160,7 @@ func (r *rollout) supervise() (int, error) {
 				r.turns.giveBack()
 			}
 		case r.newest.id == r.refused:
-			// Keep the turn, so that no other replica tries these values.
+			// Keep the turn, so that no other instance tries these values.
 		case r.cfg.signal != 0:
 			r.notify(r.newest)
 		case r.missing():
@@ -205,7 +205,7 @@ func (r *rollout) wait() {
 		}
 		if r.newest.id == turn.refused && r.refused != turn.refused {
 			r.refused, r.reason = turn.refused, errRefusedElsewhere
-			cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another replica did not work with those of revision %d\n", r.newest.tree.Revision)
+			cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another instance did not work with those of revision %d\n", r.newest.tree.Revision)
 		}
 	case r.failure = <-r.health.result:
 		r.health.stop()
@@ -306,7 +306,7 @@ func (r *rollout) restart(c *configuration) (err error) {
 	if err == nil && r.onTrial() {
 		trial := context.Background()
 		if r.worked != nil && r.turns.lease != nil {
-			// When the turn is lost, another replica may restart. This one must serve by then.
+			// When the turn is lost, another instance may restart. This one must serve by then.
 			trial = r.turns.lease.Context()
 		}
 		r.health = r.checkHealth(trial, c.env)

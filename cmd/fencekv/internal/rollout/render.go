@@ -70,7 +70,7 @@ With --watch this happens again for every change that has settled. What fails
 then is reported and tried again, as often as the MAX of --wait says. SIGHUP
 makes it read the templates again.
 
-With --watch and --exec, replicas with the same prefix replace their files one
+With --watch and --exec, instances with the same prefix replace their files one
 after another. If --exec fails at one, the others wait until it succeeds there.`,
 		Example: "  fencekv render --prefix app/web/ nginx.tmpl:nginx.conf --watch",
 		Args:    cobra.MinimumNArgs(1),

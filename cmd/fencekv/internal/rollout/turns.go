@@ -13,8 +13,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
-// turns lets the replicas of a service apply a change one after another, or a few at a time. A
-// replica has its turn while it holds a lock in the store. The next one follows when it gives the
+// turns lets the instances of a service apply a change one after another, or a few at a time. An
+// instance has its turn while it holds a lock in the store. The next one follows when it gives the
 // lock back, or when its lease ends because it died.
 //
 // Wait for a turn in a select statement:
@@ -39,11 +39,11 @@ type turns struct {
 	background sync.WaitGroup // goroutines that wait for a lock or release it
 }
 
-// turn is what a replica gets when its turn begins.
+// turn is what an instance gets when its turn begins.
 type turn struct {
 	lease *client.Lease
-	// tree has the keys at that moment. What the replica has heard from Follow may be older, and may
-	// have a mistake that another replica has found and somebody has corrected.
+	// tree has the keys at that moment. What the instance has heard from Follow may be older, and may
+	// have a mistake that another instance has found and somebody has corrected.
 	tree *client.Tree
 	// refused says which values did not work in the last turn that found such values, see
 	// turns.refuse.
@@ -53,7 +53,7 @@ type turn struct {
 // turnRelease limits how long giving a turn back may take. After that, the lease has to end.
 const turnRelease = 5 * time.Second
 
-// newTurns returns the turns of the replicas of a service that follow prefixes. As many as parallel have
+// newTurns returns the turns of the instances of a service that follow prefixes. As many as parallel have
 // their turn at the same time, each with another lock. This process always uses the same one, chosen
 // at random. With 0 everybody always has their turn.
 func newTurns(a *cli.App, c *cli.Caller, prefixes trees.Layers, service string, parallel int) *turns {
@@ -126,7 +126,7 @@ func (t *turns) wait(ctx context.Context) *turn {
 	}
 }
 
-// begin reads what a replica must know when its turn begins.
+// begin reads what an instance must know when its turn begins.
 func (t *turns) begin(lease *client.Lease) (*turn, error) {
 	next := &turn{lease: lease}
 	record, err := t.client.Get(lease.Context(), t.lock)
@@ -139,7 +139,7 @@ func (t *turns) begin(lease *client.Lease) (*turn, error) {
 	return next, err
 }
 
-// refuse notes in the store that values did not work. So no other replica tries them, even if this one
+// refuse notes in the store that values did not work. So no other instance tries them, even if this one
 // loses its turn. The note is the value of the lock's own key, and the token makes sure that it is not
 // written after the turn.
 func (t *turns) refuse(values string) {
@@ -150,7 +150,7 @@ func (t *turns) refuse(values string) {
 	t.background.Go(func() {
 		_, err := t.client.Put(lease.Context(), t.lock, []byte(values), lease.Fence())
 		if err != nil && lease.Context().Err() == nil {
-			cli.Notef(t.app, "fencekv: other replicas may try the same values, because the key %s can't be written: %v\n", t.lock, err)
+			cli.Notef(t.app, "fencekv: other instances may try the same values, because the key %s can't be written: %v\n", t.lock, err)
 		}
 	})
 }

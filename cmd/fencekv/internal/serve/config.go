@@ -206,7 +206,7 @@ func (c *serveConfig) validate() error {
 	case hclog.LevelFromString(c.logLevel) == hclog.NoLevel:
 		return fmt.Errorf("--log-level %q must be trace, debug, info, warn, error or off", c.logLevel)
 	case len(n.Expect) > 0 && n.Join != "":
-		return errors.New("--peers founds a cluster and --join joins an existing one; give only one of them")
+		return errors.New("--peers bootstraps a cluster and --join joins an existing one; give only one of them")
 	}
 	if err := c.validateBackupCommand(); err != nil {
 		return err

@@ -23,7 +23,7 @@ type ConsumerFlags struct {
 	// new cluster, and not as a configuration.
 	AllowEmpty bool
 
-	MaxParallel int // replicas that may apply a change at the same time; 0 for all
+	MaxParallel int // instances that may apply a change at the same time; 0 for all
 	Quiescence  quiescence
 }
 
@@ -33,8 +33,8 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags.BoolVar(&f.Watch, "watch", false, "keep running, and react to every change")
 	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
-	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of replicas that may apply a change at the same time; 0 for all")
-	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this replica in fencekv rollout status (default: program, host and process)")
+	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of instances that may apply a change at the same time; 0 for all")
+	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this instance in fencekv rollout status (default: program, host and process)")
 	flags.BoolVar(&f.AllowEmpty, "allow-empty", false, "accept that there are no keys under PREFIX/")
 }
 

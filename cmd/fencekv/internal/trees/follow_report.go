@@ -13,7 +13,7 @@ func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *
 	return c.NewReporter(client.ReporterOptions{
 		Prefixes: f.Prefix, Name: cmp.Or(f.name, program+" "+cli.DefaultHolder(a)),
 		OnError: func(err error) {
-			cli.Notef(a, "fencekv: rollouts don't see this replica, because it can't report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)
+			cli.Notef(a, "fencekv: rollouts don't see this instance, because it can't report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)
 		},
 	})
 }
