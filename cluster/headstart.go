@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -21,6 +22,9 @@ type appendFunc func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesReque
 // If the leader's write fails or the node crashes, followers may have entries that the leader lacks. Their
 // outcome is unknown, as after any change of leaders. No other entry can get the same index and term,
 // because this node never leads in that term again.
+//
+// Only commands go ahead. If one of two voters had its own removal and the leader lost it, the leader could
+// never get that vote, and the other would never ask for one.
 type headStart struct {
 	members *membership
 	send    appendFunc      // refuses calls of a term that is over
@@ -47,13 +51,13 @@ func newHeadStart(members *membership, send appendFunc, down <-chan struct{}) *h
 }
 
 // begin sends entries that Raft is about to store to each voter that has accepted all earlier ones from this
-// node, in their term. It never waits. The entries must have their checksums.
+// node, in their term. So a follower sends nothing. It never waits. The entries must have their checksums.
 func (h *headStart) begin(entries []*raft.Log) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	first := entries[0]
 	maps.DeleteFunc(h.next, func(_ raft.ServerID, c *earlyCall) bool { return c.q.Term != first.Term })
-	if len(h.next) == 0 { // as on a follower
+	if len(h.next) == 0 || slices.ContainsFunc(entries, isRaftsOwn) {
 		return
 	}
 	for _, s := range h.members.servers() {
@@ -69,6 +73,8 @@ func (h *headStart) begin(entries []*raft.Log) {
 		}
 	}
 }
+
+func isRaftsOwn(entry *raft.Log) bool { return entry.Type != raft.LogCommand }
 
 // runSender makes c and later calls. A new goroutine for each would have to grow its stack first.
 func (h *headStart) runSender(c *earlyCall) {

@@ -24,7 +24,7 @@ type simLog struct {
 	net   *simNet
 	owner string
 	hung  atomic.Pointer[chan struct{}]
-	fails atomic.Bool // the next write, after a moment
+	fails atomic.Pointer[raft.LogType] // the next write that begins with such an entry, after a moment
 }
 
 // IsMonotonic is true as for the logs of real nodes.
@@ -43,7 +43,8 @@ func (l *simLog) StoreLogs(entries []*raft.Log) error {
 	if until := l.hung.Load(); until != nil {
 		<-*until
 	}
-	if l.fails.Swap(false) {
+	if failing := l.fails.Load(); failing != nil && *failing == entries[0].Type {
+		l.fails.Store(nil)
 		time.Sleep(50 * time.Millisecond)
 		return errors.New("the disk is full")
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/fencekv/fencekv/cluster"
 )
 
@@ -63,7 +65,7 @@ func (w *simWorld) fault(rng *rand.Rand) {
 	case 7, 8:
 		w.replace(victim)
 	case 9:
-		w.net.logOf(victim).fails.Store(true)
+		w.net.logOf(victim).fails.Store(new(pick(rng, []raft.LogType{raft.LogCommand, raft.LogCommand, raft.LogConfiguration})))
 	}
 }
 
@@ -86,7 +88,7 @@ func (w *simWorld) replace(victim string) {
 func (w *simWorld) recover() {
 	w.net.heal()
 	for _, name := range w.net.names {
-		w.net.logOf(name).fails.Store(false)
+		w.net.logOf(name).fails.Store(nil)
 		if w.net.node(name) == nil {
 			w.net.start(name)
 		}

@@ -1,9 +1,12 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
@@ -51,7 +54,7 @@ func TestFollowersStoreWhileLeaderDoes(t *testing.T) {
 func TestLeaderLosesWhatFollowersHave(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		old, _ := w.settledLeader()
-		net.logOf(old).fails.Store(true)
+		net.logOf(old).fails.Store(new(raft.LogCommand))
 		_, err := w.put(old, "w")
 		if failed, ok := errors.AsType[*cluster.Error](err); !ok || !failed.Unknown {
 			t.Errorf("a write that the leader could not store: %v, want an unknown outcome", err)
@@ -66,6 +69,23 @@ func TestLeaderLosesWhatFollowersHave(t *testing.T) {
 		time.Sleep(time.Second)
 		if state, _ := net.node(old).Stale(); state.Revision() != d.Revision {
 			t.Errorf("the former leader is at revision %d, want %d", state.Revision(), d.Revision)
+		}
+		return true
+	})
+}
+
+// If this fails, one of two voters has given up its vote, and the other one still needs it.
+func TestLeaderLosesRemovalOfOtherVoter(t *testing.T) {
+	runStoryOf(t, []string{"n1", "n2"}, func(w *simWorld, net *simNet) bool {
+		leader, _ := w.settledLeader()
+		other := map[string]string{"n1": "n2", "n2": "n1"}[leader]
+		net.logOf(leader).fails.Store(new(raft.LogConfiguration))
+		if err := net.node(leader).Remove(context.Background(), other, operator); err == nil {
+			t.Fatal("the removal was stored")
+		}
+		time.Sleep(time.Second)
+		if _, err := w.put(w.awaitLeader(""), "w"); err != nil {
+			t.Errorf("write: %v", err)
 		}
 		return true
 	})

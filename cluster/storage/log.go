@@ -65,8 +65,8 @@ func (c *checkedLog) GetLog(index uint64, log *raft.Log) error {
 func (c *checkedLog) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs adds a checksum to entries without one, which are the leader's own, and verifies the
-// checksum of each. It changes the entries of the caller. That is safe, because only Raft
-// has them until StoreLogs returns.
+// checksum of each. That changes the entries of the caller, so call AddChecksums first if
+// others read them meanwhile.
 func (c *checkedLog) StoreLogs(logs []*raft.Log) error {
 	AddChecksums(logs)
 	for _, log := range logs {
