@@ -213,10 +213,10 @@ func (op *Acquire) grant(b *Batch, resource string) Decision {
 		}
 	}
 	if f != nil && f.Lock != nil { // op replaces it
-		b.s.leaseKeys.remove(b.s.acquireOf(f))
+		b.s.removeLeaseKey(b.s.acquireOf(f))
 		b.addEffectEvent(b.release(f))
 	}
-	b.s.leaseKeys.set(key)
+	b.s.setLeaseKey(key)
 	b.s.slotChoices.set(choice)
 	d := b.grantLock(w, resource, op.IfToken != 0)
 	b.addRequestEvent(d)

@@ -141,12 +141,12 @@ func (op *Acquire) replayEndedValue(s *State, r *Record) Decision {
 
 // writeLeaseKey writes the key of w, if it has one. w has just got the lock of f.
 func (d *draft) writeLeaseKey(w *Waiter, f *Fence) {
-	k := d.s.leaseKeys.remove(w.wait())
+	k := d.s.removeLeaseKey(w.wait())
 	if k == nil {
 		return
 	}
 	key := k.putUnder(f.Resource).Key
-	d.s.leaseKeys.set(&LeaseKey{Wait: k.Wait, Key: key, Replace: k.Replace})
+	d.s.setLeaseKey(&LeaseKey{Wait: k.Wait, Key: key, Replace: k.Replace})
 	d.setLeasedValue(key, k.Value, f.Lock, Attributes{ContentType: k.ContentType, Author: w.Principal, Reason: k.Reason})
 }
 
@@ -155,7 +155,7 @@ const leaseEnded = "the lease has ended"
 
 // deleteLeaseKey deletes the key of the acquire that holds lock. It reports whether the acquire had one.
 func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
-	k := d.s.leaseKeys.remove(acquire)
+	k := d.s.removeLeaseKey(acquire)
 	if k == nil {
 		return false
 	}

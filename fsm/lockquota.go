@@ -33,7 +33,7 @@ func (s *State) countLockBytes(p Policy) (n int64) {
 		n += RequiredSize(resource)
 	}
 	for w := range withPrefix(s.waiters, p.Prefix, "") {
-		n += w.Size()
+		n += w.Size() + s.leaseKeys.get(w.wait()).pendingSize()
 	}
 	return n
 }
@@ -51,7 +51,31 @@ func (s *State) chargeLocks(resource string, bytes int64) {
 	}
 }
 
-// checkLockQuota refuses a new mark or enforcement point if a quota that covers resource is full of locks.
+// pendingSize returns what k, which may be nil, adds to LockBytes. Once it is written, it counts as a key.
+func (k *LeaseKey) pendingSize() int64 {
+	if k == nil || !k.Pending {
+		return 0
+	}
+	return k.Size()
+}
+
+// setLeaseKey adds k, or replaces the key of the same acquire. It ignores nil.
+func (s *State) setLeaseKey(k *LeaseKey) {
+	if k != nil {
+		s.chargeLocks(k.Resource, k.pendingSize()-s.leaseKeys.get(k.Wait).pendingSize())
+		s.leaseKeys.set(k)
+	}
+}
+
+// removeLeaseKey removes the key of an acquire and returns it, or nil if there is none.
+func (s *State) removeLeaseKey(w Wait) *LeaseKey {
+	k := s.leaseKeys.remove(w)
+	s.chargeLocks(w.Resource, -k.pendingSize())
+	return k
+}
+
+// checkLockQuota refuses a new mark, enforcement point or waiting value if a quota that covers resource is full
+// of locks.
 func (d *draft) checkLockQuota(resource string) *Decision {
 	for p := range d.s.policiesOf(resource) {
 		if d.s.isFullOfLocks(p) {

@@ -51,6 +51,14 @@ func TestLockQuotaProtectsOthers(t *testing.T) {
 			w.lock("web/", "tree", fsm.ModeIssue)
 			w.fillLockQuota(func(i int) fsm.Op { return lockFor(fmt.Sprint("web/job/", i), 60_000, 0) })
 		},
+		"values of waiters": func(w *world) {
+			w.next(lockFor("web/leader", 0, 0))
+			w.fillLockQuota(func(int) fsm.Op {
+				op := lockFor("web/leader", 60_000, 0)
+				op.Put = &fsm.Put{Key: "web/leader", Value: make([]byte, 10_000)}
+				return op
+			})
+		},
 		"slots": func(w *world) {
 			w.fillLockQuota(func(int) fsm.Op { return lockFor("web/", 0, fsm.MaxSlots) })
 		},

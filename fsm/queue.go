@@ -32,12 +32,15 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	if refusal := b.checkAcquireQuota(op.Resource, op.Slots); refusal != nil {
 		return *refusal
 	}
+	if refusal := b.checkLockQuota(op.Resource); refusal != nil && key != nil {
+		return *refusal
+	}
 	if refusal := b.checkAcquireSize(op.Resource, w, key, choice, 0); refusal != nil {
 		return *refusal
 	}
 	w.Order = b.nextRevision()
 	b.s.enqueue(w)
-	b.s.leaseKeys.set(key)
+	b.s.setLeaseKey(key)
 	b.s.slotChoices.set(choice)
 	return w.decision(ahead, b.s.clockMs)
 }
@@ -54,7 +57,7 @@ func (op *Acquire) continueWait(b *Batch, w *Waiter) Decision {
 		if refusal := b.checkLeaseKey(key, w, op.Resource); refusal != nil {
 			return *refusal
 		}
-		b.s.leaseKeys.set(key)
+		b.s.setLeaseKey(key)
 	}
 	next := *w
 	next.DeadlineMs, next.Node = b.s.clockMs+op.WaitMs, op.Node
@@ -113,7 +116,7 @@ func (d *draft) waitIsOver(w *Waiter) {
 func (d *draft) endWait(w *Waiter, code Code) Decision {
 	d.leaveQueue(w)
 	d.s.removeAbsence(w.wait())
-	d.s.leaseKeys.remove(w.wait())
+	d.s.removeLeaseKey(w.wait())
 	d.s.slotChoices.remove(w.wait())
 	return Decision{
 		Op: KindAcquire, Code: code, Resource: w.Resource, Revision: d.nextRevision(), Holder: w.Holder,
