@@ -77,6 +77,7 @@ func (p *peersRun) compare(ctx context.Context, keys *credentials) error {
 	for _, r := range rows {
 		if _, err := exec.LookPath("wrk"); err != nil && r.work.wrk && p.wants(r.name) {
 			fmt.Fprintln(os.Stderr, "skipped the row wrk, because wrk is not installed")
+			p.partial = true
 		} else if p.wants(r.name) && (r.name == "tls") == (keys != nil) {
 			chosen = append(chosen, r)
 		}
