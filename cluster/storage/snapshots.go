@@ -80,7 +80,7 @@ func (s *sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("seal snapshot: %w", err), sink.Cancel())
 	}
-	return sink, nil
+	return summedSink{sink, dir, crc32.New(castagnoli)}, nil
 }
 
 // List implements raft.SnapshotStore. It leaves out snapshots with a damaged meta.json, and logs
@@ -104,7 +104,7 @@ func (s *sealedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 // Open implements raft.SnapshotStore. It verifies the whole snapshot.
 func (s *sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	state := filepath.Join(s.dir, id, "state.bin")
-	meta, content, err := s.inner.Open(id)
+	meta, content, err := s.openSummed(id)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open snapshot %s: %w", state, err)
 	}

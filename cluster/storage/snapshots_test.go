@@ -64,6 +64,36 @@ func TestSnapshotDamage(t *testing.T) {
 	}
 }
 
+// If this fails, a restart computes Raft's slow checksum, or a snapshot of an earlier release doesn't open.
+func TestEitherChecksumOpensSnapshot(t *testing.T) {
+	base := t.TempDir()
+	store, err := openSnapshots(base, 3, hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeTestSnapshot(t, store, 7, "state at 7")
+	sum := onlyMatch(t, base, "snapshots/*/"+snapshotSumFile)
+	opens := func(step string, shortcut bool) {
+		t.Helper()
+		_, content, err := store.Open(filepath.Base(filepath.Dir(sum)))
+		if err != nil {
+			t.Fatalf("%s: %v", step, err)
+		}
+		defer content.Close()
+		state, err := io.ReadAll(content)
+		if _, own := content.(*os.File); err != nil || string(state) != "state at 7" || own != shortcut {
+			t.Errorf("%s: %q, %v, opened without Raft: %t", step, state, err, own)
+		}
+	}
+	opens("sound", true)
+	flipBit(t, sum, 0)
+	opens("damaged checksum", false)
+	if err := os.Remove(sum); err != nil {
+		t.Fatal(err)
+	}
+	opens("no checksum", false)
+}
+
 func TestNoSnapshotIsNoFault(t *testing.T) {
 	store, err := openSnapshots(t.TempDir(), 3, hclog.NewNullLogger())
 	if err != nil {
@@ -96,7 +126,7 @@ func TestSnapshotsKept(t *testing.T) {
 	if err != nil || len(all) != 2 || all[0].Index != 4 || all[1].Index != 3 {
 		t.Fatalf("list: %v, %v", all, err)
 	}
-	if names := filesBelow(t, base); len(names) != 2*3 {
+	if names := filesBelow(t, base); len(names) != 2*4 {
 		t.Fatalf("files: %v", names)
 	}
 }
