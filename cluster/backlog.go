@@ -24,6 +24,10 @@ const (
 	// backlogPerLock is how many more bytes the log may have for each lock that is held. That is
 	// about four renewals, which take as long to apply as a lock takes in a snapshot.
 	backlogPerLock = 512
+
+	// backlogPerHeld is how many bytes the log may have in any case for each key, fence and request record.
+	// Those make a snapshot slow although they are small, and large entries are quick to apply.
+	backlogPerHeld = 256
 )
 
 // backlog is what a node would have to apply again after a restart.
@@ -126,6 +130,7 @@ func (b *backlog) trailing(head uint64) uint64 {
 // Both limits are multiplied by stretch, which is 1 or more.
 func (b *backlog) due(head *fsm.Head, least uint64, stretch float64) bool {
 	entries := float64(max(least, uint64(head.Held)/heldPerEntry))
+	bytes := max(b.maxBytes(), memory.Share(head.Held*backlogPerHeld, 16)) + head.Locks*backlogPerLock
 	return float64(head.Index) >= float64(b.index.Load())+entries*stretch ||
-		float64(b.written.Load()-b.before.Load()) >= float64(b.maxBytes()+head.Locks*backlogPerLock)*stretch
+		float64(b.written.Load()-b.before.Load()) >= float64(bytes)*stretch
 }

@@ -28,6 +28,8 @@ func TestSnapshotIsDueInProportionToWhatTheStoreHolds(t *testing.T) {
 		{"enough for that too", 100_000, 1, 800_000, 0, 1, true},
 		{"few entries, large values", 10, leastBacklogSize, 0, 0, 1, true},
 		{"one byte less", 10, leastBacklogSize - 1, 0, 0, 1, false},
+		{"large values beside many records", 10, leastBacklogSize, leastBacklogSize/backlogPerHeld + 1, 0, 1, false},
+		{"as many bytes as those allow", 10, leastBacklogSize + backlogPerHeld, leastBacklogSize/backlogPerHeld + 1, 0, 1, true},
 		{"stretched", 1_499, leastBacklogSize, 0, 0, 1.5, false},
 		{"as far as it goes", 1_500, 1, 0, 0, 1.5, true},
 		{"as many bytes for a store of larger values still", 10, leastBacklogSize, 0, leastBacklogSize * 14 / 10, 1, false},
