@@ -80,6 +80,7 @@ type Client struct {
 	// suspend the machine.
 	wallTime func(t time.Time) time.Time
 	renewer  renewer
+	plain    plainCalls
 
 	mu sync.Mutex // guards the fields below
 
