@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"maps"
 	"slices"
 	"sync"
 
@@ -29,10 +28,11 @@ type headStart struct {
 	members *membership
 	send    appendFunc      // refuses calls of a term that is over
 	down    <-chan struct{} // closed when Raft has shut down
-	senders chan *earlyCall // to those that are idle
 
-	mu   sync.Mutex
-	next map[raft.ServerID]*earlyCall // guarded by mu
+	mu      sync.Mutex      // guards the fields below
+	term    uint64          // of the entries that this node has stored last
+	senders chan *earlyCall // to those that are idle; closed when the term changes
+	next    map[raft.ServerID]*earlyCall
 }
 
 // earlyCall is the call that follows the last one that a member has accepted.
@@ -56,20 +56,24 @@ func (h *headStart) begin(entries []*raft.Log) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	first := entries[0]
-	maps.DeleteFunc(h.next, func(_ raft.ServerID, c *earlyCall) bool { return c.q.Term != first.Term })
+	if first.Term != h.term {
+		close(h.senders)
+		clear(h.next)
+		h.term, h.senders = first.Term, make(chan *earlyCall)
+	}
 	if len(h.next) == 0 || slices.ContainsFunc(entries, isRaftsOwn) {
 		return
 	}
 	for _, s := range h.members.servers() {
 		c := h.next[s.ID]
-		if s.Suffrage != raft.Voter || c == nil || c.done != nil || c.q.PrevLogEntry+1 != first.Index {
+		if s.Suffrage != raft.Voter || c == nil || c.done != nil || c.q.Term != first.Term || c.q.PrevLogEntry+1 != first.Index {
 			continue
 		}
 		c.q.Entries, c.q.LeaderCommitIndex, c.done = entries, h.members.raft.Load().CommitIndex(), make(chan struct{})
 		select {
 		case h.senders <- c:
 		default:
-			go h.runSender(c)
+			go h.runSender(c, h.senders)
 		}
 	}
 }
@@ -77,12 +81,12 @@ func (h *headStart) begin(entries []*raft.Log) {
 func isRaftsOwn(entry *raft.Log) bool { return entry.Type != raft.LogCommand }
 
 // runSender makes c and later calls. A new goroutine for each would have to grow its stack first.
-func (h *headStart) runSender(c *earlyCall) {
-	for {
+func (h *headStart) runSender(c *earlyCall, later <-chan *earlyCall) {
+	for c != nil {
 		c.err = h.send(c.id, c.to, &c.q, &c.a)
 		close(c.done)
 		select {
-		case c = <-h.senders:
+		case c = <-later:
 		case <-h.down:
 			return
 		}

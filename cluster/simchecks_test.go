@@ -164,7 +164,7 @@ const (
 // and that a restart frees no memory.
 func (w *simWorld) checkResources(goroutines int, restart func()) {
 	time.Sleep(simIdle)
-	if now := runtime.NumGoroutine(); now > goroutines+20 { // there may be more connections than in the beginning
+	if now := runtime.NumGoroutine(); now > goroutines+10*len(w.net.names) { // each node that has led keeps its connections
 		w.t.Errorf("%d goroutines at rest, %d before the first client", now, goroutines)
 	}
 	used := heap()

@@ -83,7 +83,10 @@ func TestLeaderLosesRemovalOfOtherVoter(t *testing.T) {
 		if err := net.node(leader).Remove(context.Background(), other, operator); err == nil {
 			t.Fatal("the removal was stored")
 		}
-		time.Sleep(time.Second)
+		if net.node(leader).Err() == nil {
+			t.Error("the leader runs on, with members that are in no log")
+		}
+		w.readmit()
 		if _, err := w.put(w.awaitLeader(""), "w"); err != nil {
 			t.Errorf("write: %v", err)
 		}
