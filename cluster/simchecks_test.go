@@ -169,7 +169,7 @@ func (w *simWorld) checkResources(goroutines int, restart func()) {
 	}
 	used := heap()
 	restart()
-	if leaked := used - heap(); leaked > 8<<20 {
+	if leaked := used - heap(); leaked > int64(len(w.net.names))*4<<20 { // each connection of Raft has 512 KiB of buffers
 		w.t.Errorf("a restart gave back %d KiB of memory", leaked>>10)
 	}
 }
