@@ -75,7 +75,7 @@ func (g grown) cells() []string {
 
 // withCluster runs do on a new cluster whose request records stay.
 func withCluster(ctx context.Context, o *options, do func(s *fencekv) error) error {
-	s, err := startFencekv(ctx, o, "--request-retention", "24h", "--max-value", "1048576")
+	s, err := startFencekv(ctx, o, "--request-retention", "24h", "--max-value", "1048576", "--max-per-address", "20000")
 	if err != nil {
 		return err
 	}
