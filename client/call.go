@@ -121,6 +121,12 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
+	if c.plain.limits(&op) {
+		if err := c.plain.begin(ctx, op.deadline); err != nil {
+			return nil, op.finalError(c.nextEndpoint().url, &tryError{err: err}, true, op.resent)
+		}
+		defer c.plain.end()
+	}
 	newID := op.WithRequestID && op.RequestID == ""
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err

@@ -63,7 +63,7 @@ type Config struct {
 
 	// PlainHTTP sends each call as an HTTP request. Set it if a proxy must see every call. By default,
 	// all calls to a node share one connection, which is several times faster. Setting Transport
-	// implies PlainHTTP.
+	// implies PlainHTTP. Then 256 reads, writes and locks of single keys run at once, and others wait.
 	PlainHTTP bool
 }
 
@@ -114,6 +114,9 @@ func New(cfg Config) (*Client, error) {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		wallTime: func(t time.Time) time.Time { return t.Round(0) }, // drops the monotonic reading
+	}
+	if cfg.PlainHTTP {
+		c.plain = make(plainCalls, maxPlainCalls)
 	}
 	c.links = &links{client: c, to: make(map[target]*upgrade)}
 	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)

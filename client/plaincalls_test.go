@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -61,4 +63,47 @@ func TestPlainCallsWaitForTheirTurn(t *testing.T) {
 	}
 	close(free)
 	callers.Wait()
+}
+
+// If this fails, calls whose secret was replaced keep their turns while they wait for new ones.
+func TestPlainCallsSurviveNewSecret(t *testing.T) {
+	const callers = 256
+	file := filepath.Join(t.TempDir(), "secret")
+	save := func(secret string) {
+		if err := os.WriteFile(file, []byte(secret), 0o600); err != nil {
+			t.Error(err)
+		}
+	}
+	save("old")
+	var arrived atomic.Int64
+	replaced := make(chan struct{})
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(wire.HeaderNode, "n1")
+		w.Header().Set(wire.HeaderETag, `"1"`)
+		if r.Header.Get("Authorization") == "Bearer old" {
+			if arrived.Add(1) == callers {
+				save("newer")
+				close(replaced)
+			}
+			<-replaced
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer node.Close()
+	c, err := client.New(client.Config{Endpoints: []string{node.URL}, AuthTokenFile: file, PlainHTTP: true, Timeout: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var all sync.WaitGroup
+	for range callers {
+		all.Go(func() {
+			if _, err := c.Get(ctx, "k"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
 }

@@ -121,7 +121,6 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token
 // receive reads the answer from the link, or gets it over plain HTTP.
 func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
 	var response *http.Response
-	var end func()
 	switch {
 	case err == nil && call.answer.compact != nil:
 		c.learnRevision(call.conn.store, call.result.Revision)
@@ -140,10 +139,6 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		}
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		if end, err = c.plain.begin(ctx, op, endpoint); err != nil {
-			return nil, err
-		}
-		defer end()
 		response, err = c.sendHTTP(ctx, op, endpoint, token)
 	}
 	if err != nil {
