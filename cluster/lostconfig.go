@@ -17,8 +17,14 @@ type configLog struct {
 // StoreLogs implements raft.LogStore. A leader stores each configuration by itself.
 func (l configLog) StoreLogs(entries []*raft.Log) error {
 	err := l.headStartLog.StoreLogs(entries)
-	if err != nil && entries[0].Type == raft.LogConfiguration && l.members.leads() {
+	if err != nil && entries[0].Type == raft.LogConfiguration && l.leads() {
 		l.fail(fmt.Errorf("a change of the members could not be stored: %w; start this node again", err))
 	}
 	return err
+}
+
+// leads asks Raft, because membership learns only a moment later that this node follows.
+func (l configLog) leads() bool {
+	r := l.members.raft.Load()
+	return r != nil && r.State() == raft.Leader
 }
