@@ -94,7 +94,7 @@ func refusalReason(d *fsm.Decision) string {
 		case fsm.LimitQuotaBytes:
 			return fmt.Sprintf("%q has a quota of %d bytes, history included. Delete keys, or have an administrator raise it or shorten the retention", subject, d.Bound)
 		case fsm.LimitQuotaLockBytes:
-			return fmt.Sprintf("locks under %q have used up their quota of %d bytes. A name counts while it has a key, and for 10 minutes after a release or a day after an expiry. Use the same names again, wait, or have an administrator raise --max-bytes above this quota", subject, d.Bound)
+			return fmt.Sprintf("locks under %q have used up their quota of %d bytes. A name counts while it has a key, and for 10 minutes after a release or a day after an expiry. Use the same names again and wait for no lock with a value, or have an administrator raise --max-bytes above this quota", subject, d.Bound)
 		case "value":
 			return fmt.Sprintf("the value of %q is longer than %d bytes. Store large data elsewhere, or raise --max-value", subject, d.Bound)
 		}

@@ -2328,7 +2328,7 @@ components:
         maxLockBytes:
           type: integer
           format: int64
-          description: The limit of `lockBytes`, at which new names can't be locked. It follows from the quota.
+          description: The limit of `lockBytes`, at which new names can't be locked, and nobody can wait with a value. It follows from the quota.
 
     PolicyChange:
       description: The settings of a policy. In a request, 0 turns one off, and an absent one stays.
