@@ -37,6 +37,6 @@ const MaxRenewing = maxRenewing
 // DialLinks makes c use links over the connections of dial. Other calls still use Config.Transport.
 func (c *Client) DialLinks(dial func(address string) (net.Conn, error)) {
 	connect := func(_ context.Context, _, address string) (net.Conn, error) { return dial(address) }
-	c.cfg.PlainHTTP = false
+	c.cfg.PlainHTTP, c.plain = false, nil
 	c.cfg.Transport = &http.Transport{DialContext: connect, DialTLSContext: connect, TLSClientConfig: &tls.Config{}}
 }

@@ -244,6 +244,8 @@ func bubbled() map[string]string {
 		"cluster/simsnapshot_test.go":  "a story told in bubbles",
 		"cluster/simstart_test.go":     "a story told in bubbles",
 		"cluster/simtakeover_test.go":  "stories told in bubbles",
+		"cluster/simheadstart_test.go": "stories told in bubbles",
+		"cluster/simdisk_test.go":      "the disk of the simulation",
 		"cluster/simchecks_test.go":    "checks of the simulation",
 		"cluster/simelections_test.go": "elections of the simulation",
 		"cluster/simhold_test.go":      "a story told in bubbles",
