@@ -62,6 +62,11 @@ func startWithClient(t testing.TB) (*Server, *fencekv.Client) {
 // If this fails, a node that shuts down cuts off the calls on its links.
 func TestStopAnswersLinks(t *testing.T) {
 	s, c := startWithClient(t)
+	await(t, "a link", func() bool { // after a failed Upgrade, the client uses plain HTTP for a while
+		must(c.Get(t.Context(), "k"))
+		metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics}))
+		return strings.Contains(string(metrics.Body), "\nfencekv_links 1\n")
+	})
 	body, upload := io.Pipe()
 	stopped := make(chan error)
 	go func() {
