@@ -42,11 +42,7 @@ func (d *draft) leaseIsOver(resource string) {
 func (d *draft) endLease(resource string) {
 	f := d.s.Fence(resource)
 	lock, revision := f.Lock, d.nextRevision()
-	keepMs := int64(TokenLifeMs)
-	if k := d.s.LeaseKeyOf(f); k != nil && k.Replace { // a value with a TTL has no holder that could be late
-		keepMs = ReleasedFenceMs
-	}
-	d.unlock(f, false, keepMs)
+	d.unlock(f, false, TokenLifeMs)
 	d.addEffectEvent(Decision{
 		Op: KindAcquire, Code: Expired, Resource: resource, Revision: revision,
 		Token: lock.Token, MaxToken: f.MaxToken, Issued: f.Issued,

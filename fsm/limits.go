@@ -69,8 +69,7 @@ const (
 	TokenLifeMs = 24 * 3_600_000
 
 	// ReleasedFenceMs is how long a fence is kept after its lock was released. That is shorter,
-	// because a worker that has released its lock has finished. It also applies after a value with a
-	// TTL has expired.
+	// because a worker that has released its lock has finished.
 	ReleasedFenceMs = 600_000
 
 	// DeletedKeptMs is how long the history of a deleted key is kept. Until then the key can be

@@ -222,11 +222,7 @@ func (m *model) passTime(tick bool) {
 func (m *model) expire(resource string) {
 	f := m.fences[resource]
 	lock := f.Lock
-	keep := 24 * time.Hour
-	if key := m.leaseKeys[nameOf(resource, lock.RequestID)]; key != nil && key.Replace {
-		keep = 10 * time.Minute
-	}
-	m.unlock(f, keep)
+	m.unlock(f, 24*time.Hour)
 	m.event(fsm.Decision{
 		Op: fsm.KindAcquire, Outcome: fsm.OutcomeApplied, Code: fsm.Expired, Resource: resource,
 		Revision: m.header.Revision, Holder: lock.Holder, Token: lock.Token,

@@ -65,14 +65,3 @@ func TestLeaseKeyCountsInFull(t *testing.T) {
 		t.Errorf("grown beyond its quota: %+v", p)
 	}
 }
-
-// If this fails, a team whose values expire leaves a day's worth of fences, and can soon write no more.
-func TestExpiredValuesFreeTheirSpace(t *testing.T) {
-	w := newLevel2(t, "c")
-	token := w.next(withTTL("sessions/1", "v")).Token
-	w.pass(10_000)
-	if w.pass(fsm.ReleasedFenceMs); w.s.Counts().Bytes != 0 {
-		t.Errorf("%d bytes are left", w.s.Counts().Bytes)
-	}
-	w.is(w.put("late", "sessions/1", "late", token), fsm.OutcomeRefused, fsm.TokenNotIssued)
-}
