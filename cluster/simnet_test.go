@@ -199,8 +199,15 @@ func (net *simNet) address(name string) string {
 	return simAddress(net.place(name), simPeerPort).String()
 }
 
+// currentNames is names for the goroutines of nodes. A story may add or move machines while they run.
+func (net *simNet) currentNames() []string {
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	return net.names
+}
+
 func (net *simNet) nameAt(address string) string {
-	for i, name := range net.names {
+	for i, name := range net.currentNames() {
 		if strings.HasPrefix(address, simAddress(i, simPeerPort).String()) {
 			return name
 		}
@@ -308,7 +315,7 @@ func (net *simNet) greet(from string) func(context.Context, string, raft.ServerI
 // askJoin asks the leader directly. A real node asks any node, which forwards the request.
 func (net *simNet) askJoin(from string) func(context.Context, string, cluster.Joiner) (cluster.Joined, error) {
 	return func(ctx context.Context, _ string, joiner cluster.Joiner) (cluster.Joined, error) {
-		for _, to := range net.names {
+		for _, to := range net.currentNames() {
 			node := net.node(to)
 			if node == nil || !node.IsLeader() {
 				continue
