@@ -112,10 +112,10 @@ func (d *draft) checkLeaseKey(k *LeaseKey, w *Waiter, resource string) *Decision
 }
 
 // RefusesValue returns why the store would not write the key of op any more, or nil. An acquire that
-// waits leaves its queue for that reason when its turn comes.
-func (s *State) RefusesValue(op *Acquire) *Decision {
-	b := &Batch{draft: draft{s: s}, cmd: &Command{Op: op}} // the checks only read s
-	return b.checkLeaseKey(op.leaseKey(b), &Waiter{Holder: op.Holder}, op.Resource)
+// waits leaves its queue for that reason when its turn comes. r is its request.
+func (s *State) RefusesValue(r Request, op *Acquire) *Decision {
+	b := &Batch{draft: draft{s: s}, cmd: &Command{Request: r, Op: op}} // the checks only read s
+	return b.checkLeaseKey(op.leaseKey(b), &Waiter{Holder: op.Holder, Principal: r.Author}, op.Resource)
 }
 
 // replaces reports whether the acquire takes the place of the lease on its resource.
@@ -179,7 +179,7 @@ func (d *draft) setLeasedValue(key string, data []byte, lock *Lock, a Attributes
 	if v.Deleted {
 		next.DeletedMs = d.s.clockMs
 	} else if d.s.policies.Len() > 0 {
-		d.checkQuotas([]*Entry{next}) // it has passed before the grant, but may have to drop its earlier values
+		d.fitQuotas([]*Entry{next}) // the check before the grant has shown that it can fit
 	}
 	d.setEntry(next)
 }

@@ -167,7 +167,7 @@ func TestWaiterLeavesIfSchemaChanges(t *testing.T) {
 	w.is(w.do("c", checkedAgain), fsm.OutcomeWaiting, fsm.Waiting)
 	w.do("release", &fsm.Release{Resource: "web/", LeaseID: "a"})
 	w.has("web/addr", "c")
-	w.is(*w.s.RefusesValue(register("b", 0)), fsm.OutcomeRefused, fsm.SchemaChanged)
+	w.is(*w.s.RefusesValue(fsm.Request{}, register("b", 0)), fsm.OutcomeRefused, fsm.SchemaChanged)
 }
 
 // If this fails, the next of a queue overtakes an earlier waiter when the first one leaves.

@@ -32,8 +32,10 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	if refusal := b.checkAcquireQuota(op.Resource, op.Slots); refusal != nil {
 		return *refusal
 	}
-	if refusal := b.checkLockQuota(op.Resource); refusal != nil && key != nil {
-		return *refusal
+	if key != nil {
+		if refusal := b.checkLockQuota(op.Resource); refusal != nil {
+			return *refusal
+		}
 	}
 	if refusal := b.checkAcquireSize(op.Resource, w, key, choice, 0); refusal != nil {
 		return *refusal

@@ -58,9 +58,9 @@ func (t *keyTable) charge(key string, more Usage) {
 	}
 }
 
-// checkQuotas refuses writes that would grow beyond a quota. As in a full store, their keys first lose
-// the earlier values that nobody was promised.
-func (d *draft) checkQuotas(entries []*Entry) *Decision {
+// fitQuotas makes writes fit their quotas, or returns a refusal. As in a full store, their keys lose the
+// earlier values that nobody was promised, if that is needed.
+func (d *draft) fitQuotas(entries []*Entry) *Decision {
 	for {
 		refusal := d.findExceededQuota(entries)
 		if refusal == nil {
@@ -114,11 +114,11 @@ func (d *draft) findExceededQuota(entries []*Entry) *Decision {
 	return nil
 }
 
-// checkLeasedQuota is checkQuotas for the write that a grant to w makes.
+// checkLeasedQuota is fitQuotas for the write that a grant to w makes.
 func (d *draft) checkLeasedQuota(put *Put, w *Waiter, reason string) *Decision {
 	if d.s.policies.Len() == 0 {
 		return nil
 	}
 	v := Value{Attributes: &Attributes{ContentType: put.ContentType, Holder: w.Holder, Author: w.Principal, Reason: reason}, Data: put.Value}
-	return d.checkQuotas([]*Entry{d.s.Entry(put.Key).successor(put.Key, v, d.s.settings.History)})
+	return d.fitQuotas([]*Entry{d.s.Entry(put.Key).successor(put.Key, v, d.s.settings.History)})
 }

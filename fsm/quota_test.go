@@ -65,3 +65,19 @@ func TestLeaseKeyCountsInFull(t *testing.T) {
 		t.Errorf("grown beyond its quota: %+v", p)
 	}
 }
+
+// If this fails, a waiter whose value no longer fits its quota is told that somebody holds the lock.
+func TestRefusesValueCountsRequest(t *testing.T) {
+	w := newLevel2(t, "c")
+	w.next(&fsm.SetPolicy{Prefix: "web/", MaxBytes: 1000})
+	op := withTTL("web/addr", "")
+	for w.s.RefusesValue(fsm.Request{}, op) == nil {
+		op.Put.Value = append(op.Put.Value, 'v')
+	}
+	op.Put.Value = op.Put.Value[1:] // the largest that fits
+	for _, r := range []fsm.Request{{Author: "web"}, {Reason: "start"}} {
+		if why := w.s.RefusesValue(r, op); why == nil || why.Limit != fsm.LimitQuotaBytes {
+			t.Errorf("with %+v, the refusal is %+v", r, why)
+		}
+	}
+}

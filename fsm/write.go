@@ -140,7 +140,7 @@ func (d *draft) checkValueSize(op Op) *Decision {
 // adds besides entries.
 func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 	if d.s.policies.Len()+d.s.retained.Len() > 0 && slices.ContainsFunc(entries, func(e *Entry) bool { return !e.Now.Deleted }) {
-		if refusal := d.checkQuotas(entries); refusal != nil {
+		if refusal := d.fitQuotas(entries); refusal != nil {
 			return refusal
 		}
 		for _, e := range entries {

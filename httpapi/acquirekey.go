@@ -42,8 +42,8 @@ func (a *access) requireKey(c *call, op *fsm.Acquire) error {
 
 // explainRefusedValue replaces the refusal of an acquire that has waited, if the store would not write
 // its key any more. That is a better reason than that somebody holds the lock.
-func explainRefusedValue(state *fsm.State, op *fsm.Acquire, d *fsm.Decision) {
-	if why := state.RefusesValue(op); why != nil && d.Code == fsm.LockHeld {
+func explainRefusedValue(state *fsm.State, acquire *fsm.Command, d *fsm.Decision) {
+	if why := state.RefusesValue(acquire.Request, acquire.Op.(*fsm.Acquire)); why != nil && d.Code == fsm.LockHeld {
 		why.Op, why.Resource, why.RequestID, why.ClockMs = d.Op, d.Resource, d.RequestID, d.ClockMs
 		*d = *why
 	}

@@ -88,7 +88,7 @@ func (h *Handler) submitWaiting(w http.ResponseWriter, c *call, acquire *fsm.Com
 	decision, err := h.schemas.Propose(c.Context(), h.node, proposeTimeout, acquire)
 	if err == nil && decision.Outcome == fsm.OutcomeWaiting {
 		waiting := decision
-		decision, err = h.awaitLock(ctx, c, patience, acquire.Op.(*fsm.Acquire), &waiting)
+		decision, err = h.awaitLock(ctx, c, patience, acquire, &waiting)
 		if errors.Is(err, errStillWaiting) {
 			h.sendStillWaiting(w, &waiting, wait-time.Since(start))
 			return nil
@@ -115,7 +115,7 @@ func (h *Handler) sendStillWaiting(w http.ResponseWriter, waiting *fsm.Decision,
 
 // awaitLock returns the final decision on an acquire that waits. The wait also ends when the caller
 // may not have the lock any more.
-func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration, op *fsm.Acquire, waiting *fsm.Decision) (fsm.Decision, error) {
+func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration, acquire *fsm.Command, waiting *fsm.Decision) (fsm.Decision, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	decision, err := h.node.Await(ctx, waiting.Resource, waiting.RequestID)
@@ -130,7 +130,7 @@ func (h *Handler) awaitLock(ctx context.Context, c *call, patience time.Duration
 		// It may have had the lock just before the restore, which has left no record of that.
 		return decision, &problem{code: wire.CodeOutcomeUnknown, unknown: true, detail: "a restore has ended all locks and waits. Ask for the lock again"}
 	}
-	explainRefusedValue(state, op, &decision)
+	explainRefusedValue(state, acquire, &decision)
 	return decision, h.access.check(c, h.node.Access()) // a better reason than that somebody holds the lock
 }
 
