@@ -133,6 +133,7 @@ func (a *announcer) announceTo(servers []raft.Server, record []byte) (told []raf
 type announceReply struct {
 	Elsewhere string      // address of the process that has replaced the caller; empty if there is none
 	Places    addressBook // addresses of the other members; the caller may have missed changes
+	Committed addressBook // those in the state; a caller that knows a copy of the leader gets no entries
 
 	Introduction introduction
 }
@@ -154,9 +155,8 @@ func (a *announcer) announceToOne(ctx context.Context, s raft.Server, record []b
 		a.fail(copiedTo(reply.Elsewhere)) // without a proof, this node may try again
 	}
 	a.members.rememberIntroduction(s.ID, reply.Introduction)
-	for id, at := range reply.Places {
-		a.peers.update(false, &fsm.Member{ServerID: string(id), RaftAddress: string(at.Address), Moves: at.Moves})
-	}
+	a.peers.update(false, slices.DeleteFunc(reply.Places.records(), a.contradicted)...)
+	a.peers.update(true, reply.Committed.records()...)
 	return nil
 }
 
@@ -187,7 +187,9 @@ func (a *announcer) serveAnnounce(ctx context.Context, from raft.ServerID, paylo
 		}
 	}
 	if known == announced.RaftAddress {
-		return json.Marshal(announceReply{Places: *a.peers.others.Load(), Introduction: a.members.introduce()})
+		return json.Marshal(announceReply{
+			Places: *a.peers.others.Load(), Committed: a.peers.committedIn(a.store.head.Load()), Introduction: a.members.introduce(),
+		})
 	}
 	// A follower may be the last to know, so it only trusts what is committed.
 	if leads || m != nil && m.ServerID == string(from) && m.RaftAddress == known && m.Moves >= announced.Moves {

@@ -30,6 +30,7 @@ type finder struct {
 func (f *finder) run() {
 	for f.life.pause(tickEvery / 2) {
 		if f.members.hasLeader() {
+			f.peers.settle()
 			continue
 		}
 		var looking sync.WaitGroup
@@ -62,13 +63,14 @@ func (f *finder) lookAt(url, name string) {
 	}
 }
 
-// contradicts reports whether a member announces a move to another URL than the configuration names,
-// while the whole cluster may be moving. It may be an old copy. Without a leader to decide, some nodes
-// could adopt the copy and others the original, and both groups could elect a leader.
+// contradicts reports whether m, the news of a move, lacks the URL that the configuration names, while the
+// whole cluster may be moving. It may be about an old copy. Without a leader to decide, some nodes could
+// adopt the copy and others the original, and both groups could elect a leader.
 //
-// A node that has stayed at its address may have an old list of URLs, and believes the announcement.
+// A node that has not just moved may have an old list of URLs, and believes the news.
 func (f *finder) contradicts(m *fsm.Member) bool {
-	url, named := f.urls[m.Name]
-	moves := string(f.peers.addressOf(raft.ServerID(m.ServerID))) != m.RaftAddress
-	return moves && named && url != m.HTTPAddress && f.peers.moved && !f.members.hasLeader()
+	id := raft.ServerID(m.ServerID)
+	url, named := f.urls[NameOf(id)]
+	moves := string(f.peers.addressOf(id)) != m.RaftAddress
+	return moves && named && url != m.HTTPAddress && f.peers.unsettled.Load() && !f.members.hasLeader()
 }

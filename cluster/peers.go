@@ -28,6 +28,12 @@ type memberAddress struct {
 	Moves   uint64
 }
 
+// ownAddress is the record under keyOwnAddress.
+type ownAddress struct {
+	memberAddress
+	Unsettled bool `json:",omitempty"` // the node has heard no leader since it moved
+}
+
 // addressBook has the addresses of the members, by server ID. The node keeps them outside the
 // replicated state, because it needs them before it hears a leader: members that have moved must
 // find each other to elect one.
@@ -37,6 +43,14 @@ type memberAddress struct {
 // followerReplication.peer without its lock).
 type addressBook map[raft.ServerID]memberAddress
 
+// records returns the addresses as member records without URLs.
+func (b addressBook) records() (records []*fsm.Member) {
+	for id, at := range b {
+		records = append(records, &fsm.Member{ServerID: string(id), RaftAddress: string(at.Address), Moves: at.Moves})
+	}
+	return records
+}
+
 // peers calls the other members, and keeps the address book: where each member is reached.
 type peers struct {
 	members *membership
@@ -45,10 +59,10 @@ type peers struct {
 	log     hclog.Logger
 	fail    func(error) // ends the node
 
-	own    memberAddress               // where this node is reached; set before Raft starts
-	moved  bool                        // own is not where it ran last; set with own
-	moving sync.Mutex                  // held to change others
-	others atomic.Pointer[addressBook] // where the others are
+	own       memberAddress               // where this node is reached; set before Raft starts
+	unsettled atomic.Bool                 // see ownAddress
+	moving    sync.Mutex                  // held to change others
+	others    atomic.Pointer[addressBook] // where the others are
 }
 
 func newPeers(members *membership, caller transport.Caller, stable raft.StableStore, log hclog.Logger, fail func(error)) *peers {
@@ -64,15 +78,26 @@ func (p *peers) open(address raft.ServerAddress) error {
 		return err
 	}
 	p.others.Store(&others)
-	var former memberAddress
-	if err := loadRecord(p.stable, keyOwnAddress, &former); err != nil {
+	var own ownAddress
+	if err := loadRecord(p.stable, keyOwnAddress, &own); err != nil {
 		return err
 	}
-	p.own = memberAddress{Address: address, Moves: former.Moves}
-	if p.moved = former.Address != "" && former.Address != address; p.moved {
-		p.own.Moves++
+	if own.Address != "" && own.Address != address {
+		own.Moves++
+		own.Unsettled = true
 	}
-	return saveRecord(p.stable, keyOwnAddress, p.own)
+	own.Address = address
+	p.own = own.memberAddress
+	p.unsettled.Store(own.Unsettled)
+	return saveRecord(p.stable, keyOwnAddress, own)
+}
+
+// settle records that this node has heard a leader at its address. If that can't be saved, the next call
+// tries again.
+func (p *peers) settle() {
+	if p.unsettled.Load() && saveRecord(p.stable, keyOwnAddress, ownAddress{memberAddress: p.own}) == nil {
+		p.unsettled.Store(false)
+	}
 }
 
 func (p *peers) call(ctx context.Context, s raft.Server, method byte, payload []byte) ([]byte, error) {
@@ -131,14 +156,17 @@ func (p *peers) addressOf(id raft.ServerID) raft.ServerAddress {
 }
 
 // updateFromState adopts the addresses in the committed member records.
-func (p *peers) updateFromState(head *fsm.Head) {
-	var records []*fsm.Member
+func (p *peers) updateFromState(head *fsm.Head) { p.update(true, p.committedIn(head).records()...) }
+
+// committedIn returns the addresses in the committed member records.
+func (p *peers) committedIn(head *fsm.Head) addressBook {
+	committed := addressBook{}
 	for _, s := range p.members.servers() {
 		if record := head.Member(NameOf(s.ID)); record != nil {
-			records = append(records, record)
+			committed[raft.ServerID(record.ServerID)] = memberAddress{raft.ServerAddress(record.RaftAddress), record.Moves}
 		}
 	}
-	p.update(true, records...)
+	return committed
 }
 
 // update adopts the addresses of members that have moved since they were last found. If two

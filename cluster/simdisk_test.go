@@ -123,6 +123,13 @@ func (net *simNet) copyData(from, to string) {
 	}
 }
 
+// forgetLast removes the machine that copyData has added. It must be down.
+func (net *simNet) forgetLast() {
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	net.names = net.names[:len(net.names)-1]
+}
+
 // simSnapshots keeps the newest snapshots. One that is being written when the node
 // crashes is lost, as it is on a disk.
 type simSnapshots struct {

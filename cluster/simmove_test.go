@@ -58,28 +58,48 @@ func TestAllAddressesChange(t *testing.T) {
 // If this fails, an old copy of a node takes the place of the original while the whole cluster moves.
 // With one other member it would be a majority.
 func TestOldCopyWhileAllMove(t *testing.T) {
-	runStory(t, func(w *simWorld, net *simNet) bool {
-		if _, err := w.put(w.awaitLeader(""), "r1"); err != nil {
-			return false
-		}
-		net.crashAll()
-		net.copyData("n2", "copy")
-		net.rotateAddresses()
-		net.start("copy")
-		net.start("n1")
-		time.Sleep(10 * time.Second)
-		if slices.ContainsFunc([]*cluster.Node{net.node("copy"), net.node("n1")}, (*cluster.Node).IsLeader) {
-			t.Fatal("n1 and the copy of n2 have elected a leader")
-		}
-		net.start("n2")
-		time.Sleep(time.Second)
-		net.start("n3")
-		w.awaitCopied("copy")
-		net.crash("n3") // so that the original is needed
-		time.Sleep(3 * time.Second)
-		if _, err := w.put(w.awaitLeader("n3"), "r2"); err != nil {
-			t.Errorf("write with the original: %v", err)
-		}
-		return true
-	})
+	for name, before := range map[string]func(net *simNet){
+		"at once": func(*simNet) {},
+		"after another restart": func(net *simNet) {
+			net.start("n1")
+			time.Sleep(time.Second)
+			net.crash("n1")
+		},
+		"with a replica that stays": func(net *simNet) { net.start("r1") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runStoryOf(t, []string{"n1", "n2", "n3", "r1"}, func(w *simWorld, net *simNet) bool {
+				w.agree("at the beginning")
+				net.crashAll()
+				net.copyData("n2", "copy")
+				net.rotateAddresses()
+				before(net)
+				w.keepCopyOut()
+				return true
+			})
+		})
+	}
+}
+
+// keepCopyOut starts the copy of n2 before the voters. The original must become the member.
+func (w *simWorld) keepCopyOut() {
+	net := w.net
+	net.start("copy")
+	net.start("n1")
+	time.Sleep(10 * time.Second)
+	if slices.ContainsFunc([]*cluster.Node{net.node("copy"), net.node("n1")}, (*cluster.Node).IsLeader) {
+		w.t.Fatal("n1 and the copy of n2 have elected a leader")
+	}
+	net.start("n2")
+	time.Sleep(time.Second)
+	net.start("n3")
+	w.awaitCopied("copy")
+	net.crash("n3") // so that the original is needed
+	time.Sleep(3 * time.Second)
+	if _, err := w.put(w.awaitLeader("n3"), "r2"); err != nil {
+		w.t.Errorf("write with the original: %v", err)
+	}
+	net.forgetLast()
+	w.recover()
+	w.agree("without the copy")
 }

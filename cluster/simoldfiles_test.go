@@ -38,11 +38,9 @@ func (w *simWorld) tokenOf(resource string) uint64 {
 // saveDisk copies the data of a stopped node. The returned function stops it and puts the copy back.
 func (net *simNet) saveDisk(name string) (revert func()) {
 	net.copyData(name, "saved")
-	net.mu.Lock()
-	defer net.mu.Unlock()
+	net.forgetLast()
 	saved := net.nodes["saved"].stores
 	saved.Log.(*simLog).owner = name
-	net.names = net.names[:len(net.names)-1]
 	return func() {
 		net.crash(name)
 		net.nodes[name].stores = saved

@@ -147,6 +147,14 @@ var bugs = []bug{
 		file: "cluster/memberchanges.go", old: "if !c.members.has(s.ID) {", new: `if s.ID == "" {`,
 	},
 	{
+		what: "a cluster that starts from old files issues tokens again",
+		file: "cluster/continuity.go", old: "e.Bool(c.fresh.age() != UnknownAge)", new: "e.Bool(true)",
+	},
+	{
+		what: "an old copy of a node replaces the original while all nodes move",
+		file: "cluster/finder.go", old: "return moves && named &&", new: "return moves && !named &&",
+	},
+	{
 		what: "a node that crashes at the end of a log segment loses the last entry",
 		file: "cluster/storage/wal.go", old: "time.Now(), next-1, tail.index", new: "time.Now(), next-2, tail.index",
 	},
