@@ -134,7 +134,7 @@ func checkCertificates(c *Check, f *facts) string {
 		}
 		lives[what] = left
 	}
-	for _, n := range f.nodes {
+	for _, n := range f.asked() {
 		if refused, ok := errors.AsType[*tls.CertificateVerificationError](n.Err); ok {
 			c.add(Fail, certificateAdvice(refused.Err), "The certificate of %s is refused: %v.", n, refused.Err)
 		}

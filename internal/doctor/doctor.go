@@ -67,10 +67,14 @@ type node struct {
 
 // facts are all that the checks see.
 type facts struct {
-	nodes []node
-	seen  []node // those with a Status that the check can use
-	now   time.Time
+	nodes  []node
+	strays []node // see survey.Node.Stray
+	seen   []node // those nodes with a Status that the check can use
+	now    time.Time
 }
+
+// asked returns the nodes and the stray addresses.
+func (f *facts) asked() []node { return slices.Concat(f.nodes, f.strays) }
 
 // commits reports whether the cluster commits writes. One ready member proves it.
 func (f *facts) commits() bool {
@@ -92,7 +96,15 @@ func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
 	return diagnose(nodes, time.Now())
 }
 
-func diagnose(nodes []node, now time.Time) *Report {
+func diagnose(asked []node, now time.Time) *Report {
+	var nodes, strays []node
+	for _, n := range asked {
+		if n.Stray {
+			strays = append(strays, n)
+		} else {
+			nodes = append(nodes, n)
+		}
+	}
 	report := &Report{Result: Pass}
 	for _, check := range []struct {
 		name   string
@@ -111,7 +123,7 @@ func diagnose(nodes []node, now time.Time) *Report {
 		{"versions", hasFormed, checkVersions},
 		{"protection", hasState, checkProtection},
 	} {
-		f := &facts{nodes: nodes, now: now}
+		f := &facts{nodes: nodes, strays: strays, now: now}
 		var unseen []string
 		for _, n := range nodes {
 			if n.Status != nil && check.usable(n.Status) {

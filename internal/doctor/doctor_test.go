@@ -129,3 +129,25 @@ func expiring(e wire.Expiry) func(*node) {
 	e.Principal, e.Kind, e.State = "web", "secret", wire.ExpiryExpiring
 	return func(n *node) { n.Status.Expiring = []wire.Expiry{e} }
 }
+
+// If this fails, the doctor takes a silent address for one more node.
+func TestStrayAddressIsNoNode(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	nodes := append(healthy(now), node{Node: &survey.Node{Address: "https://new", Err: syscall.ECONNREFUSED, Stray: true}})
+	says := func(wants ...string) {
+		t.Helper()
+		text := diagnose(nodes, now).String()
+		for _, want := range wants {
+			if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
+				t.Errorf("no %q in\n%s", want, text)
+			}
+		}
+	}
+	says("Can't ask https://new", "10 pass, 1 warn")
+	for _, n := range nodes[:3] {
+		n.Status.Backup = nil
+	}
+	says("No node makes backups")
+	nodes[2].Err, nodes[2].Status, nodes[2].ready = syscall.ECONNREFUSED, nil, false
+	says("2 of 3 nodes", "It may be the new address of n3.", "not checked n3 0 pass")
+}

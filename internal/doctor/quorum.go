@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/internal/platform"
 )
@@ -52,7 +53,7 @@ func checkQuorum(c *Check, f *facts) string {
 		c.add(Warn, "For production, run three nodes. Add them with `fencekv serve --join`.",
 			"With fewer than 3 voters, any failure stops all writes.")
 	}
-	for _, n := range f.nodes {
+	for _, n := range f.asked() {
 		explainNode(c, f, n)
 	}
 	return fmt.Sprintf("All %d voters are ready, and %s leads.", voters, leader)
@@ -95,7 +96,7 @@ func explainNode(c *Check, f *facts, n node) {
 	case untrusted:
 		c.add(Warn, "", "%s can't be asked: see certificates.", who)
 	case n.Err != nil && n.Member == nil:
-		c.add(Warn, "Check the address, and that the node runs. --addr can name several nodes.", "Can't ask %s: %v.", who, n.Err)
+		c.add(Warn, "Check the address, and that the node runs. --addr can name several nodes.", "Can't ask %s: %v.%s", who, n.Err, guessOwner(f))
 	case errors.Is(n.Err, platform.ErrRefused):
 		c.add(Warn, fmt.Sprintf("Start %s. The end of its log says why it stopped.", n), "%s refuses connections.", who)
 	case n.Err != nil:
@@ -118,6 +119,21 @@ func explainNode(c *Check, f *facts, n node) {
 	case !n.Member.Voter && !n.Member.Replica:
 		c.add(Warn, "A new node gets its vote once it has caught up.", "%s has no vote yet.", n)
 	}
+}
+
+// guessOwner names the members that a stray address may belong to. A member's new address is on record
+// only once it has run there.
+func guessOwner(f *facts) string {
+	var silent []string
+	for _, n := range f.nodes {
+		if n.Member != nil && n.Err != nil {
+			silent = append(silent, n.Name)
+		}
+	}
+	if len(silent) == 0 {
+		return ""
+	}
+	return " It may be the new address of " + strings.Join(silent, " or ") + "."
 }
 
 // checkLag relies on the probe: a ready node has applied all that was committed when it was asked.

@@ -25,6 +25,10 @@ type Node struct {
 	Member   *wire.Member // nil if it is not known to be one
 	Withheld bool         // the credential was not sent, because Address is not safe
 
+	// Stray is set for a given address that is silent, and that no member has on record. It may be a typo,
+	// a tunnel, or the new address of a member that is down. So it does not count as one more node.
+	Stray bool
+
 	Err    error               // why it did not answer
 	Status *wire.Status        // nil if it did not answer, or only with a wire.ShortStatus
 	Body   []byte              // the status as it was sent, even a short one

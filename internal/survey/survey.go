@@ -46,7 +46,10 @@ func Ask(ctx context.Context, cfg Config) ([]*Node, error) {
 	if cfg.Socket != nil {
 		given = append(given, &Node{Address: socketAddress, base: "http://localhost", transport: cfg.Socket, timeout: cfg.Timeout})
 	}
-	for _, endpoint := range cfg.Endpoints {
+	for i, endpoint := range cfg.Endpoints {
+		if slices.Contains(cfg.Endpoints[:i], endpoint) {
+			continue
+		}
 		n := s.newNode(endpoint)
 		url, err := wire.ParseEndpoint(endpoint)
 		if err == nil && n.credential != "" {
@@ -118,6 +121,7 @@ func (s *survey) result(ctx context.Context, given []*Node) (nodes []*Node) {
 			continue // a second way to the same node
 		}
 		if !slices.ContainsFunc(members, func(m wire.Member) bool { return n.is(m) || n.Address == m.HTTPAddress || s.isSilentAlias(ctx, n, m) }) {
+			n.Stray = n.Err != nil && len(members) > 0
 			nodes = append(nodes, n)
 		}
 	}

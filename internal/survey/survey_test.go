@@ -109,3 +109,26 @@ func TestEachMemberOnce(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+// If this fails, a member that is down also counts under its new address, which it could not announce.
+func TestStrayAddresses(t *testing.T) {
+	known := []string{"https://a", "https://b", "https://old"}
+	n := &network{nodes: map[string]wire.Status{"https://a": status("n1", 1, known...), "https://b": status("n2", 1, known...)}}
+	for endpoints, want := range map[string][]string{
+		"https://a https://b https://new":   {"n1 false", "n2 false", "n3 false", "https://new true"},
+		"https://a https://new https://new": {"n1 false", "n2 false", "n3 false", "https://new true"},
+		"https://new":                       {"https://new false"}, // nobody knows the members
+	} {
+		nodes, err := n.ask(t, false, strings.Fields(endpoints)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, n := range nodes {
+			got = append(got, fmt.Sprint(n, " ", n.Stray))
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s: %s", endpoints, diff)
+		}
+	}
+}
