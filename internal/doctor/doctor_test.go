@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/survey"
 )
@@ -150,4 +152,19 @@ func TestStrayAddressIsNoNode(t *testing.T) {
 	says("No node makes backups")
 	nodes[2].Err, nodes[2].Status, nodes[2].ready = syscall.ECONNREFUSED, nil, false
 	says("2 of 3 nodes", "It may be the new address of n3.", "not checked n3 0 pass")
+}
+
+// If this fails, access ls says nothing about a node that clients already refuse, or about its CA.
+func TestDueCertificates(t *testing.T) {
+	now := time.Unix(1e9, 0).UTC()
+	nodes := healthy(now)
+	nodes[0].Chain = []*x509.Certificate{{}, {NotAfter: now.Add(day)}}
+	nodes[1].Status, nodes[1].Err = nil, &tls.CertificateVerificationError{
+		Err: x509.CertificateInvalidError{Reason: x509.Expired, Cert: &x509.Certificate{NotAfter: now.Add(-day)}},
+	}
+	got, _ := DueCertificates([]*survey.Node{nodes[0].Node, nodes[1].Node, nodes[2].Node}, now)
+	want := []NodeCertificate{{"n2", "http", now.Add(-day), wire.ExpiryExpired}, {"n1", "ca", now.Add(day), wire.ExpiryExpiring}}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/doctor"
 	"github.com/fencekv/fencekv/internal/server"
 )
 
@@ -81,6 +82,13 @@ use --data instead.`,
 	return cmd
 }
 
+// listing is the output of access ls, which access apply also reads.
+type listing struct {
+	wire.Access
+	NodeCertificates []doctor.NodeCertificate `json:"nodeCertificates,omitempty"` // only those that need a renewal
+	UncheckedNodes   []string                 `json:"uncheckedNodes,omitempty"`   // they did not show their certificates
+}
+
 func accessListCommand(a *accessApp) *cobra.Command {
 	return &cobra.Command{
 		Use:               "ls",
@@ -89,18 +97,27 @@ func accessListCommand(a *accessApp) *cobra.Command {
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			now, err := a.access(cmd.Context())
+			c, err := a.caller()
 			if err != nil {
 				return err
 			}
-			err = a.ShowAs(&now.Access, func() term.Sheet {
+			now, err := access(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			all := listing{Access: now.Access}
+			all.NodeCertificates, all.UncheckedNodes = a.dueCertificates(cmd.Context(), c)
+			err = a.ShowAs(&all, func() term.Sheet {
 				a.warnOpen(now.AccessControl)
 				return accessSheet(now)
 			})
 			if err != nil {
 				return err
 			}
-			return a.showExpiries(now.Expiries)
+			if err := a.showExpiries(now.Expiries); err != nil {
+				return err
+			}
+			return a.showNodeCertificates(&all)
 		},
 	}
 }

@@ -173,7 +173,7 @@ func (a *accessApp) loadAccess(path string) (*wire.Access, error) {
 	if text, err = json.Marshal(document); err != nil { // YAML allows keys that are not text
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	var file wire.Access
+	var file listing
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	err = d.Decode(&file)
@@ -210,7 +210,7 @@ func (a *accessApp) loadAccess(path string) (*wire.Access, error) {
 		p.Grants = grants
 		p.Since = p.Since.UTC().Truncate(time.Millisecond) // as the store keeps it
 	}
-	return &file, checkIssuers(path, file.Issuers)
+	return &file.Access, checkIssuers(path, file.Issuers)
 }
 
 // planAccess returns the change that makes principals those of a file. The caller me stays.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -132,19 +131,9 @@ func askMembers(a *cli.App, cmd *cobra.Command, data string) ([]*survey.Node, er
 	if err != nil {
 		return nil, err
 	}
-	cfg := survey.Config{Endpoints: a.Flags.Endpoints, Client: c.Client, Timeout: a.Flags.Timeout / 3}
-	if cfg.Transport, err = client.NewTransport(a.Flags.Tls); err != nil {
-		return nil, err
+	endpoints := a.Flags.Endpoints
+	if data != "" && !cmd.Flag("addr").Changed && a.Env(cli.EnvAddr) == "" {
+		endpoints = nil
 	}
-	if data != "" {
-		cfg.Socket = cli.AdminTransport(data)
-		if !cmd.Flag("addr").Changed && a.Env(cli.EnvAddr) == "" {
-			cfg.Endpoints = nil
-		}
-	}
-	if a.Flags.Curl {
-		cfg.Transport = &cli.CurlPrinter{Next: cfg.Transport, Out: a.Stderr, Tls: a.Flags.Tls}
-	}
-	defer a.Progress.Show("asking the members")()
-	return survey.Ask(cli.Shown(cmd.Context(), wire.RouteStatus, ""), cfg)
+	return a.Survey(cli.Shown(cmd.Context(), wire.RouteStatus, ""), c, endpoints, data, a.Flags.Timeout/3)
 }
