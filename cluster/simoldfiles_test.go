@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,4 +145,40 @@ func TestWrongClockAtRestart(t *testing.T) {
 		}
 		return true
 	})
+}
+
+// If this fails, a replica that ran on while the voters went back to old files serves writes that the cluster
+// has lost, even in linearizable reads.
+func TestNewerFilesThanTheVoters(t *testing.T) {
+	for _, elections := range []int{0, 3} { // that the voters forget
+		runStoryOf(t, []string{"n1", "n2", "n3", "r1"}, func(w *simWorld, net *simNet) bool {
+			voters := net.names[:3]
+			net.setClocks(toToday, net.names...)
+			w.agree("at the beginning")
+			net.crashAll()
+			reverts := []func(){net.saveDisk("n1"), net.saveDisk("n2"), net.saveDisk("n3")}
+			w.recover()
+			for range elections {
+				w.agree("before an election")
+				net.node(w.awaitLeader("")).HandOver()
+			}
+			for i := range 10 {
+				w.tokenOf(fmt.Sprint("forgotten", i))
+			}
+			w.agree("before the voters go back")
+			for _, revert := range reverts {
+				revert()
+			}
+			for _, name := range voters {
+				net.start(name)
+			}
+			w.tokenOf("next")
+			time.Sleep(10 * time.Second)
+			if err := net.node("r1").Err(); err == nil || !strings.Contains(err.Error(), "old files") {
+				w.t.Errorf("after %d forgotten elections, the replica's error is %v", elections, err)
+			}
+			w.tokenOf("last")
+			return true
+		})
+	}
 }

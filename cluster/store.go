@@ -29,6 +29,8 @@ type store struct {
 	current atomic.Pointer[fsm.State] // nil while nobody has asked
 	head    atomic.Pointer[fsm.Head]
 
+	lastApplied atomic.Uint64 // index of the newest entry that this process has applied; snapshots don't count
+
 	changes *watch.Hub
 	earlier chan struct{} // holds a value if the next deadline may be earlier than before
 	fail    func(error)   // ends the node
@@ -112,6 +114,9 @@ func (s *store) ApplyBatch(entries []*raft.Log) []any {
 			s.fail(fmt.Errorf("apply entry %d: %w", entry.Index, err))
 		}
 		answers[i] = errBroken
+	}
+	if n := len(entries); n > 0 {
+		s.lastApplied.Store(entries[n-1].Index)
 	}
 	before := s.head.Load().Deadline
 	s.publish()

@@ -27,6 +27,8 @@ type checkedTransport struct {
 	installed *atomic.Uint64 // index of the newest snapshot that Raft has installed in this process
 	calls     chan raft.RPC  // that passed the checks, to Raft
 	heartbeat func(raft.RPC) // handles a heartbeat that passed them
+
+	checkFork func(*raft.AppendEntriesRequest) error // forkCheck.check
 }
 
 // maxTermLead is how far another node's term may be above this node's. Elections without a
@@ -152,7 +154,10 @@ func (t checkedTransport) check(call raft.RPC) error {
 		if err := checkEntries(q); err != nil {
 			return err
 		}
-		return t.checkTerm(q.Term)
+		if err := t.checkTerm(q.Term); err != nil || len(q.Entries) == 0 {
+			return err
+		}
+		return t.checkFork(q)
 	case *raft.RequestVoteRequest:
 		return t.checkTerm(q.Term)
 	case *raft.RequestPreVoteRequest:

@@ -43,6 +43,7 @@ func transportPair(t *testing.T, watch *storage.Watchdog) (checkedTransport, *ra
 		NetworkTransport: receiving, entries: raft.NewInmemStore(), members: members, peers: peersBehind(members, nil),
 		down: down, watch: watch, log: hclog.NewNullLogger(), calls: make(chan raft.RPC),
 		slot: new(snapshotSlot), installed: new(atomic.Uint64),
+		checkFork: func(*raft.AppendEntriesRequest) error { return nil },
 	}
 	go receiver.deliver()
 	t.Cleanup(func() { close(down) })

@@ -151,6 +151,10 @@ var bugs = []bug{
 		file: "cluster/continuity.go", old: "e.Bool(c.fresh.age() != UnknownAge)", new: "e.Bool(true)",
 	},
 	{
+		what: "a replica serves writes that the voters lost by starting from old files",
+		file: "cluster/forks.go", old: "if entry.Index > last {", new: "if last > 0 {",
+	},
+	{
 		what: "an old copy of a node replaces the original while all nodes move",
 		file: "cluster/finder.go", old: "return moves && named &&", new: "return moves && !named &&",
 	},
