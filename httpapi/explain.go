@@ -119,7 +119,7 @@ func staleReason(d *fsm.Decision) string {
 	case fsm.CauseDisplace:
 		return fmt.Sprintf("the lock %q has been granted too many times since, most recently at revision %d", e.Resource, e.Revision)
 	}
-	return fmt.Sprintf("the store was restored from a backup at revision %d, which ended all locks", e.Revision)
+	return fmt.Sprintf("the store was restored or recovered at revision %d, which ended all locks", e.Revision)
 }
 
 // notIssuedReason helps a caller whose token has nothing to do with the key. Most have locked

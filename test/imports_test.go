@@ -42,7 +42,7 @@ func imports() map[string][]string {
 		"internal/admit":      {"fsm", "httpapi/wire", "internal/memory"},
 		"internal/authority":  {"fsm", "internal/certs", "internal/durable"},
 		"internal/certs":      {"internal/textfile"},
-		"internal/doctor":     {"httpapi/wire", "internal/survey", "internal/platform"},
+		"internal/doctor":     {"httpapi/wire", "internal/epoch", "internal/survey", "internal/platform"},
 		"internal/survey":     {"client", "httpapi/wire"},
 		"internal/durable":    {"internal/platform"},
 		"internal/datadir":    {"internal/durable", "internal/platform"},

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/epoch"
 )
 
 // The limits of the checks. docs/cli.md lists them.
@@ -115,6 +116,11 @@ func checkClock(c *Check, f *facts) string {
 	}
 	if middle.ahead.Abs()-middle.doubt > clockOff {
 		c.add(Warn, "Check the time service (NTP) here and on the nodes.", "The nodes' clocks are %s this machine's.", signed(middle.ahead, "ahead of", "behind"))
+	}
+	limit := epoch.Least(f.now.Add(middle.ahead+clockFarOff), 0)
+	if slices.ContainsFunc(f.seen, func(n node) bool { return n.Status.Token > limit }) {
+		c.add(Warn, "Don't start the nodes from copies of their files until the clock has caught up. After `recover`, that can take two hours.",
+			"The tokens are ahead of the clock, so a start from old files would repeat them.")
 	}
 	return "The clocks agree, and none has jumped lately."
 }

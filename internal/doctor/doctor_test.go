@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/epoch"
 	"github.com/fencekv/fencekv/internal/survey"
 )
 
@@ -30,7 +31,7 @@ func healthy(now time.Time) (nodes []node) {
 
 // If this fails, the doctor misses a problem, reports one that is not there, or gives the wrong advice.
 func TestChecks(t *testing.T) {
-	now := time.Unix(1e9, 0)
+	now := time.Unix(18e8, 0)
 	in := func(d time.Duration) int64 { return now.Add(d).UnixMilli() }
 	silent := func(err error) func(*node) { return func(n *node) { n.Err, n.Status, n.ready = err, nil, false } }
 	refused := func(err error) func(*node) { return silent(&tls.CertificateVerificationError{Err: err}) }
@@ -68,6 +69,8 @@ func TestChecks(t *testing.T) {
 		{"clock", Warn, "n1 is 2s behind", 1, func(n *node) { n.Ahead = -2 * time.Second }},
 		{"clock", Fail, "n1 is 1h0m0s ahead", 1, func(n *node) { n.Ahead = time.Hour }},
 		{"clock", Pass, "agree", 1, func(n *node) { n.Ahead, n.Doubt = 1500*time.Millisecond, time.Second }},
+		{"clock", Warn, "tokens are ahead", 1, func(n *node) { n.Status.Token = epoch.Least(now.Add(time.Hour), 0) }},
+		{"clock", Pass, "agree", 1, func(n *node) { n.Status.Token = epoch.Least(now, 0) + 1000 }},
 		{"clock", Warn, "this machine", 3, func(n *node) { n.Ahead = time.Hour }},
 		{"clock", Warn, "jumped 5s back", 1, func(n *node) { n.Status.WallClock.Steps, n.Status.WallClock.LastStepMs = 1, -5000 }},
 		{"clock", Pass, "lately", 1, func(n *node) { n.Status.WallClock.Steps, n.Status.WallClock.LastStepAgoMs = 1, 601_000 }},

@@ -90,7 +90,10 @@ func (r recovered) sheet() term.Sheet {
 	}
 	lost := "none"
 	if len(r.Lost) > 0 {
-		lost = strings.Join(r.Lost, ", ") + ": wipe what is left of them"
+		lost = strings.Join(r.Lost, ", ")
+		if r.Done { // before that, one of them may turn out to have newer data
+			lost += ": move their directories away"
+		}
 	}
 	s := term.Sheet{Rows: [][]string{
 		{"done", now},
