@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/fencekv/fencekv/test/servers"
 )
@@ -181,7 +180,7 @@ func compare(ctx context.Context, o options) error {
 	for _, line := range missing {
 		fmt.Fprintf(&text, "\nSkipped: %s\n", line)
 	}
-	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make campaign NAME=comparison` on %s, with %s.", today(), strings.Join(versions, ", ")), ""))
+	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("From `make campaign NAME=comparison`, with %s.", strings.Join(versions, ", ")), ""))
 	os.Stdout.Write(text.Bytes())
 	if failed != nil || !o.write {
 		return failed
@@ -216,8 +215,6 @@ func check(ctx context.Context, o options) error {
 	fmt.Printf("played %d stories in each of %d ways\n", len(quick), len(results))
 	return errors.Join(errs...)
 }
-
-func today() string { return time.Now().UTC().Format(time.DateOnly) }
 
 // revision names the source that the binary of fencekv was built from.
 func revision() string {

@@ -50,8 +50,8 @@ func experiment(ctx context.Context, o options) error {
 	for _, t := range found {
 		fmt.Fprintf(&text, "| **%s**, %s | %d | %d | %d | %d |\n", t.way.Store, t.way.How, t.paused, t.refused, t.acknowledged, len(t.lost))
 	}
-	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("Written by `make campaign NAME=comparison` on %s: %s for each row, with %d workers.",
-		today(), found[0].ran.Round(time.Second), workers), ""))
+	fmt.Fprintf(&text, "\n%s", wrap(fmt.Sprintf("From `make campaign NAME=comparison`, with %d workers and %.0f s for each row.",
+		workers, found[0].ran.Seconds()), ""))
 	os.Stdout.Write(text.Bytes())
 	if !o.write {
 		return nil

@@ -18,13 +18,13 @@ info:
 
     - Every node takes every request.
     - Keys contain slashes. `/v1/kv/app/report` and `/v1/kv/app%2Freport` are the same key.
-    - Give each write an `Idempotency-Key`. If no answer comes, send it again with the same one.
+    - Give each write an `Idempotency-Key`. If no response comes, send it again with the same one.
     - Errors have the schema `Problem`. Programs should look at its `code` and `outcome`. Only a
       429 from a node that is flooded over HTTP/2 can come without a body.
     - Nodes refuse parameters and fields that they don't know. Clients must ignore fields that they
       don't know, because later versions add some.
     - Tokens and revisions have up to 15 digits, so they need 64 bits.
-    - `HEAD` is answered like `GET`, without the body.
+    - `HEAD` is handled like `GET`, without the body.
 servers:
   - {url: 'http://localhost:8700', description: The first node of `fencekv dev`}
 security:
@@ -513,7 +513,7 @@ paths:
       tags: [keys]
       summary: Follow the changes under a prefix
       description: |
-        The answer does not end, so read it as a stream. `Accept` chooses the format. Needs the
+        The response does not end, so read it as a stream. `Accept` chooses the format. Needs the
         right `read` on all keys with the prefix.
 
         A server-sent event has the revision as its `id`, the type as its `event`, and the JSON as
@@ -1492,7 +1492,7 @@ paths:
     get:
       operationId: getHealth
       tags: [cluster]
-      summary: Check that the process answers
+      summary: Check that the process responds
       security: []
       responses:
         '200':
@@ -1713,7 +1713,7 @@ components:
     Heartbeat:
       name: Prefer
       in: header
-      description: With `heartbeat=10`, the status is 202 if the answer takes more than 10 seconds.
+      description: With `heartbeat=10`, the status is 202 if the response takes more than 10 seconds.
       schema: {type: string}
     StateName:
       name: state
@@ -1767,7 +1767,7 @@ components:
     Consistency:
       name: consistency
       in: query
-      description: With `stale`, the node answers with what it has, and does not ask the leader.
+      description: With `stale`, the node responds with what it has, and does not ask the leader.
       schema: {type: string, enum: [linearizable, stale], default: linearizable}
     DryRun:
       name: dry-run
@@ -1820,7 +1820,7 @@ components:
       name: Request-Base
       in: header
       description: >-
-        The `Fence-Revision` of any answer from before you first sent this request. If the store has
+        The `Fence-Revision` of any response from before you first sent this request. If the store has
         forgotten the request, a resend then gets `request_expired` instead of a second write. Send
         the same one in each retry.
       schema: {type: integer, format: int64}
@@ -1836,7 +1836,7 @@ components:
         What became of the request:
 
         - `applied`: it took effect.
-        - `replayed`: it took effect earlier, and this is the answer from then.
+        - `replayed`: it took effect earlier, and this is the response from then.
         - `refused`: the store refused it, and nothing changed.
         - `not_applied`: it did not reach the store, and nothing changed.
         - `unknown`: it may have taken effect, or still may.
@@ -1888,10 +1888,10 @@ components:
       description: The request ID. The node generates one if you send none.
       schema: {type: string}
     Idempotency-Replayed:
-      description: Whether this is the answer from an earlier send.
+      description: Whether this is the response from an earlier send.
       schema: {type: boolean}
     Fencekv-Node:
-      description: The name of the node that answered.
+      description: The name of the node that responded.
       schema: {type: string}
     Fencekv-Leader:
       description: The URL of the leader, if the node knows one.
@@ -1963,7 +1963,7 @@ components:
       content:
         message/http: {}
     NoOperation:
-      description: The answer to a path or method that is not described here.
+      description: The response to a path or method that is not described here.
       headers:
         Allow: {$ref: '#/components/headers/Allow'}
         Fence-Proxied: {$ref: '#/components/headers/Fence-Proxied'}
@@ -1979,20 +1979,20 @@ components:
 
   schemas:
     Receipt:
-      description: Part of every answer to an operation that took effect.
+      description: Part of every response to an operation that took effect.
       type: object
       required: [outcome, replayed, revision, clockMs, node]
       properties:
         outcome: {type: string, x-extensible-enum: [applied]}
-        replayed: {type: boolean, description: This is the answer from an earlier send.}
+        replayed: {type: boolean, description: This is the response from an earlier send.}
         requestId: {type: string, description: Absent for a write with only a sequence number.}
         revision: {type: integer, format: int64}
         clockMs: {type: integer, format: int64, description: The cluster's own clock.}
         at: {type: string, format: date-time}
-        node: {type: string, description: The node that answered.}
+        node: {type: string, description: The node that responded.}
 
     Read:
-      description: Part of every answer to a read.
+      description: Part of every response to a read.
       type: object
       required: [storeRevision, clockMs, node]
       properties:
@@ -2002,10 +2002,10 @@ components:
           type: integer
           format: int64
           description: On a stale read, the time since the node was last known to be current.
-        node: {type: string, description: The node that answered.}
+        node: {type: string, description: The node that responded.}
 
     Written:
-      description: The answer to a put or delete.
+      description: The response to a put or delete.
       allOf:
         - $ref: '#/components/schemas/Receipt'
         - type: object
@@ -2161,7 +2161,7 @@ components:
         - $ref: '#/components/schemas/Refusals'
 
     Committed:
-      description: The answer to a transaction. All its writes have the same revision.
+      description: The response to a transaction. All its writes have the same revision.
       allOf:
         - $ref: '#/components/schemas/Receipt'
         - type: object
@@ -2432,7 +2432,7 @@ components:
           maximum: 1024
           description: >-
             Takes the lowest free one of so many locks under the prefix: `0/`, `1/` and so on.
-            `resource` in the answer names it.
+            `resource` in the response names it.
         key:
           type: string
           description: >-
@@ -2456,7 +2456,7 @@ components:
         adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
-      description: The answer to an acquire.
+      description: The response to an acquire.
       allOf:
         - $ref: '#/components/schemas/Receipt'
         - type: object
@@ -2470,7 +2470,7 @@ components:
               description: Send it as `Fence-Token` with each write.
             leaseId:
               type: string
-              description: Renews and releases the lock. No other answer has it.
+              description: Renews and releases the lock. No other response has it.
             ttlMs: {type: integer, format: int64, description: The length of the lease.}
             remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
             fence: {type: string, x-extensible-enum: [issue, write]}
@@ -2492,7 +2492,7 @@ components:
           description: Without it, the lease keeps its length.
 
     Renewed:
-      description: The answer to a renewal.
+      description: The response to a renewal.
       allOf:
         - $ref: '#/components/schemas/Receipt'
         - type: object
@@ -2516,7 +2516,7 @@ components:
         leaseId: {type: string}
 
     Changed:
-      description: The answer to the other operations on a lock, key or prefix.
+      description: The response to the other operations on a lock, key or prefix.
       allOf:
         - $ref: '#/components/schemas/Receipt'
         - type: object
@@ -2537,7 +2537,7 @@ components:
             created: {type: boolean, deprecated: true, description: Only for a report.}
 
     Purged:
-      description: The answer to a purge.
+      description: The response to a purge.
       deprecated: true
       allOf:
         - $ref: '#/components/schemas/Receipt'
@@ -2659,7 +2659,7 @@ components:
               x-extensible-enum: [not_applied, unknown]
               description: With `unknown`, the request may have taken effect, or still may.
             field: {type: string, description: The part of the request that is wrong.}
-            node: {type: string, description: The node that answered.}
+            node: {type: string, description: The node that responded.}
 
     Code:
       description: What went wrong. Each node explains a code at `/problems/{code}`.
@@ -3048,7 +3048,7 @@ components:
         - $ref: '#/components/schemas/Forecast'
 
     Restored:
-      description: The answer to a restore.
+      description: The response to a restore.
       allOf:
         - $ref: '#/components/schemas/Restoration'
         - $ref: '#/components/schemas/Receipt'
@@ -3061,7 +3061,7 @@ components:
           required: [dryRun, node]
           properties:
             dryRun: {type: boolean}
-            node: {type: string, description: The node that answered.}
+            node: {type: string, description: The node that responded.}
 
     Restoration:
       description: >-
@@ -3150,7 +3150,7 @@ components:
           description: Each replaces the one with the same name, and all its mappings.
 
     AccessChanged:
-      description: The answer to a change of access. Its revision is the new `accessRevision`.
+      description: The response to a change of access. Its revision is the new `accessRevision`.
       allOf:
         - $ref: '#/components/schemas/Receipt'
 
@@ -3294,7 +3294,7 @@ components:
         leader: {type: string, description: "Its name, if there is one."}
         term: {type: integer, format: int64}
         members: {type: array, items: {$ref: '#/components/schemas/Member'}}
-        node: {type: string, description: The node that answered.}
+        node: {type: string, description: The node that responded.}
 
     Member:
       description: One node of a cluster.
@@ -3318,7 +3318,7 @@ components:
       properties:
         level: {type: integer, format: int64}
         levelBefore: {type: integer, format: int64, description: The same if there was nothing to raise.}
-        node: {type: string, description: The node that answered.}
+        node: {type: string, description: The node that responded.}
 
     Promote:
       description: A request to give a replica a vote.
@@ -3339,7 +3339,7 @@ components:
       required: [members, node]
       properties:
         members: {type: array, items: {$ref: '#/components/schemas/MemberHealth'}}
-        node: {type: string, description: The node that answered.}
+        node: {type: string, description: The node that responded.}
 
     MemberHealth:
       description: What a member says about itself.
@@ -3551,7 +3551,7 @@ components:
         replica: {type: boolean, description: It joins without a vote.}
 
     Joined:
-      description: The answer to a join.
+      description: The response to a join.
       type: object
       required: [clusterId, servers]
       properties:
