@@ -1713,7 +1713,7 @@ components:
     Heartbeat:
       name: Prefer
       in: header
-      description: With `heartbeat=10`, the status is 202 if the response takes more than 10 seconds.
+      description: With `heartbeat=10`, a response that takes over 10 seconds has the status 202.
       schema: {type: string}
     StateName:
       name: state
@@ -1820,7 +1820,7 @@ components:
       name: Request-Base
       in: header
       description: >-
-        The `Fence-Revision` of any response from before you first sent this request. If the store has
+        The `Fence-Revision` of any response from before you first sent the request. If the store has
         forgotten the request, a resend then gets `request_expired` instead of a second write. Send
         the same one in each retry.
       schema: {type: integer, format: int64}

@@ -245,15 +245,16 @@ func (p *production) allowPlaintext() {
 	p.awaitHealthy()
 }
 
-// upgrade stops halfway for a while. A worker holds a lock all the time.
+// upgrade follows docs/upgrade.md, and stops halfway for a while. A worker holds a lock all the time.
 func (p *production) upgrade() {
+	step := p.commandsOf("docs/upgrade.md")
 	next := makeRelease(p.t, "1.0.0") + ".deb"
-	p.admin.await(p.exports + p.step("before-upgrade"))
+	p.admin.await(p.exports + step("before-upgrade"))
 	p.admin.run("systemd-run --same-dir --unit worker sh -c '" + p.exports + "exec fencekv lock job -- sleep infinity'")
 	for i, n := range p.nodes {
 		n.run("rm *.deb")
 		n.upload(next)
-		n.run(p.step("apt-get"))
+		n.run(step("apt-get"))
 		if i == 0 {
 			p.awaitTrouble("FencekvMixedVersions", "versions", "Finish the upgrade")
 		}
