@@ -33,8 +33,8 @@ func main() {
 	version := flag.String("version", "", "version such as 1.2.3 (default: the tag of the commit)")
 	platforms := flag.String("platforms", "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64", "what to build for; host is this machine")
 	out := flag.String("out", "dist", "directory for the files")
-	apache := flag.String("apache", "/usr/share/common-licenses/Apache-2.0", "file with the text of the licence")
-	licences := flag.Bool("licences", false, "only list the licences of the dependencies")
+	apache := flag.String("apache", "/usr/share/common-licenses/Apache-2.0", "file with the text of the license")
+	licences := flag.Bool("licences", false, "only list the licenses of the dependencies")
 	flag.Parse()
 
 	targets, err := parsePlatforms(*platforms)
@@ -58,13 +58,16 @@ func buildRelease(version, apache, out string, platforms []platform) error {
 		return err
 	}
 	if r.licence, err = os.ReadFile(apache); err != nil {
-		return fmt.Errorf("the text of the licence is missing: %w\nBuild on Debian, or name a copy of its file with APACHE=FILE", err)
+		return fmt.Errorf("the text of the license is missing: %w\nBuild on Debian, or name a copy of its file with APACHE=FILE", err)
 	}
 	if r.manualDir, err = os.MkdirTemp("", "fencekv-manuals"); err != nil {
 		return err
 	}
 	defer os.RemoveAll(r.manualDir)
 	if r.manPages, err = writeManuals(r.manualDir); err != nil {
+		return err
+	}
+	if r.docs, err = listDocs(); err != nil {
 		return err
 	}
 	description, err := os.ReadFile(descriptionFile)
@@ -96,6 +99,7 @@ type release struct {
 
 	manualDir string // has the man pages and completion scripts
 	manPages  []string
+	docs      []string // paths in the repository
 }
 
 // describeCommit returns the release of the current commit. Without a version or a tag, it gets a
@@ -139,7 +143,8 @@ func (r release) build(p platform, files map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	if err := writeFiles(stage, map[string][]byte{"LICENSE": r.licence, noticesFile: notices(deps)}); err != nil {
+	generated := map[string][]byte{"LICENSE": r.licence, noticesFile: notices(deps), "install.md": []byte(installPage)}
+	if err := writeFiles(stage, generated); err != nil {
 		return err
 	}
 	binary := filepath.Join(stage, "fencekv")
@@ -157,7 +162,7 @@ func (r release) build(p platform, files map[string][]byte) error {
 		}
 	}
 	add(".cdx.json", func() ([]byte, error) { return r.sbom(binary, deps) })
-	add(".tar.gz", func() ([]byte, error) { return r.archive(name, contents(p, stage)) })
+	add(".tar.gz", func() ([]byte, error) { return r.archive(name, r.contents(p, stage)) })
 	if p.os == "linux" {
 		add(".deb", func() ([]byte, error) { return r.linuxPackage("deb", p, stage) })
 		add(".rpm", func() ([]byte, error) { return r.linuxPackage("rpm", p, stage) })

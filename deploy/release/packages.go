@@ -22,13 +22,12 @@ const (
 )
 
 // contents lists the files of an archive or a package. The generated ones are in stage.
-func contents(p platform, stage string) files.Contents {
+func (r release) contents(p platform, stage string) files.Contents {
 	all := files.Contents{
 		file(filepath.Join(stage, "fencekv"), "/usr/bin/fencekv", 0o755),
 		file(filepath.Join(stage, "LICENSE"), docDir+"LICENSE", 0o644),
 		file(filepath.Join(stage, noticesFile), docDir+noticesFile, 0o644),
-		file("CHANGELOG.md", docDir+"CHANGELOG.md", 0o644),
-		file("docs/install.md", docDir+"install.md", 0o644),
+		file(filepath.Join(stage, "install.md"), docDir+"install.md", 0o644),
 		file(descriptionFile, shareDir+"openapi.yaml", 0o644),
 		file("deploy/prometheus/prometheus.yaml", shareDir+"prometheus.yaml", 0o644),
 		file("deploy/prometheus/alerts.yaml", shareDir+"alerts.yaml", 0o644),
@@ -37,20 +36,24 @@ func contents(p platform, stage string) files.Contents {
 	if p.os == "linux" {
 		all = append(all, file("deploy/systemd/fencekv.service", "/usr/lib/systemd/system/fencekv.service", 0o644))
 	}
-	return all
+	return append(all, r.docFiles()...)
 }
 
 func file(source, destination string, mode os.FileMode) *files.Content {
 	return &files.Content{Source: source, Destination: destination, FileInfo: &files.ContentFileInfo{Mode: mode}}
 }
 
-// archive returns a tar.gz that has all files in the directory dir, and the manuals in dir/share.
+// archive returns a tar.gz that has all files in the directory dir. The docs keep their subdirectories,
+// and the man pages are in dir/share.
 func (r release) archive(dir string, all files.Contents) ([]byte, error) {
 	var out bytes.Buffer
 	compressed := gzip.NewWriter(&out)
 	w := tar.NewWriter(compressed)
 	for _, f := range slices.Concat(all, r.manuals("site-functions")) {
-		name := filepath.Base(f.Destination)
+		name, isDoc := strings.CutPrefix(f.Destination, docDir)
+		if !isDoc {
+			name = filepath.Base(f.Destination)
+		}
 		if !slices.Contains(all, f) {
 			name = strings.TrimPrefix(f.Destination, "/usr/")
 		}
@@ -87,12 +90,12 @@ func (r release) linuxPackage(format string, p platform, stage string) ([]byte, 
 	var packager nfpm.Packager
 	if format == "deb" {
 		packager, info.Depends = deb.Default, []string{"passwd"}
-		info.Contents = append(contents(p, stage), file("LICENSE", docDir+"copyright", 0o644))
+		info.Contents = append(r.contents(p, stage), file("LICENSE", docDir+"copyright", 0o644))
 		info.Contents = append(info.Contents, r.manuals("vendor-completions")...)
 	} else {
 		packager, info.Depends = rpm.DefaultRPM, []string{"/bin/sh", "/usr/sbin/useradd"}
-		info.Contents = append(contents(p, stage), &files.Content{Destination: docDir, Type: files.TypeDir}, &files.Content{Destination: shareDir, Type: files.TypeDir})
-		info.Contents = append(info.Contents, r.manuals("site-functions")...)
+		info.Contents = append(r.contents(p, stage), &files.Content{Destination: docDir, Type: files.TypeDir}, &files.Content{Destination: shareDir, Type: files.TypeDir})
+		info.Contents = slices.Concat(info.Contents, r.docDirs(), r.manuals("site-functions"))
 		info.RPM.BuildHost = "localhost"
 	}
 	var out bytes.Buffer

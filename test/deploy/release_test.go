@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -63,6 +64,14 @@ func TestRelease(t *testing.T) {
 			machine.Run(t, "zgrep", "fencekv release NAME LEASE", share+"man/man1/fencekv-release.1.gz")
 			machine.Run(t, "grep", "__complete", share+"bash-completion/completions/fencekv")
 		}
+	})
+
+	t.Run("manual", func(t *testing.T) {
+		machine.NeedTools(t, "dpkg-deb")
+		installed := t.TempDir()
+		machine.Run(t, "dpkg-deb", "--extract", files+".deb", installed)
+		checkManual(t, unpacked)
+		checkManual(t, installed+"/usr/share/doc/fencekv")
 	})
 
 	t.Run("OpenAPI description", func(t *testing.T) {
@@ -147,6 +156,28 @@ func TestRelease(t *testing.T) {
 			rpm --root "$2" --erase fencekv
 			test ! -L $enabled
 			test ! -e usr/bin/fencekv
+			test ! -e usr/share/doc/fencekv
 			test -e var/lib/fencekv/data`, "sh", container, root, files+".rpm", apacheText)
 	})
+}
+
+// checkManual follows the links to pages and pictures in dir. It begins where the alerts and the
+// systemd unit send an operator.
+func checkManual(t *testing.T, dir string) {
+	t.Helper()
+	queue := []string{"install.md"}
+	alerts := machine.Run(t, "cat", machine.Path(t, "deploy/prometheus/alerts.yaml"))
+	queue = append(queue, regexp.MustCompile(`docs/alerts/\w+\.md`).FindAllString(alerts, -1)...)
+	link := regexp.MustCompile(`\]\(([^:#)]+\.(?:md|png|svg))[#)]`)
+	for i := 0; i < len(queue); i++ {
+		text, err := os.ReadFile(filepath.Join(dir, queue[i]))
+		if err != nil {
+			t.Error(err)
+		}
+		for _, match := range link.FindAllSubmatch(text, -1) {
+			if target := filepath.Join(filepath.Dir(queue[i]), string(match[1])); !slices.Contains(queue, target) {
+				queue = append(queue, target)
+			}
+		}
+	}
 }
