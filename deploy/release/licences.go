@@ -39,7 +39,7 @@ func listLicences(out io.Writer, platforms []platform) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "MODULE\tLICENCES")
+	fmt.Fprintln(w, "MODULE\tLICENSES")
 	for _, d := range deps {
 		fmt.Fprintf(w, "%s\t%s\n", d.path, strings.Join(d.licences, ", "))
 	}
@@ -118,17 +118,17 @@ func (d *dependency) identifyLicences() error {
 		}
 		matches := licensecheck.Scan(text).Match
 		if len(matches) == 0 {
-			return fmt.Errorf("%s has an unknown licence in %s\nUse another library", d.path, name)
+			return fmt.Errorf("%s has an unknown license in %s\nUse another library", d.path, name)
 		}
 		for _, match := range matches {
 			if !slices.Contains(allowedLicences, match.ID) {
-				return fmt.Errorf("%s has the licence %s\nUse a library under one of: %s", d.path, match.ID, strings.Join(allowedLicences, ", "))
+				return fmt.Errorf("%s has the license %s\nUse a library under one of: %s", d.path, match.ID, strings.Join(allowedLicences, ", "))
 			}
 			found[match.ID] = true
 		}
 	}
 	if len(found) == 0 {
-		return fmt.Errorf("%s has no licence\nUse another library", d.path)
+		return fmt.Errorf("%s has no license\nUse another library", d.path)
 	}
 	d.licences = slices.Sorted(maps.Keys(found))
 	return nil

@@ -11,9 +11,9 @@ func TestIdentifyLicences(t *testing.T) {
 	apache := []byte("https://www.apache.org/licenses/LICENSE-2.0")
 	for want, texts := range map[string]map[string][]byte{
 		"[Apache-2.0] <nil>":                {"LICENSE": apache, "NOTICE": []byte("Made by us.")},
-		"has no licence":                    {"NOTICE": apache},
-		"unknown licence in copied/LICENSE": {"LICENSE": apache, "copied/LICENSE": []byte("Ask us first.")},
-		"has the licence CC-BY-NC-4.0":      {"LICENSE": []byte("https://creativecommons.org/licenses/by-nc/4.0")},
+		"has no license":                    {"NOTICE": apache},
+		"unknown license in copied/LICENSE": {"LICENSE": apache, "copied/LICENSE": []byte("Ask us first.")},
+		"has the license CC-BY-NC-4.0":      {"LICENSE": []byte("https://creativecommons.org/licenses/by-nc/4.0")},
 	} {
 		d := dependency{path: "example.com/library", texts: texts}
 		err := d.identifyLicences()

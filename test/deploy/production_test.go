@@ -249,7 +249,7 @@ func (p *production) allowPlaintext() {
 func (p *production) upgrade() {
 	step := p.commandsOf("docs/upgrade.md")
 	next := makeRelease(p.t, "1.0.0") + ".deb"
-	p.admin.await(p.exports + step("before-upgrade"))
+	p.admin.await(p.exports + "fencekv doctor && fencekv backup before-upgrade.fksnap")
 	p.admin.run("systemd-run --same-dir --unit worker sh -c '" + p.exports + "exec fencekv lock job -- sleep infinity'")
 	for i, n := range p.nodes {
 		n.run("rm *.deb")
