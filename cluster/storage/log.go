@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"os"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -53,6 +54,9 @@ func (c *checkedLog) LastIndex() (uint64, error) {
 // to send a snapshot. Any other error is a fault: the entry is there, but cannot be trusted.
 func (c *checkedLog) GetLog(index uint64, log *raft.Log) error {
 	err := c.read(index, log)
+	if errors.Is(err, os.ErrClosed) { // a deletion has just closed the entry's segment
+		err = c.read(index, log)
+	}
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -145,5 +146,26 @@ func TestLibraryPanicIsDamage(t *testing.T) {
 	}
 	if err := log.GetLog(1, new(raft.Log)); !errors.Is(err, ErrDamaged) || len(faults.all()) != 1 {
 		t.Fatalf("read: %v; fatal: %v", err, faults.all())
+	}
+}
+
+// deletingLog deletes its entries during the first read, which then finds their file closed.
+type deletingLog struct{ *raft.InmemStore }
+
+func (l deletingLog) GetLog(index uint64, entry *raft.Log) error {
+	if err := l.InmemStore.GetLog(index, entry); err != nil {
+		return err
+	}
+	return errors.Join(os.ErrClosed, l.DeleteRange(index, index))
+}
+
+// If this fails, a healthy node stops because it has read an entry just while Raft deleted it.
+func TestReadDuringDeletion(t *testing.T) {
+	log, faults := newCheckedLog(deletingLog{raft.NewInmemStore()})
+	if err := log.StoreLogs(testEntries(1, 1, 1)); err != nil {
+		t.Fatal(err)
+	}
+	if err := log.GetLog(1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) || len(faults.all()) > 0 {
+		t.Errorf("the read returns %v, with the faults %v", err, faults.all())
 	}
 }
