@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -31,6 +32,7 @@ type announcer struct {
 	fail      func(error) // ends the node
 
 	contradicted func(*fsm.Member) bool // finder.contradicts
+	doubted      sync.Map               // server IDs of the members for which that was logged
 
 	record fsm.Member // of this node, but for Moves
 }
@@ -133,7 +135,10 @@ func (a *announcer) announceTo(servers []raft.Server, record []byte) (told []raf
 type announceReply struct {
 	Elsewhere string      // address of the process that has replaced the caller; empty if there is none
 	Places    addressBook // addresses of the other members; the caller may have missed changes
-	Committed addressBook // those in the state; a caller that knows a copy of the leader gets no entries
+
+	// The addresses in the state, and its index. A caller that has adopted a copy of the leader gets no entries.
+	Committed addressBook
+	Index     uint64
 
 	Introduction introduction
 }
@@ -156,7 +161,9 @@ func (a *announcer) announceToOne(ctx context.Context, s raft.Server, record []b
 	}
 	a.members.rememberIntroduction(s.ID, reply.Introduction)
 	a.peers.update(false, slices.DeleteFunc(reply.Places.records(), a.contradicted)...)
-	a.peers.update(true, reply.Committed.records()...)
+	if reply.Index > a.store.head.Load().Index {
+		a.peers.update(true, reply.Committed.records()...)
+	}
 	return nil
 }
 
@@ -176,6 +183,10 @@ func (a *announcer) serveAnnounce(ctx context.Context, from raft.ServerID, paylo
 	}
 	a.peers.updateFromState(a.store.head.Load())
 	if a.contradicted(found) {
+		if _, warned := a.doubted.LoadOrStore(from, true); !warned {
+			a.log.Warn("a member runs at another URL than --peers names: correct --peers, or stop it if it is an old copy",
+				"server", from, "url", found.HTTPAddress)
+		}
 		return nil, fmt.Errorf("%s is expected at another URL than %s", from, found.HTTPAddress)
 	}
 	a.peers.update(false, found)
@@ -187,8 +198,9 @@ func (a *announcer) serveAnnounce(ctx context.Context, from raft.ServerID, paylo
 		}
 	}
 	if known == announced.RaftAddress {
+		head := a.store.head.Load()
 		return json.Marshal(announceReply{
-			Places: *a.peers.others.Load(), Committed: a.peers.committedIn(a.store.head.Load()), Introduction: a.members.introduce(),
+			Places: *a.peers.others.Load(), Committed: a.peers.committedIn(head), Index: head.Index, Introduction: a.members.introduce(),
 		})
 	}
 	// A follower may be the last to know, so it only trusts what is committed.

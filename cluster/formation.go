@@ -92,6 +92,9 @@ func (f *formation) resume() error {
 		return err
 	}
 	f.members.foundingLevel.Store(min(level, fsm.KnownLevel()))
+	if err := checkNoFork(f.cfg.Stores.Stable, f.members.clusterID()); err != nil {
+		return err
+	}
 	return f.announcer.checkReplaced()
 }
 

@@ -173,9 +173,13 @@ func TestNewerFilesThanTheVoters(t *testing.T) {
 				net.start(name)
 			}
 			w.tokenOf("next")
-			time.Sleep(10 * time.Second)
-			if err := net.node("r1").Err(); err == nil || !strings.Contains(err.Error(), "old files") {
-				w.t.Errorf("after %d forgotten elections, the replica's error is %v", elections, err)
+			for _, when := range []string{"at first", "after its restart"} {
+				time.Sleep(10 * time.Second)
+				if err := net.node("r1").Err(); err == nil || !strings.Contains(err.Error(), "old files") {
+					w.t.Errorf("with %d forgotten elections, the replica's error is %v %s", elections, err, when)
+				}
+				net.crash("r1")
+				net.start("r1")
 			}
 			w.tokenOf("last")
 			return true

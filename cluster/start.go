@@ -150,7 +150,7 @@ func (n *Node) startRaft() error {
 		NetworkTransport: n.transport, entries: n.cfg.Stores.Log, members: n.members, peers: n.peers,
 		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
 		slot: &n.snapshotter.slot, installed: new(atomic.Uint64),
-		checkFork: forkCheck{n.cfg.Stores.Log, n.store, n.members, n.fail}.check,
+		checkFork: forkCheck{n.cfg.Stores, n.store, n.members, n.fail}.check,
 	}
 	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.continuity, n.cfg.heartbeat(), nil}
 	over.early = newHeadStart(n.members, over.sendEntries, n.life.down)
