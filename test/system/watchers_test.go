@@ -39,12 +39,15 @@ func TestManyWatchers(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var begun, notified atomic.Int64
 	var reading sync.WaitGroup
-	for i := range *watchers {
-		reading.Go(func() { watchOne(ctx, t, web, node.URL, i%10, &begun, &notified) })
-	}
 	defer reading.Wait()
 	defer stop()
-	harness.Await(t, "all watches have begun", func() bool { return begun.Load() == int64(*watchers) })
+	for i := range *watchers {
+		reading.Go(func() { watchOne(ctx, t, web, node.URL, i%10, &begun, &notified) })
+		// While its connections are full, net/http dials for each request, and would run out of files.
+		if started := i + 1; started%200 == 0 || started == *watchers {
+			harness.Await(t, "the watches have begun", func() bool { return begun.Load() == int64(started) })
+		}
+	}
 	loud := writeLatency(t, store)
 	began := time.Now()
 	for i := range 10 {
