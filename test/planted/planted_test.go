@@ -21,6 +21,7 @@ import (
 var (
 	plant = flag.String("plant", "", "plant the bugs whose file and description match this `pattern`")
 	only  = flag.String("layer", "", "run only the layer with this `name`")
+	first = flag.Bool("first", false, "go on to the next bug as soon as one layer has found it")
 )
 
 // layer is a kind of tests that looks for bugs in its own way.
@@ -79,7 +80,7 @@ func TestPlantedBugs(t *testing.T) {
 		planted.overlay = b.overlay(t, planted.dir)
 		row, caught := "| "+b.what+" |", false
 		for _, l := range layers {
-			if !l.canFind(b) {
+			if !l.canFind(b) || caught && *first {
 				row += " |"
 				continue
 			}
@@ -111,7 +112,7 @@ func TestPlantedBugs(t *testing.T) {
 		t.Fatalf("no bug matches %q", *plant)
 	}
 	for _, l := range layers {
-		if len(rows) == len(bugs) && *only == "" && found[l.name] == 0 {
+		if len(rows) == len(bugs) && *only == "" && !*first && found[l.name] == 0 {
 			t.Errorf("this layer finds no bug, so it is not worth its time: %s", l.name)
 		}
 	}
