@@ -144,7 +144,7 @@ func TestAnnounceBesideSilentMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := newMembership("n0-0", "c1")
 		a := &announcer{
-			life: newLifetime(), log: hclog.NewNullLogger(), heartbeat: 500 * time.Millisecond,
+			life: newLifetime(), log: hclog.NewNullLogger(), heartbeat: 500 * time.Millisecond, store: newStore(nil),
 			members: members, peers: peersBehind(members, func(ctx context.Context, id raft.ServerID) ([]byte, error) {
 				if id == "n1-silent" {
 					<-ctx.Done()
