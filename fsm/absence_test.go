@@ -35,6 +35,7 @@ func TestAbsence(t *testing.T) {
 	connected := func(w *world) {
 		w.do("", &fsm.SetPresence{Waits: []fsm.Wait{{Resource: "job", RequestID: "second"}}, Present: true})
 	}
+	renews := func(w *world) { w.do("renew", &fsm.Renew{Resource: "job", LeaseID: "second"}) }
 	almost := func(w *world) { w.sleep(fsm.AbsenceMs - 1) }
 	over := func(w *world) { w.sleep(fsm.AbsenceMs) }
 	for name, c := range map[string]struct {
@@ -46,6 +47,7 @@ func TestAbsence(t *testing.T) {
 		"back before its turn":       {[]func(*world){hangsUp, almost, resends, over, release}, "second"},
 		"back after its turn":        {[]func(*world){hangsUp, release, almost, resends}, "second"},
 		"back too late":              {[]func(*world){hangsUp, release, over, resends}, "third"},
+		"renews without a resend":    {[]func(*world){hangsUp, release, renews}, "second"},
 		"reported after its grant":   {[]func(*world){release, hangsUp}, "second"},
 		"reported although it waits": {[]func(*world){hangsUp, release, connected}, "second"},
 	} {
