@@ -69,6 +69,7 @@ func TestCrashAtEndOfSegment(t *testing.T) {
 			}
 			for kept := crash.kept; kept < crash.kept+3; kept++ {
 				s := mustOpenStores(t, dir)
+				s.EndReplay() // so that the entries come from raft-wal
 				checkLogHolds(t, s.Log, entries[:kept])
 				if err := errors.Join(s.Log.StoreLog(entries[kept]), s.Close()); err != nil {
 					t.Fatal(err)
