@@ -32,7 +32,7 @@ const (
 
 // backlog is what a node would have to apply again after a restart.
 type backlog struct {
-	written atomic.Int64  // bytes of all entries ever applied by this process
+	written atomic.Int64  // bytes of all entries ever applied by this process, and those that truncatedLog adds
 	long    chan struct{} // holds a value if the backlog may outgrow the memory before the next tick
 
 	// Of the newest snapshot, or of the one from which the state was read.

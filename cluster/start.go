@@ -155,7 +155,8 @@ func (n *Node) startRaft() error {
 	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.continuity, n.cfg.heartbeat(), nil}
 	over.early = newHeadStart(n.members, over.sendEntries, n.life.down)
 	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}
-	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, configLog{headStartLog{entries, over.early}, n.members, n.fail}, stable, n.cfg.Stores.Snapshots, over)
+	log := truncatedLog{configLog{headStartLog{entries, over.early}, n.members, n.fail}, &n.store.backlog, n.cfg.Stores.SegmentBytes}
+	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, log, stable, n.cfg.Stores.Snapshots, over)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

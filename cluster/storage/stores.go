@@ -93,6 +93,8 @@ type Stores struct {
 
 	Watch *Watchdog // over all of them; nil for stores in memory
 
+	SegmentBytes int64 // disk space of each file of Log, however little it holds
+
 	recent *recentLog                       // nil for stores in memory
 	fault  *firstFault                      // nil for stores in memory
 	scrub  func(index uint64) (bool, error) // nil for stores in memory
@@ -149,7 +151,7 @@ func Open(cfg Config) (*Stores, error) {
 			return nil, err
 		}
 	}
-	s := &Stores{}
+	s := &Stores{SegmentBytes: int64(cfg.segmentSize)}
 	if err := s.open(cfg); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}

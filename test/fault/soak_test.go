@@ -42,13 +42,20 @@ func resources(t *testing.T) []resource {
 			return profile(p, "goroutine?debug=1", `total (\d+)`)
 		}},
 		{"open files", 12, func(n *harness.Node, _ rawclient.Client) int {
-			files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Pid()))
-			return len(files)
+			files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.Pid()))
+			return len(slices.DeleteFunc(files, isSegment))
 		}},
-		{"other disk space, MiB", 40, func(n *harness.Node, _ rawclient.Client) int { // the log grows in steps of 16 MiB
+		{"other disk space, MiB", 160, func(n *harness.Node, _ rawclient.Client) int { // up to the 200 MB of docs/sizing.md
 			return (diskUsage(n.Data()) - contents(n)) >> 20
 		}},
 	}
+}
+
+// isSegment reports whether a file descriptor is for a part of the log. Those count as disk space, unless
+// they are deleted.
+func isSegment(descriptor string) bool {
+	target, _ := os.Readlink(descriptor)
+	return filepath.Ext(target) == ".wal"
 }
 
 // profile returns a number from a profile of Go's runtime, or a very large one if there is no answer.
