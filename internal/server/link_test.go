@@ -24,10 +24,11 @@ func TestLinkOverTLS(t *testing.T) {
 	c := must(fencekv.New(fencekv.Config{Endpoints: []string{s.URL}, TLS: files, Timeout: time.Minute}))
 	defer c.Close()
 	must(c.List(t.Context(), "")) // waits for the election
-	must(c.Put(t.Context(), "k", nil))
-	if metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics})); !strings.Contains(string(metrics.Body), "\nfencekv_links 1\n") {
-		t.Error("the client has no link")
-	}
+	await(t, "a link", func() bool { // after a failed Upgrade, the client uses plain HTTP for a while
+		must(c.Put(t.Context(), "k", nil))
+		metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics}))
+		return strings.Contains(string(metrics.Body), "\nfencekv_links 1\n")
+	})
 	web := fsm.Principal{Name: "web", Grants: []fsm.Grant{{Rights: fsm.RightRead | fsm.RightWrite | fsm.RightAccess}}}
 	secret := wire.NewSecret()
 	must(s.Node.Propose(t.Context(), time.Minute, fsm.NewCommand(fsm.Request{ID: "on", Credential: fsm.SocketCredential}, &fsm.ChangeAccess{
