@@ -24,11 +24,8 @@ func TestLinkOverTLS(t *testing.T) {
 	c := must(fencekv.New(fencekv.Config{Endpoints: []string{s.URL}, TLS: files, Timeout: time.Minute}))
 	defer c.Close()
 	must(c.List(t.Context(), "")) // waits for the election
-	await(t, "a link", func() bool { // after a failed Upgrade, the client uses plain HTTP for a while
-		must(c.Put(t.Context(), "k", nil))
-		metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics}))
-		return strings.Contains(string(metrics.Body), "\nfencekv_links 1\n")
-	})
+	must(c.Put(t.Context(), "k", nil))
+	awaitLink(t, c)
 	web := fsm.Principal{Name: "web", Grants: []fsm.Grant{{Rights: fsm.RightRead | fsm.RightWrite | fsm.RightAccess}}}
 	secret := wire.NewSecret()
 	must(s.Node.Propose(t.Context(), time.Minute, fsm.NewCommand(fsm.Request{ID: "on", Credential: fsm.SocketCredential}, &fsm.ChangeAccess{
@@ -48,6 +45,16 @@ func TestLinkOverTLS(t *testing.T) {
 	})
 }
 
+// awaitLink reads the key k until c has a link. After a failed Upgrade, c uses plain HTTP for a while.
+func awaitLink(t *testing.T, c *fencekv.Client) {
+	t.Helper()
+	await(t, "a link", func() bool {
+		must(c.Get(t.Context(), "k"))
+		metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics}))
+		return strings.Contains(string(metrics.Body), "\nfencekv_links 1\n")
+	})
+}
+
 func startWithClient(t testing.TB) (*Server, *fencekv.Client) {
 	s := must(Start(Options{
 		HTTP: "127.0.0.1:0", Node: cluster.Config{Name: "n1", Dir: t.TempDir(), RaftBind: "127.0.0.1:0", RTT: 2 * time.Millisecond, Build: "test"},
@@ -63,11 +70,7 @@ func startWithClient(t testing.TB) (*Server, *fencekv.Client) {
 // If this fails, a node that shuts down cuts off the calls on its links.
 func TestStopAnswersLinks(t *testing.T) {
 	s, c := startWithClient(t)
-	await(t, "a link", func() bool { // after a failed Upgrade, the client uses plain HTTP for a while
-		must(c.Get(t.Context(), "k"))
-		metrics := must(c.Do(t.Context(), fencekv.Call{Method: "GET", Path: wire.RouteMetrics}))
-		return strings.Contains(string(metrics.Body), "\nfencekv_links 1\n")
-	})
+	awaitLink(t, c)
 	body, upload := io.Pipe()
 	stopped := make(chan error)
 	go func() {
