@@ -1,0 +1,53 @@
+package cluster_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// If this fails, a follower that is killed while it installs a snapshot never runs again. It has saved the
+// snapshot, and still has the uncommitted entries that the snapshot replaces.
+func TestInterruptedInstallIsNoFork(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		a, follower, b := w.settledCluster()
+		earlier, later := net.play(a), net.play(b)
+		defer earlier.stop()
+		defer later.stop()
+		last := net.lastEntry(follower)
+		if !earlier.send(follower, noops(last.Term+1, last, 5)) {
+			t.Fatal("the entries are refused")
+		}
+		before := entriesOf(t, net.logOf(follower))
+		end := raft.Log{Index: last.Index + 3, Term: last.Term + 2}
+		if !later.install(follower, end) {
+			t.Fatal("the snapshot is refused")
+		}
+		net.crash(follower)
+		if err := net.logOf(follower).InmemStore.StoreLogs(before); err != nil {
+			t.Fatal(err)
+		}
+		net.start(follower)
+		time.Sleep(time.Second)
+
+		later.send(follower, raft.AppendEntriesRequest{Term: end.Term}) // finds its old connection closed
+		if !later.send(follower, noops(end.Term, last, 4)) {
+			t.Errorf("the leader's entries are refused: %v", net.node(follower).Err())
+		}
+		return true
+	})
+}
+
+func entriesOf(t *testing.T, log raft.LogStore) (entries []*raft.Log) {
+	first, _ := log.FirstIndex()
+	last, _ := log.LastIndex()
+	for index := first; index <= last; index++ {
+		entry := new(raft.Log)
+		if err := log.GetLog(index, entry); err != nil {
+			t.Fatal(err)
+		}
+		entries = append(entries, entry)
+	}
+	return entries
+}
