@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -82,6 +83,7 @@ func TestScripts(t *testing.T) {
 			"guard":   guardScript,
 			"exits":   exitsScript,
 			"until":   untilScript,
+			"metric":  metricScript,
 			"windows": windowsScript,
 		},
 	})
@@ -179,14 +181,29 @@ func exitsScript(ts *testscript.TestScript, _ bool, args []string) {
 // untilScript is "until FILE TEXT". It waits until the file contains the text. An empty text
 // stands for any contents.
 func untilScript(ts *testscript.TestScript, _ bool, args []string) {
-	path := ts.MkAbs(args[0])
+	awaitText(ts, args[0], args[1], func() ([]byte, error) { return os.ReadFile(ts.MkAbs(args[0])) })
+}
+
+// metricScript is "metric LINE". It waits until the node's metrics have that line.
+func metricScript(ts *testscript.TestScript, _ bool, args []string) {
+	awaitText(ts, "/metrics", "\n"+args[0]+"\n", func() ([]byte, error) {
+		response, err := http.Get(ts.Getenv("NODE") + "/metrics")
+		if err != nil {
+			return nil, err
+		}
+		defer response.Body.Close()
+		return io.ReadAll(response.Body)
+	})
+}
+
+func awaitText(ts *testscript.TestScript, source, text string, read func() ([]byte, error)) {
 	var content []byte
 	for end := time.Now().Add(patience); time.Now().Before(end); {
-		content, _ = os.ReadFile(path)
-		if len(content) > 0 && strings.Contains(string(content), args[1]) {
+		content, _ = read()
+		if len(content) > 0 && strings.Contains(string(content), text) {
 			return
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	ts.Fatalf("%s never held %q; it holds %q", args[0], args[1], content)
+	ts.Fatalf("%s never held %q; it holds %q", source, text, content)
 }
