@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -29,7 +28,6 @@ func TestInterruptedInstallIsNoFork(t *testing.T) {
 			t.Fatal(err)
 		}
 		net.start(follower)
-		time.Sleep(time.Second)
 
 		later.send(follower, raft.AppendEntriesRequest{Term: end.Term}) // finds its old connection closed
 		if !later.send(follower, noops(end.Term, last, 4)) {
