@@ -245,6 +245,7 @@ func (n *Node) FailSyncs(ctx context.Context) error {
 	const calls = "fsync,fdatasync"
 	trace := exec.Command(path, "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO", "-p", strconv.Itoa(n.Pid()))
 	trace.Stderr = &output
+	trace.SysProcAttr = &unix.SysProcAttr{Setpgid: true} // while it starts, it has a child
 	if err := trace.Start(); err != nil {
 		n.t.Fatal(err)
 	}
@@ -257,7 +258,7 @@ func (n *Node) FailSyncs(ctx context.Context) error {
 		}
 	case <-n.Ended():
 	case <-ctx.Done():
-		_ = trace.Process.Kill() // with a gentler signal, it can wait for ever for a process that is ending
+		_ = unix.Kill(-trace.Process.Pid, unix.SIGKILL) // with a gentler signal, it can wait for ever for a process that is ending
 		<-ended
 	}
 	return nil
