@@ -93,6 +93,7 @@ func TestOneRefusedFollowerDeposesNobody(t *testing.T) {
 			end := net.refuse(leader, follower)
 			time.Sleep(2 * simElectionTimeout)
 			end()
+			time.Sleep(100 * time.Millisecond) // a refusal may be on its way, and a write would share that dial
 			if now, nowTerm := w.raftLeader(); now != leader || nowTerm != term {
 				t.Errorf("after %s was refused, %q leads term %d instead of %s term %d", follower, now, nowTerm, leader, term)
 				break
