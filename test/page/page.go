@@ -13,7 +13,7 @@ type Block struct {
 	SaveAs   string // the file name, if the line before is "Save this as `NAME`:"
 }
 
-var block = regexp.MustCompile("(?s)(?:Save this as `([\\w.]+)`:\n\n)?```(\\w*)\n(.*?)```")
+var block = regexp.MustCompile("(?s)(?:Save\\sthis\\sas\\s`([\\w.]+)`:\n\n)?```(\\w*)\n(.*?)```")
 
 // Blocks returns the examples in a Markdown text.
 func Blocks(text string) (blocks []Block) {
