@@ -50,12 +50,13 @@ type balancer struct {
 func startBalancer(t *testing.T, program, config string) balancer {
 	t.Helper()
 	binary := needPrograms(t, program)
-	free, err := net.Listen("tcp", "127.0.0.77:0")
+	// No listener of this process may have had the address. A child that is just being forked would keep
+	// it open for a moment, and pass for the program.
+	free, err := local.FreeAddresses(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := balancer{free.Addr().String(), t.TempDir()}
-	free.Close()
+	b := balancer{strings.Replace(free[0], "127.0.0.1:", "127.0.0.77:", 1), t.TempDir()}
 	file := filepath.Join(b.dir, "config")
 	args := []string{"-db", "-f", file}
 	if program == "nginx" {
