@@ -11,17 +11,27 @@ import (
 	"github.com/fencekv/fencekv/snapshot"
 )
 
-// If this fails, a follower applies an uncommitted entry of an earlier leader, and differs from the others.
-func TestCommitEndsWithComparedEntries(t *testing.T) {
+// runConflict gives a follower count uncommitted entries of an earlier leader, which follow the entry last.
+// The story plays a later leader.
+func runConflict(t *testing.T, count uint64, story func(net *simNet, later *played, follower string, last raft.Log)) {
+	t.Helper()
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		a, follower, b := w.settledCluster()
 		earlier, later := net.play(a), net.play(b)
 		defer earlier.stop()
 		defer later.stop()
 		last := net.lastEntry(follower)
-		if !earlier.send(follower, noops(last.Term+1, last, 2)) {
+		if !earlier.send(follower, noops(last.Term+1, last, count)) {
 			t.Fatal("the entries are refused")
 		}
+		story(net, later, follower, last)
+		return true
+	})
+}
+
+// If this fails, a follower applies an uncommitted entry of an earlier leader, and differs from the others.
+func TestCommitEndsWithComparedEntries(t *testing.T) {
+	runConflict(t, 2, func(net *simNet, later *played, follower string, last raft.Log) {
 		q := noops(last.Term+1, last, 1) // the later leader has only the first of them
 		q.Term, q.LeaderCommitIndex = last.Term+2, last.Index+5
 		if !later.send(follower, q) {
@@ -30,22 +40,13 @@ func TestCommitEndsWithComparedEntries(t *testing.T) {
 		if got := net.node(follower).Status().CommitIndex; got != last.Index+1 {
 			t.Errorf("entry %d is committed, want %d", got, last.Index+1)
 		}
-		return true
 	})
 }
 
 // If this fails, a follower gets the same snapshot again and again. Its log ended where the snapshot does,
 // with an entry of another term.
 func TestSnapshotEndsAtConflictingEntry(t *testing.T) {
-	runStory(t, func(w *simWorld, net *simNet) bool {
-		a, follower, b := w.settledCluster()
-		earlier, later := net.play(a), net.play(b)
-		defer earlier.stop()
-		defer later.stop()
-		last := net.lastEntry(follower)
-		if !earlier.send(follower, noops(last.Term+1, last, 3)) {
-			t.Fatal("the entries are refused")
-		}
+	runConflict(t, 3, func(net *simNet, later *played, follower string, last raft.Log) {
 		end := raft.Log{Index: last.Index + 3, Term: last.Term + 2}
 		if !later.install(follower, end) {
 			t.Fatal("the snapshot is refused")
@@ -53,7 +54,6 @@ func TestSnapshotEndsAtConflictingEntry(t *testing.T) {
 		if !later.send(follower, noops(end.Term, end, 1)) {
 			t.Error("the entry after the snapshot is refused")
 		}
-		return true
 	})
 }
 

@@ -9,15 +9,7 @@ import (
 // If this fails, a follower that is killed while it installs a snapshot never runs again. It has saved the
 // snapshot, and still has the uncommitted entries that the snapshot replaces.
 func TestInterruptedInstallIsNoFork(t *testing.T) {
-	runStory(t, func(w *simWorld, net *simNet) bool {
-		a, follower, b := w.settledCluster()
-		earlier, later := net.play(a), net.play(b)
-		defer earlier.stop()
-		defer later.stop()
-		last := net.lastEntry(follower)
-		if !earlier.send(follower, noops(last.Term+1, last, 5)) {
-			t.Fatal("the entries are refused")
-		}
+	runConflict(t, 5, func(net *simNet, later *played, follower string, last raft.Log) {
 		before := entriesOf(t, net.logOf(follower))
 		end := raft.Log{Index: last.Index + 3, Term: last.Term + 2}
 		if !later.install(follower, end) {
@@ -33,7 +25,6 @@ func TestInterruptedInstallIsNoFork(t *testing.T) {
 		if !later.send(follower, noops(end.Term, last, 4)) {
 			t.Errorf("the leader's entries are refused: %v", net.node(follower).Err())
 		}
-		return true
 	})
 }
 
