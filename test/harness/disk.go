@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // ioctl requests from linux/fs.h and fs/ext4/ext4.h.
@@ -245,7 +246,7 @@ func (n *Node) FailSyncs(ctx context.Context) error {
 	const calls = "fsync,fdatasync"
 	trace := exec.Command(path, "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO", "-p", strconv.Itoa(n.Pid()))
 	trace.Stderr = &output
-	trace.SysProcAttr = &unix.SysProcAttr{Setpgid: true} // while it starts, it has a child
+	trace.SysProcAttr = local.ChildAttributes() // its own group, because it has a child while it starts
 	if err := trace.Start(); err != nil {
 		n.t.Fatal(err)
 	}
