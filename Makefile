@@ -18,12 +18,26 @@ demo: build ## three temporary nodes refuse the write of a late worker
 cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops them
 	$(BIN) dev --nodes 3
 
-# Two packages run at a time, because clusters often wait for timers. The slowest ones start first.
-GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(if $(RACE),-race) -count=1 -p 2 -timeout 15m
-SYSTEM := ./test/system ./test/durability ./test/clients ./test/fault
+# Two packages run at a time, because clusters often wait for timers. make check runs go vet.
+TEST_FLAGS := -count=1 -p 2 -timeout 15m -vet=off
+GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(if $(RACE),-race) $(TEST_FLAGS)
+PLAIN_TEST = $(GO) test $(TEST_FLAGS)
+
+# The slowest packages start first.
+SLOWEST := ./cmd/fencekv ./cluster ./httpapi
+SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract
+
+# In these tests no goroutines share the product's memory, so the race detector would only slow them down.
+SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/textfile ./internal/yamlfile \
+	./test ./test/compat/behavior ./test/compat/freeze ./test/lint ./test/planted ./test/strictgo ./test/yaml
+OTHERS = $(filter-out $(SLOWEST) $(SYSTEM) $(SEQUENTIAL),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 
 test: ## the tests that need only Go; RACE=1 adds the race detector, which needs a C compiler
-	$(GO_TEST) ./cmd/fencekv ./cluster $$($(GO) list ./... | grep -vF $(SYSTEM:.%=-e %))
+ifdef RACE
+	$(GO_TEST) $(SLOWEST) $(OTHERS); first=$$?; $(PLAIN_TEST) $(SEQUENTIAL) && exit $$first
+else
+	$(PLAIN_TEST) $(SLOWEST) $(SEQUENTIAL) $(OTHERS)
+endif
 
 check: ## format, vet, static analysis, module file, other platforms, known vulnerabilities
 	@unformatted=$$($(GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
@@ -47,7 +61,7 @@ chaos: ## workers on a cluster in which everything fails, for DURATION, with fau
 	$(GO) test ./test/fault -run AllFaults -count=1 -v -timeout 0 -args -results $(CURDIR)/bin/chaos -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
 bench: $(if $(NAME),build) ## micro-benchmarks, or NAME=protection, overload, leases, growth, endurance, connections, replicas or restart; writes to bin/bench/
-	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi)
+	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi/...)
 
 bench-peers: build bin/etcd bin/nats-server ## fencekv against etcd and NATS, three processes each; writes to bin/bench/
 	$(call measure,peers)

@@ -45,7 +45,7 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 		return nil, err
 	}
 	newID := op.RequestID == ""
-	op.deadline = time.Now().Add(c.cfg.Timeout + op.Wait) // for all calls of Do together
+	op.deadline = time.Now().Add(c.cfg.Timeout + op.Wait) // for all calls of do together
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err
 	}
@@ -54,9 +54,9 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 		results, err = readResults(answers, len(ops), len(c.cfg.Endpoints) > 1)
 		return err
 	}
-	a, err := c.Do(ctx, op)
+	a, err := c.do(ctx, op)
 	for err == nil && newID && !a.resent && op.replaceOutdatedBatchBase(a, results) {
-		a, err = c.Do(ctx, op)
+		a, err = c.do(ctx, op)
 	}
 	if err != nil {
 		return nil, err
@@ -69,30 +69,30 @@ func (c *Client) Batch(ctx context.Context, ops []Op, options ...WriteOption) ([
 		}
 		// The refusal may not hold for an earlier try.
 		line := Call{RequestID: op.RequestID + "." + strconv.Itoa(i+1), RequestBase: op.RequestBase, store: op.store, deadline: op.deadline}
-		if newID && passedProxy(a.Header) && isWorthSealing(r.Err, line.RequestID) {
+		if newID && passedProxy(a.Header) && isWorthSealing(r.Err) {
 			turns <- struct{}{}
 			sealing.Go(func() {
 				defer func() { <-turns }()
-				results[i].Err = line.finalError(a.endpoint.url, r.Err, false, !c.sealRefused(ctx, &line, ops[i].wire().Key))
+				results[i].Err = line.finalError(a.endpoint.url, r.Err, false, !c.sealRefused(ctx, &line, ops[i].key))
 			})
 			continue
 		}
-		_, received := shouldRetry(r.Err, false)
-		mayHaveApplied := a.resent || passedProxy(a.Header) && (received || hasApplied(r.Err))
+		mayHaveApplied := a.resent || passedProxy(a.Header) && (wasReceived(r.Err) || hasApplied(r.Err))
 		results[i].Err = line.finalError(a.endpoint.url, r.Err, false, mayHaveApplied)
 	}
 	sealing.Wait()
 	return results, nil
 }
 
-// replaceOutdatedBatchBase is replaceOutdatedBase for a batch. A new ID would run all its operations
+// replaceOutdatedBatchBase restarts a batch whose base is outdated. A new ID would run all its operations
 // again, so none of them may have been applied.
 func (op *Call) replaceOutdatedBatchBase(a *Answer, results []Result) (replaced bool) {
 	if slices.ContainsFunc(results, func(r Result) bool { return r.Err == nil }) {
 		return false
 	}
 	for _, r := range results {
-		if op.replaceOutdatedBase(a, r.Err) {
+		if op.hasOutdatedBase(a, r.Err) {
+			op.restart(a, r.Err)
 			return true
 		}
 	}
@@ -151,8 +151,9 @@ func readResults(answers io.Reader, count int, otherNodes bool) ([]Result, error
 		} else {
 			results[i].Err = typedError(problem)
 			// After a 401, the credential has ended during the batch. The next try reads it again.
-			if retry, received := shouldRetry(problem, otherNodes); retry || line.Status == http.StatusUnauthorized {
-				undecided, mayHaveApplied = cmp.Or(undecided, results[i].Err), mayHaveApplied || received
+			rules := rulesOf(problem)
+			if rules.Has(wire.TryLater) || rules.Has(wire.Undecided) && otherNodes || line.Status == http.StatusUnauthorized {
+				undecided, mayHaveApplied = cmp.Or(undecided, results[i].Err), mayHaveApplied || wasReceived(problem)
 			}
 		}
 		if undecided != nil && mayHaveApplied { // the other answers can't change that

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -18,11 +19,12 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/randomid"
 )
 
 // Call describes one call of the HTTP API, for Client.Do. You only need it for routes without a
-// method of their own, for example those that manage members.
+// method of their own, for example those for Terraform.
 type Call struct {
 	Method string // GET only reads; PUT, POST and DELETE change something
 	Path   string // from the root, with escaped keys: wire.RouteRevoke + wire.KeyPath("app/report")
@@ -72,8 +74,12 @@ type Call struct {
 	first target
 	// hasSpare means that another target is left if this try fails.
 	hasSpare bool
-	// inParts means that the call is an acquire that waits, see splitWait.
-	inParts bool
+	// scope is the key or resource under which the call can be sealed; empty if it can't.
+	scope string
+	// rest is set if the call is an acquire that waits, see splitWait.
+	rest restOfWait
+	// wantsJSON means that a success is incomplete unless its body is JSON.
+	wantsJSON bool
 	// asTree means that the call asks for a page in the compact form, see Answer.page.
 	asTree bool
 	// compact replaces Path, Query, Header and Body, see newCompact.
@@ -116,6 +122,29 @@ func (op *Call) mutates() bool {
 // It returns the store's answer together with a refusal.
 func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 	op.applyDeprecatedFields()
+	if op.WithRequestID || op.RequestID != "" {
+		op.scope, op.rest = op.readScope(), op.readWait()
+	}
+	return c.doTraced(ctx, op)
+}
+
+// doTraced is do for a call that the command line may want to see, see package calltrace.
+func (c *Client) doTraced(ctx context.Context, op Call) (*Answer, error) {
+	trace := calltrace.Of(ctx)
+	if trace == nil {
+		return c.do(ctx, op)
+	}
+	op.store = cmp.Or(op.store, trace.Store)
+	a, err := c.do(ctx, op)
+	trace.Write, trace.Header, trace.Body = op.Method != http.MethodGet, nil, nil
+	if a != nil && a.compact == nil {
+		trace.Header, trace.Body = a.Header, a.Body
+	}
+	return a, err
+}
+
+// do is Do for a call that states its scope and its wait.
+func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 	start := time.Now()
 	op.deadline = earlier(start.Add(c.cfg.Timeout+op.Wait), op.deadline) // a context would need a timer
 	if err := op.validate(); err != nil {
@@ -127,7 +156,7 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		defer c.plain.end()
 	}
-	newID := op.WithRequestID && op.RequestID == ""
+	state := retryState{newID: op.WithRequestID && op.RequestID == "", inDoubt: op.resent}
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err
 	}
@@ -135,84 +164,57 @@ func (c *Client) Do(ctx context.Context, op Call) (*Answer, error) {
 		op.store = c.latestStore()
 	}
 	op.splitWait(time.Now())
-	queued := false // a node has said that the acquire still waits
-	pause := newBackoff(100*time.Millisecond, 2*time.Second)
-	mayHaveApplied := op.resent // true once a try may have taken effect, or may still do so
-	patience := c.cfg.Timeout
+	return c.repeat(ctx, &op, state, start)
+}
+
+// repeat makes the tries of a call that began at start. retryState.next decides what follows each.
+func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.Time) (*Answer, error) {
+	patience := c.cfg.Timeout // without a try that a node has received
 	if op.RetryDuringWait {
 		patience += op.Wait
 	}
-	until := earlier(start.Add(patience), op.deadline)
-	var failed failover
-	for tries := 1; ; tries++ {
+	for tries, received := 1, start; ; tries++ {
 		var endpoint target
-		if endpoint, op.hasSpare = c.endpoints.next(op.Endpoint, failed.tried); tries == 1 {
+		if endpoint, op.hasSpare = c.endpoints.next(op.Endpoint, s.tried); tries == 1 {
 			endpoint = cmp.Or(op.first, endpoint)
 		}
-		a, err := c.try(ctx, &op, endpoint)
-		if err == nil && op.inParts && a.Status == http.StatusAccepted {
-			queued, until = true, earlier(time.Now().Add(patience), op.deadline)
-			pause.Reset()
-			failed = failover{} // endpoints may have recovered during the wait
-			continue
-		}
-		if err == nil {
-			a.resent = mayHaveApplied
+		a, err := c.try(ctx, op, endpoint)
+		if err == nil && !(op.inParts() && a.Status == http.StatusAccepted) {
+			a.resent = s.inDoubt
 			return a, nil
 		}
-		if queued && !endsWait(err) || op.mutates() && (newID && hasApplied(err) || op.mayHideCopy(a.header(), err)) {
-			mayHaveApplied = true
-		}
-		if newID && !mayHaveApplied && op.replaceOutdatedBase(a, err) {
-			continue
-		}
-		retry, received := shouldRetry(err, false)
-		if a != nil && a.Status/100 == 2 && !retry {
+		result := c.resultOf(endpoint, a, err)
+		if err != nil && a != nil && a.Status/100 == 2 && !result.rules.Has(wire.TryLater) {
 			return a, err // the call succeeded, but Sink failed
 		}
-		if received {
-			mayHaveApplied = mayHaveApplied || op.mutates()
-			until = earlier(time.Now().Add(patience), op.deadline)
+		if err == nil || wasReceived(err) {
+			received = time.Now()
 		}
-		lasting := c.isLastingFault(a, err)
-		if !retry && !lasting {
-			hasCopies := passedProxy(a.header()) || op.inParts && mayHaveApplied
-			if newID && hasCopies && op.mutates() && isWorthSealing(err, op.RequestID) && op.scope() != "" {
-				mayHaveApplied = !c.sealRefused(ctx, &op, op.scope())
-			}
-			return a, op.finalError(endpoint.url, err, false, mayHaveApplied)
+		if result.rules.Has(wire.TryLater | wire.TryElsewhere) {
+			c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
 		}
-		c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
-		last := &failure{endpoint, a, err}
-		failed.add(*last, lasting)
-		triedAll := c.endpoints.allTried(op.Endpoint, failed.tried) // pause only after each was tried
-		switch {
-		case triedAll && failed.endRound():
-			return failed.fault.answer, op.finalError(failed.fault.endpoint.url, failed.fault.err, false, mayHaveApplied)
-		case mayHaveApplied && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
-		case !triedAll || sleep(ctx, until, failed.nextPause(pause, a)):
+		var d decision
+		s, d = s.next(op, result, c.endpoints.isLast(op.Endpoint, s.tried, endpoint), 0.5+rand.Float64())
+		switch last := d.cause; {
+		case err == nil:
 			continue
-		case !mayHaveApplied:
-			last = cmp.Or(failed.report, failed.fault, last)
+		case d.step == stepRestart:
+			op.restart(a, err)
+			continue
+		case d.step == stepSeal:
+			return a, op.finalError(endpoint.url, err, false, !c.sealRefused(ctx, op, op.scope))
+		case d.step == stepFail:
+			return last.answer, op.finalError(last.endpoint.url, last.err, false, s.inDoubt)
+		case s.inDoubt && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
+		case d.pause == 0 || sleep(ctx, earlier(received.Add(patience), op.deadline), d.pause):
+			continue
+		case !s.inDoubt && s.report.err != nil:
+			result = s.report
+		case !s.inDoubt && s.fault.err != nil:
+			result = s.fault
 		}
-		return last.answer, op.finalError(last.endpoint.url, last.err, true, mayHaveApplied)
+		return result.answer, op.finalError(result.endpoint.url, result.err, true, s.inDoubt)
 	}
-}
-
-// replaceOutdatedBase makes op a new request if the store has refused it and can't tell whether it has
-// run before. Its base may come from a node that is behind, or from another store. Call it only if no
-// try can have taken effect, and nobody else knows the request ID.
-func (op *Call) replaceOutdatedBase(a *Answer, err error) (replaced bool) {
-	p, refused := errors.AsType[*Problem](err)
-	if !refused || a == nil || p.Horizon == 0 || passedProxy(a.Header) {
-		return false
-	}
-	store := a.Header.Get(wire.HeaderStore)
-	if p.Horizon <= *op.RequestBase && !differentStores(op.store, store) {
-		return false
-	}
-	op.RequestID, op.RequestBase, op.store = NewRequestID(), new(max(p.Horizon, p.Revision)), store
-	return true
 }
 
 // validate finds mistakes that would make sending fail. If they were found later, the failure would
@@ -257,26 +259,9 @@ func (op *Call) finalError(endpoint string, err error, retry, mayHaveApplied boo
 	case !retry && !unanswered && (!mayHaveApplied || coversEarlierTries(err, op.RequestID)):
 		return err // a refusal, or an error before sending
 	case mayHaveApplied:
-		return &UnknownError{RequestID: op.RequestID, RequestBase: op.RequestBase, Scope: op.scope(), Endpoint: endpoint, Err: err, store: op.store}
+		return &UnknownError{RequestID: op.RequestID, RequestBase: op.RequestBase, Scope: op.scope, Endpoint: endpoint, Err: err, store: op.store}
 	}
 	return &UnavailableError{Endpoint: endpoint, Err: err}
-}
-
-// shouldRetry reports whether to send a call again that failed with err, and whether the store may
-// have received it. A refusal is the store's decision, so another try would not change it. A node that
-// has too much to do, or too much for this caller, decides nothing. A node that was removed from the
-// cluster doesn't either. Then it is worth asking another one if otherNodes is true.
-func shouldRetry(err error, otherNodes bool) (retry, received bool) {
-	if t, ok := errors.AsType[*tryError](err); ok {
-		return !t.final, t.sent
-	}
-	if p, ok := errors.AsType[*Problem](err); ok {
-		received = p.Outcome == wire.Unknown
-		removed := p.Code == wire.CodeRemovedFromCluster && otherNodes
-		return received && p.Status >= http.StatusInternalServerError || removed || p.Status == http.StatusServiceUnavailable ||
-			p.Status == http.StatusTooManyRequests, received
-	}
-	return false, false
 }
 
 // newBackoff returns random pauses between tries that grow from first to most.
@@ -336,12 +321,33 @@ func (c *Client) assignRequestID(ctx context.Context, op *Call) error {
 
 // doJSON makes a call and decodes its JSON answer.
 func doJSON[T any](ctx context.Context, c *Client, op Call) (*T, *Answer, error) {
-	a, err := c.Do(ctx, op)
+	op.wantsJSON = true
+	a, err := c.doTraced(ctx, op)
 	if err != nil {
 		return nil, a, err
 	}
 	body, err := decodeAnswer[T](a)
 	return body, a, err
+}
+
+// send is doJSON for callers that need only the body.
+func send[T any](ctx context.Context, c *Client, op Call) (*T, error) {
+	body, _, err := doJSON[T](ctx, c, op)
+	return body, err
+}
+
+func get[T any](ctx context.Context, c *Client, path string, query url.Values) (*T, error) {
+	return send[T](ctx, c, Call{Method: http.MethodGet, Path: path, Query: query})
+}
+
+// post sends op with body as JSON.
+func post[T any](ctx context.Context, c *Client, op Call, body any) (*T, error) {
+	encoded, err := newPost(op.Path, body)
+	if err != nil {
+		return nil, err
+	}
+	op.Method, op.Header, op.Body = encoded.Method, encoded.Header, encoded.Body
+	return send[T](ctx, c, op)
 }
 
 func decodeAnswer[T any](a *Answer) (*T, error) {

@@ -12,7 +12,11 @@ import (
 // is sent in another form.
 func newCompact(compact *link.Call) Call {
 	method, _ := compact.Op.Route()
-	return Call{Method: method, compact: compact}
+	op := Call{Method: method, compact: compact}
+	if compact.Op != link.Renew { // the store keeps no record of a renewal
+		op.scope = compact.Key
+	}
+	return op
 }
 
 // recycle lets a later call use the memory of a compact answer. Nobody may use a afterwards.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -23,7 +24,7 @@ type Config struct {
 	// Endpoints are the base URLs of the nodes, for example https://n1.example:8700. List all nodes,
 	// so that the client still finds the cluster when some are down. It also sends writes directly
 	// to the leader then, which is faster. A name with several addresses counts as several endpoints,
-	// unless you set Transport.
+	// unless you set Transport or Dial.
 	Endpoints []string
 
 	// OnlyEndpoints keeps the client from going to a leader that is not in Endpoints. The listed
@@ -61,6 +62,10 @@ type Config struct {
 	// client could then no longer tell whether a write took effect. Default: NewTransport(TLS).
 	Transport http.RoundTripper
 
+	// Dial opens the connections to the nodes, for example through a tunnel. It gets their names
+	// unresolved. Unlike Transport, it does not imply PlainHTTP. Default: TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
 	// PlainHTTP sends each call as an HTTP request. Set it if a proxy must see every call. By default,
 	// all calls to a node share one connection, which is several times faster. Setting Transport
 	// implies PlainHTTP. Then 256 reads, writes and locks of single keys run at once, and others wait.
@@ -73,7 +78,7 @@ type Client struct {
 	http       *http.Client
 	links      *links
 	endpoints  *endpoints
-	dialer     *dialer // nil if the caller has set Config.Transport
+	dialer     *dialer // nil if the caller has set Config.Transport or Config.Dial
 	credential *credential
 	login      *login // nil without Config.LoginTokenFile
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
@@ -91,7 +96,7 @@ type Client struct {
 // New returns a client for the cluster that cfg describes. It does not connect yet, so it also
 // succeeds while the cluster is down.
 func New(cfg Config) (*Client, error) {
-	isDefault := cfg.Transport == nil
+	isDefault := cfg.Transport == nil && cfg.Dial == nil
 	if err := cfg.normalize(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
@@ -192,6 +197,8 @@ func (cfg *Config) normalize() error {
 		return fmt.Errorf("timeout %s is negative", cfg.Timeout)
 	case cfg.TLS != TLSFiles{} && cfg.Transport != nil:
 		return errors.New("set TLS or Transport, not both")
+	case cfg.Dial != nil && cfg.Transport != nil:
+		return errors.New("set Dial or Transport, not both")
 	}
 	if cfg.Timeout == 0 {
 		cfg.Timeout = DefaultTimeout
@@ -199,7 +206,7 @@ func (cfg *Config) normalize() error {
 	cfg.PlainHTTP = cfg.PlainHTTP || cfg.Transport != nil
 	if cfg.Transport == nil {
 		var err error
-		cfg.Transport, err = NewTransport(cfg.TLS)
+		cfg.Transport, err = newTransport(cfg.TLS, cfg.Dial)
 		return err
 	}
 	return nil

@@ -2,7 +2,7 @@ package client
 
 import "context"
 
-// This file keeps programs working that were written for the release 0fc8240.
+// This file keeps programs working that were written for release 0.1.0.
 
 // As adds a content type to the value of a PutOp.
 //

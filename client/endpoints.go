@@ -96,11 +96,11 @@ func (e *endpoints) next(only string, tried []target) (next target, more bool) {
 	return left[0], len(left) > 1
 }
 
-// allTried reports whether every target was tried.
-func (e *endpoints) allTried(only string, tried []target) bool {
+// isLast reports whether every target but t was tried.
+func (e *endpoints) isLast(only string, tried []target, t target) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.untried(only, tried)) == 0
+	return len(e.untried(only, append(slices.Clip(tried), t))) == 0
 }
 
 // untried returns the targets that are left, the best one first. It needs e.mu.

@@ -3,7 +3,6 @@ package client
 import (
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -45,11 +44,11 @@ type UnknownError struct {
 	store string // that RequestBase comes from
 }
 
-// noEffect matches a node's claim that a request had no effect. The node knows only the last try.
-var noEffect = regexp.MustCompile(` Nothing was \w+\.`)
-
 func (e *UnknownError) Error() string {
-	why := noEffect.ReplaceAllString(fmt.Sprint(e.Err), "")
+	why := fmt.Sprint(e.Err)
+	if p, ok := errors.AsType[*Problem](e.Err); ok && p.Outcome != wire.Unknown {
+		why = "the last try got " + string(p.Code) // its text may say that nothing changed, but the node knows only that try
+	}
 	if e.RequestID == "" {
 		return fmt.Sprintf("outcome unknown: %s: %s", e.Endpoint, why)
 	}
@@ -240,15 +239,6 @@ func typedError(p *Problem) error {
 // Any other refusal, for example of a limit, is only about the last try. An earlier copy may still
 // be on its way.
 func coversEarlierTries(err error, requestID string) bool {
-	p, ok := errors.AsType[*Problem](err)
-	if !ok || p.Outcome == wire.Unknown { // the store does not know either
-		return false
-	}
-	switch p.Code {
-	case wire.CodeStaleOwner, wire.CodeNotHolder:
-		return true
-	case wire.CodeRevisionMismatch, wire.CodeKeyNotFound, wire.CodeRequestSealed, wire.CodeRequestMismatch:
-		return requestID != ""
-	}
-	return false
+	rules := rulesOf(err)
+	return rules.Has(wire.Conclusive) || rules.Has(wire.Recorded) && requestID != ""
 }

@@ -38,8 +38,7 @@ type Changes = wire.Changes
 func (c *Client) Changes(ctx context.Context, prefix string, options ...ReadOption) (*Changes, error) {
 	q := readQuery(options)
 	q.Set("prefix", prefix)
-	page, _, err := doJSON[Changes](ctx, c, Call{Method: http.MethodGet, Path: wire.RouteHistory, Query: q})
-	return page, err
+	return get[Changes](ctx, c, wire.RouteHistory, q)
 }
 
 // TreeAt is Tree for an earlier revision. It returns a [CompactedError] unless the store still has
@@ -95,8 +94,7 @@ func (c *Client) Rollback(ctx context.Context, prefix string, to uint64, options
 	if err != nil {
 		return nil, err
 	}
-	committed, _, err := doJSON[Committed](ctx, c, op)
-	return committed, err
+	return send[Committed](ctx, c, op)
 }
 
 // RollbackPlan says what a Rollback would change, and why the store would refuse it.
@@ -110,8 +108,7 @@ func (c *Client) CheckRollback(ctx context.Context, prefix string, to uint64, op
 		return nil, err
 	}
 	op.Query, op.WithRequestID = url.Values{"dry-run": {""}}, false
-	plan, _, err := doJSON[RollbackPlan](ctx, c, op)
-	return plan, err
+	return send[RollbackPlan](ctx, c, op)
 }
 
 func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
@@ -132,6 +129,7 @@ func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
 	if err != nil {
 		return Call{}, err
 	}
+	op.scope = prefix
 	return op, opts.setRequestFields(&op)
 }
 
@@ -139,5 +137,5 @@ func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
 // overwrite or delete a secret first. Backups keep the values. It needs the right admin, and accepts
 // Reason, RequestID and RequestBase.
 func (c *Client) Erase(ctx context.Context, key string, options ...WriteOption) (*Changed, error) {
-	return write[Changed](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteErase + wire.KeyPath(key)}, options)
+	return write[Changed](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteErase + wire.KeyPath(key), scope: key}, options)
 }

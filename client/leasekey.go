@@ -42,11 +42,11 @@ func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl t
 	if err != nil {
 		return nil, err
 	}
+	op.scope = key
 	if err := opts.setRequestFields(&op); err != nil {
 		return nil, err
 	}
-	granted, _, err := doJSON[Granted](ctx, c, op)
-	return granted, err
+	return send[Granted](ctx, c, op)
 }
 
 // addKeyAndSlots adds the options that need cluster level 2 to a request.

@@ -84,7 +84,7 @@ func (call *linkCall) sendRequest(r *http.Request, op *Call) error {
 	}
 	switch {
 	case r.ContentLength == 0:
-	case r.ContentLength <= link.MaxValue && (op.GetBody == nil || op.inParts): // it is in memory
+	case r.ContentLength <= link.MaxValue && (op.GetBody == nil || op.inParts()): // it is in memory
 		call.queueBody(r)
 		if !alone {
 			call.conn.frames.FlushSoon()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/envproxy"
 )
 
 const (
@@ -45,6 +46,7 @@ type upgrade struct {
 	token      string          // the link is for this credential
 	transport  *http.Transport // and for these certificates
 	background bool            // the last attempt failed, so calls don't wait for this one
+	route      envproxy.Route
 
 	done    chan struct{} // closed when the fields below are set
 	conn    *linkConn
@@ -108,7 +110,7 @@ func (l *links) connect(ctx context.Context, endpoint target, token string, dead
 			return nil, errUseHTTP
 		}
 		if err := await(ctx, u.done, deadline); err != nil {
-			return nil, &tryError{err: err}
+			return nil, &tryError{err: u.route.Explain(err)}
 		}
 	}
 	return u.conn, u.err
@@ -176,7 +178,7 @@ func (u *upgrade) run(c *Client, endpoint target) {
 	defer cancel()
 	var conn net.Conn
 	var late *time.Timer
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+	ctx = httptrace.WithClientTrace(u.route.Track(ctx), &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
 		conn, late = info.Conn, time.AfterFunc(upgradeTimeout, func() { _ = info.Conn.Close() })
 	}})
 	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {link.Protocol}}
@@ -189,7 +191,7 @@ func (u *upgrade) run(c *Client, endpoint target) {
 	defer transport.CloseIdleConnections()
 	response, err := transport.RoundTrip(request)
 	if conn == nil {
-		u.err = connectionError(err, false)
+		u.err = connectionError(err, &u.route, false)
 		return
 	}
 	defer late.Stop()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"time"
 
@@ -131,7 +130,7 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 		granted, a, err = c.acquire(ctx, resource, request, "", nil)
 	}
 	if unknown, ok := errors.AsType[*UnknownError](err); ok && c.undoAcquire(ctx, resource, request, unknown) == nil {
-		if retry, received := shouldRetry(unknown.Err, true); CodeOf(unknown.Err) != "" && !retry && !received {
+		if CodeOf(unknown.Err) != "" && !rulesOf(unknown.Err).Has(wire.TryLater|wire.Undecided) && !wasReceived(unknown.Err) {
 			return nil, unknown.Err // the refusal now holds for all tries
 		}
 		return nil, &UnavailableError{Endpoint: unknown.Endpoint, Err: unknown.Err}
@@ -153,10 +152,7 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 // token. It is for operators who need to free a lock. It returns a [NotFoundError] if there is no
 // such lock.
 func (c *Client) Revoke(ctx context.Context, resource string) (*Changed, error) {
-	changed, _, err := doJSON[Changed](ctx, c, Call{
-		Method: http.MethodPost, Path: wire.RouteRevoke + wire.KeyPath(resource), WithRequestID: true,
-	})
-	return changed, err
+	return c.RevokeIf(ctx, resource, nil)
 }
 
 // acquire sends request. An empty id means a new request ID.
@@ -165,7 +161,20 @@ func (c *Client) acquire(ctx context.Context, resource string, request wire.Acqu
 	if err != nil {
 		return nil, nil, err
 	}
-	op.WithRequestID, op.RequestID, op.RequestBase = true, id, base
+	op.RequestID, op.RequestBase = id, base
+	return c.sendAcquire(ctx, op, resource, request)
+}
+
+// sendAcquire sends op, which has request as its body, and waits as long as that says.
+func (c *Client) sendAcquire(ctx context.Context, op Call, resource string, request wire.Acquire) (*Granted, *Answer, error) {
+	op.WithRequestID, op.scope = true, resource
+	if request.WaitMs > 0 {
+		rest, waitMs := request, request.WaitMs // a closure over request would move every one to the heap
+		op.rest = func(waitedMs int64) any {
+			rest.WaitMs = max(1, waitMs-waitedMs)
+			return rest
+		}
+	}
 	op.Wait, op.RetryDuringWait = time.Duration(request.WaitMs)*time.Millisecond, true
 	return doJSON[Granted](ctx, c, op)
 }
@@ -209,5 +218,5 @@ func (c *Client) release(ctx context.Context, resource, leaseID, id string) (*An
 	// A release needs no Request-Base. Running it twice does no harm, because the lease ID is used
 	// only once.
 	op.WithRequestID, op.RequestID = true, id
-	return c.Do(ctx, op)
+	return c.do(ctx, op)
 }

@@ -67,7 +67,7 @@ func (c *Client) Login(ctx context.Context) error {
 	if _, valid := c.loginSecret(); valid {
 		return nil
 	}
-	_, err := c.Do(ctx, Call{Method: http.MethodGet, Path: wire.RouteStatus})
+	_, err := c.do(ctx, Call{Method: http.MethodGet, Path: wire.RouteStatus})
 	return err
 }
 

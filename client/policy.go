@@ -18,7 +18,7 @@ type PolicyChange = wire.PolicyChange
 func (c *Client) Policies(ctx context.Context, prefix string, options ...ReadOption) ([]Policy, error) {
 	q := readQuery(options)
 	q.Set("prefix", prefix)
-	list, _, err := doJSON[wire.Policies](ctx, c, Call{Method: http.MethodGet, Path: wire.RoutePolicies, Query: q})
+	list, err := get[wire.Policies](ctx, c, wire.RoutePolicies, q)
 	if err != nil {
 		return nil, err
 	}
@@ -37,10 +37,9 @@ func (c *Client) SetPolicy(ctx context.Context, prefix string, change PolicyChan
 	if err != nil {
 		return nil, err
 	}
-	op.Method = http.MethodPut
+	op.Method, op.scope = http.MethodPut, prefix
 	if err := opts.setRequestFields(&op); err != nil {
 		return nil, err
 	}
-	changed, _, err := doJSON[Changed](ctx, c, op)
-	return changed, err
+	return send[Changed](ctx, c, op)
 }

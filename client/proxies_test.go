@@ -149,20 +149,68 @@ func TestAnswerToSecondCopy(t *testing.T) {
 	}
 }
 
-// If this fails, a late copy of a report takes effect although it was sealed.
-func TestScopeOfReport(t *testing.T) {
-	n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
-		if r.Method == http.MethodGet {
-			return script("ok")(r)
+// If this fails, a late copy of a write takes effect although it was sealed. A method states its scope, and
+// Do must read the same one from the request.
+func TestScopes(t *testing.T) {
+	const scope = "app/d b/"
+	ctx, fence := t.Context(), client.Fence(1)
+	n := &network{nodes: map[string]node{}}
+	c := n.newClient(t)
+	errOf := func(_ any, err error) error { return err }
+	for name, write := range map[string]func() error{
+		"put":      func() error { return errOf(c.Put(ctx, scope, nil)) },
+		"delete":   func() error { return errOf(c.Delete(ctx, scope)) },
+		"ttl":      func() error { return errOf(c.PutWithTTL(ctx, scope, nil, time.Minute)) },
+		"txn":      func() error { return errOf(c.Txn(ctx, scope, nil)) },
+		"lock":     func() error { return errOf(c.Lock(ctx, scope, client.LockOptions{Wait: time.Minute})) },
+		"revoke":   func() error { return errOf(c.Revoke(ctx, scope)) },
+		"touch":    func() error { return errOf(c.Touch(ctx, scope, fence)) },
+		"point":    func() error { return errOf(c.ReportPoint(ctx, scope, "postgres", fence)) },
+		"rollback": func() error { return errOf(c.Rollback(ctx, scope, 0)) },
+		"erase":    func() error { return errOf(c.Erase(ctx, scope)) },
+		"policy":   func() error { return errOf(c.SetPolicy(ctx, scope, client.PolicyChange{})) },
+	} {
+		var raw client.Call
+		n.set("n1", func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodGet {
+				return script("ok")(r)
+			}
+			if sent := n.mutationsTo("/"); raw.Path == "" {
+				raw = client.Call{Method: r.Method, Path: r.URL.EscapedPath(), Body: []byte(sent[len(sent)-1].body), WithRequestID: true}
+			}
+			refusal := problem(wire.CodeLimitExceeded, wire.Facts{})
+			refusal.Header.Set(wire.HeaderProxied, "true")
+			return refusal, nil
+		})
+		typedErr := write()
+		for _, err := range []error{typedErr, errOf(c.Do(ctx, raw))} {
+			if unknown, ok := errors.AsType[*client.UnknownError](err); !ok || unknown.Scope != scope {
+				t.Errorf("%s: got %#v, want an unknown outcome in the scope %s", name, err, scope)
+			}
 		}
-		refusal := problem(wire.CodeLimitExceeded, wire.Facts{})
-		refusal.Header.Set(wire.HeaderProxied, "true")
-		return refusal, nil
-	}}}
-	_, err := n.newClient(t).ReportPoint(t.Context(), "app/db", "postgres", client.Fence(1))
-	if unknown, ok := errors.AsType[*client.UnknownError](err); !ok || unknown.Scope != "app/db" {
-		t.Errorf("got %#v, want an unknown outcome in the scope app/db", err)
 	}
+}
+
+// If this fails, a raw acquire takes "still waiting" for a grant, or waits longer than it has asked for.
+func TestRawAcquireWaitsInParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{nodes: map[string]node{}}
+		n.set("n1", func(r *http.Request) (*http.Response, error) {
+			if len(n.mutationsTo(wire.RouteAcquire)) != 1 {
+				return script("ok")(r)
+			}
+			time.Sleep(5 * time.Second)
+			return answer(http.StatusAccepted, wire.Fate{State: wire.RequestWaiting}), nil
+		})
+		a, err := n.newClient(t).Do(t.Context(), client.Call{
+			Method: http.MethodPost, Path: wire.RouteAcquire + "k", Body: []byte(`{"future":1,"waitMs":60000}`),
+			WithRequestID: true, Wait: time.Minute,
+		})
+		parts := n.mutationsTo(wire.RouteAcquire)
+		if err != nil || a.Status != http.StatusOK || len(parts) != 2 || parts[1].body != `{"future":1,"waitMs":55000}`+"\n" {
+			t.Errorf("got %+v, %v after the requests %v", a, err, parts)
+		}
+	})
 }
 
 // If this fails, programs can't read through a proxy that compresses.

@@ -64,7 +64,7 @@ func readQuery(options []ReadOption) url.Values {
 
 // Get returns the value of key. It returns a [NotFoundError] if the key does not exist.
 func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*Entry, error) {
-	a, err := c.Do(ctx, newGet(key, options))
+	a, err := c.do(ctx, newGet(key, options))
 	if err != nil {
 		return nil, err
 	}
@@ -115,8 +115,7 @@ type History = wire.Entry
 func (c *Client) History(ctx context.Context, key string, options ...ReadOption) (*History, error) {
 	q := readQuery(options)
 	q.Set("meta", "true")
-	h, _, err := doJSON[History](ctx, c, Call{Method: http.MethodGet, Path: kvPath(key), Query: q})
-	return h, err
+	return get[History](ctx, c, kvPath(key), q)
 }
 
 // Page is one page of a list. Pass Next to After to get the next page. Next is empty on the last
@@ -129,16 +128,19 @@ type ListedKey = wire.ListedKey
 // List returns one page of the keys that begin with prefix, in order. An empty prefix means all
 // keys. Use All if you don't want to deal with pages.
 func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) (*Page, error) {
-	page, _, err := doJSON[Page](ctx, c, newList(prefix, options))
-	return page, err
+	return send[Page](ctx, c, newList(prefix, options))
 }
 
 func newList(prefix string, options []ReadOption) Call {
+	return Call{Method: http.MethodGet, Path: wire.RouteKV, Query: listQuery(prefix, options)}
+}
+
+func listQuery(prefix string, options []ReadOption) url.Values {
 	q := readQuery(options)
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
-	return Call{Method: http.MethodGet, Path: wire.RouteKV, Query: q}
+	return q
 }
 
 // All yields all keys that begin with prefix, in order. They are all from the same revision of the
@@ -179,7 +181,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 				op.Header, op.asTree = http.Header{"Accept": {link.TypeTree}}, true
 			}
 			var page storePage
-			answer, err := c.Do(ctx, op)
+			answer, err := c.do(ctx, op)
 			if err == nil {
 				page, err = decodePage(answer)
 			}

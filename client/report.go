@@ -215,12 +215,11 @@ func (r *Reporter) run(ctx context.Context) {
 // credential is often replaced soon, unlike a missing one. The lock is free when the reporter's own
 // earlier lease ends.
 func (r *Reporter) isLastingRefusal(err error) bool {
-	retry, _ := shouldRetry(err, false)
 	code := CodeOf(err)
 	if code == wire.CodeUnauthenticated {
 		return r.client.login == nil && r.client.AuthToken() == ""
 	}
-	return !retry && code != "" && code != wire.CodeLockHeld
+	return !rulesOf(err).Has(wire.TryLater) && code != "" && code != wire.CodeLockHeld
 }
 
 // reportKey is the key of a Reporter. Only its goroutine uses it.

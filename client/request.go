@@ -20,8 +20,7 @@ type Fate = wire.Fate
 func (c *Client) RequestFate(ctx context.Context, scope, id string, options ...ReadOption) (*Fate, error) {
 	q := readQuery(options)
 	q.Set("id", wire.FormatRequestID(id))
-	f, _, err := doJSON[Fate](ctx, c, Call{Method: http.MethodGet, Path: wire.RouteRequests + wire.KeyPath(scope), Query: q})
-	return f, err
+	return get[Fate](ctx, c, wire.RouteRequests+wire.KeyPath(scope), q)
 }
 
 // Seal makes sure that a request never takes effect from now on. Call it before you do something
@@ -34,8 +33,7 @@ func (c *Client) RequestFate(ctx context.Context, scope, id string, options ...R
 // [RequestExpiredError]. Without it, State is wire.RequestUnknown instead of wire.RequestSealed
 // once the store has forgotten any request.
 func (c *Client) Seal(ctx context.Context, scope, id string, base *uint64) (*Fate, error) {
-	f, _, err := doJSON[Fate](ctx, c, newSeal(scope, id, base))
-	return f, err
+	return send[Fate](ctx, c, newSeal(scope, id, base))
 }
 
 func newSeal(scope, id string, base *uint64) Call {

@@ -23,15 +23,10 @@ func (op *Call) mayHideCopy(header http.Header, err error) bool {
 	if !passedProxy(header) {
 		return false
 	}
-	p, ok := errors.AsType[*Problem](err)
-	switch {
-	case !ok:
-		return errors.Is(err, errOtherStore)
-	case p.Code == wire.CodeUnauthenticated: // a node needs the base to see that the credential has just ended
-		return op.RequestBase == nil && op.scope() != ""
+	if CodeOf(err) == wire.CodeUnauthenticated { // a node needs the base to see that the credential has just ended
+		return op.RequestBase == nil && op.scope != ""
 	}
-	return p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests ||
-		p.Code == wire.CodeRemovedFromCluster
+	return rulesOf(err).Has(wire.Undecided) || errors.Is(err, errOtherStore)
 }
 
 // hasApplied reports whether a refusal says that an earlier copy took effect.
@@ -41,19 +36,9 @@ func hasApplied(err error) bool {
 }
 
 // isWorthSealing reports whether a seal would make a refusal hold for all copies of its request. A lock
-// may become free, or a schema may change, before a late copy arrives. But a request that is malformed
-// is always refused, and a caller without the right to write can't seal.
-func isWorthSealing(err error, requestID string) bool {
-	p, ok := errors.AsType[*Problem](err)
-	if !ok || p.Outcome == wire.Unknown || p.Applied != nil || coversEarlierTries(err, requestID) {
-		return false
-	}
-	switch p.Code {
-	case wire.CodeInvalidRequest, wire.CodeTooLarge, wire.CodeUnsupportedMedia, wire.CodeMethodNotAllowed,
-		wire.CodeUnauthenticated, wire.CodeForbidden:
-		return false
-	}
-	return true
+// may become free, or a schema may change, before a late copy arrives.
+func isWorthSealing(err error) bool {
+	return CodeOf(err) != "" && !hasApplied(err) && !rulesOf(err).Has(wire.NoSeal|wire.Conclusive|wire.Recorded)
 }
 
 // sealRefused seals the refused request op, and reports whether no copy of it took effect. Call it only if
@@ -63,7 +48,7 @@ func (c *Client) sealRefused(ctx context.Context, op *Call, scope string) bool {
 	seal.store, seal.deadline = op.store, op.deadline
 	fate, _, err := doJSON[Fate](ctx, c, seal)
 	if err != nil { // the store never forgets a request that waits or holds a lock
-		return op.inParts && CodeOf(err) == wire.CodeRequestExpired
+		return op.inParts() && CodeOf(err) == wire.CodeRequestExpired
 	}
 	return fate.State == wire.RequestSealed || fate.State == wire.RequestRefused
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/envproxy"
 )
 
 // TLSFiles are the PEM files for https endpoints. The client notices when they change, so a program
@@ -23,12 +24,17 @@ const rereadAfter = time.Second
 
 // NewTransport returns the transport that a Client uses by default. Use it if you want to wrap that
 // transport.
-func NewTransport(files TLSFiles) (http.RoundTripper, error) {
+func NewTransport(files TLSFiles) (http.RoundTripper, error) { return newTransport(files, nil) }
+
+func newTransport(files TLSFiles, dial dialFunc) (http.RoundTripper, error) {
 	content, err := certs.Files(files).Load(nil)
 	if err != nil {
 		return nil, err
 	}
 	current := newHTTPTransport(content)
+	if dial != nil {
+		current.DialContext = dial
+	}
 	if files == (TLSFiles{}) {
 		return current, nil
 	}
@@ -64,7 +70,9 @@ func (t *fileTransport) latest() *http.Transport {
 	// On an error, keep what works. Somebody may be replacing the files right now.
 	if content, err := t.files.Load(t.content); err == nil && content != t.content {
 		t.current.CloseIdleConnections()
-		t.content, t.current = content, newHTTPTransport(content)
+		next := newHTTPTransport(content)
+		next.DialContext = t.current.DialContext
+		t.content, t.current = content, next
 	}
 	return t.current
 }
@@ -99,7 +107,7 @@ func proxyOf(r *http.Request) (*url.URL, error) {
 	if r.URL.Scheme == "http" && r.Header.Get("Authorization") != "" {
 		return nil, nil
 	}
-	return http.ProxyFromEnvironment(r)
+	return envproxy.Choose(r)
 }
 
 func newHTTPTransport(content *certs.Content) *http.Transport {

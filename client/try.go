@@ -17,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/envproxy"
 )
 
 // maxAnswer is the largest answer in bytes that the client reads. The server sends at most 4 MiB of
@@ -134,7 +135,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		if err := c.probe(ctx, op, endpoint, token, sent, deadline); err != nil {
 			return nil, err
 		}
-		if op.inParts { // a link is never silent, because it has pings
+		if op.inParts() { // a link is never silent, because it has pings
 			deadline = earlier(time.Now().Add(maxPart), deadline)
 		}
 		ctx, cancel := context.WithDeadline(ctx, deadline)
@@ -186,6 +187,8 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		return nil, &tryError{err: fmt.Errorf("read answer: %w", err), sent: true}
 	case len(a.Body) > maxAnswer:
 		return nil, &tryError{err: fmt.Errorf("read answer: it is longer than %d bytes", maxAnswer), sent: true, final: true}
+	case op.wantsJSON && op.mutates() && a.Status/100 == 2 && !json.Valid(a.Body): // a proxy may have cut it short
+		return nil, &tryError{err: errors.New("read answer: it is damaged"), sent: true}
 	}
 	err = c.checkAnswer(op, a, endpoint)
 	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge {
@@ -198,7 +201,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 func (c *Client) checkSender(op *Call, endpoint target, response *http.Response) error {
 	status := response.StatusCode
 	if response.Header.Get(wire.HeaderNode) == "" { // a proxy or another server answered
-		err := fmt.Errorf("got %s from a server that is not a fencekv node", response.Status)
+		err := envproxy.ExplainResponse(response, fmt.Errorf("got %s from a server that is not a fencekv node", response.Status))
 		if text, _ := io.ReadAll(io.LimitReader(response.Body, 100)); bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
 			err = errors.New("the server speaks only HTTPS\nUse an https:// address")
 		}
@@ -230,7 +233,8 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 	// A request was certainly not sent if the transport asked for a connection and got none. If the
 	// transport does not report its connections, assume that the request was sent.
 	var wanted, connected atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+	var route envproxy.Route
+	ctx = httptrace.WithClientTrace(route.Track(ctx), &httptrace.ClientTrace{
 		GetConn: func(string) { wanted.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
@@ -244,13 +248,13 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 	}
 	response, err := sender.Do(request)
 	if err != nil {
-		return nil, connectionError(err, connected.Load() || !wanted.Load())
+		return nil, connectionError(err, &route, connected.Load() || !wanted.Load())
 	}
 	return response, nil
 }
 
 // connectionError returns what an error of net/http means for a try.
-func connectionError(err error, sent bool) error {
+func connectionError(err error, route *envproxy.Route, sent bool) error {
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err // drop the method and URL, which the caller knows
 	}
@@ -258,7 +262,7 @@ func connectionError(err error, sent bool) error {
 		err = http.ErrSchemeMismatch
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return &tryError{err: err, sent: sent, final: untrusted}
+	return &tryError{err: route.Explain(err), sent: sent, final: untrusted}
 }
 
 // checkAnswer returns nil for a success, and otherwise the problem that the node reported. It also

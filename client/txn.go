@@ -73,8 +73,7 @@ func (c *Client) Txn(ctx context.Context, resource string, ops []Op, options ...
 	if err != nil {
 		return nil, err
 	}
-	committed, _, err := doJSON[Committed](ctx, c, op)
-	return committed, err
+	return send[Committed](ctx, c, op)
 }
 
 // CheckTxn returns the reasons for which the store would refuse a Txn with the same arguments now, at
@@ -96,7 +95,7 @@ func (c *Client) checkTxn(ctx context.Context, query url.Values, resource string
 		return nil, err
 	}
 	op.Query, op.WithRequestID = query, false
-	answer, _, err := doJSON[wire.Refusals](ctx, c, op)
+	answer, err := send[wire.Refusals](ctx, c, op)
 	if err != nil {
 		return nil, err
 	}
@@ -115,5 +114,6 @@ func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
 	if err != nil {
 		return Call{}, err
 	}
+	op.scope = resource
 	return op, opts.setRequestFields(&op)
 }

@@ -2,11 +2,8 @@ package client
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"net/http"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -21,35 +18,23 @@ const (
 	maxPart = 7 * time.Second
 )
 
-// endsWait reports whether err is how an ordinary wait ends without the lock. Any other failure between
-// two parts leaves open whether the acquire still waits.
-func endsWait(err error) bool {
-	code := CodeOf(err)
-	return code == wire.CodeLockHeld || code == wire.CodeForbidden || code == wire.CodeUnauthenticated
-}
+// restOfWait returns the body of an acquire that has already waited for some time.
+type restOfWait func(waitedMs int64) any
+
+func (op *Call) inParts() bool { return op.rest != nil }
 
 // splitWait lets an acquire that waits do so in parts. Each try asks only for the rest of the wait.
 func (op *Call) splitWait(start time.Time) {
-	if op.Wait == 0 || op.RequestID == "" || op.AtMostOnce || op.GetBody != nil || !strings.HasPrefix(op.Path, wire.RouteAcquire) {
-		return
-	}
-	var fields map[string]json.RawMessage // unlike wire.Acquire, it keeps the fields of later releases
-	if json.Unmarshal(op.Body, &fields) != nil {
-		return
-	}
-	waitMs, err := strconv.ParseInt(string(fields["waitMs"]), 10, 64)
-	if err != nil || waitMs <= 0 || waitMs > MaxWait.Milliseconds() {
+	if !op.inParts() {
 		return
 	}
 	if op.Header = op.Header.Clone(); op.Header == nil {
 		op.Header = http.Header{}
 	}
 	op.Header.Set(wire.HeaderPrefer, preferParts)
-	op.inParts = true
-	path := op.Path // a closure over op would move every call to the heap
+	path, rest := op.Path, op.rest // a closure over op would move every call to the heap
 	op.GetBody = func() (io.ReadCloser, int64, error) {
-		fields["waitMs"] = strconv.AppendInt(nil, max(1, waitMs-time.Since(start).Milliseconds()), 10)
-		next, err := newPost(path, fields)
+		next, err := newPost(path, rest(time.Since(start).Milliseconds()))
 		return io.NopCloser(bytes.NewReader(next.Body)), int64(len(next.Body)), err
 	}
 }

@@ -108,8 +108,8 @@ type watch struct {
 	after  uint64             // all changes up to this revision were handled
 	handle func(*Event) error // an error ends the stream
 
-	failover failover
-	refusal  error // of the last stream, if no node would serve another one
+	retries retryState
+	refusal error // of the last stream, if no node would serve another one
 
 	// live reports whether the last stream was in contact with the cluster until it broke. A node
 	// sends a bookmark only if it was current within 5 s. Changes alone prove nothing, because
@@ -132,7 +132,7 @@ func (w *watch) readStream(ctx context.Context) error {
 		Header: http.Header{"Accept": {wire.TypeLines}},
 		Sink: func(stream io.Reader) error {
 			silence.Reset(maxSilence)
-			w.failover = failover{}
+			w.retries = retryState{}
 			lines := bufio.NewScanner(stream)
 			lines.Buffer(nil, maxEvent)
 			for lines.Scan() {
@@ -145,7 +145,7 @@ func (w *watch) readStream(ctx context.Context) error {
 			return lines.Err()
 		},
 	}
-	endpoint, _ := w.client.endpoints.next("", w.failover.tried)
+	endpoint, _ := w.client.endpoints.next("", w.retries.tried)
 	a, err := w.client.try(ctx, op, endpoint)
 	if a != nil && a.Status == http.StatusOK {
 		w.store = cmp.Or(w.store, a.Header.Get(wire.HeaderStore))
@@ -156,21 +156,20 @@ func (w *watch) readStream(ctx context.Context) error {
 	}
 	if !errors.Is(err, errStopped) {
 		w.client.endpoints.switchFrom(endpoint)
-		w.refusal = w.finalRefusal(failure{endpoint, a, err})
+		w.refusal = w.finalRefusal(op, w.client.resultOf(endpoint, a, cmp.Or(err, io.EOF)))
 	}
 	return err
 }
 
 // finalRefusal notes how a stream has ended. It returns a refusal if no other stream can succeed.
-func (w *watch) finalRefusal(f failure) error {
-	retry, _ := shouldRetry(f.err, false)
-	lasting := w.client.isLastingFault(f.answer, f.err)
-	if CodeOf(f.err) != "" && !retry && !lasting {
-		return f.err
+func (w *watch) finalRefusal(op *Call, r tryResult) error {
+	if CodeOf(r.err) == "" && !r.rules.Has(wire.TryElsewhere) { // the stream broke off
+		r.rules |= wire.TryLater
 	}
-	w.failover.add(f, lasting)
-	if w.client.endpoints.allTried("", w.failover.tried) && w.failover.endRound() && CodeOf(w.failover.fault.err) != "" {
-		return w.failover.fault.err
+	var d decision
+	w.retries, d = w.retries.next(op, r, w.client.endpoints.isLast("", w.retries.tried, r.endpoint), 1)
+	if d.step == stepFail && CodeOf(d.cause.err) != "" {
+		return d.cause.err
 	}
 	return nil
 }

@@ -114,7 +114,7 @@ type Changed = wire.Changed
 // the new token with Lease.Fence. You need Touch if you took the lock with FenceWrite and your
 // first effect is outside fencekv. The refusals are those of Put.
 func (c *Client) Touch(ctx context.Context, resource string, options ...WriteOption) (*Changed, error) {
-	return write[Changed](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteTouch + wire.KeyPath(resource)}, options)
+	return write[Changed](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteTouch + wire.KeyPath(resource), scope: resource}, options)
 }
 
 // ReportPoint records that another store, for example your database, now enforces the token that
@@ -123,7 +123,7 @@ func (c *Client) Touch(ctx context.Context, resource string, options ...WriteOpt
 // reported a newer token, the call returns a [StaleOwnerError].
 func (c *Client) ReportPoint(ctx context.Context, resource, point string, options ...WriteOption) (*Written, error) {
 	path := wire.RoutePoints + wire.KeyPath(resource) + "/" + url.PathEscape(point)
-	return write[Written](ctx, c, Call{Method: http.MethodPut, Path: path}, options)
+	return write[Written](ctx, c, Call{Method: http.MethodPut, Path: path, scope: resource}, options)
 }
 
 // write makes a call with the options that apply to one key.
@@ -165,15 +165,31 @@ func collectOptions(options []WriteOption) *writeOptions {
 	return opts
 }
 
+// checkOnlyRequest returns an error if a method that accepts only RequestID and RequestBase got more.
+func (o *writeOptions) checkOnlyRequest(method string) error {
+	switch {
+	case len(o.tokens)+len(o.unchanged) > 0 || o.condition != (Condition{}) || o.contentType+o.reason != "" || o.sequence != 0:
+		return errors.New("client: " + method + " accepts only RequestID and RequestBase")
+	case o.requestBase != nil && o.requestID == "":
+		return errBaseWithoutID
+	}
+	return nil
+}
+
+var errBaseWithoutID = errors.New("client: RequestBase needs a RequestID")
+
 // setRequestFields sets what a write of one key and a transaction have in common.
 func (o *writeOptions) setRequestFields(op *Call) error {
 	if o.requestBase != nil && o.requestID == "" {
-		return errors.New("client: RequestBase needs a RequestID")
+		return errBaseWithoutID
 	}
 	if o.reason != "" && op.compact == nil {
 		op.Header.Set(wire.HeaderReason, o.reason)
 	}
 	op.WithRequestID = o.sequence == 0 || o.requestID != ""
+	if !op.WithRequestID {
+		op.scope = ""
+	}
 	op.RequestID, op.RequestBase, op.store, op.resent = o.requestID, o.requestBase, o.store, o.resent
 	return nil
 }

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // slowCommits makes every commit take a while, so that a leader's decision can be overtaken.
 func (net *simNet) slowCommits() {
-	net.setRule(func(simMessage) (time.Duration, bool) { return 40 * time.Millisecond, false })
+	net.SetRule(func(sim.Message) (time.Duration, bool) { return 40 * time.Millisecond, false })
 }
 
 // If this fails, two workers hold one lock. A waiter loses its connection, is granted the lock, and

@@ -51,7 +51,7 @@ func (r *reader) confirmRegularly() {
 				wait = confirmEvery
 			}
 		}
-		if !r.life.pause(wait) {
+		if !r.life.Pause(wait) {
 			return
 		}
 	}

@@ -36,7 +36,7 @@ func TestAgeOfStuckFollower(t *testing.T) {
 		stuck, _ := w.followers(leader)
 		time.Sleep(2 * time.Second)
 		defer w.awaitCurrent(stuck)
-		defer net.hang(stuck)()
+		defer net.logOf(stuck).Hang()()
 		write, err := w.put(leader, "new")
 		if err != nil {
 			return false

@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/records"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
+	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -150,3 +154,33 @@ func (h Hello) For(asker string) Hello {
 	}
 	return h
 }
+
+// noLeader is the error of a request that this node cannot serve because it does not lead.
+func noLeader(m *roster.Membership) *Error {
+	if m.Running() == nil {
+		return &Error{Reason: NotReady, RetryAfter: time.Second}
+	}
+	return &Error{Reason: NoLeader, RetryAfter: time.Second}
+}
+
+// Call is a write or a read that is under way.
+type Call interface {
+	// Withdraw ends the call at once, unless it has its answer already. The callback gets an *Error
+	// that wraps reason. It may run before Withdraw returns.
+	Withdraw(reason error)
+}
+
+// DiffersError means that this replica applied something differently than most.
+type DiffersError struct {
+	From, To uint64 // the entries among which it did, the first excluded
+}
+
+// Error names the range and the way back.
+func (e *DiffersError) Error() string {
+	return fmt.Sprintf("the state of this node differs from that of most: it applied one of the entries %d to %d differently; %s", e.From+1, e.To, storage.RejoinAdvice)
+}
+
+func differs(from, to uint64) error { return &DiffersError{From: from, To: to} }
+
+// ErrCopied means that another process runs as this node.
+var ErrCopied = records.ErrCopied

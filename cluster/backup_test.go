@@ -15,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // TestBackups: backups are made on time, and old ones are deleted, but never those of other nodes.
@@ -134,7 +135,7 @@ func TestBackupsWaitForReplay(t *testing.T) {
 	data := t.TempDir()
 	onDisk := func(cfg *Config) { cfg.Dir, cfg.Identity, cfg.Stores = data, nil, nil }
 	n := startAlone(t, nil, onDisk)
-	await(t, "the cluster", func() bool { return n.IsLeader() && n.ClusterID() != "" })
+	nodetest.Await(t, "the cluster", func() bool { return n.IsLeader() && n.ClusterID() != "" })
 	if err := n.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -158,5 +159,5 @@ func TestBackupsWaitForReplay(t *testing.T) {
 		}})
 	})
 	defer n.Close(t.Context())
-	await(t, "the backup to be read", read.Load)
+	nodetest.Await(t, "the backup to be read", read.Load)
 }

@@ -31,7 +31,7 @@ func (w *simWorld) expectSuccessor(stuck string) {
 func TestLeaderInEndlessTransferGivesWay(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		stuck, frozen, _ := w.settledCluster()
-		net.silence(frozen)
+		net.Silence(frozen)
 		node := net.node(stuck)
 		go func() {
 			for ; node.Status().Role == "leader"; time.Sleep(time.Nanosecond) {
@@ -48,7 +48,7 @@ func TestLeaderInEndlessTransferGivesWay(t *testing.T) {
 func TestLeaderWithHungDiskGivesWay(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		stuck, _, _ := w.settledCluster()
-		defer net.hang(stuck)()
+		defer net.logOf(stuck).Hang()()
 		w.expectSuccessor(stuck)
 		return true
 	})
@@ -87,7 +87,7 @@ func TestLeaderWaitsForLongEntry(t *testing.T) {
 		leader, a, b := w.settledCluster()
 		defer w.expectNoElection()()
 		release := net.node(leader).HoldApplying()
-		thawA, thawB := net.hang(a), net.hang(b) // the followers take even longer
+		thawA, thawB := net.logOf(a).Hang(), net.logOf(b).Hang() // the followers take even longer
 		go func() { _, _ = w.put(leader, "waits") }()
 		time.Sleep(15 * time.Second)
 		release()

@@ -3,13 +3,12 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"math"
 	"net/http"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
@@ -77,13 +76,15 @@ type Parts struct {
 	Stores   *storage.Stores // default: those in Dir
 	Port     *transport.Port // default: one on RaftBind
 
-	Greet   func(ctx context.Context, url string, self raft.ServerID) (Hello, error) // default: GET url/v1/peer
-	AskJoin func(ctx context.Context, url string, joiner Joiner) (Joined, error)     // default: POST url/v1/cluster/members
+	Greet   func(ctx context.Context, url string, self raftfix.ServerID) (Hello, error) // default: GET url/v1/peer
+	AskJoin func(ctx context.Context, url string, joiner Joiner) (Joined, error)        // default: POST url/v1/cluster/members
 
 	FreeSpace       func() (uint64, error) // free bytes for the stores; default: those of Dir
 	Elapsed         func() time.Duration   // monotonic time since a fixed point; default: since the node started
 	Wall            func() time.Time       // wall clock, decides when credentials expire and where tokens begin; default time.Now
 	TrailingEntries uint64                 // small log entries kept behind a snapshot for slow followers
+
+	After func(time.Duration) <-chan time.Time // for the timers that stop while the node does not run; default time.After
 }
 
 // DefaultConfig returns the defaults of a node's settings.
@@ -142,24 +143,6 @@ func (c Config) memberRecord() fsm.Member {
 }
 
 func (c Config) heartbeat() time.Duration { return 50 * c.RTT }
-
-// raftConfig returns Raft's configuration. DESIGN.md gives the reasons.
-func (c Config) raftConfig() *raft.Config {
-	rc := raft.DefaultConfig()
-	rc.LocalID = c.Identity.ServerID()
-	rc.HeartbeatTimeout = c.heartbeat()
-	rc.ElectionTimeout = c.heartbeat()
-	rc.LeaderLeaseTimeout = c.heartbeat() / 2
-	rc.CommitTimeout = 2 * c.RTT
-	rc.MaxAppendEntries = maxGroup
-	rc.BatchApplyCh = true
-	rc.ShutdownOnRemove = true
-	rc.SnapshotThreshold = math.MaxUint64 // the node decides, see snapshotter
-	rc.SnapshotInterval = 24 * time.Hour
-	rc.TrailingLogs = c.TrailingEntries
-	rc.Logger = c.Logger.Named("raft")
-	return rc
-}
 
 // SettingsChange says which of the cluster's settings to change. Those that are nil stay
 // as they are.

@@ -4,21 +4,9 @@ import (
 	"context"
 	"testing"
 	"time"
-)
 
-// forget drops all packets of the connections that exist between two nodes, like a firewall that was
-// restarted. New connections work. It chooses Raft's streams, the others, or both.
-func (net *simNet) forget(one, other string, streams, calls bool) {
-	net.mu.Lock()
-	defer net.mu.Unlock()
-	for conn := range net.conns {
-		p := conn.out
-		between := p.from == one && p.to == other || p.from == other && p.to == one
-		if between && (p.raft && streams || !p.raft && calls) {
-			p.mute = true
-		}
-	}
-}
+	"github.com/fencekv/fencekv/test/sim"
+)
 
 // If this fails, the callers of a follower wait for ten seconds because one connection has died without
 // a word, although the cluster is healthy.
@@ -34,7 +22,7 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 				if _, err := w.put(follower, "before"); err != nil {
 					return false
 				}
-				net.forget(leader, follower, dead.streams, dead.calls)
+				net.Forget(leader, follower, dead.streams, dead.calls)
 				began := time.Now()
 				if _, err := w.put(leader, "unseen"); err != nil {
 					return false
@@ -59,11 +47,11 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 // If this fails, writes through a follower become unknown whenever the leader needs a few seconds.
 func TestSlowLeaderKeepsItsConnection(t *testing.T) {
 	for name, slow := range map[string]func(net *simNet, leader string){
-		"disk": func(net *simNet, leader string) { time.AfterFunc(2*time.Second, net.hang(leader)) },
+		"disk": func(net *simNet, leader string) { time.AfterFunc(2*time.Second, net.logOf(leader).Hang()) },
 		"everything but Raft": func(net *simNet, leader string) {
 			until := time.Now().Add(4 * time.Second)
-			net.setRule(func(m simMessage) (time.Duration, bool) {
-				if m.from == leader && !m.raft {
+			net.SetRule(func(m sim.Message) (time.Duration, bool) {
+				if m.From == leader && !m.Raft {
 					return max(time.Until(until), 0), false
 				}
 				return 0, false

@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
 	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // diskGuard refuses writes that let the store grow while too few voters have free disk space.
@@ -24,12 +27,13 @@ import (
 // a node that was killed cannot start, and even deleting needs some space. So the cluster stops
 // growing before it depends on a node that is nearly full.
 type diskGuard struct {
-	life      *lifetime
-	members   *membership
-	peers     *peers
-	transfers *transfers
+	life      *lifetime.Lifetime
+	members   *roster.Membership
+	peers     *roster.Peers
+	transfers *raftfix.Transfers
 	heartbeat time.Duration
 	log       hclog.Logger
+	troubles  *trouble.Set
 
 	freeSpace func() (uint64, error)
 	mark      uint64 // bytes of free space below which a node counts as full; 0 for never
@@ -61,12 +65,12 @@ func (g *diskGuard) run() {
 	for {
 		g.measure()
 		switch {
-		case !g.members.leads():
+		case !g.members.Leads():
 			g.full.Store(nil)
 		case g.own.Load() != nil:
 			g.updateFull()
 		}
-		if !g.life.pause(time.Second) {
+		if !g.life.Pause(time.Second) {
 			return
 		}
 	}
@@ -75,13 +79,13 @@ func (g *diskGuard) run() {
 // measure updates this node's own free space. If it cannot be measured, the last result stays.
 func (g *diskGuard) measure() {
 	free, err := g.freeSpace()
+	g.troubles.Check(g.log, trouble.FreeSpace, "", err)
 	if err != nil {
-		g.log.Warn("measure free space", "error", err)
 		return
 	}
 	was := g.own.Load()
 	wasLow := was != nil && was.low
-	now := &space{name: NameOf(g.members.self), free: free, low: free < g.mark || wasLow && free < g.mark+g.mark/4}
+	now := &space{name: NameOf(g.members.Self), free: free, low: free < g.mark || wasLow && free < g.mark+g.mark/4}
 	g.own.Store(now)
 	if now.low != wasLow {
 		g.log.Warn("free space", "bytes", free, "low", now.low)
@@ -91,15 +95,15 @@ func (g *diskGuard) measure() {
 // updateFull decides whether the store may grow. It may if a majority of the voters has space. A
 // leader that has none itself transfers leadership to one that has.
 func (g *diskGuard) updateFull() {
-	voters := g.members.voters()
-	others := slices.DeleteFunc(slices.Clone(voters), func(v raft.Server) bool { return v.ID == g.members.self })
+	voters := g.members.Voters()
+	others := slices.DeleteFunc(slices.Clone(voters), func(v raftfix.Server) bool { return v.ID == g.members.Self })
 	own := *g.own.Load()
 	var low []string
-	var roomy []raft.Server // other voters that have space
+	var roomy []raftfix.Server // other voters that have space
 	if own.low {
 		low = append(low, own.String())
 	}
-	for i, s := range askAll(others, g.spaceOf) {
+	for i, s := range roster.AskAll(others, g.spaceOf) {
 		switch {
 		case s == nil:
 		case s.low:
@@ -128,10 +132,10 @@ func (g *diskGuard) updateFull() {
 }
 
 // transferLeadership reports whether one of the servers took over.
-func (g *diskGuard) transferLeadership(to []raft.Server) bool {
-	ctx, cancel := context.WithTimeout(g.life.ctx, 4*g.heartbeat)
+func (g *diskGuard) transferLeadership(to []raftfix.Server) bool {
+	ctx, cancel := context.WithTimeout(g.life.Ctx, 4*g.heartbeat)
 	defer cancel()
-	if g.transfers.toOneOf(ctx, to) != nil {
+	if _, err := g.transfers.ToOneOf(ctx, to); err != nil {
 		return false
 	}
 	g.log.Info("too little disk space: leadership transferred")
@@ -140,10 +144,10 @@ func (g *diskGuard) transferLeadership(to []raft.Server) bool {
 
 // spaceOf asks another voter for its free space. It returns nil if there is no answer. A node
 // whose build does not know the question counts as one with space.
-func (g *diskGuard) spaceOf(v raft.Server) *space {
-	ctx, cancel := context.WithTimeout(g.life.ctx, g.heartbeat)
+func (g *diskGuard) spaceOf(v raftfix.Server) *space {
+	ctx, cancel := context.WithTimeout(g.life.Ctx, g.heartbeat)
 	defer cancel()
-	reply, err := g.peers.call(ctx, v, methodStorage, nil)
+	reply, err := g.peers.Call(ctx, v, roster.MethodStorage, nil)
 	if _, answered := errors.AsType[*transport.RemoteError](err); answered {
 		return &space{name: NameOf(v.ID)}
 	}

@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"context"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -10,11 +8,11 @@ import (
 
 // Tamper changes the state of the node without a log entry, like a bug or a flipped bit in memory.
 func (n *Node) Tamper() {
-	n.store.applying.Lock()
-	defer n.store.applying.Unlock()
-	at := fsm.Position{Index: n.store.head.Load().Index}
-	n.store.batch.Apply(at, fsm.NewCommand(fsm.Request{ID: "tampered"}, &fsm.Put{Key: "tampered"}))
-	n.store.publish()
+	n.store.Applying.Lock()
+	defer n.store.Applying.Unlock()
+	at := fsm.Position{Index: n.store.Head.Load().Index}
+	n.store.Batch.Apply(at, fsm.NewCommand(fsm.Request{ID: "tampered"}, &fsm.Put{Key: "tampered"}))
+	n.store.Publish()
 }
 
 // Fail stops the node as if it had found a fault.
@@ -26,42 +24,29 @@ func NewIdentity(name string) *Identity {
 	return &identity
 }
 
-// Outsider is the transport.Node behind a port that is not a node's. It only makes calls.
-type Outsider struct {
-	Cluster string
-	Members map[raft.ServerID]raft.ServerAddress
-}
-
-func (o *Outsider) ClusterID() string                             { return o.Cluster }
-func (o *Outsider) Expects(raft.ServerID) bool                    { return true }
-func (o *Outsider) Expelled(raft.ServerID) bool                   { return false }
-func (o *Outsider) AddressOf(id raft.ServerID) raft.ServerAddress { return o.Members[id] }
-func (o *Outsider) ServePeer(context.Context, raft.ServerID, byte, []byte) ([]byte, error) {
-	return nil, errMethod
-}
-
 // Expelled lets the simulation ask what the port asks.
 func (n *Node) Expelled(id raft.ServerID) bool { return peerService{n}.Expelled(id) }
 
-func (o *Outsider) StartPeer(byte, []byte, func([]byte, error)) bool { return false }
-
 // HoldApplying keeps the node from applying entries until the returned function is called.
 func (n *Node) HoldApplying() (release func()) {
-	n.store.applying.Lock()
-	return n.store.applying.Unlock
+	n.store.Applying.Lock()
+	return n.store.Applying.Unlock
 }
 
 // ForceTransfer asks Raft for a transfer without any checks.
 func (n *Node) ForceTransfer(name string) {
-	to, _ := n.members.named(name)
-	_ = n.members.raft.Load().LeadershipTransferToServer(to.ID, to.Address).Error()
+	to, _ := n.members.Named(name)
+	_ = n.members.Running().(*raft.Raft).LeadershipTransferToServer(to.ID, to.Address).Error()
 }
 
 // TakeSnapshot takes a snapshot although none is due.
-func (n *Node) TakeSnapshot() { _ = n.snapshotter.takeSnapshot() }
+func (n *Node) TakeSnapshot() { _ = n.snapshotter.TakeSnapshot() }
 
 // LastIndex returns where Raft believes that its log and snapshots end.
-func (n *Node) LastIndex() uint64 { return n.members.raft.Load().LastIndex() }
+func (n *Node) LastIndex() uint64 { return n.members.Running().LastIndex() }
 
 // OpenCalls returns how many writes and reads are under way.
-func (n *Node) OpenCalls() int { return len(n.life.calls.all()) }
+func (n *Node) OpenCalls() int { return len(n.life.Calls.All()) }
+
+// SnapshotWithoutLog takes a snapshot and keeps no entry, as after an erase.
+func (n *Node) SnapshotWithoutLog() error { return n.members.TakeSnapshot(0) }

@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // portAs returns a port that claims to be the server id. It knows everything that nodes tell anybody.
@@ -24,7 +25,7 @@ func (c *tcpCluster) portAs(id raft.ServerID, key ed25519.PrivateKey) *transport
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() { _ = port.Close() })
-	outsider := &cluster.Outsider{Members: map[raft.ServerID]raft.ServerAddress{}}
+	outsider := &nodetest.Outsider{Members: map[raft.ServerID]raft.ServerAddress{}}
 	for _, n := range c.nodes {
 		if p := n.process.Load(); p != nil {
 			hello := p.Hello()

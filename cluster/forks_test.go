@@ -22,8 +22,29 @@ func TestInterruptedInstallIsNoFork(t *testing.T) {
 		net.start(follower)
 
 		later.send(follower, raft.AppendEntriesRequest{Term: end.Term}) // finds its old connection closed
-		if !later.send(follower, noops(end.Term, last, 4)) {
+		q := noops(end.Term, last, 4)
+		if q.LeaderCommitIndex = end.Index; !later.send(follower, q) {
 			t.Errorf("the leader's entries are refused: %v", net.node(follower).Err())
+		}
+	})
+}
+
+// If this fails, a voter with newer files confirms entries that it can't compare, and so commits them.
+func TestEntriesBeforeTheSnapshot(t *testing.T) {
+	runConflict(t, 1, func(net *simNet, later *played, follower string, last raft.Log) {
+		end := raft.Log{Index: last.Index + 10, Term: last.Term + 2}
+		if !later.install(follower, end) {
+			t.Fatal("the snapshot is refused")
+		}
+		q := noops(end.Term, last, 2)
+		if q.LeaderCommitIndex = last.Index; later.send(follower, q) {
+			t.Error("a second leader of the snapshot's term gets its entries confirmed")
+		}
+		if q.LeaderCommitIndex = end.Index; !later.send(follower, q) {
+			t.Error("committed entries are refused")
+		}
+		if later.send(follower, noops(end.Term+1, last, 2)) || net.node(follower).Err() == nil {
+			t.Error("the node goes on with a later leader that lacks what is in the snapshot")
 		}
 	})
 }

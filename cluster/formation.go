@@ -10,11 +10,16 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/discovery"
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/records"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // keyFirstMembers is the key of the stable store for the members when this node formed or joined its
@@ -23,7 +28,7 @@ import (
 // votes, and must not vote again.
 const keyFirstMembers = "fencekv/first-members"
 
-// keyFoundingLevel is the key of the stable store for membership.foundingLevel. A node may restart
+// keyFoundingLevel is the key of the stable store for membership.FoundingLevel. A node may restart
 // between forming the cluster and founding the store. Builds of level 1 don't write it.
 const keyFoundingLevel = "fencekv/founding-level"
 
@@ -36,38 +41,33 @@ var ErrNotExpected = errors.New("the cluster does not expect this node")
 // peers, or it joins one.
 type formation struct {
 	cfg       Config
-	life      *lifetime
-	members   *membership
-	announcer *announcer
-	transport *raft.NetworkTransport
+	life      *lifetime.Lifetime
+	members   *roster.Membership
+	announcer *discovery.Announcer
 	log       hclog.Logger
+	troubles  *trouble.Set
 
 	identity *Identity // the one on disk; only adopt changes it
-	waits    map[string]wait
-}
-
-// wait is what the log has last said about a node that does not answer as it should.
-type wait struct {
-	reason string
-	at     time.Time
 }
 
 // planFormation decides how the node becomes part of a cluster. Raft may start once the returned
 // function has returned nil.
 func planFormation(cfg Config) (func(*formation) error, error) {
-	exists, err := raft.HasExistingState(cfg.Stores.Log, cfg.Stores.Stable, cfg.Stores.Snapshots)
+	exists, err := raftfix.HasState(cfg.Stores)
 	if err != nil {
 		return nil, fmt.Errorf("look for raft state: %w", err)
 	}
 	first, _ := cfg.Stores.Stable.Get([]byte(keyFirstMembers))
-	recovering, _ := cfg.Stores.Stable.GetUint64([]byte(keyRecovering))
+	banned := records.CheckBans(cfg.Stores.Stable, cfg.Identity.ClusterID)
 	switch {
-	case recovering != 0:
-		return nil, errors.New("a recovery of this data directory did not come to its end: run fencekv recover again")
+	case errors.Is(banned, records.Ban{Cause: records.Recovering}): // the rest of the directory may be half written
+		return nil, banned
 	case exists && cfg.Identity.ClusterID == "":
 		return nil, fmt.Errorf("there is raft state but the identity names no cluster: %s", storage.RejoinAdvice)
 	case !exists && cfg.Identity.ClusterID != "" && len(first) == 0:
 		return nil, fmt.Errorf("the identity names cluster %s but the raft state is gone: %s", cfg.Identity.ClusterID, storage.RejoinAdvice)
+	case exists && banned != nil:
+		return func(*formation) error { return banned }, nil
 	case exists:
 		return (*formation).resume, nil
 	case cfg.Replica && cfg.Join == "":
@@ -83,19 +83,16 @@ func planFormation(cfg Config) (func(*formation) error, error) {
 // resume continues with the state on disk.
 func (f *formation) resume() error {
 	var first []string
-	if err := loadRecord(f.cfg.Stores.Stable, keyFirstMembers, &first); err != nil {
+	if err := records.Load(f.cfg.Stores.Stable, keyFirstMembers, &first); err != nil {
 		return err
 	}
-	f.members.first.Store(&first)
+	f.members.First.Store(&first)
 	level := uint64(fsm.Level1)
-	if err := loadRecord(f.cfg.Stores.Stable, keyFoundingLevel, &level); err != nil {
+	if err := records.Load(f.cfg.Stores.Stable, keyFoundingLevel, &level); err != nil {
 		return err
 	}
-	f.members.foundingLevel.Store(min(level, fsm.KnownLevel()))
-	if err := checkNoFork(f.cfg.Stores.Stable, f.members.clusterID()); err != nil {
-		return err
-	}
-	return f.announcer.checkReplaced()
+	f.members.FoundingLevel.Store(min(level, fsm.KnownLevel()))
+	return f.announcer.CheckNoOriginal()
 }
 
 func (f *formation) formAlone() error { return f.found(nil) }
@@ -119,15 +116,15 @@ func (f *formation) formWithPeers() error {
 		for _, h := range hellos {
 			level = min(level, h.Level())
 		}
-		f.members.foundingLevel.Store(level)
-		if formed := findFormed(hellos, f.members.self); formed != nil {
+		f.members.FoundingLevel.Store(level)
+		if formed := findFormed(hellos, f.members.Self); formed != nil {
 			return f.adopt(formed.ClusterID, formed.Servers)
 		}
 		if first && len(hellos) == len(names)-1 {
 			return f.found(hellos)
 		}
-		if !f.life.pause(200 * time.Millisecond) {
-			return errStopping
+		if !f.life.Pause(200 * time.Millisecond) {
+			return lifetime.ErrStopping
 		}
 	}
 }
@@ -136,20 +133,21 @@ func (f *formation) formWithPeers() error {
 // cluster that does not expect this node.
 func (f *formation) greetAll(names []string) ([]Hello, error) {
 	var hellos []Hello
-	self := f.members.self
+	self := f.members.Self
 	for _, name := range names {
 		if name == f.identity.Name {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(f.life.ctx, 2*time.Second)
+		ctx, cancel := context.WithTimeout(f.life.Ctx, 2*time.Second)
 		hello, err := f.cfg.Greet(ctx, f.cfg.Expect[name], self)
 		cancel()
 		if err != nil {
 			f.logWait(name, err)
 			continue
 		}
+		f.troubles.End(trouble.Formation, name)
 		// A peer that crashed while it founded this very cluster has its ID and no servers yet.
-		founding := hello.ClusterID != "" && hello.ClusterID == f.members.clusterID()
+		founding := hello.ClusterID != "" && hello.ClusterID == f.members.ClusterID()
 		switch {
 		case hello.Name != name:
 			return nil, fmt.Errorf("%w: %s answers as %q, not %q", ErrNotExpected, f.cfg.Expect[name], hello.Name, name)
@@ -165,22 +163,17 @@ func (f *formation) greetAll(names []string) ([]Hello, error) {
 	return hellos, nil
 }
 
-// logWait logs why the node still waits for another one. It does so at once if the reason is new, and
-// rarely after that.
+// logWait reports why the node still waits for another one.
 func (f *formation) logWait(node string, err error) {
 	reason := err.Error()
 	if _, stranger := errors.AsType[x509.UnknownAuthorityError](err); stranger {
 		reason += "; give its CA with --tls-ca"
 	}
-	if last := f.waits[node]; last.reason == reason && time.Since(last.at) < time.Minute {
-		return
-	}
-	f.waits[node] = wait{reason, time.Now()}
-	f.log.Info("waiting for another node", "node", node, "reason", reason)
+	f.troubles.Report(f.log, trouble.Formation, node, "node", node, "reason", reason)
 }
 
 // findFormed returns the answer of a peer whose cluster lists this node.
-func findFormed(hellos []Hello, self raft.ServerID) *Hello {
+func findFormed(hellos []Hello, self raftfix.ServerID) *Hello {
 	for i, h := range hellos {
 		if slices.Contains(h.Servers, string(self)) && h.ClusterID != "" {
 			return &hellos[i]
@@ -192,9 +185,9 @@ func findFormed(hellos []Hello, self raft.ServerID) *Hello {
 // join asks a member to add this node, until there is an answer.
 func (f *formation) join() error {
 	for {
-		ctx, cancel := context.WithTimeout(f.life.ctx, 10*time.Second)
+		ctx, cancel := context.WithTimeout(f.life.Ctx, 10*time.Second)
 		joined, err := f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
-			Name: f.identity.Name, ServerID: string(f.members.self), RaftAddress: string(f.transport.LocalAddr()),
+			Name: f.identity.Name, ServerID: string(f.members.Self), RaftAddress: string(f.members.LocalAddress()),
 			KnownLevel: fsm.KnownLevel(), Replica: f.cfg.Replica,
 		})
 		cancel()
@@ -210,8 +203,8 @@ func (f *formation) join() error {
 			return fmt.Errorf("join %s: %w", f.cfg.Join, refused.Err)
 		}
 		f.logWait(f.cfg.Join, err)
-		if !f.life.pause(time.Second) {
-			return errStopping
+		if !f.life.Pause(time.Second) {
+			return lifetime.ErrStopping
 		}
 	}
 }
@@ -219,22 +212,20 @@ func (f *formation) join() error {
 // found writes the first configuration, of this node and its peers. Only one node of a cluster does
 // so. The others receive it through the log.
 func (f *formation) found(peers []Hello) error {
-	servers := []raft.Server{{ID: f.members.self, Address: f.transport.LocalAddr()}}
-	ids := []string{string(f.members.self)}
+	servers := []raftfix.Server{{ID: f.members.Self, Address: f.members.LocalAddress()}}
+	ids := []string{string(f.members.Self)}
 	for _, p := range peers {
 		ids = append(ids, p.ServerID)
-		servers = append(servers, raft.Server{ID: raft.ServerID(p.ServerID), Address: raft.ServerAddress(p.RaftAddress)})
+		servers = append(servers, raftfix.Server{ID: raftfix.ServerID(p.ServerID), Address: raftfix.ServerAddress(p.RaftAddress)})
 	}
-	id := f.members.clusterID()
+	id := f.members.ClusterID()
 	if id == "" {
 		id = randomid.New()
 	}
 	if err := f.adopt(id, ids); err != nil {
 		return err
 	}
-	s := f.cfg.Stores
-	err := raft.BootstrapCluster(f.cfg.raftConfig(), s.Log, s.Stable, s.Snapshots, f.transport, raft.Configuration{Servers: servers})
-	if err != nil {
+	if err := f.members.Bootstrap(servers); err != nil {
 		return fmt.Errorf("found cluster: %w", err)
 	}
 	f.log.Info("cluster founded", "cluster", id, "servers", len(servers))
@@ -243,16 +234,17 @@ func (f *formation) found(peers []Hello) error {
 
 // adopt records on disk that this node belongs to a cluster, and who its members are now.
 func (f *formation) adopt(clusterID string, servers []string) error {
-	if err := saveRecord(f.cfg.Stores.Stable, keyFoundingLevel, f.members.foundingLevel.Load()); err != nil {
+	if err := records.Save(f.cfg.Stores.Stable, keyFoundingLevel, f.members.FoundingLevel.Load()); err != nil {
 		return err
 	}
-	if err := saveRecord(f.cfg.Stores.Stable, keyFirstMembers, servers); err != nil {
+	if err := records.Save(f.cfg.Stores.Stable, keyFirstMembers, servers); err != nil {
 		return err
 	}
 	if err := f.identity.SetClusterID(f.cfg.Dir, clusterID); err != nil {
 		return fmt.Errorf("record cluster ID: %w", err)
 	}
-	f.members.first.Store(&servers)
-	f.members.cluster.Store(&clusterID)
+	f.members.First.Store(&servers)
+	f.members.Cluster.Store(&clusterID)
+	f.troubles.EndAll(trouble.Formation)
 	return nil
 }

@@ -9,8 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
@@ -31,18 +32,18 @@ const (
 
 // startForward is start on a follower. If the command certainly never reached the leader, the
 // *Error says no_leader.
-func (p *proposer) startForward(deadline time.Time, c *fsm.Command, done decided) Call {
+func (p *proposer) startForward(deadline time.Time, c *fsm.Command, done decided) lifetime.Call {
 	if err := p.checkForward(c); err != nil {
 		done(nil, err)
-		return refused{}
+		return lifetime.Refused{}
 	}
-	if leader, known := p.members.otherLeader(); known {
+	if leader, known := p.members.OtherLeader(); known {
 		if tenure, leads := p.succession.tenure(NameOf(leader.ID)); leads {
 			return p.forwardTo(tenure, leader, deadline, c, done)
 		}
 	}
-	done(nil, p.members.noLeader())
-	return refused{}
+	done(nil, noLeader(p.members))
+	return lifetime.Refused{}
 }
 
 func (p *proposer) checkForward(c *fsm.Command) error {
@@ -51,29 +52,29 @@ func (p *proposer) checkForward(c *fsm.Command) error {
 	}
 	if op, ok := c.Op.(*fsm.Acquire); ok && op.WaitMs > 0 {
 		// The leader must notice when the caller hangs up, so the caller has to connect to it.
-		return p.members.noLeader()
+		return noLeader(p.members)
 	}
-	return CheckLevel(c.Op, p.store.head.Load().Level) // the leader may have an older build
+	return CheckLevel(c.Op, p.store.Head.Load().Level) // the leader may have an older build
 }
 
-func (p *proposer) forwardTo(tenure context.Context, leader raft.Server, deadline time.Time, c *fsm.Command, done decided) Call {
+func (p *proposer) forwardTo(tenure context.Context, leader raftfix.Server, deadline time.Time, c *fsm.Command, done decided) lifetime.Call {
 	patience := maxPatience
 	if !deadline.IsZero() {
 		patience = max(time.Until(deadline), 0)
 	}
 	f := &forwarded{tenure: tenure}
-	f.pending = p.peers.start(leader, methodPropose, encodeForwarded(c, patience), func(reply []byte, err error) {
-		p.life.calls.finish(&f.deadline)
+	f.pending = p.peers.Start(leader, roster.MethodPropose, encodeForwarded(c, patience), func(reply []byte, err error) {
+		p.life.Calls.Finish(&f.Deadline)
 		done(f.outcome(reply, err))
 	})
-	p.life.calls.add(&f.deadline, f, deadline)
+	p.life.Calls.Add(&f.Deadline, f, deadline)
 	f.withdrawIfReplaced()
 	return f
 }
 
 // forwarded is a command that waits for the leader's answer.
 type forwarded struct {
-	deadline
+	lifetime.Deadline
 	tenure    context.Context // of that leader
 	pending   transport.Pending
 	withdrawn atomic.Bool
@@ -115,20 +116,16 @@ func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
 		answer(nil, err)
 		return
 	}
-	switch c.Op.(type) {
-	case *fsm.Stage:
+	switch c.Op.Kind().Forwarding() {
+	case fsm.Forwarded:
+	case fsm.ForwardedIfMayRestore:
 		if refusal, err := p.checkUploader(&c.Request); refusal != nil || err != nil {
 			done(refusal, err)
 			return
 		}
-	case *fsm.Unstage: // must work after the uploader has lost the right
-	case *fsm.LogIn, *fsm.KeepKeys: // the member has checked the token, or fetched the keys
-	case *fsm.NoteUses: // each member reports its own callers
 	default:
-		if fsm.Needs(c.Op) == nil {
-			answer(nil, fmt.Errorf("only the leader itself may propose a %s", c.Op.Kind()))
-			return
-		}
+		answer(nil, fmt.Errorf("only the leader itself may propose a %s", c.Op.Kind()))
+		return
 	}
 	if err := p.checkCommit(c); err != nil {
 		done(nil, err)
@@ -162,11 +159,11 @@ func decodeForwarded(payload []byte) (c *fsm.Command, entry []byte, patience tim
 
 // checkUploader refuses a forwarded part of an image unless its caller may restore.
 func (p *proposer) checkUploader(r *fsm.Request) (*fsm.Decision, error) {
-	if !p.members.leads() { // only the leader is sure to know all credentials
-		return nil, p.members.noLeader()
+	if !p.members.Leads() { // only the leader is sure to know all credentials
+		return nil, noLeader(p.members)
 	}
 	who := fsm.Who{Principal: r.Author, Credential: r.Credential, Issued: r.Issued, At: p.wall().UnixMilli()}
-	code := p.store.head.Load().Access.CheckAccess(who, fsm.Need{Right: fsm.RightRestore})
+	code := p.store.Head.Load().Access.CheckAccess(who, fsm.Need{Right: fsm.RightRestore})
 	if code == "" {
 		return nil, nil
 	}

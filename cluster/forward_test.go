@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
@@ -45,7 +41,7 @@ func TestReply(t *testing.T) {
 			t.Errorf("%v, want %v", err, failed)
 		}
 	}
-	if reply, err := encodeReply(nil, errBroken); err == nil {
+	if reply, err := encodeReply(nil, errors.New("broken")); err == nil {
 		t.Errorf("an error that says nothing of the outcome was sent as %x", reply)
 	}
 	for _, bad := range [][]byte{nil, {7}, good[:len(good)-1], {replyError}} {
@@ -73,7 +69,7 @@ func TestReplyOfNextBuild(t *testing.T) {
 func TestServeForwarded(t *testing.T) {
 	payload := func(c *fsm.Command) []byte { return encodeForwarded(c, time.Minute) }
 	n := leading(1, 1<<20)
-	n.members.lead.Store(nil)
+	n.members.Lead.Store(nil)
 	reply, err := answerForwarded(n, payload(command("r")))
 	if err != nil {
 		t.Fatal(err)
@@ -138,57 +134,9 @@ func TestForwardOutcomes(t *testing.T) {
 	}
 }
 
-// TestAnnounceBesideSilentMember: a node that has moved must reach the members that answer, even if
-// it tries a silent one first. Otherwise they can't elect a leader.
-func TestAnnounceBesideSilentMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		members := newMembership("n0-0", "c1")
-		a := &announcer{
-			life: newLifetime(), log: hclog.NewNullLogger(), heartbeat: 500 * time.Millisecond, store: newStore(nil),
-			members: members, peers: peersBehind(members, func(ctx context.Context, id raft.ServerID) ([]byte, error) {
-				if id == "n1-silent" {
-					<-ctx.Done()
-				}
-				return []byte("{}"), ctx.Err()
-			}),
-		}
-		reached := a.announceTo([]raft.Server{{ID: "n1-silent"}, {ID: "n2-there"}}, nil)
-		if !slices.Equal(reached, []raft.ServerID{"n2-there"}) {
-			t.Errorf("reached %q, want only the member that answers", reached)
-		}
-	})
-}
-
-// peersBehind returns the peers of a node without Raft. call answers its calls.
-func peersBehind(members *membership, call callerFunc) *peers {
-	if members == nil {
-		members = newMembership("", "")
-	}
-	return newPeers(members, call, nil, hclog.NewNullLogger(), nil)
-}
-
-// callerFunc is a function that implements transport.Caller.
-type callerFunc func(context.Context, raft.ServerID) ([]byte, error)
-
-func (f callerFunc) Call(ctx context.Context, id raft.ServerID, _ raft.ServerAddress, _ byte, _ []byte) ([]byte, error) {
-	return f(ctx, id)
-}
-
-func (f callerFunc) Close() error { return nil }
-
-func (f callerFunc) Start(id raft.ServerID, _ raft.ServerAddress, _ byte, _ []byte, done transport.Answer) transport.Pending {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	go func() { done(f(ctx, id)) }()
-	return abandonFunc(cancel)
-}
-
-type abandonFunc func(error)
-
-func (f abandonFunc) Abandon(reason error) { f(reason) }
-
 func answerForwarded(p *proposer, payload []byte) ([]byte, error) {
-	return awaitCall(context.Background(), func(done transport.Answer) Call {
+	return lifetime.AwaitCall(context.Background(), func(done transport.Answer) lifetime.Call {
 		p.serveForwarded(payload, done)
-		return refused{}
+		return lifetime.Refused{}
 	})
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 )
 
 const (
@@ -34,7 +36,7 @@ func (g *gatherer) noteLength(queued int) {
 
 // await waits until queue has a proposal of each of the writers, but no longer than the last commit took.
 func (g *gatherer) await(queue chan *proposal, writers int, commit time.Duration) {
-	writers = min(writers, maxGroup)
+	writers = min(writers, raftfix.MaxGroup)
 	if writers < leastGathered || len(queue) >= writers {
 		return
 	}

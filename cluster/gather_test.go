@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -17,7 +18,7 @@ func TestGathering(t *testing.T) {
 	}{
 		"one writer":        {1, 1, 0, 0},
 		"all come back":     {16, 16, groups * back, groups * back},
-		"a full group":      {2 * maxGroup, maxGroup, groups * back, groups * back},
+		"a full group":      {2 * raftfix.MaxGroup, raftfix.MaxGroup, groups * back, groups * back},
 		"nobody comes back": {16, 0, commit, groups / 40 * commit},
 	} {
 		synctest.Test(t, func(t *testing.T) {

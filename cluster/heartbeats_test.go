@@ -68,8 +68,8 @@ func TestSlowDisksCauseNoElection(t *testing.T) {
 		leader, a, b := w.settledCluster()
 		defer w.expectNoElection()()
 		for i := range 10 {
-			time.AfterFunc(2*time.Second, net.hang(a))
-			time.AfterFunc(2*time.Second, net.hang(b))
+			time.AfterFunc(2*time.Second, net.logOf(a).Hang())
+			time.AfterFunc(2*time.Second, net.logOf(b).Hang())
 			if _, err := w.put(leader, fmt.Sprint(i)); err != nil {
 				t.Errorf("write %d: %v", i, err)
 			}
@@ -139,8 +139,8 @@ func TestSnapshotCausesNoElection(t *testing.T) {
 func TestBusyFollowerNoticesDeadLeader(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader, a, b := w.settledCluster()
-		time.AfterFunc(3*time.Second, net.hang(a))
-		time.AfterFunc(3*time.Second, net.hang(b))
+		time.AfterFunc(3*time.Second, net.logOf(a).Hang())
+		time.AfterFunc(3*time.Second, net.logOf(b).Hang())
 		_, _ = net.node(leader).Propose(context.Background(), time.Second, fsm.NewCommand(fsm.Request{ID: "w"}, &fsm.Put{Key: "k"}))
 		net.crash(leader)
 		w.awaitLeader(leader)

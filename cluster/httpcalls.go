@@ -9,17 +9,17 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/envproxy"
 )
 
 // A node that is no member yet reaches the others over HTTP, at the URLs in its configuration.
 
 const maxHello = 1 << 20 // bytes of an answer
 
-func greetHTTP(client *http.Client) func(context.Context, string, raft.ServerID) (Hello, error) {
-	return func(ctx context.Context, url string, self raft.ServerID) (hello Hello, err error) {
+func greetHTTP(client *http.Client) func(context.Context, string, raftfix.ServerID) (Hello, error) {
+	return func(ctx context.Context, url string, self raftfix.ServerID) (hello Hello, err error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(url, "/")+"/v1/peer?server="+string(self), nil)
 		if err != nil {
 			return hello, err
@@ -58,9 +58,10 @@ func askJoinHTTP(client *http.Client, joinSecret func() (string, *certs.Pin, err
 // exchange sends request and decodes the answer. If there is no point in asking again, the error is an
 // *Error with reason Conflict or Unauthenticated.
 func exchange(client *http.Client, request *http.Request, answer any) error {
-	response, err := client.Do(request)
+	var route envproxy.Route
+	response, err := client.Do(request.WithContext(route.Track(request.Context())))
 	if err != nil {
-		return err
+		return route.Explain(err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxHello))
@@ -69,8 +70,11 @@ func exchange(client *http.Client, request *http.Request, answer any) error {
 	}
 	if response.StatusCode/100 != 2 {
 		problem := struct{ Detail string }{string(bytes.TrimSpace(body))}
-		_ = json.Unmarshal(body, &problem) // something else than a node may answer
+		fromNode := json.Unmarshal(body, &problem) == nil
 		err := fmt.Errorf("%s answered %s: %s", request.URL, response.Status, problem.Detail)
+		if !fromNode {
+			err = route.Explain(err)
+		}
 		switch response.StatusCode {
 		case http.StatusUnauthorized:
 			return &Error{Reason: Unauthenticated, Err: err}
@@ -80,7 +84,13 @@ func exchange(client *http.Client, request *http.Request, answer any) error {
 		return err
 	}
 	if err := json.Unmarshal(body, answer); err != nil {
-		return fmt.Errorf("answer of %s: %w", request.URL, err)
+		return route.Explain(fmt.Errorf("answer of %s: %w", request.URL, err))
 	}
 	return nil
+}
+
+// greet is Parts.Greet for the owners that look for members.
+func (n *Node) greet(ctx context.Context, url string) (id raftfix.ServerID, raftAddress, clusterID string, err error) {
+	hello, err := n.cfg.Greet(ctx, url, n.members.Self)
+	return raftfix.ServerID(hello.ServerID), hello.RaftAddress, hello.ClusterID, err
 }

@@ -16,8 +16,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/internal/certs"
@@ -54,16 +53,8 @@ type identityRecord struct {
 }
 
 // ServerID returns the ID that Raft knows: the node's name, a dash, and the instance ID.
-func (id Identity) ServerID() raft.ServerID {
-	return raft.ServerID(id.Name + "-" + id.InstanceID)
-}
-
-// NameOf returns the node's name from its server ID. Names may contain dashes, instance IDs do not.
-func NameOf(id raft.ServerID) string {
-	if dash := strings.LastIndexByte(string(id), '-'); dash >= 0 {
-		return string(id[:dash])
-	}
-	return string(id)
+func (id Identity) ServerID() raftfix.ServerID {
+	return raftfix.ServerID(id.Name + "-" + id.InstanceID)
 }
 
 // CheckNodeName refuses names other than 1 to 32 lower-case letters, digits and inner dashes:
@@ -199,7 +190,7 @@ func loadIdentity(dir string) (*Identity, error) {
 		return nil, fmt.Errorf("%s: the data has format %d and this build uses %d: upgrade this node", path, record.Format, identityFormat)
 	}
 	if record.Format == 1 && record.Key == "" { // with a key, it is a later identity that is damaged
-		return nil, fmt.Errorf("%s has the data of release 0fc8240 (format 1): convert the node with the newest log with "+
+		return nil, fmt.Errorf("%s has the data of release 0.1.0 (format 1): convert the node with the newest log with "+
 			"fencekv migrate --name %s --data %s --old-binary PATH, and start the others with --join and an empty directory",
 			dir, record.Name, dir)
 	}
@@ -242,3 +233,6 @@ func writeIdentity(dir string, id Identity) error {
 		return err
 	})
 }
+
+// NameOf returns the node's name from its server ID. Names may contain dashes, instance IDs do not.
+func NameOf(id raftfix.ServerID) string { return raftfix.NameOf(id) }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // If this fails, a node has another identity after a restart, or a data directory can be used for
@@ -25,8 +27,8 @@ func TestIdentityLife(t *testing.T) {
 	if err != nil || other.InstanceID == made.InstanceID || len(made.InstanceID) != 32 {
 		t.Fatalf("instance IDs %q and %q, %v", made.InstanceID, other.InstanceID, err)
 	}
-	if want := raft.ServerID("n-1-" + made.InstanceID); made.ServerID() != want || NameOf(want) != "n-1" {
-		t.Fatalf("server ID %q, name in it %q", made.ServerID(), NameOf(made.ServerID()))
+	if want := raft.ServerID("n-1-" + made.InstanceID); made.ServerID() != want || raftfix.NameOf(want) != "n-1" {
+		t.Fatalf("server ID %q, name in it %q", made.ServerID(), raftfix.NameOf(made.ServerID()))
 	}
 	loaded := func() Identity {
 		t.Helper()
@@ -65,7 +67,7 @@ func TestIdentityLife(t *testing.T) {
 // voted before.
 func TestIdentityMissingBesideRaftState(t *testing.T) {
 	dir := t.TempDir()
-	if err := openStores(t, dir).Close(); err != nil {
+	if err := nodetest.OpenStores(t, dir).Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := LoadOrCreateIdentity(dir, "n1"); err == nil || !strings.Contains(err.Error(), storage.RejoinAdvice) {

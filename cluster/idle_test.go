@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // TestIdleClusterCleansUp: if this fails, an idle cluster keeps old records in memory, or fills its
@@ -19,7 +20,7 @@ func TestIdleClusterCleansUp(t *testing.T) {
 		cfg.Elapsed = func() time.Duration { return time.Since(begun) + time.Duration(slept.Load()) }
 	})
 	defer n.Close(t.Context())
-	await(t, "the node to lead", n.IsLeader)
+	nodetest.Await(t, "the node to lead", n.IsLeader)
 	propose := func(id string, op fsm.Op) fsm.Decision {
 		t.Helper()
 		d, err := n.Propose(t.Context(), time.Minute, fsm.NewCommand(fsm.Request{ID: id}, op))
@@ -31,13 +32,13 @@ func TestIdleClusterCleansUp(t *testing.T) {
 	held := propose("lock", &fsm.Acquire{Resource: "jobs/17/", Holder: "A", LeaseID: "a", TTLMs: 10_000})
 	propose("put", &fsm.Put{Key: "jobs/17/result", Value: []byte("v"), Token: held.Token})
 	propose("delete", &fsm.Delete{Key: "jobs/17/result", Token: held.Token})
-	before := n.store.head.Load().Index
+	before := n.store.Head.Load().Index
 	for range 2 { // the lease lapses, and a day later nobody can need its fence any more
 		slept.Add(int64(25 * time.Hour))
-		clock := n.store.head.Load().ClockMs + (24 * time.Hour).Milliseconds()
-		await(t, "a tick", func() bool { return n.store.head.Load().ClockMs >= clock })
+		clock := n.store.Head.Load().ClockMs + (24 * time.Hour).Milliseconds()
+		nodetest.Await(t, "a tick", func() bool { return n.store.Head.Load().ClockMs >= clock })
 	}
-	state := n.store.state()
+	state := n.store.State()
 	if c := state.Counts(); c.Tombstones+c.Fences+c.Locks+c.Requests != 0 || c.Bytes != 0 {
 		t.Errorf("after two idle days the store has %+v", c)
 	}

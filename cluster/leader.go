@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/duties"
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/epoch"
 )
@@ -22,15 +25,16 @@ const (
 // does the leader's regular duties.
 type leader struct {
 	cfg        Config
-	life       *lifetime
-	members    *membership
-	store      *store
+	life       *lifetime.Lifetime
+	members    *roster.Membership
+	store      *machine.Store
 	proposer   *proposer
-	comparer   *comparer
-	expirer    *expirer
+	comparer   *duties.Comparer
+	expirer    *duties.Expirer
 	waiters    *waiters
 	changes    *memberChanges
-	continuity *continuity
+	continuity *duties.Continuity
+	reach      *duties.Reach
 	log        hclog.Logger
 	fail       func(error) // ends the node
 }
@@ -41,19 +45,19 @@ type leader struct {
 // A value from LeaderCh only means that something may have changed. The channel keeps just the
 // newest value, and leadership may be lost and regained in between.
 func (l *leader) run() {
-	r := l.members.raft.Load()
+	r := l.members.Running()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
-		case <-l.life.ctx.Done():
+		case <-l.life.Ctx.Done():
 			l.end()
 			return
-		case <-l.life.down:
+		case <-l.life.Down:
 			l.fail(&Error{Reason: Removed})
 			return
 		case <-r.LeaderCh():
-		case <-l.store.earlier:
+		case <-l.store.Earlier:
 		case <-timer.C:
 		}
 		l.update(r)
@@ -61,10 +65,10 @@ func (l *leader) run() {
 	}
 }
 
-func (l *leader) update(r *raft.Raft) {
-	lead := l.members.lead.Load()
-	leads, term := r.State() == raft.Leader, r.CurrentTerm()
-	if lead != nil && (!leads || lead.term != term) {
+func (l *leader) update(r raftfix.Handle) {
+	lead := l.members.Lead.Load()
+	leads, term := r.State() == raftfix.Leader, r.CurrentTerm()
+	if lead != nil && (!leads || lead.Term != term) {
 		l.end()
 		lead = nil
 	}
@@ -78,35 +82,36 @@ func (l *leader) update(r *raft.Raft) {
 
 // begin starts to lead. A Barrier makes sure that the state holds everything that was ever
 // acknowledged. It returns nil if the node lost leadership before that.
-func (l *leader) begin(r *raft.Raft, term uint64) *leadership {
+func (l *leader) begin(r raftfix.Handle, term uint64) *roster.Leadership {
 	var err error
 	prepare := func() {
-		if err = r.Barrier(0).Error(); err == nil && l.store.head.Load().ClusterID == "" {
+		if err = r.Barrier(0).Error(); err == nil && l.store.Head.Load().ClusterID == "" {
 			err = l.foundStore(r, term)
 		} else if err == nil && !l.cfg.SmallNumbers {
-			err = l.continuity.secureTokens(r, l.firstStamp(term))
+			err = l.continuity.SecureTokens(r, l.firstStamp(term))
 		}
 		if err == nil {
 			err = l.waiters.takeOver(r, l.firstStamp(term))
 		}
 	}
-	if !l.life.untilDown(prepare) {
+	if !l.life.UntilDown(prepare) {
 		return nil
 	}
 	if err != nil {
 		l.log.Debug("begin to lead", "term", term, "error", err)
 		return nil
 	}
-	if r.State() != raft.Leader || r.CurrentTerm() != term {
+	if r.State() != raftfix.Leader || r.CurrentTerm() != term {
 		return nil
 	}
-	lead := &leadership{
-		term: term, clockMs: l.store.head.Load().ClockMs, since: l.cfg.Elapsed(), elapsed: l.cfg.Elapsed, ended: make(chan struct{}),
+	lead := &roster.Leadership{
+		Term: term, ClockMs: l.store.Head.Load().ClockMs, Since: l.cfg.Elapsed(), Elapsed: l.cfg.Elapsed, Ended: make(chan struct{}),
 	}
-	l.members.lead.Store(lead)
+	l.members.Lead.Store(lead)
 	l.log.Info("leading", "term", term)
-	l.life.run(func() { l.doDuties(lead) })
-	l.life.run(func() { l.waiters.reportAbsent(lead) })
+	l.life.Run(func() { l.doDuties(lead) })
+	l.life.Run(func() { l.reach.Run(lead) })
+	l.life.Run(func() { l.waiters.reportAbsent(lead) })
 	return lead
 }
 
@@ -116,22 +121,22 @@ func (l *leader) begin(r *raft.Raft, term uint64) *leadership {
 //
 // The first administrator is in the same entry. So there is no moment in which a stranger could become
 // that, or use the store without a credential.
-func (l *leader) foundStore(r *raft.Raft, term uint64) error {
+func (l *leader) foundStore(r raftfix.Handle, term uint64) error {
 	access, err := l.cfg.FirstAccess()
 	if err != nil {
 		l.fail(fmt.Errorf("make the first administrator: %w", err)) // another node may be able to
 		return err
 	}
-	op := &fsm.FoundCluster{ClusterID: l.members.clusterID(), MaxSize: l.cfg.MaxSize, Access: access}
+	op := &fsm.FoundCluster{ClusterID: l.members.ClusterID(), MaxSize: l.cfg.MaxSize, Access: access}
 	if !l.cfg.SmallNumbers {
 		op.Above = epoch.Least(l.cfg.Wall(), 0)
 	}
-	if level := l.members.foundingLevel.Load(); level > fsm.Level1 { // first, so that the next leader repeats what is missing
-		if err := commitFirst(r, l.firstStamp(term), &fsm.Raise{Level: level}); err != nil {
+	if level := l.members.FoundingLevel.Load(); level > fsm.Level1 { // first, so that the next leader repeats what is missing
+		if err := duties.CommitFirst(r, l.firstStamp(term), &fsm.Raise{Level: level}); err != nil {
 			return err
 		}
 	}
-	return commitFirst(r, l.firstStamp(term), op)
+	return duties.CommitFirst(r, l.firstStamp(term), op)
 }
 
 // firstStamp is the stamp of what a leader commits before it begins to lead. It doesn't move the clock.
@@ -139,41 +144,34 @@ func (l *leader) firstStamp(term uint64) fsm.Stamp {
 	return fsm.Stamp{Term: term, WallMs: l.cfg.Wall().UnixMilli()}
 }
 
-// commitFirst commits op while the leader accepts no proposals yet.
-func commitFirst(r *raft.Raft, stamp fsm.Stamp, op fsm.Op) error {
-	c := fsm.NewCommand(fsm.Request{}, op)
-	c.Stamp = stamp
-	return r.Apply(fsm.Encode(c), enqueueLimit).Error()
-}
-
 func (l *leader) end() {
-	if lead := l.members.stopLeading(); lead != nil {
-		l.log.Info("no longer leading", "term", lead.term)
+	if lead := l.members.StopLeading(); lead != nil {
+		l.log.Info("no longer leading", "term", lead.Term)
 	}
 }
 
 // tick commits a tick if one is due, so that leases end although nobody writes.
-func (l *leader) tick(lead *leadership) {
-	if next := nextTick(l.store.head.Load()); next != 0 && lead.now() >= next {
-		l.proposer.tryCommit(l.cfg.heartbeat(), &fsm.Command{Op: &fsm.Tick{}})
+func (l *leader) tick(lead *roster.Leadership) {
+	if next := nextTick(l.store.Head.Load()); next != 0 && lead.Now() >= next {
+		l.proposer.tryCommit(&fsm.Command{Op: &fsm.Tick{}})
 	}
 }
 
 // nextUpdate returns how long the loop may wait if nothing else wakes it.
 func (l *leader) nextUpdate() time.Duration {
 	const idle, retry = time.Second, 50 * time.Millisecond
-	lead := l.members.lead.Load()
+	lead := l.members.Lead.Load()
 	if lead == nil {
-		if l.members.raft.Load().State() == raft.Leader {
+		if l.members.Running().State() == raftfix.Leader {
 			return retry // the Barrier failed, or there is a new term
 		}
 		return idle
 	}
-	next := nextTick(l.store.head.Load())
+	next := nextTick(l.store.Head.Load())
 	if next == 0 {
 		return idle
 	}
-	return min(idle, max(time.Millisecond, time.Duration(next-lead.now())*time.Millisecond))
+	return min(idle, max(time.Millisecond, time.Duration(next-lead.Now())*time.Millisecond))
 }
 
 // nextTick returns the time on the cluster clock at which a tick is due, or 0 for never. If a
@@ -200,54 +198,27 @@ func nextTick(head *fsm.Head) int64 {
 // doDuties applies the settings from this node's configuration, gives votes to members that have
 // caught up, lets the replicas compare themselves, and removes expired credentials, until this leadership
 // ends.
-func (l *leader) doDuties(lead *leadership) {
+func (l *leader) doDuties(lead *roster.Leadership) {
 	every := time.NewTicker(tickEvery)
 	defer every.Stop()
 	audited, expired := l.cfg.Elapsed(), l.cfg.Elapsed()
 	for {
-		current := l.store.head.Load().Settings
+		current := l.store.Head.Load().Settings
 		if wanted := l.cfg.Settings.apply(current); wanted != current {
-			l.proposer.tryCommit(2*l.cfg.heartbeat(), &fsm.Command{Op: &fsm.Configure{Settings: wanted}})
+			l.proposer.tryCommit(&fsm.Command{Op: &fsm.Configure{Settings: wanted}})
 		}
 		l.changes.promote()
-		if now := l.cfg.Elapsed(); auditDue(l.store.head.Load(), now-audited) && l.comparer.audit(l.life.ctx) {
+		if now := l.cfg.Elapsed(); duties.AuditDue(l.store.Head.Load(), now-audited) && l.comparer.Audit(l.life.Ctx) {
 			audited = now
 		}
-		if now := l.cfg.Elapsed(); now-expired >= expireEvery {
-			l.expirer.removeExpired(l.life.ctx)
+		if now := l.cfg.Elapsed(); now-expired >= duties.ExpireEvery {
+			l.expirer.RemoveExpired(l.life.Ctx)
 			expired = now
 		}
 		select {
-		case <-lead.ended:
+		case <-lead.Ended:
 			return
 		case <-every.C:
 		}
 	}
-}
-
-// leadership is the time in which this node leads in one term. It begins after the first Barrier
-// of the term, when every entry of earlier terms is applied here.
-type leadership struct {
-	term    uint64
-	clockMs int64                // cluster clock at the Barrier
-	since   time.Duration        // monotonic time at the Barrier
-	elapsed func() time.Duration // monotonic time now
-	ended   chan struct{}
-
-	committed atomic.Int64 // monotonic time of the newest commit, a time.Duration; 0 before the first
-}
-
-// now returns the cluster clock in milliseconds. It only adds the monotonic time since this node's
-// own Barrier. So elections make leases longer, never shorter.
-func (l *leadership) now() int64 { return l.clockMs + (l.elapsed() - l.since).Milliseconds() }
-
-func (l *leadership) stamp(wall time.Time) fsm.Stamp {
-	return fsm.Stamp{Term: l.term, ClockMs: l.now(), WallMs: wall.UnixMilli()}
-}
-
-func (l *leadership) noteCommit() { l.committed.Store(int64(l.elapsed())) }
-
-// sinceCommit returns how long ago this leader last committed an entry. The Barrier was one.
-func (l *leadership) sinceCommit() time.Duration {
-	return l.elapsed() - max(l.since, time.Duration(l.committed.Load()))
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // hangingLog hangs when it stores the first group of entries, and then fails.
@@ -30,10 +32,10 @@ func TestNodeEndsWithoutAnswerToBarrier(t *testing.T) {
 	n := startAlone(t, log, func(*Config) {})
 	<-log.asked // Raft leads and writes the first entry of its term
 	stacks := make([]byte, 1<<20)
-	await(t, "the Barrier", func() bool {
+	nodetest.Await(t, "the Barrier", func() bool {
 		return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*leader).begin.func1("))
 	})
-	stopped := n.members.raft.Load().Shutdown()
+	stopped := n.members.Running().Shutdown()
 	close(log.release)
 	if err := stopped.Error(); err != nil {
 		t.Fatal(err)

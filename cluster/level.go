@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -51,24 +51,24 @@ func checkJoinerLevel(j Joiner, level uint64) error {
 
 // finalize does what Node.FinalizeUpgrade promises.
 func (c *memberChanges) finalize(ctx context.Context, by fsm.Who) (before uint64, err error) {
-	if !c.members.leads() {
-		return 0, c.members.noLeader()
+	if !c.members.Leads() {
+		return 0, noLeader(c.members)
 	}
 	if err := c.beginChange(ctx); err != nil { // no node may join meanwhile
 		return 0, err
 	}
 	defer c.endChange()
-	before, level := c.store.head.Load().Level, fsm.KnownLevel()
+	before, level := c.store.Head.Load().Level, fsm.KnownLevel()
 	if before >= level {
 		return before, nil
 	}
-	if err := checkNoTreeSchemas(c.store.state()); err != nil {
+	if err := checkNoTreeSchemas(c.store.State()); err != nil {
 		return before, err
 	}
 	if err := c.checkMembersKnow(ctx, level); err != nil {
 		return before, err
 	}
-	d, err := c.proposer.commit(ctx, presenceLimit, commandBy(by, &fsm.Raise{Level: level}))
+	d, err := c.proposer.commit(ctx, maxPatience, commandBy(by, &fsm.Raise{Level: level}))
 	if err == nil {
 		err = notAllowed(&d)
 	}
@@ -82,18 +82,18 @@ func (c *memberChanges) finalize(ctx context.Context, by fsm.Who) (before uint64
 // if the store refuses it. So this checks what the store will check, and asks each member as well:
 // one that is down may have been stepped back since it announced its build.
 func (c *memberChanges) checkMembersKnow(ctx context.Context, level uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, presenceLimit)
+	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
 	defer cancel()
-	servers := c.members.servers()
-	for _, err := range askAll(servers, func(s raft.Server) error { return c.checkKnows(ctx, s, level) }) {
+	servers := c.members.Servers()
+	for _, err := range roster.AskAll(servers, func(s raftfix.Server) error { return c.checkKnows(ctx, s, level) }) {
 		if err != nil {
 			return &Error{Reason: Conflict, Err: err}
 		}
 	}
-	for m := range c.store.state().Members() {
+	for m := range c.store.State().Members() {
 		switch {
 		case m.Format >= level:
-		case slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == m.ServerID }):
+		case slices.ContainsFunc(servers, func(s raftfix.Server) bool { return string(s.ID) == m.ServerID }):
 			return &Error{Reason: NotReady, RetryAfter: time.Second, Err: errors.New("a member has not announced its new build yet")}
 		default:
 			return &Error{Reason: Conflict, Err: fmt.Errorf("%s is on record, but is no member: run fencekv members remove %[1]s", m.Name)}
@@ -102,14 +102,14 @@ func (c *memberChanges) checkMembersKnow(ctx context.Context, level uint64) erro
 	return nil
 }
 
-func (c *memberChanges) checkKnows(ctx context.Context, s raft.Server, level uint64) error {
-	if s.ID == c.members.self {
+func (c *memberChanges) checkKnows(ctx context.Context, s raftfix.Server, level uint64) error {
+	if s.ID == c.members.Self {
 		return nil
 	}
 	var m *fsm.Member
-	record, err := c.peers.call(ctx, s, methodRecord, nil)
+	record, err := c.peers.Call(ctx, s, roster.MethodRecord, nil)
 	if err == nil {
-		m, err = decodeMember(s.ID, record)
+		m, err = roster.DecodeMember(s.ID, record)
 	}
 	switch {
 	case err != nil:

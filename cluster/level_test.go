@@ -88,15 +88,15 @@ func TestNothingAboveTheLevel(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		for _, want := range []uint64{fsm.Level1, fsm.Level2} {
+		for _, want := range []uint64{fsm.Level1, fsm.KnownLevel()} {
 			if before, err := node.FinalizeUpgrade(ctx, operator); before != want || err != nil {
 				t.Fatalf("finalize: level %d before, %v; want %d", before, err, want)
 			}
 		}
 		<-time.After(time.Second)
-		w.isAtLevel(follower, fsm.Level2)
+		w.isAtLevel(follower, fsm.KnownLevel())
 		if d, err := restore(); d.Code != fsm.Restored {
-			t.Errorf("the restore at level 2: %q, %v", d.Code, err)
+			t.Errorf("the restore after finalize: %q, %v", d.Code, err)
 		}
 		_, err = node.Join(ctx, cluster.Joiner{Name: "n4", ServerID: string(cluster.NewIdentity("n4").ServerID()), RaftAddress: "n4:1", KnownLevel: fsm.Level1}, operator)
 		wantRefusal(t, err, cluster.Conflict, "knows only level 1")

@@ -9,26 +9,23 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 )
 
-const (
-	// maxBehind is how many entries a new member may be behind when it gets a vote.
-	maxBehind = 1_000
-
-	// presenceLimit is how long a busy member may take to answer that it is there.
-	presenceLimit = 5 * time.Second
-)
-
-// memberChanges adds members, gives them votes, and removes them. Only the leader does any of that.
+// memberChanges adds members, gives them votes, removes them, and makes another one the leader. Only the
+// leader does any of that.
 type memberChanges struct {
-	life      *lifetime
-	members   *membership
-	peers     *peers
-	store     *store
+	life      *lifetime.Lifetime
+	members   *roster.Membership
+	peers     *roster.Peers
+	store     *machine.Store
 	proposer  *proposer
+	transfers *raftfix.Transfers
 	heartbeat time.Duration
 	log       hclog.Logger
 
@@ -61,7 +58,7 @@ func (c *memberChanges) endChange() {
 	go func() {
 		select {
 		case <-responded:
-		case <-c.life.down:
+		case <-c.life.Down:
 		}
 		<-c.underWay
 	}()
@@ -70,10 +67,10 @@ func (c *memberChanges) endChange() {
 // awaitConfiguration waits for the change of Raft's configuration that is under way.
 //
 // The changes have no prevIndex, because the index that Raft's GetConfiguration returns is always 0.
-func (c *memberChanges) awaitConfiguration(ctx context.Context, change raft.Future) error {
+func (c *memberChanges) awaitConfiguration(ctx context.Context, change raftfix.Future) error {
 	responded := make(chan struct{})
 	c.responded = responded
-	return changeError(waitFor(ctx, func() error {
+	return changeError(lifetime.WaitFor(ctx, func() error {
 		defer close(responded)
 		return change.Error()
 	}))
@@ -88,22 +85,22 @@ func (c *memberChanges) join(ctx context.Context, j Joiner, by fsm.Who) (Joined,
 	if err := c.checkJoiner(j); err != nil {
 		return Joined{}, err
 	}
-	id, address := raft.ServerID(j.ServerID), configAddress(j, c.members.servers())
-	again := c.members.has(id)
+	id, address := raftfix.ServerID(j.ServerID), raftfix.ConfigAddress(j.Name, j.RaftAddress, j.Replica, c.members.Servers())
+	again := c.members.Has(id)
 	if !again {
 		if err := c.record(ctx, j, by); err != nil {
 			return Joined{}, err
 		}
 		// A raise whose caller gave up may have come just before the record. None can come after it.
-		if err := checkJoinerLevel(j, c.store.head.Load().Level); err != nil {
+		if err := checkJoinerLevel(j, c.store.Head.Load().Level); err != nil {
 			return Joined{}, err
 		}
-		added := c.members.raft.Load().AddNonvoter(id, address, 0, c.heartbeat)
+		added := c.members.Running().AddNonvoter(id, address, 0, raftfix.ChangeLimit)
 		if err := c.awaitConfiguration(ctx, added); err != nil {
 			return Joined{}, err
 		}
 	}
-	return Joined{ClusterID: c.members.clusterID(), Servers: c.members.serverIDs(), Again: again}, nil
+	return Joined{ClusterID: c.members.ClusterID(), Servers: c.members.ServerIDs(), Again: again}, nil
 }
 
 // nobody is the author of a join without a credential. An announcement of a node has no author at all, and
@@ -117,7 +114,7 @@ func (c *memberChanges) record(ctx context.Context, j Joiner, by fsm.Who) error 
 	if by == (fsm.Who{}) {
 		by = nobody
 	}
-	d, err := c.proposer.commit(ctx, presenceLimit, commandBy(by, &fsm.SetMember{
+	d, err := c.proposer.commit(ctx, maxPatience, commandBy(by, &fsm.SetMember{
 		Member: fsm.Member{Name: j.Name, ServerID: j.ServerID, RaftAddress: j.RaftAddress}, JoinSecret: j.JoinSecret,
 	}))
 	switch {
@@ -133,18 +130,18 @@ func (c *memberChanges) record(ctx context.Context, j Joiner, by fsm.Who) error 
 	return &Error{Reason: Conflict, Err: fmt.Errorf("the store refuses the new member: %s", d.Code)}
 }
 
-// updateRecord commits the record that a member has announced, unless it was removed meanwhile.
-func (c *memberChanges) updateRecord(ctx context.Context, patience time.Duration, m fsm.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// UpdateRecord commits the record that a member has announced, unless it was removed meanwhile.
+func (c *memberChanges) updateRecord(ctx context.Context, m fsm.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, maxPatience)
 	defer cancel()
 	if err := c.beginChange(ctx); err != nil {
 		return err
 	}
 	defer c.endChange()
-	if !c.members.has(raft.ServerID(m.ServerID)) {
+	if !c.members.Has(raftfix.ServerID(m.ServerID)) {
 		return fmt.Errorf("%s is no member any more", m.ServerID)
 	}
-	_, err := c.proposer.commit(ctx, patience, &fsm.Command{Op: &fsm.SetMember{Member: m}})
+	_, err := c.proposer.commit(ctx, maxPatience, &fsm.Command{Op: &fsm.SetMember{Member: m}})
 	return err
 }
 
@@ -167,7 +164,7 @@ func notAllowed(d *fsm.Decision) error {
 
 // checkJoiner refuses a node that claims the name or the address of a member.
 func (c *memberChanges) checkJoiner(j Joiner) error {
-	id := raft.ServerID(j.ServerID)
+	id := raftfix.ServerID(j.ServerID)
 	if err := CheckNodeName(j.Name); err != nil {
 		return &Error{Reason: Conflict, Err: err}
 	}
@@ -177,20 +174,20 @@ func (c *memberChanges) checkJoiner(j Joiner) error {
 	if strings.Contains(j.RaftAddress, " ") {
 		return &Error{Reason: Conflict, Err: fmt.Errorf("%q is no host and port", j.RaftAddress)}
 	}
-	if !c.members.leads() {
-		return c.members.noLeader()
+	if !c.members.Leads() {
+		return noLeader(c.members)
 	}
-	if err := checkJoinerLevel(j, c.store.head.Load().Level); err != nil {
+	if err := checkJoinerLevel(j, c.store.Head.Load().Level); err != nil {
 		return err
 	}
-	if m := c.store.head.Load().Member(j.Name); m != nil && m.ServerID == j.ServerID && m.RaftAddress != j.RaftAddress {
+	if m := c.store.Head.Load().Member(j.Name); m != nil && m.ServerID == j.ServerID && m.RaftAddress != j.RaftAddress {
 		return &Error{Reason: Conflict, Err: fmt.Errorf("%s is a member already, at %s; only the node itself can change that", j.ServerID, m.RaftAddress)}
 	}
-	for _, s := range c.members.servers() {
+	for _, s := range c.members.Servers() {
 		if NameOf(s.ID) == j.Name && s.ID != id {
 			return &Error{Reason: Conflict, Err: fmt.Errorf("%q is a member already, as %s; remove it first", j.Name, s.ID)}
 		}
-		if c.peers.address(s) == raft.ServerAddress(j.RaftAddress) && s.ID != id {
+		if c.peers.Address(s) == raftfix.ServerAddress(j.RaftAddress) && s.ID != id {
 			return &Error{Reason: Conflict, Err: fmt.Errorf("%s is the address of %s", j.RaftAddress, s.ID)}
 		}
 	}
@@ -199,13 +196,13 @@ func (c *memberChanges) checkJoiner(j Joiner) error {
 
 // promote gives a vote to each member that has caught up, except for replicas.
 func (c *memberChanges) promote() {
-	for _, s := range c.members.servers() {
-		if s.Suffrage == raft.Voter || isReplica(s) {
+	for _, s := range c.members.Servers() {
+		if s.Suffrage == raftfix.Voter || raftfix.IsReplica(s) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(c.life.ctx, c.heartbeat)
-		applied, err := c.peers.askNumber(ctx, s, methodApplied)
-		if err == nil && applied+maxBehind >= c.store.head.Load().Index {
+		ctx, cancel := context.WithTimeout(c.life.Ctx, c.heartbeat)
+		applied, err := c.peers.AskNumber(ctx, s, roster.MethodApplied)
+		if err == nil && applied+raftfix.MaxBehind >= c.store.Head.Load().Index {
 			err = c.giveVote(ctx, s)
 		}
 		cancel()
@@ -216,36 +213,36 @@ func (c *memberChanges) promote() {
 }
 
 // giveVote makes s a voter, unless it was removed meanwhile. Raft would add it again.
-func (c *memberChanges) giveVote(ctx context.Context, s raft.Server) error {
+func (c *memberChanges) giveVote(ctx context.Context, s raftfix.Server) error {
 	if err := c.beginChange(ctx); err != nil {
 		return err
 	}
 	defer c.endChange()
-	if !c.members.has(s.ID) {
+	if !c.members.Has(s.ID) {
 		return nil
 	}
-	if c.members.isReplica(s.ID) { // it was removed, and has joined again
+	if c.members.IsReplica(s.ID) { // it was removed, and has joined again
 		return nil
 	}
-	return c.awaitConfiguration(ctx, c.members.raft.Load().AddVoter(s.ID, s.Address, 0, c.heartbeat))
+	return c.awaitConfiguration(ctx, c.members.Running().AddVoter(s.ID, s.Address, 0, raftfix.ChangeLimit))
 }
 
 // remove does what Node.Remove promises. The record goes first. If this leader dies in between, the node
 // is still a member and can be removed again. In the other order, a node that has never run would keep the
 // record with which it may join.
 func (c *memberChanges) remove(ctx context.Context, name string, by fsm.Who) error {
-	if !c.members.leads() {
-		return c.members.noLeader()
+	if !c.members.Leads() {
+		return noLeader(c.members)
 	}
 	if err := c.beginChange(ctx); err != nil {
 		return err
 	}
 	defer c.endChange()
 	command := commandBy(by, &fsm.RemoveMember{Name: name})
-	server, ok := c.members.named(name)
-	if !ok && c.store.head.Load().Member(name) == nil {
+	server, ok := c.members.Named(name)
+	if !ok && c.store.Head.Load().Member(name) == nil {
 		// An earlier removal may not be committed yet. If this leader fails, the node stays a member.
-		if err := awaitChange(ctx, c.members.raft.Load().Barrier(presenceLimit)); err != nil {
+		if err := awaitChange(ctx, c.members.Running().Barrier(raftfix.ChangeLimit)); err != nil {
 			return err
 		}
 		return &Error{Reason: NoSuchMember}
@@ -255,23 +252,23 @@ func (c *memberChanges) remove(ctx context.Context, name string, by fsm.Who) err
 			return err
 		}
 	}
-	d, err := c.proposer.commit(ctx, presenceLimit, command)
+	d, err := c.proposer.commit(ctx, maxPatience, command)
 	if err == nil {
 		err = notAllowed(&d)
 	}
 	if err != nil || !ok {
 		return err
 	}
-	return c.awaitConfiguration(ctx, c.members.raft.Load().RemoveServer(server.ID, 0, c.heartbeat))
+	return c.awaitConfiguration(ctx, c.members.Running().RemoveServer(server.ID, 0, raftfix.ChangeLimit))
 }
 
 // checkRemaining refuses to remove a member if a majority of the remaining voters does not
 // answer. They could not even commit the removal, and nothing could undo it.
-func (c *memberChanges) checkRemaining(ctx context.Context, removed raft.ServerID) error {
-	ctx, cancel := context.WithTimeout(ctx, presenceLimit)
+func (c *memberChanges) checkRemaining(ctx context.Context, removed raftfix.ServerID) error {
+	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
 	defer cancel()
-	remaining := slices.DeleteFunc(c.members.voters(), func(s raft.Server) bool { return s.ID == removed })
-	there, enough := majority(remaining, func(s raft.Server) bool { return c.peers.termOf(ctx, s) != 0 })
+	remaining := slices.DeleteFunc(c.members.Voters(), func(s raftfix.Server) bool { return s.ID == removed })
+	there, enough := raftfix.Majority(remaining, func(s raftfix.Server) bool { return c.peers.TermOf(ctx, s) != 0 })
 	if enough {
 		return nil
 	}
@@ -281,17 +278,17 @@ func (c *memberChanges) checkRemaining(ctx context.Context, removed raft.ServerI
 }
 
 // awaitChange waits until Raft has responded, or ctx ends.
-func awaitChange(ctx context.Context, change raft.Future) error {
-	return changeError(waitFor(ctx, change.Error))
+func awaitChange(ctx context.Context, change raftfix.Future) error {
+	return changeError(lifetime.WaitFor(ctx, change.Error))
 }
 
 // changeError says what err means for a change of members or of the leader. If the leader or the caller's
 // context has ended first, the change may still happen.
 func changeError(err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	}
+	if certain, _ := raftfix.NeverLogged(err); certain {
 		return &Error{Reason: NoLeader, Err: err}
 	}
 	return &Error{Reason: Lost, Unknown: true, Err: err}

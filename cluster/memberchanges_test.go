@@ -9,8 +9,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // slowChangeLog calls syncing, if it is set, while it stores the next configuration. That sync is slow.
@@ -31,12 +33,12 @@ func (l *slowChangeLog) StoreLogs(entries []*raft.Log) error {
 
 // recordOnly is a member that only responds when it is asked for its record.
 type recordOnly struct {
-	Outsider
+	nodetest.Outsider
 	record []byte
 }
 
 func (m *recordOnly) ServePeer(_ context.Context, _ raft.ServerID, method byte, _ []byte) ([]byte, error) {
-	if method != methodRecord {
+	if method != roster.MethodRecord {
 		return nil, errors.ErrUnsupported
 	}
 	return m.record, nil
@@ -50,7 +52,7 @@ func TestRemovalThatIsBeingStored(t *testing.T) {
 			return n.changes.giveVote(ctx, s)
 		},
 		"announcement": func(ctx context.Context, n *Node, s raft.Server, record []byte) error {
-			_, err := n.ServePeer(ctx, s.ID, methodAnnounce, record)
+			_, err := n.ServePeer(ctx, s.ID, roster.MethodAnnounce, record)
 			return err
 		},
 	} {
@@ -58,7 +60,7 @@ func TestRemovalThatIsBeingStored(t *testing.T) {
 			log := &slowChangeLog{LogStore: raft.NewInmemStore()}
 			n := startAlone(t, log, func(c *Config) { c.RTT = 10 * time.Millisecond })
 			defer n.Close(t.Context())
-			await(t, "a leader", n.members.leads)
+			nodetest.Await(t, "a leader", n.members.Leads)
 
 			identity := NewIdentity("n2")
 			port, err := transport.Listen(transport.Config{Bind: "127.0.0.1:0", Self: identity.ServerID(), Key: identity.PrivateKey()})
@@ -67,8 +69,8 @@ func TestRemovalThatIsBeingStored(t *testing.T) {
 			}
 			defer port.Close()
 			s := raft.Server{ID: identity.ServerID(), Address: raft.ServerAddress(port.Addr().String())}
-			record := encodeMember(fsm.Member{Name: "n2", ServerID: string(s.ID), RaftAddress: string(s.Address), Format: 1})
-			port.Serve(&recordOnly{Outsider{Cluster: n.ClusterID()}, record})
+			record := roster.EncodeMember(fsm.Member{Name: "n2", ServerID: string(s.ID), RaftAddress: string(s.Address), Format: 1})
+			port.Serve(&recordOnly{nodetest.Outsider{Cluster: n.ClusterID()}, record})
 			if _, err := n.Join(t.Context(), Joiner{Name: "n2", ServerID: string(s.ID), RaftAddress: string(s.Address)}, fsm.Who{}); err != nil {
 				t.Fatal(err)
 			}
@@ -80,13 +82,13 @@ func TestRemovalThatIsBeingStored(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Log(meanwhile(t.Context(), n, s, record))
-			if err := n.members.raft.Load().Barrier(0).Error(); err != nil {
+			if err := n.members.Running().Barrier(0).Error(); err != nil {
 				t.Errorf("the leader can't commit: %v", err)
 			}
-			if n.members.has(s.ID) {
+			if n.members.Has(s.ID) {
 				t.Error("n2 is a member again")
 			}
-			if m := n.store.head.Load().Member("n2"); m != nil {
+			if m := n.store.Head.Load().Member("n2"); m != nil {
 				t.Errorf("n2 has the record %+v", m)
 			}
 		})

@@ -9,27 +9,33 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/discovery"
+	"github.com/fencekv/fencekv/cluster/internal/duties"
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/measure"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // Node is one member of the cluster: a Raft server, the state machine that applies its log, and
 // the duties around both. Each duty has an owner, and the methods of Node pass the work on to them.
 type Node struct {
-	cfg       Config // complete; its Identity does not change
-	log       hclog.Logger
-	transport *raft.NetworkTransport
+	cfg Config // complete; its Identity does not change
+	log hclog.Logger
 
-	life      *lifetime
-	members   *membership
-	peers     *peers
-	store     *store
+	life      *lifetime.Lifetime
+	members   *roster.Membership
+	peers     *roster.Peers
+	store     *machine.Store
 	formation *formation
-	metrics   *metrics
-	tuning    *tuning
+	metrics   *measure.Metrics
+	troubles  *trouble.Set
 
 	// What the node does for its callers.
 	succession *succession
@@ -38,24 +44,24 @@ type Node struct {
 	waiters    *waiters
 	restorer   *restorer
 	changes    *memberChanges
-	transfers  *transfers
+	transfers  *raftfix.Transfers
 
 	// What it does by itself.
 	leader      *leader
-	commits     *commitWatch
-	continuity  *continuity
-	comparer    *comparer
-	announcer   *announcer
-	finder      *finder
-	snapshotter *snapshotter
+	commits     *duties.CommitWatch
+	continuity  *duties.Continuity
+	comparer    *duties.Comparer
+	announcer   *discovery.Announcer
+	finder      *discovery.Finder
+	snapshotter *machine.Snapshotter
 	disk        *diskGuard
 	writes      *recentWrites
 	clock       *clockWatch
-	voterURLs   *voterURLs
+	voterURLs   *discovery.VoterURLs
 	backups     *backups // nil if the node makes none
 
 	failOnce sync.Once
-	err      error // why the node stopped by itself; set before life.done closes
+	err      error // why the node stopped by itself; set before life.Done closes
 }
 
 // newNode returns the node of cfg, which is complete. The owners come in the order in which they
@@ -64,35 +70,41 @@ func newNode(cfg Config) *Node {
 	onDisk, self := cfg.Identity, *cfg.Identity
 	cfg.Identity = &self
 	log, heartbeat := cfg.Logger.Named("cluster"), cfg.heartbeat()
-	n := &Node{cfg: cfg, log: log, transport: cfg.Port.RaftTransport(callLimit), life: newLifetime()}
+	n := &Node{cfg: cfg, log: log, life: lifetime.New()}
 	life := n.life
+	if cfg.After != nil {
+		life.After = cfg.After
+	}
+	n.troubles = trouble.NewSet(life.Done)
 
-	members := newMembership(self.ServerID(), self.ClusterID)
-	peers := newPeers(members, transport.NewPeers(cfg.Port, dialLimit), cfg.Stores.Stable, log, n.fail)
-	store := newStore(n.fail)
+	members := roster.NewMembership(raftfix.New(raftfix.Config{
+		Self: self.ServerID(), Life: life, Stores: cfg.Stores, Port: cfg.Port,
+		RTT: cfg.RTT, Heartbeat: heartbeat, TrailingEntries: cfg.TrailingEntries, Logger: cfg.Logger, Troubles: n.troubles,
+	}), self.ClusterID)
+	peers := roster.NewPeers(members, transport.NewPeers(cfg.Port, dialLimit), cfg.Stores.Stable, log, n.fail)
+	store := machine.NewStore(n.fail, differs)
 	n.members, n.peers, n.store = members, peers, store
-	n.metrics = newMetrics(members)
-	n.tuning = &tuning{members: members, log: log}
+	n.metrics = measure.New(members)
+	n.metrics.AddTroubles(n.troubles)
 
-	n.succession = &succession{members: members, calls: life.calls, rtt: cfg.RTT}
-	n.transfers = newTransfers(life, members, heartbeat)
+	n.succession = &succession{members: members, calls: life.Calls, rtt: cfg.RTT}
+	n.transfers = raftfix.NewTransfers(members.Raft, members.Leads)
 	n.disk = &diskGuard{
 		life: life, members: members, peers: peers, transfers: n.transfers,
-		heartbeat: heartbeat, log: log, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
+		heartbeat: heartbeat, log: log, troubles: n.troubles, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
 	}
 	n.proposer = &proposer{
 		life: life, members: members, peers: peers, store: store,
-		disk: n.disk, succession: n.succession, durations: n.metrics.proposals,
+		disk: n.disk, succession: n.succession, durations: n.metrics.Proposals,
 		wall: cfg.Wall, log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
 	}
 	n.reader = &reader{
 		life: life, members: members, peers: peers, store: store, entries: cfg.Stores.Log,
-		proposer: n.proposer, succession: n.succession, rtt: cfg.RTT,
-		poll: &termPoll{life: life, peers: peers, self: members.self, late: cfg.RTT / 5, limit: heartbeat},
+		proposer: n.proposer, succession: n.succession, rtt: cfg.RTT, forked: n.forked,
+		poll: &roster.TermPoll{Life: life, Peers: peers, Self: members.Self, Late: cfg.RTT / 5},
 	}
 	n.waiters = &waiters{
-		members: members, store: store, proposer: n.proposer, absent: newAbsentCallers(),
-		heartbeat: heartbeat, elapsed: cfg.Elapsed,
+		members: members, store: store, proposer: n.proposer, absent: newAbsentCallers(), elapsed: cfg.Elapsed,
 	}
 	n.restorer = &restorer{
 		dir: cfg.Dir, life: life, members: members, store: store, proposer: n.proposer, reader: n.reader,
@@ -101,44 +113,53 @@ func newNode(cfg Config) *Node {
 	n.changes = &memberChanges{
 		underWay: make(chan struct{}, 1),
 		life:     life, members: members, peers: peers, store: store, proposer: n.proposer,
-		heartbeat: heartbeat, log: log,
+		transfers: n.transfers, heartbeat: heartbeat, log: log,
 	}
 
-	n.commits = &commitWatch{life: life, members: members, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
-	n.metrics.flag("fencekv_can_commit", "1 if this node leads, unless it has been failing to commit for two seconds.", n.commits.canCommit)
-	n.comparer = &comparer{members: members, peers: peers, store: store, proposer: n.proposer, heartbeat: heartbeat, log: log}
-	expirer := &expirer{
-		members: members, peers: peers, store: store, proposer: n.proposer,
-		heartbeat: heartbeat, wall: cfg.Wall, log: log,
+	n.commits = &duties.CommitWatch{
+		Life: life, Members: members, Store: store, Unproven: n.proposer.unproven.Load, Heartbeat: heartbeat, Log: log,
+		StartTick: func(deadline time.Time) {
+			n.proposer.startCommit(deadline, &fsm.Command{Op: &fsm.Tick{}}, func(*fsm.Decision, error) {})
+		},
 	}
-	n.continuity = &continuity{
-		life: life, members: members, peers: peers, store: store, fresh: &n.reader.fresh,
-		wall: cfg.Wall, limit: heartbeat, log: log, votes: map[raft.ServerID]uint64{},
+	n.metrics.Flag("fencekv_can_commit", "1 if this node leads, unless it has been failing to commit for two seconds.", n.commits.CanCommit)
+	n.comparer = &duties.Comparer{Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit, Heartbeat: heartbeat, Log: log}
+	expirer := &duties.Expirer{
+		Members: members, Peers: peers, Store: store, TryCommit: n.proposer.tryCommit,
+		Wall: cfg.Wall, Log: log, Troubles: n.troubles,
+	}
+	n.continuity = &duties.Continuity{
+		Life: life, Members: members, Peers: peers, Store: store, Witness: func() bool { return n.Age() != UnknownAge },
+		Wall: cfg.Wall, Limit: heartbeat, Log: log,
 	}
 	n.leader = &leader{
 		cfg: cfg, life: life, members: members, store: store, proposer: n.proposer, continuity: n.continuity,
 		comparer: n.comparer, expirer: expirer, waiters: n.waiters, changes: n.changes, log: log, fail: n.fail,
+		reach: &duties.Reach{Life: life, Members: members, Peers: peers, Commits: n.commits},
 	}
-	n.announcer = &announcer{
-		life: life, members: members, peers: peers, store: store, changes: n.changes,
-		heartbeat: heartbeat, log: log, fail: n.fail, record: cfg.memberRecord(),
+	n.announcer = &discovery.Announcer{
+		Life: life, Members: members, Peers: peers, Store: store, UpdateRecord: n.changes.updateRecord,
+		Heartbeat: heartbeat, Log: log, Fail: n.fail, Removed: &Error{Reason: Removed}, Record: cfg.memberRecord(),
 	}
-	n.finder = &finder{
-		life: life, members: members, peers: peers, announcer: n.announcer, greet: cfg.Greet, urls: cfg.Expect, join: cfg.Join,
+	n.finder = &discovery.Finder{
+		Life: life, Members: members, Peers: peers, Announcer: n.announcer, Greet: n.greet, URLs: cfg.Expect, Join: cfg.Join,
 	}
-	n.announcer.contradicted = n.finder.contradicts
+	n.announcer.Contradicted = n.finder.Contradicts
 	n.formation = &formation{
 		cfg: cfg, life: life, members: members, announcer: n.announcer,
-		transport: n.transport, log: log, identity: onDisk, waits: make(map[string]wait),
+		log: log, troubles: n.troubles, identity: onDisk,
 	}
-	n.snapshotter = &snapshotter{cfg: cfg, life: life, members: members, store: store, tuning: n.tuning, log: log, fail: n.fail}
-	n.metrics.flag("fencekv_erase_pending", "1 while files of this node may still have values that were erased.", n.snapshotter.holdsErased)
+	n.snapshotter = &machine.Snapshotter{
+		Life: life, Raft: members.Raft, Stores: cfg.Stores, Store: store, Elapsed: cfg.Elapsed, Log: log, Troubles: n.troubles,
+		Interval: cfg.SnapshotInterval, LeastEntries: cfg.SnapshotEntries, TrailingEntries: cfg.TrailingEntries,
+	}
+	n.metrics.Flag("fencekv_erase_pending", "1 while files of this node may still have values that were erased.", n.snapshotter.HoldsErased)
 	n.writes = &recentWrites{elapsed: cfg.Elapsed}
 	n.clock = &clockWatch{wall: cfg.Wall, elapsed: cfg.Elapsed, log: log}
-	n.voterURLs = &voterURLs{life: life, members: members, store: store, greet: cfg.Greet}
+	n.voterURLs = &discovery.VoterURLs{Life: life, Members: members, Store: store, Greet: n.greet}
 	if cfg.Backups.Dir != "" {
-		n.backups = newBackups(cfg.Backups, self.Name, store.state, cfg.Wall, log)
-		n.metrics.gauge("fencekv_backup_interval_seconds", "Time between two backups (--backup-interval).", cfg.Backups.Interval.Seconds)
+		n.backups = newBackups(cfg.Backups, self.Name, store.State, cfg.Wall, log)
+		n.metrics.Gauge("fencekv_backup_interval_seconds", "Time between two backups (--backup-interval).", cfg.Backups.Interval.Seconds)
 	}
 	return n
 }
@@ -192,7 +213,7 @@ func (n *Node) Ready(ctx context.Context) error { return n.reader.ready(ctx) }
 // caller, the caller makes sure with Read. The error is watch.ErrCompacted, or that of ctx. The
 // caller closes the Watcher.
 func (n *Node) Watch(ctx context.Context, prefix string, after uint64) (*watch.Watcher, error) {
-	return n.store.changes.Watch(ctx, prefix, after)
+	return n.store.Changes.Watch(ctx, prefix, after)
 }
 
 // Restore replaces the contents of the store with the image in r, on all nodes at once. It changes
@@ -212,7 +233,7 @@ func (n *Node) Forecast(ctx context.Context, r io.Reader, o RestoreOrder) (*fsm.
 // join a member again changes nothing, because the first answer may have been lost.
 //
 // A Joiner only says where to find the node at first, because anybody who may add nodes can send
-// it. The node itself announces the rest, see announcer. The evidence log says that by has added it.
+// it. The node itself announces the rest, see package discovery. The evidence log says that by has added it.
 func (n *Node) Join(ctx context.Context, j Joiner, by fsm.Who) (Joined, error) {
 	return n.changes.join(ctx, j, by)
 }
@@ -232,7 +253,7 @@ func (n *Node) Promote(ctx context.Context, name string, by fsm.Who) error {
 
 // Transfer transfers leadership to the named member, or to any if name is empty.
 // It refuses a member that does not respond, and a transfer while another one is under way.
-func (n *Node) Transfer(ctx context.Context, name string) error { return n.transfers.toName(ctx, name) }
+func (n *Node) Transfer(ctx context.Context, name string) error { return n.changes.transfer(ctx, name) }
 
 // FinalizeUpgrade raises the cluster to the highest level that this build knows, and returns the level
 // that the cluster had. Older builds cannot be members afterwards. Only the leader accepts it, and only
@@ -244,7 +265,7 @@ func (n *Node) FinalizeUpgrade(ctx context.Context, by fsm.Who) (before uint64, 
 // HandOver transfers leadership to another voter, if this node leads and one responds. It takes no
 // longer than six of Raft's election timeouts.
 func (n *Node) HandOver() {
-	if err := n.transfers.handOver(); err != nil {
+	if err := n.changes.handOver(); err != nil {
 		n.log.Warn("leadership not transferred", "error", err)
 	}
 }
@@ -261,12 +282,12 @@ func (n *Node) ForwardedHTTP() net.Listener { return n.cfg.Port.HTTP() }
 
 // DialHTTP connects to the named member's ForwardedHTTP.
 func (n *Node) DialHTTP(ctx context.Context, name string) (net.Conn, error) {
-	s, ok := n.members.named(name)
+	s, ok := n.members.Named(name)
 	if !ok {
 		return nil, &Error{Reason: NoSuchMember}
 	}
-	return n.cfg.Port.DialHTTP(ctx, s.ID, n.peers.address(s), dialLimit)
+	return n.cfg.Port.DialHTTP(ctx, s.ID, n.peers.Address(s), dialLimit)
 }
 
 // ClusterID returns the ID of the node's cluster. It is empty until the node has one.
-func (n *Node) ClusterID() string { return n.members.clusterID() }
+func (n *Node) ClusterID() string { return n.members.ClusterID() }

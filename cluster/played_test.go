@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/transport"
+	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // played is a member of a simulated cluster whose part the test plays, one message of Raft at a time.
@@ -22,22 +23,18 @@ type played struct {
 
 // play stops a node and takes its place. Call stop before the story ends.
 func (net *simNet) play(name string) *played {
-	others := &cluster.Outsider{Cluster: net.node(name).ClusterID(), Members: map[raft.ServerID]raft.ServerAddress{}}
+	others := &nodetest.Outsider{Cluster: net.node(name).ClusterID(), Members: map[raft.ServerID]raft.ServerAddress{}}
 	for _, other := range net.names {
 		others.Members[net.serverID(other)] = raft.ServerAddress(net.address(other))
 	}
 	net.crash(name)
 	life, die := context.WithCancel(context.Background())
-	listener, sim := newSimPort(net.place(name)), net.nodes[name]
 	port, err := transport.Listen(transport.Config{
-		Listener: listener, Dial: net.dial(life, name), Self: net.serverID(name), Key: sim.identity.PrivateKey(),
+		Listener: net.Listen(name, sim.PeerPort), Dial: net.Dial(life, name), Self: net.serverID(name), Key: net.nodes[name].identity.PrivateKey(),
 	})
 	if err != nil {
 		net.t.Fatal(err)
 	}
-	net.mu.Lock()
-	sim.port = listener
-	net.mu.Unlock()
 	p := &played{
 		NetworkTransport: port.RaftTransport(time.Minute), net: net, stopped: life.Done(),
 		header: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(net.serverID(name)), Addr: []byte(net.address(name))},
@@ -45,7 +42,7 @@ func (net *simNet) play(name string) *played {
 	port.Serve(others)
 	p.stop = func() {
 		die()
-		net.hangUp(name)
+		net.HangUp(name)
 		_, _ = p.Close(), port.Close()
 	}
 	return p
@@ -71,7 +68,7 @@ func (p *played) awaitVoteRequest() (raft.RPC, *raft.RequestVoteRequest) {
 		case *raft.RequestVoteRequest:
 			return call, q
 		default:
-			call.Respond(nil, errCut)
+			call.Respond(nil, sim.ErrCut)
 		}
 	}
 }
@@ -90,7 +87,7 @@ func (p *played) follow(intercept func(raft.RPC) bool) {
 				if _, ok := call.Command.(*raft.AppendEntriesRequest); ok {
 					call.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
 				} else {
-					call.Respond(nil, errCut)
+					call.Respond(nil, sim.ErrCut)
 				}
 			case <-p.stopped:
 				return

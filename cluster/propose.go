@@ -2,33 +2,27 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/measure"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
-)
-
-const (
-	maxGroup      = 512     // proposals that Raft gets as one group, and entries of one AppendEntries
-	maxGroupBytes = 4 << 20 // their bytes, so that a group cannot hold up heartbeats on the same connection
-
-	// enqueueLimit is how long Raft may take to accept a proposal. Its main loop accepts within
-	// microseconds unless the disk hangs.
-	enqueueLimit = 2 * time.Second
 )
 
 // proposer commits commands: through its own queue if this node leads, and otherwise through
 // the leader's, see forward.go.
 type proposer struct {
-	life       *lifetime
-	members    *membership
-	peers      *peers
-	store      *store
+	life       *lifetime.Lifetime
+	members    *roster.Membership
+	peers      *roster.Peers
+	store      *machine.Store
 	disk       *diskGuard
 	succession *succession
 	wall       func() time.Time
@@ -45,31 +39,31 @@ type proposer struct {
 type decided = func(*fsm.Decision, error)
 
 // start does what Node.StartPropose promises.
-func (p *proposer) start(deadline time.Time, c *fsm.Command, done decided) Call {
-	if p.members.leads() {
+func (p *proposer) start(deadline time.Time, c *fsm.Command, done decided) lifetime.Call {
+	if p.members.Leads() {
 		return p.startCommit(deadline, c, done)
 	}
 	return p.startForward(deadline, c, done)
 }
 
 // startCommit is start on the leader. Any other node refuses.
-func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided) Call {
+func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided) lifetime.Call {
 	if err := p.checkCommit(c); err != nil {
 		done(nil, err)
-		return refused{}
+		return lifetime.Refused{}
 	}
 	return p.enqueue(deadline, c.Op.Kind(), fsm.Encode(c), done)
 }
 
 // enqueue proposes the log entry of a command that has passed checkCommit. It keeps entry.
-func (p *proposer) enqueue(deadline time.Time, kind fsm.Kind, entry []byte, done decided) Call {
+func (p *proposer) enqueue(deadline time.Time, kind fsm.Kind, entry []byte, done decided) lifetime.Call {
 	waiting := &proposal{proposer: p, entry: entry, began: time.Now(), done: done}
 	p.unproven.Store(true)
 	if err := p.queue.add(waiting, kind); err != nil {
 		done(nil, err)
-		return refused{}
+		return lifetime.Refused{}
 	}
-	p.life.calls.add(&waiting.deadline, waiting, deadline)
+	p.life.Calls.Add(&waiting.Deadline, waiting, deadline)
 	return waiting
 }
 
@@ -77,10 +71,10 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 	if err := fsm.Validate(c); err != nil {
 		return err
 	}
-	if !p.members.leads() {
-		return p.members.noLeader()
+	if !p.members.Leads() {
+		return noLeader(p.members)
 	}
-	if err := CheckLevel(c.Op, p.store.head.Load().Level); err != nil {
+	if err := CheckLevel(c.Op, p.store.Head.Load().Level); err != nil {
 		return err
 	}
 	return p.disk.checkGrowth(c.Op)
@@ -91,26 +85,26 @@ func (p *proposer) propose(ctx context.Context, patience time.Duration, c *fsm.C
 	if p.needsTurn(c) {
 		return p.commitInTurn(ctx, patience, c)
 	}
-	return awaitDecision(ctx, func(done decided) Call { return p.start(time.Now().Add(patience), c, done) })
+	return awaitDecision(ctx, func(done decided) lifetime.Call { return p.start(time.Now().Add(patience), c, done) })
 }
 
 // commit is startCommit for a caller that waits.
 func (p *proposer) commit(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
-	return awaitDecision(ctx, func(done decided) Call { return p.startCommit(time.Now().Add(patience), c, done) })
+	return awaitDecision(ctx, func(done decided) lifetime.Call { return p.startCommit(time.Now().Add(patience), c, done) })
 }
 
-func awaitDecision(ctx context.Context, start func(decided) Call) (fsm.Decision, error) {
-	d, err := awaitCall(ctx, start)
+func awaitDecision(ctx context.Context, start func(decided) lifetime.Call) (fsm.Decision, error) {
+	d, err := lifetime.AwaitCall(ctx, start)
 	if err != nil {
 		return fsm.Decision{}, err
 	}
 	return *d, nil
 }
 
-// tryCommit commits a command that the node itself needs, and reports whether it did. It only
+// TryCommit commits a command that the node itself needs, and reports whether it did. It only
 // logs a failure, because whoever needs the command tries again later.
-func (p *proposer) tryCommit(patience time.Duration, c *fsm.Command) bool {
-	_, err := p.commit(p.life.ctx, patience, c)
+func (p *proposer) tryCommit(c *fsm.Command) bool {
+	_, err := p.commit(p.life.Ctx, maxPatience, c) // with less, it might never get its turn on a slow disk
 	if err != nil {
 		p.log.Debug("not committed", "op", c.Op.Kind(), "error", err)
 	}
@@ -120,14 +114,14 @@ func (p *proposer) tryCommit(patience time.Duration, c *fsm.Command) bool {
 // run gives Raft all waiting proposals as one group, waits for their answers, and continues with
 // the next group. Under load the groups grow by themselves, and more writes share one fsync.
 func (p *proposer) run() {
-	group := make([]*proposal, 0, maxGroup)
-	futures := make([]raft.ApplyFuture, 0, maxGroup)
+	group := make([]*proposal, 0, raftfix.MaxGroup)
+	futures := make([]raftfix.ApplyFuture, 0, raftfix.MaxGroup)
 	var renewals renewalGroup
 	for {
 		group = group[:0]
-		p.store.unasked.Store(true)
+		p.store.Unasked.Store(true)
 		select {
-		case <-p.life.ctx.Done():
+		case <-p.life.Ctx.Done():
 			p.queue.refuseAll()
 			return
 		case first := <-p.queue.waiting:
@@ -135,10 +129,10 @@ func (p *proposer) run() {
 		case first := <-p.queue.renewals:
 			renewals.add(first)
 		}
-		p.store.unasked.Store(false)
+		p.store.Unasked.Store(false)
 		renewals.fill(p.queue.renewals)
-		group = p.queue.fillGroup(group, maxGroup-min(1, len(renewals.claimed)), maxGroupBytes-renewals.size())
-		lead := p.members.lead.Load()
+		group = p.queue.fillGroup(group, raftfix.MaxGroup-min(1, len(renewals.claimed)), raftfix.MaxGroupBytes-renewals.size())
+		lead := p.members.Lead.Load()
 		renewed := p.applyRenewals(lead, &renewals)
 		futures = futures[:0]
 		began, writers := time.Now(), 0
@@ -146,11 +140,11 @@ func (p *proposer) run() {
 			futures = append(futures, p.apply(lead, waiting))
 		}
 		if renewed != nil {
-			renewals.finish(lead.awaitAnswer(renewed))
+			renewals.finish(awaitAnswer(lead, renewed))
 		}
 		for i, waiting := range group {
 			if futures[i] != nil {
-				a := lead.awaitAnswer(futures[i])
+				a := awaitAnswer(lead, futures[i])
 				if writers == 0 { // before the first of them can come back
 					writers = len(group) + len(p.queue.waiting)
 				}
@@ -164,22 +158,22 @@ func (p *proposer) run() {
 }
 
 // apply gives one proposal to Raft. It returns nil if there is no answer to wait for.
-func (p *proposer) apply(lead *leadership, waiting *proposal) raft.ApplyFuture {
+func (p *proposer) apply(lead *roster.Leadership, waiting *proposal) raftfix.ApplyFuture {
 	if !waiting.claim() {
 		return nil
 	}
 	if lead == nil {
-		waiting.finish(answer{err: p.members.noLeader()})
+		waiting.finish(answer{err: noLeader(p.members)})
 		return nil
 	}
-	fsm.Restamp(waiting.entry, lead.stamp(p.wall()))
+	fsm.Restamp(waiting.entry, lead.Stamp(p.wall()))
 	// A limit would cost a timer. Raft has space for a whole group, and the caller has its deadline.
-	return p.members.raft.Load().Apply(waiting.entry, 0)
+	return p.members.Running().Apply(waiting.entry, 0)
 }
 
 // proposal is a command on its way into the log.
 type proposal struct {
-	deadline
+	lifetime.Deadline
 	proposer *proposer
 	entry    []byte
 	began    time.Time
@@ -194,10 +188,10 @@ func (p *proposal) Withdraw(reason error) {
 
 // finish answers the caller, unless it has an answer already.
 func (p *proposal) finish(a answer) {
-	if !p.proposer.life.calls.finish(&p.deadline) {
+	if !p.proposer.life.Calls.Finish(&p.Deadline) {
 		return
 	}
-	observeSince(p.proposer.durations, p.began)
+	measure.ObserveSince(p.proposer.durations, p.began)
 	p.proposer.unproven.Store(a.err != nil)
 	p.done(a.decision, a.err)
 }
@@ -211,32 +205,28 @@ type answer struct {
 	err      error
 }
 
-var errStopping = errors.New("node is stopping")
-
 // awaitAnswer is answerOf, and notes a success as proof that this leader can commit.
-func (l *leadership) awaitAnswer(f raft.ApplyFuture) answer {
+func awaitAnswer(l *roster.Leadership, f raftfix.ApplyFuture) answer {
 	a := answerOf(f)
 	if a.err == nil {
-		l.noteCommit()
+		l.NoteCommit()
 	}
 	return a
 }
 
-// answerOf waits for Raft's answer. Three errors mean that the entry never entered the log, so
-// the command is not applied. After any other error the entry may be committed, now or later.
-func answerOf(f raft.ApplyFuture) answer {
-	err := f.Error()
-	switch {
-	case err == nil:
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return answer{err: &Error{Reason: NoLeader, RetryAfter: time.Second, Err: err}}
-	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return answer{err: &Error{Reason: Overloaded, RetryAfter: time.Second, Err: err}}
-	default:
+// answerOf waits for Raft's answer.
+func answerOf(f raftfix.ApplyFuture) answer {
+	if err := f.Error(); err != nil {
+		switch certain, busy := raftfix.NeverLogged(err); {
+		case busy:
+			return answer{err: &Error{Reason: Overloaded, RetryAfter: time.Second, Err: err}}
+		case certain:
+			return answer{err: &Error{Reason: NoLeader, RetryAfter: time.Second, Err: err}}
+		}
 		return answer{err: &Error{Reason: Lost, Unknown: true, Err: err}}
 	}
 	if decision, ok := f.Response().(*fsm.Decision); ok {
 		return answer{decision: decision}
 	}
-	return answer{err: &Error{Reason: Lost, Unknown: true, Err: errBroken}}
+	return answer{err: &Error{Reason: Lost, Unknown: true, Err: machine.ErrBroken}}
 }

@@ -10,6 +10,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/measure"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -43,7 +48,7 @@ func TestAnswerOf(t *testing.T) {
 		{"shut down", future{err: raft.ErrRaftShutdown}, Lost, true},
 		{"aborted by a restore", future{err: raft.ErrAbortedByRestore}, Lost, true},
 		{"disk", future{err: errors.New("write log: input/output error")}, Lost, true},
-		{"state machine stopped", future{response: errBroken}, Lost, true},
+		{"state machine stopped", future{response: errors.New("broken")}, Lost, true},
 		{"no response", future{}, Lost, true},
 	} {
 		got := answerOf(c.future)
@@ -62,11 +67,11 @@ func TestAnswerOf(t *testing.T) {
 // leading returns the proposer of a leader. No proposal ever leaves its queue.
 func leading(maxPending int, maxBytes int64) *proposer {
 	p := &proposer{
-		life: newLifetime(), members: newMembership("n0-0", "c1"), store: newStore(nil), disk: &diskGuard{},
-		durations: newMetrics(nil).proposals,
+		life: lifetime.New(), members: roster.NewMembership(&raftfix.Raft{Self: "n0-0"}, "c1"), store: machine.NewStore(nil, nil), disk: &diskGuard{},
+		durations: measure.New(nil).Proposals,
 		queue:     newProposalQueue(maxPending, maxBytes),
 	}
-	p.members.lead.Store(&leadership{ended: make(chan struct{})})
+	p.members.Lead.Store(&roster.Leadership{Ended: make(chan struct{})})
 	return p
 }
 
@@ -101,7 +106,7 @@ func TestPatience(t *testing.T) {
 func TestGivingUp(t *testing.T) {
 	ends := map[string]func(n *proposer, cancel func()){
 		"context":  func(_ *proposer, cancel func()) { cancel() },
-		"shutdown": func(n *proposer, _ func()) { close(n.life.down); n.life.endCalls() },
+		"shutdown": func(n *proposer, _ func()) { close(n.life.Down); n.life.EndCalls() },
 	}
 	for name, end := range ends {
 		for _, taken := range []bool{false, true} {
@@ -138,8 +143,8 @@ func TestAnswerBeatsGivingUp(t *testing.T) {
 		p := <-n.queue.waiting
 		p.claim()
 		p.finish(answer{decision: &fsm.Decision{}})
-		close(n.life.down)
-		n.life.endCalls()
+		close(n.life.Down)
+		n.life.EndCalls()
 		if err := <-done; err != nil {
 			t.Fatalf("the answer was there, and the caller got %v", err)
 		}
@@ -154,7 +159,7 @@ func TestProposeRefusesEarly(t *testing.T) {
 	full.queue.waiting <- &proposal{}
 	heavy := leading(8, one-1)
 	follower := leading(8, 1<<20)
-	follower.members.lead.Store(nil)
+	follower.members.Lead.Store(nil)
 	for name, c := range map[string]struct {
 		node   *proposer
 		reason Reason
@@ -207,7 +212,7 @@ func TestQueueHasRoomForHolders(t *testing.T) {
 // If this fails, the proposals of one follower can fill its connection. Its reads then wait behind
 // them, and it never hears that the leader is overloaded.
 func TestConnectionHoldsAllProposals(t *testing.T) {
-	if most := maxPending + maxGroup + maxPendingRenewals + fsm.MaxRenewals; most >= transport.MaxServedCalls {
+	if most := maxPending + raftfix.MaxGroup + maxPendingRenewals + fsm.MaxRenewals; most >= transport.MaxServedCalls {
 		t.Errorf("%d proposals can be under way, but only %d calls", most, transport.MaxServedCalls)
 	}
 }
@@ -216,22 +221,22 @@ func TestConnectionHoldsAllProposals(t *testing.T) {
 // heartbeats.
 func TestGroupLimits(t *testing.T) {
 	for name, c := range map[string]struct{ size, want int }{
-		"many":  {10, maxGroup},
-		"large": {maxGroupBytes / 4, 4},
-		"one":   {2 * maxGroupBytes, 1},
+		"many":  {10, raftfix.MaxGroup},
+		"large": {raftfix.MaxGroupBytes / 4, 4},
+		"one":   {2 * raftfix.MaxGroupBytes, 1},
 	} {
-		n := leading(4*maxGroup, 1<<40)
+		n := leading(4*raftfix.MaxGroup, 1<<40)
 		entry := make([]byte, c.size)
-		for range 4 * maxGroup {
+		for range 4 * raftfix.MaxGroup {
 			n.queue.bytes.Add(int64(c.size))
 			n.queue.waiting <- &proposal{entry: entry}
 		}
-		group := n.queue.fillGroup([]*proposal{<-n.queue.waiting}, maxGroup, maxGroupBytes)
+		group := n.queue.fillGroup([]*proposal{<-n.queue.waiting}, raftfix.MaxGroup, raftfix.MaxGroupBytes)
 		if len(group) != c.want {
 			t.Errorf("%s: a group of %d, want %d", name, len(group), c.want)
 		}
-		if left := n.queue.bytes.Load(); left != int64(c.size*(4*maxGroup-len(group))) {
-			t.Errorf("%s: %d bytes reserved for %d proposals", name, left, 4*maxGroup-len(group))
+		if left := n.queue.bytes.Load(); left != int64(c.size*(4*raftfix.MaxGroup-len(group))) {
+			t.Errorf("%s: %d bytes reserved for %d proposals", name, left, 4*raftfix.MaxGroup-len(group))
 		}
 	}
 }

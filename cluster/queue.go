@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/memory"
 )
@@ -92,7 +93,7 @@ func (q *proposalQueue) refuseAll() {
 			return
 		}
 		if p.claim() {
-			p.finish(answer{err: &Error{Reason: NotReady, Err: errStopping}})
+			p.finish(answer{err: &Error{Reason: NotReady, Err: lifetime.ErrStopping}})
 		}
 	}
 }

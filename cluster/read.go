@@ -6,8 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -18,19 +20,20 @@ import (
 // The leader asks a majority whether it still leads. A follower asks the leader which entry it
 // must have applied, and waits until it has.
 type reader struct {
-	life       *lifetime
-	members    *membership
-	peers      *peers
-	store      *store
-	entries    raft.LogStore
+	life       *lifetime.Lifetime
+	members    *roster.Membership
+	peers      *roster.Peers
+	store      *machine.Store
+	entries    raftfix.LogStore
 	proposer   *proposer
 	succession *succession
-	poll       *termPoll
+	poll       *roster.TermPoll
 	rtt        time.Duration
+	forked     func(index uint64) error // ends the node for good
 
-	terms   *rounds // of checkCurrent
-	indexes *rounds // of followLeader
-	commits *rounds // of commitTick, see ready.go
+	terms   *lifetime.Rounds // of checkCurrent
+	indexes *lifetime.Rounds // of followLeader
+	commits *lifetime.Rounds // of commitTick, see ready.go
 
 	behind atomic.Int32 // how many checks wait for this node to apply an entry
 	fresh  freshness
@@ -44,41 +47,41 @@ func (r *reader) startRounds() {
 	because := func(reason Reason) func(error) error {
 		return func(err error) error { return &Error{Reason: reason, Err: err} }
 	}
-	r.terms = startRounds(r.life, r.checkCurrent, because(NoLeader))
-	r.indexes = startRounds(r.life, r.followLeader, r.notCaughtUp)
-	r.commits = startRounds(r.life, r.commitTick, because(NotReady))
-	r.life.run(r.confirmRegularly)
+	r.terms = lifetime.StartRounds(r.life, r.checkCurrent, because(NoLeader))
+	r.indexes = lifetime.StartRounds(r.life, r.followLeader, r.notCaughtUp)
+	r.commits = lifetime.StartRounds(r.life, r.commitTick, because(NotReady))
+	r.life.Run(r.confirmRegularly)
 }
 
 // start does what Node.StartRead promises.
-func (r *reader) start(deadline time.Time, done func(*fsm.State, error)) Call {
+func (r *reader) start(deadline time.Time, done func(*fsm.State, error)) lifetime.Call {
 	shared := r.terms
-	if !r.members.leads() {
-		if _, ok := r.members.otherLeader(); !ok {
-			done(nil, r.members.noLeader())
-			return refused{}
+	if !r.members.Leads() {
+		if _, ok := r.members.OtherLeader(); !ok {
+			done(nil, noLeader(r.members))
+			return lifetime.Refused{}
 		}
 		shared = r.indexes
 	}
-	return shared.start(deadline, func(err error) {
+	return shared.Start(deadline, func(err error) {
 		if err != nil {
 			done(nil, err)
 			return
 		}
-		done(r.store.state(), nil)
+		done(r.store.State(), nil)
 	})
 }
 
 // read is start for a caller that waits.
 func (r *reader) read(ctx context.Context) (*fsm.State, error) {
-	return awaitCall(ctx, func(done func(*fsm.State, error)) Call { return r.start(time.Time{}, done) })
+	return lifetime.AwaitCall(ctx, func(done func(*fsm.State, error)) lifetime.Call { return r.start(time.Time{}, done) })
 }
 
 // followLeader catches up once, for all readers that wait on a follower.
 func (r *reader) followLeader() error {
-	ctx, cancel := context.WithTimeout(r.life.ctx, followLimit)
+	ctx, cancel := context.WithTimeout(r.life.Ctx, followLimit)
 	defer cancel()
-	return r.catchUp(ctx, methodReadIndex, r.checkLeads)
+	return r.catchUp(ctx, roster.MethodReadIndex, r.checkLeads)
 }
 
 // notCaughtUp returns the error of a read on a follower.
@@ -95,20 +98,24 @@ func (r *reader) notCaughtUp(err error) error {
 // catchUp returns once this node has applied every write acknowledged before the call. On the
 // leader, check proves that. A follower asks the leader by method, which runs the same check there.
 func (r *reader) catchUp(ctx context.Context, method byte, check func(context.Context) error) error {
-	if r.members.leads() {
+	if r.members.Leads() {
 		return check(ctx)
 	}
-	leader, ok := r.members.otherLeader()
+	leader, ok := r.members.OtherLeader()
 	if !ok {
-		return r.members.noLeader()
+		return noLeader(r.members)
 	}
-	began := time.Now()
+	began, own := time.Now(), r.store.Head.Load()
 	index, err := r.askIndex(ctx, leader, method)
 	if errors.Is(err, errReplaced) {
 		return r.catchUpWithNext(ctx, method, check)
 	}
 	if err != nil {
 		return &Error{Reason: NoLeader, Err: err}
+	}
+	// The leader lacks a committed entry. One of level 1 may just not have applied it yet.
+	if index < own.Index && own.Level >= fsm.Level2 {
+		return &Error{Reason: NotReady, Err: r.forked(index + 1)}
 	}
 	if err := r.awaitApplied(ctx, index); err != nil {
 		return err
@@ -118,26 +125,26 @@ func (r *reader) catchUp(ctx context.Context, method byte, check func(context.Co
 }
 
 func (r *reader) awaitApplied(ctx context.Context, index uint64) error {
-	if r.store.head.Load().Index >= index {
+	if r.store.Head.Load().Index >= index {
 		return nil
 	}
 	r.behind.Add(1)
 	defer r.behind.Add(-1)
-	ready, stop := r.store.applied(index)
+	ready, stop := r.store.Applied(index)
 	defer stop()
 	select {
 	case <-ready:
 		return nil
 	case <-ctx.Done():
 		return &Error{Reason: NotReady, Err: ctx.Err()}
-	case <-r.life.ctx.Done():
-		return &Error{Reason: NotReady, Err: errStopping}
+	case <-r.life.Ctx.Done():
+		return &Error{Reason: NotReady, Err: lifetime.ErrStopping}
 	}
 }
 
 // askIndex asks the leader which entry must have been applied here. The error is errReplaced if
 // another node took over before there was an answer.
-func (r *reader) askIndex(ctx context.Context, leader raft.Server, method byte) (uint64, error) {
+func (r *reader) askIndex(ctx context.Context, leader raftfix.Server, method byte) (uint64, error) {
 	ctx, cancel := r.succession.whileLeads(ctx, NameOf(leader.ID))
 	defer cancel()
 	index, err := r.askUntilAnswered(ctx, leader, method)
@@ -155,10 +162,10 @@ const askAgainAfter = 50
 
 // askUntilAnswered repeats a question that gets no answer, because only sending reveals that a
 // connection is dead. Each question may take twice as long, so that a slow leader can still answer.
-func (r *reader) askUntilAnswered(ctx context.Context, leader raft.Server, method byte) (uint64, error) {
+func (r *reader) askUntilAnswered(ctx context.Context, leader raftfix.Server, method byte) (uint64, error) {
 	for patience := askAgainAfter * r.rtt; ; patience *= 2 {
 		question, cancel := context.WithTimeout(ctx, patience)
-		index, err := r.peers.askNumber(question, leader, method)
+		index, err := r.peers.AskNumber(question, leader, method)
 		late := question.Err() != nil
 		cancel()
 		if err == nil || !late || ctx.Err() != nil {
@@ -172,7 +179,7 @@ func (r *reader) askUntilAnswered(ctx context.Context, leader raft.Server, metho
 func (r *reader) catchUpWithNext(ctx context.Context, method byte, check func(context.Context) error) error {
 	for {
 		err := r.catchUp(ctx, method, check)
-		if err == nil || ctx.Err() != nil || !r.life.pause(r.rtt) {
+		if err == nil || ctx.Err() != nil || !r.life.Pause(r.rtt) {
 			return err
 		}
 	}
@@ -183,22 +190,22 @@ func (r *reader) indexUnless(err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return encodeNumber(r.store.head.Load().Index), nil
+	return roster.EncodeNumber(r.store.Head.Load().Index), nil
 }
 
 // checkLeads returns nil if a majority has confirmed, after the call, that this node leads. By then
 // the node has applied every write that was committed before the call.
-func (r *reader) checkLeads(ctx context.Context) error { return r.terms.join(ctx) }
+func (r *reader) checkLeads(ctx context.Context) error { return r.terms.Join(ctx) }
 
 // checkCurrent is checkTerm, and then waits until this node has applied everything that was committed
 // before. Acknowledged writes are not enough: a follower can apply an entry sooner than the leader, and
 // may already have shown it to a reader.
 func (r *reader) checkCurrent() error {
-	if !r.members.leads() {
-		return errNotLeading
+	if !r.members.Leads() {
+		return raftfix.ErrNotLeading
 	}
 	began := time.Now()
-	committed := r.members.raft.Load().CommitIndex()
+	committed := r.members.Running().CommitIndex()
 	if err := r.checkTerm(); err != nil {
 		return err
 	}
@@ -212,24 +219,19 @@ func (r *reader) checkCurrent() error {
 // awaitCommands waits until this node has applied the log up to a committed index. Raft's own entries
 // never reach the state machine, so it looks for the last command.
 func (r *reader) awaitCommands(committed uint64) error {
-	for index := committed; index > r.store.head.Load().Index; index-- {
-		var entry raft.Log
+	for index := committed; index > r.store.Head.Load().Index; index-- {
+		var entry raftfix.Log
 		switch err := r.entries.GetLog(index, &entry); {
-		case errors.Is(err, raft.ErrLogNotFound):
+		case errors.Is(err, raftfix.ErrLogNotFound):
 			return nil // it is in a snapshot, so it was applied
 		case err != nil:
 			return err
-		case entry.Type == raft.LogCommand:
-			return r.awaitApplied(r.life.ctx, index)
+		case entry.Type == raftfix.LogCommand:
+			return r.awaitApplied(r.life.Ctx, index)
 		}
 	}
 	return nil
 }
-
-var (
-	errNotLeading = errors.New("this node does not lead")
-	errNoQuorum   = errors.New("no quorum confirmed the term")
-)
 
 // checkTerm asks the voters for their current terms. It returns nil once a majority, including this
 // node, has answered with the term in which this node leads.
@@ -239,21 +241,21 @@ var (
 // VerifyLeader does not prove that, because it also counts answers to earlier heartbeats
 // (hashicorp/raft #108).
 func (r *reader) checkTerm() error {
-	lead := r.members.lead.Load()
+	lead := r.members.Lead.Load()
 	if lead == nil {
-		return errNotLeading
+		return raftfix.ErrNotLeading
 	}
-	confirmed := r.poll.confirms(r.members.servers(), lead.term)
+	confirmed := r.poll.Confirms(r.members.Servers(), lead.Term, lead.Ended)
 	if !confirmed {
-		return errNoQuorum
+		return roster.ErrNoQuorum
 	}
-	if own := r.members.raft.Load(); r.members.lead.Load() != lead || own.State() != raft.Leader || own.CurrentTerm() != lead.term {
-		return errNotLeading
+	if own := r.members.Running(); r.members.Lead.Load() != lead || own.State() != raftfix.Leader || own.CurrentTerm() != lead.Term {
+		return raftfix.ErrNotLeading
 	}
 	return nil
 }
 
 // expelled does what peerService.Expelled promises.
-func (r *reader) expelled(id raft.ServerID) bool {
-	return r.members.leads() && !r.members.expects(id) && r.checkTerm() == nil
+func (r *reader) expelled(id raftfix.ServerID) bool {
+	return r.members.Leads() && !r.members.Expects(id) && r.checkTerm() == nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -22,13 +23,13 @@ const (
 
 // ready does what Node.Ready promises.
 func (r *reader) ready(ctx context.Context) error {
-	return r.catchUp(ctx, methodReady, r.checkCommits)
+	return r.catchUp(ctx, roster.MethodReady, r.checkCommits)
 }
 
 // checkCommits returns nil on a leader that has committed something recently, or does so now.
 func (r *reader) checkCommits(ctx context.Context) error {
 	if !r.committedRecently() {
-		if err := r.commits.join(ctx); err != nil {
+		if err := r.commits.Join(ctx); err != nil {
 			return err
 		}
 	}
@@ -36,8 +37,8 @@ func (r *reader) checkCommits(ctx context.Context) error {
 }
 
 func (r *reader) committedRecently() bool {
-	lead := r.members.lead.Load()
-	return lead != nil && lead.sinceCommit() < proofAge
+	lead := r.members.Lead.Load()
+	return lead != nil && lead.SinceCommit() < proofAge
 }
 
 // commitTick commits a tick, unless there was another commit since the caller asked for one.
@@ -45,6 +46,6 @@ func (r *reader) commitTick() error {
 	if r.committedRecently() {
 		return nil
 	}
-	_, err := r.proposer.commit(r.life.ctx, proofLimit, &fsm.Command{Op: &fsm.Tick{}})
+	_, err := r.proposer.commit(r.life.Ctx, proofLimit, &fsm.Command{Op: &fsm.Tick{}})
 	return err
 }

@@ -3,13 +3,16 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/records"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/datadir"
@@ -17,13 +20,6 @@ import (
 	"github.com/fencekv/fencekv/internal/randomid"
 	"github.com/fencekv/fencekv/snapshot"
 )
-
-// keyRecovering is 1 in the stable store while a recovery is not complete. Until then the node does
-// not start.
-const keyRecovering = "fencekv/recovering"
-
-// keyTerm is where Raft keeps its term.
-const keyTerm = "CurrentTerm"
 
 // RecoverOptions say which data directory to turn into a new cluster.
 type RecoverOptions struct {
@@ -94,9 +90,9 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 	if !ok {
 		return r, fmt.Errorf("%s is no member of its cluster any more: it was removed", identity.ServerID())
 	}
-	r = Recovery{Lost: was.others(self.ID), Index: was.index, Term: was.term, Cluster: randomid.New()}
+	r = Recovery{Lost: was.others(self.ID), Index: was.Index, Term: was.Term, Cluster: randomid.New()}
 	least := epoch.Least(o.Wall, o.MinEpoch)
-	if isReplica(self) {
+	if raftfix.IsReplica(self) {
 		least = leastAfterReplica(was.state, o.Wall, o.MinEpoch)
 	}
 	next, facts, err := restoreInto(was, self, r.Cluster, least, o.Wall)
@@ -112,22 +108,21 @@ func Recover(o RecoverOptions, sure bool) (r Recovery, err error) {
 
 // lostState is everything in a data directory, whether it was committed or not.
 type lostState struct {
-	state       *fsm.State
-	index, term uint64 // of the newest entry
-	servers     []raft.Server
+	state *fsm.State
+	raftfix.StoredEnd
 }
 
-func (p lostState) server(id raft.ServerID) (raft.Server, bool) {
-	for _, s := range p.servers {
+func (p lostState) server(id raftfix.ServerID) (raftfix.Server, bool) {
+	for _, s := range p.Servers {
 		if s.ID == id {
 			return s, true
 		}
 	}
-	return raft.Server{}, false
+	return raftfix.Server{}, false
 }
 
-func (p lostState) others(self raft.ServerID) (ids []string) {
-	for _, s := range p.servers {
+func (p lostState) others(self raftfix.ServerID) (ids []string) {
+	for _, s := range p.Servers {
 		if s.ID != self {
 			ids = append(ids, string(s.ID))
 		}
@@ -137,53 +132,19 @@ func (p lostState) others(self raft.ServerID) (ids []string) {
 
 // replay applies the newest snapshot and every log entry after it.
 func replay(s *storage.Stores) (lostState, error) {
-	var p lostState
 	var broken error
-	machine := newStore(func(err error) { broken = err })
-	snapshots, err := s.Snapshots.List()
-	if err != nil {
-		return p, fmt.Errorf("list snapshots: %w", err)
-	}
-	for _, listed := range snapshots {
-		meta, content, err := s.Snapshots.Open(listed.ID)
-		if err != nil {
-			continue // storage.Open made sure that the log goes back to one that opens
-		}
-		if err := machine.Restore(content); err != nil {
-			return p, err
-		}
-		p.index, p.term, p.servers = meta.Index, meta.Term, meta.Configuration.Servers
-		break
-	}
-	last, err := s.Log.LastIndex()
-	if err != nil {
-		return p, fmt.Errorf("read end of log: %w", err)
-	}
-	for index := p.index + 1; index <= last; index++ {
-		var entry raft.Log
-		if err := s.Log.GetLog(index, &entry); err != nil {
-			return p, fmt.Errorf("read entry %d: %w", index, err)
-		}
-		if entry.Type == raft.LogConfiguration {
-			p.servers = raft.DecodeConfiguration(entry.Data).Servers
-		}
-		machine.Apply(&entry)
-		if broken != nil {
-			return p, broken
-		}
-		p.index, p.term = entry.Index, entry.Term
-	}
-	if p.index == 0 {
-		return p, errors.New("there is no raft state")
-	}
-	p.state = machine.state()
-	return p, nil
+	applier := machine.NewStore(func(err error) { broken = err }, differs)
+	end, err := raftfix.ReadStores(s, applier.Restore, func(entry *raftfix.Log) error {
+		applier.Apply(entry)
+		return broken
+	})
+	return lostState{applier.State(), end}, err
 }
 
 // restoreInto returns the state of the new cluster. It applies the same commands as a restore on a
 // running cluster. This node is the only member, and the cluster clock continues.
-func restoreInto(was lostState, self raft.Server, cluster string, least uint64, wall time.Time) (*fsm.State, *fsm.Restoration, error) {
-	at := fsm.Position{Index: was.index, Term: was.term + 1}
+func restoreInto(was lostState, self raftfix.Server, cluster string, least uint64, wall time.Time) (*fsm.State, *fsm.Restoration, error) {
+	at := fsm.Position{Index: was.Index, Term: was.Term + 1}
 	ops := []fsm.Op{&fsm.Raise{Level: fsm.KnownLevel()}, &fsm.FoundCluster{ClusterID: cluster}, &fsm.Configure{Settings: was.state.Settings()}}
 	if m := was.state.Member(NameOf(self.ID)); m != nil && m.ServerID == string(self.ID) {
 		ops = append(ops, &fsm.SetMember{Member: *m})
@@ -214,55 +175,13 @@ func restoreInto(was lostState, self raft.Server, cluster string, least uint64, 
 }
 
 // replaceCluster replaces the old cluster with the new one on disk.
-func replaceCluster(dir string, s *storage.Stores, identity Identity, cluster string, self raft.Server, state *fsm.State) error {
-	recovering := []byte(keyRecovering)
-	if err := s.Stable.SetUint64(recovering, 1); err != nil {
-		return err
-	}
-	// The identity comes first. From then on, no node of the old cluster accepts this one.
-	identity.ClusterID = cluster
-	if err := writeIdentity(dir, identity); err != nil {
-		return fmt.Errorf("record cluster ID: %w", err)
-	}
-	term, err := s.Stable.GetUint64([]byte(keyTerm))
-	if err != nil {
-		return fmt.Errorf("read term: %w", err)
-	}
-	term++
-	if err := s.Stable.SetUint64([]byte(keyTerm), term); err != nil {
-		return fmt.Errorf("record term: %w", err)
-	}
-	self.Suffrage = raft.Voter
-	if err := writeSnapshot(s.Snapshots, state, term, self); err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
-	}
-	// Otherwise the leader would send the log of the old cluster to nodes that join.
-	first, err := s.Log.FirstIndex()
-	if err != nil {
-		return fmt.Errorf("read start of log: %w", err)
-	}
-	last, err := s.Log.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read end of log: %w", err)
-	}
-	if last > 0 {
-		if err := s.Log.DeleteRange(first, last); err != nil {
-			return fmt.Errorf("drop log: %w", err)
+func replaceCluster(dir string, s *storage.Stores, identity Identity, cluster string, self raftfix.Server, state *fsm.State) error {
+	return records.WhileBanned(s.Stable, func() error {
+		// The identity comes first. From then on, no node of the old cluster accepts this one.
+		identity.ClusterID = cluster
+		if err := writeIdentity(dir, identity); err != nil {
+			return fmt.Errorf("record cluster ID: %w", err)
 		}
-	}
-	return s.Stable.SetUint64(recovering, 0)
-}
-
-// writeSnapshot writes state as the first snapshot of a cluster whose only member is self.
-func writeSnapshot(to raft.SnapshotStore, state *fsm.State, term uint64, self raft.Server) error {
-	_, transport := raft.NewInmemTransport(self.Address) // only encodes the address
-	servers := raft.Configuration{Servers: []raft.Server{self}}
-	sink, err := to.Create(raft.SnapshotVersionMax, state.Index(), term, servers, state.Index(), transport)
-	if err != nil {
-		return err
-	}
-	if _, err := snapshot.Write(sink, state); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	return sink.Close()
+		return raftfix.ResetStores(s, self, state.Index(), func(w io.Writer) error { _, err := snapshot.Write(w, state); return err })
+	})
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 var errCut = errors.New("cut off")
@@ -76,7 +78,7 @@ func TestRecoverCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		ended = recoverCut(t, dir, left)
-		stores := openStores(t, dir)
+		stores := nodetest.OpenStores(t, dir)
 		id, err := loadIdentity(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -92,9 +94,9 @@ func TestRecoverCutOff(t *testing.T) {
 		if err != nil {
 			t.Fatalf("recovered after it was cut off after %d steps: %v", left, err)
 		}
-		stores = openStores(t, dir)
+		stores = nodetest.OpenStores(t, dir)
 		was, err := replay(stores)
-		if err != nil || was.state.ClusterID() != r.Cluster || was.state.Counts().Keys != 100 || len(was.servers) != 1 {
+		if err != nil || was.state.ClusterID() != r.Cluster || was.state.Counts().Keys != 100 || len(was.Servers) != 1 {
 			t.Errorf("cut off after %d steps, holds %+v, %v", left, was, err)
 		}
 		if err := stores.Close(); err != nil {
@@ -113,14 +115,14 @@ func writeMember(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stores := openStores(t, dir)
+	stores := nodetest.OpenStores(t, dir)
 	servers := []raft.Server{{ID: id.ServerID(), Address: "a"}, {ID: "n2-0", Address: "b"}, {ID: "n3-0", Address: "c"}}
 	entries := []*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}}
 	for i := range 100 {
 		c := fsm.NewCommand(fsm.Request{}, &fsm.Put{Key: fmt.Sprint(i), Value: []byte("v")})
 		entries = append(entries, &raft.Log{Index: uint64(i + 2), Term: 1, Type: raft.LogCommand, Data: fsm.Encode(c)})
 	}
-	err = errors.Join(stores.Stable.SetUint64([]byte(keyTerm), 1), stores.Log.StoreLogs(entries), stores.Close())
+	err = errors.Join(stores.Stable.SetUint64([]byte(raftfix.KeyTerm), 1), stores.Log.StoreLogs(entries), stores.Close())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +136,7 @@ func recoverCut(t *testing.T, dir string, left int) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stores := openStores(t, dir)
+	stores := nodetest.OpenStores(t, dir)
 	was, err := replay(stores)
 	if err != nil {
 		t.Fatal(err)

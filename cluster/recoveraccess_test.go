@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -19,7 +20,7 @@ func TestRecoverKeepsAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, _, err := restoreInto(lostState{state: lost, index: 7, term: 2}, raft.Server{ID: "n1-0"}, "new", 0, time.Now())
+	s, _, err := restoreInto(lostState{state: lost, StoredEnd: raftfix.StoredEnd{Index: 7, Term: 2}}, raft.Server{ID: "n1-0"}, "new", 0, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,12 +21,13 @@ import (
 	"github.com/fencekv/fencekv/fsm/codec"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // thief runs with the key of a member. Each record that it gives of itself differs from the one before,
 // so the leader always has another one to commit.
 type thief struct {
-	cluster.Outsider
+	nodetest.Outsider
 	record  fsm.Member
 	records atomic.Uint64
 }
@@ -59,7 +60,7 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 
 	port, joiner := newJoiner(t, "n2")
 	copied := &thief{
-		Outsider: cluster.Outsider{Cluster: self.ClusterID},
+		Outsider: nodetest.Outsider{Cluster: self.ClusterID},
 		record:   fsm.Member{Name: joiner.Name, ServerID: joiner.ServerID, RaftAddress: joiner.RaftAddress},
 	}
 	port.Serve(copied)
@@ -127,7 +128,7 @@ func newJoiner(t *testing.T, name string) (*transport.Port, cluster.Joiner) {
 
 // newcomer is a member without a vote that answers only one method. It calls asked before it does.
 type newcomer struct {
-	cluster.Outsider
+	nodetest.Outsider
 	method byte
 	answer []byte
 	asked  func() error
@@ -149,7 +150,7 @@ func TestRemovedMemberGetsNoRecord(t *testing.T) {
 	var e codec.Encoder
 	fsm.EncodeMember(&e, &fsm.Member{Name: "n2", ServerID: joiner.ServerID, Format: 1})
 	remove := func() error { return leader.Remove(t.Context(), "n2", operator) }
-	port.Serve(&newcomer{cluster.Outsider{Cluster: self.ClusterID}, record, e.Bytes, remove})
+	port.Serve(&newcomer{nodetest.Outsider{Cluster: self.ClusterID}, record, e.Bytes, remove})
 	if _, err := leader.Join(t.Context(), joiner, operator); err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +168,7 @@ func TestRemovedMemberGetsNoVote(t *testing.T) {
 		const applied = 4 // the method
 		var index codec.Encoder
 		index.Uint(1)
-		port.Serve(&newcomer{cluster.Outsider{Cluster: leader.ClusterID()}, applied, index.Bytes, asked})
+		port.Serve(&newcomer{nodetest.Outsider{Cluster: leader.ClusterID()}, applied, index.Bytes, asked})
 		if _, err := leader.Join(t.Context(), joiner, operator); err != nil {
 			t.Fatal(err)
 		}

@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -54,15 +54,15 @@ func (g *renewalGroup) finish(all answer) {
 
 // applyRenewals gives Raft the waiting renewals as one entry. It returns nil if there is no answer
 // to wait for.
-func (p *proposer) applyRenewals(lead *leadership, g *renewalGroup) raft.ApplyFuture {
+func (p *proposer) applyRenewals(lead *roster.Leadership, g *renewalGroup) raftfix.ApplyFuture {
 	if len(g.claimed) == 0 {
 		return nil
 	}
 	if lead == nil {
-		g.finish(answer{err: p.members.noLeader()})
+		g.finish(answer{err: noLeader(p.members)})
 		return nil
 	}
 	entry := fsm.JoinRenewals(g.entries)
-	fsm.Restamp(entry, lead.stamp(p.wall()))
-	return p.members.raft.Load().Apply(entry, enqueueLimit)
+	fsm.Restamp(entry, lead.Stamp(p.wall()))
+	return p.members.Running().Apply(entry, raftfix.EnqueueLimit)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // If this fails, renewals use up the log or crowd out writes, or a caller suffers from what another
@@ -19,7 +20,7 @@ import (
 func TestRenewalsShareEntries(t *testing.T) {
 	n := startAlone(t, raft.NewInmemStore(), func(*Config) {})
 	t.Cleanup(func() { _ = n.Close(context.Background()) })
-	await(t, "a leader", func() bool {
+	nodetest.Await(t, "a leader", func() bool {
 		_, err := n.Propose(t.Context(), time.Minute, command("first"))
 		return err == nil
 	})
@@ -30,7 +31,7 @@ func TestRenewalsShareEntries(t *testing.T) {
 	acquire := &fsm.Acquire{Resource: "job", Holder: "h", LeaseID: "good", TTLMs: fsm.MaxTTLMs}
 	go n.proposer.start(later, fsm.NewCommand(fsm.Request{ID: "lock"}, acquire), func(*fsm.Decision, error) { close(held); <-queued })
 	<-held
-	before := n.store.head.Load()
+	before := n.store.Head.Load()
 
 	var mu sync.Mutex
 	var answers sync.WaitGroup
@@ -68,7 +69,7 @@ func TestRenewalsShareEntries(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("answers (-want +got):\n%s", diff)
 	}
-	after := n.store.head.Load()
+	after := n.store.Head.Load()
 	if changes := after.Revision - before.Revision; changes != maxPendingRenewals-1 {
 		t.Errorf("%d changes, want %d renewals and a write", changes, maxPendingRenewals-2)
 	}

@@ -12,6 +12,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/epoch"
 	"github.com/fencekv/fencekv/internal/format1"
@@ -34,9 +37,9 @@ const MaxMinEpoch = epoch.Max
 // dies at whichever moment, all have the old state or all have the new one.
 type restorer struct {
 	dir       string // for uploads
-	life      *lifetime
-	members   *membership
-	store     *store
+	life      *lifetime.Lifetime
+	members   *roster.Membership
+	store     *machine.Store
 	proposer  *proposer
 	reader    *reader
 	heartbeat time.Duration
@@ -59,11 +62,11 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 	parts, refused, err := r.stageIfItFits(ctx, image, &o.Request)
 	switch {
 	case err != nil:
-		r.life.run(func() { r.unstage(o.Request.ID) })
+		r.life.Run(func() { r.unstage(o.Request.ID) })
 		return fsm.Decision{}, err
 	case refused != nil:
 		if notAllowed(refused) != nil {
-			r.life.run(func() { r.unstage(o.Request.ID) })
+			r.life.Run(func() { r.unstage(o.Request.ID) })
 		}
 		return *refused, nil
 	}
@@ -74,7 +77,7 @@ func (r *restorer) restore(ctx context.Context, from io.Reader, o RestoreOrder) 
 	switch {
 	case err != nil:
 	case d.Code == fsm.Unauthenticated || d.Code == fsm.Forbidden:
-		r.life.run(func() { r.unstage(o.Request.ID) }) // the refusal came before the store looked at the upload
+		r.life.Run(func() { r.unstage(o.Request.ID) }) // the refusal came before the store looked at the upload
 	case d.Outcome != fsm.OutcomeRefused:
 		r.log.Warn("store restored", "floor", d.MaxToken, "outcome", d.Outcome)
 	}
@@ -124,7 +127,7 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 		_ = os.Remove(file.Name())
 		r.uploading.Store(false)
 	}}
-	if err := image.fill(from, r.store.state()); err != nil {
+	if err := image.fill(from, r.store.State()); err != nil {
 		image.discard()
 		return nil, err
 	}
@@ -134,7 +137,7 @@ func (r *restorer) receive(from io.Reader, o RestoreOrder) (*upload, error) {
 // stageIfItFits is stage for an image that fits into memory. The resend of a restore that took effect
 // need not fit a second time, because the store answers it without its parts.
 func (r *restorer) stageIfItFits(ctx context.Context, image *upload, by *fsm.Request) (parts uint64, refused *fsm.Decision, err error) {
-	state := r.store.state()
+	state := r.store.State()
 	switch err := checkRestoreMemory(state.Counts(), image.info, memory.Available()); {
 	case err == nil:
 		return r.stage(ctx, image, by)
@@ -184,7 +187,7 @@ func notRestored(err error) error {
 // unstage tries once to remove the parts of an image. If that fails, they expire by themselves.
 func (r *restorer) unstage(id string) {
 	command := fsm.NewCommand(fsm.Request{}, &fsm.Unstage{Upload: id})
-	if _, err := r.proposer.propose(r.life.ctx, 2*r.heartbeat, command); err != nil {
+	if _, err := r.proposer.propose(r.life.Ctx, 2*r.heartbeat, command); err != nil {
 		r.log.Debug("unstage", "error", err)
 	}
 }
@@ -210,7 +213,7 @@ func (r *restorer) proposeUntilDecided(ctx context.Context, c *fsm.Command) (fsm
 		case <-time.After(r.heartbeat):
 			continue
 		case <-ctx.Done():
-		case <-r.life.ctx.Done():
+		case <-r.life.Ctx.Done():
 		}
 		return d, &Error{Reason: failed.Reason, Unknown: unknown, RetryAfter: failed.RetryAfter, Err: failed.Err}
 	}

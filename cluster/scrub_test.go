@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // If this fails, a password that was erased can still be watched, or read from the files of a node.
@@ -25,7 +27,7 @@ func TestErasedValuesLeaveTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = n.Close(context.Background()) })
-		await(t, "the node is ready", func() bool { return n.IsLeader() && n.store.head.Load().Level >= fsm.Level2 })
+		nodetest.Await(t, "the node is ready", func() bool { return n.IsLeader() && n.store.Head.Load().Level >= fsm.Level2 })
 		return n
 	}
 	n, requests := start(10*time.Millisecond), 0
@@ -43,7 +45,7 @@ func TestErasedValuesLeaveTheNode(t *testing.T) {
 		return append(segments, snapshots...)
 	}
 	leaked := do(&fsm.Put{Key: "password", Value: []byte("hunter2")}).Revision
-	if err := n.snapshotter.takeSnapshot(); err != nil {
+	if err := n.snapshotter.TakeSnapshot(); err != nil {
 		t.Fatal(err)
 	}
 	do(&fsm.Put{Key: "password", Value: []byte("new")})
@@ -53,24 +55,24 @@ func TestErasedValuesLeaveTheNode(t *testing.T) {
 	}
 
 	do(&fsm.Erase{Key: "password"})
-	if _, err := n.store.changes.Watch(t.Context(), "", leaked-1); !errors.Is(err, watch.ErrCompacted) {
+	if _, err := n.store.Changes.Watch(t.Context(), "", leaked-1); !errors.Is(err, watch.ErrCompacted) {
 		t.Errorf("a watch from before the erased value: %v", err)
 	}
-	await(t, "the old snapshot is gone", func() bool { return !slices.Contains(files(), tainted[1]) })
+	nodetest.Await(t, "the old snapshot is gone", func() bool { return !slices.Contains(files(), tainted[1]) })
 	if err := n.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	// Another entry may have kept the segment. The test makes the next tries itself, without their pauses.
 	n = start(time.Hour)
-	await(t, "the metric says that the disk is clean", func() bool {
-		n.snapshotter.scrubbing.tried = 0
-		n.snapshotter.scrub()
-		return !n.snapshotter.holdsErased()
+	nodetest.Await(t, "the metric says that the disk is clean", func() bool {
+		fresh := &machine.Snapshotter{Raft: n.members.Raft, Stores: n.cfg.Stores, Store: n.store, Elapsed: n.cfg.Elapsed, Log: n.log}
+		fresh.Scrub()
+		return !fresh.HoldsErased()
 	})
 	if left := files(); slices.Contains(left, tainted[0]) || slices.Contains(left, tainted[1]) {
 		t.Errorf("files with the value are left: %q", left)
 	}
-	if e := n.store.state().Entry("password"); e == nil || !bytes.Equal(e.Now.Data, []byte("new")) || len(e.Earlier) > 0 {
+	if e := n.store.State().Entry("password"); e == nil || !bytes.Equal(e.Now.Data, []byte("new")) || len(e.Earlier) > 0 {
 		t.Errorf("after a restart the key is %+v", e)
 	}
 }

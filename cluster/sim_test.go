@@ -30,7 +30,7 @@ var (
 // they are compared with the contents of the store.
 //
 // Before the clients begin, the leader changes many times while Raft's messages are out of order.
-// Raft's own invariants are checked throughout.
+// Raft's own invariants are checked throughout. Each seed ends with a fault that stays, see TestSimulationEndings.
 func TestSimulation(t *testing.T) {
 	for seed := *simSeed; seed < *simSeed+uint64(*simSeeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -43,12 +43,13 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// simNames returns the nodes of a seed. An even one has a replica.
+func simNames(seed uint64) []string {
+	return []string{"n1", "n2", "n3", "r1"}[:4-seed%2]
+}
+
 func simulate(t *testing.T, seed uint64) {
-	names := []string{"n1", "n2", "n3"}
-	if seed%2 == 0 {
-		names = append(names, "r1")
-	}
-	net := newSimNet(t, seed, names...)
+	net := newSimNet(t, seed, simNames(seed)...)
 	defer net.close()
 	invariants := net.checkRaft()
 	w := newSimWorld(t, net)
@@ -58,7 +59,7 @@ func simulate(t *testing.T, seed uint64) {
 		w.protect()
 	}
 	time.Sleep(simSettle)
-	goroutines := runtime.NumGoroutine()
+	goroutines, memory := runtime.NumGoroutine(), heap()
 	if w.elections(rand.New(rand.NewPCG(seed, 1000))); t.Failed() {
 		return
 	}
@@ -77,6 +78,7 @@ func simulate(t *testing.T, seed uint64) {
 		clients.Go(func() { w.registrant(rand.New(rand.NewPCG(seed, uint64(450+i))), fmt.Sprint("tree-live", i), end) })
 	}
 	clients.Go(func() { w.restorer(rand.New(rand.NewPCG(seed, 700)), end) })
+	clients.Go(func() { w.runErrands(rand.New(rand.NewPCG(seed, 750)), end) })
 	if protected {
 		clients.Go(func() { w.guests(rand.New(rand.NewPCG(seed, 900)), end) })
 		for i, p := range simPrincipals {
@@ -93,9 +95,11 @@ func simulate(t *testing.T, seed uint64) {
 	w.faults(rand.New(rand.NewPCG(seed, 300)), end)
 	clients.Wait()
 	w.checkAll()
+	w.needEveryOperation(rand.New(rand.NewPCG(seed, 751)), invariants)
 	w.checkElections(invariants.terms())
-	w.checkResources(goroutines, w.restart)
+	w.checkResources(goroutines, memory, w.restart)
 	w.checkFollowers(followers, reported)
+	w.end(seed)
 }
 
 // simWorld collects the answers that the clients got.

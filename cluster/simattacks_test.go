@@ -2,11 +2,11 @@ package cluster_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	tcp "net"
 	"strings"
 	"sync"
 	"testing"
@@ -140,7 +140,7 @@ func TestRevokedWhileCutOff(t *testing.T) {
 			if role == "follower" {
 				node, _ = s.followers(node)
 			}
-			s.net.silence(node)
+			s.net.Silence(node)
 			revoke := fsm.NewCommand(s.request("admin-revoke-"+role), &fsm.ChangeAccess{RemoveCredentials: []string{bill.ID}})
 			if d, err := s.net.node(s.awaitLeader(node)).Propose(s.t.Context(), time.Minute, revoke); err != nil || d.Code != fsm.AccessChanged {
 				s.t.Fatalf("revoke: %+v, %v", d, err)
@@ -152,7 +152,7 @@ func TestRevokedWhileCutOff(t *testing.T) {
 				time.Sleep(time.Second) // it counts from when it has stepped down
 			}
 			s.expect(node, bill, read, "503 no_leader not_applied")
-			s.net.heal()
+			s.net.Heal()
 			s.agree("after the cut")
 			s.expect(node, bill, read, unauthenticated)
 		}
@@ -178,7 +178,7 @@ func TestUnfinishedOnAllNodes(t *testing.T) {
 		head := "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer " + s.ops.Text + "\r\n"
 		var all sync.WaitGroup
 		for node, api := range s.apis {
-			port, server := newSimPort(9), httpapi.NewHTTPServer("", api)
+			port, server := s.net.Listen(node, 80), httpapi.NewHTTPServer("", api)
 			go server.Serve(port)
 			defer server.Close()
 			for request, want := range map[string]string{
@@ -187,9 +187,12 @@ func TestUnfinishedOnAllNodes(t *testing.T) {
 				head + "Content-Length: 10\r\n\r\nshort": `"HTTP/1.1 400 Bad Request" after 30s`,
 			} {
 				all.Go(func() {
-					here, there := tcp.Pipe()
+					here, err := s.net.Dial(context.Background(), node)(context.Background(), "tcp", port.Addr().String())
+					if err != nil {
+						s.t.Error(err)
+						return
+					}
 					defer here.Close()
-					port.arrivals <- there
 					begun := time.Now()
 					_, _ = io.WriteString(here, request) // if it fails, the answer is wrong
 					text, _ := io.ReadAll(here)

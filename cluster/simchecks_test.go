@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // leastToProve is how often something must happen in a simulation, or its checks prove nothing.
@@ -33,11 +34,10 @@ func (w *simWorld) checkAll() {
 
 // checkElections checks that the faults did change the leader and hold messages back.
 func (w *simWorld) checkElections(terms int) {
-	w.net.mu.Lock()
-	defer w.net.mu.Unlock()
-	w.t.Logf("%d terms had a leader; held back %v", terms, w.net.heldKinds)
-	if least := *simElections / 8; terms < least || w.net.heldKinds[kindVote] < least {
-		w.t.Errorf("only %d leaders and %d held votes, too few to prove anything", terms, w.net.heldKinds[kindVote])
+	held := w.net.HeldKinds()
+	w.t.Logf("%d terms had a leader; held back %v", terms, held)
+	if least := *simElections / 8; terms < least || held[sim.KindVote] < least {
+		w.t.Errorf("only %d leaders and %d held votes, too few to prove anything", terms, held[sim.KindVote])
 	}
 }
 
@@ -161,15 +161,15 @@ const (
 )
 
 // checkResources checks that an idle cluster has no more goroutines than before the first client,
-// and that a restart frees no memory.
-func (w *simWorld) checkResources(goroutines int, restart func()) {
+// and that a restart frees none of the memory that was added since. An earlier test's may be freed at any time.
+func (w *simWorld) checkResources(goroutines int, memory int64, restart func()) {
 	time.Sleep(simIdle)
 	if now := runtime.NumGoroutine(); now > goroutines+10*len(w.net.names) { // each node that has led keeps its connections
 		w.t.Errorf("%d goroutines at rest, %d before the first client", now, goroutines)
 	}
 	used := heap()
 	restart()
-	if leaked := used - heap(); leaked > int64(len(w.net.names))*4<<20 { // each connection of Raft has 512 KiB of buffers
+	if leaked := used - max(heap(), memory); leaked > int64(len(w.net.names))*4<<20 { // each connection of Raft has 512 KiB of buffers
 		w.t.Errorf("a restart gave back %d KiB of memory", leaked>>10)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 var simResources = []string{"app/a", "app/b", "app/"}
@@ -272,7 +273,7 @@ func (w *simWorld) checkValue(v simVersion, text string) {
 func (w *simWorld) linearizable(rng *rand.Rand) (*fsm.State, error) {
 	node := w.net.node(pick(rng, w.net.names))
 	if node == nil {
-		return nil, errRefused
+		return nil, sim.ErrRefused
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // followers returns the two nodes that do not lead.
@@ -61,10 +62,10 @@ func TestOldMachineStartsAgain(t *testing.T) {
 		net.start(moved)
 		w.awaitCopied(moved)
 		net.crash(leader)
-		net.isolate("new")
+		net.Isolate("new")
 		net.start(absent)
 		time.Sleep(5 * time.Second) // for the old machine and the absent member to elect a leader
-		net.heal()
+		net.Heal()
 		next := w.awaitLeader(leader)
 		state, err := net.node(next).Read(context.Background())
 		if err != nil || state.Revision() < acknowledged.Revision {
@@ -86,7 +87,7 @@ func TestCopyBesideOriginal(t *testing.T) {
 		net.copyData(original, "copy")
 		net.start(original)
 		time.Sleep(3 * time.Second)
-		net.setLink("copy", original, simLink{lost: true})
+		net.SetLink("copy", original, sim.Link{Lost: true})
 		net.start("copy")
 		w.awaitCopied("copy")
 		net.crash(other) // so that the original is needed

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 var simElections = flag.Int("sim.elections", 40, "how often one seed tries to change the leader while messages are out of order")
@@ -36,9 +37,11 @@ func (w *simWorld) election(rng *rand.Rand) {
 	switch n := rng.IntN(20); {
 	case n == 0:
 		slow, endSlowness = w.holdSnapshot(rng)
-	case n <= 10:
+	case n <= 4:
+		slow, endSlowness = w.hangDisk(rng)
+	case n <= 12:
 		slow = pick(rng, w.net.names)
-		endSlowness = w.net.hold(someMessages(rng, slow))
+		endSlowness = w.net.Hold(someMessages(rng, slow))
 		_ = w.probe(w.leader()) // so that it may fall behind
 	}
 	endOvertaking := w.overtake(rng)
@@ -62,13 +65,13 @@ func (w *simWorld) unseat(rng *rand.Rand, slow string) {
 		w.net.start(leader)
 		time.Sleep(2 * simElectionTimeout)
 	case 1:
-		release := w.net.hold(func(m simMessage) bool { return m.from == leader })
+		release := w.net.Hold(func(m sim.Message) bool { return m.From == leader })
 		time.Sleep(upTo(rng, 3*simElectionTimeout))
 		release()
 	case 2, 3, 4:
 		w.transfer(rng, leader, to)
 	default: // the transfer is late, and may have timed out when it arrives
-		release := w.net.hold(func(m simMessage) bool { return m.kind == kindTransfer && !m.answer })
+		release := w.net.Hold(func(m sim.Message) bool { return m.Kind == sim.KindTransfer && !m.Answer })
 		late := time.After(simElectionTimeout/2 + upTo(rng, 2*simElectionTimeout))
 		var transfer sync.WaitGroup
 		transfer.Go(func() { w.transfer(rng, leader, to) })
@@ -76,7 +79,7 @@ func (w *simWorld) unseat(rng *rand.Rand, slow string) {
 		release()
 		transfer.Wait()
 	}
-	time.Sleep(10 * w.net.slow)
+	time.Sleep(10 * simDelay)
 }
 
 // transfer asks a leader to hand over to a member, or to any. Like an operator, it may retry.
@@ -94,24 +97,35 @@ func (w *simWorld) transfer(rng *rand.Rand, leader, to string) {
 
 // someMessages chooses a kind of messages between one member and the others: the requests to it, the
 // responses to it, or its own responses.
-func someMessages(rng *rand.Rand, member string) func(simMessage) bool {
-	kind := pick(rng, []simKind{kindHeartbeat, kindPreVote, kindVote, kindEntries, kindEntries, kindEntries})
+func someMessages(rng *rand.Rand, member string) func(sim.Message) bool {
+	kind := pick(rng, []sim.Kind{sim.KindHeartbeat, sim.KindPreVote, sim.KindVote, sim.KindEntries, sim.KindEntries, sim.KindEntries})
 	switch rng.IntN(3) {
 	case 0:
-		return func(m simMessage) bool { return m.kind == kind && m.to == member && !m.answer }
+		return func(m sim.Message) bool { return m.Kind == kind && m.To == member && !m.Answer }
 	case 1:
-		return func(m simMessage) bool { return m.kind == kind && m.to == member && m.answer }
+		return func(m sim.Message) bool { return m.Kind == kind && m.To == member && m.Answer }
 	}
-	return func(m simMessage) bool { return m.kind == kind && m.from == member && m.answer }
+	return func(m sim.Message) bool { return m.Kind == kind && m.From == member && m.Answer }
+}
+
+// hangDisk keeps a follower busy with a write until thaw is called. Its connections stay alive meanwhile, which held
+// messages don't achieve.
+func (w *simWorld) hangDisk(rng *rand.Rand) (follower string, thaw func()) {
+	leader := w.leader()
+	follower = w.net.names[(w.net.Place(leader)+1+rng.IntN(2))%3]
+	thaw = sync.OnceFunc(w.net.logOf(follower).Hang())
+	time.AfterFunc(simHealLimit, thaw) // a crash waits for the write
+	_ = w.probe(leader)
+	return follower, thaw
 }
 
 // holdSnapshot lets a follower fall behind the leader's log. It holds back the snapshot that the follower
 // then needs, or the response to it, until release is called.
 func (w *simWorld) holdSnapshot(rng *rand.Rand) (follower string, release func()) {
 	leader, answer := w.leader(), rng.IntN(2) == 0
-	follower = w.net.names[(w.net.place(leader)+1+rng.IntN(2))%3]
+	follower = w.net.names[(w.net.Place(leader)+1+rng.IntN(2))%3]
 	resume := w.fallBehind(leader, follower)
-	release = w.net.hold(func(m simMessage) bool { return m.kind == kindSnapshot && m.answer == answer })
+	release = w.net.Hold(func(m sim.Message) bool { return m.Kind == sim.KindSnapshot && m.Answer == answer })
 	resume()
 	time.Sleep(upTo(rng, 100*time.Millisecond))
 	return follower, release
@@ -119,7 +133,9 @@ func (w *simWorld) holdSnapshot(rng *rand.Rand) (follower string, release func()
 
 // fallBehind holds back the entries for a follower until the leader has replaced them with a snapshot.
 func (w *simWorld) fallBehind(leader, follower string) (resume func()) {
-	resume = w.net.hold(func(m simMessage) bool { return m.kind == kindEntries && m.to == follower && !m.answer })
+	resume = w.net.Hold(func(m sim.Message) bool {
+		return (m.Kind == sim.KindEntries || m.Kind == sim.KindSnapshot) && m.To == follower && !m.Answer
+	})
 	time.Sleep(100 * time.Millisecond) // so that the held call is one without the new entries
 	var writes sync.WaitGroup
 	for range 2 * simSnapshotEntries {
@@ -138,21 +154,21 @@ func (w *simWorld) overtake(rng *rand.Rand) (cancel func()) {
 	// the transport have a separate path for them.
 	const candidate = ""
 	node := pick(rng, []string{candidate, candidate, w.leader(), w.leader(), pick(rng, w.net.names)})
-	first := pick(rng, []simKind{kindHeartbeat, kindHeartbeat, kindHeartbeat, kindPreVote, kindVote, kindEntries})
+	first := pick(rng, []sim.Kind{sim.KindHeartbeat, sim.KindHeartbeat, sim.KindHeartbeat, sim.KindPreVote, sim.KindVote, sim.KindEntries})
 	limit, gap := simElectionTimeout+upTo(rng, simElectionTimeout), upTo(rng, 20*time.Millisecond)
 
 	begun, overtaken, cancelled, done := make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
-	release := w.net.hold(func(m simMessage) bool {
-		if !isClosed(begun) && m.kind == kindVote && !m.answer {
+	release := w.net.Hold(func(m sim.Message) bool {
+		if !isClosed(begun) && m.Kind == sim.KindVote && !m.Answer {
 			if node == candidate {
-				node = m.from
+				node = m.From
 			}
 			close(begun)
 		}
-		if !isClosed(begun) || m.to != node || m.kind == kindTransfer {
+		if !isClosed(begun) || m.To != node || m.Kind == sim.KindTransfer {
 			return false
 		}
-		passes := m.kind == first && !m.answer
+		passes := m.Kind == first && !m.Answer
 		if passes && !isClosed(overtaken) {
 			close(overtaken)
 		}
@@ -168,7 +184,7 @@ func (w *simWorld) overtake(rng *rand.Rand) (cancel func()) {
 		}
 		select {
 		case <-overtaken:
-			time.Sleep(w.net.slow + gap)
+			time.Sleep(simDelay + gap)
 			_ = w.probe(node)
 		case <-time.After(limit):
 		}
@@ -216,7 +232,7 @@ func (w *simWorld) raftLeader() (leader string, term uint64) {
 func (w *simWorld) probe(name string) error {
 	node := w.net.node(name)
 	if node == nil {
-		return errRefused
+		return sim.ErrRefused
 	}
 	id := fmt.Sprint("admin-probe-", w.probes.Add(1))
 	_, err := node.Propose(context.Background(), 50*time.Millisecond, fsm.NewCommand(w.request(id), &fsm.Put{Key: "probe", Value: []byte(id)}))

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // faults starts and ends random faults, up to three at a time. The messages of the first election
@@ -34,9 +35,9 @@ func (w *simWorld) faults(rng *rand.Rand, end time.Time) {
 // delayCatchingUp may hold back the entries or snapshots with which members catch up after a fault, or
 // the responses to them. So they can arrive during the next fault, or after another election.
 func (w *simWorld) delayCatchingUp(rng *rand.Rand) {
-	kind, answer, member := pick(rng, []simKind{kindEntries, kindSnapshot}), rng.IntN(2) == 0, pick(rng, w.net.names)
-	time.AfterFunc(upTo(rng, 4*time.Second), w.net.hold(func(m simMessage) bool {
-		return m.kind == kind && m.answer == answer && (kind == kindSnapshot || m.to == member)
+	kind, answer, member := pick(rng, []sim.Kind{sim.KindEntries, sim.KindSnapshot}), rng.IntN(2) == 0, pick(rng, w.net.names)
+	time.AfterFunc(upTo(rng, 4*time.Second), w.net.Hold(func(m sim.Message) bool {
+		return m.Kind == kind && m.Answer == answer && (kind == sim.KindSnapshot || m.To == member)
 	}))
 }
 
@@ -45,17 +46,17 @@ func (w *simWorld) fault(rng *rand.Rand) {
 	if rng.IntN(2) == 0 {
 		victim = w.leader()
 	}
-	switch rng.IntN(10) {
+	switch rng.IntN(12) {
 	case 0:
 		w.net.crash(victim)
 	case 1:
-		w.net.isolate(victim)
+		w.net.Isolate(victim)
 	case 2:
-		w.net.silence(victim)
+		w.net.Silence(victim)
 	case 3:
-		w.net.setLink(victim, other, simLink{lost: true})
+		w.net.SetLink(victim, other, sim.Link{Lost: true})
 	case 4:
-		w.net.setLink(victim, other, simLink{slow: time.Duration(rng.IntN(600)) * time.Millisecond})
+		w.net.SetLink(victim, other, sim.Link{Slow: time.Duration(rng.IntN(600)) * time.Millisecond})
 	case 5:
 		for _, name := range w.net.names {
 			w.net.crash(name)
@@ -65,7 +66,23 @@ func (w *simWorld) fault(rng *rand.Rand) {
 	case 7, 8:
 		w.replace(victim)
 	case 9:
-		w.net.logOf(victim).fails.Store(new(pick(rng, []raft.LogType{raft.LogCommand, raft.LogCommand, raft.LogConfiguration})))
+		w.net.logOf(victim).FailNext(new(pick(rng, []raft.LogType{raft.LogCommand, raft.LogCommand, raft.LogConfiguration})))
+	case 10, 11:
+		w.slowDown(rng, victim, other)
+	}
+}
+
+// slowDown makes a disk or a line slow, pauses all machines, or lets a node dial only one way.
+func (w *simWorld) slowDown(rng *rand.Rand, victim, other string) {
+	switch rng.IntN(4) {
+	case 0:
+		w.net.logOf(victim).SetSync(upTo(rng, 400*time.Millisecond))
+	case 1:
+		w.net.SetLink(victim, other, sim.Link{Rate: 8<<10 + rng.IntN(256<<10)})
+	case 2:
+		w.net.Pause(upTo(rng, 2*time.Second))
+	case 3:
+		w.net.SetLink(other, victim, sim.Link{NoDial: true})
 	}
 }
 
@@ -86,9 +103,10 @@ func (w *simWorld) replace(victim string) {
 
 // recover ends all faults. A removed member comes back as a new one.
 func (w *simWorld) recover() {
-	w.net.heal()
+	w.net.Heal()
 	for _, name := range w.net.names {
-		w.net.logOf(name).fails.Store(nil)
+		w.net.logOf(name).FailNext(nil)
+		w.net.logOf(name).SetSync(0)
 		if w.net.node(name) == nil {
 			w.net.start(name)
 		}

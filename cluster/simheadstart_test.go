@@ -27,7 +27,7 @@ func (net *simNet) ahead(leader string) (count int) {
 func TestFollowersStoreWhileLeaderDoes(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader, _ := w.settledLeader()
-		thaw := net.hang(leader)
+		thaw := net.logOf(leader).Hang()
 		done := make(chan error, 1)
 		go func() {
 			_, err := w.put(leader, "w")
@@ -41,7 +41,7 @@ func TestFollowersStoreWhileLeaderDoes(t *testing.T) {
 			t.Error("the write has ended before the leader's disk had it")
 		}
 		// No entry gets through any more, so only the earlier responses can commit it.
-		net.isolate(leader)
+		net.Isolate(leader)
 		thaw()
 		if err := <-done; err != nil {
 			t.Errorf("write: %v", err)
@@ -54,7 +54,7 @@ func TestFollowersStoreWhileLeaderDoes(t *testing.T) {
 func TestLeaderLosesWhatFollowersHave(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		old, _ := w.settledLeader()
-		net.logOf(old).fails.Store(new(raft.LogCommand))
+		net.logOf(old).FailNext(new(raft.LogCommand))
 		_, err := w.put(old, "w")
 		if failed, ok := errors.AsType[*cluster.Error](err); !ok || !failed.Unknown {
 			t.Errorf("a write that the leader could not store: %v, want an unknown outcome", err)
@@ -79,7 +79,7 @@ func TestLeaderLosesRemovalOfOtherVoter(t *testing.T) {
 	runStoryOf(t, []string{"n1", "n2"}, func(w *simWorld, net *simNet) bool {
 		leader, _ := w.settledLeader()
 		other := map[string]string{"n1": "n2", "n2": "n1"}[leader]
-		net.logOf(leader).fails.Store(new(raft.LogConfiguration))
+		net.logOf(leader).FailNext(new(raft.LogConfiguration))
 		if err := net.node(leader).Remove(context.Background(), other, operator); err == nil {
 			t.Fatal("the removal was stored")
 		}

@@ -15,6 +15,8 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // If this fails, an operator can end a cluster by removing a healthy node while another one is
@@ -67,14 +69,14 @@ func TestForgedVoteRequests(t *testing.T) {
 			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(as.identity.ServerID()), Addr: []byte(net.address(as.name))}
 			forged := &raft.RequestVoteRequest{RPCHeader: header, Term: math.MaxUint64, LeadershipTransfer: true}
 			port, err := transport.Listen(transport.Config{
-				Listener: newSimPort(9), Dial: net.dial(context.Background(), as.name),
+				Listener: net.Listen("outsider", sim.PeerPort), Dial: net.Dial(context.Background(), as.name),
 				Self: as.identity.ServerID(), Key: as.identity.PrivateKey(),
 			})
 			if err != nil {
 				w.t.Fatal(err)
 			}
 			victim := net.nodes[name].identity.ServerID()
-			port.Serve(&cluster.Outsider{
+			port.Serve(&nodetest.Outsider{
 				Cluster: as.identity.ClusterID, Members: map[raft.ServerID]raft.ServerAddress{victim: raft.ServerAddress(net.address(name))},
 			})
 			transport := port.RaftTransport(time.Second)
@@ -195,7 +197,7 @@ func TestRemovedAgain(t *testing.T) {
 				defer cancel()
 				return net.node(leader).Remove(ctx, victim, operator)
 			}
-			time.AfterFunc(delay, func() { net.silence(leader) })
+			time.AfterFunc(delay, func() { net.Silence(leader) })
 			if remove() == nil {
 				return true
 			}
@@ -204,7 +206,7 @@ func TestRemovedAgain(t *testing.T) {
 				return true
 			}
 			net.crash(leader)
-			net.heal()
+			net.Heal()
 			w.awaitLeader(leader)
 			for _, m := range net.node(other).Members() {
 				if m.Name == victim {

@@ -23,7 +23,7 @@ func (net *simNet) crashAll() {
 func (net *simNet) rotateAddresses() {
 	net.mu.Lock()
 	defer net.mu.Unlock()
-	net.names = slices.Concat(net.names[1:3], net.names[:1], net.names[3:])
+	net.setNames(slices.Concat(net.names[1:3], net.names[:1], net.names[3:]))
 }
 
 // If this fails, a cluster whose nodes have swapped their addresses never elects a leader, or a node

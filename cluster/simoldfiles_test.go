@@ -42,7 +42,6 @@ func (net *simNet) saveDisk(name string) (revert func()) {
 	net.copyData(name, "saved")
 	net.forgetLast()
 	saved := net.nodes["saved"].stores
-	saved.Log.(*simLog).owner = name
 	return func() {
 		net.crash(name)
 		net.nodes[name].stores = saved
@@ -88,7 +87,7 @@ func TestOldFilesOfAMajority(t *testing.T) {
 		if w.awaitLeader("") == "n3" { // it would keep the next acquire in its log
 			return false
 		}
-		net.isolate("n3")
+		net.Isolate("n3")
 		forgotten := w.tokenOf("a")
 		for _, revert := range reverts {
 			revert()
@@ -183,6 +182,92 @@ func TestNewerFilesThanTheVoters(t *testing.T) {
 			}
 			w.tokenOf("last")
 			return true
+		})
+	}
+}
+
+// forgetting says how the voters go back to old files while the replica r1 runs on.
+type forgetting struct {
+	lost      int  // writes that the voters forget
+	elections int  // that they forget
+	erased    bool // the replica has emptied its log
+	unseen    int  // writes of the voters before they reach the replica again
+}
+
+// forget plays f. The replica must never return a forgotten write in a linearizable read, and must not go on with it.
+func (w *simWorld) forget(f forgetting) {
+	net, voters := w.net, w.net.names[:3]
+	net.invariants.Store(nil) // old files break them
+	write := func(key string, count int) {
+		for done := 0; done < count; time.Sleep(time.Millisecond) {
+			if w.store(context.Background(), w.awaitLeader(""), key, nil) == nil {
+				done++
+			}
+		}
+	}
+	var reverts []func()
+	for _, name := range voters {
+		net.crash(name)
+	}
+	for _, name := range voters {
+		reverts = append(reverts, net.saveDisk(name))
+	}
+	w.recover()
+	for range f.elections {
+		w.agree("before an election")
+		net.node(w.awaitLeader("")).HandOver()
+	}
+	write("lost", f.lost)
+	w.agree("before the voters go back")
+	time.Sleep(2 * simSnapshotInterval)
+	if f.erased {
+		if err := net.node("r1").SnapshotWithoutLog(); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+
+	net.Isolate("r1")
+	for _, revert := range reverts {
+		revert()
+	}
+	for _, name := range voters {
+		net.start(name)
+	}
+	write("new", 1+f.unseen)
+	time.Sleep(time.Duration(f.unseen) * 100 * time.Millisecond) // the leader then waits long between two calls
+	net.Heal()
+	replica := net.node("r1")
+	for end := time.Now().Add(simHealLimit); replica.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		state, err := replica.Read(ctx)
+		cancel()
+		if err == nil && state.Entry("lost") != nil {
+			w.t.Fatalf("%+v: a linearizable read returns a write that the cluster has lost", f)
+		}
+	}
+	if state, _ := replica.Stale(); state.Entry("lost") != nil && !strings.Contains(fmt.Sprint(replica.Err()), "old files") {
+		w.t.Errorf("%+v: the replica has a lost write, and its error is %v", f, replica.Err())
+	}
+}
+
+// If this fails, a replica serves lost writes because it can't compare the leader's entries with its own: they are in
+// its snapshot, or the leader's log has grown past them with the same terms.
+func TestSimulationOfOldFiles(t *testing.T) {
+	const many = 2 * simSnapshotEntries
+	for _, f := range []forgetting{
+		{lost: many},
+		{lost: many, elections: 2},
+		{lost: 10, erased: true},
+		{lost: 10, unseen: 9},
+		{lost: 10, unseen: 20},
+		{lost: 10, unseen: 20, erased: true},
+	} {
+		t.Run(fmt.Sprintf("%+v", f), func(t *testing.T) {
+			runStoryOf(t, simNames(2), func(w *simWorld, _ *simNet) bool {
+				w.awaitVoters()
+				w.forget(f)
+				return true
+			})
 		})
 	}
 }

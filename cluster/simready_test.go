@@ -33,7 +33,7 @@ func TestReadyMeansWritable(t *testing.T) {
 			probes.Wait()
 		}
 		all(true, "while all is well")
-		thaw := net.hang(leader)
+		thaw := net.logOf(leader).Hang()
 		time.Sleep(6 * time.Second)
 		all(false, "while the leader's disk hangs")
 		for _, name := range net.names {

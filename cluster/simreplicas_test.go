@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // withReplicas has so many replicas that they would make a majority with any one voter.
@@ -49,7 +50,7 @@ func TestReplicasCountInNoMajority(t *testing.T) {
 		}
 		for _, name := range net.names[:3] {
 			if name != leader {
-				net.silence(name)
+				net.Silence(name)
 			}
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -70,9 +71,9 @@ func TestDistantReplica(t *testing.T) {
 	runStoryOf(t, withReplicas, func(w *simWorld, net *simNet) bool {
 		w.agree("at the beginning")
 		leader := w.awaitLeader("")
-		net.silence("r2")
-		net.setRule(func(m simMessage) (time.Duration, bool) {
-			if m.from == "r1" || m.to == "r1" {
+		net.Silence("r2")
+		net.SetRule(func(m sim.Message) (time.Duration, bool) {
+			if m.From == "r1" || m.To == "r1" {
 				return delay, false
 			}
 			return 0, false

@@ -25,22 +25,26 @@ type simRestore struct {
 func (w *simWorld) restorer(rng *rand.Rand, end time.Time) {
 	for n := 0; time.Now().Before(end); n++ {
 		time.Sleep(time.Duration(rng.IntN(15_000)) * time.Millisecond)
-		state, err := w.linearizable(rng)
-		if err != nil {
-			continue
-		}
-		backup := w.image(state)
-		time.Sleep(time.Duration(rng.IntN(3_000)) * time.Millisecond)
-		one := &simRestore{image: state.Revision()}
+		w.backUpAndRestore(rng, fmt.Sprint("admin-restore-", n))
+	}
+}
+
+func (w *simWorld) backUpAndRestore(rng *rand.Rand, id string) {
+	state, err := w.linearizable(rng)
+	if err != nil {
+		return
+	}
+	backup := w.image(state)
+	time.Sleep(time.Duration(rng.IntN(3_000)) * time.Millisecond)
+	one := &simRestore{image: state.Revision()}
+	w.mu.Lock()
+	w.restores = append(w.restores, one)
+	w.mu.Unlock()
+	if d, ok := w.restore(rng, id, backup); ok {
 		w.mu.Lock()
-		w.restores = append(w.restores, one)
+		one.above, w.newest = d.Revision, max(w.newest, d.Revision)
 		w.mu.Unlock()
-		if d, ok := w.restore(rng, fmt.Sprint("admin-restore-", n), backup); ok {
-			w.mu.Lock()
-			one.above, w.newest = d.Revision, max(w.newest, d.Revision)
-			w.mu.Unlock()
-			w.enforce(simGrant{"app/", d.MaxToken, d.Revision})
-		}
+		w.enforce(simGrant{"app/", d.MaxToken, d.Revision})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // If this fails, a former leader cannot come back if its log has many uncommitted entries, and the
@@ -18,17 +19,17 @@ func TestLongUncommittedLog(t *testing.T) {
 		old := w.awaitLeader("")
 		time.Sleep(5 * time.Second)
 		begun := time.Now()
-		net.setRule(func(m simMessage) (time.Duration, bool) {
+		net.SetRule(func(m sim.Message) (time.Duration, bool) {
 			// The first write takes so long that all the others wait and become one group.
-			return 20 * time.Millisecond, m.from == old && !m.answer && time.Since(begun) > 10*time.Millisecond
+			return 20 * time.Millisecond, m.From == old && !m.Answer && time.Since(begun) > 10*time.Millisecond
 		})
 		var writes sync.WaitGroup
 		for i := range 300 {
 			writes.Go(func() { _, _ = w.put(old, fmt.Sprint("lost-", i)) })
 		}
 		time.Sleep(100 * time.Millisecond)
-		net.silence(old)
-		net.setRule(nil)
+		net.Silence(old)
+		net.SetRule(nil)
 		writes.Wait()
 		next := w.awaitLeader(old)
 		for i := range 100 { // makes a snapshot due
@@ -37,7 +38,7 @@ func TestLongUncommittedLog(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		net.heal()
+		net.Heal()
 		newest, err := w.put(next, "newest")
 		if err != nil {
 			return false
@@ -73,14 +74,14 @@ func TestLostAnswerAfterSnapshot(t *testing.T) {
 			}
 		}
 		log := net.nodes[behind].stores.Log
-		net.setRule(func(m simMessage) (time.Duration, bool) {
+		net.SetRule(func(m sim.Message) (time.Duration, bool) {
 			last, _ := log.LastIndex()
-			return time.Millisecond, m.from == behind && last > 100
+			return time.Millisecond, m.From == behind && last > 100
 		})
 		net.start(behind)
 		time.Sleep(25 * time.Second) // until the leader has given up the call
-		net.setRule(nil)
-		net.heal()
+		net.SetRule(nil)
+		net.Heal()
 		if _, err := w.put(leader, "newest"); err != nil {
 			return false
 		}
@@ -97,7 +98,7 @@ func TestSilenceInMidSnapshot(t *testing.T) {
 		behind, _ := w.followers(old)
 		net.crash(behind)
 		for _, key := range []string{"a", "b", "c"} { // the snapshot takes a while
-			value := make([]byte, simWindow)
+			value := make([]byte, sim.Window)
 			_, _ = rand.NewChaCha8([32]byte{key[0]}).Read(value) // cannot be compressed
 			put := fsm.NewCommand(fsm.Request{ID: key}, &fsm.Put{Key: key, Value: value})
 			if _, err := net.node(old).Propose(context.Background(), time.Minute, put); err != nil {
@@ -110,14 +111,14 @@ func TestSilenceInMidSnapshot(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		net.setLink(old, behind, simLink{slow: time.Second})
+		net.SetLink(old, behind, sim.Link{Slow: time.Second})
 		net.start(behind)
-		for begun := time.Now(); net.inFlight(old, behind) < simWindow/2; time.Sleep(time.Millisecond) {
+		for begun := time.Now(); net.InFlight(old, behind) < sim.Window/2; time.Sleep(time.Millisecond) {
 			if time.Since(begun) > time.Minute {
 				return false
 			}
 		}
-		net.silence(old)
+		net.Silence(old)
 		time.Sleep(time.Second)
 		if state, _ := net.node(behind).Stale(); state.Revision() > 0 {
 			return false // the snapshot was already complete

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // slowSnapshots take as long to read as those of a large store.
@@ -49,7 +51,7 @@ func TestElectionAfterLongStart(t *testing.T) {
 		before := term()
 		follower, _ := w.followers(leader)
 		net.crash(follower)
-		net.setLink(leader, follower, simLink{lost: true})
+		net.SetLink(leader, follower, sim.Link{Lost: true})
 		net.start(follower)
 		time.Sleep(2 * slowRead)
 		if term() != before {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // A story is a test of a situation that random faults rarely cause. It reports whether the
@@ -75,14 +76,14 @@ func (w *simWorld) read(name string, revision uint64) {
 // looks like a new confirmation.
 func (net *simNet) delayHeartbeatAnswers(leader string) {
 	begin, held := time.Now(), time.Duration(0)
-	net.setRule(func(m simMessage) (time.Duration, bool) {
+	net.SetRule(func(m sim.Message) (time.Duration, bool) {
 		switch {
-		case !m.raft || m.from != leader && m.to != leader:
+		case !m.Raft || m.From != leader && m.To != leader:
 			return 0, false
-		case m.to == leader && m.answer:
+		case m.To == leader && m.Answer:
 			held++
 			return max(0, held*240*time.Millisecond-time.Since(begin)), false
-		case m.from == leader && !m.answer && held < 4:
+		case m.From == leader && !m.Answer && held < 4:
 			return 0, false // one request each of heartbeat and replication to both
 		}
 		return 0, true
@@ -124,7 +125,7 @@ func TestFreshLeaderReadsEverything(t *testing.T) {
 		if err != nil {
 			return false
 		}
-		net.isolate(old)
+		net.Isolate(old)
 		happened := true
 		for _, name := range net.names {
 			if state, _ := net.node(name).Stale(); name != old && state.Revision() >= acknowledged.Revision {
@@ -132,9 +133,9 @@ func TestFreshLeaderReadsEverything(t *testing.T) {
 			}
 		}
 		net.crash(old)
-		net.heal()
-		net.setRule(func(m simMessage) (time.Duration, bool) {
-			if m.raft {
+		net.Heal()
+		net.SetRule(func(m sim.Message) (time.Duration, bool) {
+			if m.Raft {
 				return 50 * time.Millisecond, false
 			}
 			return 0, false
@@ -159,8 +160,8 @@ func TestFreshLeaderReadsEverything(t *testing.T) {
 func TestCutOffLeaderDoesNotKnow(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		old := w.awaitLeader("")
-		net.setRule(func(m simMessage) (time.Duration, bool) {
-			return 0, m.raft && m.to == old
+		net.SetRule(func(m sim.Message) (time.Duration, bool) {
+			return 0, m.Raft && m.To == old
 		})
 		_, err := w.put(old, "w")
 		var known *cluster.Error
@@ -187,7 +188,7 @@ func TestSilentLeader(t *testing.T) {
 				return false
 			}
 		}
-		net.silence(old)
+		net.Silence(old)
 		begun := time.Now()
 		inTime := func(what, name string) {
 			if took := time.Since(begun); took > 4*time.Second {
@@ -229,8 +230,8 @@ func TestLastWords(t *testing.T) {
 		if _, err := w.put(follower, "first"); err != nil {
 			return false
 		}
-		net.setRule(func(m simMessage) (time.Duration, bool) {
-			if !m.raft && m.answer && m.from == old {
+		net.SetRule(func(m sim.Message) (time.Duration, bool) {
+			if !m.Raft && m.Answer && m.From == old {
 				return 60 * time.Millisecond, false
 			}
 			return 0, false
@@ -256,7 +257,7 @@ func TestRemoveSilentMember(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader := w.awaitLeader("")
 		lost, _ := w.followers(leader)
-		net.silence(lost)
+		net.Silence(lost)
 		begun := time.Now()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()

@@ -4,27 +4,9 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
-)
 
-// refuse makes a live node look dead to others, as a firewall can: its connections to them break, and
-// its port refuses theirs. It can still connect to them.
-func (net *simNet) refuse(name string, others ...string) (end func()) {
-	net.mu.Lock()
-	defer net.mu.Unlock()
-	for _, other := range others {
-		net.refusing[[2]string{other, name}] = true
-		for conn := range net.conns {
-			if conn.out.from == name && conn.out.to == other {
-				conn.sever()
-			}
-		}
-	}
-	return func() {
-		net.mu.Lock()
-		defer net.mu.Unlock()
-		clear(net.refusing)
-	}
-}
+	"github.com/fencekv/fencekv/test/sim"
+)
 
 // feignDeath sometimes makes the leader look dead to one follower or to both.
 func (w *simWorld) feignDeath(rng *rand.Rand) (end func()) {
@@ -33,7 +15,7 @@ func (w *simWorld) feignDeath(rng *rand.Rand) (end func()) {
 		return func() {}
 	}
 	first, second := w.followers(leader)
-	return w.net.refuse(leader, pick(rng, [][]string{{first}, {second}, {first, second}})...)
+	return w.net.Refuse(leader, pick(rng, [][]string{{first}, {second}, {first, second}})...)
 }
 
 // settledLeader returns a leader that all nodes follow, and its term.
@@ -50,7 +32,9 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 			leader, term := w.settledLeader()
 			first, second := w.followers(leader)
 			slow := []string{first, second, ""}[try%3]
-			release := net.hold(func(m simMessage) bool { return m.from == leader && m.to == slow && m.kind == kindEntries && !m.answer })
+			release := net.Hold(func(m sim.Message) bool {
+				return m.From == leader && m.To == slow && m.Kind == sim.KindEntries && !m.Answer
+			})
 			if _, err := w.put(leader, "before"); err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +53,7 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 
 // If this fails, a short pause of the leader or of the network causes an election.
 func TestQuietLeaderKeepsItsTime(t *testing.T) {
-	for name, fault := range map[string]func(*simNet, string){"silent": (*simNet).silence, "unreachable": (*simNet).isolate} {
+	for name, fault := range map[string]func(*simNet, string){"silent": (*simNet).Silence, "unreachable": (*simNet).Isolate} {
 		runStory(t, func(w *simWorld, net *simNet) bool {
 			leader, term := w.settledLeader()
 			fault(net, leader)
@@ -90,7 +74,7 @@ func TestOneRefusedFollowerDeposesNobody(t *testing.T) {
 		leader, term := w.settledLeader()
 		first, second := w.followers(leader)
 		for _, follower := range []string{first, second, first, second} {
-			end := net.refuse(leader, follower)
+			end := net.Refuse(leader, follower)
 			time.Sleep(2 * simElectionTimeout)
 			end()
 			time.Sleep(100 * time.Millisecond) // a refusal may be on its way, and a write would share that dial

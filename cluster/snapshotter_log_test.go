@@ -8,17 +8,19 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // If this fails, the log fills the disk when a few large values are written again and again.
 func TestLogOfLargeValuesStaysShort(t *testing.T) {
+	const leastBacklog = 64 << 20
 	log := raft.NewInmemStore()
 	history := int64(1)
 	n := startAlone(t, log, func(cfg *Config) {
 		cfg.Settings, cfg.SnapshotInterval = SettingsChange{History: &history}, 5*time.Millisecond
 	})
 	defer n.Close(t.Context())
-	await(t, "the node to lead", n.IsLeader)
+	nodetest.Await(t, "the node to lead", n.IsLeader)
 	value := make([]byte, 256<<10)
 	size := func() (bytes int) {
 		first, _ := log.FirstIndex()
@@ -32,7 +34,7 @@ func TestLogOfLargeValuesStaysShort(t *testing.T) {
 		return bytes
 	}
 	written := 0
-	for ; written < 6*leastBacklogSize; written += len(value) {
+	for ; written < 6*leastBacklog; written += len(value) {
 		c := fsm.NewCommand(fsm.Request{ID: fmt.Sprint("r", written)}, &fsm.Put{Key: "k", Value: value})
 		if d, err := n.Propose(t.Context(), time.Minute, c); err != nil || d.Outcome != fsm.OutcomeApplied {
 			t.Fatalf("%+v, %v", d, err)
@@ -40,5 +42,5 @@ func TestLogOfLargeValuesStaysShort(t *testing.T) {
 	}
 	// A snapshot is due at the latest after one and a half times the minimum backlog. One backlog
 	// stays in the log behind it.
-	await(t, "a short log", func() bool { return size() < 3*leastBacklogSize })
+	nodetest.Await(t, "a short log", func() bool { return size() < 3*leastBacklog })
 }

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/measure"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/records"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 )
@@ -20,9 +20,7 @@ import (
 var ErrDirInUse = storage.ErrInUse
 
 const (
-	dialLimit = 2 * time.Second  // to connect to another node
-	callLimit = 10 * time.Second // for one of Raft's calls to make progress
-
+	dialLimit   = 2 * time.Second  // to connect to another node
 	replayLimit = 30 * time.Second // see awaitReplay
 )
 
@@ -48,16 +46,16 @@ func Start(cfg Config) (*Node, error) {
 	cfg.Stores.OnFault(n.fail)
 	n.reader.startRounds()
 	cfg.Port.Serve(peerService{n})
-	go n.life.endCalls()
-	n.life.run(func() { n.begin(form) })
+	go n.life.EndCalls()
+	n.life.Run(func() { n.begin(form) })
 	return n, nil
 }
 
 // begin makes the node part of a cluster, and then starts Raft and the node's regular duties.
 func (n *Node) begin(form func(*formation) error) {
-	stored := lastCommand(n.cfg.Stores.Log)
+	stored := raftfix.LastCommand(n.cfg.Stores.Log)
 	err := form(n.formation)
-	if errors.Is(err, errStopping) {
+	if errors.Is(err, lifetime.ErrStopping) {
 		return
 	}
 	began := time.Now()
@@ -68,64 +66,42 @@ func (n *Node) begin(form func(*formation) error) {
 		n.fail(err)
 		return
 	}
-	n.life.run(func() { n.life.untilDown(n.proposer.run) })
-	n.life.run(n.leader.run)
-	n.life.run(n.commits.run)
-	n.life.run(n.announcer.run)
-	n.life.run(n.finder.run)
-	n.life.run(n.voterURLs.run)
-	n.life.run(func() { n.clock.run(n.life) })
-	n.life.run(n.snapshotter.watchLog)
-	n.life.run(func() {
+	n.life.Run(func() { n.life.UntilDown(n.proposer.run) })
+	n.life.Run(n.leader.run)
+	n.life.Run(n.commits.Run)
+	n.life.Run(n.announcer.Run)
+	n.life.Run(n.finder.Run)
+	n.life.Run(n.voterURLs.Run)
+	n.life.Run(func() { n.clock.run(n.life) })
+	n.life.Run(n.members.WatchLog)
+	n.life.Run(func() {
 		if time.Since(began) >= n.cfg.heartbeat() {
-			n.hastenElection()
+			n.members.HastenElection()
 		}
 		n.awaitReplay(stored)
-		if n.life.ctx.Err() != nil {
+		if n.life.Ctx.Err() != nil {
 			return
 		}
 		// Any earlier, backups and snapshots would slow the start down, and save an old state.
 		if n.backups != nil {
-			n.life.run(func() { n.backups.run(n.life.ctx) })
+			n.life.Run(func() { n.backups.run(n.life.Ctx) })
 		}
-		n.snapshotter.run()
+		n.snapshotter.Run()
 	})
 	if n.cfg.StorageLow > 0 {
-		n.life.run(n.disk.run)
+		n.life.Run(n.disk.run)
 	}
-}
-
-// hastenElection is for a node that has spent a whole heartbeat timeout reading its snapshot. A
-// leader would have called meanwhile, so the node does not wait that long a second time. If there is
-// a leader after all, the others refuse the pre-vote and nothing changes.
-func (n *Node) hastenElection() {
-	if !n.life.pause(2*n.cfg.RTT + rand.N(10*n.cfg.RTT)) { // by chance, so that votes are rarely split
-		return
-	}
-	n.tuning.checkLeaderNow()
-}
-
-// lastCommand returns the index of the newest command in log, or 0. Raft's own entries don't count,
-// because they don't move the index of the state. Raft reports the errors.
-func lastCommand(log raft.LogStore) uint64 {
-	var entry raft.Log
-	for index, _ := log.LastIndex(); index > 0 && log.GetLog(index, &entry) == nil; index-- {
-		if entry.Type == raft.LogCommand {
-			return index
-		}
-	}
-	return 0
 }
 
 // awaitReplay ends the start when the node has applied its stored log, which ends at last. That may
 // never happen, for example without a leader, so it does not wait longer than replayLimit.
 func (n *Node) awaitReplay(last uint64) {
-	applied, stop := n.store.applied(last)
+	applied, stop := n.store.Applied(last)
 	defer stop()
 	select {
 	case <-applied:
 	case <-time.After(replayLimit):
-	case <-n.life.ctx.Done():
+	case <-n.life.Ctx.Done():
 	}
 	n.cfg.Stores.EndReplay()
 	if n.cfg.OnReplayed != nil {
@@ -133,64 +109,43 @@ func (n *Node) awaitReplay(last uint64) {
 	}
 }
 
-// startRaft starts Raft on the node's stores. Raft reads its state from there.
+// startRaft starts Raft, and connects it with the owners.
 func (n *Node) startRaft() error {
-	if err := n.peers.open(n.transport.LocalAddr()); err != nil {
+	if err := n.peers.Open(n.members.LocalAddress()); err != nil {
 		return err
 	}
-	watch := n.cfg.Stores.Watch
-	machine := measuredStore{watchedStore{n.store, watch}, n.members, n.metrics}
-	entries := measuredLog{n.cfg.Stores.Log, n.metrics.logWrites, n.writes}
-	calls := make(chan raft.RPC)
-	beats := &heartbeats{
-		members: n.members, tuning: n.tuning, timeout: n.cfg.heartbeat(), down: n.life.down,
-		loop: calls, answered: make(chan *raft.AppendEntriesRequest, 1),
-	}
-	checked := checkedTransport{
-		NetworkTransport: n.transport, entries: n.cfg.Stores.Log, members: n.members, peers: n.peers,
-		down: n.life.down, watch: watch, log: n.log, calls: calls, heartbeat: beats.receive,
-		slot: &n.snapshotter.slot, installed: new(atomic.Uint64),
-		checkFork: forkCheck{n.cfg.Stores, n.store, n.members, n.fail}.check,
-	}
-	over := leaderTransport{measuredTransport{checked, n.metrics.lag}, n.transfers, n.commits, n.continuity, n.cfg.heartbeat(), nil}
-	over.early = newHeadStart(n.members, over.sendEntries, n.life.down)
-	stable := &atomicVotes{StableStore: n.cfg.Stores.Stable}
-	log := truncatedLog{configLog{headStartLog{entries, over.early}, n.members, n.fail}, &n.store.backlog, n.cfg.Stores.SegmentBytes}
-	r, err := raft.NewRaft(n.cfg.raftConfig(), machine, log, stable, n.cfg.Stores.Snapshots, over)
-	if err != nil {
-		return fmt.Errorf("start raft: %w", err)
-	}
-	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		n.metrics.observeRaft(o)
-		switch seen := o.Data.(type) {
-		case raft.RaftState:
-			// Nobody could see this by asking for Raft's state, which may say Shutdown only
-			// for a moment.
-			if seen == raft.Shutdown {
-				close(n.life.down)
+	err := n.members.Start(raftfix.Hooks{
+		Machine: measure.Store{Store: n.store, Watch: n.cfg.Stores.Watch, Members: n.members, Metrics: n.metrics},
+		Address: n.peers.Address, AddressOf: n.peers.AddressOf, LastApplied: n.store.LastApplied.Load,
+		Transfers: n.transfers, Fail: n.fail, Forked: n.forked,
+		OnState: n.metrics.NoteState, OnVote: n.continuity.NoteVote, OnStored: n.metrics.Lag.NoteStored,
+		OnLeader: func(r raftfix.Handle, known bool) {
+			if known {
+				n.metrics.NoteLeader(r.CurrentTerm())
 			}
-		case raft.LeaderObservation:
-			n.succession.update(o.Raft)
-		}
-		return false
-	}))
-	n.members.raft.Store(r)
-	go checked.deliver()
-	go beats.run()
-	go (&takeover{
-		life: n.life, members: n.members, peers: n.peers, port: n.cfg.Port, transport: over,
-		rtt: n.cfg.RTT, limit: n.cfg.heartbeat(), log: n.log,
-	}).run()
-	if watch != nil {
-		// Not one of the node's tasks: Close waits for those before it stops Raft. Only that
-		// ends a question that Raft does not answer.
-		go watchMainLoop(r, watch, n.life)
+			n.succession.update(r)
+		},
+		OnWrite: func(took time.Duration) {
+			n.metrics.LogWrites.Observe(took.Seconds())
+			n.writes.add(took)
+		},
+		OnTruncate: func(wasted int64) { n.store.Backlog.Written.Add(wasted) },
+	})
+	if err != nil {
+		return err
 	}
-	if n.cfg.Replica && lists(n.members.voters(), n.members.self) {
+	if n.cfg.Replica && raftfix.Lists(n.members.Voters(), n.members.Self) {
 		n.log.Warn("this node is a voter: --role replica only counts when a node joins")
 	}
-	n.log.Info("raft started", "server", n.members.self, "cluster", n.ClusterID())
+	n.log.Info("raft started", "server", n.members.Self, "cluster", n.ClusterID())
 	return nil
+}
+
+// forked ends the node for good, because the leader's entry at index contradicts its own.
+func (n *Node) forked(index uint64) error {
+	found := records.Ban{Cause: records.Forked, ClusterID: n.ClusterID(), Index: index}
+	n.fail(found.Impose(n.cfg.Stores.Stable))
+	return found
 }
 
 // Close stops the node in good order:
@@ -204,16 +159,18 @@ func (n *Node) startRaft() error {
 func (n *Node) Close(ctx context.Context) error {
 	n.HandOver()
 	n.leader.end()
-	n.life.stop()
-	err := waitFor(ctx, func() error { n.life.tasks.Wait(); return nil })
-	if r := n.members.raft.Load(); r != nil {
-		err = errors.Join(err, waitFor(ctx, func() error { return r.Shutdown().Error() }))
+	n.life.Stop()
+	err := n.life.AwaitTasks(ctx)
+	if r := n.members.Running(); r != nil {
+		down := r.Shutdown()
+		n.members.Silence() // Raft waits for its calls, and a slow member may take any time
+		err = errors.Join(err, lifetime.WaitFor(ctx, down.Error))
 	}
 	n.fail(nil)
-	if err = errors.Join(err, n.peers.caller.Close(), waitFor(ctx, n.cfg.Port.Close)); err != nil {
+	if err = errors.Join(err, n.peers.Caller.Close(), lifetime.WaitFor(ctx, n.cfg.Port.Close)); err != nil {
 		return err
 	}
-	return waitFor(ctx, n.cfg.Stores.Close)
+	return lifetime.WaitFor(ctx, n.cfg.Stores.Close)
 }
 
 // fail stops the node because of a fault with which it cannot continue: damaged bytes, a disk that
@@ -223,13 +180,10 @@ func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		first = true
 		n.err = err
-		n.members.stopLeading()
-		n.life.stop()
-		// If the disk hangs, so does Raft's own shutdown. Without a transport Raft is silent
-		// at once, and the others can elect a leader.
-		_ = n.transport.Close()
-		n.transport.CloseStreams() // Close leaves the streams that carry heartbeats
-		close(n.life.done)
+		n.members.StopLeading()
+		n.life.Stop()
+		n.members.Silence()
+		close(n.life.Done)
 	})
 	// The log comes last: if it cannot be written, the others must not wait for it.
 	if first && err != nil {
@@ -238,12 +192,12 @@ func (n *Node) fail(err error) {
 }
 
 // Done is closed when the node has stopped by itself or was closed. Err says why.
-func (n *Node) Done() <-chan struct{} { return n.life.done }
+func (n *Node) Done() <-chan struct{} { return n.life.Done }
 
 // Err returns why the node stopped by itself. It is nil while the node runs, and after Close.
 func (n *Node) Err() error {
 	select {
-	case <-n.life.done:
+	case <-n.life.Done:
 		return n.err
 	default:
 		return nil

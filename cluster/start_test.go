@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/test/nodetest"
 )
 
 // tcpCluster is nodes with real stores and real ports in this process. Only the
@@ -279,7 +280,7 @@ func TestFreshCluster(t *testing.T) {
 	if d := c.put("1", "k", "v"); d.Revision < epoch*fsm.EpochSize || d.Revision > (epoch+2)*fsm.EpochSize {
 		t.Errorf("the first write is at revision %d, and it is hour %d since 2025", d.Revision, epoch)
 	}
-	image := cluster.Bomb(t)
+	image := nodetest.Bomb(t)
 	node, order := c.leader(), cluster.RestoreOrder{Request: fsm.Request{ID: "restore"}}
 	_, forecast := node.Forecast(t.Context(), bytes.NewReader(image), order)
 	_, restore := node.Restore(t.Context(), bytes.NewReader(image), order)

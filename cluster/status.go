@@ -5,21 +5,23 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/cluster/internal/measure"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // Hello says who this node is, to anybody who asks.
 func (n *Node) Hello() Hello {
-	own := n.announcer.record
+	own := n.announcer.Record
 	h := Hello{
 		Name: own.Name, ServerID: own.ServerID, ClusterID: n.ClusterID(),
 		HTTPAddress: own.HTTPAddress, RaftAddress: own.RaftAddress,
-		Build: own.Build, Format: own.Format, KnownLevel: own.Format, Servers: n.members.serverIDs(),
+		Build: own.Build, Format: own.Format, KnownLevel: own.Format, Servers: n.members.ServerIDs(),
 	}
-	h.Fresh = h.ClusterID == "" && n.members.raft.Load() == nil
+	h.Fresh = h.ClusterID == "" && n.members.Running() == nil
 	h.Replica = h.Fresh && n.cfg.Replica
 	return h
 }
@@ -27,19 +29,19 @@ func (n *Node) Hello() Hello {
 // Status returns what the node knows of itself.
 func (n *Node) Status() Status {
 	s := Status{
-		Name: n.cfg.Identity.Name, ServerID: string(n.members.self), ClusterID: n.ClusterID(),
+		Name: n.cfg.Identity.Name, ServerID: string(n.members.Self), ClusterID: n.ClusterID(),
 		Role: "forming", Build: n.cfg.Build,
-		AppliedIndex: n.store.head.Load().Index, SnapshotFailures: n.snapshotter.failures.Load(),
-		AppliedBytes: n.store.backlog.written.Load(),
+		AppliedIndex: n.store.Head.Load().Index, SnapshotFailures: n.snapshotter.Failures.Load(),
+		AppliedBytes: n.store.Backlog.Written.Load(),
 	}
 	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.mark, n.writes.summary(), n.clock.steps()
 	s.LastContact = n.sinceContact()
-	r := n.members.raft.Load()
+	r := n.members.Running()
 	if r == nil {
 		return s
 	}
 	s.Role = strings.ToLower(r.State().String())
-	if r.State() == raft.Follower && n.members.isReplica(n.members.self) {
+	if r.State() == raftfix.Follower && n.members.IsReplica(n.members.Self) {
 		s.Role = "replica"
 	}
 	s.Term, s.CommitIndex = r.CurrentTerm(), r.CommitIndex()
@@ -51,22 +53,25 @@ func (n *Node) Status() Status {
 }
 
 // Metrics returns what the node measures, for a Prometheus registry.
-func (n *Node) Metrics() []prometheus.Collector { return n.metrics.all }
+func (n *Node) Metrics() []prometheus.Collector { return n.metrics.All }
+
+// Troubles returns the node's lasting conditions. The server around the node adds its own.
+func (n *Node) Troubles() *trouble.Set { return n.troubles }
 
 // IsLeader reports whether this node may propose.
-func (n *Node) IsLeader() bool { return n.members.leads() }
+func (n *Node) IsLeader() bool { return n.members.Leads() }
 
 // Leader returns the leader as clients reach it. It is false if no leader is known, or if the
 // leader's address is not on record yet. In the second case the Peer has only a name.
 func (n *Node) Leader() (Peer, bool) {
-	if n.members.leads() {
+	if n.members.Leads() {
 		return Peer{Name: n.cfg.Identity.Name, HTTPAddress: n.cfg.HTTPAddress}, true
 	}
-	server, ok := n.members.otherLeader()
+	server, ok := n.members.OtherLeader()
 	if !ok {
 		return Peer{}, false
 	}
-	m := n.store.head.Load().Member(NameOf(server.ID))
+	m := n.store.Head.Load().Member(NameOf(server.ID))
 	if m == nil || m.ServerID != string(server.ID) {
 		return Peer{Name: NameOf(server.ID)}, false
 	}
@@ -75,13 +80,13 @@ func (n *Node) Leader() (Peer, bool) {
 
 // Members returns the servers of the newest configuration in order of name.
 func (n *Node) Members() []MemberStatus {
-	state := n.store.state()
+	state := n.store.State()
 	leader, _ := n.Leader()
 	var all []MemberStatus
-	for _, s := range n.members.servers() {
+	for _, s := range n.members.Servers() {
 		m := MemberStatus{
-			Name: NameOf(s.ID), ServerID: string(s.ID), RaftAddress: string(n.peers.address(s)),
-			Voter: s.Suffrage == raft.Voter, Leader: NameOf(s.ID) == leader.Name, Replica: isReplica(s),
+			Name: NameOf(s.ID), ServerID: string(s.ID), RaftAddress: string(n.peers.Address(s)),
+			Voter: s.Suffrage == raftfix.Voter, Leader: NameOf(s.ID) == leader.Name, Replica: raftfix.IsReplica(s),
 		}
 		if known := state.Member(m.Name); known != nil && known.ServerID == m.ServerID {
 			m.HTTPAddress, m.Build, m.KnownLevel = known.HTTPAddress, known.Build, known.Format
@@ -94,7 +99,7 @@ func (n *Node) Members() []MemberStatus {
 
 // VoterURLs returns the base URLs at which the other voters have answered. It leaves out URLs that
 // are only claimed in a member's record.
-func (n *Node) VoterURLs() []string { return n.voterURLs.all() }
+func (n *Node) VoterURLs() []string { return n.voterURLs.All() }
 
 // BackupStatus returns the state of this node's backups, or nil if it makes none.
 func (n *Node) BackupStatus() *BackupStatus {
@@ -106,24 +111,24 @@ func (n *Node) BackupStatus() *BackupStatus {
 
 // Access returns who may do what, as far as this node has applied it. Ask it for every request, not
 // Stale: a state that somebody has seen makes the next write copy what it changes.
-func (n *Node) Access() *fsm.Access { return n.store.head.Load().Access }
+func (n *Node) Access() *fsm.Access { return n.store.Head.Load().Access }
 
 // HasSchema reports whether key has a schema, as far as this node has applied the log.
-func (n *Node) HasSchema(key string) bool { return n.store.head.Load().HasSchema(key) }
+func (n *Node) HasSchema(key string) bool { return n.store.Head.Load().HasSchema(key) }
 
 // Settings returns the current settings, as far as this node has applied them.
-func (n *Node) Settings() fsm.Settings { return n.store.head.Load().Settings }
+func (n *Node) Settings() fsm.Settings { return n.store.Head.Load().Settings }
 
 // RequestWindow returns how long a request record written now will last at the current rate of
 // writes.
 func (n *Node) RequestWindow() time.Duration {
-	return time.Duration(n.store.head.Load().RequestWindowMs) * time.Millisecond
+	return time.Duration(n.store.Head.Load().RequestWindowMs) * time.Millisecond
 }
 
 // Stale returns this node's own state and its age, see Age.
 func (n *Node) Stale() (*fsm.State, time.Duration) {
 	age := n.Age()
-	return n.store.state(), age
+	return n.store.State(), age
 }
 
 // Age returns the time since this node last knew that it had applied everything that was committed. Its
@@ -134,13 +139,16 @@ func (n *Node) Age() time.Duration { return n.reader.fresh.age() }
 // sinceContact returns how long ago this node last heard the leader, 0 on the leader. That says nothing
 // about its state.
 func (n *Node) sinceContact() time.Duration {
-	if n.members.leads() {
+	if n.members.Leads() {
 		return 0
 	}
-	if r := n.members.raft.Load(); r != nil {
+	if r := n.members.Running(); r != nil {
 		if last := r.LastContact(); !last.IsZero() {
 			return time.Since(last)
 		}
 	}
 	return n.cfg.Elapsed()
 }
+
+// LatencyBuckets returns the bounds of all latency histograms, in seconds.
+func LatencyBuckets() []float64 { return measure.LatencyBuckets() }

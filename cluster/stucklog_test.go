@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 )
 
-// stuckLog hangs once armed is set and Raft's main loop logs that the leader has lost a follower.
+// stuckLog hangs once armed is set and Raft's main loop logs the beginning of a transfer.
 type stuckLog struct {
 	armed   atomic.Bool
 	stuck   chan struct{} // closed at that line
@@ -20,7 +20,7 @@ type stuckLog struct {
 }
 
 func (l *stuckLog) Write(line []byte) (int, error) {
-	if l.armed.Load() && bytes.Contains(line, []byte("failed to contact")) {
+	if l.armed.Load() && bytes.Contains(line, []byte("starting leadership transfer")) {
 		l.once.Do(func() { close(l.stuck) })
 		<-l.release // under the logger's lock, so that everybody else who logs waits too
 	}
@@ -39,7 +39,7 @@ func TestLeaderWithStuckMainLoop(t *testing.T) {
 		logs[name] = &stuckLog{stuck: make(chan struct{}), release: release}
 		c.add(name, func(o *cluster.Config) {
 			o.Expect = map[string]string{"n1": "n1", "n2": "n2", "n3": "n3"}
-			o.Logger = hclog.New(&hclog.LoggerOptions{Output: logs[name]})
+			o.Logger = hclog.New(&hclog.LoggerOptions{Output: logs[name], Level: hclog.Debug})
 		})
 	}
 	for name := range c.nodes {
@@ -50,9 +50,8 @@ func TestLeaderWithStuckMainLoop(t *testing.T) {
 	name := leader.Status().Name
 	follower := map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}[name]
 	logs[name].armed.Store(true)
-	c.stop(follower)
+	go leader.ForceTransfer(follower)
 	<-logs[name].stuck
-	c.start(follower)
 	<-leader.Done()
 	if leader.Err() == nil {
 		t.Error("the leader left without a reason")

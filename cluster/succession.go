@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 )
 
 // errReplaced is the cause with which a context of whileLeads ends.
@@ -19,8 +21,8 @@ const lastWords = 10
 // succession ends calls to a leader once another node has replaced it. The old leader may have
 // gone silent, and its callers would wait until their time is over.
 type succession struct {
-	members *membership
-	calls   *deadlines
+	members *roster.Membership
+	calls   *lifetime.Deadlines
 	rtt     time.Duration
 
 	// Guarded by mu.
@@ -31,7 +33,7 @@ type succession struct {
 }
 
 // update notes who leads according to r.
-func (s *succession) update(r *raft.Raft) {
+func (s *succession) update(r raftfix.Handle) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, id := r.LeaderWithID()
@@ -41,7 +43,7 @@ func (s *succession) update(r *raft.Raft) {
 	if end := s.end; end != nil {
 		time.AfterFunc(lastWords*s.rtt, func() {
 			end()
-			for _, call := range s.calls.all() {
+			for _, call := range s.calls.All() {
 				if write, ok := call.(*forwarded); ok {
 					write.withdrawIfReplaced()
 				}
@@ -55,7 +57,7 @@ func (s *succession) update(r *raft.Raft) {
 // tenure returns a context that ends soon after the named leader is replaced. It is false if that
 // has happened already.
 func (s *succession) tenure(leader string) (context.Context, bool) {
-	s.update(s.members.raft.Load()) // Raft's observers hear of a change a moment later
+	s.update(s.members.Running()) // Raft's observers hear of a change a moment later
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.leads, s.leader == leader

@@ -32,7 +32,7 @@ func (w *simWorld) expectWrite(name, id string) {
 func TestTransferToFrozenMember(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader, frozen, healthy := w.settledCluster()
-		net.silence(frozen)
+		net.Silence(frozen)
 		time.Sleep(20 * time.Millisecond)
 		for i := range 3 {
 			w.expectWrite(leader, fmt.Sprint(i))
@@ -52,7 +52,7 @@ func TestTransferToFrozenMember(t *testing.T) {
 func TestOneTransferAtATime(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader, frozen, healthy := w.settledCluster()
-		net.silence(frozen)
+		net.Silence(frozen)
 		time.Sleep(20 * time.Millisecond)
 		node := net.node(leader)
 		go func() { _ = node.Transfer(context.Background(), frozen) }()
@@ -119,4 +119,27 @@ func TestTransferAfterFailedOne(t *testing.T) {
 		}
 		return true
 	})
+}
+
+// If this fails, a transfer on slow disks times out. The leader then writes again, and the chosen member loses its
+// election because it lacks those entries.
+func TestTransferOnSlowDisks(t *testing.T) {
+	for _, sync := range []time.Duration{150 * time.Millisecond, time.Second} {
+		runStory(t, func(w *simWorld, net *simNet) bool {
+			leader, to, _ := w.settledCluster()
+			for _, name := range net.names {
+				net.logOf(name).SetSync(sync)
+				defer net.logOf(name).SetSync(0)
+			}
+			w.expectWrite(leader, "first")
+			w.expectWrite(leader, "second")
+			if err := net.node(leader).Transfer(context.Background(), to); err != nil {
+				t.Errorf("with syncs of %s: %v", sync, err)
+			}
+			if next := w.awaitLeader(leader); next != to {
+				t.Errorf("with syncs of %s, %s leads instead of %s", sync, next, to)
+			}
+			return true
+		})
+	}
 }

@@ -23,7 +23,7 @@ func (n *Node) OrderTreeWrites(await func(ctx context.Context, c *fsm.Command) (
 
 // needsTurn reports whether c must be committed with commitInTurn.
 func (p *proposer) needsTurn(c *fsm.Command) bool {
-	return c.Request.TreeSum != 0 && p.awaitTurn.Load() != nil && p.members.leads()
+	return c.Request.TreeSum != 0 && p.awaitTurn.Load() != nil && p.members.Leads()
 }
 
 func (p *proposer) commitInTurn(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
@@ -43,7 +43,7 @@ func (p *proposer) commitInTurn(ctx context.Context, patience time.Duration, c *
 
 // serveInTurn is commitInTurn for a forwarded command.
 func (p *proposer) serveInTurn(patience time.Duration, c *fsm.Command, done decided) {
-	if d, err := p.commitInTurn(p.life.ctx, patience, c); err != nil {
+	if d, err := p.commitInTurn(p.life.Ctx, patience, c); err != nil {
 		done(nil, err)
 	} else {
 		done(&d, nil)

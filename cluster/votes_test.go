@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,27 +21,19 @@ func (p *played) askForVote(of string, term uint64, last raft.Log) bool {
 	return false
 }
 
-// crashingVotes loses all writes of votes after the first few.
+// crashingVotes loses all votes after the first few.
 type crashingVotes struct {
 	raft.StableStore
 	left int
 }
 
-func (s *crashingVotes) write(key []byte, write func() error) error {
-	if strings.HasPrefix(string(key), "LastVote") {
+func (s *crashingVotes) SetUint64(key []byte, value uint64) error {
+	if string(key) == "LastVoteTerm" {
 		if s.left--; s.left < 0 {
 			return errors.New("crashed")
 		}
 	}
-	return write()
-}
-
-func (s *crashingVotes) Set(key, value []byte) error {
-	return s.write(key, func() error { return s.StableStore.Set(key, value) })
-}
-
-func (s *crashingVotes) SetUint64(key []byte, value uint64) error {
-	return s.write(key, func() error { return s.StableStore.SetUint64(key, value) })
+	return s.StableStore.SetUint64(key, value)
 }
 
 // restartWith restarts a node on the given stable store.
@@ -63,13 +54,16 @@ func TestCrashInMidVote(t *testing.T) {
 		defer later.stop()
 		last, disk := net.lastEntry(voter), net.nodes[voter].stores.Stable
 		term := last.Term + 1
-		net.restartWith(voter, &crashingVotes{StableStore: disk, left: 3})
+		net.restartWith(voter, &crashingVotes{StableStore: disk, left: 1})
 		first, again := earlier.askForVote(voter, term, last), earlier.askForVote(voter, term, last)
 		if !first || again || later.askForVote(voter, term+1, last) {
 			t.Fatal("only the first candidate should get the vote, and only once, because another node may have its address next")
 		}
 		if stored, _ := disk.GetUint64([]byte("LastVoteTerm")); stored != term {
 			t.Errorf("the disk has a vote of term %d, want %d", stored, term)
+		}
+		if stored, _ := disk.Get([]byte("LastVoteCand")); string(stored) != "nobody" {
+			t.Errorf("an earlier release would repeat the vote for %q", stored)
 		}
 		net.restartWith(voter, disk)
 		if later.askForVote(voter, term, last) {

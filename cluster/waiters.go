@@ -6,8 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/fencekv/fencekv/cluster/internal/duties"
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -15,28 +17,27 @@ import (
 // result, and tells the log whose callers have hung up. The state machine decides what follows from
 // that, see fsm.Absence.
 type waiters struct {
-	members   *membership
-	store     *store
-	proposer  *proposer
-	heartbeat time.Duration
-	elapsed   func() time.Duration
+	members  *roster.Membership
+	store    *machine.Store
+	proposer *proposer
+	elapsed  func() time.Duration
 
 	absent *absentCallers
 }
 
 // await does what Node.Await promises.
 func (w *waiters) await(ctx context.Context, wait fsm.Wait) (fsm.Decision, error) {
-	lead := w.members.lead.Load()
+	lead := w.members.Lead.Load()
 	if lead == nil {
-		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: errNotLeading}
+		return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: raftfix.ErrNotLeading}
 	}
 	for {
 		if err := w.awaitLeftOrAbsent(ctx, lead, wait); err != nil {
 			return fsm.Decision{}, err
 		}
-		switch state := w.store.state(); {
+		switch state := w.store.State(); {
 		case state.IsAbsent(wait): // the report of an earlier connection came late
-			if _, err := w.proposer.commit(ctx, presenceLimit, setPresence([]fsm.Wait{wait}, true)); err != nil {
+			if _, err := w.proposer.commit(ctx, roster.PresenceLimit, setPresence([]fsm.Wait{wait}, true)); err != nil {
 				w.absent.add(wait, w.elapsed())
 				return fsm.Decision{}, &Error{Reason: Lost, Unknown: true, Err: err}
 			}
@@ -47,16 +48,16 @@ func (w *waiters) await(ctx context.Context, wait fsm.Wait) (fsm.Decision, error
 }
 
 // awaitLeftOrAbsent waits until the acquire has left its queue or is marked as absent.
-func (w *waiters) awaitLeftOrAbsent(ctx context.Context, lead *leadership, wait fsm.Wait) error {
-	changed, stop := w.store.decided(wait)
+func (w *waiters) awaitLeftOrAbsent(ctx context.Context, lead *roster.Leadership, wait fsm.Wait) error {
+	changed, stop := w.store.Decided(wait)
 	w.absent.remove(wait)
 	select {
 	case <-changed:
 		stop()
 		return nil
-	case <-lead.ended:
+	case <-lead.Ended:
 		stop()
-		return &Error{Reason: Lost, Unknown: true, Err: errNotLeading}
+		return &Error{Reason: Lost, Unknown: true, Err: raftfix.ErrNotLeading}
 	case <-ctx.Done():
 		if last := stop(); last {
 			w.absent.add(wait, w.elapsed())
@@ -68,7 +69,7 @@ func (w *waiters) awaitLeftOrAbsent(ctx context.Context, lead *leadership, wait 
 // gaveUp notes that the caller of c no longer waits for Propose, and so will not call Await. If c is
 // an acquire that may wait, it may still join a queue.
 func (w *waiters) gaveUp(c *fsm.Command) {
-	if op, ok := c.Op.(*fsm.Acquire); ok && op.WaitMs > 0 && w.members.leads() && w.store.head.Load().Level >= fsm.Level2 {
+	if op, ok := c.Op.(*fsm.Acquire); ok && op.WaitMs > 0 && w.members.Leads() && w.store.Head.Load().Level >= fsm.Level2 {
 		w.absent.add(fsm.Wait{Resource: op.Resource, RequestID: c.Request.ID}, w.elapsed())
 	}
 }
@@ -79,8 +80,8 @@ func setPresence(waits []fsm.Wait, present bool) *fsm.Command {
 
 // takeOver takes over the queues of an earlier leader, to which all their callers were connected. It
 // marks them before this leader accepts a release that could grant one of them a lock.
-func (w *waiters) takeOver(r *raft.Raft, stamp fsm.Stamp) error {
-	state := w.store.state()
+func (w *waiters) takeOver(r raftfix.Handle, stamp fsm.Stamp) error {
+	state := w.store.State()
 	var waits []fsm.Wait
 	for one := range state.Waiters() {
 		waits = append(waits, fsm.Wait{Resource: one.Resource, RequestID: one.RequestID})
@@ -91,7 +92,7 @@ func (w *waiters) takeOver(r *raft.Raft, stamp fsm.Stamp) error {
 	}
 	w.absent.reset(nil, 0)
 	for some := range slices.Chunk(waits, fsm.MaxPresenceWaits) {
-		if err := commitFirst(r, stamp, &fsm.SetPresence{Waits: some}); err != nil {
+		if err := duties.CommitFirst(r, stamp, &fsm.SetPresence{Waits: some}); err != nil {
 			return err
 		}
 	}
@@ -99,17 +100,17 @@ func (w *waiters) takeOver(r *raft.Raft, stamp fsm.Stamp) error {
 }
 
 // reportAbsent tells the log of the callers that hang up, for as long as this node leads.
-func (w *waiters) reportAbsent(lead *leadership) {
+func (w *waiters) reportAbsent(lead *roster.Leadership) {
 	every := time.NewTicker(tickEvery)
 	defer every.Stop()
 	for {
-		if now := w.elapsed(); w.store.head.Load().Level >= fsm.Level2 {
+		if now := w.elapsed(); w.store.Head.Load().Level >= fsm.Level2 {
 			w.mark(now)
 		} else {
 			w.withdraw(now - fsm.AbsenceMs*time.Millisecond)
 		}
 		select {
-		case <-lead.ended:
+		case <-lead.Ended:
 			return
 		case <-every.C:
 		case <-w.absent.added:
@@ -120,7 +121,7 @@ func (w *waiters) reportAbsent(lead *leadership) {
 // mark marks the acquires whose callers had hung up by a time.
 func (w *waiters) mark(by time.Duration) {
 	for some := range slices.Chunk(w.absent.goneBy(by), fsm.MaxPresenceWaits) {
-		if w.proposer.tryCommit(2*w.heartbeat, setPresence(some, false)) {
+		if w.proposer.tryCommit(setPresence(some, false)) {
 			w.absent.forget(by, some...)
 		}
 	}
@@ -134,7 +135,7 @@ func (w *waiters) withdraw(by time.Duration) {
 		for _, wait := range some {
 			removing.Go(func() {
 				command := fsm.NewCommand(fsm.Request{ID: wait.RequestID}, &fsm.Withdraw{Resource: wait.Resource})
-				if w.store.state().Waiter(wait.Resource, wait.RequestID) == nil || w.proposer.tryCommit(2*w.heartbeat, command) {
+				if w.store.State().Waiter(wait.Resource, wait.RequestID) == nil || w.proposer.tryCommit(command) {
 					w.absent.forget(by, wait)
 				}
 			})

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 )
 
 // minStep is the smallest jump that counts. A time service that slews the clock stays far below it.
@@ -29,8 +31,8 @@ type clockWatch struct {
 	lastStep time.Duration // on the monotonic clock
 }
 
-func (w *clockWatch) run(life *lifetime) {
-	for w.compare(); life.pause(time.Second); {
+func (w *clockWatch) run(life *lifetime.Lifetime) {
+	for w.compare(); life.Pause(time.Second); {
 		w.compare()
 	}
 }

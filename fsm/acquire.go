@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"math"
 	"strings"
 
@@ -181,7 +182,10 @@ func (op *Acquire) apply(b *Batch) Decision {
 // freeResource returns the resource whose lock a new acquire can have now, or "".
 func (op *Acquire) freeResource(b *Batch) string {
 	if c := op.slotChoice(b); c != nil {
-		return b.s.freeSlot(c, math.MaxUint64)
+		if slot := b.s.freeSlot(c, math.MaxUint64); b.s.surplusConsumer(slot) == nil {
+			return slot
+		}
+		return ""
 	}
 	if _, blocked := b.s.findBlocker(op.Resource); blocked && !op.replaces(b.s) {
 		return ""
@@ -273,7 +277,7 @@ type blocker struct {
 // overtakes a waiter. Otherwise a lock on a/ would never be granted while locks on keys under it
 // come and go.
 func (s *State) findBlocker(resource string) (blocker, bool) {
-	if f := s.overlappingLock(resource); f != nil {
+	if f := cmp.Or(s.overlappingLock(resource), s.surplusConsumer(resource)); f != nil {
 		return blocker{f.Resource, f.Lock.Holder, remaining(f.Lock.DeadlineMs, s.clockMs), f.Lock.Token}, true
 	}
 	first := s.firstWaiterFor(resource)

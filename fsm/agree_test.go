@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sort"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/everyop"
 	"github.com/fencekv/fencekv/test/seed"
 )
 
@@ -43,6 +45,18 @@ type contents struct {
 
 	LeaseKeys []*fsm.LeaseKey
 	Choices   []*fsm.SlotChoice
+	Absences  []*fsm.Absence
+
+	Policies    []fsm.Policy
+	Retained    []*fsm.RetainedValue
+	Forgettings []fsm.Forgetting
+	ErasedIndex uint64
+	Parts       []*fsm.Part
+	Sweeps      []fsm.Sweep
+
+	Issuers []*fsm.Issuer
+	Logins  []*fsm.Login
+	Uses    []*fsm.Use
 }
 
 func contentsOf(s *fsm.State) contents {
@@ -53,12 +67,15 @@ func contentsOf(s *fsm.State) contents {
 		Waiters: slices.Collect(s.Waiters()), Members: slices.Collect(s.Members()),
 		Enforced: map[string]uint64{}, Evidence: map[string]fsm.Enforcement{},
 		Principals: slices.Collect(s.Principals()), Credentials: slices.Collect(s.Credentials()),
-		LeaseKeys: slices.Collect(s.LeaseKeys()), Choices: slices.Collect(s.SlotChoices()),
+		LeaseKeys: slices.Collect(s.LeaseKeys()), Choices: slices.Collect(s.SlotChoices()), Absences: slices.Collect(s.Absences()),
+		Policies: slices.Collect(s.Policies()), Retained: slices.Collect(s.Retained("")), Forgettings: slices.Collect(s.Forgettings()),
+		ErasedIndex: s.ErasedIndex(), Parts: s.Staged(), Sweeps: slices.Collect(s.Sweeps()),
+		Issuers: slices.Collect(s.Issuers()), Logins: slices.Collect(s.Logins()), Uses: slices.Collect(s.Uses()),
 	}
 	for f := range s.Locks("", "") {
 		w.Locked = append(w.Locked, f.Resource)
 	}
-	for _, resource := range append([]string{"app/0/", "app/1/"}, resources...) {
+	for _, resource := range slices.Concat([]string{"app/0/", "app/1/"}, resources, rolloutResources) {
 		for one := range s.Queue(resource) {
 			w.Queues[resource] = append(w.Queues[resource], one.RequestID)
 		}
@@ -76,7 +93,7 @@ func contentsOf(s *fsm.State) contents {
 
 // withoutSum removes what the model does not compute.
 func withoutSum(h fsm.Header) fsm.Header {
-	h.Sum = [32]byte{}
+	h.Sum, h.Audit.Sum = [32]byte{}, [32]byte{}
 	return h
 }
 
@@ -86,7 +103,21 @@ func (m *model) contents() contents {
 		Entries: sorted(m.entries), Fences: sorted(m.fences), Required: slices.Sorted(maps.Keys(m.marks)), Members: sorted(m.members),
 		Enforced: map[string]uint64{}, Evidence: map[string]fsm.Enforcement{},
 		Principals: sorted(m.principals), Credentials: sorted(m.credentials),
-		LeaseKeys: sorted(m.leaseKeys), Choices: sorted(m.choices),
+		LeaseKeys: sorted(m.leaseKeys), Choices: sorted(m.choices), Absences: sorted(m.absences),
+		Policies: m.countedPolicies(), Forgettings: sorted(m.forgettings), ErasedIndex: m.erasedIndex, Parts: m.parts,
+		Issuers: sorted(m.issuers), Logins: sorted(m.logins), Uses: sorted(m.uses),
+	}
+	for _, all := range sorted(m.retained) {
+		w.Retained = append(w.Retained, all...)
+	}
+	for _, one := range m.deadlines() {
+		w.due(one.atMs)
+	}
+	if n := len(m.parts); n > 0 {
+		w.due(m.parts[n-1].AtMs + 600_000)
+	}
+	if len(m.sweeps) > 0 {
+		w.Sweeps, w.Due = m.sweeps, max(1, m.header.ClockMs)
 	}
 	w.Records = slices.Clone(m.records)
 	w.Waiters = slices.SortedFunc(slices.Values(m.waiters), func(a, b *fsm.Waiter) int {
@@ -95,12 +126,10 @@ func (m *model) contents() contents {
 	for _, f := range w.Fences {
 		if f.Lock != nil {
 			w.Locked = append(w.Locked, f.Resource)
-			w.due(f.Lock.DeadlineMs)
 		}
 	}
 	for _, one := range m.waiters {
 		w.Queues[one.Resource] = append(w.Queues[one.Resource], one.RequestID)
-		w.due(one.DeadlineMs)
 	}
 	for _, key := range keys {
 		w.Enforced[key], _ = m.enforced(key)
@@ -141,7 +170,7 @@ func sorted[V any](all map[string]V) []V {
 // ruledFields removes from a decision what DESIGN.md does not define: the time that a replay shows,
 // the name of a limit, and the like.
 func ruledFields(d fsm.Decision) fsm.Decision {
-	d.ClockMs, d.WallMs, d.Limit, d.Fingerprint = 0, 0, "", [32]byte{}
+	d.ClockMs, d.WallMs, d.Limit, d.Fingerprint, d.Restored = 0, 0, "", [32]byte{}, nil
 	d.Each = slices.Clone(d.Each)
 	for i, one := range d.Each {
 		d.Each[i] = ruledFields(one)
@@ -242,6 +271,8 @@ func show(v any) string {
 			for _, one := range value {
 				text += string(one.Code) + show(&one)
 			}
+		case *fsm.State:
+			text = fmt.Sprint("of index ", value.Index())
 		case *fsm.Enforcement, *fsm.Applied, *fsm.Put:
 			text = show(value)
 		}
@@ -278,47 +309,64 @@ func run(t failer, s script, check func(h *history, e entry, before, after *fsm.
 	a := &author{at: fsm.Position{Term: 1}, clock: state.ClockMs()}
 	a.at.Index++
 	first := entry{a.at, fsm.NewCommand(fsm.Request{}, &fsm.Configure{Settings: settings(&c)})}
+	var past []*fsm.State
 	do := func(e entry) {
 		if err := fsm.Validate(e.c); err != nil {
 			h.fatalf("the author made an invalid command %+v: %v", e.c, err)
 		}
 		before := state
 		next, d := before.Apply(e.at, e.c)
-		state = next
+		state, past = next, append(past, next)
 		h.add(e, d)
 		a.learn(before, next)
 		check(h, e, before, next, d)
 	}
 	do(first)
 	for _, step := range steps[1:] {
-		if e, ok := a.next(state, step); ok {
+		for _, e := range a.nextOfAll(t, past, step) {
 			do(e)
 		}
 	}
 }
 
-// agree applies a history to the package and to the model, and compares them after each command.
-func agree(t failer, s script) {
+// agree applies a history to the package and to the model, and compares them after each command. It counts
+// the operations that were not refused in ran.
+func agree(t failer, s script, ran everyop.Tally) {
 	t.Helper()
+	run(t, s, agreeing(ran))
+}
+
+// observer is called after each command of one history.
+type observer func(h *history, e entry, before, after *fsm.State, d fsm.Decision)
+
+func agreeing(ran everyop.Tally) observer {
 	var m *model
-	run(t, s, func(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
+	return func(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
 		if m == nil {
 			m = newModel(before)
 		}
 		want := m.apply(e.at, e.c)
 		h.same("decision", ruledFields(d), ruledFields(want))
 		h.same("state", contentsOf(after), m.contents())
-		h.same("evidence", ruledEvents(slices.Collect(after.Events(before.Header().EventSeq))), ruledEvents(m.events[before.Header().EventSeq-m.firstEvent():]))
-	})
+		old := sort.Search(len(m.events), func(i int) bool { return m.events[i].Seq > before.NewestEvent() })
+		h.same("evidence", ruledEvents(slices.Collect(after.Events(before.NewestEvent()))), ruledEvents(m.events[old:]))
+		m.journal.check(h, after)
+		if d.Outcome != fsm.OutcomeRefused {
+			ran.Add(e.c.Op)
+		}
+	}
 }
 
-// firstEvent returns the number of the newest event before the history began.
-func (m *model) firstEvent() uint64 { return m.header.EventSeq - uint64(len(m.events)) }
-
 // TestAgreesWithModel compares the package with a second implementation of its rules. If it fails,
-// either breaks a rule of DESIGN.md.
+// either breaks a rule of DESIGN.md, or the histories lack an operation. Then add it to rareDraws.
 func TestAgreesWithModel(t *testing.T) {
-	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history")) })
+	ran := everyop.Tally{}
+	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history"), ran) })
+	for n := 0; n < 300 && len(ran.Missing()) > 0; n++ { // the same histories in every run, so bad luck fails nothing
+		agree(t, scripts().Example(n), ran)
+	}
+	t.Log(ran)
+	ran.Need(t)
 }
 
 // A plan is reviewed with a dry run, and applied later. If this fails, the review accepts what the

@@ -28,6 +28,7 @@ type Batch struct {
 	caller *Principal // see checkNeeds
 
 	accessRevision uint64 // before the command
+	cleaned        bool   // from Level3 on, Renewals clean up only once
 
 	summed int    // how many of changes are in the sum; each of Renewals adds to it
 	buffer []byte // of addToSum
@@ -99,7 +100,10 @@ func (b *Batch) run(c *Command) Decision {
 		b.key = recordKey(Scope(c.Op), id)
 		b.id = b.key[len(b.key)-len(id):]
 	}
-	b.cleanUp(c.Op)
+	if !b.cleaned {
+		b.cleanUp(b.s.mostDropped(c.Op))
+		b.cleaned = b.s.level >= Level3
+	}
 	var d Decision
 	if refusal := b.checkAccess(c.Op); refusal != nil {
 		d = *refusal
@@ -126,6 +130,7 @@ func (b *Batch) run(c *Command) Decision {
 // begin moves the clock and forgets the command before.
 func (b *Batch) begin(at Position, c *Command) {
 	b.cmd, b.wallMs, b.changes, b.ended, b.summed = c, c.Stamp.WallMs, nil, nil, 0
+	b.served, b.cleaned = 0, false
 	b.s.index, b.accessRevision = at.Index, b.s.accessRevision
 	if c.Stamp.Term == at.Term {
 		b.s.clockMs = max(b.s.clockMs, c.Stamp.ClockMs)

@@ -4,11 +4,33 @@ package fsm
 // one Attributes, which never changes.
 type Attributes struct {
 	ContentType string
-	Deleted     bool   // a tombstone, which has no Data
-	Leased      bool   // written by a lease that the key ends with, or under it; from Level2 on
+	Deleted     bool // a tombstone, which has no Data
+	Leased      bool // written by a lease that the key ends with, or under it; from Level2 on
+	Origin      Origin
 	Holder      string // to whom the token was issued
 	Author      string
 	Reason      string
+}
+
+// Origin says what kind of change has written a value.
+type Origin uint8
+
+// The origins. Their numbers are in snapshots.
+const (
+	OriginUnknown Origin = iota // written below Level3
+	OriginWrite
+	OriginRollback // see Txn.Rollback
+)
+
+// originOf returns the origin of the values that op writes. op is nil for the key of a lease.
+func (s *State) originOf(op Op) Origin {
+	if s.level < Level3 {
+		return OriginUnknown
+	}
+	if txn, ok := op.(*Txn); ok && txn.Rollback {
+		return OriginRollback
+	}
+	return OriginWrite
 }
 
 // AttributeCache lets values share their Attributes. It only saves memory and decides nothing, so

@@ -60,6 +60,10 @@ func (b *Batch) addToSum(d *Decision) {
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
 	}
+	for _, sweep := range b.s.sweeps {
+		e.Byte(byte(sweep.Task))
+		e.String(sweep.From)
+	}
 	b.s.sum = sha256.Sum256(e.Bytes)
 	b.buffer = e.Bytes
 }

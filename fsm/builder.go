@@ -78,6 +78,9 @@ func (b *Builder) AddForgetting(f Forgetting) { b.s.forgettings.Set(f.Folder, f)
 // SetErasedIndex sets State.ErasedIndex.
 func (b *Builder) SetErasedIndex(index uint64) { b.s.erasedIndex = index }
 
+// AddSweep adds a sweep to the end of the line. One that counts needs its policy.
+func (b *Builder) AddSweep(sweep Sweep) { b.s.appendSweep(sweep) }
+
 // AddFence adds f, which must not be changed afterwards. If the resource already has a fence, that
 // one stays.
 func (b *Builder) AddFence(f *Fence) {
@@ -149,11 +152,12 @@ func (b *Builder) State() (*State, error) {
 		}
 	}
 	for _, p := range b.s.policies.Values() {
-		p.Usage, p.LockBytes = b.s.usageUnder(p.Prefix), b.s.countLockBytes(p)
+		p.Usage, p.LockBytes = b.s.usageIn(b.s.swept(TaskCountKeys, p.Prefix)), 0
+		if p.hasQuota() {
+			p.LockBytes = b.s.lockBytesIn(b.s.swept(TaskCountLocks, p.Prefix))
+		}
 		b.s.policies.Set(p.Prefix, p)
 	}
-	for _, due := range b.s.expiriesUnder("") {
-		b.s.expiries.Set(due)
-	}
+	b.s.scheduleExpiries(under(""))
 	return b.s, nil
 }

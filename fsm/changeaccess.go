@@ -106,7 +106,7 @@ func (op *ChangeAccess) decode(d *codec.Decoder) {
 func (op *ChangeAccess) fingerprint(e *codec.Encoder) { op.encode(e) }
 
 // apply changes principals and credentials. Leases and waits of callers who may not have them any
-// more end in the same step.
+// more end in a Sweep.
 func (op *ChangeAccess) apply(b *Batch) Decision {
 	if known := b.answerFromRecord(); known != nil {
 		return *known
@@ -128,7 +128,7 @@ func (op *ChangeAccess) apply(b *Batch) Decision {
 	d := Decision{Outcome: OutcomeApplied, Code: AccessChanged, Resource: AccessScope, Revision: b.s.accessRevision}
 	b.recordRequest(Record{Verdict: VerdictApplied, Revision: d.Revision})
 	b.addAdministrationEvent(d, op.Names())
-	b.endRevoked()
+	b.startSweep(TaskEndRevoked, "")
 	return d
 }
 

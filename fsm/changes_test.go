@@ -22,11 +22,14 @@ func TestChanges(t *testing.T) {
 		var all []fsm.Change
 		var twin *fsm.Batch // applies the same commands
 		last := uint64(0)
-		run(t, scripts().Draw(t, "script"), func(h *history, e entry, before, after *fsm.State, _ fsm.Decision) {
+		run(t, scripts().Draw(t, "script"), func(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
 			if twin == nil {
 				twin = reread(t, before).Begin()
 			}
 			twin.Apply(e.at, e.c)
+			if d.Code == fsm.Restored { // all watches end
+				return
+			}
 			step := sortedChanges(twin.Changes())
 			outdated := func(c fsm.Change) bool { // forgotten, or changed again because a lease began or ended
 				now := after.Entry(c.Key)

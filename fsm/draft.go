@@ -8,6 +8,7 @@ type draft struct {
 
 	changes []Change // see Batch.Changes
 	ended   []Wait   // see Batch.EndedWaits
+	served  int      // steps of this log entry, see mayServe
 
 	activity   Activity
 	attributes AttributeCache
@@ -56,7 +57,7 @@ const reservedNumbers = 2 * (MaxLocks + MaxWaitersTotal)
 // checkStoreSize refuses to let the store grow by growth bytes if it would be larger than limit.
 func (d *draft) checkStoreSize(growth, limit int64) *Decision {
 	if growth > 0 && d.s.size()+growth > limit {
-		return d.refuseLimit("size", d.s.settings.MaxSize)
+		return d.refuseLimit(LimitSize, d.s.settings.MaxSize)
 	}
 	return nil
 }

@@ -43,8 +43,7 @@ func (op *Erase) apply(b *Batch) Decision {
 	}
 	d := Decision{Op: KindErase, Outcome: OutcomeApplied, Code: Erased, Resource: op.Key, Revision: b.nextRevision()}
 	d.Current = d.Revision
-	for b.s.dropRetained(op.Key) {
-	}
+	b.s.dropRetained(op.Key)
 	if e := b.s.Entry(op.Key); e != nil {
 		b.s.setEntry(&Entry{Key: e.Key, CreateRevision: e.CreateRevision, Now: e.Now, DeletedMs: e.DeletedMs})
 		d.Version, d.Current = e.Now.Version, e.Now.Revision

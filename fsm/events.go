@@ -30,17 +30,14 @@ const MaxEventsKept = rings * MaxEvents
 // Ring returns the ring that keeps the event.
 func (e *Event) Ring() int {
 	d := e.Decision
-	if d.Outcome == OutcomeRefused {
+	if d.Outcome == OutcomeRefused || d.Code == purged || int(d.Op) >= len(kinds) {
 		return RingRefusals
 	}
-	switch d.Code {
-	case Revoked, Required, Erased, PolicySet, Restored, AccessChanged, BreakGlass, Recorded:
-		return RingAdministration
-	case Granted, Released, Expired, WaitOver, Withdrawn:
-		return RingLocks
-	}
-	return RingRefusals
+	return kinds[d.Op].ring
 }
+
+// purged is the code of a purge of format 1. Its event has the kind of a require, but not its ring.
+const purged Code = "purged"
 
 // eventTable holds the evidence log.
 type eventTable struct {

@@ -51,13 +51,27 @@ func firstDeadline(s *State) (deadline, bool) {
 	return end, locked
 }
 
-// cleanUp forgets request records, fences, retained values and deleted keys whose time is over. op is the
-// operation that will run next.
-func (d *draft) cleanUp(op Op) {
-	limit := maxDropped
-	if _, tick := op.(*Tick); tick {
-		limit = maxDroppedByTick
+// mostDropped returns how much may be cleaned up before op runs. From Level3 on, ticks do more as TaskCleanUp.
+func (s *State) mostDropped(op Op) int {
+	if _, tick := op.(*Tick); tick && s.level < Level3 {
+		return maxDroppedByTick
 	}
+	return maxDropped
+}
+
+// cleanUpRest does a stride of TaskCleanUp. That goes by time and not by name, so it stays at its beginning
+// as long as anything is overdue.
+func (d *draft) cleanUpRest(rest stretch) string {
+	d.cleanUp(d.s.stride(TaskCleanUp))
+	if atMs, found := d.s.NextCleanup(); found && atMs <= d.s.clockMs {
+		return rest.from
+	}
+	return rest.to
+}
+
+// cleanUp forgets request records, fences, retained values and deleted keys whose time is over, at most limit
+// of each.
+func (d *draft) cleanUp(limit int) {
 	for range limit {
 		if !d.s.dropRecord(d.s.clockMs, &d.s.settings) {
 			break
@@ -73,7 +87,7 @@ func (d *draft) cleanUp(op Op) {
 		d.updateIdleFences(next.resource) // the fence of a prefix may have been kept only for this one
 	}
 	for range limit {
-		next, ok := d.s.expiries.Min()
+		next, ok := d.s.nextExpiry()
 		if !ok || next.atMs > d.s.clockMs {
 			break
 		}
@@ -101,7 +115,7 @@ func (s *State) NextCleanup() (int64, bool) {
 	if d, ok := s.idle.Min(); ok {
 		earliest(d.atMs)
 	}
-	if d, ok := s.expiries.Min(); ok {
+	if d, ok := s.nextExpiry(); ok {
 		earliest(d.atMs)
 	}
 	if d, ok := s.deletions.Min(); ok {

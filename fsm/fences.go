@@ -15,7 +15,7 @@ type fenceTable struct {
 
 	leases    leaseTree                  // all that a renewal changes
 	locked    *btree.Map[string, int]    // slot in leases of each resource that is locked now
-	locksOf   tally                      // locks held, by principal; without access control there is none
+	locksOf   usage                      // locks held
 	issuedFor *btree.Map[uint64, string] // resource of each token in Fence.Tokens
 	idle      *btree.BTreeG[deadline]    // fences to forget, at their KeptUntilMs
 
@@ -27,7 +27,7 @@ func newFenceTable() fenceTable {
 		fences:    new(btree.Map[string, *Fence]),
 		required:  new(btree.Map[string, struct{}]),
 		locked:    new(btree.Map[string, int]),
-		locksOf:   newTally(),
+		locksOf:   newUsage(),
 		issuedFor: new(btree.Map[uint64, string]),
 		idle:      newDeadlines(),
 	}
@@ -90,16 +90,19 @@ func (t *fenceTable) Locks(prefix, after string) iter.Seq[*Fence] {
 	}
 }
 
-// overlappingLock returns the fence of a locked resource that overlaps resource, or nil.
-func (t *fenceTable) overlappingLock(resource string) *Fence {
+// overlappingLock returns the fence of a locked resource that overlaps resource and doesn't give way to
+// it, or nil.
+func (s *State) overlappingLock(resource string) *Fence {
 	for r := range covering(resource) {
-		if _, locked := t.locked.Get(r); locked {
-			return t.Fence(r)
+		if _, locked := s.locked.Get(r); locked {
+			return s.Fence(r)
 		}
 	}
 	if isPrefix(resource) {
-		for f := range t.Locks(resource, "") {
-			return f
+		for locked := range within(s.locked, under(resource)) {
+			if !s.givesWay(locked, resource) {
+				return s.Fence(locked)
+			}
 		}
 	}
 	return nil
@@ -147,11 +150,10 @@ func (t *fenceTable) putFence(f *Fence) (old *Fence) {
 	}
 	wasLocked := old != nil && old.Lock != nil
 	t.putLease(old, f)
-	if p := f.lockToken().Principal; p != "" && !wasLocked {
-		t.locksOf.add(p, 1)
-	}
-	if wasLocked && f.Lock == nil && old.lockToken().Principal != "" {
-		t.locksOf.add(old.lockToken().Principal, -1)
+	if !wasLocked {
+		t.locksOf.add(f.lockToken().Principal, f.Resource, 1)
+	} else if f.Lock == nil {
+		t.locksOf.add(old.lockToken().Principal, f.Resource, -1)
 	}
 	return old
 }

@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"flag"
@@ -18,16 +19,15 @@ import (
 var freezeTo = flag.String("freeze.to", "", "`directory` for the stored log of a release; make campaign NAME=freeze sets it")
 
 // TestFreezeLog writes random histories and their decisions. In test/compat, every later build must
-// decide the same. It fails if the histories lack an operation, a refusal or a kind of record.
+// decide the same. It fails if the histories lack an operation, a refusal or a kind of record. Then
+// extend them. It also runs between releases, because a release can only freeze what it can tell.
 func TestFreezeLog(t *testing.T) {
-	if *freezeTo == "" {
-		t.Skip("only make campaign NAME=freeze runs it")
-	}
 	var log frozen.Log
 	w := &logWriter{t: t, random: rand.NewChaCha8([32]byte{}), codes: map[fsm.Code]bool{}}
 	for number := range 16 {
 		w.found(number)
 		w.firstSteps(number)
+		w.featureSteps(number)
 		w.randomSteps(60)
 		for _, id := range []string{"holder", "waiter"} {
 			w.do(id, &fsm.Acquire{Resource: "queued", Holder: id, LeaseID: id, Node: "n1", TTLMs: 2_000, WaitMs: 3_000})
@@ -42,19 +42,25 @@ func TestFreezeLog(t *testing.T) {
 		backup := w.backup()
 		w.randomSteps(65)
 		w.rareSteps(number, backup)
+		if number == 7 { // a store that is finalized with data in it
+			w.raise()
+		}
 		w.randomSteps(65)
+		if number == 1 {
+			w.sweeps()
+		}
 		w.snapshot()
 		log, w.foreign = append(log, w.steps), backup
 	}
 	frozen.NeedAllOperations(t, w.entries)
-	frozen.NeedAllRecords(t, w.snapshots...)
+	frozen.NeedAllRecords(t, w.snapshots)
 	for _, code := range fsm.RefusalCodes() {
 		if !w.codes[code] {
 			t.Errorf("no command is refused as %s", code)
 		}
 	}
 	t.Logf("%d commands with %d codes", len(w.entries), len(w.codes))
-	frozen.Save(t, filepath.Join(*freezeTo, frozen.LogFile), log)
+	frozen.Save(t, filepath.Join(cmp.Or(*freezeTo, t.TempDir()), frozen.LogFile), log)
 }
 
 // logWriter writes one history after the other.
@@ -112,6 +118,7 @@ func (w *logWriter) queue() {
 		w.doAs(principal, id, &fsm.Acquire{Resource: resource, Holder: id, LeaseID: id, Node: "n1", TTLMs: 2_000, WaitMs: 9_000})
 	}
 	wait("ann", "q1", "app/db/")
+	w.doAs("bob", "stolen", &fsm.Put{Key: "app/db/x", Token: w.s.Token()})
 	wait("bob", "q2", "app/db/x")
 	wait("bob", "q3", "app/db/z") // may wait only once
 	wait("bob", "q4", "app/y")    // now holds as many as allowed
@@ -185,10 +192,13 @@ func (w *logWriter) resends() {
 func (w *logWriter) randomSteps(count int) {
 	var accepted []*fsm.Command
 	for end := len(w.steps) + count; len(w.steps) < end; {
-		step := make(choices, 4*stepBytes) // enough for every choice
-		_, _ = w.random.Read(step)         // never fails
+		step := w.choices()
 		if recent := accepted[max(0, len(accepted)-3):]; step.of(6) == 0 && len(recent) > 0 {
 			w.send(pick(&step, recent...))
+			continue
+		}
+		if w.s.Level() >= fsm.Level2 && step.of(10) == 0 {
+			w.do(fmt.Sprint("k", len(w.steps)), w.keepingOp(&step))
 			continue
 		}
 		before := *w.author
@@ -201,6 +211,13 @@ func (w *logWriter) randomSteps(count int) {
 			accepted = append(accepted, e.c)
 		}
 	}
+}
+
+// choices returns enough random bytes for every choice of a step.
+func (w *logWriter) choices() choices {
+	step := make(choices, 4*stepBytes)
+	_, _ = w.random.Read(step) // never fails
+	return step
 }
 
 // isDull reports whether a command is of a kind that would otherwise fill most of the log: it is
@@ -297,7 +314,7 @@ func (w *logWriter) do(id string, op fsm.Op) fsm.Decision {
 }
 
 func (w *logWriter) doAs(principal, id string, op fsm.Op) fsm.Decision {
-	r := fsm.Request{ID: id}
+	r := fsm.Request{ID: id, TreeSum: w.s.TreeSum(w.s.TreesToCheck(op))}
 	if w.s.AccessControl() {
 		r.Author, r.Credential = principal, "of-"+principal
 	}
@@ -311,9 +328,11 @@ func (w *logWriter) send(c *fsm.Command) fsm.Decision {
 	}
 	a := w.author
 	a.at.Index++
-	c.Stamp = fsm.Stamp{Term: a.at.Term, ClockMs: a.clock, WallMs: 1_700_000_000_000 + a.clock}
+	c.Stamp = fsm.Stamp{Term: a.at.Term, ClockMs: a.clock, WallMs: w.wallMs()}
 	return w.apply(c)
 }
+
+func (w *logWriter) wallMs() int64 { return 1_700_000_000_000 + w.author.clock }
 
 func (w *logWriter) apply(c *fsm.Command) (d fsm.Decision) {
 	next, step := frozen.Apply(w.t, w.s, w.author.at, fsm.Encode(c))

@@ -10,10 +10,7 @@ func (d *draft) checkLockLimits(w *Waiter) *Decision {
 	if d.s.locked.Len() >= MaxLocks {
 		return d.refuseLimit("locks", MaxLocks)
 	}
-	if limits := AccessOf(d.s).LimitsOf(w.Principal); d.s.locksOf.get(w.Principal) >= limits.Locks {
-		return d.refuseLimit("principalLocks", limits.Locks)
-	}
-	return nil
+	return d.checkUsage(d.s.locksOf, w, "principalLocks", AccessOf(d.s).LimitsOf(w.Principal).Locks, DefaultPrincipalLocks)
 }
 
 // checkAcquireSize refuses a new acquire for resource if the store has no space for it. key and choice
@@ -31,6 +28,7 @@ func (d *draft) checkAcquireSize(resource string, w *Waiter, key *LeaseKey, choi
 
 // grantLock gives w the next token and the lock of resource, which is w.Resource or one of its slots.
 func (d *draft) grantLock(w *Waiter, resource string, continuity bool) Decision {
+	d.releaseConsumers(resource, MaxLocks)
 	next := Fence{Resource: resource}
 	if f := d.s.Fence(resource); f != nil {
 		next = *f

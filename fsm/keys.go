@@ -15,10 +15,11 @@ type keyTable struct {
 	schemas   schemaIndex
 	compacted uint64 // revision of the newest deletion that was forgotten
 
-	forgettings *btree.Map[string, Forgetting] // by folder. If there is none, compacted counts for all
-	policies    *btree.Map[string, Policy]     // by prefix
-	retained    *btree.BTreeG[retainedItem]
-	expiries    *btree.BTreeG[deadline] // of the oldest retained value of each key
+	forgettings *btree.Map[string, Forgetting]     // by folder. If there is none, compacted counts for all
+	policies    *btree.Map[string, Policy]         // by prefix
+	retained    *btree.Map[string, retainedValues] // by key
+	expiries    *btree.BTreeG[deadline]            // of the oldest retained value of each key
+	generation  uint64                             // rises with each copy
 
 	entryBytes    int64 // of entries
 	deletedBytes  int64 // of deleted, unless they are retained
@@ -32,7 +33,7 @@ func newKeyTable() keyTable {
 		deletions:   newDeadlines(),
 		forgettings: new(btree.Map[string, Forgetting]),
 		policies:    new(btree.Map[string, Policy]),
-		retained:    newRetained(),
+		retained:    new(btree.Map[string, retainedValues]),
 		expiries:    newDeadlines(),
 		schemas:     newSchemaIndex(),
 	}
@@ -44,6 +45,7 @@ func (t *keyTable) copy() keyTable {
 	next.schemas = t.schemas.copy()
 	next.forgettings, next.policies = t.forgettings.Copy(), t.policies.Copy()
 	next.retained, next.expiries = t.retained.Copy(), t.expiries.Copy()
+	next.generation++
 	return next
 }
 
@@ -113,26 +115,26 @@ func (t *keyTable) addDeleted(e *Entry) {
 
 // setEntry adds the entry of a key, or replaces it. It reports whether the key was created or
 // deleted by that.
-func (t *keyTable) setEntry(e *Entry) bool {
-	t.schemas.update(e)
+func (s *State) setEntry(e *Entry) bool {
+	s.schemas.update(e)
 	var old *Entry
 	if e.Now.Deleted {
-		old, _ = t.entries.Delete(e.Key)
+		old, _ = s.entries.Delete(e.Key)
 	} else {
-		old, _ = t.entries.Set(e.Key, e)
-		t.entryBytes += e.Size()
+		old, _ = s.entries.Set(e.Key, e)
+		s.entryBytes += e.Size()
 	}
 	existed := old != nil
 	if existed {
-		t.entryBytes -= old.Size()
+		s.entryBytes -= old.Size()
 	} else {
-		old = t.removeDeleted(e.Key)
+		old = s.removeDeleted(e.Key)
 	}
-	if t.policies.Len() > 0 {
-		t.charge(e.Key, e.usage().minus(old.usage()))
+	if s.policies.Len() > 0 {
+		s.charge(e.Key, e.usage().minus(old.usage()))
 	}
 	if e.Now.Deleted {
-		t.addDeleted(e)
+		s.addDeleted(e)
 	}
 	return existed == e.Now.Deleted
 }

@@ -52,48 +52,64 @@ const (
 	grows                      // see Grows
 )
 
+// Forwarding says whether the leader accepts an operation from another member.
+type Forwarding uint8
+
+// The rules for forwarding.
+const (
+	// Only the leader itself proposes the operation.
+	NotForwarded Forwarding = iota
+	// The store checks the caller's rights, or the member is trusted. It has checked a token or fetched
+	// keys, it reports its own callers, or it removes an upload whose caller may have lost the right.
+	Forwarded
+	// The operation has no rights of its own, but the leader checks that its caller may restore.
+	ForwardedIfMayRestore
+)
+
 // kinds has a row for each kind. The rows name no fields, so that one with a missing part doesn't
 // compile.
 var kinds = [...]struct {
-	name     string    // in JSON and metrics
-	empty    func() Op // for decoding
-	replayed Code      // of a resend after a success; empty if requests of this kind leave no such record
-	effects  effects
+	name       string    // in JSON and metrics
+	empty      func() Op // for decoding
+	replayed   Code      // of a resend after a success; empty if requests of this kind leave no such record
+	effects    effects
+	ring       int // keeps its events, except for refusals; RingRefusals if it has no others
+	forwarding Forwarding
 }{
-	KindPut:          {"put", func() Op { return new(Put) }, Written, writes | grows},
-	KindDelete:       {"delete", func() Op { return new(Delete) }, Deleted, writes},
-	KindTxn:          {"txn", func() Op { return new(Txn) }, Committed, writes},
-	KindCheck:        {"check", func() Op { return new(Check) }, "", 0},
-	KindAcquire:      {"acquire", func() Op { return new(Acquire) }, Granted, grows},
-	KindRenew:        {"renew", func() Op { return new(Renew) }, "", 0},
-	KindRelease:      {"release", func() Op { return new(Release) }, Released, 0},
-	KindWithdraw:     {"withdraw", func() Op { return new(Withdraw) }, "", 0},
-	KindRevoke:       {"revoke", func() Op { return new(Revoke) }, Revoked, 0},
-	KindRequire:      {"require", func() Op { return new(Require) }, Required, 0},
-	KindTouch:        {"touch", func() Op { return new(Touch) }, Touched, writes},
-	KindReport:       {"report", func() Op { return new(Report) }, Reported, 0},
-	KindSeal:         {"seal", func() Op { return new(Seal) }, "", 0},
-	KindTick:         {"tick", func() Op { return new(Tick) }, "", 0},
-	KindConfigure:    {"configure", func() Op { return new(Configure) }, "", 0},
-	KindSetMember:    {"set_member", func() Op { return new(SetMember) }, "", 0},
-	KindRemoveMember: {"remove_member", func() Op { return new(RemoveMember) }, "", 0},
-	KindFoundCluster: {"found", func() Op { return new(FoundCluster) }, "", 0},
-	KindStage:        {"stage", func() Op { return new(Stage) }, "", grows},
-	KindUnstage:      {"unstage", func() Op { return new(Unstage) }, "", 0},
-	KindRestore:      {"restore", func() Op { return new(Restore) }, "", 0},
-	KindAudit:        {"audit", func() Op { return new(Audit) }, "", 0},
-	KindChangeAccess: {"change_access", func() Op { return new(ChangeAccess) }, AccessChanged, 0},
-	KindExpire:       {"expire_credentials", func() Op { return new(ExpireCredentials) }, "", 0},
-	KindRenewals:     {"renewals", func() Op { return new(Renewals) }, "", 0},
-	KindRaise:        {"raise_level", func() Op { return new(Raise) }, "", 0},
-	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0},
-	KindErase:        {"erase", func() Op { return new(Erase) }, Erased, 0},
-	KindSetPolicy:    {"set_policy", func() Op { return new(SetPolicy) }, PolicySet, 0},
-	KindNoteUses:     {"note_uses", func() Op { return new(NoteUses) }, "", 0},
-	KindLogIn:        {"login", func() Op { return new(LogIn) }, "", 0},
-	KindKeepKeys:     {"keep_keys", func() Op { return new(KeepKeys) }, "", 0},
+	KindPut:          {"put", func() Op { return new(Put) }, Written, writes | grows, RingRefusals, Forwarded},
+	KindDelete:       {"delete", func() Op { return new(Delete) }, Deleted, writes, RingRefusals, Forwarded},
+	KindTxn:          {"txn", func() Op { return new(Txn) }, Committed, writes, RingRefusals, Forwarded},
+	KindCheck:        {"check", func() Op { return new(Check) }, "", 0, RingRefusals, Forwarded},
+	KindAcquire:      {"acquire", func() Op { return new(Acquire) }, Granted, grows, RingLocks, Forwarded},
+	KindRenew:        {"renew", func() Op { return new(Renew) }, "", 0, RingRefusals, Forwarded},
+	KindRelease:      {"release", func() Op { return new(Release) }, Released, 0, RingLocks, Forwarded},
+	KindWithdraw:     {"withdraw", func() Op { return new(Withdraw) }, "", 0, RingLocks, NotForwarded},
+	KindRevoke:       {"revoke", func() Op { return new(Revoke) }, Revoked, 0, RingAdministration, Forwarded},
+	KindRequire:      {"require", func() Op { return new(Require) }, Required, 0, RingAdministration, Forwarded},
+	KindTouch:        {"touch", func() Op { return new(Touch) }, Touched, writes, RingRefusals, Forwarded},
+	KindReport:       {"report", func() Op { return new(Report) }, Reported, 0, RingRefusals, Forwarded},
+	KindSeal:         {"seal", func() Op { return new(Seal) }, "", 0, RingRefusals, Forwarded},
+	KindTick:         {"tick", func() Op { return new(Tick) }, "", 0, RingRefusals, NotForwarded},
+	KindConfigure:    {"configure", func() Op { return new(Configure) }, "", 0, RingRefusals, NotForwarded},
+	KindSetMember:    {"set_member", func() Op { return new(SetMember) }, "", 0, RingAdministration, NotForwarded},
+	KindRemoveMember: {"remove_member", func() Op { return new(RemoveMember) }, "", 0, RingAdministration, NotForwarded},
+	KindFoundCluster: {"found", func() Op { return new(FoundCluster) }, "", 0, RingAdministration, NotForwarded},
+	KindStage:        {"stage", func() Op { return new(Stage) }, "", grows, RingRefusals, ForwardedIfMayRestore},
+	KindUnstage:      {"unstage", func() Op { return new(Unstage) }, "", 0, RingRefusals, Forwarded},
+	KindRestore:      {"restore", func() Op { return new(Restore) }, "", 0, RingAdministration, Forwarded},
+	KindAudit:        {"audit", func() Op { return new(Audit) }, "", 0, RingRefusals, NotForwarded},
+	KindChangeAccess: {"change_access", func() Op { return new(ChangeAccess) }, AccessChanged, 0, RingAdministration, Forwarded},
+	KindExpire:       {"expire_credentials", func() Op { return new(ExpireCredentials) }, "", 0, RingAdministration, NotForwarded},
+	KindRenewals:     {"renewals", func() Op { return new(Renewals) }, "", 0, RingRefusals, NotForwarded},
+	KindRaise:        {"raise_level", func() Op { return new(Raise) }, "", 0, RingAdministration, NotForwarded},
+	KindSetPresence:  {"set_presence", func() Op { return new(SetPresence) }, "", 0, RingRefusals, NotForwarded},
+	KindErase:        {"erase", func() Op { return new(Erase) }, Erased, 0, RingAdministration, Forwarded},
+	KindSetPolicy:    {"set_policy", func() Op { return new(SetPolicy) }, PolicySet, 0, RingAdministration, Forwarded},
+	KindNoteUses:     {"note_uses", func() Op { return new(NoteUses) }, "", 0, RingRefusals, Forwarded},
+	KindLogIn:        {"login", func() Op { return new(LogIn) }, "", 0, RingRefusals, Forwarded},
+	KindKeepKeys:     {"keep_keys", func() Op { return new(KeepKeys) }, "", 0, RingRefusals, Forwarded},
 
-	KindAdvanceTokens: {"advance_tokens", func() Op { return new(AdvanceTokens) }, "", 0},
+	KindAdvanceTokens: {"advance_tokens", func() Op { return new(AdvanceTokens) }, "", 0, RingRefusals, NotForwarded},
 }
 
 // String returns the name of the kind in JSON and metrics.
@@ -107,6 +123,14 @@ func (k Kind) String() string {
 // Writes reports whether operations of this kind change keys or fences under a fencing token. A
 // refusal of that token is a late write.
 func (k Kind) Writes() bool { return int(k) < len(kinds) && kinds[k].effects&writes != 0 }
+
+// Forwarding returns the rule for operations of this kind that another member sends to the leader.
+func (k Kind) Forwarding() Forwarding {
+	if int(k) < len(kinds) {
+		return kinds[k].forwarding
+	}
+	return NotForwarded
+}
 
 // Grows reports whether op may need more space permanently. Operations that free space, and those
 // that renew or release a lock, are never refused for lack of it.

@@ -169,7 +169,7 @@ func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
 // setLeasedValue writes or deletes key at the newest revision. The value has no request ID, because
 // that of the acquire is secret.
 func (d *draft) setLeasedValue(key string, data []byte, lock *Lock, a Attributes) {
-	a.Holder, a.Leased = lock.Holder, true
+	a.Holder, a.Leased, a.Origin = lock.Holder, true, d.s.originOf(nil)
 	v := Value{Attributes: d.attributes.Share(a), Data: data, Version: 1, Revision: d.s.revision, Token: lock.Token, WallMs: d.wallMs}
 	old := d.s.Entry(key)
 	if old != nil {

@@ -18,10 +18,14 @@ const (
 	// a Policy, forgotten keys are noted by folder (Forgetting), and there is Erase.
 	// Trees can have schemas (TreePattern).
 	Level2 = 2
+
+	// Level3 lets the leases of consumers give way to other locks (consumers.go).
+	// Values have an Origin. Work that grows with the store continues in later entries (Sweep).
+	Level3 = 3
 )
 
 // KnownLevel returns the highest level that this build knows.
-func KnownLevel() uint64 { return Level2 }
+func KnownLevel() uint64 { return Level3 }
 
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }
@@ -68,6 +72,9 @@ func (op *Raise) apply(b *Batch) Decision {
 	b.s.level = op.Level
 	if b.s.clusterID != "" { // a new store begins at its level, which is no event
 		b.addAdministrationEvent(b.applied(Recorded), nil)
+	}
+	if op.Level >= Level3 {
+		b.serveQueues(consumersPrefix) // some may have waited only for consumers
 	}
 	return b.applied(Recorded)
 }

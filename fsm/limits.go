@@ -82,7 +82,7 @@ const (
 	// maxDropped is how many old records, fences and deleted keys one command may clean up, of
 	// each. Without this limit, the first write after an idle hour could drop a million at once
 	// and delay all others. Cleaning up still catches up, because a command adds only a few. A
-	// tick may clean up more, because nobody waits for its answer.
+	// tick may clean up more, because nobody waits for its answer, see mostDropped.
 	maxDropped       = 64
 	maxDroppedByTick = 10_000
 
@@ -114,3 +114,9 @@ func DefaultSettings() Settings {
 
 // IsEndless reports whether a TTL, or the time that is left of it, belongs to a lock without an end.
 func IsEndless(ms int64) bool { return ms > EndlessTTLMs/2 }
+
+// The names in Decision.Limit on which callers act.
+const (
+	LimitSize          = "size"           // Settings.MaxSize
+	LimitUnchangedKeys = "unchanged_keys" // MaxTxnTreeKeys
+)

@@ -21,30 +21,37 @@ func (s *State) MaxLockBytes(p Policy) int64 {
 	return max(limit, min(minLockBytes, s.settings.MaxSize/16))
 }
 
-// countLockBytes returns what p.LockBytes must be.
-func (s *State) countLockBytes(p Policy) (n int64) {
-	if !p.hasQuota() {
-		return 0
-	}
-	for f := range withPrefix(s.fences, p.Prefix, "") {
+// lockBytesIn returns what the resources in r add to Policy.LockBytes.
+func (s *State) lockBytesIn(r stretch) (n int64) {
+	for _, f := range within(s.fences, r) {
 		n += f.Size()
 	}
-	for resource := range s.Required(p.Prefix, "") {
+	for resource := range within(s.required, r) {
 		n += RequiredSize(resource)
 	}
-	for w := range withPrefix(s.waiters, p.Prefix, "") {
+	for _, w := range within(s.waiters, r) {
 		n += w.Size() + s.leaseKeys.get(w.wait()).pendingSize()
 	}
 	return n
 }
 
-// chargeLocks adds to the LockBytes of all quotas that cover resource.
+// countLocks is countKeys for TaskCountLocks. A stride doesn't end within a queue.
+func (s *State) countLocks(prefix string, rest stretch) string {
+	most := s.stride(TaskCountLocks)
+	r := shorten(shorten(rest, s.fences, most), s.queueLengths.counts, most)
+	p, _ := s.policies.Get(prefix)
+	p.LockBytes += s.lockBytesIn(r)
+	s.policies.Set(prefix, p)
+	return r.to
+}
+
+// chargeLocks adds to the LockBytes of all quotas that cover resource, unless they have yet to count it.
 func (s *State) chargeLocks(resource string, bytes int64) {
 	if bytes == 0 {
 		return
 	}
 	for p := range s.policiesOf(resource) {
-		if p.hasQuota() {
+		if p.hasQuota() && !s.unswept(TaskCountLocks, p.Prefix).contains(resource) {
 			p.LockBytes += bytes
 			s.policies.Set(p.Prefix, p)
 		}

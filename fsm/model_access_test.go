@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -56,7 +57,13 @@ func allows(s principals, who fsm.Who, right fsm.Right, key string) bool {
 }
 
 func (m *model) Principal(name string) *fsm.Principal { return m.principals[name] }
-func (m *model) Credential(id string) *fsm.Credential { return m.credentials[id] }
+
+func (m *model) Credential(id string) *fsm.Credential {
+	if l := m.logins[id]; l != nil {
+		return &l.Credential
+	}
+	return m.credentials[id]
+}
 
 func (m *model) who() fsm.Who {
 	r := m.request
@@ -70,12 +77,19 @@ func needs(op fsm.Op) (all []fsm.Need) {
 		fsm.KindAcquire: fsm.RightLock, fsm.KindRenew: fsm.RightLock, fsm.KindRelease: fsm.RightLock, fsm.KindTouch: fsm.RightLock,
 		fsm.KindReport: fsm.RightLock, fsm.KindRevoke: fsm.RightAdmin, fsm.KindRequire: fsm.RightAdmin,
 		fsm.KindSeal: fsm.RightWrite | fsm.RightLock | fsm.RightAdmin, fsm.KindChangeAccess: fsm.RightAccess,
+		fsm.KindErase: fsm.RightAdmin, fsm.KindSetPolicy: fsm.RightAdmin, fsm.KindRestore: fsm.RightRestore,
 	}
 	if txn, ok := op.(*fsm.Txn); ok {
 		for _, one := range txn.Ops {
 			key, _, _ := conditionOf(one)
 			all = append(all, fsm.Need{Right: rights[one.Kind()], Key: key})
 		}
+		for _, u := range txn.Unchanged {
+			all = append(all, fsm.Need{Right: fsm.RightRead, Key: u.Prefix})
+		}
+	}
+	if p, ok := op.(*fsm.SetPolicy); ok && (p.MaxBytes != fsm.KeepSetting || p.MaxKeys != fsm.KeepSetting) {
+		all = append(all, fsm.Need{Right: fsm.RightAdmin, Key: folderOf(strings.TrimSuffix(p.Prefix, "/"))})
 	}
 	if right := rights[op.Kind()]; right == fsm.RightAccess {
 		all = append(all, fsm.Need{Right: right})
@@ -195,27 +209,27 @@ func (m *model) mayLock(w *fsm.Waiter) bool {
 }
 
 // locksOf returns how many locks a principal holds, and how many it may hold.
-func (m *model) locksOf(principal string) (held, most int64) {
+func (m *model) locksOf(principal, resource string) (held, most int64) {
 	for _, f := range m.fences {
-		if f.Lock != nil && f.Tokens[len(f.Tokens)-1].Principal == principal {
+		if f.Lock != nil && f.Tokens[len(f.Tokens)-1].Principal == principal && m.isConsumer(f.Resource) == m.isConsumer(resource) {
 			held++
 		}
 	}
 	p := m.principals[principal]
-	if principal == "" || p == nil {
+	if principal == "" || p == nil || m.isConsumer(resource) {
 		return 0, 10_000
 	}
 	return held, cmp.Or(p.Limits.Locks, 10_000)
 }
 
-func (m *model) waitsOf(principal string) (waiting, most int64) {
+func (m *model) waitsOf(principal, resource string) (waiting, most int64) {
 	for _, w := range m.waiters {
-		if w.Principal == principal {
+		if w.Principal == principal && m.isConsumer(w.Resource) == m.isConsumer(resource) {
 			waiting++
 		}
 	}
 	p := m.principals[principal]
-	if principal == "" || p == nil {
+	if principal == "" || p == nil || m.isConsumer(resource) {
 		return 0, 1_000
 	}
 	return waiting, cmp.Or(p.Limits.Waiters, 1_000)
@@ -266,6 +280,7 @@ func (m *model) changeAccess(c *fsm.Command, op *fsm.ChangeAccess) fsm.Decision 
 			m.credentials[c.ID] = &c
 		}
 	}
+	m.changeIssuers(op)
 	if op.Control != fsm.SwitchNone {
 		m.header.AccessControl = op.Control == fsm.SwitchOn
 	}
@@ -274,7 +289,7 @@ func (m *model) changeAccess(c *fsm.Command, op *fsm.ChangeAccess) fsm.Decision 
 	m.recordVerdict(op, c.Request, fsm.Record{Verdict: fsm.VerdictApplied})
 	d := fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.AccessChanged, Revision: m.header.Revision}
 	m.administrationEvent(op, fsm.AccessChanged)
-	m.endRevoked()
+	m.startSweep(fsm.TaskEndRevoked, "")
 	return d
 }
 
@@ -293,12 +308,12 @@ func (m *model) administrationEvent(op fsm.Op, code fsm.Code) {
 }
 
 // endRevoked ends leases of principals that are disabled, and waits of those who may not lock.
-func (m *model) endRevoked() {
+func (m *model) endRevoked(inStride func(name string) bool) {
 	if !m.header.AccessControl {
 		return
 	}
 	for _, f := range sorted(m.fences) {
-		if f.Lock == nil {
+		if f.Lock == nil || !inStride(f.Resource) {
 			continue
 		}
 		name := f.Tokens[len(f.Tokens)-1].Principal
@@ -308,7 +323,7 @@ func (m *model) endRevoked() {
 		}
 	}
 	for _, w := range slices.SortedFunc(slices.Values(m.waiters), waiterOrder) {
-		if !m.mayLock(w) {
+		if inStride(nameOf(w.Resource, w.RequestID)) && !m.mayLock(w) {
 			m.header.Revision++
 			m.endWait(w, fsm.WaitOver)
 		}
@@ -321,6 +336,7 @@ func waiterOrder(a, b *fsm.Waiter) int {
 }
 
 func (m *model) expireCredentials(op *fsm.ExpireCredentials) {
+	maps.DeleteFunc(m.logins, func(_ string, l *fsm.Login) bool { return l.Expires <= op.ByMs })
 	var expired []string
 	for id, c := range m.credentials {
 		if c.Expires > 0 && c.Expires <= op.ByMs {

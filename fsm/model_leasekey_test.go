@@ -56,16 +56,20 @@ func (m *model) lockOf(scope, id string) *fsm.Fence {
 	return nil
 }
 
+// wantedBy returns the resources of which an acquire wants one. choice may be nil.
+func wantedBy(resource string, choice *fsm.SlotChoice) (wanted []string) {
+	if choice == nil {
+		return []string{resource}
+	}
+	for slot := range choice.Slots {
+		wanted = append(wanted, fmt.Sprintf("%s%d/", resource, slot))
+	}
+	return wanted
+}
+
 // freeFor returns the resource that a waiter with this place in the order can have, or "".
 func (m *model) freeFor(resource string, choice *fsm.SlotChoice, order uint64) string {
-	wanted := []string{resource}
-	if choice != nil {
-		wanted = nil
-		for slot := range choice.Slots {
-			wanted = append(wanted, fmt.Sprintf("%s%d/", resource, slot))
-		}
-	}
-	for _, one := range wanted {
+	for _, one := range wantedBy(resource, choice) {
 		if m.heldBy(one) == nil && !m.isOvertaking(&fsm.Waiter{Resource: one, Order: order}) {
 			return one
 		}
@@ -92,7 +96,7 @@ func keyUnder(key *fsm.LeaseKey, resource string) string {
 }
 
 // valueRule refuses a value that the store would not write. key may be nil.
-func (m *model) valueRule(key *fsm.LeaseKey, resource string) *fsm.Decision {
+func (m *model) valueRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
 	var d fsm.Decision
 	switch {
 	case key == nil:
@@ -102,7 +106,7 @@ func (m *model) valueRule(key *fsm.LeaseKey, resource string) *fsm.Decision {
 	case int64(len(key.Value)) > m.header.Settings.MaxValue:
 		d = m.refuseLimit(m.header.Settings.MaxValue)
 	default:
-		return nil
+		return m.leasedQuotaRule(key, w, resource)
 	}
 	d.Key = keyUnder(key, resource)
 	return &d
@@ -120,9 +124,21 @@ func (m *model) beginTerms(w *fsm.Waiter, f *fsm.Fence) {
 	}
 	written := keyUnder(key, f.Resource)
 	m.leaseKeys[name] = &fsm.LeaseKey{Wait: key.Wait, Key: written, Replace: key.Replace}
-	m.setValue(&fsm.Command{Request: fsm.Request{Author: w.Principal, Reason: key.Reason}},
-		change{key: written, put: &fsm.Put{Value: key.Value, ContentType: key.ContentType}},
-		tokenOwner{token: f.Lock.Token, holder: w.Holder})
+	m.leasedQuotaRule(key, w, f.Resource) // for m.bare
+	c, put := leasedWrite(key, w, f.Resource)
+	m.setValue(c, put, tokenOwner{token: f.Lock.Token, holder: w.Holder})
+}
+
+// leasedWrite returns the write that a grant of resource to w makes.
+func leasedWrite(key *fsm.LeaseKey, w *fsm.Waiter, resource string) (*fsm.Command, change) {
+	return &fsm.Command{Request: fsm.Request{Author: w.Principal, Reason: key.Reason}},
+		change{key: keyUnder(key, resource), put: &fsm.Put{Value: key.Value, ContentType: key.ContentType}}
+}
+
+func (m *model) leasedQuotaRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
+	clear(m.bare)
+	c, put := leasedWrite(key, w, resource)
+	return m.quotaRule(c, []change{put}, []tokenOwner{{holder: w.Holder}})
 }
 
 // endTerms deletes the key of the lock of f, and retires the token if there is one.
@@ -131,6 +147,7 @@ func (m *model) endTerms(f *fsm.Fence) {
 	key := m.leaseKeys[name]
 	defer delete(m.leaseKeys, name) // the deletion of the key still belongs to the lease
 	delete(m.choices, name)
+	delete(m.absences, name)
 	if key == nil {
 		return
 	}

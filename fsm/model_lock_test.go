@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
@@ -11,10 +12,22 @@ import (
 
 func overlaps(a, b string) bool { return covers(a, b) || covers(b, a) }
 
-// heldBy returns the first lock that overlaps resource, or nil.
+var consumerKey = regexp.MustCompile(`^rollouts/(.*/)?@consumers/.*[^/]$`)
+
+// isConsumer reports whether the rules for the leases of consumers apply to resource.
+func (m *model) isConsumer(resource string) bool {
+	return m.header.Level >= fsm.Level3 && consumerKey.MatchString(resource)
+}
+
+// blocks reports whether a lock or a waiter of one resource keeps an acquire from the wanted one.
+func (m *model) blocks(resource, wanted string) bool {
+	return resource == wanted || overlaps(resource, wanted) && !m.isConsumer(resource)
+}
+
+// heldBy returns the first lock that blocks resource, or nil.
 func (m *model) heldBy(resource string) *fsm.Fence {
 	for _, one := range slices.Sorted(maps.Keys(m.fences)) {
-		if m.fences[one].Lock != nil && overlaps(one, resource) {
+		if m.fences[one].Lock != nil && m.blocks(one, resource) {
 			return m.fences[one]
 		}
 	}
@@ -33,7 +46,7 @@ func (m *model) waiting(resource, id string) *fsm.Waiter {
 // isOvertaking reports whether somebody who joined before w waits for an overlapping resource.
 func (m *model) isOvertaking(w *fsm.Waiter) bool {
 	return slices.ContainsFunc(m.waiters, func(one *fsm.Waiter) bool {
-		return one.Order < w.Order && overlaps(one.Resource, w.Resource)
+		return one.Order < w.Order && m.blocks(one.Resource, w.Resource)
 	})
 }
 
@@ -60,7 +73,7 @@ func (m *model) serveQueues() {
 			continue
 		}
 		i--
-		if !m.mayLock(w) || m.lockLimits(w, 0, false) != nil || m.valueRule(m.leaseKeys[name], resource) != nil {
+		if !m.mayLock(w) || m.lockLimits(w, 0, false, nil) != nil || m.valueRule(m.leaseKeys[name], w, resource) != nil {
 			m.header.Revision++
 			m.endWait(w, fsm.WaitOver)
 			continue
@@ -72,8 +85,9 @@ func (m *model) serveQueues() {
 	}
 }
 
-// lockLimits refuses a lock that would exceed a limit. size is what it adds to the store.
-func (m *model) lockLimits(w *fsm.Waiter, size int64, hasKey bool) *fsm.Decision {
+// lockLimits refuses a lock that would exceed a limit. size is what it adds to the store. quota is
+// the refusal by a quota, or nil.
+func (m *model) lockLimits(w *fsm.Waiter, size int64, hasKey bool, quota *fsm.Decision) *fsm.Decision {
 	var d fsm.Decision
 	most := m.header.Settings.MaxSize
 	limit := most + most/8
@@ -83,13 +97,15 @@ func (m *model) lockLimits(w *fsm.Waiter, size int64, hasKey bool) *fsm.Decision
 	if hasKey {
 		limit = most
 	}
-	switch held, mayHold := m.locksOf(w.Principal); {
+	switch held, mayHold := m.locksOf(w.Principal, w.Resource); {
 	case m.numbersUsedUp():
 		d = m.refuseLimit(fsm.MaxNumber)
 	case w.Order == 0 && w.DeadlineMs > 0 && w.Node != "": // it only joins the queue
-		waits, mayWait := m.waitsOf(w.Principal)
+		waits, mayWait := m.waitsOf(w.Principal, w.Resource)
 		if waits >= mayWait {
 			d = m.refuseLimit(mayWait)
+		} else if quota != nil {
+			return quota
 		} else if m.contentBytes()+size > limit {
 			d = m.refuseLimit(most)
 		} else {
@@ -97,6 +113,8 @@ func (m *model) lockLimits(w *fsm.Waiter, size int64, hasKey bool) *fsm.Decision
 		}
 	case held >= mayHold:
 		d = m.refuseLimit(mayHold)
+	case quota != nil:
+		return quota
 	case size > 0 && m.contentBytes()+size > limit:
 		d = m.refuseLimit(most)
 	default:
@@ -112,6 +130,11 @@ func (m *model) invalid(i fsm.IssuedToken) bool {
 
 // grant gives w the lock of resource.
 func (m *model) grant(w fsm.Waiter, resource string, ifToken uint64) fsm.Decision {
+	for _, one := range slices.Sorted(maps.Keys(m.fences)) {
+		if m.fences[one].Lock != nil && m.isConsumer(one) && covers(resource, one) {
+			m.displace(m.fences[one], "")
+		}
+	}
 	f := m.fences[resource]
 	if f == nil {
 		f = &fsm.Fence{Resource: resource}
@@ -194,7 +217,7 @@ func (m *model) lockHeld(resource string) fsm.Decision {
 		return d
 	}
 	for _, w := range m.waiters {
-		if overlaps(w.Resource, resource) {
+		if m.blocks(w.Resource, resource) {
 			d.Key, d.Holder, d.RemainingMs = w.Resource, w.Holder, w.DeadlineMs-m.header.ClockMs
 			return d
 		}
@@ -207,6 +230,7 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 		if !m.isResend(c, f.Lock.Fingerprint) {
 			return m.refuse(fsm.RequestMismatch)
 		}
+		delete(m.absences, nameOf(op.Resource, c.Request.ID))
 		d := m.leaseDecision(f)
 		d.Outcome, d.Code, d.Revision, d.Continuity = fsm.OutcomeReplayed, fsm.Granted, f.Lock.Revision, f.Lock.Continuity
 		return d
@@ -260,7 +284,11 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	case blocked && op.WaitMs == 0:
 		return m.lockHeld(op.Resource)
 	case blocked:
-		if refusal := cmp.Or(m.valueRule(key, op.Resource), m.lockLimits(w, w.Size()+more, key != nil)); refusal != nil {
+		quota := m.lockQuotaRule(op.Resource, wantedBy(op.Resource, choice)...)
+		if quota == nil && key != nil {
+			quota = m.lockQuotaRule(op.Resource)
+		}
+		if refusal := cmp.Or(m.valueRule(key, w, op.Resource), m.lockLimits(w, w.Size()+more, key != nil, quota)); refusal != nil {
 			return *refusal
 		}
 		m.keepTerms(key, choice)
@@ -287,8 +315,8 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 			}
 		}
 	}
-	limits := m.lockLimits(&fsm.Waiter{Resource: resource, Principal: w.Principal}, size, key != nil)
-	if refusal := cmp.Or(m.valueRule(key, resource), limits); refusal != nil {
+	limits := m.lockLimits(&fsm.Waiter{Resource: resource, Principal: w.Principal}, size, key != nil, m.lockQuotaRule(resource, resource))
+	if refusal := cmp.Or(m.valueRule(key, w, resource), limits); refusal != nil {
 		return *refusal
 	}
 	if key != nil {
@@ -298,15 +326,21 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	}
 	if f := m.fences[resource]; replaces {
 		delete(m.leaseKeys, nameOf(resource, f.Lock.RequestID))
-		m.header.Revision++
-		m.event(fsm.Decision{
-			Outcome: fsm.OutcomeApplied, Code: fsm.Released, Resource: resource, Revision: m.header.Revision, Token: f.Lock.Token, Holder: f.Lock.Holder,
-		})
-		f.Tokens[len(f.Tokens)-1].Released = true
-		m.unlock(f, 10*time.Minute)
+		m.displace(f, "")
 	}
 	m.keepTerms(key, choice)
 	return m.grant(*w, resource, op.IfToken)
+}
+
+// displace releases the lock of f although its holder has not asked for that.
+func (m *model) displace(f *fsm.Fence, reason string) {
+	m.header.Revision++
+	m.event(fsm.Decision{
+		Outcome: fsm.OutcomeApplied, Code: fsm.Released, Resource: f.Resource, Revision: m.header.Revision, Token: f.Lock.Token, Holder: f.Lock.Holder,
+		Reason: reason,
+	})
+	f.Tokens[len(f.Tokens)-1].Released = true
+	m.unlock(f, 10*time.Minute)
 }
 
 func (m *model) waitingDecision(w *fsm.Waiter) fsm.Decision {
@@ -327,10 +361,11 @@ func (m *model) continueWait(c *fsm.Command, op *fsm.Acquire, w *fsm.Waiter) fsm
 		return refusal
 	}
 	key, _ := terms(c, op)
-	if refusal := m.valueRule(key, op.Resource); refusal != nil {
+	if refusal := m.valueRule(key, w, op.Resource); refusal != nil {
 		return *refusal
 	}
 	m.keepTerms(key, nil)
+	delete(m.absences, nameOf(w.Resource, w.RequestID))
 	w.DeadlineMs = m.header.ClockMs + op.WaitMs
 	m.setCaller(c, w)
 	return m.waitingDecision(w)
@@ -384,15 +419,15 @@ func (m *model) renew(c *fsm.Command, op *fsm.Renew) fsm.Decision {
 	return d
 }
 
-// administer does what release, revoke, require and report have in common. It looks for a record
-// before act, and records the request after it.
+// administer does what release, revoke, require, report, erase and policies have in common. It looks for
+// a record before act, and records the request after it.
 func (m *model) administer(c *fsm.Command, act func() fsm.Decision) fsm.Decision {
 	record, code := m.requestRule(c)
 	switch {
 	case code != "":
 		return m.refuseKnown(record, code)
 	case record != nil:
-		d := m.replayRecord(record)
+		d := m.replay(record)
 		if f := m.fences[scopeOf(c.Op)]; f != nil {
 			d.MaxToken, d.Issued = f.MaxToken, f.Issued
 		}
@@ -405,8 +440,8 @@ func (m *model) administer(c *fsm.Command, act func() fsm.Decision) fsm.Decision
 		return d
 	}
 	d.Outcome, d.Code, d.Revision = fsm.OutcomeApplied, codes[c.Op.Kind()], m.header.Revision
-	record = &fsm.Record{Verdict: fsm.VerdictApplied, Token: d.Token, Created: d.Created}
-	if c.Op.Kind() != fsm.KindReport {
+	record = &fsm.Record{Verdict: fsm.VerdictApplied, Token: d.Token, Created: d.Created, Version: d.Version}
+	if slices.Contains([]fsm.Code{fsm.Released, fsm.Revoked, fsm.Required}, d.Code) {
 		record.More = &fsm.RecordMore{Holder: d.Holder}
 	}
 	m.recordVerdict(c.Op, c.Request, *record)
@@ -475,6 +510,9 @@ func (m *model) require(c *fsm.Command, op *fsm.Require) fsm.Decision {
 		}
 		if !m.marks[op.Resource] && len(m.marks) >= 10_000 {
 			return m.refuseLimit(10_000)
+		}
+		if refusal := m.lockQuotaRule(op.Resource); refusal != nil && !m.marks[op.Resource] {
+			return *refusal
 		}
 		m.header.Revision++
 		m.marks[op.Resource] = true

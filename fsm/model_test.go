@@ -20,18 +20,32 @@ type model struct {
 	fences  map[string]*fsm.Fence
 	marks   map[string]bool // required resources
 	members map[string]*fsm.Member
-	bare    bool          // the command at hand only fits if its keys give up their earlier values
-	records []*fsm.Record // oldest first
-	waiters []*fsm.Waiter // in order of joining
+	bare    map[string]bool // keys that must give up their earlier values, so that the write at hand fits
+	records []*fsm.Record   // oldest first
+	waiters []*fsm.Waiter   // in order of joining
 	events  []*fsm.Event
 
 	leaseKeys map[string]*fsm.LeaseKey
 	choices   map[string]*fsm.SlotChoice
+	absences  map[string]*fsm.Absence
+
+	policies    map[string]*fsm.Policy          // without what they count
+	retained    map[string][]*fsm.RetainedValue // oldest first
+	forgettings map[string]fsm.Forgetting
+	erasedIndex uint64
+	sweeps      []fsm.Sweep
+	cleaned     bool // an earlier renewal of the entry at hand has cleaned up
+	parts       []*fsm.Part
+	journal     journal
+	journals    map[uint64]journal // by index, for restores
 
 	caller      string // principal of the command at hand; empty without access control
 	ofLeader    bool   // the command at hand is a release by the leader itself
 	principals  map[string]*fsm.Principal
 	credentials map[string]*fsm.Credential
+	issuers     map[string]*fsm.Issuer
+	logins      map[string]*fsm.Login
+	uses        map[string]*fsm.Use
 }
 
 func newModel(s *fsm.State) *model {
@@ -45,9 +59,18 @@ func newModel(s *fsm.State) *model {
 
 		leaseKeys: map[string]*fsm.LeaseKey{},
 		choices:   map[string]*fsm.SlotChoice{},
+		absences:  map[string]*fsm.Absence{},
+
+		policies:    map[string]*fsm.Policy{},
+		retained:    map[string][]*fsm.RetainedValue{},
+		forgettings: map[string]fsm.Forgetting{},
+		journals:    map[uint64]journal{},
 
 		principals:  map[string]*fsm.Principal{},
 		credentials: map[string]*fsm.Credential{},
+		issuers:     map[string]*fsm.Issuer{},
+		logins:      map[string]*fsm.Login{},
+		uses:        map[string]*fsm.Use{},
 	}
 	for p := range s.Principals() {
 		m.principals[p.Name] = p
@@ -63,35 +86,45 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 		d := fsm.Decision{Op: fsm.KindRenewals, Outcome: fsm.OutcomeApplied, Code: fsm.Renewed}
 		for _, one := range all {
 			d.Each = append(d.Each, m.apply(at, one))
+			m.cleaned = m.header.Level >= fsm.Level3
 		}
+		m.cleaned = false
 		d.Revision = m.header.Revision
 		return d
 	}
-	m.header.Index, m.wallMs, m.request, m.bare = at.Index, c.Stamp.WallMs, c.Request, false
+	m.header.Index, m.wallMs, m.request, m.bare = at.Index, c.Stamp.WallMs, c.Request, map[string]bool{}
 	if c.Stamp.Term == at.Term {
 		m.header.ClockMs = max(m.header.ClockMs, c.Stamp.ClockMs)
 	}
-	m.passTime(c.Op.Kind() == fsm.KindTick)
-	m.forget(c.Op.Kind() == fsm.KindTick)
+	if n := len(m.parts); n > 0 && m.parts[n-1].AtMs+600_000 <= m.header.ClockMs {
+		m.parts = nil
+	}
+	if c.Op.Kind() != fsm.KindAdvanceTokens { // a waiter would get one of the old tokens
+		m.passTime(c.Op.Kind() == fsm.KindTick)
+	}
+	if !m.cleaned {
+		m.forget(m.mostForgotten(c.Op))
+	}
 	d := m.run(c)
 	d.Op, d.Resource, d.RequestID = c.Op.Kind(), cmp.Or(d.Resource, scopeOf(c.Op)), c.Request.ID
 	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence(d.Code) {
 		m.ownEvent(d)
 	}
-	m.bare = false
 	m.serveQueues()
+	m.journals[at.Index] = m.journal
 	return d
 }
 
 // isEvidence reports whether an accepted command with this code is in the evidence log.
 func isEvidence(code fsm.Code) bool {
-	return slices.Contains([]fsm.Code{fsm.Granted, fsm.Released, fsm.Revoked, fsm.Required, fsm.Sealed}, code)
+	return slices.Contains([]fsm.Code{fsm.Granted, fsm.Released, fsm.Revoked, fsm.Required, fsm.Sealed, fsm.PolicySet, fsm.Erased, fsm.Restored}, code)
 }
 
 func (m *model) run(c *fsm.Command) fsm.Decision {
 	if refusal := m.accessRule(c); refusal != nil {
 		return *refusal
 	}
+	code, refusal := fsm.Recorded, (*fsm.Decision)(nil)
 	switch op := c.Op.(type) {
 	case *fsm.Put:
 		return m.write(c, change{put: op, key: op.Key, want: op.If, token: op.Token, sequence: op.Sequence})
@@ -119,6 +152,31 @@ func (m *model) run(c *fsm.Command) fsm.Decision {
 		return m.seal(c, op)
 	case *fsm.ChangeAccess:
 		return m.changeAccess(c, op)
+	case *fsm.SetPolicy:
+		return m.setPolicy(c, op)
+	case *fsm.Erase:
+		return m.erase(c, op)
+	case *fsm.Stage:
+		return m.stage(op)
+	case *fsm.Restore:
+		return m.restore(c, op)
+	case *fsm.Unstage:
+		m.unstage(op.Upload)
+		code = fsm.Unstaged
+	case *fsm.Raise:
+		refusal = m.raiseLevel(op)
+	case *fsm.Audit:
+		code = m.audit(op)
+	case *fsm.AdvanceTokens:
+		m.header.Token = max(m.header.Token, op.Above)
+	case *fsm.SetPresence:
+		m.setPresence(op)
+	case *fsm.LogIn:
+		refusal = m.logIn(op)
+	case *fsm.KeepKeys:
+		m.keepKeys(op)
+	case *fsm.NoteUses:
+		m.noteUses(op)
 	case *fsm.ExpireCredentials:
 		m.expireCredentials(op)
 	case *fsm.Configure:
@@ -137,9 +195,15 @@ func (m *model) run(c *fsm.Command) fsm.Decision {
 			m.header.ClusterID = op.ClusterID
 		}
 	case *fsm.Tick:
-		return fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.Ticked, Revision: m.header.Revision}
+		if code = fsm.Ticked; len(m.sweeps) > 0 {
+			m.advanceSweep(m.sweeps[0])
+		} else if m.header.Level >= fsm.Level3 {
+			m.forget(64) // more than a history has, so TaskCleanUp ends at once
+		}
+	default:
+		panic("the model has no rules for " + op.Kind().String())
 	}
-	return fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.Recorded, Revision: m.header.Revision}
+	return *cmp.Or(refusal, &fsm.Decision{Outcome: fsm.OutcomeApplied, Code: code, Revision: m.header.Revision})
 }
 
 func scopeOf(op fsm.Op) string {
@@ -170,51 +234,46 @@ func scopeOf(op fsm.Op) string {
 		return op.Scope
 	case *fsm.ChangeAccess:
 		return "_access"
+	case *fsm.SetPolicy:
+		return op.Prefix
+	case *fsm.Erase:
+		return op.Key
 	}
 	return ""
 }
 
-// due is a lease or, if it has a waiter, a wait whose time is over.
+// due is a lease, a wait or an absence, with the time at which it ends.
 type due struct {
-	atMs     int64
-	resource string
-	waiter   *fsm.Waiter
+	atMs int64
+	name string // orders those of the same time
+	end  func()
 }
 
-func (d due) request() string {
-	if d.waiter == nil {
-		return ""
+func (m *model) deadlines() (all []due) {
+	for resource, f := range m.fences {
+		if f.Lock != nil {
+			all = append(all, due{f.Lock.DeadlineMs, resource, func() { m.header.Revision++; m.expire(resource) }})
+		}
 	}
-	return d.waiter.RequestID
+	for _, w := range m.waiters {
+		all = append(all, due{w.DeadlineMs, nameOf(w.Resource, w.RequestID), func() { m.header.Revision++; m.endWait(w, fsm.WaitOver) }})
+	}
+	for name, a := range m.absences {
+		all = append(all, due{a.UntilMs, nameOf(name, "absent"), func() { m.giveUp(a) }})
+	}
+	slices.SortFunc(all, func(a, b due) int { return cmp.Or(cmp.Compare(a.atMs, b.atMs), strings.Compare(a.name, b.name)) })
+	return all
 }
 
-// passTime ends leases and waits whose time is over. It looks for the next one after each, because
-// a lease that ends can give a waiter its lock. From level 2 on it ends at most 64, or 1,000 with a tick.
+// passTime ends what is due. It looks for the next one after each, because a lease that ends can give a
+// waiter its lock. From level 2 on it ends at most 64, or 1,000 with a tick.
 func (m *model) passTime(tick bool) {
 	for n := 0; m.header.Level == 1 || n < 64 || tick && n < 1_000; n++ {
-		var all []due
-		for resource, f := range m.fences {
-			if f.Lock != nil && f.Lock.DeadlineMs <= m.header.ClockMs {
-				all = append(all, due{f.Lock.DeadlineMs, resource, nil})
-			}
-		}
-		for _, w := range m.waiters {
-			if w.DeadlineMs <= m.header.ClockMs {
-				all = append(all, due{w.DeadlineMs, w.Resource, w})
-			}
-		}
-		if len(all) == 0 {
+		all := m.deadlines()
+		if len(all) == 0 || all[0].atMs > m.header.ClockMs {
 			return
 		}
-		first := slices.MinFunc(all, func(a, b due) int {
-			return cmp.Or(cmp.Compare(a.atMs, b.atMs), strings.Compare(a.resource, b.resource), strings.Compare(a.request(), b.request()))
-		})
-		m.header.Revision++
-		if first.waiter == nil {
-			m.expire(first.resource)
-		} else {
-			m.endWait(first.waiter, fsm.WaitOver)
-		}
+		all[0].end()
 		m.serveQueues()
 	}
 }
@@ -234,6 +293,7 @@ func (m *model) endWait(w *fsm.Waiter, code fsm.Code) {
 	m.waiters = slices.DeleteFunc(m.waiters, func(one *fsm.Waiter) bool { return one == w })
 	delete(m.leaseKeys, nameOf(w.Resource, w.RequestID))
 	delete(m.choices, nameOf(w.Resource, w.RequestID))
+	delete(m.absences, nameOf(w.Resource, w.RequestID))
 	d := fsm.Decision{
 		Op: fsm.KindAcquire, Outcome: fsm.OutcomeApplied, Code: code, Resource: w.Resource, Revision: m.header.Revision, Holder: w.Holder,
 	}
@@ -244,12 +304,15 @@ func (m *model) endWait(w *fsm.Waiter, code fsm.Code) {
 	}
 }
 
-// forget drops at most 64 old records, fences and deleted keys, or 10,000 with a tick.
-func (m *model) forget(tick bool) {
-	most := 64
-	if tick {
-		most = 10_000
+func (m *model) mostForgotten(op fsm.Op) int {
+	if op.Kind() == fsm.KindTick && m.header.Level < fsm.Level3 {
+		return 10_000
 	}
+	return 64
+}
+
+// forget drops at most so many old records, fences, retained values and deleted keys.
+func (m *model) forget(most int) {
 	for range most {
 		if len(m.records) == 0 {
 			break
@@ -266,6 +329,8 @@ func (m *model) forget(tick bool) {
 		if f := m.forgettable(); f != nil {
 			delete(m.fences, f.Resource)
 		}
+	}
+	for n := 0; n < most && m.expireRetained(); n++ {
 	}
 	for range most {
 		if e := m.oldestDeleted(); e != nil && e.DeletedMs+(24*time.Hour).Milliseconds() <= m.header.ClockMs {
@@ -296,7 +361,7 @@ func (m *model) forgettable() (found *fsm.Fence) {
 
 func (m *model) oldestDeleted() (oldest *fsm.Entry) {
 	for _, e := range sorted(m.entries) {
-		if e.Now.Deleted && (oldest == nil || e.DeletedMs < oldest.DeletedMs) {
+		if e.Now.Deleted && e.DeletedMs != retainedMs && (oldest == nil || e.DeletedMs < oldest.DeletedMs) {
 			oldest = e
 		}
 	}
@@ -304,17 +369,16 @@ func (m *model) oldestDeleted() (oldest *fsm.Entry) {
 }
 
 func (m *model) dropDeleted(e *fsm.Entry) {
+	if m.header.Level >= fsm.Level2 {
+		m.noteForgotten(e)
+	}
 	m.header.Compacted = max(m.header.Compacted, e.Now.Revision)
 	delete(m.entries, e.Key)
 }
 
 // contentBytes returns the size of the store, without deleted keys and request records.
 func (m *model) contentBytes() (n int64) {
-	for _, e := range m.entries {
-		if !e.Now.Deleted {
-			n += e.Size()
-		}
-	}
+	n = m.usage("").Bytes
 	for _, f := range m.fences {
 		n += f.Size()
 	}
@@ -335,7 +399,7 @@ func (m *model) contentBytes() (n int64) {
 
 func (m *model) deletedBytes() (n int64) {
 	for _, e := range m.entries {
-		if e.Now.Deleted {
+		if e.Now.Deleted && e.DeletedMs != retainedMs {
 			n += e.Size()
 		}
 	}
@@ -485,5 +549,5 @@ var codes = map[fsm.Kind]fsm.Code{
 	fsm.KindPut: fsm.Written, fsm.KindDelete: fsm.Deleted, fsm.KindTxn: fsm.Committed, fsm.KindAcquire: fsm.Granted,
 	fsm.KindRelease: fsm.Released, fsm.KindRevoke: fsm.Revoked, fsm.KindRequire: fsm.Required,
 	fsm.KindSeal: fsm.Sealed, fsm.KindTouch: fsm.Touched, fsm.KindReport: fsm.Reported,
-	fsm.KindChangeAccess: fsm.AccessChanged,
+	fsm.KindChangeAccess: fsm.AccessChanged, fsm.KindSetPolicy: fsm.PolicySet, fsm.KindErase: fsm.Erased,
 }

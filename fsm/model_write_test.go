@@ -1,7 +1,6 @@
 package fsm_test
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -203,8 +202,8 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 	if w.sequence > 0 && m.fences[p.resource].Sequence == nil {
 		numbering = 112 + int64(len(w.key))
 	}
-	if w.put != nil && m.tooBig(c, numbering, []change{w}, []tokenOwner{p}) {
-		return m.withTokens(w, m.refuseLimit(m.header.Settings.MaxSize))
+	if refusal := m.growthRule(c, numbering, []change{w}, []tokenOwner{p}); refusal != nil {
+		return m.withTokens(w, *refusal)
 	}
 	m.header.Revision++
 	v, created := m.setValue(c, w, p)
@@ -234,25 +233,30 @@ func (m *model) schema(key string) (revision uint64) {
 	return revision
 }
 
-// tooBig reports whether the store would be too large after the changes, even if the keys lost
-// their earlier values. more is what the command adds besides.
-func (m *model) tooBig(c *fsm.Command, more int64, changes []change, passes []tokenOwner) bool {
-	m.bare = m.wouldGrow(c, more, changes, passes)
-	return m.bare && m.wouldGrow(c, more, changes, passes)
-}
-
-func (m *model) wouldGrow(c *fsm.Command, more int64, changes []change, passes []tokenOwner) bool {
-	before := m.contentBytes()
-	was := maps.Clone(m.entries)
-	for key, e := range was {
-		was[key] = &fsm.Entry{Key: e.Key, CreateRevision: e.CreateRevision, Now: e.Now, Earlier: slices.Clone(e.Earlier), DeletedMs: e.DeletedMs}
+// growthRule refuses changes that exceed a quota or the size of the store, even if the keys lost their
+// earlier values. more is what the command adds besides.
+func (m *model) growthRule(c *fsm.Command, more int64, changes []change, passes []tokenOwner) *fsm.Decision {
+	clear(m.bare)
+	if !slices.ContainsFunc(changes, func(one change) bool { return one.put != nil }) {
+		return nil
 	}
-	for i, one := range changes {
-		m.setValue(c, one, passes[i])
+	if refusal := m.quotaRule(c, changes, passes); refusal != nil {
+		return refusal
 	}
-	after := m.contentBytes() + more
-	m.entries = was
-	return after > before && after > m.header.Settings.MaxSize
+	for _, one := range changes {
+		if e := m.entries[one.key]; e != nil && e.DeletedMs == retainedMs {
+			more += e.Size() // a put gets no credit for the tombstone that it replaces
+		}
+	}
+	for before, after := m.contentBytes(), int64(0); ; {
+		m.trial(c, changes, passes, func() { after = m.contentBytes() + more })
+		if after <= max(before, m.header.Settings.MaxSize) {
+			return nil
+		}
+		if !m.bareUnder("", changes) {
+			return new(m.refuseLimit(m.header.Settings.MaxSize))
+		}
+	}
 }
 
 // dropMostDeleted drops the oldest deleted keys until the others fit into their share.
@@ -311,6 +315,9 @@ func (m *model) report(c *fsm.Command, op *fsm.Report) fsm.Decision {
 		if at >= 0 {
 			f.Points[at] = next
 		} else {
+			if refusal := m.lockQuotaRule(op.Resource); refusal != nil {
+				return *refusal
+			}
 			grown := *f
 			grown.Points = append(slices.Clone(f.Points), next)
 			if m.contentBytes()+grown.Size()-f.Size() > m.header.Settings.MaxSize {
@@ -427,9 +434,15 @@ func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bo
 	if w.put != nil {
 		v.Data, v.ContentType = slices.Clone(w.put.Value), w.put.ContentType
 	}
+	if txn, ok := c.Op.(*fsm.Txn); ok && txn.Rollback {
+		v.Origin = fsm.OriginRollback
+	} else if m.header.Level >= fsm.Level3 {
+		v.Origin = fsm.OriginWrite
+	}
 	for _, key := range m.leaseKeys {
 		v.Leased = v.Leased || !key.Pending && key.Key == w.key
 	}
+	m.journal = m.journal.add(w.key, v)
 	deletedMs := int64(0)
 	if v.Deleted {
 		deletedMs = m.header.ClockMs
@@ -443,11 +456,8 @@ func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bo
 	created := e.Now.Deleted && w.put != nil
 	v.Version = e.Now.Version + 1
 	e.Earlier = append([]*fsm.Value{e.Now}, e.Earlier...)
-	e.Earlier = e.Earlier[:min(int64(len(e.Earlier)), m.header.Settings.History)]
-	if m.bare && !v.Deleted {
-		e.Earlier = nil
-	}
 	e.Now = v
+	m.trimEarlier(e)
 	if created {
 		e.CreateRevision = v.Revision
 	}
@@ -495,9 +505,11 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 		}
 		passes[i] = p
 	}
-	if refusal := m.uselessToken(c, op); refusal != nil {
+	inTrees, refusal := m.uselessToken(c, op)
+	if refusal != nil {
 		return *refusal
 	}
+	passes = append(passes, inTrees...)
 	record, code := m.requestRule(c)
 	switch {
 	case code != "":
@@ -508,6 +520,9 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 		return m.expired()
 	case m.numbersUsedUp():
 		return m.refuseLimit(fsm.MaxNumber)
+	}
+	if refusal := m.unchangedRule(c, op); refusal != nil {
+		return *refusal
 	}
 	for i, one := range op.Ops {
 		key, want, deletes := conditionOf(one)
@@ -524,7 +539,6 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 	}
 	var changes []change
 	var by []tokenOwner
-	puts := false
 	for i, one := range op.Ops {
 		key, _, _ := conditionOf(one)
 		switch one := one.(type) {
@@ -534,13 +548,13 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 				d.Key, d.FailedOp = one.Key, int64(i)
 				return d
 			}
-			changes, by, puts = append(changes, change{put: one, key: key}), append(by, passes[i]), true
+			changes, by = append(changes, change{put: one, key: key}), append(by, passes[i])
 		case *fsm.Delete:
 			changes, by = append(changes, change{key: key}), append(by, passes[i])
 		}
 	}
-	if puts && m.tooBig(c, 0, changes, by) {
-		return m.refuseLimit(m.header.Settings.MaxSize)
+	if refusal := m.growthRule(c, 0, changes, by); refusal != nil {
+		return *refusal
 	}
 	m.header.Revision++
 	versions := make([]uint64, len(op.Ops))
@@ -558,8 +572,9 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 	return fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.Committed, Revision: m.header.Revision, Versions: versions}
 }
 
-// uselessToken refuses a transaction with a token that is valid on none of its keys.
-func (m *model) uselessToken(c *fsm.Command, op *fsm.Txn) *fsm.Decision {
+// uselessToken refuses a transaction with a token that is valid on none of its keys and in none of its
+// trees. It returns the owners of those that are only valid in a tree.
+func (m *model) uselessToken(c *fsm.Command, op *fsm.Txn) (inTrees []tokenOwner, _ *fsm.Decision) {
 	for _, token := range op.Tokens {
 		at, why, passed := 0, fsm.TokenNotIssued, false
 		for i, one := range op.Ops {
@@ -570,14 +585,27 @@ func (m *model) uselessToken(c *fsm.Command, op *fsm.Txn) *fsm.Decision {
 				at, why = i, code
 			}
 		}
+		for _, u := range op.Unchanged {
+			resource := u.Prefix
+			for _, f := range m.fences {
+				if covers(u.Prefix, f.Resource) && slices.ContainsFunc(f.Tokens, func(i fsm.IssuedToken) bool { return i.Token == token }) {
+					resource = f.Resource
+				}
+			}
+			if p, code := m.tokenRule(resource, token); !passed && code == "" {
+				inTrees, passed = append(inTrees, p), true
+			} else if len(op.Ops) == 0 {
+				return nil, new(m.refuseToken(c, resource, token, code))
+			}
+		}
 		if !passed {
 			key, _, _ := conditionOf(op.Ops[at])
 			d := m.refuseToken(c, key, token, why)
 			d.Key, d.FailedOp = key, int64(at)
-			return &d
+			return nil, &d
 		}
 	}
-	return nil
+	return inTrees, nil
 }
 
 func conditionOf(op fsm.Op) (key string, want fsm.Condition, deletes bool) {

@@ -24,8 +24,18 @@ func (p *Policy) isEmpty() bool { return p.RetentionMs == 0 && !p.hasQuota() }
 
 func (p *Policy) hasQuota() bool { return p.MaxBytes > 0 || p.MaxKeys > 0 }
 
-// Policies yields the policies in order of prefix.
-func (t *keyTable) Policies() iter.Seq[Policy] { return withPrefix(t.policies, "", "") }
+// Policies yields the policies in order of prefix. It counts what their sweeps have not reached yet.
+func (s *State) Policies() iter.Seq[Policy] {
+	return func(yield func(Policy) bool) {
+		for p := range withPrefix(s.policies, "", "") {
+			p.Usage = p.Usage.plus(s.usageIn(s.unswept(TaskCountKeys, p.Prefix)))
+			p.LockBytes += s.lockBytesIn(s.unswept(TaskCountLocks, p.Prefix))
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
 
 // policiesOf yields the policies that cover key, the shortest prefix first. The caller may replace them.
 func (t *keyTable) policiesOf(key string) iter.Seq[Policy] {
@@ -90,8 +100,7 @@ func (op *SetPolicy) decode(d *codec.Decoder) {
 
 func (op *SetPolicy) fingerprint(e *codec.Encoder) { op.encode(e) }
 
-// apply works in a full store, because a shorter retention is how that shrinks. It takes time for each key
-// and fence under the prefix.
+// apply works in a full store, because a shorter retention is how that shrinks.
 func (op *SetPolicy) apply(b *Batch) Decision {
 	if known := b.answerFromRecord(); known != nil {
 		return *known
@@ -101,7 +110,7 @@ func (op *SetPolicy) apply(b *Batch) Decision {
 	}
 	p, exists := b.s.policies.Get(op.Prefix)
 	if !exists {
-		p = Policy{Prefix: op.Prefix, Forgotten: b.s.Forgotten(op.Prefix), Usage: b.s.usageUnder(op.Prefix)}
+		p = Policy{Prefix: op.Prefix, Forgotten: b.s.Forgotten(op.Prefix)}
 	}
 	var names []string
 	set := func(name string, field *int64, to int64) {
@@ -115,8 +124,7 @@ func (op *SetPolicy) apply(b *Batch) Decision {
 	if !exists && !p.isEmpty() && b.s.policies.Len() >= MaxPolicies {
 		return *b.refuseLimit("policies", MaxPolicies)
 	}
-	p.LockBytes = b.s.countLockBytes(p)
-	b.s.putPolicy(p)
+	b.putPolicy(p)
 	d := Decision{Op: KindSetPolicy, Outcome: OutcomeApplied, Code: PolicySet, Resource: op.Prefix, Revision: b.nextRevision()}
 	b.recordRequest(Record{Verdict: VerdictApplied, Revision: d.Revision})
 	event := d
@@ -125,19 +133,26 @@ func (op *SetPolicy) apply(b *Batch) Decision {
 	return d
 }
 
-// putPolicy adds, replaces or removes a policy, and moves the expiries that depend on it.
-func (t *keyTable) putPolicy(p Policy) {
-	var before []deadline
-	if old, _ := t.policies.Get(p.Prefix); old.RetentionMs != p.RetentionMs {
-		before = t.expiriesUnder(p.Prefix)
+// putPolicy adds, replaces or removes a policy, and starts or stops the sweeps that follow from that.
+func (d *draft) putPolicy(p Policy) {
+	old, existed := d.s.policies.Get(p.Prefix)
+	if !p.hasQuota() {
+		p.LockBytes = 0
+		d.s.removeSweep(TaskCountLocks, p.Prefix)
 	}
 	if p.isEmpty() {
-		t.policies.Delete(p.Prefix)
+		d.s.policies.Delete(p.Prefix)
+		d.s.removeSweep(TaskCountKeys, p.Prefix)
 	} else {
-		t.policies.Set(p.Prefix, p)
+		d.s.policies.Set(p.Prefix, p)
 	}
-	for _, due := range before {
-		t.expiries.Delete(due)
-		t.expiries.Set(t.expiryOf(t.oldestRetained(due.resource)))
+	if !existed && !p.isEmpty() {
+		d.startSweep(TaskCountKeys, p.Prefix)
+	}
+	if !old.hasQuota() && p.hasQuota() {
+		d.startSweep(TaskCountLocks, p.Prefix)
+	}
+	if old.RetentionMs != p.RetentionMs {
+		d.startSweep(TaskReschedule, p.Prefix)
 	}
 }

@@ -149,23 +149,26 @@ func (d *draft) changeAccess(op *ChangeAccess) *Decision {
 // HasExpired reports whether the credential is void at a time in Unix milliseconds.
 func (c *Credential) HasExpired(atMs int64) bool { return c.Expires != 0 && atMs >= c.Expires }
 
-// endRevoked ends the waits of callers who may not lock any more, and the leases of principals that
-// are disabled. Nobody would end them otherwise. It looks at all of them: a million take a while, but
-// access rarely changes. The tokens of such a lease stay. They count again if the principal does.
-func (d *draft) endRevoked() {
+// endRevoked does a stride of TaskEndRevoked, and returns where it has stopped. It ends the waits of callers
+// who may not lock any more, and the leases of principals that are disabled. Nobody would end them
+// otherwise. Until then, such a waiter gets no lock, and such a lease can be neither renewed nor used.
+// Its tokens stay. They count again if the principal does.
+func (d *draft) endRevoked(rest stretch) string {
 	if !d.s.accessOn {
-		return
+		return rest.to
 	}
+	most := d.s.stride(TaskEndRevoked)
+	r := shorten(shorten(rest, d.s.locked, most), d.s.waiters, most)
 	var waits []*Waiter
-	for w := range d.s.Waiters() {
+	for _, w := range within(d.s.waiters, r) {
 		if !d.mayLock(w) {
 			waits = append(waits, w)
 		}
 	}
 	var ended []string // resources
-	for f := range d.s.Locks("", "") {
-		if p := f.lockToken().Principal; p != "" && !d.s.isEnabled(p) {
-			ended = append(ended, f.Resource)
+	for resource := range within(d.s.locked, r) {
+		if p := d.s.storedFence(resource).lockToken().Principal; p != "" && !d.s.isEnabled(p) {
+			ended = append(ended, resource)
 		}
 	}
 	for _, resource := range ended {
@@ -176,6 +179,7 @@ func (d *draft) endRevoked() {
 		ended = append(ended, w.Resource)
 	}
 	d.serveQueues(ended...)
+	return r.to
 }
 
 // mayLock reports whether w may still have its lock, and write its key.

@@ -345,6 +345,9 @@ func refusalsChangeNothing(h *history, before, after *fsm.State, d fsm.Decision)
 	if d.Outcome != fsm.OutcomeRefused || after.ClockMs() != before.ClockMs() {
 		return
 	}
+	if next, some := before.NextCleanup(); some && next <= before.ClockMs() {
+		return // a shorter retention or a restore has left something to drop
+	}
 	for _, key := range keys {
 		if x, y := before.Entry(key), after.Entry(key); x != y {
 			h.fatalf("a refused command changed %s", key)

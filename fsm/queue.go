@@ -1,11 +1,5 @@
 package fsm
 
-import (
-	"slices"
-
-	"github.com/tidwall/btree"
-)
-
 // Wait names an acquire that waited in a queue.
 type Wait struct{ Resource, RequestID string }
 
@@ -26,8 +20,9 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 		return *b.refuseLimit("waitersTotal", MaxWaitersTotal)
 	}
 	w.Node, w.DeadlineMs = op.Node, b.s.clockMs+op.WaitMs
-	if limits := AccessOf(b.s).LimitsOf(w.Principal); b.s.waitsOf.get(w.Principal) >= limits.Waiters {
-		return *b.refuseLimit("principalWaiters", limits.Waiters)
+	limits := AccessOf(b.s).LimitsOf(w.Principal)
+	if refusal := b.checkUsage(b.s.waitsOf, w, "principalWaiters", limits.Waiters, DefaultPrincipalWaits); refusal != nil {
+		return *refusal
 	}
 	if refusal := b.checkAcquireQuota(op.Resource, op.Slots); refusal != nil {
 		return *refusal
@@ -44,6 +39,9 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	b.s.enqueue(w)
 	b.s.setLeaseKey(key)
 	b.s.slotChoices.set(choice)
+	if b.s.surplusConsumer(op.Resource) != nil { // nothing else may be in its way
+		b.s.queueSweep(TaskServe, "")
+	}
 	return w.decision(ahead, b.s.clockMs)
 }
 
@@ -129,81 +127,6 @@ func (d *draft) endWait(w *Waiter, code Code) Decision {
 func (d *draft) leaveQueue(w *Waiter) {
 	d.s.dequeue(w)
 	d.ended = append(d.ended, Wait{w.Resource, w.RequestID})
-}
-
-// serveQueues grants all locks that are possible after the resources became free, or after waiters
-// for them left. Waiters are served in the order in which they joined, across all queues that
-// overlap them. A waiter who may not have the lock any more leaves the queue, because an acquire
-// would be refused as well. So does one whose lock would exceed a limit, or whose value would be
-// refused.
-func (d *draft) serveQueues(resources ...string) {
-	if d.s.waiters.Len() == 0 {
-		return
-	}
-	heads := btree.NewBTreeGOptions(func(x, y *Waiter) bool { return x.Order < y.Order }, treeOptions)
-	addHeads := func(resource string) {
-		for w := range d.s.overlappingWaiters(resource) {
-			heads.Set(w)
-		}
-	}
-	for _, resource := range resources {
-		addHeads(resource)
-	}
-	blocked := new(btree.Map[string, struct{}]) // resources of waiters that go on waiting
-	for w, more := heads.PopMin(); more; w, more = heads.PopMin() {
-		switch resource := d.s.freeResourceFor(w, blocked); {
-		case resource == "":
-			blocked.Set(w.Resource, struct{}{})
-			continue
-		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKeys.get(w.wait()), w, resource) != nil:
-			d.addEffectEvent(d.endWait(w, WaitOver))
-		default:
-			d.leaveQueue(w)
-			d.addEffectEvent(d.grantLock(w, resource, false))
-			if resource == w.Resource {
-				continue // its lock blocks all that w has blocked
-			}
-		}
-		next := d.s.firstWaiterFrom(w.Resource, 0)
-		follows := next != nil && next.Resource == w.Resource
-		if follows {
-			heads.Set(next)
-		}
-		// w also blocked waiters outside resources. At Level1, the next of its own queue overtakes them.
-		covered := slices.ContainsFunc(resources, func(r string) bool { return Covers(r, w.Resource) })
-		if !covered && (!follows || d.s.level >= Level2) {
-			addHeads(w.Resource)
-		}
-	}
-}
-
-// freeResourceFor returns the resource whose lock w can have now, or "". blocked has the resources of
-// earlier waiters.
-func (s *State) freeResourceFor(w *Waiter, blocked *btree.Map[string, struct{}]) string {
-	if c := s.slotChoices.get(w.wait()); c != nil {
-		return s.freeSlot(c, w.Order)
-	}
-	if overlapsAny(blocked, w.Resource) || s.overlappingLock(w.Resource) != nil {
-		return ""
-	}
-	return w.Resource
-}
-
-// overlapsAny reports whether resource overlaps one of others.
-func overlapsAny(others *btree.Map[string, struct{}], resource string) bool {
-	for r := range covering(resource) {
-		if _, found := others.Get(r); found {
-			return true
-		}
-	}
-	found := false
-	if isPrefix(resource) {
-		others.Ascend(resource, func(r string, _ struct{}) bool {
-			found = Covers(resource, r)
-			return false
-		})
-	}
-	return found
 }
 
 // WaitResult returns the final decision on an acquire that has stopped waiting: the lock if it

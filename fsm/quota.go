@@ -39,22 +39,38 @@ func (e *Entry) usage() Usage {
 	return Usage{}
 }
 
-// usageUnder counts what the keys under prefix use.
-func (t *keyTable) usageUnder(prefix string) (u Usage) {
-	for e := range t.Entries(prefix, "") {
+// usageIn counts what the keys in r use.
+func (t *keyTable) usageIn(r stretch) (u Usage) {
+	for _, e := range within(t.entries, r) {
 		u = u.plus(e.usage())
 	}
-	for r := range t.Retained(prefix) {
-		u = u.plus(historyUsage(r.Size()))
+	for _, e := range within(t.deleted, r) {
+		u = u.plus(e.usage())
+	}
+	for _, values := range within(t.retained, r) {
+		u = u.plus(historyUsage(values.bytes))
 	}
 	return u
 }
 
-// charge adds to the usage of all policies that cover key.
-func (t *keyTable) charge(key string, more Usage) {
-	for p := range t.policiesOf(key) {
-		p.Usage = p.Usage.plus(more)
-		t.policies.Set(p.Prefix, p)
+// countKeys does a stride of TaskCountKeys, and returns where it has stopped. Until the end, the policy's
+// usage is too low. So its quota may let a write pass, but never refuses one that fits.
+func (s *State) countKeys(prefix string, rest stretch) string {
+	most := s.stride(TaskCountKeys)
+	r := shorten(shorten(rest, s.entries, most), s.deleted, most)
+	p, _ := s.policies.Get(prefix)
+	p.Usage = p.Usage.plus(s.usageIn(r))
+	s.policies.Set(prefix, p)
+	return r.to
+}
+
+// charge adds to the usage of all policies that cover key, unless they have yet to count it.
+func (s *State) charge(key string, more Usage) {
+	for p := range s.policiesOf(key) {
+		if !s.unswept(TaskCountKeys, p.Prefix).contains(key) {
+			p.Usage = p.Usage.plus(more)
+			s.policies.Set(p.Prefix, p)
+		}
 	}
 }
 

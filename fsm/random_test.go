@@ -92,7 +92,7 @@ type author struct {
 func start(t failer, c *choices) *fsm.State {
 	t.Helper()
 	h := fsm.New().Header()
-	h.Level = uint64(fsm.Level1 + (*c)[stepBytes-1]%2)
+	h.Level = uint64(fsm.Level1 + (*c)[stepBytes-1]%3)
 	switch c.of(8) {
 	case 6:
 		const margin = 2 * (fsm.MaxLocks + fsm.MaxWaitersTotal)
@@ -136,6 +136,9 @@ func (a *author) next(s *fsm.State, c choices) (entry, bool) {
 	}
 	if s.Level() >= fsm.Level2 {
 		a.extend(s, op, whole)
+	}
+	if s.Level() >= fsm.Level3 {
+		a.moveToRollouts(s, op, whole)
 	}
 	a.at.Index++
 	a.at.Term += uint64(c.of(24) / 23)
@@ -456,7 +459,7 @@ func (a *author) learn(before, after *fsm.State) {
 var everybody = []fsm.Principal{
 	{Name: "root", Grants: []fsm.Grant{{Rights: 1<<9 - 1}}},
 	{Name: "ann", Subjects: []string{"spiffe://ann"}, Grants: []fsm.Grant{{Rights: fsm.RightRead | fsm.RightWrite | fsm.RightLock}, {Prefix: "app/", Rights: fsm.RightAdmin}}},
-	{Name: "bob", Limits: fsm.PrincipalLimits{Locks: 1, Waiters: 1}, Grants: []fsm.Grant{{Prefix: "app/", Rights: fsm.RightWrite | fsm.RightLock}, {Prefix: "app/db/", Rights: fsm.RightAdmin}}},
+	{Name: "bob", Limits: fsm.PrincipalLimits{Locks: 1, Waiters: 1}, Grants: []fsm.Grant{{Prefix: "app/", Rights: fsm.RightWrite | fsm.RightLock}, {Prefix: "app/db/", Rights: fsm.RightAdmin}, {Prefix: "rollouts/", Rights: fsm.RightWrite | fsm.RightLock}}},
 	{Name: "cy", Since: 5, Grants: []fsm.Grant{{Prefix: "app/db/x", Rights: fsm.RightRead | fsm.RightWrite}, {Prefix: "app/y", Rights: fsm.RightLock}}},
 }
 

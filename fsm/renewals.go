@@ -29,7 +29,7 @@ func JoinRenewals(entries [][]byte) []byte {
 }
 
 // Renewals renews many leases with one log entry. It does exactly what its renewals would do one
-// after the other, each with the stamp of the entry. Their decisions are in Decision.Each.
+// after the other, each with the stamp of the entry, but see Batch.cleaned. Their decisions are in Decision.Each.
 type Renewals struct{ Each []Renewal }
 
 // Kind returns KindRenewals.

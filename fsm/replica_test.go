@@ -9,6 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/test/everyop"
 	"github.com/fencekv/fencekv/test/seed"
 )
 
@@ -129,6 +130,9 @@ func decoded(t *rapid.T, decoder *fsm.Decoder, c *fsm.Command) *fsm.Command {
 	if err != nil {
 		t.Fatalf("decode %T: %v", c.Op, err)
 	}
+	if op, ok := d.Op.(*fsm.Restore); ok { // a node reads it from the parts
+		op.Image = c.Op.(*fsm.Restore).Image
+	}
 	return d
 }
 
@@ -138,7 +142,7 @@ func FuzzHistory(f *testing.F) {
 	f.Add(bytes.Repeat([]byte{8, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 4))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) <= 256*stepBytes {
-			agree(t, script(b))
+			agree(t, script(b), everyop.Tally{})
 		}
 	})
 }
@@ -148,6 +152,7 @@ var everyOp = []fsm.Op{
 	&fsm.Raise{Level: fsm.Level2}, &fsm.AdvanceTokens{Above: 7},
 	&fsm.Erase{Key: "a"}, &fsm.SetPolicy{Prefix: "a/", RetentionMs: 1000, MaxBytes: fsm.KeepSetting, MaxKeys: 3},
 	&fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a"}}, Unchanged: []fsm.Unchanged{{Prefix: "b/", Since: 7}}},
+	&fsm.Txn{Resource: "a/", Ops: []fsm.Op{&fsm.Put{Key: "a/b"}}, Unchanged: []fsm.Unchanged{{Prefix: "a/", Since: 7}}, Rollback: true},
 	&fsm.SetPresence{Waits: []fsm.Wait{{Resource: "a", RequestID: "r"}, {Resource: "b/", RequestID: "s"}}, Present: true},
 	&fsm.Put{Key: "a", Value: []byte("v"), Token: 1, Sequence: 1}, &fsm.Delete{Key: "a"},
 	&fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}, &fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a", Schema: 7}, &fsm.Put{Key: "b"}}},

@@ -112,7 +112,7 @@ func (op *Restore) apply(b *Batch) Decision {
 	}
 	if op.TooLarge {
 		b.dropUpload(op.Upload)
-		return *b.refuseLimit("size", b.s.settings.MaxSize)
+		return *b.refuseLimit(LimitSize, b.s.settings.MaxSize)
 	}
 	if op.Image == nil {
 		b.dropUpload(op.Upload)

@@ -189,8 +189,11 @@ func founded(s *fsm.State, id string) *fsm.State {
 	return s
 }
 
-// restoring uploads an image in two parts and restores it.
+// restoring uploads an image in two parts and restores it. It ends another upload first.
 func restoring(s *fsm.State, img *fsm.State, id string, least uint64) (*fsm.State, fsm.Decision) {
+	if parts := s.Staged(); len(parts) > 0 {
+		s, _ = s.Apply(fsm.Position{Index: s.Index() + 1, Term: 99}, fsm.NewCommand(fsm.Request{}, &fsm.Unstage{Upload: parts[0].Upload}))
+	}
 	for n := range uint64(2) {
 		s, _ = s.Apply(fsm.Position{Index: s.Index() + 1, Term: 99}, fsm.NewCommand(fsm.Request{}, &fsm.Stage{Upload: id, Number: n, Data: []byte{byte(n)}}))
 	}
@@ -294,7 +297,7 @@ func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, l
 			}
 		}
 		for f := range s.Fences("", "") {
-			if after.Fence(f.Resource) == nil {
+			if after.Fence(f.Resource) == nil && (s == img || f.KeptUntilMs > s.ClockMs()) {
 				t.Fatalf("fence %+v is gone", f)
 			}
 		}
@@ -326,6 +329,9 @@ func revisionsOf(s *fsm.State) []uint64 {
 		for _, v := range append([]*fsm.Value{e.Now}, e.Earlier...) {
 			all = append(all, v.Revision)
 		}
+	}
+	for r := range s.Retained("") {
+		all = append(all, r.Value.Revision)
 	}
 	for r := range s.Records() {
 		all = append(all, r.Revision)

@@ -39,6 +39,7 @@ type State struct {
 
 	lost   []Span  // see Lost
 	staged []*Part // see Staged
+	sweeps []Sweep // see Sweeps; copies of the state share it, so it never changes in place
 
 	erasedIndex uint64 // see ErasedIndex
 
@@ -196,8 +197,11 @@ func (s *State) Record(scope, id string) *Record {
 }
 
 // NextDeadline returns the time on the cluster clock at which the next lease, wait or upload
-// ends, and whether there is one.
+// ends, and whether there is one. A Sweep is due at once.
 func (s *State) NextDeadline() (int64, bool) {
+	if len(s.sweeps) > 0 {
+		return max(1, s.clockMs), true // in a Head, 0 means never
+	}
 	d, ok := firstDeadline(s)
 	if upload := s.uploadDeadline(); upload != 0 && (!ok || upload < d.atMs) {
 		return upload, true

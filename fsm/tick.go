@@ -2,7 +2,7 @@ package fsm
 
 import "github.com/fencekv/fencekv/fsm/codec"
 
-// Tick moves the cluster clock when there are no other commands.
+// Tick moves the cluster clock when there are no other commands, and continues a Sweep.
 type Tick struct{}
 
 // Kind returns KindTick.
@@ -20,5 +20,8 @@ func (*Tick) decode(*codec.Decoder) {}
 
 func (*Tick) fingerprint(e *codec.Encoder) { e.String("") }
 
-// apply does nothing: Batch.Apply has moved the clock.
-func (op *Tick) apply(b *Batch) Decision { return b.applied(Ticked) }
+// apply only continues a sweep. Batch.Apply has moved the clock.
+func (op *Tick) apply(b *Batch) Decision {
+	b.continueSweeps()
+	return b.applied(Ticked)
+}

@@ -14,12 +14,22 @@ type Txn struct {
 	Ops      []Op     // *Put, *Delete and *Check, each key at most once
 
 	Unchanged []Unchanged // with any of them, Ops may be empty
+
+	// Rollback says that it returns a tree to an earlier revision, and needs Level3. It only sets the Origin
+	// of the values. The fingerprint leaves it out, because the level may rise before a resend.
+	Rollback bool
 }
+
+// rollbackMark follows the operations and conditions of a rollback in the log. No Kind has this number.
+const rollbackMark = 255
 
 // Kind returns KindTxn.
 func (*Txn) Kind() Kind { return KindTxn }
 
 func (op *Txn) traits() traits {
+	if op.Rollback {
+		return byClient(Level3, op.Resource)
+	}
 	if len(op.Unchanged) > 0 {
 		return byClient(Level2, op.Resource)
 	}
@@ -85,12 +95,17 @@ func (op *Txn) encode(e *codec.Encoder) {
 	for _, token := range op.Tokens {
 		e.Uint(token)
 	}
-	e.Uint(uint64(len(op.Ops) + len(op.Unchanged)))
+	var marks []byte
+	if op.Rollback {
+		marks = []byte{rollbackMark}
+	}
+	e.Uint(uint64(len(op.Ops) + len(op.Unchanged) + len(marks)))
 	for _, one := range op.Ops {
 		e.Byte(byte(one.Kind()))
 		one.encode(e)
 	}
 	encodeUnchanged(e, op.Unchanged)
+	e.Bytes = append(e.Bytes, marks...)
 }
 
 func (op *Txn) decode(d *codec.Decoder) {
@@ -98,7 +113,7 @@ func (op *Txn) decode(d *codec.Decoder) {
 	for range d.Count(maxBlob) {
 		op.Tokens = append(op.Tokens, d.Uint())
 	}
-	for n := d.Count(maxBlob); len(op.Ops)+len(op.Unchanged) < n && d.Err() == nil; {
+	for left := d.Count(maxBlob); left > 0 && d.Err() == nil; left-- {
 		switch kind := Kind(d.Byte()); kind {
 		case KindPut, KindDelete, KindCheck:
 			one := kinds[kind].empty()
@@ -106,6 +121,10 @@ func (op *Txn) decode(d *codec.Decoder) {
 			op.Ops = append(op.Ops, one)
 		case unchangedMark:
 			op.Unchanged = append(op.Unchanged, Unchanged{Prefix: d.String(maxBlob), Since: d.Uint()})
+		case rollbackMark:
+			if op.Rollback = true; left > 1 {
+				d.Fail(codec.ErrCanonical)
+			}
 		default:
 			d.Fail(fmt.Errorf("a transaction cannot hold kind %d", kind))
 		}

@@ -54,7 +54,7 @@ func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 		}
 		for e := range d.s.Entries(u.Prefix, "") {
 			if keys++; keys > MaxTxnTreeKeys {
-				return d.refuseLimit("unchanged_keys", MaxTxnTreeKeys)
+				return d.refuseLimit(LimitUnchangedKeys, MaxTxnTreeKeys)
 			}
 			newest = max(newest, e.Now.Revision)
 		}

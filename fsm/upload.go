@@ -80,7 +80,7 @@ func (op *Stage) apply(b *Batch) Decision {
 		size += int64(len(p.Data))
 	}
 	if size > b.s.ImageLimit() {
-		return *b.refuseLimit("size", b.s.settings.MaxSize)
+		return *b.refuseLimit(LimitSize, b.s.settings.MaxSize)
 	}
 	// Clip makes append copy the slice, because other states share its array.
 	b.s.staged = append(slices.Clip(parts), &Part{Upload: op.Upload, Number: n, AtMs: b.s.clockMs, Data: op.Data})

@@ -14,7 +14,7 @@ type waiterTable struct {
 	waiters      *btree.Map[string, *Waiter] // by recordKey
 	queues       *btree.BTreeG[*Waiter]      // by resource and, within it, Waiter.Order
 	queueLengths tally                       // by resource
-	waitsOf      tally                       // by principal; without access control there is none
+	waitsOf      usage
 
 	waiterBytes int64
 }
@@ -24,7 +24,7 @@ func newWaiterTable() waiterTable {
 		waiters:      new(btree.Map[string, *Waiter]),
 		queues:       btree.NewBTreeGOptions(queuedBefore, treeOptions),
 		queueLengths: newTally(),
-		waitsOf:      newTally(),
+		waitsOf:      newUsage(),
 	}
 }
 
@@ -82,10 +82,11 @@ func (t *waiterTable) overlappingWaiters(resource string) iter.Seq[*Waiter] {
 	}
 }
 
-// firstWaiterFor returns the waiter that joined first of all that overlap resource, or nil.
-func (t *waiterTable) firstWaiterFor(resource string) (first *Waiter) {
-	for w := range t.overlappingWaiters(resource) {
-		if first == nil || w.Order < first.Order {
+// firstWaiterFor returns the waiter that joined first of all that overlap resource and don't give way to
+// it, or nil.
+func (s *State) firstWaiterFor(resource string) (first *Waiter) {
+	for w := range s.overlappingWaiters(resource) {
+		if (first == nil || w.Order < first.Order) && !s.givesWay(w.Resource, resource) {
 			first = w
 		}
 	}
@@ -118,7 +119,5 @@ func (t *waiterTable) removeWaiter(w *Waiter) {
 
 func (t *waiterTable) countWaiter(w *Waiter, change int64) {
 	t.queueLengths.add(w.Resource, change)
-	if w.Principal != "" {
-		t.waitsOf.add(w.Principal, change)
-	}
+	t.waitsOf.add(w.Principal, w.Resource, change)
 }

@@ -183,6 +183,7 @@ func (b *Batch) nextEntry(op Op, owner tokenOwner) *Entry {
 		key = b.key[:len(key)] // to keep these bytes only once
 	}
 	a := Attributes{Holder: owner.holder, Author: b.cmd.Request.Author, Reason: b.cmd.Request.Reason}
+	a.Origin = b.s.originOf(b.cmd.Op)
 	a.Leased = owner.token != 0 && b.s.LeaseOfKey(key) != nil
 	if put, ok := op.(*Put); ok {
 		v.Data, a.ContentType = put.Value, put.ContentType

@@ -7,57 +7,61 @@ import (
 	"unicode/utf8"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/keys"
+	"github.com/fencekv/fencekv/httpapi/internal/locks"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/admit"
 	"github.com/fencekv/fencekv/schema"
 )
 
 // This file is the shortcut for compact calls that succeed. It needs no goroutine, timer, header or
-// JSON, and never words a refusal. A call that Handler.admit refuses, or that has to wait, continues
-// in the code for HTTP.
+// JSON, and never words a refusal. A call that is not admitted, or that has to wait, continues in
+// the code for HTTP.
 
 // startCompact starts a call. It returns false if the call must begin again as an HTTP request.
 // Then nothing was counted for it.
 func (c *linkCall) startCompact(compact *link.Call) bool {
-	h, call := c.conn.h, &c.call
+	h, own := c.conn.h, &c.call
 	c.op, c.start = compact.Op, time.Now()
-	*call = h.newCall(c.conn.requests[c.op])
-	call.route, call.arg, call.requestID = call.URL.Path, compact.Key, compact.RequestID
+	*own = h.newCall(c.conn.requests[c.op])
+	own.Route, own.Traits, own.Arg, own.RequestID = own.URL.Path, h.links.routes[c.op].traits, compact.Key, compact.RequestID
 	var err error
-	if call.needs, err = h.links.routes[c.op].needs(call); err != nil {
+	if own.Needs, err = h.links.routes[c.op].needs(own); err != nil {
 		return false
 	}
 	var op fsm.Op
 	if c.op != link.Get {
-		if op = c.operation(compact); op == nil || !isReason(compact.Reason) {
+		if op = c.operation(compact); op == nil || !call.IsReason(compact.Reason) {
 			return false
 		}
 	}
 	c.counted.Store(true)
-	delay, err := h.admit(call, h.access.requireAtOnce)
-	if !call.ticket.Entered() {
+	delay, err := h.access.Admit(own, h.access.RequireAtOnce)
+	if !own.Ticket.Entered() {
 		c.release()
 		return false
 	}
 	if op != nil {
-		c.command = fsm.NewCommand(call.newRequest(compact.Base, compact.HasBase, compact.Reason), op)
+		c.command = fsm.NewCommand(own.NewRequest(compact.Base, compact.HasBase, compact.Reason), op)
 	}
 	if err == nil {
-		err = call.ticket.HoldBody(int64(len(compact.Value)))
+		err = own.Ticket.HoldBody(int64(len(compact.Value)))
 	}
 	switch {
 	case err != nil:
 		c.fail(err)
 	case compact.Stale:
-		c.state, c.ageMs = h.states.stale()
+		c.state, c.ageMs = h.states.Stale()
 		c.conn.addFinished(c)
 	case c.op == link.Get:
-		c.pending = h.node.StartRead(c.start.Add(readTimeout), c.setState)
+		c.pending = h.node.StartRead(c.start.Add(call.ReadTimeout), c.setState)
 	case delay > 0 || schema.Concerns(h.node, c.command.Op):
 		c.proposeAfter(delay)
 	default:
-		c.pending = h.node.StartPropose(c.start.Add(proposeTimeout), c.command, c.setDecision)
+		c.pending = h.node.StartPropose(c.start.Add(call.ProposeTimeout), c.command, c.setDecision)
 	}
 	return true
 }
@@ -71,7 +75,7 @@ func (c *linkCall) operation(compact *link.Call) (op fsm.Op) {
 	}
 	condition := fsm.Condition{Exists: compact.If == link.IfExists, Absent: compact.If == link.IfAbsent}
 	if compact.If == link.IfRevision {
-		condition = ifRevision(compact.Revision)
+		condition = call.IfRevision(compact.Revision)
 	}
 	switch c.op {
 	case link.Put:
@@ -79,17 +83,17 @@ func (c *linkCall) operation(compact *link.Call) (op fsm.Op) {
 			return nil
 		}
 		put := &fsm.Put{Key: compact.Key, Value: compact.Value, If: condition, Token: compact.Token, Sequence: compact.Sequence}
-		put.ContentType, err = storedType(compact.ContentType, compact.ContentType != "")
+		put.ContentType, err = call.StoredType(compact.ContentType, compact.ContentType != "")
 		op = put
 	case link.Delete:
 		return &fsm.Delete{Key: compact.Key, If: condition, Token: compact.Token, Sequence: compact.Sequence}
 	case link.Acquire:
 		body := compact.Acquire()
-		op, err = c.conn.h.acquire(compact.Key, &body)
+		op, err = c.conn.h.locks.Acquire(compact.Key, &body)
 	case link.Renew:
-		op, err = renew(compact.Key, &wire.Renew{LeaseID: compact.LeaseID})
+		op, err = locks.Renew(compact.Key, &wire.Renew{LeaseID: compact.LeaseID})
 	case link.Release:
-		op, err = release(compact.Key, &wire.Release{LeaseID: compact.LeaseID})
+		op, err = locks.Release(compact.Key, &wire.Release{LeaseID: compact.LeaseID})
 	}
 	if err != nil {
 		return nil
@@ -104,7 +108,7 @@ func (c *linkCall) setState(state *fsm.State, err error) {
 
 func (c *linkCall) setDecision(d *fsm.Decision, err error) {
 	if c.decision = d; err != nil {
-		c.err = withOutcome(err)
+		c.err = problem.WithOutcome(err)
 	}
 	c.conn.addFinished(c)
 }
@@ -129,15 +133,15 @@ func (c *linkCall) finishCompact() (result link.Result, ok bool) {
 }
 
 func (c *linkCall) readResult(r *link.Result) bool {
-	h, key := c.conn.h, c.call.arg
+	h, key := c.conn.h, c.call.Arg
 	entry := c.state.Entry(key)
-	if h.access.check(&c.call, fsm.AccessOf(c.state)) != nil || entry == nil || entry.Now.Deleted || len(entry.Now.Data) > link.MaxValue {
-		c.continueInHTTP(func(w http.ResponseWriter, call *call) error {
-			state, read, err := h.states.describe(w, call, c.state, c.ageMs)
+	if h.access.Check(&c.call, fsm.AccessOf(c.state)) != nil || entry == nil || entry.Now.Deleted || len(entry.Now.Data) > link.MaxValue {
+		c.continueInHTTP(func(w http.ResponseWriter, own *call.Call) error {
+			state, read, err := h.states.Describe(w, own, c.state, c.ageMs)
 			if err != nil {
 				return err
 			}
-			return call.sendKey(w, keyQuery{key: key}, state, read)
+			return keys.SendCurrent(w, own, key, state, read)
 		})
 		return false
 	}
@@ -158,12 +162,12 @@ func (c *linkCall) changeResult(r *link.Result) bool {
 		c.proposeAfter(0)
 		return false
 	case d.Outcome != fsm.OutcomeApplied:
-		own := *d // sendDecision changes it
-		c.continueInHTTP(func(w http.ResponseWriter, call *call) error { return answers.sendDecision(w, call, &own) })
+		decision := *d // SendDecision changes it
+		c.continueInHTTP(func(w http.ResponseWriter, own *call.Call) error { return answers.SendDecision(w, own, &decision) })
 		return false
 	}
-	answers.audit.addDecision(&c.call, d)
-	answers.metrics.decisions.count(d)
+	answers.Audit.AddDecision(&c.call, d)
+	answers.Metrics.Decisions.Count(d)
 	*r = link.Result{
 		Created: d.Created, Continuity: d.Continuity, Revision: d.Revision, Version: d.Version, Token: d.Token, MaxToken: d.MaxToken,
 		ClockMs: d.ClockMs, WallMs: d.WallMs, TTLMs: d.TTLMs, RemainingMs: d.RemainingMs, Holder: d.Holder, LeaseID: d.LeaseID,
@@ -176,32 +180,32 @@ func (c *linkCall) changeResult(r *link.Result) bool {
 
 // proposeAfter continues a change that must wait for its principal's rate, or for a schema.
 func (c *linkCall) proposeAfter(delay time.Duration) {
-	c.continueInHTTP(func(w http.ResponseWriter, call *call) error {
-		if err := admit.Sleep(call.Context(), delay); err != nil {
+	c.continueInHTTP(func(w http.ResponseWriter, own *call.Call) error {
+		if err := admit.Sleep(own.Context(), delay); err != nil {
 			return err
 		}
-		return c.conn.h.propose(w, call, c.command)
+		return c.conn.h.submitter.Propose(w, own, c.command)
 	})
 }
 
 func (c *linkCall) fail(err error) {
-	c.continueInHTTP(func(http.ResponseWriter, *call) error { return err })
+	c.continueInHTTP(func(http.ResponseWriter, *call.Call) error { return err })
 }
 
 // continueInHTTP lets serve answer a call that is counted already.
-func (c *linkCall) continueInHTTP(serve handler) {
+func (c *linkCall) continueInHTTP(serve call.Handler) {
 	c.respond(0, func(ctx context.Context, w *linkResponse) {
 		defer c.release()
-		answers, call := c.conn.h.answers, &c.call
-		call.Request = call.WithContext(ctx)
-		answers.setCommonHeaders(w, call.Method)
-		answers.endCall(w, call, call.Method, c.start, serve(w, call))
+		answers, own := c.conn.h.answers, &c.call
+		own.Request = own.WithContext(ctx)
+		answers.SetCommonHeaders(w, own.Method)
+		answers.EndCall(w, own, own.Method, c.start, serve(w, own))
 	})
 }
 
 func (c *linkCall) release() {
 	if c.counted.Swap(false) {
-		c.call.release()
+		c.call.Release()
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/internal/memory"
 )
 
@@ -66,6 +67,9 @@ type Config struct {
 	// their flags. Default: there are none.
 	CertificateEnds map[string]func() time.Time
 
+	// Metrics are served in addition to those of the node and the handler. Default: none.
+	Metrics []prometheus.Collector
+
 	// AuditLog takes the lines of the audit log. Default: there is none.
 	AuditLog AuditLog
 
@@ -114,13 +118,6 @@ type Config struct {
 	MaxFailures int64
 }
 
-const (
-	proposeTimeout = 10 * time.Second // for a decision, without the time an acquire waits for its lock
-	readTimeout    = 10 * time.Second // for a linearizable read
-	memberTimeout  = time.Minute      // for a change of members
-	restoreTimeout = 15 * time.Minute // for a restore, including the upload
-)
-
 func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
@@ -141,7 +138,7 @@ func (c Config) withDefaults() Config {
 		c.MaxWaiters = 16_384
 	}
 	if c.MaxBodies == 0 {
-		c.MaxBodies = max(memory.Share(256<<20, 8), 2*maxTxnBody)
+		c.MaxBodies = max(memory.Share(256<<20, 8), 2*call.MaxTxnBody)
 	}
 	if c.MaxAnswers == 0 {
 		c.MaxAnswers = memory.Share(64<<20, 32)
@@ -158,7 +155,7 @@ func (c Config) withDefaults() Config {
 func (c Config) limits() admit.Limits {
 	return admit.Limits{
 		Requests: c.MaxRequests, Waiters: c.MaxWaiters, Failures: c.MaxFailures,
-		Bodies: c.MaxBodies, SmallBody: firstBodyPart, Answers: c.MaxAnswers, Lists: c.MaxLists,
+		Bodies: c.MaxBodies, SmallBody: call.FirstBodyPart, Answers: c.MaxAnswers, Lists: c.MaxLists,
 	}
 }
 
@@ -168,8 +165,15 @@ func (c Config) validate() error {
 		return errors.New("Node is required")
 	case c.BodyTimeout < 0 || min(c.MaxRequests, c.MaxWaiters, c.MaxAnswers, c.MaxLists, c.MaxFailures) < 0:
 		return errors.New("a limit is negative")
-	case c.MaxBodies <= int64(maxTxnBody): // one more byte shows the end
-		return fmt.Errorf("MaxBodies %d is less than one transaction needs, %d", c.MaxBodies, maxTxnBody)
+	case c.MaxBodies <= int64(call.MaxTxnBody): // one more byte shows the end
+		return fmt.Errorf("MaxBodies %d is less than one transaction needs, %d", c.MaxBodies, call.MaxTxnBody)
 	}
 	return nil
+}
+
+// AuditLog takes the lines of the audit log. Its methods must not wait, because requests do.
+type AuditLog interface {
+	Change(line []byte)  // somebody changed access or members, revoked a lock, or restored a backup
+	Refusal(line []byte) // somebody was refused with 401 or 403
+	Dropped() uint64     // number of lines that are missing
 }

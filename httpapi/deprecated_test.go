@@ -7,7 +7,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// If this fails, a program for the release 0fc8240 is refused, or misses a field.
+// If this fails, a program for release 0.1.0 is refused, or misses a field.
 func TestDeprecatedRequestsAndFields(t *testing.T) {
 	s := newSite(t)
 	contains := func(a *answer, parts ...string) {

@@ -45,7 +45,7 @@ func (h *Handler) Endpoints() map[string][]string {
 }
 
 // CaughtUp reports whether the node has had the newest state since its handler was made.
-func (h *Handler) CaughtUp() bool { return h.access.caughtUp.Load() }
+func (h *Handler) CaughtUp() bool { return !h.access.HasJustStarted() }
 
 // Requests returns the number of requests that are being handled.
 func (h *Handler) Requests() int { return int(h.gate.Usage().Requests) }

@@ -322,6 +322,25 @@ func TestWaitOutlastsServerTimeouts(t *testing.T) {
 	})
 }
 
+// If this fails, a node can't stop while somebody waits there for a lock.
+func TestDrainEndsWaitForLock(t *testing.T) {
+	for _, at := range []string{"leader", "follower"} {
+		synctest.Test(t, func(t *testing.T) {
+			leader, h := pairInMemory(t, time.Minute)
+			if at == "leader" {
+				h = leader
+			}
+			leader.do("POST", "/v1/acquire/k", goodAcquire+"}").is(201, wire.Applied)
+			time.AfterFunc(time.Second, h.handler.Drain)
+			start := time.Now()
+			h.send(t.Context(), "POST", "/v1/acquire/k", `{"holder":"B","ttlMs":10000,"waitMs":60000}`, "Idempotency-Key: b").is(504, wire.Unknown)
+			if took := time.Since(start); took < time.Second || took > 2*time.Second {
+				t.Errorf("the wait at the %s ended after %s, and the node began to stop after 1s", at, took)
+			}
+		})
+	}
+}
+
 // If this fails, a slow change of members is canceled as if its caller had hung up.
 func TestSlowChangeOutlastsServerTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

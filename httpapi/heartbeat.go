@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -17,7 +18,7 @@ import (
 // a newline in each interval. The real response follows in that body, with its status and headers.
 //
 // Interim responses would be simpler, but nginx takes them for the final one.
-func (h *Handler) serveWithHeartbeat(w http.ResponseWriter, c *call, e *endpoint, interval time.Duration) {
+func (h *Handler) serveWithHeartbeat(w http.ResponseWriter, c *call.Call, e *endpoint, interval time.Duration) {
 	upload := &countedBody{ReadCloser: c.Body, left: c.ContentLength}
 	upload.complete.Store(c.ContentLength == 0)
 	c.Body = upload
@@ -63,7 +64,7 @@ func (w *heartbeatWriter) beat() {
 	if !w.beaten {
 		w.beaten = true
 		header := w.to.Header()
-		header[wire.HeaderOutcome] = outcomes[wire.Unknown]
+		header[wire.HeaderOutcome] = call.Outcomes[wire.Unknown]
 		header.Set("Content-Type", wire.TypeHTTP)
 		header.Set("X-Accel-Buffering", "no") // nginx would collect the heartbeats
 		w.to.WriteHeader(http.StatusAccepted)

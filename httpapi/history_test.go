@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -169,6 +170,32 @@ func TestHistoryMarksRollbacks(t *testing.T) {
 	page, _ := s.changes()
 	equal(t, "reason", fmt.Sprintf("rollback to revision %d: oops", good), page.Changes[0].Reason)
 	equal(t, "marks", []bool{true, false}, []bool{page.Changes[0].Rollback, page.Changes[1].Rollback})
+}
+
+// If this fails, a reason that somebody chose blocks the rollback of a change, or a rollback from before an
+// upgrade is no longer known as one.
+func TestReasonMakesNoRollback(t *testing.T) {
+	s := newSiteAtLevel2(t)
+	const reason = "Change-Reason: rollback to revision 5 of the chart"
+	s.commit("a=1")
+	s.commit("a=2")
+	s.do("POST", "/v1/rollback/app/", `{}`).is(200, wire.Applied)
+	s.node.do(t, &fsm.Raise{Level: fsm.Level3})
+	s.commit("a=3", reason)
+	s.do("POST", "/v1/rollback/app/", `{}`).is(200, wire.Applied)
+	s.do("PUT", "/v1/kv/app/b", "1", reason).is(201, wire.Applied)
+	s.do("POST", "/v1/acquire/app/w", `{"holder":"A","ttlMs":1000,"key":"app/w","value":"up"}`, reason).is(201, wire.Applied)
+	for _, phase := range []string{wire.PhaseRolling, wire.PhaseRolledBack} {
+		s.do("POST", "/v1/txn", fmt.Sprintf(`{"resource":"app/","ops":[{"op":"put","key":"app/b","value":%q},{"op":"put","key":%q,"value":%q}]}`,
+			phase, rollouts.RecordKey("app/"), (&rollouts.Record{Phase: phase}).Encode())).is(200, wire.Applied)
+	}
+
+	page, _ := s.changes()
+	var marks []bool
+	for _, change := range slices.Backward(page.Changes) {
+		marks = append(marks, change.Rollback)
+	}
+	equal(t, "marks, the oldest first", []bool{false, false, true, false, true, false, false, false, true}, marks)
 }
 
 // If this fails, a rollback says that the tree is as it was, although a key has appeared meanwhile.

@@ -14,6 +14,8 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
@@ -34,7 +36,7 @@ type linkCall struct {
 
 	// Only for the shortcut. They pass from goroutine to goroutine with the call.
 	op       link.Op
-	call     call
+	call     call.Call
 	counted  atomic.Bool // in the limits of the node, until release
 	start    time.Time
 	command  *fsm.Command
@@ -81,10 +83,10 @@ func (c *linkCall) startRequest(head link.Request, body []byte) {
 		}
 		if err != nil || !link.Carries(target.EscapedPath()) {
 			c.conn.noise.Add(1)
-			h.answers.setCommonHeaders(w, r.Method)
+			h.answers.SetCommonHeaders(w, r.Method)
 			refused := h.newCall(r)
-			defer refused.release()
-			h.answers.refuse(w, &refused, &problem{code: wire.CodeRouteNotFound, detail: "a link does not carry this route. Use plain HTTP"})
+			defer refused.Release()
+			h.answers.Refuse(w, &refused, &problem.Problem{Code: wire.CodeRouteNotFound, Detail: "a link does not carry this route. Use plain HTTP"})
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -96,7 +98,7 @@ func (c *linkCall) startRequest(head link.Request, body []byte) {
 func (c *linkCall) respond(length int64, serve func(context.Context, *linkResponse)) {
 	l, now := c.conn, time.Now()
 	w := &linkResponse{call: c, header: http.Header{}, stream: link.NewStream(l.frames, c.id, length)}
-	w.stream.ReadDeadline, w.stream.WriteDeadline = now.Add(requestTimeout), now.Add(answerTimeout)
+	w.stream.ReadDeadline, w.stream.WriteDeadline = now.Add(call.RequestTimeout), now.Add(call.AnswerTimeout)
 	ctx, stop := context.WithCancel(l.upgrade.Context())
 	l.mu.Lock()
 	c.stream, c.stop = w.stream, stop
@@ -124,7 +126,7 @@ func (c *linkCall) logPanic(p any) {
 }
 
 // linkResponse is the http.ResponseWriter of a call on a link. Like net/http, it keeps a short answer
-// until it is flushed. So a stranger who doesn't read can't block a handler before call.finish counts it.
+// until it is flushed. So a stranger who doesn't read can't block a handler before Call.Finish counts it.
 type linkResponse struct {
 	call    *linkCall
 	stream  *link.Stream
@@ -155,7 +157,7 @@ func (w *linkResponse) WriteHeader(status int) {
 }
 
 func (w *linkResponse) Write(p []byte) (n int, err error) {
-	if w.WriteHeader(http.StatusOK); w.head != nil && len(w.short)+len(p) <= bufferedByServer {
+	if w.WriteHeader(http.StatusOK); w.head != nil && len(w.short)+len(p) <= call.BufferedByServer {
 		w.short = append(w.short, p...)
 		return len(p), nil
 	}

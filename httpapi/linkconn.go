@@ -10,8 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // lingerTime is how long a closing link waits for its client to hang up, after the last answer. If
@@ -207,7 +208,7 @@ func (l *linkConn) wakeAnswerLoop() {
 
 // answerLoop answers compact calls, until the link is closing and has no calls.
 func (l *linkConn) answerLoop() {
-	idle := time.NewTicker(idleTimeout)
+	idle := time.NewTicker(call.IdleTimeout)
 	defer idle.Stop()
 	var batch []*linkCall
 	var payload []byte
@@ -229,7 +230,7 @@ func (l *linkConn) answerLoop() {
 		}
 		l.queueNode(false)
 		for _, c := range batch {
-			if time.Since(c.start) > answerTimeout {
+			if time.Since(c.start) > call.AnswerTimeout {
 				l.frames.Close() // the client reads too slowly, and its calls keep others out
 			}
 			if result, ok := c.finishCompact(); ok {

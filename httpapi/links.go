@@ -9,9 +9,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/answer"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/admit"
 )
 
 // links turns connections into links, and ends them when the node stops. net/http forgets a
@@ -26,6 +29,7 @@ type links struct {
 
 // compactRoute is what a compact call shares with its HTTP endpoint.
 type compactRoute struct {
+	traits   call.Traits
 	needs    needs
 	duration prometheus.Observer
 }
@@ -33,7 +37,7 @@ type compactRoute struct {
 func newLinks(h *Handler) *links {
 	l := &links{handler: h}
 	l.closed, l.close = context.WithCancel(context.Background())
-	h.metrics.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	h.metrics.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "fencekv_links", Help: "Connections over which a Go client sends many calls at once.",
 	}, func() float64 { return float64(h.gate.Usage().Links) }))
 	return l
@@ -43,28 +47,28 @@ func newLinks(h *Handler) *links {
 func (l *links) addRoute(route string, e endpoint) {
 	for op := range link.Ops {
 		if method, path := op.Route(); method == e.method && path == route {
-			l.routes[op] = compactRoute{e.needs, l.handler.metrics.requests.WithLabelValues(method, route)}
+			l.routes[op] = compactRoute{e.traits, e.needs, l.handler.metrics.Requests.WithLabelValues(method, route)}
 		}
 	}
 }
 
 // upgrade serves a link until it ends. The Upgrade needs no right, because it grants none: its
 // credential is checked again for each call.
-func (l *links) upgrade(w http.ResponseWriter, c *call) error {
+func (l *links) upgrade(w http.ResponseWriter, c *call.Call) error {
 	asked := c.Header.Get("Upgrade") == link.Protocol && strings.Contains(strings.ToLower(c.Header.Get("Connection")), "upgrade")
-	if !asked || c.Method != http.MethodGet || c.Proto != "HTTP/1.1" || forwardedBy(c.Request) != "" {
-		return invalid("Upgrade", "must be %s, in a GET over HTTP/1.1 with Connection: Upgrade", link.Protocol)
+	if !asked || c.Method != http.MethodGet || c.Proto != "HTTP/1.1" || call.ForwardedBy(c.Request) != "" {
+		return problem.Invalid("Upgrade", "must be %s, in a GET over HTTP/1.1 with Connection: Upgrade", link.Protocol)
 	}
 	h := l.handler
-	if err := c.ticket.StartWaiting(admit.ForCalls); err != nil {
+	if err := c.Ticket.StartWaiting(admit.ForCalls); err != nil {
 		return err
 	}
 	if h.draining.Err() != nil {
-		return errDraining
+		return problem.ErrDraining
 	}
-	store := h.store.value() // compact calls and answers name none, so the client needs it now
+	store := h.answers.Store.Value() // compact calls and answers name none, so the client needs it now
 	if store == nil {
-		return errNoStore
+		return answer.ErrNoStore
 	}
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
@@ -73,20 +77,15 @@ func (l *links) upgrade(w http.ResponseWriter, c *call) error {
 	frames := link.NewConn(conn, buffered)
 	defer frames.Close()
 	defer context.AfterFunc(l.closed, frames.Close)()
-	_ = conn.SetWriteDeadline(time.Now().Add(pieceTimeout)) // if this fails, so does the write
+	_ = conn.SetWriteDeadline(time.Now().Add(call.PieceTimeout)) // if this fails, so does the write
 	fmt.Fprintf(buffered, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n%s: %s\r\n%s: %s\r\n\r\n",
 		link.Protocol, wire.HeaderNode, h.name, wire.HeaderStore, store[0])
 	if err = buffered.Flush(); err == nil {
-		err = newLinkConn(h, c.WithContext(context.WithValue(c.Context(), linkKey{}, true)), frames).serve()
+		err = newLinkConn(h, c.WithContext(context.WithValue(c.Context(), call.LinkKey{}, true)), frames).serve()
 	}
 	h.log.Debug("link ended", "address", c.RemoteAddr, "reason", err)
 	return nil
 }
-
-type linkKey struct{}
-
-// isOnLink reports whether r is a call on a link.
-func isOnLink(r *http.Request) bool { return r.Context().Value(linkKey{}) != nil }
 
 // await waits until all links have ended.
 func (l *links) await(ctx context.Context) error {

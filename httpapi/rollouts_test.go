@@ -198,3 +198,15 @@ func BenchmarkRolloutStatus(b *testing.B) {
 		}
 	}
 }
+
+// If this fails, a lock on the rollouts of one service undoes a healthy change.
+func TestConsumerThatGaveWayIsNotLost(t *testing.T) {
+	f := newFleetSite(t)
+	f.node.do(t, &fsm.Raise{Level: fsm.Level3})
+	f.rollOut()
+	f.report("a", wire.ConsumerHealthy, "app/web/", "shared/")
+	f.acquire("rollouts/shared/", "operator")
+	if s := f.status(); s.Counts != (wire.ConsumerCounts{Waiting: 1}) {
+		t.Errorf("got %+v, want one consumer that waits", s.Counts)
+	}
+}

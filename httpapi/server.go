@@ -10,52 +10,43 @@ import (
 	"github.com/gorilla/mux"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/fencekv/fencekv/internal/admit"
-	"github.com/fencekv/fencekv/internal/expiry"
-	"github.com/fencekv/fencekv/internal/login"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/access"
+	"github.com/fencekv/fencekv/httpapi/internal/admin"
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/answer"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/expiry"
+	"github.com/fencekv/fencekv/httpapi/internal/keys"
+	"github.com/fencekv/fencekv/httpapi/internal/locks"
+	"github.com/fencekv/fencekv/httpapi/internal/login"
+	"github.com/fencekv/fencekv/httpapi/internal/metrics"
+	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/schema"
-)
-
-// Timeouts and limits of the HTTP server. Uploads, long waits and streams change the
-// deadlines of their own requests.
-const (
-	headerTimeout  = 5 * time.Second  // for the caller to send the headers
-	requestTimeout = 30 * time.Second // for the caller to send the whole request
-	answerTimeout  = 60 * time.Second // for the node to answer and the caller to read it
-	idleTimeout    = 2 * time.Minute
-	maxHeaderBytes = 8192
-	maxStreams     = 100 // requests at once on a connection of HTTP/2. RFC 9113 advises against fewer
 )
 
 // Handler serves the HTTP API of one node. It routes every request. Everything that
 // changes between requests belongs to the types of its fields.
 type Handler struct {
-	node     Node
-	name     string // of the node
-	insecure bool   // Config.Insecure
-	log      hclog.Logger
-	routes   *mux.Router
-	paths    map[*mux.Route]*routePath
-
-	certificates map[string]func() time.Time // Config.CertificateEnds
-	terraformTTL time.Duration               // Config.TerraformLockTTL
-	bodyTimeout  time.Duration               // Config.BodyTimeout
-	wholeBatch   int64                       // bytes up to which the batch of a proxy is read before it is answered
+	node        Node
+	name        string // of the node
+	log         hclog.Logger
+	bodyTimeout time.Duration // Config.BodyTimeout
+	routes      *mux.Router
+	paths       map[*mux.Route]*routePath
+	early       []earlyRoute
 
 	hosts     hostCheck
-	proxies   *proxies
-	access    *access
-	logins    *login.Service
+	access    *access.Checker
 	gate      *admit.Gate
 	schemas   *schema.Checker
-	store     *storeID
-	states    stateReader
-	lists     *openLists
-	answers   *answerer
-	forwarder *forwarder
-	watches   *watches
+	states    store.Reader
+	submitter *store.Submitter
+	answers   *answer.Sender
+	forwarder *store.Forwarder
 	links     *links
-	metrics   *metrics
+	metrics   *metrics.Set
+	locks     *locks.Handlers
 
 	draining context.Context // ends with Drain
 	drain    context.CancelFunc
@@ -67,70 +58,96 @@ func New(cfg Config) (*Handler, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("http configuration: %w", err)
 	}
-	self := cfg.Node.Hello()
+	node, self := cfg.Node, cfg.Node.Hello()
 	draining, drain := context.WithCancel(context.Background())
 	h := &Handler{
-		node: cfg.Node, name: self.Name, insecure: cfg.Insecure, certificates: cfg.CertificateEnds, log: cfg.Logger.Named("http"),
-		hosts:    hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, voterURLs: cfg.Node.VoterURLs},
+		node: node, name: self.Name, log: cfg.Logger.Named("http"), bodyTimeout: cfg.BodyTimeout,
+		hosts:    hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, voterURLs: node.VoterURLs},
+		access:   access.New(draining, node, cfg.RequireAccess, cfg.RevocationLimit),
 		gate:     admit.NewGate(draining, cfg.limits()),
 		schemas:  schema.NewChecker(),
 		draining: draining, drain: drain,
-		access: &access{node: cfg.Node, required: cfg.RequireAccess, limit: cfg.RevocationLimit, newest: pacedReader{node: cfg.Node}},
 	}
-	h.terraformTTL, h.bodyTimeout = cfg.TerraformLockTTL, cfg.BodyTimeout
-	h.proxies, h.wholeBatch = newProxies(&cfg, self.HTTPAddress), cfg.MaxBodies/8
-	h.lists = newOpenLists(cfg.Node, h.gate)
-	h.store = &storeID{node: cfg.Node}
-	h.states = stateReader{node: cfg.Node, store: h.store, name: self.Name, access: h.access}
-	h.metrics = newMetrics(&cfg, h.gate)
-	h.access.uses = expiry.NewRecorder(draining, cfg.Node)
-	h.metrics.registry.MustRegister(expiry.Collector(cfg.Node.Access))
-	h.logins = login.New(cfg.Node, h.access.newest.read, h.log)
-	h.metrics.registry.MustRegister(h.logins.Metrics()...)
-	h.answers = &answerer{node: cfg.Node, store: h.store, name: self.Name, nameHeader: []string{self.Name}, log: h.log, metrics: h.metrics, audit: auditor{cfg.AuditLog, self.Name}, gate: h.gate, proxies: h.proxies}
-	h.forwarder = newForwarder(cfg.Node, self.Name, h.log, h.answers)
-	h.watches = newWatches(cfg.Node, h.states, h.gate, h.metrics, draining)
+	h.metrics = metrics.New(&metrics.Config{
+		Node: node, DroppedLogLines: cfg.DroppedLogLines, AuditLog: cfg.AuditLog, CertificateEnds: cfg.CertificateEnds, Insecure: cfg.Insecure,
+	}, h.gate)
+	h.metrics.Registry.MustRegister(expiry.Collector(node.Access))
+	h.metrics.Registry.MustRegister(cfg.Metrics...)
+	h.answers = answer.NewSender(node, h.log, cfg.AuditLog, h.metrics, h.gate, answer.NewProxies(cfg.TrustedProxies, cfg.Hosts, self.HTTPAddress))
+	h.states = store.Reader{Node: node, Store: h.answers.Store, Name: h.name, Access: h.access}
+	h.forwarder = store.NewForwarder(node, h.name, h.log, h.answers)
+	h.submitter = store.NewSubmitter(draining, node, h.access, h.schemas, h.forwarder)
+	h.locks = &locks.Handlers{Name: h.name, States: h.states, Submitter: h.submitter, Answers: h.answers, TerraformTTL: cfg.TerraformLockTTL}
 	h.links = newLinks(h)
-	h.routes = h.router()
+	h.routes = h.router(h.newGroups(&cfg))
 	h.orderTreeWrites()
-	go h.access.catchUp(draining)
 	return h, nil
+}
+
+// groups are the handlers that only the router calls. Each has only the part of the node that it needs.
+type groups struct {
+	keys       *keys.Handlers
+	members    *admin.Members
+	principals *admin.Principals
+	backups    *admin.Backups
+	health     *admin.Health
+}
+
+func (h *Handler) newGroups(cfg *Config) groups {
+	logins := login.New(h.node, h.access.Newest.Read, h.log)
+	h.metrics.Registry.MustRegister(logins.Metrics()...)
+	return groups{
+		&keys.Handlers{
+			Node: h.node, Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Schemas: h.schemas,
+			Lists: keys.NewOpenLists(h.node, h.gate), Gate: h.gate, Log: h.log, WholeBatch: cfg.MaxBodies / 8, Draining: h.draining,
+			Watches: &keys.Watches{Node: h.node, Access: h.access, States: h.states, Gate: h.gate, Metrics: h.metrics, Draining: h.draining},
+		},
+		&admin.Members{Node: h.node, Name: h.name, Access: h.access, Answers: h.answers, Forwarder: h.forwarder},
+		&admin.Principals{Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Logins: logins},
+		&admin.Backups{Node: h.node, Name: h.name, Access: h.access, States: h.states, Answers: h.answers, Gate: h.gate, Log: h.log},
+		&admin.Health{
+			Node: h.node, Name: h.name, Insecure: cfg.Insecure, Certificates: cfg.CertificateEnds,
+			Access: h.access, Forwarder: h.forwarder, Metrics: h.metrics, Log: h.log,
+		},
+	}
 }
 
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h.answers.setCommonHeaders(w, r.Method)
-	r = h.proxies.withClientAddress(r)
-	defer discardBody(w, r)
+	h.answers.SetCommonHeaders(w, r.Method)
+	r = h.answers.Proxies.WithClientAddress(r)
+	defer call.DiscardBody(w, r)
+	c := h.newCall(r)
+	defer c.Release()
 	if isSurplus(r) {
 		w.Header().Set("Connection", "close")
-		h.answers.refuseLater(w, r, errSurplus)
+		if !c.Is(call.Vital) {
+			h.answers.RefuseLater(w, &c, errSurplus)
+			return
+		}
+	}
+	if err := c.Ticket.Enter(); err != nil { // before routing, so that a refusal costs little
+		h.answers.RefuseLater(w, &c, err)
 		return
 	}
-	c := h.newCall(r)
-	defer c.release()
-	if err := c.ticket.Enter(); err != nil { // before routing, so that a refusal costs little
-		h.answers.refuseLater(w, r, err)
-		return
-	}
-	if err := h.hosts.check(r); err != nil {
-		h.answers.refuse(w, &c, err)
+	if err := h.hosts.check(&c); err != nil {
+		h.answers.Refuse(w, &c, err)
 		return
 	}
 	e, err := h.findEndpoint(w, &c)
 	if err != nil {
-		h.answers.refuse(w, &c, err)
+		h.answers.Refuse(w, &c, err)
 		return
 	}
-	if interval := c.preferredHeartbeat(); interval > 0 {
+	if interval := c.PreferredHeartbeat(); interval > 0 {
 		h.serveWithHeartbeat(w, &c, e, interval)
 		return
 	}
 	h.serve(w, &c, e)
 }
 
-// Drain ends all watches and long polls, and refuses new ones. It sends all delayed refusals, and links
-// accept no more calls. Call it before the server shuts down, because the server waits for its requests.
+// Drain ends all watches, long polls and waits for locks, also new ones. It sends all delayed refusals, and
+// links accept no more calls. Call it before the server shuts down, because the server waits for its requests.
 func (h *Handler) Drain() { h.drain() }
 
 // AwaitLinks waits after Drain until the calls on links are answered. http.Server.Shutdown doesn't.
@@ -139,7 +156,7 @@ func (h *Handler) AwaitLinks(ctx context.Context) error { return h.links.await(c
 // Close closes all links at once, and the idle connections to other nodes.
 func (h *Handler) Close() {
 	h.links.close()
-	h.forwarder.closeIdle()
+	h.forwarder.CloseIdle()
 }
 
 // NewHTTPServer returns a server for clients on addr. It speaks HTTP/1.1 and HTTP/2. Without
@@ -157,12 +174,12 @@ func NewHTTPServer(addr string, handler http.Handler) *http.Server {
 		Handler:           handler,
 		Protocols:         &protocols,
 		ConnContext:       withSurplus,
-		ReadHeaderTimeout: headerTimeout,
-		ReadTimeout:       requestTimeout,
-		WriteTimeout:      answerTimeout,
-		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    maxHeaderBytes,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+		ReadHeaderTimeout: call.HeaderTimeout,
+		ReadTimeout:       call.RequestTimeout,
+		WriteTimeout:      call.AnswerTimeout,
+		IdleTimeout:       call.IdleTimeout,
+		MaxHeaderBytes:    call.MaxHeaderBytes,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: call.MaxStreams},
 
 		DisableGeneralOptionsHandler: true,
 	}
@@ -174,16 +191,37 @@ func NewForwardedServer(handler http.Handler) *http.Server {
 	server := NewHTTPServer("", handler)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	server.HTTP2.MaxConcurrentStreams = 1 << 20 // another node sends all on one connection, and has its own limits
-	server.ConnContext = withMember
+	server.ConnContext = call.WithMember
 	return server
 }
 
-// extendAnswerTime moves the deadline of an answer that comes later than the server's own
-// timeout allows.
-func extendAnswerTime(w http.ResponseWriter, patience time.Duration) {
-	if patience <= answerTimeout/2 {
-		return
+// newCall returns the call for r. Call release when it is answered.
+func (h *Handler) newCall(r *http.Request) call.Call {
+	early, class := h.earlyTraits(r.URL.Path), admit.Ordinary
+	switch {
+	case early&call.KeepsLease != 0:
+		class = admit.Holder
+	case early&call.ForTerraform != 0:
+		class = admit.Bulk
+	case early&call.Vital != 0:
+		class = admit.Vital
 	}
-	// It fails only in tests whose ResponseWriter has no deadlines.
-	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(patience + answerTimeout))
+	return call.Call{Request: r, Traits: early, Ticket: h.gate.NewTicket(class), BodyTimeout: h.bodyTimeout}
+}
+
+// treeOrderer is a Node at which writes under tree schemas can take turns. A *cluster.Node is one.
+type treeOrderer interface {
+	OrderTreeWrites(await func(context.Context, *fsm.Command) (done func(), err error))
+}
+
+func (h *Handler) orderTreeWrites() {
+	if node, ok := h.node.(treeOrderer); ok {
+		node.OrderTreeWrites(func(ctx context.Context, c *fsm.Command) (func(), error) { return h.schemas.AwaitTurn(ctx, h.node, c) })
+	}
+}
+
+// WithCaller returns a context for requests whose sender is known already, because only they can reach
+// the listener. Use it in http.Server.ConnContext.
+func WithCaller(ctx context.Context, who fsm.Who) context.Context {
+	return context.WithValue(ctx, access.CallerKey{}, who)
 }

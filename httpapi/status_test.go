@@ -42,7 +42,7 @@ func TestStatus(t *testing.T) {
 	status := decode[wire.Status](s.do("GET", "/v1/status", "").is(200, ""))
 	want := fsm.DefaultSettings()
 	equal(t, "status", wire.Status{
-		Level: 1, KnownLevel: 2,
+		Level: 1, KnownLevel: fsm.KnownLevel(),
 		Name: "n1", ServerID: "n1-1", ClusterID: "c1", Role: "leader", Build: "test", Term: 1,
 		LeaderName: "n1", LeaderAddress: "http://n1.example:8700", Revision: 1, Token: 1,
 		RequestWindow: 600_000, ClockMs: 1_000, Settings: wire.Settings{
@@ -160,6 +160,11 @@ func TestHoldersComeFirst(t *testing.T) {
 	for s.do("PUT", "/v1/kv/x", "v").status != 503 {
 		ask("DELETE", "/v1/cluster/members/n2", "") // stays, unless it comes when the node is full
 		time.Sleep(time.Millisecond)
+	}
+	for _, probe := range []string{"/healthz", "/readyz", "/metrics", "/v1/status"} {
+		if a := s.do("GET", probe, ""); a.status != 200 {
+			t.Errorf("%s of a full node: %d", probe, a.status)
+		}
 	}
 	lease := `{"leaseId":"` + held.LeaseID + `"}`
 	s.do("POST", "/v1/renew/k", lease).is(200, wire.Applied)

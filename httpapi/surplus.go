@@ -6,18 +6,19 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 type surplusKey struct{}
 
-var errSurplus = &problem{
-	code:   wire.CodeOverloaded,
-	detail: "the node has too many connections, in all or from this address. Nothing was changed. Use another node, or have its operator raise --max-connections or --max-per-address",
+var errSurplus = &problem.Problem{
+	Code:   wire.CodeOverloaded,
+	Detail: "the node has too many connections, in all or from this address. Use another node, or have its operator raise --max-connections or --max-per-address",
 }
 
 // withSurplus notes in the context of a connection that it exceeds a limit of its listener. It stays open only
-// so that its caller learns that nothing was applied.
+// for a probe, or so that its caller learns that nothing was applied.
 func withSurplus(ctx context.Context, conn net.Conn) context.Context {
 	if encrypted, ok := conn.(*tls.Conn); ok {
 		conn = encrypted.NetConn()

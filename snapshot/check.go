@@ -36,7 +36,7 @@ type checker struct {
 	issuers, mappings, logins, uses int // so far
 
 	state  stateCounts // of the records so far
-	upload int64       // bytes of the uploaded parts so far
+	upload int64       // bytes of the uploaded parts and the sweeps so far
 	limit  int64       // for state and upload together
 }
 
@@ -80,6 +80,8 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkForgetting(record)
 	case erasure:
 		err = c.checkErasure(record)
+	case fsm.Sweep:
+		err = c.checkSweep(record)
 	case *fsm.Fence:
 		err = errors.Join(c.checkOrder(k, record.Resource), c.checkFence(record))
 	case required:

@@ -31,8 +31,9 @@ const Format = 1
 // CRC32C of everything before, beginning with magic. Nothing follows it. The encoders in records.go
 // show the fields of each kind.
 //
-// Later formats add kinds and leave the others as they are, except for flagLeased. The end counts the
-// kinds of format 1 first. Then it has the number and the count of each later kind that the file contains.
+// Later formats add kinds and leave the others as they are, except for the flags of a value. The end
+// counts the kinds of format 1 first. Then it has the number and the count of each later kind that
+// the file contains.
 //
 // magic and format are outside the frame, so that a build can tell a newer format from a file that is
 // no snapshot.
@@ -69,6 +70,9 @@ const (
 	kindForgetting
 	kindErasure
 
+	// From format 3 on.
+	kindSweep
+
 	kinds // one more than the highest
 )
 
@@ -80,6 +84,7 @@ var kindNames = [...]string{
 	kindLeaseKey: "key of a lease", kindSlotChoice: "choice of a slot",
 	kindIssuer: "issuer", kindLogin: "login", kindUse: "use of a credential",
 	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
+	kindSweep: "sweep",
 }
 
 func (k kind) String() string {
@@ -94,7 +99,10 @@ func (k kind) format() uint64 {
 	if k <= kindEnd {
 		return fsm.Level1
 	}
-	return fsm.Level2
+	if k <= kindErasure {
+		return fsm.Level2
+	}
+	return fsm.Level3
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the

@@ -2,7 +2,6 @@ package snapshot_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -54,7 +53,7 @@ func TestRestoredStateIsReadable(t *testing.T) {
 	}
 	image, _, err := snapshot.Read(bytes.NewReader(written(t, s)), snapshot.NoLimit)
 	if err != nil {
-		t.Skip("refused, which is fine too")
+		t.Fatal(err)
 	}
 	own := fsm.New()
 	for i, op := range []fsm.Op{
@@ -66,8 +65,7 @@ func TestRestoredStateIsReadable(t *testing.T) {
 			t.Fatalf("%+v", d)
 		}
 	}
-	var damaged *snapshot.CorruptError
-	if _, _, err := snapshot.Read(bytes.NewReader(written(t, own)), snapshot.NoLimit); errors.As(err, &damaged) {
+	if _, _, err := snapshot.Read(bytes.NewReader(written(t, own)), snapshot.NoLimit); err != nil {
 		t.Errorf("the node cannot read its own snapshot: %v", err)
 	}
 }

@@ -39,6 +39,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddForgetting(record)
 		case erasure:
 			builder.SetErasedIndex(uint64(record))
+		case fsm.Sweep:
+			builder.AddSweep(record)
 		case *fsm.Fence:
 			builder.AddFence(record)
 		case required:
@@ -296,6 +298,8 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeForgetting(d)
 	case kindErasure:
 		record = erasure(d.Uint())
+	case kindSweep:
+		record = decodeSweep(d)
 	case kindFence:
 		record = decodeFence(d, r.intern)
 	case kindRequired:

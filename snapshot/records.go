@@ -83,10 +83,12 @@ func decodeEntry(d *codec.Decoder, in *interner) *fsm.Entry {
 const (
 	flagDeleted = 1 << iota
 	flagLeased
+
+	originShift = 2 // the bits above them have the fsm.Origin, from format 3 on
 )
 
 func encodeValue(e *codec.Encoder, v *fsm.Value) {
-	var flags byte
+	flags := byte(v.Origin) << originShift
 	if v.Deleted {
 		flags |= flagDeleted
 	}
@@ -111,7 +113,7 @@ func decodeValue(d *codec.Decoder, in *interner) (v fsm.Value, requestID []byte)
 	var a fsm.Attributes
 	v.Data, a.ContentType = in.data(d), in.string(d)
 	flags := d.Byte()
-	if flags > flagDeleted|flagLeased {
+	if a.Origin = fsm.Origin(flags >> originShift); a.Origin > fsm.OriginRollback {
 		d.Fail(codec.ErrCanonical)
 	}
 	a.Deleted, a.Leased = flags&flagDeleted != 0, flags&flagLeased != 0

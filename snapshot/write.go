@@ -172,6 +172,9 @@ func (w *writer) writeState(s *fsm.State) {
 		}
 	}
 	w.writeHistory(s)
+	if !w.backup { // a restore does all work at once
+		w.writeSweeps(s)
+	}
 }
 
 // writeEnd writes the last record.

@@ -37,7 +37,7 @@ durability: ## restores, members, disks, flipped bits; prints what was checked. 
 	$(GO) test ./test/durability -count=1 -v -timeout 90m -args -rounds $(or $(ROUNDS),10)
 	$(GO) test ./cluster/storage -run BitRot -count=1 $(NEW_SEED)
 
-memory: ## full stores in containers of SIZES=256,512,1024 MiB; PREVIOUS=binary of 70d9d38 also tests its stores
+memory: ## full stores in containers of SIZES=256,512,1024 MiB; PREVIOUS=binary of 0.2.0 also tests its stores
 	cd test/deploy && $(GO) test -count=1 -v -timeout 60m ./memory -sizes $(or $(SIZES),256,512,1024) $(if $(PREVIOUS),-previous '$(abspath $(PREVIOUS))')
 
 access-checks: ## 100,000 requests against the rules, 1,000 sequences against two stores, revocations in 1,000 simulated runs; takes half an hour

@@ -3,6 +3,7 @@ package test
 import (
 	"fmt"
 	"go/ast"
+	"go/types"
 	"path"
 	"slices"
 	"strings"
@@ -19,31 +20,30 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
-			"internal/accessjson", "internal/datadir", "internal/format1", "internal/keycount", "internal/migrate",
+			"internal/accessjson", "internal/calltrace", "internal/datadir", "internal/envproxy", "internal/format1", "internal/keycount", "internal/migrate",
 			"internal/doctor", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
-			"internal/history", "internal/pgguard", "internal/rollouts",
+			"internal/history", "internal/pgguard", "internal/rollouts", "internal/compat", "internal/version",
 		},
-		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/admit", "internal/expiry", "internal/history", "internal/login", "internal/randomid", "internal/memory", "internal/rollouts"},
+		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/trouble"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
 		"httpapi/wire":       {},
-		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/datadir", "internal/epoch", "internal/format1", "internal/durable", "internal/randomid", "internal/memory", "internal/platform"},
+		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/datadir", "internal/envproxy", "internal/epoch", "internal/format1", "internal/durable", "internal/randomid", "internal/memory", "internal/platform", "internal/trouble"},
 		"cluster/storage":    {"internal/durable", "internal/memory", "internal/platform"},
-		"cluster/transport":  {"internal/certs", "internal/socket", "internal/memory"},
+		"cluster/transport":  {"internal/certs", "internal/socket", "internal/memory", "internal/trouble"},
 		"schema":             {"fsm"},
 		"snapshot":           {"fsm"},
 		"fsm":                {},
-		"client":             {"httpapi/wire", "internal/certs", "internal/keycount", "internal/randomid", "internal/textfile", "internal/yamlfile"},
+		"client":             {"httpapi/wire", "internal/calltrace", "internal/certs", "internal/compat", "internal/envproxy", "internal/keycount", "internal/randomid", "internal/textfile", "internal/version", "internal/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
-		"client/clienttest":   {"client", "cluster", "httpapi/wire", "internal/server"},
+		"client/clienttest":   {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":            {"client", "httpapi/wire"},
 		"internal/accessjson": {},
-		"internal/admit":      {"fsm", "httpapi/wire", "internal/memory"},
 		"internal/authority":  {"fsm", "internal/certs", "internal/durable"},
 		"internal/certs":      {"internal/textfile"},
-		"internal/doctor":     {"httpapi/wire", "internal/epoch", "internal/survey", "internal/platform"},
-		"internal/survey":     {"client", "httpapi/wire"},
+		"internal/doctor":     {"httpapi/wire", "internal/epoch", "internal/survey", "internal/platform", "internal/trouble", "internal/version"},
+		"internal/survey":     {"client", "httpapi/wire", "internal/envproxy"},
 		"internal/durable":    {"internal/platform"},
 		"internal/datadir":    {"internal/durable", "internal/platform"},
 		"internal/epoch":      {"fsm"},
@@ -51,21 +51,27 @@ func imports() map[string][]string {
 		"internal/format1":    {"fsm", "snapshot"},
 		"internal/migrate":    {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
 		"internal/load":       {"client", "fsm", "httpapi/wire", "internal/platform"},
+		"internal/compat":     {},
+		"internal/calltrace":  {},
+		"internal/envproxy":   {},
 		"internal/keycount":   {},
 		"internal/local":      {},
-		"internal/expiry":     {"fsm", "httpapi/wire"},
-		"internal/login":      {"fsm", "httpapi/wire"},
+		"internal/lossy":      {"httpapi/wire"},
 		"internal/memory":     {},
 		"internal/pgguard":    {"client"},
 		"internal/platform":   {},
 		"internal/randomid":   {},
-		"internal/rawclient":  {"httpapi/wire"},
 		"internal/rollouts":   {"fsm", "httpapi/wire"},
-		"internal/server":     {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket", "internal/textfile", "internal/platform"},
-		"internal/yamlfile":   {"internal/textfile"},
+		"internal/server":     {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket", "internal/textfile", "internal/platform", "internal/trouble"},
+		"internal/yamlfile":   {"internal/compat", "internal/textfile"},
 		"internal/socket":     {},
-		"internal/textfile":   {},
-		"test":                {"fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/authority", "internal/durable", "internal/local", "internal/rawclient"},
+		"internal/textfile":   {"internal/compat"},
+		"internal/trouble":    {},
+		"internal/version":    {},
+		"test":                {"fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/authority", "internal/durable", "internal/local"},
+		"test/sim":            {"cluster/storage"},
+		"test/bubble":         {"client", "cluster", "cluster/storage", "cluster/transport", "httpapi/wire", "internal/lossy", "internal/server", "test", "test/sim"},
+		"test/nodetest":       {"fsm", "snapshot", "cluster/storage", "cluster/transport"},
 		// It has only tests, which read the Raft log of a release.
 		"test/compat/freeze": {},
 	}
@@ -84,8 +90,16 @@ func listed(dir string) (string, bool) {
 // commandImports keeps the packages of the command line in layers. Those with commands import only
 // the shared ones, and never each other.
 func commandImports() rule {
-	const root = "cmd/fencekv/internal/"
-	shared := []string{"term", "safefile", "cli", "proc", "help", "trees"} // each may import those before it
+	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"term", "safefile", "cli", "proc", "help", "trees", "treefile", "plans", "follow"})
+}
+
+// handlerImports does the same for httpapi, so that a handler for keys can't reach one for members.
+func handlerImports() rule {
+	return layersRule("imports of handlers", "httpapi/internal/", []string{"admit", "expiry", "login", "view", "problem", "call", "access", "metrics", "answer", "store"})
+}
+
+// layersRule lets each shared package under root import those before it, and the others all shared ones.
+func layersRule(name, root string, shared []string) rule {
 	check := func(t tree) (found []string) {
 		for _, f := range t.files {
 			user, inside := strings.CutPrefix(path.Dir(f.path), root)
@@ -94,7 +108,7 @@ func commandImports() rule {
 				allowed = shared[:i]
 			}
 			for _, imported := range f.imports {
-				if used, ours := strings.CutPrefix(imported, module+"/"+root); inside && ours && !slices.Contains(allowed, used) {
+				if used, ours := strings.CutPrefix(imported, module+"/"+root); inside && ours && used != user && !slices.Contains(allowed, used) {
 					found = append(found, fmt.Sprintf("%s: %s must not import %s", f.path, user, used))
 				}
 			}
@@ -103,9 +117,9 @@ func commandImports() rule {
 	}
 	importing := func(name string) string { return fmt.Sprintf("import _ %q", module+"/"+root+name) }
 	return rule{
-		name: "imports of commands", check: check,
-		bad:  map[string]string{root + "keys/a.go": importing("locks"), root + "term/a.go": importing("cli")},
-		good: map[string]string{root + "keys/a.go": importing("cli"), "cmd/fencekv/a.go": importing("keys")},
+		name: name, check: check,
+		bad:  map[string]string{root + "keys/a.go": importing("locks"), root + shared[0] + "/a.go": importing(shared[1])},
+		good: map[string]string{root + "keys/a.go": importing(shared[1]), "cmd/fencekv/a.go": importing("keys")},
 	}
 }
 
@@ -208,7 +222,7 @@ func standardRule() rule {
 // librariesRule keeps each library that shapes the code around itself to one package.
 func librariesRule() rule {
 	users := map[string][]string{
-		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "internal/migrate", "test/compat/freeze"}, // raft-wal and raft-boltdb as well
+		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "internal/migrate", "test/compat/freeze", "test/nodetest", "test/sim"}, // raft-wal and raft-boltdb as well
 		"github.com/gorilla/mux":    {"httpapi"},
 		"C":                         {}, // cgo is off
 	}
@@ -241,6 +255,27 @@ func librariesRule() rule {
 			"httpapi/a.go": `import _ "github.com/gorilla/mux"`,
 			"cmd/x/a.go":   `import _ "github.com/hashicorp/go-hclog"`,
 		},
+	}
+}
+
+// raftRule keeps an upgrade of Raft to one folder of the node, beside the two released packages whose API has
+// Raft's types. Tests may play Raft's part anywhere.
+func raftRule() rule {
+	users := []string{"cluster/internal/raftfix", "cluster/storage", "cluster/transport"}
+	check := func(t tree) (found []string) {
+		for _, f := range t.files {
+			imports := slices.ContainsFunc(f.imports, func(name string) bool { return strings.HasPrefix(name, "github.com/hashicorp/raft") })
+			if imports && strings.HasPrefix(f.path, "cluster/") && !f.test() && !slices.Contains(users, path.Dir(f.path)) {
+				found = append(found, f.path+": use Raft through package raftfix")
+			}
+		}
+		return found
+	}
+	const source = `import _ "github.com/hashicorp/raft"`
+	return rule{
+		name: "raft", check: check,
+		bad:  map[string]string{"cluster/a.go": source, "cluster/internal/reads/a.go": source, "cluster/watch/a.go": source},
+		good: map[string]string{"cluster/internal/raftfix/a.go": source, "cluster/storage/a.go": source, "cluster/a_test.go": source},
 	}
 }
 
@@ -285,5 +320,30 @@ func pureRule() rule {
 			"fsm/a_test.go": `import _ "time"`,
 			"cluster/a.go":  `import _ "time"`,
 		},
+	}
+}
+
+// typedCallsRule keeps paths, headers and the rules for retries out of the commands.
+func typedCallsRule() rule {
+	const exceptions = "cmd/fencekv/internal/cli/rawcalls.go"
+	check := func(t tree) (found []string) {
+		for _, f := range t.files {
+			if !strings.HasPrefix(f.path, "cmd/") || f.test() || f.path == exceptions {
+				continue
+			}
+			ast.Inspect(f.syntax, func(n ast.Node) bool {
+				if s, ok := n.(*ast.SelectorExpr); ok && types.ExprString(s) == "client.Call" {
+					found = append(found, f.at(s)+": use a typed method of the client, or add one")
+				}
+				return true
+			})
+		}
+		return found
+	}
+	const source = `var _ = client.Call{Path: "/v1/status"}`
+	return rule{
+		name: "typed calls", check: check,
+		bad:  map[string]string{"cmd/fencekv/internal/keys/a.go": source, "cmd/fencekv/a.go": `var op client.Call`},
+		good: map[string]string{exceptions: source, "cmd/fencekv/a_test.go": source, "internal/survey/a.go": source},
 	}
 }

@@ -2,6 +2,7 @@ package test
 
 import (
 	"os/exec"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,6 +18,26 @@ func TestMakeHelp(t *testing.T) {
 	}
 	for target, file := range map[string]string{"help": "../Makefile", "suite": "suites.mk", "campaign": "campaigns.mk"} {
 		t.Run(target, func(t *testing.T) { checkList(t, target, file) })
+	}
+}
+
+// If this fails, CI never runs the tests of a package.
+func TestEveryPackageIsTested(t *testing.T) {
+	if _, err := exec.LookPath("make"); err != nil {
+		t.Skip("needs make")
+	}
+	for _, race := range []string{"RACE=", "RACE=1"} {
+		commands, err := exec.Command("make", "--dry-run", "-C", "..", "test", "suite", "NAME=system", race).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		named := strings.Fields(strings.ReplaceAll(string(commands), ";", " "))
+		for _, f := range readTree(t, "..").files {
+			dir := path.Dir(f.path)
+			if f.test() && !slices.Contains(named, "./"+dir) {
+				t.Errorf("with %s, neither make test nor the suite system runs %s", race, f.path)
+			}
+		}
 	}
 }
 

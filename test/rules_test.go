@@ -17,8 +17,8 @@ type rule struct {
 
 func rules() []rule {
 	return []rule{
-		importsRule(), commandImports(), standardRule(), librariesRule(), pureRule(),
-		commentsRule(), packageCommentRule(), initRule(), moduleRule(), sleepRule(),
+		importsRule(), commandImports(), handlerImports(), standardRule(), librariesRule(), raftRule(), pureRule(),
+		commentsRule(), packageCommentRule(), initRule(), moduleRule(), sleepRule(), typedCallsRule(),
 	}
 }
 

@@ -2,10 +2,23 @@
 .PHONY: system compat lint deploy sql ui modules conformance openapi tofu telegraf otelcol traefik
 
 system: ## real processes with real programs: pages, proxies, disks, faults, Python and JavaScript
-	$(GO_TEST) $(SYSTEM)
+	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
+
+# Nodes are processes without the race detector. It can only check the Go client inside a test, which
+# test/durability, test/fault and these tests of large loads leave to the others.
+BULK := '^Test(WaitersKeepNoHolderOut|TerraformLargestState)$$'
+
+system/durability system/fault:
+	$(PLAIN_TEST) ./test/$(@F)
+
+system/bulk:
+	$(PLAIN_TEST) ./test/system -run $(BULK)
+
+system/%:
+	$(GO_TEST) ./test/$* -skip $(BULK)
 
 compat: ## this build against the data, programs and binaries of all releases; needs the Git history
-	$(GO) test ./test/compat -count=1 -timeout 30m -args -releases
+	$(GO) test ./test/compat ./test/compat/behavior -count=1 -vet=off -timeout 30m -args -releases
 
 lint: ## shellcheck, flake8, mypy, ESLint and tsc; fails if one is not installed
 	$(GO) run ./test/lint scripts

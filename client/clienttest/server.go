@@ -15,16 +15,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/lossy"
 	"github.com/fencekv/fencekv/internal/server"
 )
 
@@ -40,10 +37,7 @@ type Server struct {
 	dir    string
 	server *server.Server
 	client *client.Client
-
-	mu             sync.Mutex // guards the fields below
-	requestsToLose int        // negative for all
-	answersToLose  int        // negative for all
+	losses lossy.Losses
 }
 
 // New starts a node and stops it when the test ends. If the node does not start, the test fails.
@@ -80,7 +74,7 @@ func (s *Server) open() (err error) {
 		Node: cluster.Config{
 			Name: "test", Dir: s.dir, RaftBind: "127.0.0.1:0", RTT: 2 * time.Millisecond, Build: "clienttest", SmallNumbers: true,
 		},
-		Wrap: s.injectFaults,
+		Wrap: s.losses.Wrap,
 	})
 	if err != nil {
 		return err
@@ -114,59 +108,12 @@ func (s *Server) Client() *client.Client { return s.client }
 
 // LoseRequests makes the server lose the next n requests. It closes their connections, and they
 // have no effect. With a negative n, it loses all requests until you call LoseRequests(0).
-func (s *Server) LoseRequests(n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.requestsToLose = n
-}
+func (s *Server) LoseRequests(n int) { s.losses.LoseRequests(n) }
 
 // LoseAnswers makes the server lose the answers to the next n changes. The changes take effect, but
 // the connections close before the answers are sent. With a negative n, it loses all such answers
 // until you call LoseAnswers(0).
-func (s *Server) LoseAnswers(n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.answersToLose = n
-}
-
-// injectFaults loses the requests and answers that the test asked for, and passes all others to
-// next.
-func (s *Server) injectFaults(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == wire.RouteLink {
-			next.ServeHTTP(&faultyLink{ResponseWriter: w, server: s}, r)
-			return
-		}
-		switch lost, unanswered := s.nextFault(r.Method); {
-		case lost:
-			panic(http.ErrAbortHandler) // closes the connection without an answer
-		case unanswered:
-			next.ServeHTTP(httptest.NewRecorder(), r)
-			panic(http.ErrAbortHandler)
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-// nextFault reports whether to lose a request with this method, or its answer.
-func (s *Server) nextFault(method string) (request, answer bool) {
-	if s.countDown(&s.requestsToLose) {
-		return true, false
-	}
-	return false, method != http.MethodGet && method != http.MethodHead && s.countDown(&s.answersToLose)
-}
-
-// countDown reports whether count was not yet zero, and subtracts one from it unless it is
-// negative.
-func (s *Server) countDown(count *int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	left := *count != 0
-	if *count > 0 {
-		*count--
-	}
-	return left
-}
+func (s *Server) LoseAnswers(n int) { s.losses.LoseAnswers(n) }
 
 // Close stops the node and deletes its files.
 func (s *Server) Close() error {

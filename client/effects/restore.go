@@ -87,7 +87,7 @@ func (l *Ledger) readFloor(ctx context.Context) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		// A node of 70d9d38 hides the floor from most callers. Then assume a restore just now.
+		// A node of 0.2.0 hides the floor from most callers. Then assume a restore just now.
 		status := wire.ShortStatus{Floor: math.MaxUint64}
 		if err := json.Unmarshal(answer.Body, &status); err != nil {
 			return 0, err

@@ -68,17 +68,28 @@ func (s *Store) Collect(ctx context.Context, key string, token uint64, o Collect
 	if listErr != nil {
 		return nil, listErr
 	}
-	referenced, searchErr := s.referenced(ctx, key)
+	referenced, searchErr := s.referenced(ctx, commonText(key))
 	if err = cmp.Or(searchErr, err); err != nil {
 		return nil, err
 	}
-	done, gone := &Collection{}, l.without(uploads)
-	var failed []error
+	unneeded := map[string]bool{} // by path
 	for _, u := range uploads {
 		m := l.mark(u.name)
 		replaced := cmp.Or(m.Replaced, u.followed)
 		publishable := u.token >= token && m.State == ""
 		if referenced[u.id] || publishable || min(time.Since(u.modified), time.Since(replaced)) < o.Grace {
+			continue
+		}
+		named, err := s.referenced(ctx, uploadID.FindString(u.id)) // only this shows that nobody names it
+		if err != nil {
+			return nil, err
+		}
+		unneeded[u.path] = !named[u.id]
+	}
+	done, gone := &Collection{}, l.without(uploads)
+	var failed []error
+	for _, u := range uploads {
+		if !unneeded[u.path] {
 			done.Kept = append(done.Kept, u.path)
 			continue
 		}

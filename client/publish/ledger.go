@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -25,7 +24,7 @@ const maxKey = 512
 // under a newer token.
 const maxMarks = 256
 
-// published is the state of an upload that was the file of its key. Release 0fc8240 also wrote
+// published is the state of an upload that was the file of its key. Release 0.1.0 also wrote
 // "collected", for an upload that it was about to delete.
 const published = "published"
 
@@ -59,13 +58,9 @@ func isLedger(key string) bool { return strings.HasPrefix(key, ledgerPrefix) }
 // mayWriteLedgers reports whether the caller has the rights for keys that begin with an underscore.
 // It asks instead of trying, because each refusal would show up in the decisions and the metrics.
 func (s *Store) mayWriteLedgers(ctx context.Context) (bool, error) {
-	answer, err := s.client.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteWhoami})
+	caller, err := s.client.Whoami(ctx)
 	if err != nil {
 		return false, err
-	}
-	var caller wire.Caller
-	if err := json.Unmarshal(answer.Body, &caller); err != nil {
-		return false, fmt.Errorf("publish: read the caller's rights: %w", err)
 	}
 	has := func(right string) bool {
 		return slices.ContainsFunc(caller.Grants, func(g wire.Grant) bool {

@@ -12,23 +12,28 @@ import (
 )
 
 var (
-	// uploadID matches the part of an upload's name after the token. Release 0fc8240 wrote its
+	// uploadID matches the part of an upload's name after the token. Release 0.1.0 wrote its
 	// request IDs with dashes.
 	uploadID = regexp.MustCompile(`[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}-[0-9a-f]{64}`)
 	// neverEscaped matches text that looks the same in JSON, YAML and URLs.
 	neverEscaped = regexp.MustCompile(`[A-Za-z0-9._-]+`)
 )
 
-// referenced returns the IDs of the uploads of key that some value in the store names. It searches
-// every kept version of every key at one revision. The content type doesn't matter, because a copy
-// of a pointer may have lost it.
-func (s *Store) referenced(ctx context.Context, key string) (ids map[string]bool, err error) {
+// commonText returns a text that the usual paths of all uploads of key have. One search for it finds most of those
+// that are in use. It proves nothing about the others, because a value may address them in another way.
+func commonText(key string) string {
 	text := "-" // is in the name of every upload
 	for _, part := range neverEscaped.FindAllString(directory(key), -1) {
 		if len(part) >= len(text) {
 			text = part[:min(len(part), maxKey)]
 		}
 	}
+	return text
+}
+
+// referenced returns the IDs of the uploads that are named in a value with text. It searches every kept version of
+// every key at one revision. The content type doesn't matter, because a copy of a pointer may have lost it.
+func (s *Store) referenced(ctx context.Context, text string) (ids map[string]bool, err error) {
 	for range tries {
 		ids, err = s.search(ctx, text)
 		if client.CodeOf(err) != wire.CodeCompacted {

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/bubble"
 )
 
 // The tests with a real node use a link. If this fails, programs behind a proxy lose what they check.
@@ -41,6 +42,9 @@ func connect(t *testing.T, cfg client.Config) (*client.Client, error) {
 		transport, err := client.NewTransport(client.TLSFiles{})
 		if err != nil {
 			return nil, err
+		}
+		if cfg.Dial != nil {
+			transport.(*http.Transport).DialContext, cfg.Dial = cfg.Dial, nil
 		}
 		cfg.Transport = checkedTransport{cmp.Or(cfg.Transport, transport).(*http.Transport), apicheck.New(t)} // implies PlainHTTP
 	}
@@ -72,6 +76,17 @@ func clientOf(t *testing.T, server *clienttest.Server) *client.Client {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// simulate starts a node in the bubble of t, and connects to it.
+func simulate(t *testing.T) (*bubble.Cluster, *client.Client) {
+	t.Helper()
+	server := bubble.Start(t, 1)
+	c, err := connect(t, client.Config{Endpoints: server.Endpoints(), Dial: server.Dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return server, c
 }
 
 // is reports whether err is or wraps an error of type E.

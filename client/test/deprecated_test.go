@@ -10,7 +10,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// If this fails, a program for the release 0fc8240 still compiles, but does something else.
+// If this fails, a program for release 0.1.0 still compiles, but does something else.
 func TestDeprecatedNames(t *testing.T) {
 	t.Parallel()
 	c := clientOf(t, clienttest.New(t))

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -20,72 +21,73 @@ import (
 // changes of a transaction at once, also when requests are lost, and end up with what the store
 // holds.
 func TestFollow(t *testing.T) {
-	server := clienttest.New(t)
-	c := clientOf(t, server)
-	const rounds = 200
-	pair := func(round int) {
-		value := []byte(fmt.Sprint(round))
-		ops := []client.Op{
-			client.PutOp("app/a", value, client.Condition{}), client.PutOp("app/b", value, client.Condition{}),
-			client.PutOp(fmt.Sprintf("app/x%d", round%3), value, client.Condition{}),
-		}
-		if round > 3 {
-			ops[2] = client.DeleteOp(fmt.Sprintf("app/x%d", round%3), client.Condition{})
-			if round%6 < 3 {
-				ops[2] = client.PutOp(fmt.Sprintf("app/x%d", round%3), value, client.Condition{})
+	synctest.Test(t, func(t *testing.T) {
+		server, c := simulate(t)
+		const rounds = 200
+		pair := func(round int) {
+			value := []byte(fmt.Sprint(round))
+			ops := []client.Op{
+				client.PutOp("app/a", value, client.Condition{}), client.PutOp("app/b", value, client.Condition{}),
+				client.PutOp(fmt.Sprintf("app/x%d", round%3), value, client.Condition{}),
+			}
+			if round > 3 {
+				ops[2] = client.DeleteOp(fmt.Sprintf("app/x%d", round%3), client.Condition{})
+				if round%6 < 3 {
+					ops[2] = client.PutOp(fmt.Sprintf("app/x%d", round%3), value, client.Condition{})
+				}
+			}
+			var missing *client.NotFoundError
+			if _, err := c.Txn(t.Context(), "app/", ops); err != nil && !errors.As(err, &missing) {
+				t.Error(err)
 			}
 		}
-		var missing *client.NotFoundError
-		if _, err := c.Txn(t.Context(), "app/", ops); err != nil && !errors.As(err, &missing) {
-			t.Error(err)
-		}
-	}
-	pair(0)
-	var writer sync.WaitGroup
-	writer.Go(func() {
-		for round := 1; round <= rounds; round++ {
-			if round%20 == 0 {
-				server.LoseRequests(2)
+		pair(0)
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			for round := 1; round <= rounds; round++ {
+				if round%20 == 0 {
+					server.LoseRequests(2)
+				}
+				pair(round)
 			}
-			pair(round)
+			if _, err := c.Put(t.Context(), "app/end", nil); err != nil {
+				t.Error(err)
+			}
+		})
+		defer writer.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second) // in case the last change is missed
+		defer cancel()
+		last := uint64(0)
+		for tree, err := range c.Follow(ctx, "app/") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if tree.Revision <= last {
+				t.Fatalf("revision %d after %d", tree.Revision, last)
+			}
+			last = tree.Revision
+			if a, b := tree.Keys["app/a"], tree.Keys["app/b"]; string(a.Value) != string(b.Value) || a.Revision != b.Revision {
+				t.Fatalf("revision %d shows half a transaction: %s and %s", last, a.Value, b.Value)
+			}
+			if _, end := tree.Keys["app/end"]; end {
+				now, err := c.Tree(ctx, "app/")
+				if err != nil || fmt.Sprint(now) != fmt.Sprint(tree) {
+					t.Fatalf("got %v, but the store has %v, %v", tree, now, err)
+				}
+				break
+			}
 		}
-		if _, err := c.Put(t.Context(), "app/end", nil); err != nil {
-			t.Error(err)
+		for _, err := range c.Follow(ctx, "app/") {
+			if err != nil {
+				if !errors.Is(err, context.Canceled) {
+					t.Errorf("ended with %v, want context.Canceled", err)
+				}
+				return
+			}
+			cancel()
 		}
+		t.Error("ended without an error")
 	})
-	defer writer.Wait()
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second) // in case the last change is missed
-	defer cancel()
-	last := uint64(0)
-	for tree, err := range c.Follow(ctx, "app/") {
-		if err != nil {
-			t.Fatal(err)
-		}
-		if tree.Revision <= last {
-			t.Fatalf("revision %d after %d", tree.Revision, last)
-		}
-		last = tree.Revision
-		if a, b := tree.Keys["app/a"], tree.Keys["app/b"]; string(a.Value) != string(b.Value) || a.Revision != b.Revision {
-			t.Fatalf("revision %d shows half a transaction: %s and %s", last, a.Value, b.Value)
-		}
-		if _, end := tree.Keys["app/end"]; end {
-			now, err := c.Tree(ctx, "app/")
-			if err != nil || fmt.Sprint(now) != fmt.Sprint(tree) {
-				t.Fatalf("got %v, but the store has %v, %v", tree, now, err)
-			}
-			break
-		}
-	}
-	for _, err := range c.Follow(ctx, "app/") {
-		if err != nil {
-			if !errors.Is(err, context.Canceled) {
-				t.Errorf("ended with %v, want context.Canceled", err)
-			}
-			return
-		}
-		cancel()
-	}
-	t.Error("ended without an error")
 }
 
 // A program keeps the tree and reads it from other goroutines, as programs do with their
@@ -200,64 +202,57 @@ func (c *cable) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestFollowRestoredBackup(t *testing.T) {
 	for name, long := range map[string]bool{"short cut": false, "long cut": true} {
 		t.Run(name, func(t *testing.T) {
-			server := clienttest.New(t)
-			operator := clientOf(t, server)
-			put := func(key, value string) {
-				if _, err := operator.Put(t.Context(), key, []byte(value)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			put("app/a", "saved")
-			backup, err := operator.Do(t.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteBackup})
-			if err != nil {
-				t.Fatal(err)
-			}
-			put("app/a", "lost")
-			put("app/b", "lost")
-
-			transport, err := client.NewTransport(client.TLSFiles{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			network := &cable{RoundTripper: transport}
-			network.plug()
-			c, err := connect(t, client.Config{Endpoints: []string{server.URL}, Transport: network, Timeout: time.Second})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			restore := func() {
-				if _, err := operator.Do(t.Context(), client.Call{
-					Method: http.MethodPost, Path: wire.RouteRestore, Body: backup.Body, WithRequestID: true,
-					Header: http.Header{"Content-Type": {wire.TypeBytes}}, Wait: time.Minute,
-				}); err != nil {
-					t.Fatal(err)
-				}
-				network.plug()
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			cutOff := false
-			for tree, err := range c.Follow(ctx, "app/") {
-				switch {
-				case err != nil:
-					if !long || cutOff || !is[*client.CutOffError](err) {
+			synctest.Test(t, func(t *testing.T) {
+				server, operator := simulate(t)
+				put := func(key, value string) {
+					if _, err := operator.Put(t.Context(), key, []byte(value)); err != nil {
 						t.Fatal(err)
 					}
-					cutOff = true
-					restore()
-				case len(tree.Keys) == 2:
-					network.unplug()
-					if !long {
-						restore()
-					}
-				default:
-					if got := string(tree.Keys["app/a"].Value); got != "saved" || cutOff != long {
-						t.Errorf("app/a is %q, reported the cut: %t", got, cutOff)
-					}
-					return
 				}
-			}
+				put("app/a", "saved")
+				backup, err := operator.Do(t.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteBackup})
+				if err != nil {
+					t.Fatal(err)
+				}
+				put("app/a", "lost")
+				put("app/b", "lost")
+
+				network := &cable{RoundTripper: server.Transport()}
+				network.plug()
+				c := server.Connect(client.Config{Transport: network})
+				restore := func() {
+					if _, err := operator.Do(t.Context(), client.Call{
+						Method: http.MethodPost, Path: wire.RouteRestore, Body: backup.Body, WithRequestID: true,
+						Header: http.Header{"Content-Type": {wire.TypeBytes}}, Wait: time.Minute,
+					}); err != nil {
+						t.Fatal(err)
+					}
+					network.plug()
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				cutOff := false
+				for tree, err := range c.Follow(ctx, "app/") {
+					switch {
+					case err != nil:
+						if !long || cutOff || !is[*client.CutOffError](err) {
+							t.Fatal(err)
+						}
+						cutOff = true
+						restore()
+					case len(tree.Keys) == 2:
+						network.unplug()
+						if !long {
+							restore()
+						}
+					default:
+						if got := string(tree.Keys["app/a"].Value); got != "saved" || cutOff != long {
+							t.Errorf("app/a is %q, reported the cut: %t", got, cutOff)
+						}
+						return
+					}
+				}
+			})
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -14,21 +15,27 @@ import (
 )
 
 // lockAndStall takes a lock and never renews it, like a worker that is paused just after it got the
-// lock. A shorter lease could end before Lock returns, if the disk is busy.
+// lock.
 func lockAndStall(t *testing.T, c *client.Client, resource, holder string) *client.Lease {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	lease, err := c.Lock(ctx, resource, client.LockOptions{TTL: 3 * time.Second, Holder: holder})
+	lease, err := c.Lock(ctx, resource, client.LockOptions{Holder: holder})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return lease
 }
 
+// lossyServer is a real or a simulated node.
+type lossyServer interface {
+	Client() *client.Client
+	LoseAnswers(n int)
+}
+
 // putUnheard writes "v" to a new key while server loses all responses. It gives up once the write has
 // taken effect.
-func putUnheard(t *testing.T, server *clienttest.Server, c *client.Client, key string, options ...client.WriteOption) *client.UnknownError {
+func putUnheard(t *testing.T, server lossyServer, c *client.Client, key string, options ...client.WriteOption) *client.UnknownError {
 	t.Helper()
 	server.LoseAnswers(-1)
 	defer server.LoseAnswers(0)
@@ -55,107 +62,111 @@ func putUnheard(t *testing.T, server *clienttest.Server, c *client.Client, key s
 // repeats a write that took effect earlier, the refusal must say that, too.
 func TestLateWorker(t *testing.T) {
 	t.Parallel()
-	c := clientOf(t, clienttest.New(t))
-	a := lockAndStall(t, c, "app/report", "A")
-	before, err := c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := c.Lock(t.Context(), "app/report", client.LockOptions{Wait: time.Minute, Holder: "B"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Put(b.Context(), "app/report", []byte("B's result"), b.Fence()); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, c := simulate(t)
+		a := lockAndStall(t, c, "app/report", "A")
+		before, err := c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := c.Lock(t.Context(), "app/report", client.LockOptions{Wait: time.Minute, Holder: "B"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Put(b.Context(), "app/report", []byte("B's result"), b.Fence()); err != nil {
+			t.Fatal(err)
+		}
 
-	_, err = c.Put(t.Context(), "app/report", []byte("A's result"), a.Fence())
-	stale, ok := errors.AsType[*client.StaleOwnerError](err)
-	if !ok || stale.Token != a.Token() || stale.MaxToken != b.Token() || stale.EnforcedBy == nil ||
-		stale.EnforcedBy.Holder != "B" || stale.Applied != nil {
-		t.Fatalf("A's late write: %T %v", err, err)
-	}
-	_, err = c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
-	if stale, ok := errors.AsType[*client.StaleOwnerError](err); !ok || stale.Applied == nil || stale.Applied.Revision != before.Revision {
-		t.Fatalf("A's repeated write, which had taken effect: %T %v", err, err)
-	}
-	entry, err := c.Get(t.Context(), "app/report")
-	if err != nil || string(entry.Value) != "B's result" || entry.Token != b.Token() || entry.MaxToken != b.Token() {
-		t.Fatalf("%+v, %v", entry, err)
-	}
-	if err := b.Release(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err = c.Put(t.Context(), "app/report", nil, b.Fence()); !is[*client.TokenRetiredError](err) {
-		t.Errorf("a write after the release: %v", err)
-	}
-	if err = a.Release(t.Context()); !is[*client.NotHolderError](err) {
-		t.Errorf("A's release: %v", err)
-	}
+		_, err = c.Put(t.Context(), "app/report", []byte("A's result"), a.Fence())
+		stale, ok := errors.AsType[*client.StaleOwnerError](err)
+		if !ok || stale.Token != a.Token() || stale.MaxToken != b.Token() || stale.EnforcedBy == nil ||
+			stale.EnforcedBy.Holder != "B" || stale.Applied != nil {
+			t.Fatalf("A's late write: %T %v", err, err)
+		}
+		_, err = c.Put(t.Context(), "app/report", []byte("A's draft"), a.Fence(), client.RequestID("draft"))
+		if stale, ok := errors.AsType[*client.StaleOwnerError](err); !ok || stale.Applied == nil || stale.Applied.Revision != before.Revision {
+			t.Fatalf("A's repeated write, which had taken effect: %T %v", err, err)
+		}
+		entry, err := c.Get(t.Context(), "app/report")
+		if err != nil || string(entry.Value) != "B's result" || entry.Token != b.Token() || entry.MaxToken != b.Token() {
+			t.Fatalf("%+v, %v", entry, err)
+		}
+		if err := b.Release(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err = c.Put(t.Context(), "app/report", nil, b.Fence()); !is[*client.TokenRetiredError](err) {
+			t.Errorf("a write after the release: %v", err)
+		}
+		if err = a.Release(t.Context()); !is[*client.NotHolderError](err) {
+			t.Errorf("A's release: %v", err)
+		}
+	})
 }
 
 // If this fails, a caller cannot recover from a lost answer. There are three ways to find out what
 // happened: send the call again, look the request up, or seal it.
 func TestUnknownBecomesKnown(t *testing.T) {
 	t.Parallel()
-	server := clienttest.New(t)
-	c := clientOf(t, server)
-	unknown := func(key string) *client.UnknownError {
-		t.Helper()
-		return putUnheard(t, server, c, key, client.If(client.Absent()))
-	}
-	u := unknown("sent/again")
-	if w, err := c.Put(t.Context(), "sent/again", []byte("v"), client.If(client.Absent()), u.Resend()); err != nil || !w.Replayed || w.Version != 1 {
-		t.Errorf("sent again: %+v, %v", w, err)
-	}
-	if _, err := c.Put(t.Context(), "sent/again", []byte("another"), u.Resend()); !is[*client.RequestMismatchError](err) {
-		t.Errorf("sent again with another value: %v", err)
-	}
-	u = unknown("asked")
-	if f, err := c.RequestFate(t.Context(), "asked", u.RequestID); err != nil || f.State != wire.RequestApplied || f.Version != 1 {
-		t.Errorf("looked up: %+v, %v", f, err)
-	}
-	if f, err := c.Seal(t.Context(), "asked", u.RequestID, u.RequestBase); err != nil || f.State != wire.RequestApplied {
-		t.Errorf("sealed after it took effect: %+v, %v", f, err)
-	}
-	if _, err := c.RequestFate(t.Context(), "asked", "never"); !is[*client.NotFoundError](err) {
-		t.Errorf("looked up a request that was never sent: %v", err)
-	}
-	if f, err := c.Seal(t.Context(), "sealed", "never", nil); err != nil || f.State != wire.RequestSealed {
-		t.Errorf("sealed: %+v, %v", f, err)
-	}
-	if _, err := c.Put(t.Context(), "sealed", nil, client.RequestID("never")); !is[*client.RequestSealedError](err) {
-		t.Errorf("after the seal: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		server, c := simulate(t)
+		unknown := func(key string) *client.UnknownError {
+			t.Helper()
+			return putUnheard(t, server, c, key, client.If(client.Absent()))
+		}
+		u := unknown("sent/again")
+		if w, err := c.Put(t.Context(), "sent/again", []byte("v"), client.If(client.Absent()), u.Resend()); err != nil || !w.Replayed || w.Version != 1 {
+			t.Errorf("sent again: %+v, %v", w, err)
+		}
+		if _, err := c.Put(t.Context(), "sent/again", []byte("another"), u.Resend()); !is[*client.RequestMismatchError](err) {
+			t.Errorf("sent again with another value: %v", err)
+		}
+		u = unknown("asked")
+		if f, err := c.RequestFate(t.Context(), "asked", u.RequestID); err != nil || f.State != wire.RequestApplied || f.Version != 1 {
+			t.Errorf("looked up: %+v, %v", f, err)
+		}
+		if f, err := c.Seal(t.Context(), "asked", u.RequestID, u.RequestBase); err != nil || f.State != wire.RequestApplied {
+			t.Errorf("sealed after it took effect: %+v, %v", f, err)
+		}
+		if _, err := c.RequestFate(t.Context(), "asked", "never"); !is[*client.NotFoundError](err) {
+			t.Errorf("looked up a request that was never sent: %v", err)
+		}
+		if f, err := c.Seal(t.Context(), "sealed", "never", nil); err != nil || f.State != wire.RequestSealed {
+			t.Errorf("sealed: %+v, %v", f, err)
+		}
+		if _, err := c.Put(t.Context(), "sealed", nil, client.RequestID("never")); !is[*client.RequestSealedError](err) {
+			t.Errorf("after the seal: %v", err)
+		}
+	})
 }
 
 // If this fails, a healthy worker loses its lock to a waiting one. The lease must live on, even if
 // the answer to a renewal is lost.
 func TestLeaseIsKept(t *testing.T) {
 	t.Parallel()
-	server := clienttest.New(t)
-	c := clientOf(t, server)
-	const ttl = 6 * time.Second // survives a stall of three seconds
-	lease, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: ttl, Holder: "A"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := lease.Deadline()
-	server.LoseAnswers(1) // to the first renewal
-	for end := time.Now().Add(time.Minute); lease.Deadline() == first && time.Now().Before(end); {
-		time.Sleep(5 * time.Millisecond)
-	}
-	_, err = c.Lock(t.Context(), "k", client.LockOptions{Wait: ttl * 4 / 3, Holder: "B"})
-	held, ok := errors.AsType[*client.LockHeldError](err)
-	if !ok || held.Holder != "A" {
-		t.Fatalf("B's wait: %T %v", err, err)
-	}
-	if lease.Context().Err() != nil || lease.Deadline().Sub(first) < ttl {
-		t.Errorf("%v, renewed by %s", context.Cause(lease.Context()), lease.Deadline().Sub(first))
-	}
-	if err := lease.Release(t.Context()); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		server, c := simulate(t)
+		const ttl = client.DefaultTTL
+		lease, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: ttl, Holder: "A"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := lease.Deadline()
+		server.LoseAnswers(1) // to the first renewal
+		for end := time.Now().Add(time.Minute); lease.Deadline() == first && time.Now().Before(end); {
+			time.Sleep(5 * time.Millisecond)
+		}
+		_, err = c.Lock(t.Context(), "k", client.LockOptions{Wait: ttl * 4 / 3, Holder: "B"})
+		held, ok := errors.AsType[*client.LockHeldError](err)
+		if !ok || held.Holder != "A" {
+			t.Fatalf("B's wait: %T %v", err, err)
+		}
+		if lease.Context().Err() != nil || lease.Deadline().Sub(first) < ttl {
+			t.Errorf("%v, renewed by %s", context.Cause(lease.Context()), lease.Deadline().Sub(first))
+		}
+		if err := lease.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Conditions, options and answers of Put, Delete, Get and History must mean what their
@@ -200,58 +211,61 @@ func TestWrites(t *testing.T) {
 // If this fails, a numbered write takes effect twice after a lost answer, or out of order.
 func TestSequence(t *testing.T) {
 	t.Parallel()
-	server := clienttest.New(t)
-	c := clientOf(t, server)
-	lease, err := c.Lock(t.Context(), "k", client.LockOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.LoseAnswers(1)
-	w, err := c.Put(t.Context(), "k", []byte("1"), lease.Fence(), client.Sequence(1))
-	if err != nil || !w.Replayed || w.Version != 1 || w.RequestID != "" {
-		t.Errorf("%+v, %v", w, err)
-	}
-	_, err = c.Put(t.Context(), "k", []byte("3"), lease.Fence(), client.Sequence(3))
-	if gap, ok := errors.AsType[*client.SequenceError](err); !ok || gap.Expected != 2 || gap.Code != wire.CodeSequenceGap {
-		t.Errorf("%v", err)
-	}
-	if err := lease.Release(t.Context()); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		server, c := simulate(t)
+		lease, err := c.Lock(t.Context(), "k", client.LockOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		server.LoseAnswers(1)
+		w, err := c.Put(t.Context(), "k", []byte("1"), lease.Fence(), client.Sequence(1))
+		if err != nil || !w.Replayed || w.Version != 1 || w.RequestID != "" {
+			t.Errorf("%+v, %v", w, err)
+		}
+		_, err = c.Put(t.Context(), "k", []byte("3"), lease.Fence(), client.Sequence(3))
+		if gap, ok := errors.AsType[*client.SequenceError](err); !ok || gap.Expected != 2 || gap.Code != wire.CodeSequenceGap {
+			t.Errorf("%v", err)
+		}
+		if err := lease.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // With FenceWrite, the previous holder can write until the new one does. If this fails, Touch does
 // not stop the previous holder, or the store believes a late report of another store's token.
 func TestTouch(t *testing.T) {
 	t.Parallel()
-	c := clientOf(t, clienttest.New(t))
-	a := lockAndStall(t, c, "k", "A")
-	b, err := c.Lock(t.Context(), "k", client.LockOptions{Wait: time.Minute, Holder: "B", Fence: client.FenceWrite})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Put(t.Context(), "k", nil, a.Fence()); err != nil {
-		t.Errorf("a late write before B's touch: %v", err)
-	}
-	if _, err := c.ReportPoint(t.Context(), "k", "postgres", a.Fence()); err != nil {
-		t.Errorf("a report of A's token: %v", err)
-	}
-	touched, err := c.Touch(t.Context(), "k", b.Fence())
-	if err != nil || touched.MaxToken != b.Token() {
-		t.Errorf("%+v, %v", touched, err)
-	}
-	if _, err := c.Put(t.Context(), "k", nil, a.Fence()); !is[*client.StaleOwnerError](err) {
-		t.Errorf("a late write after B's touch: %v", err)
-	}
-	if _, err := c.ReportPoint(t.Context(), "k", "postgres", b.Fence()); err != nil {
-		t.Errorf("a report of B's token: %v", err)
-	}
-	if _, err := c.ReportPoint(t.Context(), "k", "postgres", a.Fence()); !is[*client.StaleOwnerError](err) {
-		t.Errorf("a late report: %v", err)
-	}
-	if err := b.Release(t.Context()); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, c := simulate(t)
+		a := lockAndStall(t, c, "k", "A")
+		b, err := c.Lock(t.Context(), "k", client.LockOptions{Wait: time.Minute, Holder: "B", Fence: client.FenceWrite})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Put(t.Context(), "k", nil, a.Fence()); err != nil {
+			t.Errorf("a late write before B's touch: %v", err)
+		}
+		if _, err := c.ReportPoint(t.Context(), "k", "postgres", a.Fence()); err != nil {
+			t.Errorf("a report of A's token: %v", err)
+		}
+		touched, err := c.Touch(t.Context(), "k", b.Fence())
+		if err != nil || touched.MaxToken != b.Token() {
+			t.Errorf("%+v, %v", touched, err)
+		}
+		if _, err := c.Put(t.Context(), "k", nil, a.Fence()); !is[*client.StaleOwnerError](err) {
+			t.Errorf("a late write after B's touch: %v", err)
+		}
+		if _, err := c.ReportPoint(t.Context(), "k", "postgres", b.Fence()); err != nil {
+			t.Errorf("a report of B's token: %v", err)
+		}
+		if _, err := c.ReportPoint(t.Context(), "k", "postgres", a.Fence()); !is[*client.StaleOwnerError](err) {
+			t.Errorf("a late report: %v", err)
+		}
+		if err := b.Release(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // If this fails, half of a transaction takes effect, or the caller cannot find out which operation

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -16,56 +17,57 @@ import (
 // A program lists the keys and then watches from that revision. If this fails, it misses changes
 // and works with old values.
 func TestWatch(t *testing.T) {
-	server := clienttest.New(t)
-	c := clientOf(t, server)
-	for i := range 3 {
-		if _, err := c.Put(t.Context(), fmt.Sprint("app/", i), []byte("old")); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		_, c := simulate(t)
+		for i := range 3 {
+			if _, err := c.Put(t.Context(), fmt.Sprint("app/", i), []byte("old")); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	page, err := c.List(t.Context(), "app/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Txn(t.Context(), "app/", []client.Op{
-		client.PutOp("app/0", []byte("new"), client.Condition{}), client.DeleteOp("app/1", client.Condition{}),
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Put(t.Context(), "elsewhere", nil); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Put(t.Context(), "app/3", []byte("newest")); err != nil {
-		t.Fatal(err)
-	}
-	var seen []string
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case a change is missed
-	defer cancel()
-	for e, err := range c.Watch(ctx, "app/", page.StoreRevision) {
+		page, err := c.List(t.Context(), "app/")
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, k := range e.Changes {
-			seen = append(seen, fmt.Sprint(e.Revision-page.StoreRevision, " ", k.Key, " ", k.Deleted))
+		if _, err := c.Txn(t.Context(), "app/", []client.Op{
+			client.PutOp("app/0", []byte("new"), client.Condition{}), client.DeleteOp("app/1", client.Condition{}),
+		}); err != nil {
+			t.Fatal(err)
 		}
-		if len(seen) == 3 {
-			break
+		if _, err := c.Put(t.Context(), "elsewhere", nil); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if got := strings.Join(seen, ", "); got != "1 app/0 false, 1 app/1 true, 3 app/3 false" {
-		t.Errorf("saw %s", got)
-	}
-	cancel()
-	for e, err := range c.Watch(ctx, "", 0) {
-		if e != nil || !errors.Is(err, context.Canceled) {
-			t.Errorf("%v, %v", e, err)
+		if _, err := c.Put(t.Context(), "app/3", []byte("newest")); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for e, err := range c.Watch(t.Context(), "", 1<<40) { // a revision that this store never had
-		if compacted := (*client.CompactedError)(nil); e != nil || !errors.As(err, &compacted) {
-			t.Errorf("%v, %v", e, err)
+		var seen []string
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case a change is missed
+		defer cancel()
+		for e, err := range c.Watch(ctx, "app/", page.StoreRevision) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, k := range e.Changes {
+				seen = append(seen, fmt.Sprint(e.Revision-page.StoreRevision, " ", k.Key, " ", k.Deleted))
+			}
+			if len(seen) == 3 {
+				break
+			}
 		}
-	}
+		if got := strings.Join(seen, ", "); got != "1 app/0 false, 1 app/1 true, 3 app/3 false" {
+			t.Errorf("saw %s", got)
+		}
+		cancel()
+		for e, err := range c.Watch(ctx, "", 0) {
+			if e != nil || !errors.Is(err, context.Canceled) {
+				t.Errorf("%v, %v", e, err)
+			}
+		}
+		for e, err := range c.Watch(t.Context(), "", 1<<40) { // a revision that this store never had
+			if compacted := (*client.CompactedError)(nil); e != nil || !errors.As(err, &compacted) {
+				t.Errorf("%v, %v", e, err)
+			}
+		}
+	})
 }
 
 // If this fails, a service that reads its configuration sees half of a large change, or its watch

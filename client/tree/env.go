@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/compat"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // envSlash stands for a slash in a name.
@@ -38,27 +41,55 @@ func writeEnv(t Tree) ([]byte, error) {
 	})
 }
 
-// envQuote returns s in a form that sh, python-dotenv and Node.js all read as s. They agree on no
-// escape, so a value must fit between one kind of quotes as it is.
+var (
+	// envShellEscaper escapes what sh would read differently in double quotes. A carriage return needs an
+	// escape, because Parse takes it for the end of a line.
+	envShellEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`", "\r", `\r`)
+	envLineEscaper  = strings.NewReplacer("\n", `\n`, "\t", `\t`)
+)
+
+// envQuote returns s in a form that Parse and sh read as s. Where it can, it avoids escapes, because
+// python-dotenv and Node.js agree with sh on none. Under the switch, sh doesn't read newlines back.
 func envQuote(s string) (string, error) {
 	switch {
 	case envUnquoted.MatchString(s):
 		return s, nil
 	case strings.ContainsRune(s, 0):
 		return "", errors.New("has a NUL byte, which no variable can have")
-	case strings.ContainsRune(s, '\r'):
-		return "", errors.New("has a carriage return, which Node.js and python-dotenv would not keep")
-	case envReference.MatchString(s):
-		return "", errors.New("has ${...}, which python-dotenv would replace by a variable")
-	case strings.Contains(s, `\\`) || strings.HasSuffix(s, `\`):
-		return "", errors.New("has two backslashes or ends in one, which python-dotenv would take for an escape")
-	case !strings.Contains(s, "'"):
+	case compat.EnvQuotes.On():
+		return `"` + envLineEscaper.Replace(envShellEscaper.Replace(s)) + `"`, nil
+	case !strings.ContainsAny(s, "'\r"):
 		return "'" + s + "'", nil
 	}
-	if i := strings.IndexAny(s, "\"$`\\"); i >= 0 {
-		return "", fmt.Errorf("has both ' and %c, and sh, python-dotenv and Node.js agree on no way to quote that", s[i])
+	return `"` + envShellEscaper.Replace(s) + `"`, nil
+}
+
+// EnvWarnings names the values of t that sh, python-dotenv or Node.js may read differently from a .env
+// file. Parse reads all of them back exactly.
+func EnvWarnings(t Tree) (warnings []string) {
+	for _, key := range t.Keys() {
+		if doubt := envDoubt(t[key].Text()); doubt != "" {
+			warnings = append(warnings, textfile.Quote(key)+" has "+doubt)
+		}
 	}
-	return `"` + s + `"`, nil
+	if more := len(warnings) - mostNamed; more > 0 {
+		warnings = append(warnings[:mostNamed], fmt.Sprintf("and %d more", more))
+	}
+	return warnings
+}
+
+func envDoubt(s string) string {
+	switch special := strings.IndexAny(s, "\"$`\\"); {
+	case strings.ContainsRune(s, '\r'):
+		return `a carriage return. It is written as \r, which sh and Node.js don't read back`
+	case envReference.MatchString(s):
+		return "${...}. sh keeps it, but python-dotenv replaces it by a variable"
+	case strings.Contains(s, `\\`) || strings.HasSuffix(s, `\`):
+		return "two backslashes, or ends in one. sh keeps them, but python-dotenv may take them for an escape"
+	case special >= 0 && strings.Contains(s, "'"):
+		return fmt.Sprintf("both ' and %c. It is escaped for sh, which python-dotenv and Node.js may read differently", s[special])
+	}
+	return ""
 }
 
 // checkPlainText returns an error if a format that has only text can't hold v. A null is empty there.
@@ -72,9 +103,11 @@ func checkPlainText(v Value, format string) error {
 	return nil
 }
 
+// mostNamed is how many keys an error or the warnings name.
+const mostNamed = 20
+
 // writeLines writes a format with one line for each key. Its error names the keys for which line fails.
 func writeLines(t Tree, line func(key string, v Value) (string, error)) ([]byte, error) {
-	const mostNamed = 20
 	var b bytes.Buffer
 	var refused []error
 	for _, key := range t.Keys() {

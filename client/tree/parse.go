@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
@@ -58,6 +59,7 @@ const (
 type parser struct {
 	limits   limits
 	progress func(line, lines int) // may be nil
+	repeats  bool                  // a section may be there twice
 
 	tree    Tree
 	bytes   int64 // of all keys and values
@@ -80,7 +82,9 @@ type valueObject struct {
 	fields map[string]string
 }
 
-func newParser() *parser { return &parser{limits: usualLimits, tree: Tree{}} }
+func newParser() *parser {
+	return &parser{limits: usualLimits, repeats: compat.RepeatedSections.On(), tree: Tree{}}
+}
 
 func (p *parser) result() (Tree, error) { return p.tree, errors.Join(p.errs...) }
 

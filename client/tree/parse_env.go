@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
@@ -72,13 +73,14 @@ func parseEnvValue(from string) (value, left, problem string) {
 			value = value[:i[0]]
 		}
 		value = strings.TrimSpace(value)
-		if invisible := textfile.InvisibleEdge(value); invisible != "" {
+		strict := !compat.CopiedText.On()
+		if invisible := textfile.InvisibleEdge(value); invisible != "" && strict {
 			return "", "", "has " + invisible + ". Delete it, or put the value in single quotes"
 		}
 		if strings.ContainsRune(value, 0) {
 			return "", "", "has " + textfile.Describe(0) + ", so the file is damaged or not text"
 		}
-		if strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘") {
+		if (strings.HasPrefix(value, "“") || strings.HasPrefix(value, "‘")) && strict {
 			return "", "", "begins with a curly quote. Type straight quotes instead"
 		}
 		if envShellSyntax.MatchString(value) {

@@ -2,17 +2,19 @@ package tree
 
 import (
 	"encoding/json"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/fencekv/fencekv/internal/textfile"
 	"github.com/fencekv/fencekv/internal/yamlfile"
 )
 
 func (p *parser) parseYAML(text []byte) {
-	documents, mistakes := yamlfile.ParseUpTo(p.file, text, p.limits.entries, p.reach)
+	documents, mistakes := yamlfile.ParseUpTo(p.file, text, p.limits.entries, p.repeats, p.reach)
 	for _, mistake := range mistakes {
 		p.report(mistake)
 	}
@@ -46,7 +48,7 @@ const (
 
 // addMapping adds the keys below path. It reports whether the mapping has any names.
 func (p *parser) addMapping(path string, mapping *yaml.Node) (hasNames bool) {
-	for name, n := range yamlfile.Pairs(mapping) {
+	for name, n := range p.pairs(mapping) {
 		switch hasNames = true; {
 		case p.stopped:
 			return true
@@ -66,6 +68,13 @@ func (p *parser) addMapping(path string, mapping *yaml.Node) (hasNames bool) {
 		}
 	}
 	return hasNames
+}
+
+func (p *parser) pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
+	if p.repeats {
+		return yamlfile.AllPairs(mapping)
+	}
+	return yamlfile.Pairs(mapping)
 }
 
 // checkName reports whether a name in a mapping is text. If not, it adds an error.
@@ -107,9 +116,14 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 		}
 		return list, ok
 	case yaml.MappingNode:
-		fields := map[string]any{}
-		for name, value := range yamlfile.Pairs(n) {
+		fields, lines := map[string]any{}, map[string]int{}
+		for name, value := range p.pairs(n) {
 			validName := p.checkName(name)
+			if first, twice := lines[name.Value]; twice {
+				p.report(textfile.Twice(p.file, name.Value, name.Line, first))
+				validName = false
+			}
+			lines[name.Value] = name.Line
 			v, valid := p.yamlToJSON(value)
 			fields[name.Value], ok = v, ok && valid && validName
 		}

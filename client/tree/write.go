@@ -9,8 +9,8 @@ import (
 )
 
 // Write returns t as the content of a file. It fails if the format cannot hold t: .env has no
-// binary values, no content types and only simple keys, and it only gets values that sh,
-// python-dotenv and Node.js all read in the same way. A null is an empty value there.
+// binary values, no content types and only simple keys. A null is an empty value there. Its quotes are
+// those of sh, see [EnvWarnings].
 func Write(t Tree, f Format) ([]byte, error) { return write(t, f, false) }
 
 // WriteTyped is like Write, but values that are numbers or booleans of JSON have no quotes. Parse

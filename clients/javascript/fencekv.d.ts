@@ -1,6 +1,9 @@
 // The reference of the fencekv client. docs/javascript.md is the guide, and openapi.yaml explains
 // the fields of the responses.
 
+/** The release of fencekv that this client belongs to. The nodes may run another one. */
+export const VERSION: string;
+
 /** Talks to one cluster. Share it in your program. It does not need to be closed. */
 export class Client {
   /** List all nodes, so that the client still works when one is down. It does not connect yet. */

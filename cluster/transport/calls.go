@@ -39,6 +39,7 @@ const (
 	// writeLimit is how long the other node may read nothing before the connection is closed. A
 	// stopped process keeps its connections open.
 	writeLimit = 10 * time.Second
+	writePiece = 64 << 10 // bytes that it must read in that time
 
 	// methodPing only asks for an answer. A node that doesn't know it answers with an error, which is as good.
 	methodPing byte = 0

@@ -22,15 +22,17 @@ type quickConn struct {
 
 func newQuickConn(c *tls.Conn) quickConn { return quickConn{c, c.NetConn()} }
 
+// agreed returns the protocol that the handshake has chosen.
+func (c quickConn) agreed() string { return c.Conn.(*tls.Conn).ConnectionState().NegotiatedProtocol }
+
 // Close implements net.Conn.
 func (c quickConn) Close() error { return c.under.Close() }
 
 // memberConn is an accepted connection of a member. It ends when the member is removed.
 type memberConn struct {
 	quickConn
-	id       raft.ServerID
-	protocol string
-	node     Node
+	id   raft.ServerID
+	node Node
 }
 
 // Member returns the server ID of the node at the other end.

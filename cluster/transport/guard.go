@@ -5,8 +5,6 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // How long a connection may be silent while an answer is due.
@@ -53,6 +51,11 @@ func (p *Port) dialGuarded(ctx context.Context, protocol string, to target, limi
 	if err != nil {
 		return nil, err
 	}
+	return p.guard(conn, protocol, to, limit, user), nil
+}
+
+// guard makes a dialed connection close itself if it has died silently.
+func (p *Port) guard(conn net.Conn, protocol string, to target, limit time.Duration, user pinger) net.Conn {
 	c := newGuardedConn(conn, user, func(ctx context.Context) error {
 		other, err := p.dial(ctx, protocolCalls, string(to.addr), to.id, limit)
 		if err == nil {
@@ -62,14 +65,10 @@ func (p *Port) dialGuarded(ctx context.Context, protocol string, to target, limi
 	})
 	go func() {
 		if c.closeIfDead() {
-			p.logDead(to.id, protocol)
+			p.cfg.Logger.Warn("silent connection given up", "server", to.id, "protocol", protocol)
 		}
 	}()
-	return c, nil
-}
-
-func (p *Port) logDead(id raft.ServerID, protocol string) {
-	p.cfg.Logger.Warn("silent connection given up", "server", id, "protocol", protocol)
+	return c
 }
 
 func newGuardedConn(conn net.Conn, user pinger, reach func(context.Context) error) *guardedConn {

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -86,67 +85,6 @@ func TestDeadOrSlowConnection(t *testing.T) {
 				if took := time.Since(began); lost != (c.lostWithin > 0) || lost && took > c.lostWithin {
 					t.Errorf("the call ended after %s with the error %v", took, err)
 				}
-			})
-		})
-	}
-}
-
-// If this fails, a follower gets no entries because its stream is dead, a slow one is given up, or a
-// message that must come only once is repeated.
-func TestResendingStream(t *testing.T) {
-	const dead, snapshot = -1, 2
-	for name, c := range map[string]struct {
-		kind          byte
-		size          int
-		first, second time.Duration // until each connection answers
-		took          time.Duration
-		dials         int
-	}{
-		"healthy":       {size: 100},
-		"dead":          {size: 1 << 20, first: dead, took: resendAfter, dials: 1},
-		"slow follower": {size: 100, first: 5 * time.Second, second: 5 * time.Second, took: 5 * time.Second, dials: 1},
-		"large":         {size: 2 * maxResent, first: 5 * time.Second, took: 5 * time.Second},
-		"snapshot":      {kind: snapshot, size: 100, first: 5 * time.Second, took: 5 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				call := append([]byte{c.kind}, bytes.Repeat([]byte("entry"), c.size/5)...)
-				connect := func(delay time.Duration) net.Conn {
-					ours, theirs := net.Pipe()
-					go func() {
-						for got := make([]byte, len(call)); delay != dead; {
-							if _, err := io.ReadFull(theirs, got); err != nil {
-								return
-							}
-							if !bytes.Equal(got, call) {
-								t.Error("the call has changed on its way")
-							}
-							time.AfterFunc(delay, func() { _, _ = theirs.Write([]byte("yes")) })
-						}
-					}()
-					return ours
-				}
-				dials := 0
-				s := &resendingStream{Conn: connect(c.first), replaced: func() {}, dial: func(context.Context) (net.Conn, error) {
-					dials++
-					return connect(c.second), nil
-				}}
-				defer func() { _ = s.Close() }()
-				send := func() {
-					answer := make([]byte, 3)
-					_, begun := s.Write(call[:50])
-					_, ended := s.Write(call[50:])
-					_, read := io.ReadFull(s, answer)
-					if err := errors.Join(begun, ended, read); err != nil || string(answer) != "yes" {
-						t.Fatalf("answer %q, %v", answer, err)
-					}
-				}
-				began := time.Now()
-				send()
-				if took := time.Since(began); took != c.took || dials != c.dials {
-					t.Errorf("answered after %s and %d dials, want %s and %d", took, dials, c.took, c.dials)
-				}
-				send() // the stream is still of use
 			})
 		})
 	}

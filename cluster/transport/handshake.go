@@ -10,9 +10,11 @@ import (
 // also names one of these protocols in it (ALPN), so the acceptor knows what the connection is for.
 // A number rises when the format changes.
 const (
-	protocolRaft  = "fencekv-raft-1"
+	protocolRaft  = "fencekv-raft-2"
 	protocolCalls = "fencekv-calls-1"
 	protocolHTTP  = "fencekv-http-1"
+
+	protocolRaftWithoutPulses = "fencekv-raft-1" // of releases before 0.4.0
 )
 
 // Then the dialer says which cluster it belongs to, and the acceptor answers with one byte. Nothing

@@ -3,6 +3,7 @@ package transport
 import (
 	"math"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -113,9 +114,12 @@ func (o *outbox) flush(limit int) {
 }
 
 func (o *outbox) write(frames []byte) {
-	_ = o.conn.SetWriteDeadline(time.Now().Add(writeLimit))
-	if _, err := o.conn.Write(frames); err != nil {
-		o.end()
-		_ = o.conn.Close()
+	for piece := range slices.Chunk(frames, writePiece) {
+		_ = o.conn.SetWriteDeadline(time.Now().Add(writeLimit))
+		if _, err := o.conn.Write(piece); err != nil {
+			o.end()
+			_ = o.conn.Close()
+			return
+		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,8 +75,10 @@ type Port struct {
 	arriving handshakes
 	held     sync.Map // bytes of the calls that are served for a node, *atomic.Int64 by raft.ServerID
 
+	onPulse func(from raft.ServerID) // see OnPulse
+
 	mu     sync.Mutex
-	conns  map[net.Conn]struct{} // accepted connections that neither Raft nor HTTP has taken over
+	conns  map[net.Conn]struct{} // dialed streams, and accepted connections that neither Raft nor HTTP has taken over
 	closed chan struct{}
 	once   sync.Once
 	tasks  sync.WaitGroup
@@ -108,6 +110,7 @@ func Listen(cfg Config) (*Port, error) {
 		cfg: cfg, tls: secure, listener: listener, address: listener.Addr(),
 		streams: make(chan net.Conn), arriving: handshakes{members: make(map[netip.Addr]bool)},
 		conns: make(map[net.Conn]struct{}), closed: make(chan struct{}), hungUp: make(chan raft.ServerID, maxHangUps),
+		onPulse: func(raft.ServerID) {},
 	}
 	p.http.port, p.http.conns, p.http.closed = p, make(chan net.Conn), make(chan struct{})
 	if p.address, err = advertised(cfg, p.address); err != nil {
@@ -155,7 +158,7 @@ func advertised(cfg Config, bound net.Addr) (net.Addr, error) {
 // Addr returns the address others dial.
 func (p *Port) Addr() net.Addr { return p.address }
 
-// Close closes the port and all connections except those of Raft and HTTP. It waits for the calls
+// Close closes the port and all connections except those that Raft and HTTP have accepted. It waits for the calls
 // under way.
 func (p *Port) Close() error {
 	err := p.closeNow()
@@ -233,7 +236,7 @@ func (p *Port) handle(conn net.Conn) {
 		p.cfg.Logger.Debug("connection refused", "remote", conn.RemoteAddr(), "reason", err)
 		return
 	}
-	switch member.protocol {
+	switch member.agreed() {
 	case protocolCalls:
 		held, _ := p.held.LoadOrStore(member.id, new(atomic.Int64))
 		servePeer(member, member.id, p.node, held.(*atomic.Int64))
@@ -287,8 +290,7 @@ func (p *Port) acceptHandshake(conn net.Conn) (*memberConn, error) {
 		return nil, fmt.Errorf("%s: %w", id, reason)
 	}
 	p.arriving.noteMember(conn)
-	protocol := secure.ConnectionState().NegotiatedProtocol
-	return &memberConn{newQuickConn(secure), id, protocol, p.node}, conn.SetDeadline(time.Time{})
+	return &memberConn{newQuickConn(secure), id, p.node}, conn.SetDeadline(time.Time{})
 }
 
 // checkDialer decides whether a node may speak to this one. The reason is nil if it may.
@@ -315,6 +317,13 @@ func (p *Port) dial(ctx context.Context, protocol, address string, want raft.Ser
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	go func() { // Raft's shutdown waits for its dials
+		select {
+		case <-p.closed:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	conn, err := p.cfg.Dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
@@ -334,7 +343,9 @@ func (p *Port) dial(ctx context.Context, protocol, address string, want raft.Ser
 // dialHandshake does the dialer's part of the handshake.
 func (p *Port) dialHandshake(conn net.Conn, protocol string, want raft.ServerID) (*tls.Conn, error) {
 	cfg := p.tls.Clone()
-	cfg.NextProtos = []string{protocol}
+	cfg.NextProtos = slices.DeleteFunc(slices.Clone(cfg.NextProtos), func(known string) bool {
+		return known != protocol && (protocol != protocolRaft || known != protocolRaftWithoutPulses)
+	})
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		id, err := Identify(s.PeerCertificates, p.cfg.Issued())
 		if err == nil && id != want {
@@ -350,107 +361,4 @@ func (p *Port) dialHandshake(conn net.Conn, protocol string, want raft.ServerID)
 		return nil, err
 	}
 	return secure, readVerdict(secure)
-}
-
-// RaftTransport returns Raft's transport over the port. It dials members only, where the node says
-// they are. MaxRPCsInFlight is 1 because pipelining can leave a follower behind until the leader
-// restarts (hashicorp/raft #612).
-func (p *Port) RaftTransport(limit time.Duration) *raft.NetworkTransport {
-	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: raftStreams{p, limit}, MaxPool: 3, MaxRPCsInFlight: 1, Timeout: limit,
-		ServerAddressProvider: addresses{p},
-		Logger:                p.cfg.Logger.Named("transport"),
-	})
-}
-
-// addresses tells Raft's transport where servers are. It puts the server ID in front of the
-// address, because the transport only passes an address on to Dial, which must know who has to
-// answer there.
-type addresses struct{ port *Port }
-
-// ServerAddr implements raft.ServerAddressProvider.
-func (a addresses) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if id == a.port.cfg.Self {
-		return raft.ServerAddress(a.port.address.String()), nil // tells others who leads
-	}
-	address := a.port.node.AddressOf(id)
-	if address == "" {
-		return "", errors.New("not known yet")
-	}
-	return raft.ServerAddress(id) + "@" + address, nil
-}
-
-// raftStreams gives Raft's transport its connections.
-type raftStreams struct {
-	*Port
-	limit time.Duration // how long a sender may pause in the middle of a call
-}
-
-// Close does not wait for the calls under way. One of them may be the reason why the node stops,
-// or may hang with the disk.
-func (s raftStreams) Close() error { return s.closeNow() }
-
-// Accept returns the next connection that is for Raft.
-func (s raftStreams) Accept() (net.Conn, error) {
-	select {
-	case conn := <-s.streams:
-		return &raftStream{Conn: conn, port: s.Port, limit: s.limit}, nil
-	case <-s.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Dial opens a connection to the Raft server at address.
-func (s raftStreams) Dial(address raft.ServerAddress, limit time.Duration) (net.Conn, error) {
-	id, at, known := strings.Cut(string(address), "@")
-	if !known {
-		return nil, fmt.Errorf("no member is known at %s", address) // Raft's own address, because ServerAddr had none
-	}
-	conn, err := s.dial(context.Background(), protocolRaft, at, raft.ServerID(id), limit)
-	if err != nil {
-		return nil, err
-	}
-	return &resendingStream{
-		Conn: conn,
-		dial: func(ctx context.Context) (net.Conn, error) {
-			return s.dial(ctx, protocolRaft, at, raft.ServerID(id), min(limit, redialLimit))
-		},
-		replaced: func() { s.logDead(raft.ServerID(id), protocolRaft) },
-	}, nil
-}
-
-// raftStream is an accepted connection of Raft. It may be idle between two calls, but a call that
-// has begun must keep arriving. Raft's main loop reads snapshots itself. If a leader went silent
-// while it sends one, this node could otherwise not vote.
-type raftStream struct {
-	net.Conn
-	port      *Port
-	limit     time.Duration
-	receiving bool // a call has begun to arrive and is not answered yet
-}
-
-// Read implements net.Conn.
-func (s *raftStream) Read(b []byte) (int, error) {
-	var deadline time.Time // none
-	if s.receiving {
-		deadline = time.Now().Add(s.limit)
-	}
-	if err := s.SetReadDeadline(deadline); err != nil {
-		return 0, err
-	}
-	n, err := s.Conn.Read(b)
-	if err != nil {
-		_ = s.Close() // Raft reads again after an error, and would wait again
-		if member, ok := s.Conn.(*memberConn); ok {
-			s.port.noteHangUp(member.id)
-		}
-	}
-	s.receiving = true
-	return n, err
-}
-
-// Write implements net.Conn. An answer ends a call.
-func (s *raftStream) Write(b []byte) (int, error) {
-	s.receiving = false
-	return s.Conn.Write(b)
 }

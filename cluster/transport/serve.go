@@ -38,7 +38,7 @@ func servePeer(conn net.Conn, from raft.ServerID, node Node, held *atomic.Int64)
 			}
 			continue
 		}
-		payload, err := readSteadily(conn, r, size)
+		payload, err := readSteadily(conn, r, size, out)
 		if err != nil {
 			held.Add(-size)
 			return
@@ -70,14 +70,19 @@ func servePeer(conn net.Conn, from raft.ServerID, node Node, held *atomic.Int64)
 }
 
 // readSteadily reads a payload from r, which buffers conn. It gives up if nothing arrives for
-// answerLimit: an unfinished call must not hold memory for ever.
-func readSteadily(conn net.Conn, r *bufio.Reader, size int64) ([]byte, error) {
+// answerLimit: an unfinished call must not hold memory for ever. A ping would wait behind the payload, so it
+// sends answers to no call meanwhile.
+func readSteadily(conn net.Conn, r *bufio.Reader, size int64, out *outbox) ([]byte, error) {
 	payload := make([]byte, size)
 	if int64(r.Buffered()) >= size { // most calls are small
 		_, err := io.ReadFull(r, payload)
 		return payload, err
 	}
-	for rest := payload; len(rest) > 0; {
+	for rest, pulsed := payload, time.Now(); len(rest) > 0; {
+		if time.Since(pulsed) >= pulseEvery {
+			pulsed = time.Now()
+			out.add(0, statusAnswer, nil)
+		}
 		if err := conn.SetReadDeadline(time.Now().Add(answerLimit)); err != nil {
 			return nil, err
 		}

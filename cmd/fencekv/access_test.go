@@ -57,7 +57,7 @@ func TestAccessListShowsNodeCertificates(t *testing.T) {
 		t.Fatalf("no %q in\n%s", want, stdout)
 		return "", ""
 	}
-	if _, stderr := list(`EXPIRES *\nn1 +http +\S+ +expiring\n$`); !strings.Contains(stderr, "hangs, hides were not checked") {
+	if _, stderr := list(`EXPIRES *\nn1 +http +\S+ +expiring\n$`, "--expiries"); !strings.Contains(stderr, "hangs, hides were not checked") {
 		t.Errorf("stderr: %s", stderr)
 	}
 	listed, _ := list(`"nodeCertificates":\[{"node":"n1","kind":"http","expires":"[^"]+","state":"expiring"}\],"uncheckedNodes":\["hangs","hides"\]`, "-o", "json")

@@ -16,7 +16,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// addDeprecated adds the commands and flags that keep scripts for the release 0fc8240 working. Help
+// addDeprecated adds the commands and flags that keep scripts for release 0.1.0 working. Help
 // and completion don't show them. They print no warning, because scripts read the output.
 func addDeprecated(a *cli.App, root *cobra.Command) {
 	root.AddCommand(drillCommand(a))

@@ -41,8 +41,9 @@ func TestAdviceOfNodesIsFound(t *testing.T) {
 	lastSentence := regexp.MustCompile(`(?:detail|Sprintf\(|invalid\().*"[^"\n]*\. ([A-Z][^"\n]*)"`)
 	statement := regexp.MustCompile(`^(The|This|It|Nothing|Otherwise)\b`)
 	files, _ := filepath.Glob("../../httpapi/*.go")
+	inner, _ := filepath.Glob("../../httpapi/internal/*/*.go")
 	checked := 0
-	for _, file := range files {
+	for _, file := range append(files, inner...) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}

@@ -32,11 +32,15 @@ import (
 // run executes one command line and returns the exit code. When ctx ends, the command stops in
 // good order.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, environ []string) int {
-	a := &cli.App{Stdin: stdin, Stdout: stdout, Stderr: stderr, Environ: environ, Version: buildVersion()}
+	return execute(ctx, &cli.App{Stdin: stdin, Stdout: stdout, Stderr: stderr, Environ: environ, Version: buildVersion()}, args)
+}
+
+func execute(ctx context.Context, a *cli.App, args []string) int {
+	stdout, stderr := a.Stdout, a.Stderr
 	a.Stdout, a.Stderr, a.Progress = term.ConnectOutlets(stdout, stderr, a.Env)
 	root := rootCommand(a)
 	root.SetArgs(slices.Concat([]string{}, args)) // for nil, cobra would use os.Args
-	root.SetIn(stdin)
+	root.SetIn(a.Stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteContextC(ctx)

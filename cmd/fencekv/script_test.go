@@ -85,6 +85,8 @@ func TestScripts(t *testing.T) {
 			"until":   untilScript,
 			"metric":  metricScript,
 			"windows": windowsScript,
+
+			"refusing-proxy": refusingProxyScript,
 		},
 	})
 }

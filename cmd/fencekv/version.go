@@ -5,15 +5,17 @@ import (
 	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/internal/version"
 )
 
-// make release sets these with the linker. Other builds use what the go command has recorded.
+// make release sets these with the linker.
 var releaseVersion, releaseCommit, releaseDate string
 
 func versionCommand(a *cli.App) *cobra.Command {
@@ -45,15 +47,8 @@ func versionCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// buildVersion returns the version of this binary. It is a release or the pseudo-version of a commit,
-// with +dirty if there were local changes. Without a recorded version it is (devel).
-func buildVersion() string {
-	recorded := ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		recorded = info.Main.Version
-	}
-	return cmp.Or(releaseVersion, recorded, "(devel)")
-}
+// buildVersion returns the number of the source, unless make release was given another version.
+func buildVersion() string { return cmp.Or(releaseVersion, version.Number) }
 
 // buildCommit returns the commit of this binary and its date. Each is "unknown" if nothing recorded it.
 func buildCommit() (commit, date string) {
@@ -68,6 +63,7 @@ var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})$`)
 
 // recordedCommit returns what the go command knew about the commit. A build in a checkout has it in
 // its settings. go install PATH@COMMIT has no checkout, and names the commit only in the version.
+// The commit ends in +dirty if there were local changes.
 func recordedCommit(info *debug.BuildInfo) (commit, date string) {
 	if match := pseudoVersion.FindStringSubmatch(info.Main.Version); match != nil {
 		if at, err := time.Parse("20060102150405", match[1]); err == nil {
@@ -81,6 +77,9 @@ func recordedCommit(info *debug.BuildInfo) (commit, date string) {
 		case "vcs.time":
 			date = s.Value
 		}
+	}
+	if slices.Contains(info.Settings, debug.BuildSetting{Key: "vcs.modified", Value: "true"}) {
+		commit += "+dirty"
 	}
 	return commit, date
 }

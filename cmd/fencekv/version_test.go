@@ -17,7 +17,7 @@ func TestRecordedCommit(t *testing.T) {
 		{"v0.0.0-20261225205311-0123456789ab", nil, full[:12], day},
 		{"v1.2.4-0.20261225205311-0123456789ab", nil, full[:12], day},
 		{"v0.0.0-20261225205311-0123456789ab", checkout, full, day},
-		{"v1.2.3+dirty", checkout, full, day},
+		{"v1.2.3+dirty", append(checkout, debug.BuildSetting{Key: "vcs.modified", Value: "true"}), full + "+dirty", day},
 		{"v1.2.3", nil, "", ""},
 		{"(devel)", nil, "", ""},
 	} {

@@ -262,6 +262,9 @@ groups:
           or label_replace(
             max by (cluster) (fencekv_watchers / fencekv_watchers_limit) > 0.8,
             "limit", "watchers", "", "")
+          or label_replace(
+            max by (cluster) (fencekv_connections / fencekv_connections_limit) > 0.8,
+            "limit", "connections", "", "")
         for: 5m
         labels:
           severity: warning

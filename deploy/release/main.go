@@ -30,7 +30,7 @@ const (
 )
 
 func main() {
-	version := flag.String("version", "", "version such as 1.2.3 (default: the tag of the commit)")
+	version := flag.String("version", "", "version such as 1.2.3 (default: the tag of the commit, or the number of the source)")
 	platforms := flag.String("platforms", "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64", "what to build for; host is this machine")
 	out := flag.String("out", "dist", "directory for the files")
 	apache := flag.String("apache", "/usr/share/common-licenses/Apache-2.0", "file with the text of the license")
@@ -102,8 +102,7 @@ type release struct {
 	docs      []string // paths in the repository
 }
 
-// describeCommit returns the release of the current commit. Without a version or a tag, it gets a
-// version that sorts below all real ones.
+// describeCommit returns the release of the current commit. version may be empty.
 func describeCommit(version string) (release, error) {
 	head, err := output(exec.Command("git", "log", "-1", "--no-show-signature", "--format=%H %ct"))
 	if err != nil {
@@ -116,8 +115,9 @@ func describeCommit(version string) (release, error) {
 	}
 	date := time.Unix(seconds, 0).UTC()
 	if version == "" {
-		if version, err = output(exec.Command("git", "describe", "--tags", "--exact-match", "--match=v[0-9]*")); err != nil {
-			version = "0.0.0-" + date.Format("20060102150405") + ".g" + commit[:7]
+		tag, _ := output(exec.Command("git", "describe", "--tags", "--exact-match", "--match=v[0-9]*")) // fails without a tag
+		if version, err = defaultVersion(tag); err != nil {
+			return release{}, err
 		}
 	}
 	if !regexp.MustCompile(`^v?\d+\.\d+\.\d+(-[0-9A-Za-z.]+)?$`).MatchString(version) {
@@ -149,7 +149,7 @@ func (r release) build(p platform, files map[string][]byte) error {
 	}
 	binary := filepath.Join(stage, "fencekv")
 	// The symbols stay in the binary, because vulnerability scanners need them.
-	link := fmt.Sprintf("-ldflags=-w -X main.releaseVersion=v%s -X main.releaseCommit=%s -X main.releaseDate=%s",
+	link := fmt.Sprintf("-ldflags=-w -X main.releaseVersion=%s -X main.releaseCommit=%s -X main.releaseDate=%s",
 		r.version, r.commit, r.date.Format(time.RFC3339))
 	if _, err := p.goCommand("build", "-trimpath", "-buildvcs=false", link, "-o", binary, mainPackage); err != nil {
 		return err

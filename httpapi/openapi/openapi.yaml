@@ -1166,6 +1166,7 @@ paths:
             application/octet-stream:
               schema: {type: string, format: binary}
         default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [image_newer]
 
   /v1/restore:
     post:
@@ -2214,7 +2215,9 @@ components:
         requestId: {type: string}
         rollback:
           type: boolean
-          description: Its reason says that it has returned a tree to an earlier revision.
+          description: >-
+            It has returned a tree to an earlier revision. For a change from before level 3, only its
+            reason says so.
         partial:
           type: boolean
           description: Keys may be missing, and an `update` may have been an `add`.
@@ -3443,7 +3446,18 @@ components:
           type: object
           additionalProperties: {type: integer, format: int64}
           description: Unix times, for the ports `http` and `raft`.
+        troubles: {type: array, items: {$ref: '#/components/schemas/Trouble'}}
         logStore: {type: string, deprecated: true, description: Always `wal`.}
+
+    Trouble:
+      description: A lasting condition of a node.
+      type: object
+      required: [kind, message, advice, ageMs]
+      properties:
+        kind: {type: string, description: Such as `connections` or `member`.}
+        message: {type: string}
+        advice: {type: string}
+        ageMs: {type: integer, format: int64}
 
     ShortStatus:
       description: The part of the status that everybody may see.

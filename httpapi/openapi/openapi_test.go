@@ -31,7 +31,7 @@ func TestSchemasAgreeWithTypes(t *testing.T) {
 	for _, name := range []string{"Joiner", "Joined", "Hello"} {
 		want[name] = ofCluster[name]
 	}
-	for name, field := range map[string]string{"Settings": "externalTokens", "Decisions": "oldest"} { // nodes of 70d9d38 don't send them
+	for name, field := range map[string]string{"Settings": "externalTokens", "Decisions": "oldest"} { // nodes of 0.2.0 don't send them
 		want[name][field] = strings.TrimPrefix(want[name][field], "required ")
 	}
 	for name, kind := range want["Restoration"] { // embedded as a pointer, which can be nil

@@ -74,8 +74,18 @@ type Status struct {
 	Expiring      []Expiry `json:"expiring,omitzero"`       // the first 20 credentials that need a renewal; nil without access control, and from older builds
 	ExpiringCount int      `json:"expiringCount,omitempty"` // all of them
 
+	Troubles []Trouble `json:"troubles,omitempty"`
+
 	// Deprecated: LogStore is always wal.
 	LogStore string `json:"logStore,omitempty"`
+}
+
+// Trouble is a lasting condition of a node.
+type Trouble struct {
+	Kind    string `json:"kind"` // such as connections or member
+	Message string `json:"message"`
+	Advice  string `json:"advice"`
+	AgeMs   int64  `json:"ageMs"`
 }
 
 // LogWrites says how long a node's log writes took in the last 30 seconds, including their fsync.

@@ -1,6 +1,6 @@
 package wire
 
-// This file keeps programs working that were written for the release 0fc8240. Deprecated fields
+// This file keeps programs working that were written for release 0.1.0. Deprecated fields
 // are at the end of their structs.
 
 // RoutePurge accepts a POST, and changes nothing.

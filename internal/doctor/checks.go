@@ -14,6 +14,8 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/trouble"
+	"github.com/fencekv/fencekv/internal/version"
 )
 
 // The limits of the checks. docs/cli.md lists them.
@@ -209,8 +211,11 @@ func checkVersions(c *Check, f *facts) string {
 	users := make(map[string][]string)
 	oneLevel := !slices.ContainsFunc(f.seen, func(n node) bool { return n.Status.KnownLevel != f.seen[0].Status.KnownLevel })
 	for _, n := range f.seen {
-		build := n.Status.Build
-		if !oneLevel { // builds without a version look the same
+		build := version.OfNode(n.Status.Build, n.Status.KnownLevel)
+		if build != n.Status.Build { // two such builds may still differ
+			build += " (" + strings.Trim(n.Status.Build, "()") + ")"
+		}
+		if !oneLevel { // builds between two releases have the same number
 			build += fmt.Sprintf(" with level %d", max(n.Status.KnownLevel, 1))
 		}
 		users[build] = append(users[build], n.Name)
@@ -254,4 +259,16 @@ func checkProtection(c *Check, f *facts) string {
 		return "Access control is on. Plain HTTP is on loopback only."
 	}
 	return "TLS and access control are on."
+}
+
+// checkTroubles repeats what the nodes say about themselves.
+func checkTroubles(c *Check, f *facts) string {
+	for _, n := range f.seen {
+		for _, t := range n.Status.Troubles {
+			if t.Kind != trouble.Member.Name { // quorum and lag have asked the member itself
+				c.add(Warn, t.Advice, "On %s, for %s: %s.", n, span(millis(t.AgeMs)), t.Message)
+			}
+		}
+	}
+	return "No node reports another lasting problem."
 }

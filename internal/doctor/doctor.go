@@ -122,6 +122,7 @@ func diagnose(asked []node, now time.Time) *Report {
 		{"backups", hasState, checkBackups},
 		{"versions", hasFormed, checkVersions},
 		{"protection", hasState, checkProtection},
+		{"troubles", func(*wire.Status) bool { return true }, checkTroubles},
 	} {
 		f := &facts{nodes: nodes, strays: strays, now: now}
 		var unseen []string

@@ -43,7 +43,7 @@ func TestChecks(t *testing.T) {
 		nodes  int // how many are changed
 		change func(*node)
 	}{
-		{"quorum", Pass, "11 pass", 0, nil},
+		{"quorum", Pass, "12 pass", 0, nil},
 		{"quorum", Warn, "Start n1", 1, silent(syscall.ECONNREFUSED)},
 		{"quorum", Warn, "Writes work", 2, silent(errors.New("\x1b[2J" + strings.Repeat("x", 200)))},
 		{"quorum", Fail, "--raft ports", 3, func(n *node) { n.ready = false }},
@@ -56,7 +56,7 @@ func TestChecks(t *testing.T) {
 		{"quorum", Warn, "not sent to n1", 1, func(n *node) { n.Status, n.Withheld = nil, true }},
 		{"quorum", Warn, "fewer than 3", 1, func(n *node) { n.Member.Voter = false }},
 		{"quorum", Fail, "another cluster", 1, func(n *node) { n.Member, n.Status.ClusterID = nil, "other" }},
-		{"quorum", Warn, "not checked n1 0 pass, 1 warn, 0 fail, 10 incomplete", 1, func(n *node) { n.Status = &wire.Status{Role: "forming"} }},
+		{"quorum", Warn, "not checked n1 1 pass, 1 warn, 0 fail, 10 incomplete", 1, func(n *node) { n.Status = &wire.Status{Role: "forming"} }},
 		{"disk-latency", Warn, "takes 60ms on n1", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 60_000 }},
 		{"disk-latency", Fail, "faster", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 600_000 }},
 		{"disk-latency", Warn, "took 2s", 1, func(n *node) { n.Status.LogWrites.SlowestUs = 2e6 }},
@@ -98,6 +98,11 @@ func TestChecks(t *testing.T) {
 			n.Status.Members = []wire.Member{{Name: "n1", Voter: true, KnownLevel: 2}, {Name: "n2", Voter: true, KnownLevel: 2}, {Name: "n3", Voter: true, KnownLevel: 2}}
 		}},
 		{"versions", Warn, "v1 runs on n2, n3", 1, func(n *node) { n.Status.Build = "v2" }},
+		{"versions", Warn, "0.2.0 (devel) runs on n1", 1, func(n *node) { n.Status.Build = "(devel)" }},
+		{"versions", Pass, "Every node runs 0.3.0 (v0.0.0-1)", 3, func(n *node) { n.Status.Build, n.Status.Level, n.Status.KnownLevel = "v0.0.0-1", 2, 2 }},
+		{"troubles", Warn, "On n1, for 2s: refused. -> Raise it.", 1, func(n *node) {
+			n.Status.Troubles = []wire.Trouble{{Kind: "connections", Message: "refused", Advice: "Raise it.", AgeMs: 2000}}
+		}},
 		{"protection", Part, "protection Found no problem on 2 of 3", 1, func(n *node) { n.Status.AccessControl, n.Status.AppliedIndex = false, 0 }},
 		{"protection", Warn, "access enable", 3, func(n *node) { n.Status.AccessControl = false }},
 		{"protection", Fail, "access enable", 3, func(n *node) { n.Status.AccessControl, n.Status.Insecure = false, true }},
@@ -148,7 +153,7 @@ func TestStrayAddressIsNoNode(t *testing.T) {
 			}
 		}
 	}
-	says("Can't ask https://new", "10 pass, 1 warn")
+	says("Can't ask https://new", "11 pass, 1 warn")
 	for _, n := range nodes[:3] {
 		n.Status.Backup = nil
 	}

@@ -77,7 +77,24 @@ func MakeDir(dir string) error {
 		return fmt.Errorf("make directory: %w", err)
 	}
 	if err := os.Chmod(dir, 0o700); err != nil {
+		if info, failed := os.Stat(dir); failed == nil && errors.Is(err, os.ErrPermission) {
+			if owner, _, ok := platform.Owner(info); ok && owner != os.Geteuid() {
+				return &ForeignDirError{Dir: dir, Owner: owner}
+			}
+		}
 		return fmt.Errorf("make directory private: %w", err)
 	}
 	return nil
 }
+
+// ForeignDirError means that a directory belongs to another user, as the root of a volume often does.
+type ForeignDirError struct {
+	Dir   string
+	Owner int
+}
+
+func (e *ForeignDirError) Error() string {
+	return fmt.Sprintf("%s belongs to the user with the ID %d, so this user can't make it private", e.Dir, e.Owner)
+}
+
+func (e *ForeignDirError) Unwrap() error { return os.ErrPermission }

@@ -1,9 +1,9 @@
-// Package format1 reads the backups of release 0fc8240, whose data format is 1.
+// Package format1 reads the backups of release 0.1.0, whose data format is 1.
 //
 // Such a file begins with the same nine bytes as a snapshot of level 1 and has the same frame, but
 // its records have other numbers and fields. Only the header record tells the two apart. Read and
 // Verify accept both. Nothing here writes the old layout, and it never enters a log: nodes of release
-// 70d9d38 would refuse an image that the others restore.
+// 0.2.0 would refuse an image that the others restore.
 package format1
 
 import (

@@ -18,9 +18,11 @@ func RollbackReason(to uint64, why string) string {
 	return fmt.Sprint(rollbackReason, to, ": ", why)
 }
 
-// IsRollback reports whether a change with this reason is the rollback of a tree. The store keeps no
-// other sign of that.
-func IsRollback(reason string) bool { return strings.HasPrefix(reason, rollbackReason) }
+// IsRollback reports whether the rollback of a tree has written v. A value from before level 3 has no
+// other sign of that than its reason.
+func IsRollback(v *fsm.Value) bool {
+	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && strings.HasPrefix(v.Reason, rollbackReason)
+}
 
 // LastChange returns the revision of the newest change of a tree that no lease has made, or 0.
 func LastChange(s *fsm.State, prefix string) uint64 {

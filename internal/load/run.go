@@ -3,10 +3,8 @@ package load
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -103,13 +101,9 @@ func targets(ctx context.Context, c *client.Client, to string) ([]string, error)
 // askTargets returns the nodes to send to that are on record; more if there are
 // others that are not.
 func askTargets(ctx context.Context, c *client.Client, to string) (nodes []string, more bool, err error) {
-	answered, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteCluster})
+	cluster, err := c.Cluster(ctx)
 	if err != nil {
 		return nil, false, err
-	}
-	var cluster wire.Cluster
-	if err := json.Unmarshal(answered.Body, &cluster); err != nil {
-		return nil, false, fmt.Errorf("read answer: %w", err)
 	}
 	for _, m := range cluster.Members {
 		if m.Replica || to == ToLeader && !m.Leader || to == ToFollowers && m.Leader {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 )
 
 // Ports are chosen below the range that the kernel uses for outgoing connections, which begins at
@@ -14,17 +15,31 @@ const (
 	lastPort  = 30_000
 )
 
-// FreeAddresses returns n loopback addresses with ports that nobody listens on. Another program may
-// still take one before it is used; see ErrPortTaken.
+// claims has a UDP socket for each port that FreeAddresses has returned. It leaves the TCP port free, and
+// keeps all other callers on this machine away from it, also while a node starts or is down.
+var claims struct {
+	sync.Mutex
+	sockets []net.PacketConn // the garbage collector would close them
+}
+
+// FreeAddresses returns n loopback addresses with ports that nobody listens on. While this process
+// lives, no other call in any process returns them. A foreign program may still take one; see
+// ErrPortTaken.
 func FreeAddresses(n int) ([]string, error) {
+	claims.Lock()
+	defer claims.Unlock()
 	var found []string
 	for range 100 * n {
 		address := fmt.Sprintf("127.0.0.1:%d", firstPort+rand.IntN(lastPort-firstPort))
-		listener, err := net.Listen("tcp", address)
+		claim, err := net.ListenPacket("udp", address)
 		if err != nil {
 			continue
 		}
-		defer listener.Close() // held until the end, so that no address is found twice
+		if taken(address) {
+			claim.Close()
+			continue
+		}
+		claims.sockets = append(claims.sockets, claim)
 		if found = append(found, address); len(found) == n {
 			return found, nil
 		}

@@ -1,4 +1,4 @@
-// Package migrate converts a data directory of release 0fc8240, whose data format is 1.
+// Package migrate converts a data directory of release 0.1.0, whose data format is 1.
 //
 // A log must be applied by the rules that wrote it, and only the old binary has those. So the old
 // binary runs on a copy of the directory, as the only member of its cluster, and saves a backup.

@@ -183,5 +183,5 @@ func (n oldNode) failure(ctx context.Context, err error, messages string) error 
 	}
 	// Not wrapped: the exit code of the old binary is not that of this command.
 	what := strings.TrimSpace(fmt.Sprintf("%s failed on a copy of the data: %v\n%s", n.binary, err, messages))
-	return errors.New(what + "\nNothing was changed. Check that --old-binary is release 0fc8240. If the data is damaged, migrate another node")
+	return errors.New(what + "\nNothing was changed. Check that --old-binary is release 0.1.0. If the data is damaged, migrate another node")
 }

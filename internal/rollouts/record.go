@@ -77,6 +77,18 @@ func IsUndo(s *fsm.State, prefix string, to uint64) bool {
 	return r != nil && r.Phase == wire.PhaseStuck && r.Previous == to
 }
 
+// RecordsUndo reports whether txn is the one with which a pipeline writes the old values back. Its record
+// says so.
+func RecordsUndo(txn *fsm.Txn) bool {
+	for key, put := range fsm.Writes(txn) {
+		if put != nil && strings.HasSuffix(key, recordSuffix) && key == RecordKey(txn.Resource) {
+			var r Record
+			return json.Unmarshal(put.Value, &r) == nil && r.Phase == wire.PhaseRolledBack
+		}
+	}
+	return false
+}
+
 // latest returns the latest rollout of a prefix, or nil.
 func latest(s *fsm.State, prefix string) *wire.Rollout {
 	var r Record

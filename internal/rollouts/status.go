@@ -97,7 +97,9 @@ func (f *fleet) consumer(e *fsm.Entry) (c wire.Consumer, found bool) {
 	case died && (len(e.Earlier) == 0 || e.Earlier[0].Deleted):
 		// The store has not kept its last report. It may have had the new values.
 		c.Name, c.Prefixes = oneLine(e.Now.Holder, maxName), f.sharedPrefixes([]string{home}, home, "")
-		c.State, c.At = wire.ConsumerLost, wire.FormatTime(e.Now.WallMs)
+		if c.State, c.At = wire.ConsumerLost, wire.FormatTime(e.Now.WallMs); f.gaveWay(e) {
+			c.State = wire.ConsumerWaiting
+		}
 		return c, len(c.Prefixes) > 0
 	case died:
 		report = e.Earlier[0]
@@ -109,8 +111,17 @@ func (f *fleet) consumer(e *fsm.Entry) (c wire.Consumer, found bool) {
 		return c, false
 	}
 	c.Name, c.Reason, c.At = oneLine(c.Name, maxName), oneLine(c.Reason, maxReason), wire.FormatTime(e.Now.WallMs)
-	c.State = f.stateOf(&c.ConsumerReport, died)
+	if c.State = f.stateOf(&c.ConsumerReport, died); died && f.gaveWay(e) {
+		c.State = wire.ConsumerWaiting
+	}
 	return c, c.State != ""
+}
+
+// gaveWay reports whether a lock above a deleted report has taken over. Its consumer may well be alive, and
+// reports again when that lock is released.
+func (f *fleet) gaveWay(e *fsm.Entry) bool {
+	enforced, by := f.s.Enforced(e.Key)
+	return f.s.Level() >= fsm.Level3 && enforced > e.Now.Token && by.Resource != e.Key
 }
 
 // stateOf returns what a report means for the prefix, or "" if it doesn't count.

@@ -551,19 +551,24 @@ func (s *site) checkPeerPort(node *server.Server) {
 // maxFromAddress is how many connections one address may have to a node of a site.
 const maxFromAddress = 40
 
-// checkConnectionLimit checks that a node closes a connection if its address has too many idle ones.
+// checkConnectionLimit checks that a node only serves probes to an address that has too many idle connections.
 func (s *site) checkConnectionLimit(node *server.Server) {
 	s.t.Helper()
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP("127.0.0.2")}}
-	for i := range maxFromAddress + 1 {
+	for i := range maxFromAddress + 2 {
+		route, want := wire.RouteHealth, http.StatusOK // a probe gets through even above the limit
+		if i == maxFromAddress {
+			route, want = wire.RouteWhoami, http.StatusServiceUnavailable
+		}
 		client := s.newClient()
 		client.Transport.(*http.Transport).DialContext = dialer.DialContext
 		defer client.CloseIdleConnections()
-		answer, err := client.Head(node.URL + wire.RouteHealth)
+		answer, err := client.Get(node.URL + route)
 		if err == nil {
+			_, err = io.Copy(io.Discard, answer.Body) // or the client would close the connection
 			answer.Body.Close()
 		}
-		if served := err == nil && answer.StatusCode == http.StatusOK; served != (i < maxFromAddress) {
+		if err != nil || answer.StatusCode != want {
 			s.t.Errorf("connection %d of %d to %s: %v, %v", i+1, maxFromAddress, node.URL, answer, err)
 		}
 	}

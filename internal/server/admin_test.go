@@ -114,7 +114,7 @@ func TestAdminSocket(t *testing.T) {
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 				t.Errorf("the socket: %v, %v", info, err)
 			}
-			if err := s.stop(10 * time.Second); err != nil {
+			if err := s.stopFully(10 * time.Second); err != nil {
 				t.Error(err)
 			}
 			if _, err := os.Stat(path); !os.IsNotExist(err) {
@@ -191,7 +191,7 @@ func TestFirstAdmin(t *testing.T) {
 // listens on a network.
 func TestOpenClusterOnNetwork(t *testing.T) {
 	dir := t.TempDir()
-	if err := startNode(t, dir, func(*Options) {}).stop(10 * time.Second); err != nil {
+	if err := startNode(t, dir, func(*Options) {}).stopFully(10 * time.Second); err != nil {
 		t.Fatal(err)
 	}
 	for _, insecure := range []bool{true, false} {
@@ -221,7 +221,7 @@ func TestOpenClusterOnNetwork(t *testing.T) {
 		if err != nil || told.Insecure != insecure || told.AccessControl {
 			t.Errorf("insecure %t: the status says %t, %v", insecure, told.Insecure, err)
 		}
-		if err := s.stop(10 * time.Second); err != nil {
+		if err := s.stopFully(10 * time.Second); err != nil {
 			t.Fatal(err)
 		}
 	}

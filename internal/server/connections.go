@@ -1,11 +1,16 @@
 package server
 
 import (
+	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/internal/platform"
@@ -13,8 +18,8 @@ import (
 )
 
 const (
-	// maxSurplus limits the connections above the limits that stay open to get a refusal. One address
-	// may have a quarter of them. Others are closed at once.
+	// maxSurplus limits the connections above the limits that stay open for a probe or a refusal. One
+	// address may have a quarter of them. A new one displaces the oldest, so idle ones keep no probe out.
 	maxSurplus = 128
 	// surplusTime is how long such a connection stays open. A refusal may be delayed for two seconds.
 	surplusTime = 3 * time.Second
@@ -29,9 +34,13 @@ type boundedListener struct {
 	most, mostFrom int            // of all addresses, and of one; 0 for no limit
 	proxies        []netip.Prefix // speak for many clients, so mostFrom does not apply to them
 
-	mu  sync.Mutex // guards the fields below, and the counts of each client
-	all openConns
-	of  map[netip.Prefix]*client
+	onSurplus func(limit string) // says which limit a connection exceeds; replace it before Accept
+	exceeded  atomic.Uint64      // connections that were surplus
+
+	mu      sync.Mutex // guards the fields below, and the counts of each client
+	all     openConns
+	of      map[netip.Prefix]*client
+	surplus []*countedConn // the oldest first
 }
 
 type openConns struct{ served, surplus int }
@@ -57,32 +66,59 @@ func newBoundedListener(l net.Listener, most, mostFrom int, proxies []netip.Pref
 	if files, ok := platform.MaxOpenFiles(); ok && most > 0 {
 		most = int(min(uint64(most), files/4*3))
 	}
-	return &boundedListener{Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, of: make(map[netip.Prefix]*client)}
+	return &boundedListener{
+		Listener: l, most: most, mostFrom: mostFrom, proxies: proxies,
+		onSurplus: func(string) {}, of: make(map[netip.Prefix]*client),
+	}
+}
+
+// metrics returns the numbers of the listener for Prometheus.
+func (l *boundedListener) metrics() []prometheus.Collector {
+	limit := math.Inf(1)
+	if l.most > 0 {
+		limit = float64(l.most)
+	}
+	return []prometheus.Collector{
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "fencekv_connections", Help: "Open connections of clients, without those above a limit.",
+		}, func() float64 {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return float64(l.all.served)
+		}),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "fencekv_connections_limit", Help: "Most connections that can be open, by --max-connections and ulimit -n.",
+		}, func() float64 { return limit }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "fencekv_connections_refused_total", Help: "Connections above a limit. They only serve probes and metrics.",
+		}, func() float64 { return float64(l.exceeded.Load()) }),
+	}
 }
 
 // Accept implements net.Listener.
 func (l *boundedListener) Accept() (net.Conn, error) {
-	for {
-		conn, err := l.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
-		from, surplus := l.enter(remote.Addr().Unmap().WithZone(""))
-		if from == nil {
-			_ = conn.Close()
-			continue
-		}
-		counted := &countedConn{Conn: socket.Direct(conn), from: from, surplus: surplus, leave: sync.OnceFunc(func() { l.leave(from, surplus) })}
-		if surplus {
-			time.AfterFunc(surplusTime, func() { _ = counted.Close() })
-		}
-		return counted, nil
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
 	}
+	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
+	counted := &countedConn{Conn: socket.Direct(conn), closed: make(chan struct{})}
+	counted.leave = sync.OnceFunc(func() { l.leave(counted) })
+	limit, displaced := l.enter(counted, remote.Addr().Unmap().WithZone(""))
+	if displaced != nil {
+		_ = displaced.Close()
+	}
+	if counted.surplus {
+		l.exceeded.Add(1)
+		l.onSurplus(limit)
+		time.AfterFunc(surplusTime, func() { _ = counted.Close() })
+	}
+	return counted, nil
 }
 
-// enter counts a connection until leave. It returns nil if there is not even room to refuse it.
-func (l *boundedListener) enter(address netip.Addr) (c *client, surplus bool) {
+// enter counts a connection until leave. If it is surplus, enter says which limit it exceeds, and may
+// return another one that has to be closed for it.
+func (l *boundedListener) enter(conn *countedConn, address netip.Addr) (limit string, displaced *countedConn) {
 	network := httpapi.NetworkOf(address)
 	isProxy := slices.ContainsFunc(l.proxies, func(p netip.Prefix) bool { return p.Contains(address) })
 	if isProxy {
@@ -90,25 +126,41 @@ func (l *boundedListener) enter(address netip.Addr) (c *client, surplus bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c = l.of[network]; c == nil {
+	c := l.of[network]
+	if c == nil {
 		c = &client{network: network, handshakes: newPermits()}
+		l.of[network] = c
 	}
-	surplus = l.most > 0 && l.all.served >= l.most || l.mostFrom > 0 && c.served >= l.mostFrom && !isProxy
-	if surplus && (l.all.surplus >= maxSurplus || c.surplus >= maxSurplus/4 && !isProxy) {
-		return nil, true
+	switch {
+	case l.mostFrom > 0 && c.served >= l.mostFrom && !isProxy:
+		limit = fmt.Sprintf("%s has %d, the limit of --max-per-address", network, l.mostFrom)
+	case l.most > 0 && l.all.served >= l.most:
+		limit = fmt.Sprintf("the node has %d, the limit of --max-connections or ulimit -n", l.most)
 	}
-	l.all.add(surplus, 1)
-	c.add(surplus, 1)
-	l.of[network] = c
-	return c, surplus
+	conn.from, conn.surplus = c, limit != ""
+	if conn.surplus {
+		if c.surplus >= maxSurplus/4 && !isProxy {
+			displaced = l.surplus[slices.IndexFunc(l.surplus, func(old *countedConn) bool { return old.from == c })]
+		} else if len(l.surplus) >= maxSurplus {
+			displaced = l.surplus[0]
+		}
+		l.surplus = append(l.surplus, conn)
+	}
+	l.all.add(conn.surplus, 1)
+	c.add(conn.surplus, 1)
+	return limit, displaced
 }
 
-func (l *boundedListener) leave(c *client, surplus bool) {
+func (l *boundedListener) leave(conn *countedConn) {
+	close(conn.closed)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.all.add(surplus, -1)
-	if c.add(surplus, -1); c.openConns == (openConns{}) {
-		delete(l.of, c.network)
+	if conn.surplus {
+		l.surplus = slices.DeleteFunc(l.surplus, func(other *countedConn) bool { return other == conn })
+	}
+	l.all.add(conn.surplus, -1)
+	if conn.from.add(conn.surplus, -1); conn.from.openConns == (openConns{}) {
+		delete(l.of, conn.from.network)
 	}
 }
 
@@ -118,6 +170,7 @@ type countedConn struct {
 	from    *client
 	surplus bool
 	leave   func()
+	closed  chan struct{} // closed by leave
 	permit  permit
 }
 
@@ -134,5 +187,5 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// IsSurplus tells package httpapi to refuse the requests on c.
+// IsSurplus tells package httpapi to refuse the requests on c, except for probes.
 func (c *countedConn) IsSurplus() bool { return c.surplus }

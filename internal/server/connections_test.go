@@ -18,6 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -43,7 +45,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		_, _ = io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		_, _ = io.WriteString(conn, "GET /v1/openapi.yaml HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
 			t.Fatalf("from %s: %v", from, err)
@@ -78,6 +80,45 @@ func TestConnectionsAreBounded(t *testing.T) {
 		} else if time.Now().After(deadline) {
 			t.Fatal("a closed connection makes no room for another")
 		}
+	}
+}
+
+// If this fails, a supervisor restarts a node that is only full, and nobody can see why.
+func TestProbesPassTheLimit(t *testing.T) {
+	log, logged := newTestLog(t)
+	log.SetLevel(hclog.Info)
+	s := startNode(t, t.TempDir(), func(o *Options) { o.MaxConnections, o.Node.Logger = 2, log })
+	for range maxSurplus { // idle, and more than may wait for a refusal
+		conn, err := net.Dial("tcp", strings.TrimPrefix(s.URL, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+	}
+	get := func(path string) (status int, body string) {
+		answer, err := http.Get(s.URL + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer answer.Body.Close()
+		return answer.StatusCode, string(must(io.ReadAll(answer.Body)))
+	}
+	if status, body := get("/healthz"); status != http.StatusOK {
+		t.Fatalf("/healthz: %d %s", status, body)
+	}
+	awaitTrue(t, "the node to be ready", func() bool { status, _ := get("/readyz"); return status == http.StatusOK })
+	for _, c := range [][2]string{
+		{"/metrics", "\nfencekv_connections 2\n"},
+		{"/metrics", `fencekv_troubles{kind="connections"} 1`},
+		{"/v1/status", "new connections are refused: the node has 2"},
+		{"/v1/kv/k", string(wire.CodeOverloaded)},
+	} {
+		if _, body := get(c[0]); !strings.Contains(body, c[1]) {
+			t.Errorf("%s has no %q: %.500s", c[0], c[1], body)
+		}
+	}
+	if n := strings.Count(logged(), "new connections are refused"); n != 1 {
+		t.Errorf("the log says it %d times, want once:\n%s", n, logged())
 	}
 }
 
@@ -159,8 +200,8 @@ func TestSurplusIsBounded(t *testing.T) {
 		for _, err := l.Accept(); err == nil; _, err = l.Accept() {
 		}
 		l.mu.Lock()
-		if want := (openConns{1, maxSurplus}); l.all != want || len(l.of) != 4 {
-			t.Errorf("%+v of %d addresses, want %+v of 4", l.all, len(l.of), want)
+		if want := (openConns{1, maxSurplus}); l.all != want || len(l.of) != 5 {
+			t.Errorf("%+v of %d addresses, want %+v of 5", l.all, len(l.of), want)
 		}
 		l.mu.Unlock()
 		time.Sleep(surplusTime)

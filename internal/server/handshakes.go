@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/tls"
 	"errors"
+	"net"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -27,12 +28,14 @@ type permit struct {
 	of atomic.Pointer[permits] // nil unless it has begun and not ended
 }
 
-// begin waits for a permit, in order of arrival.
-func (t *permit) begin(of permits) error {
+// begin waits for a permit, in order of arrival, until the connection is closed.
+func (t *permit) begin(of permits, closed <-chan struct{}) error {
 	select {
 	case of <- struct{}{}:
 		t.of.Store(&of)
 		return nil
+	case <-closed:
+		return net.ErrClosed
 	case <-time.After(permitTimeout):
 		return errNoPermit
 	}
@@ -53,7 +56,7 @@ func limitingHandshakes(config *tls.Config) *tls.Config {
 	choose := config.GetConfigForClient
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		conn := hello.Conn.(*countedConn)
-		if err := conn.permit.begin(conn.from.handshakes); err != nil {
+		if err := conn.permit.begin(conn.from.handshakes, conn.closed); err != nil {
 			return nil, err
 		}
 		return choose(hello)

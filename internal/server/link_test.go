@@ -76,7 +76,7 @@ func TestStopAnswersLinks(t *testing.T) {
 	go func() {
 		io.WriteString(upload, "1")
 		must(c.Get(t.Context(), "k")) // so the node has seen the put
-		go func() { stopped <- s.stop(time.Minute) }()
+		go func() { stopped <- s.stopFully(time.Minute) }()
 		<-s.served
 		select {
 		case <-s.Node.Done():

@@ -21,6 +21,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 const (
@@ -31,6 +32,7 @@ const (
 // Options describe the node.
 type Options struct {
 	HTTP             string                          // address to listen on for clients
+	Listener         net.Listener                    // already listens on HTTP; nil to open one
 	Hosts            []string                        // see httpapi.Config
 	MaxConnections   int                             // of clients; 0 for no limit
 	MaxFromAddress   int                             // the same for clients at one address
@@ -63,10 +65,12 @@ type Server struct {
 
 // Start starts a node. It opens the HTTP listener first, because the nodes of a new cluster find each
 // other over it.
-func Start(o Options) (*Server, error) {
-	listener, err := net.Listen("tcp", o.HTTP)
-	if err != nil {
-		return nil, fmt.Errorf("listen for clients: %w", err)
+func Start(o Options) (_ *Server, err error) {
+	listener := o.Listener
+	if listener == nil {
+		if listener, err = net.Listen("tcp", o.HTTP); err != nil {
+			return nil, fmt.Errorf("listen for clients: %w", err)
+		}
 	}
 	scheme := "http"
 	if o.TLS.Cert != "" {
@@ -111,7 +115,9 @@ func Start(o Options) (*Server, error) {
 	if s.Node, err = cluster.Start(o.Node); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	cfg.Node = s.Node
+	bounded := newBoundedListener(listener, o.MaxConnections, o.MaxFromAddress, o.TrustedProxies)
+	bounded.onSurplus = func(limit string) { s.Node.Troubles().Report(log, trouble.Connections, "", "reason", limit) }
+	cfg.Node, cfg.Metrics = s.Node, bounded.metrics()
 	if issued != nil {
 		s.follow(issued, issued.log)
 	}
@@ -126,7 +132,7 @@ func Start(o Options) (*Server, error) {
 	s.http.ErrorLog = log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})
 	s.forwarded = httpapi.NewForwardedServer(api)
 	s.forwarded.ErrorLog = s.http.ErrorLog
-	s.serve(newBoundedListener(listener, o.MaxConnections, o.MaxFromAddress, o.TrustedProxies))
+	s.serve(bounded)
 	go func() { s.served <- s.forwarded.Serve(s.Node.ForwardedHTTP()) }()
 	s.admin = httpapi.NewHTTPServer("", api)
 	s.admin.ErrorLog = s.http.ErrorLog
@@ -213,7 +219,7 @@ func (s *Server) follow(c replaceable, log hclog.Logger) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	ctx, stop := context.WithCancel(context.Background())
-	go follow(ctx, hangups, c, log)
+	go follow(ctx, hangups, c, log, s.Node.Troubles())
 	go func() {
 		<-s.Node.Done()
 		signal.Stop(hangups)
@@ -237,31 +243,36 @@ func (s *Server) Run(ctx context.Context) (err error) {
 		case <-time.After(failLimit):
 		}
 	}
-	return errors.Join(err, s.stop(limit))
+	return errors.Join(err, s.stop(limit, limit))
 }
 
 // stop ends the parts of the server in this order:
 //
 //  1. Another node becomes the leader. This one still answers, so no write fails.
-//  2. Watches end, because they would not end by themselves.
-//  3. The listener closes, and the requests under way get their answers.
+//  2. Watches and waits for locks end, because they would not end by themselves.
+//  3. The listener closes, and the requests under way get their answers. Those that take too long are cut
+//     off. That is no failure of the node, because any slow client can cause it.
 //  4. The stores close.
-func (s *Server) stop(limit time.Duration) error {
+func (s *Server) stop(forRequests, forNode time.Duration) error {
+	if err := s.endRequests(forRequests); err != nil {
+		s.log.Warn("requests that are still under way are cut off", "after", forRequests, "error", err)
+	}
+	return s.Close(forNode)
+}
+
+func (s *Server) endRequests(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	s.Node.HandOver()
 	s.handler.Drain()
-	err := errors.Join(s.http.Shutdown(ctx), s.forwarded.Shutdown(ctx), s.admin.Shutdown(ctx), s.handler.AwaitLinks(ctx))
-	if err != nil {
-		err = fmt.Errorf("end requests: %w", err)
-	}
-	return errors.Join(err, s.Close(limit))
+	return errors.Join(s.http.Shutdown(ctx), s.forwarded.Shutdown(ctx), s.admin.Shutdown(ctx), s.handler.AwaitLinks(ctx))
 }
 
 // Close stops the node at once. Requests under way get no answer.
 func (s *Server) Close(limit time.Duration) error {
 	err := errors.Join(s.http.Close(), s.forwarded.Close(), s.admin.Close())
 	s.handler.Close()
+	s.handler.Drain() // ends its work in the background
 	return errors.Join(err, s.closeNode(limit))
 }
 

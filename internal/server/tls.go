@@ -17,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 const (
@@ -131,15 +132,17 @@ func (c *nodeCertificate) load() error {
 
 func (c *nodeCertificate) ends() time.Time { return c.current.Load().Ends }
 
+func (c *nodeCertificate) file() string { return c.files.Cert }
+
 // replaceable is a certificate whose files are replaced while the node runs.
 type replaceable interface {
 	load() error // reads the files. On an error, the node keeps what it has
 	ends() time.Time
+	file() string
 }
 
 // follow reads the files of a certificate again every few seconds, and at once after a signal.
-func follow(ctx context.Context, signals <-chan os.Signal, c replaceable, log hclog.Logger) {
-	var failure string // the last one, which is logged once
+func follow(ctx context.Context, signals <-chan os.Signal, c replaceable, log hclog.Logger, troubles *trouble.Set) {
 	var warned time.Time
 	tick := time.NewTicker(rereadEvery)
 	defer tick.Stop()
@@ -152,19 +155,16 @@ func follow(ctx context.Context, signals <-chan os.Signal, c replaceable, log hc
 		case <-ctx.Done():
 			return
 		case <-signals:
-			failure = ""
+			troubles.End(trouble.Certificate, c.file()) // whoever sends it wants to see the result
 		case <-tick.C:
 		}
-		if err := c.load(); err == nil {
-			failure = ""
-		} else if err.Error() != failure {
-			failure = err.Error()
-			log.Error("cannot use the new certificate; keeping the old one", "error", err)
-		}
+		troubles.Check(log, trouble.Certificate, c.file(), c.load())
 	}
 }
 
 func (c *certificates) ends() time.Time { return c.current.Load().content.Ends }
+
+func (c *certificates) file() string { return c.files.Cert }
 
 // forgetUntrusted hides a client's certificate from next if it comes from a CA that was trusted when
 // the connection began, and no longer is. The answer closes the connection, so that the client can

@@ -23,6 +23,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/authority"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // pki is a CA with a certificate for a node and one for a client.
@@ -170,7 +171,7 @@ func TestHalfReplacedPair(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go follow(ctx, nil, c, c.log)
+		go follow(ctx, nil, c, c.log, trouble.NewSet(ctx.Done()))
 		before, after := must(old.node.Load(nil)).Pair.Leaf, must(next.node.Load(nil)).Pair.Leaf
 		old.replace(old.node.Cert, next.node.Cert)
 		time.Sleep(time.Minute)
@@ -204,7 +205,7 @@ func TestWarnsBeforeEnd(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go follow(ctx, nil, c, c.log)
+		go follow(ctx, nil, c, c.log, trouble.NewSet(ctx.Done()))
 		for _, want := range []int{0, 1, 1} { // once a day
 			synctest.Wait()
 			mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/envproxy"
 )
 
 // maxAnswer limits what is read of an answer. The metrics of a node are far smaller.
@@ -91,7 +92,8 @@ func (n *Node) readStatus(ctx context.Context) error {
 func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, n.timeout, fmt.Errorf("no answer within %s", n.timeout.Round(100*time.Millisecond)))
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.base+target, nil)
+	var route envproxy.Route
+	request, err := http.NewRequestWithContext(route.Track(ctx), http.MethodGet, n.base+target, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +102,7 @@ func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 	}
 	response, err := n.transport.RoundTrip(request)
 	if err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
+		return nil, route.Explain(cmp.Or(context.Cause(ctx), err))
 	}
 	defer response.Body.Close()
 	a := &Answer{Code: response.StatusCode}
@@ -111,7 +113,7 @@ func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 	case name == "" && bytes.Contains(a.Body, []byte("HTTPS server")):
 		return nil, errors.New("it speaks only HTTPS, so use an https:// address")
 	case name == "":
-		return nil, fmt.Errorf("got status %d from a server that is not a fencekv node", a.Code)
+		return nil, route.Explain(fmt.Errorf("got status %d from a server that is not a fencekv node", a.Code))
 	case n.Name != "" && name != n.Name:
 		return nil, fmt.Errorf("another node answers there, named %s", name)
 	}

@@ -8,6 +8,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/compat"
 )
 
 const byteOrderMark = "\ufeff"
@@ -22,12 +24,9 @@ func Decode(name string, data []byte) ([]byte, error) {
 
 // decode is Decode, but may overwrite data.
 func decode(name string, data []byte) ([]byte, error) {
-	if e := wideEncodingOf(data); e.width > 0 {
-		var complete bool
-		if data, complete = e.toUTF8(data); !complete {
-			text := unixLines(data)
-			return nil, &Error{name, LineAt(text, len(text)), fmt.Sprintf("begins as UTF-%d, but is cut off or damaged here", 8*e.width)}
-		}
+	data, err := narrow(name, data)
+	if err != nil {
+		return nil, err
 	}
 	text := unixLines(bytes.TrimLeft(data, byteOrderMark))
 	if utf8.Valid(text) {
@@ -40,6 +39,30 @@ func decode(name string, data []byte) ([]byte, error) {
 		}
 		at += size
 	}
+}
+
+// narrow converts UTF-16 and UTF-32 to UTF-8. It returns other data as it is.
+func narrow(name string, data []byte) ([]byte, error) {
+	e := wideEncodingOf(data)
+	if e.width == 0 {
+		return data, nil
+	}
+	text, complete := e.toUTF8(data)
+	if !complete {
+		text = unixLines(text)
+		return nil, &Error{name, LineAt(text, len(text)), fmt.Sprintf("begins as UTF-%d, but is cut off or damaged here", 8*e.width)}
+	}
+	return bytes.TrimLeft(text, byteOrderMark), nil
+}
+
+// DecodeTemplate is like Decode for a text that is copied into a file for another program. A text in
+// an unknown encoding, such as Latin-1, stays as it is. With exact, so do UTF-8 and all line ends.
+func DecodeTemplate(name string, data []byte, exact bool) ([]byte, error) {
+	text, err := narrow(name, data)
+	if err != nil || exact || !utf8.Valid(text) {
+		return text, err
+	}
+	return Decode(name, data)
 }
 
 // DecodeValue is like Decode for a file that may be binary, which it returns as it is.
@@ -80,6 +103,9 @@ func unixLines(text []byte) []byte {
 	first := bytes.IndexByte(text, '\r')
 	if first < 0 {
 		return text
+	}
+	if compat.CarriageReturns.On() {
+		return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	}
 	out := text[:first]
 	for i := first; i < len(text); i++ {

@@ -1,7 +1,7 @@
 // Package textfile reads the text files that people give to fencekv. However an editor has saved a
 // file, the result is UTF-8 without a byte order mark, and its lines end in a line feed.
 //
-// The Go client imports this package, so it uses only the standard library.
+// The Go client imports this package, so it uses no other module.
 package textfile
 
 import (

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/clients/javascript"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -36,7 +38,7 @@ func TestJavaScriptTypes(t *testing.T) {
 		t.Skip("needs TypeScript: apt-get install node-typescript")
 	}
 	p := newNodeProject(t)
-	p.write("implementation.js", "// @ts-nocheck\n"+p.read("clients/javascript/fencekv.js")+"export { Lock };\n")
+	p.write("implementation.js", "// @ts-nocheck\n"+javascript.Source+"export { Lock };\n")
 	answers := `import type * as declared from "fencekv"; import type { Describes, True } from "./types.js";`
 	for name, answer := range map[string]any{
 		"Written": wire.Written{}, "Committed": wire.Committed{}, "Granted": wire.Granted{}, "Renewed": wire.Renewed{},
@@ -65,8 +67,12 @@ func newNodeProject(t *testing.T) nodeProject {
 
 	var manifest struct{ Files []string }
 	p.check(json.Unmarshal([]byte(p.read("clients/javascript/package.json")), &manifest))
-	for _, name := range append(manifest.Files, "package.json") {
-		p.write("node_modules/fencekv/"+name, p.read("clients/javascript/"+name))
+	for _, pattern := range append(manifest.Files, "package.json") {
+		names, err := fs.Glob(os.DirFS("../../clients/javascript"), pattern)
+		p.check(err)
+		for _, name := range names {
+			p.write("node_modules/fencekv/"+name, p.read("clients/javascript/"+name))
+		}
 	}
 
 	blocks := regexp.MustCompile("(?s)```js\n(.*?)```\n(?:```text\n(.*?)```)?").FindAllStringSubmatch(p.read("docs/javascript.md"), -1)

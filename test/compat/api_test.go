@@ -21,22 +21,25 @@ func TestGoAPI(t *testing.T) {
 	tools := t.TempDir()
 	run(t, ".", "env", "GOBIN="+tools, "go", "install", apidiff)
 	tool := filepath.Join(tools, "apidiff")
-	exports := map[string]string{}
-	export := func(source, dir string) string {
-		from := filepath.Join(source, dir)
-		if exports[from] == "" {
-			exports[from] = filepath.Join(t.TempDir(), "api")
-			run(t, from, tool, "-m", "-w", exports[from], filepath.Join(module, dir))
-		}
-		return exports[from]
+	export := func(source, dir, into string) {
+		run(t, filepath.Join(source, dir), tool, "-m", "-w", filepath.Join(into, "api"), filepath.Join(module, dir))
 	}
+	today := map[string]string{} // the directory with the export of each module
 	notForUsers := regexp.MustCompile(`^(\./|package ` + module + `/)(test|cmd|examples)[/.:]`)
 	for _, r := range Releases() {
 		for _, dir := range libraryModules(r, r.Source(t)) {
-			for line := range strings.Lines(run(t, ".", tool, "-m", "-incompatible", export(r.Source(t), dir), export(Root(t), dir))) {
+			// An export compiles the module with all its dependencies, so those of releases are kept.
+			released := r.cached(t, filepath.Join(filepath.Base(apidiff), filepath.Base(filepath.Join(module, dir))), func(into string) {
+				export(r.Source(t), dir, into)
+			})
+			if today[dir] == "" {
+				today[dir] = t.TempDir()
+				export(Root(t), dir, today[dir])
+			}
+			for line := range strings.Lines(run(t, ".", tool, "-m", "-incompatible", released+"/api", today[dir]+"/api")) {
 				change, listed := strings.CutPrefix(strings.TrimSpace(line), "- ") // other lines are remarks
 				if listed && !notForUsers.MatchString(change) && !excepted(r, change) {
-					t.Errorf("since %s: %s", r.Commit, change)
+					t.Errorf("since %s: %s", r.Version, change)
 				}
 			}
 		}

@@ -5,10 +5,12 @@ package compat
 import (
 	"net/http"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/compat/frozen"
@@ -22,7 +24,7 @@ func TestFrozenData(t *testing.T) {
 	for _, r := range sameFormat() {
 		answers := frozen.Load[frozen.Answers](t, r.file(frozen.AnswersFile))
 		try := func(name, file string, test func(t *testing.T, n *harness.Node, path string, exchanges []frozen.Exchange)) {
-			t.Run(r.Commit+"/"+name, func(t *testing.T) {
+			t.Run(r.Version+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				test(t, harness.Start(t, 1).Nodes[0], r.file(file), answers[file])
 			})
@@ -30,12 +32,27 @@ func TestFrozenData(t *testing.T) {
 		try("log", frozen.LogDirectory, checkDirectory)
 		try("snapshot", frozen.SnapshotDirectory, checkDirectory)
 		try("finalized", frozen.LogDirectory, checkFinalized)
+		try("ten years later", frozen.LogDirectory, checkLater)
 		try("backup", frozen.BackupFile, checkBackup)
 	}
 }
 
 func checkDirectory(t *testing.T, n *harness.Node, archive string, exchanges []frozen.Exchange) {
-	openDirectory(t, n, archive)
+	startOn(t, n, archive)
+	n.AwaitReady()
+	checkAnswers(t, n, exchanges)
+}
+
+// checkLater finds frozen responses that depend on the date, before they fail some day.
+func checkLater(t *testing.T, n *harness.Node, archive string, exchanges []frozen.Exchange) {
+	if !*useHistory || runtime.GOARCH != "amd64" {
+		t.Skip("sets the clock of a process, on amd64: run make suite NAME=compat")
+	}
+	clock, err := harness.FindWallClock(n.Binary)
+	check(t, err)
+	startOn(t, n, archive)
+	check(t, clock.Set(n.Pid(), 10*365*24*time.Hour))
+	n.AwaitReady()
 	checkAnswers(t, n, exchanges)
 }
 
@@ -48,11 +65,12 @@ func checkFinalized(t *testing.T, n *harness.Node, archive string, exchanges []f
 	harness.Await(t, "the level to be raised", func() bool { // the node must first announce its build
 		return n.Send(t, "POST", wire.RouteFinalize, nil, nil).Status == http.StatusOK
 	})
+	raised := n.Status(t).CommitIndex
 	n.Stop()
-	n.SetFlag("--snapshot-entries", "20")
+	n.SetFlag("--snapshot-entries", "1")
 	n.Start()
 	n.AwaitReady()
-	harness.Await(t, "a snapshot", func() bool { return newestSnapshot(n) > 0 })
+	harness.Await(t, "a snapshot", func() bool { return newestSnapshot(n) >= raised })
 	n.Stop()
 	n.Start()
 	n.AwaitReady()
@@ -65,13 +83,12 @@ func checkBackup(t *testing.T, n *harness.Node, file string, exchanges []frozen.
 	checkAnswers(t, n, exchanges)
 }
 
-// openDirectory replaces the data of a node.
-func openDirectory(t *testing.T, n *harness.Node, archive string) {
+// startOn replaces the data of a node.
+func startOn(t *testing.T, n *harness.Node, archive string) {
 	n.Kill()
 	n.Wipe()
 	frozen.Unpack(t, archive, n.Data())
 	n.Start()
-	n.AwaitReady()
 }
 
 // newestSnapshot returns the Raft index of a node's newest snapshot, or 0.

@@ -5,21 +5,20 @@ package compat
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/servers"
 )
 
 // TestExamples builds the examples of each release with today's packages, and runs them. They are in
 // a module of their own then, like the programs that users have made from them.
 func TestExamples(t *testing.T) {
+	tried := map[string]string{} // the first release that has each text of an example
 	for _, r := range Releases() {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Version, func(t *testing.T) {
 			source := r.Source(t)
 			for _, example := range findExamples(t, source) {
 				if excepted(r, "example "+example) {
@@ -31,18 +30,36 @@ func TestExamples(t *testing.T) {
 						return
 					}
 					dir := copyExample(t, source, example)
-					for _, e := range conflictEdits[r.Commit+" "+example] {
+					for _, e := range conflictEdits[r.Version+" "+example] {
 						e.apply(t, dir)
 					}
 					if example == "examples/postgres" {
 						runPostgresExample(t, r, dir)
-					} else if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") {
+						return
+					}
+					sums := run(t, dir, "sh", "-c", "find . -type f -exec sha256sum {} + | sort")
+					if earlier, same := tried[sums]; same {
+						t.Logf("it is the same as in %s", earlier)
+						return
+					}
+					tried[sums] = r.Version
+					if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") && canRun(t, source, example) {
 						t.Errorf("no test runs it:\n%s", output)
 					}
 				})
 			}
 		})
 	}
+}
+
+// canRun reports whether go test can run an example. It only compiles those of go doc that have no output.
+func canRun(t *testing.T, source, example string) bool {
+	if !strings.HasSuffix(example, ".go") {
+		return true
+	}
+	text, err := os.ReadFile(filepath.Join(source, example))
+	check(t, err)
+	return strings.Contains(string(text), "// Output:")
 }
 
 // findExamples returns the directories with examples, and the files with those of go doc.
@@ -95,15 +112,8 @@ func runPublishScripts(t *testing.T, scripts string) {
 
 func runPostgresExample(t *testing.T, r Release, dir string) {
 	run(t, dir, "go", "build", "-o", "report", ".")
-	data, err := os.MkdirTemp("", "postgres") // not t.TempDir, which the server's user can't enter
-	check(t, err)
-	defer os.RemoveAll(data)
-	db, err := servers.PostgreSQL(data)
-	check(t, err)
-	defer db.Stop()
-	url := "postgres://postgres@" + db.Address + "/postgres"
+	_, url := startPostgres(t)
 	psql := needTool(t, "psql")
-	harness.Await(t, "PostgreSQL", func() bool { return exec.Command(psql, url, "-c", "SELECT 1").Run() == nil })
 	n := harness.Start(t, 1).Nodes[0]
 	if r == First() { // it tells a story, and fails if that goes differently
 		t.Log(run(t, dir, "./report", "-addr", n.Endpoint(), "-db", url))

@@ -9,10 +9,10 @@ type exception struct {
 	patterns []string
 }
 
-// exceptions has the commit of a release as its key. Only a corrected wrong result, or a name that
+// exceptions has the version of a release as its key. Only a corrected wrong result, or a name that
 // two releases use differently, may be added. Tell users about it in docs/upgrade.md.
 var exceptions = map[string][]exception{
-	"0fc8240": {
+	"0.1.0": {
 		{
 			"corrected: these fields revealed other keys",
 			[]string{"field *.fingerprint", "json fingerprint", "field Fate.versions", "./httpapi/wire.Fate.Versions: removed"},
@@ -37,14 +37,14 @@ var exceptions = map[string][]exception{
 			[]string{"json story", "json step", "json expected", "json seen", "json evidence", "json passed", "json verdict", "json problem"},
 		},
 		{
-			"conflict: 70d9d38 uses these names differently",
+			"conflict: 0.2.0 uses these names differently",
 			[]string{
 				"./client.Config.TLS: changed *", "./client.NewTransport: changed *", "./httpapi/wire.Limits.MaxValueBytes: changed *",
 				"./client/fencesql.Dialect.Guard: changed *",
 			},
 		},
 		{
-			"conflict: 70d9d38 has added options and slices. Calls still compile",
+			"conflict: 0.2.0 has added options and slices. Calls still compile",
 			[]string{
 				"./client.(?Client).Follow: changed *", "./client.LockOptions: old is comparable*",
 				"./httpapi/wire.Acquire: old is comparable*", "./httpapi/wire.Status: old is comparable*",
@@ -58,8 +58,8 @@ var exceptions = map[string][]exception{
 }
 
 // conflictEdits are what the user of an example must change because of a conflict above. The key is
-// the commit of the release and the example.
+// the version of the release and the example.
 var conflictEdits = map[string][]edit{
-	"0fc8240 examples/payment":  {{"main.go", "client.NewTransport(nil)", "client.NewTLSTransport(nil)"}},
-	"0fc8240 examples/postgres": {{"main.go", "PostgreSQL.Guard(", "PostgreSQL.GuardToken("}},
+	"0.1.0 examples/payment":  {{"main.go", "client.NewTransport(nil)", "client.NewTLSTransport(nil)"}},
+	"0.1.0 examples/postgres": {{"main.go", "PostgreSQL.Guard(", "PostgreSQL.GuardToken("}},
 }

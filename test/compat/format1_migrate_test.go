@@ -95,7 +95,7 @@ func TestFormat1MigrationRefusesMistakes(t *testing.T) {
 	for _, c := range []struct{ name, dir, binary, want string }{
 		{"n2", n.Data(), newBinary(), `belongs to node "n1"`},
 		{"n1", t.TempDir(), newBinary(), "is not the data directory of a node"},
-		{"n1", n.Data(), newBinary(), "Check that --old-binary is release 0fc8240"},
+		{"n1", n.Data(), newBinary(), "Check that --old-binary is release"},
 		{"n1", n.Data(), filepath.Join(t.TempDir(), "missing"), "no such file"},
 	} {
 		checkRefused(t, c.want, "migrate", "--name", c.name, "--data", c.dir, "--old-binary", c.binary, "--yes")
@@ -103,7 +103,7 @@ func TestFormat1MigrationRefusesMistakes(t *testing.T) {
 	}
 }
 
-// TestFormat1ClusterIsUpgraded follows docs/upgrade-0fc8240.md. The old binary must call none of the
+// TestFormat1ClusterIsUpgraded follows docs/upgrade-0.1.0.md. The old binary must call none of the
 // former addresses, where it could disturb nodes that still run.
 func TestFormat1ClusterIsUpgraded(t *testing.T) {
 	old := compat.First().Binary(t)

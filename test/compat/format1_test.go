@@ -58,7 +58,7 @@ func TestFormat1BackupsAreRestored(t *testing.T) {
 // TestFormat1RestoreDuringAnUpgrade restores through the only upgraded node. If the old layout
 // entered the log, the other nodes would refuse the image and keep their old contents.
 func TestFormat1RestoreDuringAnUpgrade(t *testing.T) {
-	c := startFormat1Cluster(t, compat.Release{Commit: "70d9d38"}.Binary(t), 3)
+	c := startFormat1Cluster(t, compat.Releases()[1].Binary(t), 3)
 	upgraded := c.Nodes[0]
 	upgraded.Kill()
 	upgraded.Binary = newBinary()

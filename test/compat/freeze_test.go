@@ -21,7 +21,7 @@ func TestFreeze(t *testing.T) {
 		t.Skip("only make campaign NAME=freeze runs it")
 	}
 	added := slices.DeleteFunc(Releases(), func(r Release) bool { return exists(r.namesFile()) })
-	if len(added) == 0 {
+	if kept := freezeKeptFiles(t); len(added)+kept == 0 {
 		t.Fatal("every release has its frozen files, and they are never written again. Add the new release to Releases first")
 	}
 	for _, r := range added {
@@ -36,12 +36,9 @@ func TestFreeze(t *testing.T) {
 
 // freezeData runs the tests that write frozen data inside a copy of the release's source.
 func freezeData(t *testing.T, r Release) {
-	if exists(r.file("")) {
-		t.Fatalf("%s exists, and frozen data is never written again", r.file(""))
-	}
 	source, data := t.TempDir(), t.TempDir()
 	check(t, os.CopyFS(source, os.DirFS(r.Source(t))))
-	for _, path := range []string{"fsm/freeze_test.go", "test/compat/freeze", "test/compat/frozen"} {
+	for _, path := range []string{"fsm/freeze_test.go", "fsm/freeze_features_test.go", "test/compat/freeze", "test/compat/frozen"} {
 		to := filepath.Join(source, path)
 		check(t, os.RemoveAll(to))
 		check(t, os.MkdirAll(filepath.Dir(to), 0o755))
@@ -49,5 +46,5 @@ func freezeData(t *testing.T, r Release) {
 	}
 	t.Log(run(t, source, "env", "FENCEKV_BINARY="+r.Binary(t),
 		"go", "test", "-v", "-run", "^TestFreeze", "./fsm", "./test/compat/freeze", "-freeze.to", data))
-	check(t, os.CopyFS(r.file(""), os.DirFS(data)))
+	check(t, os.CopyFS(r.file(""), os.DirFS(data))) // fails if a file exists
 }

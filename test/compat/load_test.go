@@ -19,19 +19,20 @@ import (
 
 // load is some workers that write new keys under one lock, and remember what was acknowledged.
 type load struct {
-	t    *testing.T
-	stop func()
+	t         *testing.T
+	client    *client.Client
+	leases    []*client.Lease // all must last until stop
+	leaseKeys []string
+	stop      func()
 
 	mu      sync.Mutex
 	written map[string]uint64 // the revision of each key, whose value is its name; guarded by mu
 }
 
-func startLoad(t *testing.T, endpoints []string, secret string) *load {
-	c, err := client.New(client.Config{Endpoints: endpoints, AuthToken: secret, Timeout: harness.Patience})
-	check(t, err)
+func startLoad(t *testing.T, c *client.Client) *load {
 	lease, err := c.Lock(context.Background(), "load/", client.LockOptions{TTL: 30 * time.Second})
 	check(t, err)
-	l := &load{t: t, written: map[string]uint64{}}
+	l := &load{t: t, client: c, leases: []*client.Lease{lease}, written: map[string]uint64{}}
 	ctx, cancel := context.WithCancel(context.Background())
 	var workers sync.WaitGroup
 	for worker := range 3 {
@@ -41,9 +42,7 @@ func startLoad(t *testing.T, endpoints []string, secret string) *load {
 		cancel()
 		workers.Wait()
 		if !t.Failed() {
-			if err := lease.Release(context.Background()); err != nil {
-				t.Errorf("the workers have lost their lock: %v", err)
-			}
+			l.release()
 			t.Logf("%d writes were acknowledged", len(l.written))
 		}
 		c.Close()
@@ -51,6 +50,41 @@ func startLoad(t *testing.T, endpoints []string, secret string) *load {
 	t.Cleanup(l.stop)
 	l.awaitMore()
 	return l
+}
+
+// addLeaseKeys takes a lock and a slot, each with a key. check then wants them like the workers' keys.
+func (l *load) addLeaseKeys() {
+	for _, o := range []struct {
+		resource, key string
+		options       client.LockOptions
+	}{
+		{"load-lease", "load-lease", client.LockOptions{}},
+		{"load-slots/", "load-slots/0/address", client.LockOptions{Slots: 2, Key: "address"}},
+	} {
+		o.options.TTL, o.options.Value = 30*time.Second, []byte(o.key)
+		lease, err := l.client.Lock(context.Background(), o.resource, o.options)
+		check(l.t, err)
+		entry, err := l.client.Get(context.Background(), o.key)
+		check(l.t, err)
+		l.leases, l.leaseKeys = append(l.leases, lease), append(l.leaseKeys, o.key)
+		l.mu.Lock()
+		l.written[o.key] = entry.Revision
+		l.mu.Unlock()
+	}
+}
+
+// release ends the leases. Their keys must end with them.
+func (l *load) release() {
+	for _, lease := range l.leases {
+		if err := lease.Release(context.Background()); err != nil {
+			l.t.Errorf("the workers have lost the lock %s: %v", lease.Resource(), err)
+		}
+	}
+	for _, key := range l.leaseKeys {
+		if _, err := l.client.Get(context.Background(), key); client.CodeOf(err) != wire.CodeKeyNotFound {
+			l.t.Errorf("%s outlasts its lease: %v", key, err)
+		}
+	}
 }
 
 func (l *load) write(ctx context.Context, c *client.Client, lease *client.Lease, worker int) {
@@ -93,8 +127,9 @@ func (l *load) check(nodes []*harness.Node) {
 	l.t.Helper()
 	for _, n := range nodes {
 		missing := l.acknowledged()
-		n.AwaitReady() // then it has applied them
-		query := url.Values{"prefix": {"load/"}, "values": {"true"}, "limit": {"1000"}, "consistency": {"stale"}}
+		n.AwaitReady()
+		n.Get(l.t, "load/0/0") // then even a replica has applied them
+		query := url.Values{"prefix": {"load"}, "values": {"true"}, "limit": {"1000"}, "consistency": {"stale"}}
 		for more := true; more; {
 			var page wire.List
 			check(l.t, json.Unmarshal(n.Send(l.t, "GET", wire.RouteKV+"?"+query.Encode(), nil, nil).Body, &page))

@@ -20,7 +20,7 @@ import (
 func TestStoredLog(t *testing.T) {
 	for _, r := range sameFormat() {
 		for i, history := range frozen.Load[frozen.Log](t, r.file(frozen.LogFile)) {
-			t.Run(fmt.Sprint(r.Commit, "/", i), func(t *testing.T) {
+			t.Run(fmt.Sprint(r.Version, "/", i), func(t *testing.T) {
 				s := fsm.New()
 				for _, was := range history {
 					s = checkStep(t, s, was)

@@ -61,7 +61,7 @@ func TestNames(t *testing.T) {
 			for _, name := range wanted {
 				kind, _, _ := strings.Cut(name, " ")
 				if slices.Contains(strings.Fields(kinds), kind) && !now[name] && !excepted(newest[name], name) {
-					t.Errorf("gone since %s: %s", newest[name].Commit, name)
+					t.Errorf("gone since %s: %s", newest[name].Version, name)
 				}
 			}
 		})
@@ -71,7 +71,7 @@ func TestNames(t *testing.T) {
 // excepted reports whether a difference from a release is in the list of exceptions.
 func excepted(r Release, what string) bool {
 	flat := strings.NewReplacer("/", "|") // so that a star matches slashes, too
-	for _, e := range exceptions[r.Commit] {
+	for _, e := range exceptions[r.Version] {
 		for _, pattern := range e.patterns {
 			if matches, _ := path.Match(flat.Replace(pattern), flat.Replace(what)); matches {
 				return true

@@ -55,12 +55,24 @@ var plantedBuilds = []struct {
 		},
 	},
 	{
+		"changes the files of users",
+		[]edit{
+			{"cmd/fencekv/internal/plans/saved_sum.go", `o.addIf(f.InParts, "inParts", "true")`, `o.addIf(f.InParts, "parts", "true")`},
+			{"cmd/fencekv/internal/follow/cache.go", `json:"prefix"`, `json:"prefixes"`},
+			{"cmd/fencekv/internal/cli/context_file.go", `yaml:"production,omitempty"`, `yaml:"ask,omitempty"`},
+		},
+		map[string][]string{
+			"TestKeptFiles":           {"parts.plan is damaged", "values of another prefix", "field production not found"},
+			"TestPlansForLastRelease": {"parts.plan is damaged"},
+		},
+	},
+	{
 		"renames things",
 		[]edit{
 			{"client/clienttest/server.go", ") LoseAnswers(", ") DropAnswers("},
 			{"clients/javascript/fencekv.d.ts", "  fenced(key", "  isFenced(key"},
 			{"clients/python/src/fencekv/_lease.py", "def touch(", "def enforce("},
-			{"cluster/metrics.go", `"fencekv_elections_total"`, `"fencekv_votes_total"`},
+			{"cluster/internal/measure/metrics.go", `"fencekv_elections_total"`, `"fencekv_votes_total"`},
 			{"cmd/fencekv/internal/cli/app.go", `"FENCEKV_LOCK"`, `"FENCEKV_RESOURCE"`},
 			{"cmd/fencekv/internal/proc/exitcodes.go", "ExitWaitOver   = 124", "ExitWaitOver   = 122"},
 			{"cmd/fencekv/root.go", `"curl", false`, `"as-curl", false`},
@@ -74,8 +86,43 @@ var plantedBuilds = []struct {
 				"javascript Client.fenced", "python Lease.touch", "metric fencekv_elections_total", "exit 124", "variable FENCEKV_LOCK",
 				"flag --curl", "command history", "code stale_owner", "field Granted.continuity", "route GET /v1/fenced/",
 			},
-			"TestGoAPI": {`since 70d9d38: .*LoseAnswers: removed`},
-			"TestExamples/70d9d38/client/example_test.go": {"LoseAnswers undefined"},
+			"TestGoAPI": {`since 0.2.0: .*LoseAnswers: removed`},
+			"TestExamples/0.2.0/client/example_test.go": {"LoseAnswers undefined"},
+		},
+	},
+	{
+		"breaks what 0.3.0 broke", // each edit shows in a step of its own
+		[]edit{
+			{"cmd/fencekv/internal/treefile/earlier.go", `if w.dir == "" {`, "if true {"},
+			{"internal/textfile/decode.go", "err != nil || exact || !utf8.Valid(text)", "err != nil"},
+			{"cmd/fencekv/internal/rollout/template_null.go", `case w.read != "":`, "case false:"},
+			{"cmd/fencekv/internal/rollout/template_keys.go", `"keyJSON"`, `"keyAsJSON"`},
+			{"cmd/fencekv/internal/rollout/exec_environment.go", "x.keepInherited(inherited, set)", ""},
+			{
+				"cmd/fencekv/internal/rollout/exec_names.go", "\t\taddSecondNames(set, keys, prefix)",
+				`if addSecondNames(set, keys, prefix); len(exact) < len(keys) && !exact[""] { return nil, fmt.Errorf("two keys have one name") }`,
+			},
+			{"client/tree/env.go", "case strings.ContainsRune(s, 0):", "case strings.ContainsRune(s, 0), envReference.MatchString(s):"},
+			{"fsm/consumers.go", "return s.level >= Level3 && other", "return false && other"},
+			{"fsm/consumers.go", "case d.s.level < Level3:", "case true:"},
+			{"httpapi/internal/locks/terraform.go", "if t.isFromTool() {", "if true {"},
+			{"httpapi/internal/admin/oldbackup.go", "return nil, errOldCommand", "return to, nil"},
+			{"cmd/fencekv/internal/access/access.go", "expiries = a.Flags.Output", "expiries = true || a.Flags.Output"},
+			{"cmd/fencekv/internal/keys/get.go", "!compat.VersionNames.On()", "compat.VersionNames != nil"},
+		},
+		map[string][]string{
+			"behavior.TestCorpus/^(directory_again|render|exec|export|reports|terraform|backup|access|history)": {
+				`\+ key app/crlf v2`, `\+ key app/DB.BAK is gone`,
+				`- file latin.conf`, `\+ file crlf.conf .*"name=web\\nend`, `listed but does not occur:\s+@ render: .* --keep-newline`,
+				`listed but does not occur:\s+@ render: .*\s+\+ out a warning names the key`, `listed but does not occur:\s+@ render: .* typed.tmpl`,
+				`\+ out stored stored`, `- out nested flat`,
+				`- out http://\$\{host\}/`,
+				`- out locked`, `\+ file limited.conf .*"one`,
+				`\+ json .ID="1f3a\\nThe lock is held`,
+				`@ backup: .*\s+\+ exit 124`,
+				`\+ out CREDENTIAL`,
+				`with FENCEKV_COMPAT=0.2, .*\s+@ history: fencekv get actions/checkout@v1\s+- exit 3`,
+			},
 		},
 	},
 }
@@ -96,11 +143,16 @@ func TestPlantedBuilds(t *testing.T) {
 				e.apply(t, source)
 			}
 			run(t, source, "go", "build", "-trimpath", "-o", built, "./cmd/fencekv")
-			run(t, source, "go", "test", "-trimpath", "-vet=off", "-c", "-o", built, "./test/compat")
 			for test, patterns := range planted.fails {
 				t.Run(test, func(t *testing.T) {
-					gate := exec.Command(filepath.Join(built, "compat.test"), "-releases", "-test.run=^"+test+"$")
-					gate.Dir, gate.Env = filepath.Join(source, "test/compat"), append(os.Environ(), "FENCEKV_BINARY="+filepath.Join(built, "fencekv"))
+					pkg := filepath.Join(source, "test/compat")
+					if name, found := strings.CutPrefix(test, "behavior."); found {
+						pkg, test = filepath.Join(pkg, "behavior"), name
+					}
+					tests := filepath.Join(built, filepath.Base(pkg)+".test")
+					run(t, pkg, "go", "test", "-trimpath", "-vet=off", "-c", "-o", tests)
+					gate := exec.Command(tests, "-releases", "-test.run=^"+test+"$")
+					gate.Dir, gate.Env = pkg, append(os.Environ(), "FENCEKV_BINARY="+filepath.Join(built, "fencekv"))
 					output, err := gate.CombinedOutput()
 					if err == nil {
 						t.Fatal("the test passes")

@@ -16,15 +16,17 @@ import (
 
 // Release is a commit that users may run.
 type Release struct {
-	Commit string // abbreviated
-	Format int    // of its data directories
+	Version string // such as 0.2.0
+	Commit  string // abbreviated. It names the directories of the release.
+	Format  int    // of its data directories
 }
 
 // Releases returns all releases, oldest first. After adding one, run make campaign NAME=freeze.
 func Releases() []Release {
 	return []Release{
-		{Commit: "0fc8240", Format: 1},
-		{Commit: "70d9d38", Format: 10},
+		{Version: "0.1.0", Commit: "0fc8240", Format: 1},
+		{Version: "0.2.0", Commit: "70d9d38", Format: 10},
+		{Version: "0.3.0", Commit: "6b4d896f", Format: 10},
 	}
 }
 
@@ -44,7 +46,7 @@ func (r Release) Source(t testing.TB) string {
 		archive := filepath.Join(t.TempDir(), "source.tar")
 		pack := exec.Command("git", "-C", Root(t), "archive", "--output", archive, r.Commit)
 		if output, err := pack.CombinedOutput(); err != nil {
-			t.Fatalf("cannot read release %s from the Git history. In a shallow clone, run git fetch --unshallow: %v\n%s", r.Commit, err, output)
+			t.Fatalf("cannot read release %s from the Git history. In a shallow clone, run git fetch --unshallow: %v\n%s", r.Version, err, output)
 		}
 		run(t, dir, "tar", "-xf", archive)
 	})

@@ -13,49 +13,94 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-// TestUpgrade follows docs/upgrade.md with the real binary of the last release, while workers write
-// under a lock. It upgrades node by node, goes back, upgrades again and finalizes. No write may fail
-// or get lost, and the workers must keep their lock.
+// TestUpgrade follows docs/upgrade.md with the real binary of the last release. It upgrades node by node,
+// goes back, upgrades again and finalizes. All that time, workers write under a lock, leases have keys, and a
+// rollout is under way. No write may fail or get lost, no lease may end, and the rollout must succeed.
 func TestUpgrade(t *testing.T) {
-	u := startUpgrade(t)
-	n1, n2, n3 := u.Nodes[0], u.Nodes[1], u.Nodes[2]
-	u.load = startLoad(t, u.endpoints(), n1.Secret)
+	u := startUpgrade(t, Last())
+	n1, n2, n3, replica := u.Nodes[0], u.Nodes[1], u.Nodes[2], u.add("r1", u.old, "--role", "replica")
+	u.AwaitReady()
+	u.load = startLoad(t, u.connect())
+	u.load.addLeaseKeys()
+	fleet := u.startFleet()
+	rollout := fleet.startRollout(u.old, "2")
+	checkAll := func() {
+		u.load.check(u.Nodes)
+		rollout.checkUnderWay()
+	}
 
 	u.replace(n1, thisBuild())
 	u.refuseToFinalize()
 	u.sendSnapshot(n1, n3, u.old)
+	u.replace(replica, thisBuild())
 	u.replace(n2, thisBuild())
 	u.refuseToFinalize()
 	u.replace(n3, thisBuild())
-	t.Run("old programs before finalizing", func(t *testing.T) { runPrograms(t, Last(), u.variables(), "before") })
+	u.runOldPrograms("before")
+	checkAll()
 
 	for _, n := range u.Nodes {
 		u.replace(n, u.old)
 	}
-	u.load.check(u.Nodes)
+	checkAll()
 
 	u.sendSnapshot(n2, n1, thisBuild())
 	u.replace(n3, thisBuild())
-	u.refuseToFinalize()
 	u.replace(n2, thisBuild())
+	u.refuseToFinalize() // only the replica is old
+	u.replace(replica, thisBuild())
 	u.finalize()
 	u.refuseOldJoin()
-	t.Run("old programs after finalizing", func(t *testing.T) { runPrograms(t, Last(), u.variables(), "after") })
+	u.runOldPrograms("after")
 	u.replace(n1, thisBuild())
-	u.load.stop()
+	checkAll()
+
+	rollout.finish()
+	fleet.startRollout(thisBuild(), "3").finish()
 	u.load.check(u.Nodes)
+	u.load.stop()
+}
+
+// TestUpgradeFromEarlierReleases is a short TestUpgrade, for users who skip releases.
+func TestUpgradeFromEarlierReleases(t *testing.T) {
+	for _, r := range slices.DeleteFunc(sameFormat(), func(r Release) bool { return r == Last() }) {
+		t.Run(r.Version, func(t *testing.T) {
+			u := startUpgrade(t, r)
+			n1, n2, n3 := u.Nodes[0], u.Nodes[1], u.Nodes[2]
+			u.load = startLoad(t, u.connect())
+			u.replace(n1, thisBuild())
+			u.refuseToFinalize()
+			u.lead(n1)
+			u.replace(n2, thisBuild())
+			u.replace(n1, u.old)
+			u.load.check(u.Nodes)
+			u.replace(n3, thisBuild())
+			u.replace(n1, thisBuild())
+			u.finalize()
+			u.refuseOldJoin()
+			u.runOldPrograms("after")
+			u.load.stop()
+			u.load.check(u.Nodes)
+		})
+	}
 }
 
 // TestBackupsDuringUpgrade makes backups of an upgraded node with both builds, and restores them
 // through it. The old nodes must understand them, too.
 func TestBackupsDuringUpgrade(t *testing.T) {
-	u := startUpgrade(t)
-	n := u.Nodes[0]
+	for _, r := range sameFormat() {
+		t.Run(r.Version, func(t *testing.T) { startUpgrade(t, r).tryBackups() })
+	}
+}
+
+func (u *upgrade) tryBackups() {
+	t, n := u.t, u.Nodes[0]
 	u.replace(n, thisBuild())
 	u.lead(n)
 	for _, binary := range []string{thisBuild(), u.old} {
@@ -74,21 +119,46 @@ func TestBackupsDuringUpgrade(t *testing.T) {
 	}
 }
 
-// upgrade is a cluster of three nodes with access control, which the last release has founded.
+// upgrade is a cluster with three voters, TLS and access control, which a release has founded.
 type upgrade struct {
 	*harness.Cluster
 	t    *testing.T
-	old  string // the binary of the last release
+	from Release
+	old  string // its binary
+	tls  string // the directory with the certificates
 	load *load  // nil if there is none
 
 	raised bool // finalizing has changed the level
 }
 
-func startUpgrade(t *testing.T) *upgrade {
-	old := Last().Binary(t)
-	c := startWith(t, old, harness.StartProtected, 3, "--snapshot-entries", "1000",
-		"--max-requests", "100000000") // the limit on the rate of writes follows from it
-	return &upgrade{Cluster: c, t: t, old: old}
+func startUpgrade(t *testing.T, from Release) *upgrade {
+	u := &upgrade{t: t, from: from, old: from.Binary(t), tls: filepath.Join(t.TempDir(), "tls")}
+	run(t, ".", u.old, "tls", "init", u.tls, "--node", "n1=127.0.0.1") // all nodes have that address
+	u.Cluster = startWith(t, u.old, harness.StartProtected, 3, append(tlsFlags(u.tls), "--snapshot-entries", "1000",
+		"--max-requests", "100000000")...) // the limit on the rate of writes follows from it
+	return u
+}
+
+// add starts a node that asks to join.
+func (u *upgrade) add(name, binary string, flags ...string) *harness.Node {
+	defer u.t.Setenv(harness.BinaryVariable, thisBuild())
+	u.t.Setenv(harness.BinaryVariable, binary)
+	n := u.Add(name, u.Leader(), append(flags, tlsFlags(u.tls)...)...)
+	n.Client = n.Unchecked()
+	return n
+}
+
+func (u *upgrade) voters() []*harness.Node { return u.Nodes[:3] }
+
+func (u *upgrade) caFile() string { return filepath.Join(u.tls, "ca.pem") }
+
+// connect returns a client of the administrator.
+func (u *upgrade) connect() *client.Client {
+	transport, err := client.NewTransport(client.TLSFiles{CA: u.caFile()})
+	check(u.t, err)
+	c, err := client.New(client.Config{Endpoints: u.endpoints(), AuthToken: u.Nodes[0].Secret, Transport: transport, Timeout: harness.Patience})
+	check(u.t, err)
+	return c
 }
 
 // replace restarts a node with another binary, and waits until the workers have written some more.
@@ -130,7 +200,7 @@ func (u *upgrade) sendSnapshot(leader, follower *harness.Node, binary string) {
 	u.lead(leader)
 	follower.Stop()
 	needed := leader.Status(u.t).CommitIndex + kept + 100
-	for _, n := range u.Others(follower) {
+	for _, n := range slices.DeleteFunc(slices.Clone(u.voters()), func(n *harness.Node) bool { return n == follower }) {
 		for newestSnapshot(n) < needed {
 			// The values fill a segment of the log. In its newest one, dropped entries can still be read.
 			count := max(2_000, int(needed)-int(leader.Status(u.t).CommitIndex))
@@ -158,7 +228,7 @@ func (u *upgrade) refuseToFinalize() {
 	if !u.canRaise() {
 		return
 	}
-	for _, leader := range u.Nodes {
+	for _, leader := range u.voters() {
 		u.lead(leader)
 		for _, n := range u.Nodes {
 			if n.Binary == u.old {
@@ -192,14 +262,12 @@ func (u *upgrade) refuseOldJoin() {
 	if !u.raised {
 		return
 	}
-	leader, this := u.Leader(), thisBuild()
-	u.t.Setenv(harness.BinaryVariable, u.old)
-	guest := u.Add("n4", leader)
-	u.t.Setenv(harness.BinaryVariable, this)
+	leader, size := u.Leader(), len(u.Nodes)
+	guest := u.add("n4", u.old)
 	harness.Await(u.t, "the old build to be refused, or to join", func() bool {
-		return strings.Contains(guest.LogEnd(), "upgrade it first") || len(leader.Members(u.t)) > 3
+		return strings.Contains(guest.LogEnd(), "upgrade it first") || len(leader.Members(u.t)) > size
 	})
-	if members := leader.Members(u.t); len(members) > 3 {
+	if members := leader.Members(u.t); len(members) > size {
 		u.t.Fatalf("an old build has joined: %+v", members)
 	}
 	u.Drop(guest)
@@ -214,7 +282,7 @@ func (u *upgrade) endpoints() (all []string) {
 
 // variables returns the environment in which a program reaches the cluster as its administrator.
 func (u *upgrade) variables() []string {
-	return []string{"FENCEKV_ADDR=" + strings.Join(u.endpoints(), ","), "FENCEKV_AUTH_TOKEN=" + u.Nodes[0].Secret}
+	return []string{"FENCEKV_ADDR=" + strings.Join(u.endpoints(), ","), "FENCEKV_AUTH_TOKEN=" + u.Nodes[0].Secret, "FENCEKV_CACERT=" + u.caFile()}
 }
 
 // command runs a fencekv command. It ends one that hangs.
@@ -231,6 +299,11 @@ func (u *upgrade) mustRun(binary string, args ...string) {
 	if output, err := u.command(binary, args...); err != nil {
 		u.t.Fatalf("%s %s: %v\n%s", binary, args, err, output)
 	}
+}
+
+func (u *upgrade) runOldPrograms(when string) {
+	trust := []string{"SSL_CERT_FILE=" + u.caFile(), "NODE_EXTRA_CA_CERTS=" + u.caFile()} // for those that read no FENCEKV_CACERT
+	u.t.Run("old programs "+when+" finalizing", func(t *testing.T) { runPrograms(t, u.from, append(u.variables(), trust...), when) })
 }
 
 // runPrograms runs programs that use the command line and the three clients of a release. Each works

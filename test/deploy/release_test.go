@@ -50,7 +50,7 @@ func TestRelease(t *testing.T) {
 
 	t.Run("version", func(t *testing.T) {
 		got := strings.Join(strings.Fields(machine.Run(t, binary, "version")), " ")
-		want := machine.Run(t, "env", "TZ=UTC", "git", "log", "-1", "--date=format-local:%FT%TZ", "--format=fencekv v1.2.3 commit %H date %cd")
+		want := machine.Run(t, "env", "TZ=UTC", "git", "log", "-1", "--date=format-local:%FT%TZ", "--format=fencekv 1.2.3 commit %H date %cd")
 		if !strings.HasPrefix(strings.Replace(got, "+dirty", "", 1), want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

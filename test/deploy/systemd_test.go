@@ -147,7 +147,7 @@ func (c *installedCluster) checkUpgradeAndPurge() {
 	n.expect(unitProperty+"MainPID", pid)
 	n.run("cd /usr/share/doc/fencekv; test -s THIRD-PARTY-LICENSES; cmp LICENSE " + apacheText)
 	n.run("systemctl is-enabled fencekv; systemctl restart fencekv")
-	c.admin.await(c.exports + `fencekv status -o json | grep '"v1.0.0"'`)
+	c.admin.await(c.exports + `fencekv status -o json | grep '"1.0.0"'`)
 
 	n.run("apt-get purge -y fencekv; test ! -e /usr/bin/fencekv; ls /var/backups/fencekv/*")
 	n.expect(unitProperty+"ActiveState", "inactive")

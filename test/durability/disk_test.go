@@ -20,7 +20,7 @@ func onDisks(t *testing.T, megabytes int64, flags ...string) (*harness.Cluster, 
 	for range 3 {
 		made = append(made, harness.NewDisk(t, megabytes))
 	}
-	c := harness.StartProtected(t, 3, append([]string{"--raft-rtt", "4ms"}, flags...)...)
+	c := harness.StartProtected(t, 3, flags...)
 	return c, c.OnDisks(made...)
 }
 
@@ -92,7 +92,7 @@ func TestBrokenDisk(t *testing.T) {
 // all writes that it had acknowledged.
 func TestFailedSync(t *testing.T) {
 	count := report.drill(t, "the leader's fsync fails")
-	c := harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+	c := harness.StartProtected(t, 3)
 	book := &ledger{}
 	for round := range *rounds {
 		count.rounds++

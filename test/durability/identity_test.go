@@ -27,7 +27,7 @@ func TestIdentities(t *testing.T) {
 	foreign := report.drill(t, "a node of another cluster")
 	strangers := report.drill(t, "strangers at Raft's port")
 	for range *rounds {
-		c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+		c, book := harness.StartProtected(t, 3), &ledger{}
 		for count, drill := range map[*row]func(*testing.T, *harness.Cluster){
 			wiped: wipedNode, copied: copiedDirectory, foreign: foreignNode, strangers: knock,
 		} {
@@ -101,7 +101,7 @@ func TestOldMachine(t *testing.T) {
 	count := report.drill(t, "a moved node whose old machine starts again")
 	for range *rounds {
 		count.rounds++
-		c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+		c, book := harness.StartProtected(t, 3), &ledger{}
 		l := startLoad(t, c, "old-machine")
 		old := c.Others(c.Leader())[0]
 		old.Stop()
@@ -126,7 +126,7 @@ func TestOldMachine(t *testing.T) {
 // foreignNode starts a node of another cluster at the address of a member.
 func foreignNode(t *testing.T, c *harness.Cluster) {
 	n := c.Others(c.Leader())[0]
-	foreign := c.Add("foreign", nil, "--raft-rtt", "4ms")
+	foreign := c.Add("foreign", nil)
 	foreign.AwaitReady()
 	own := foreign.Status(t).ClusterID
 	foreign.Stop()

@@ -15,7 +15,7 @@ import (
 // normal restart loses writes, or some take effect twice.
 func TestRollingRestart(t *testing.T) {
 	count := report.drill(t, "rolling restart under load")
-	c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
 		l := startLoad(t, c, fmt.Sprint("rolling-", round))
@@ -34,12 +34,12 @@ func TestRollingRestart(t *testing.T) {
 // write may be lost. Each removed node must stop and say why.
 func TestGrowAndShrink(t *testing.T) {
 	count := report.drill(t, "3 to 5 to 3 nodes under load")
-	c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
 		l := startLoad(t, c, fmt.Sprint("grow-", round))
 		for k := range 2 {
-			n := c.Add(fmt.Sprintf("m%d", 2*round+k), c.Nodes[k], "--raft-rtt", "4ms")
+			n := c.Add(fmt.Sprintf("m%d", 2*round+k), c.Nodes[k])
 			c.Leader().AwaitVoter(t, n.Name)
 			n.AwaitReady()
 			l.use(c)
@@ -67,7 +67,7 @@ func TestGrowAndShrink(t *testing.T) {
 // another node is down.
 func TestReplaceNode(t *testing.T) {
 	count := report.drill(t, "a lost node replaced under load")
-	c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
 		l := startLoad(t, c, fmt.Sprint("replace-", round))
@@ -95,7 +95,7 @@ func TestReplaceNode(t *testing.T) {
 // find it there, and no write may be lost.
 func TestMovedNode(t *testing.T) {
 	count := report.drill(t, "nodes that change their addresses")
-	c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
 		l := startLoad(t, c, fmt.Sprint("moved-", round))
@@ -123,7 +123,7 @@ func TestMovedNode(t *testing.T) {
 // TestTransfer transfers leadership to one node after the other under load.
 func TestTransfer(t *testing.T) {
 	count := report.drill(t, "leadership handed round under load")
-	c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+	c, book := harness.StartProtected(t, 3), &ledger{}
 	for round := range *rounds {
 		count.rounds++
 		l := startLoad(t, c, fmt.Sprint("transfer-", round))
@@ -156,7 +156,7 @@ func TestRemovedWhileDown(t *testing.T) {
 	count := report.drill(t, "a node removed while it was down")
 	for range *rounds {
 		count.rounds++
-		c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+		c, book := harness.StartProtected(t, 3), &ledger{}
 		out := c.Nodes[2]
 		l := startLoad(t, c, "down")
 		out.Stop()

@@ -31,7 +31,7 @@ func TestRecover(t *testing.T) {
 func recoverOne(t *testing.T, count *row, choose func(*harness.Cluster) *harness.Node) {
 	t.Helper()
 	count.rounds++
-	c, book := harness.StartProtected(t, 3, "--raft-rtt", "4ms"), &ledger{}
+	c, book := harness.StartProtected(t, 3), &ledger{}
 	book.takeLocks(t, c.Leader(), 10, "before")
 	l := startLoad(t, c, "load")
 	l.progress(t, 50)
@@ -62,7 +62,7 @@ func recoverOne(t *testing.T, count *row, choose func(*harness.Cluster) *harness
 
 	lost[1].SetJoin(left)
 	lost[1].Start()
-	third := c.Add("n4", left, "--raft-rtt", "4ms")
+	third := c.Add("n4", left)
 	for _, n := range []*harness.Node{lost[1], third} {
 		left.AwaitVoter(t, n.Name)
 		n.AwaitReady()

@@ -23,7 +23,7 @@ func TestRestore(t *testing.T) {
 	again := report.drill(t, "restore into another from the same file")
 	for round := range *rounds {
 		l := &ledger{}
-		c := harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+		c := harness.StartProtected(t, 3)
 		i := l.take(t, c.Leader(), 10, 0)
 		l.lost = l.takeLocks(t, c.Leader(), 30, "lost")
 
@@ -32,13 +32,13 @@ func TestRestore(t *testing.T) {
 		l.takeLocks(t, c.Nodes[0], 3, "running")
 		destroy(c)
 
-		c = harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+		c = harness.StartProtected(t, 3)
 		i.restore(t, c.Nodes[round%3], "fresh")
 		check(t, c, l, i, fresh)
 		l.takeLocks(t, c.Nodes[1], 3, "fresh")
 		destroy(c)
 
-		c = harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+		c = harness.StartProtected(t, 3)
 		l.takeLocks(t, c.Nodes[2], 0, "")
 		i.restore(t, c.Nodes[round%3], "again")
 		check(t, c, l, i, again)
@@ -67,7 +67,7 @@ func destroy(c *harness.Cluster) {
 // client got the answer that the restore took effect, it must be the new one.
 func TestRestoreThroughCrashes(t *testing.T) {
 	count := report.drill(t, "restore, follower down, leader killed")
-	c := harness.StartProtected(t, 3, "--raft-rtt", "4ms")
+	c := harness.StartProtected(t, 3)
 	l := &ledger{}
 	i := l.take(t, c.Leader(), 10, 40)
 	for round := range *rounds {

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -221,13 +222,22 @@ func diskFaults() []fault {
 		}},
 	}
 	if _, err := exec.LookPath("strace"); err == nil {
+		var felt atomic.Bool
 		all = append(all, fault{"failing fsync", 2 * time.Second, func(_ *run, n *harness.Node) func() bool {
 			stop := repeat(100*time.Millisecond, func(ctx context.Context) {
 				if n.Runs() {
 					_ = n.FailSyncs(ctx) // if that fails, the fault is not felt
 				}
 			})
-			return func() bool { stop(); return !n.Runs() }
+			return func() bool {
+				// On a starved machine, strace needs longer than the fault lasts to attach.
+				for end := time.Now().Add(15 * time.Second); !felt.Load() && n.Runs() && time.Now().Before(end); {
+					time.Sleep(100 * time.Millisecond)
+				}
+				stop()
+				felt.CompareAndSwap(false, !n.Runs())
+				return !n.Runs()
+			}
 		}})
 	}
 	return all

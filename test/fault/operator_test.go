@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
 )
@@ -68,6 +69,8 @@ func (r *run) restore(random *rand.Rand) {
 	defer r.mu.Unlock()
 	done.Answer, done.End = answer{Fate: applied, Revision: harness.Decode[wire.Restored](r.t, a).Revision}, end
 	r.addPast("restore", nil, done.Begin)
+	r.counts[fsm.KindStage.String()]++
+	r.counts[fsm.KindRestore.String()]++
 }
 
 // addPast adds something that operators did to the report. Callers hold r.mu.
@@ -154,4 +157,6 @@ func (r *run) replace(i int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.addPast("replaced member", n, begin)
+	r.counts[fsm.KindRemoveMember.String()]++
+	r.counts[fsm.KindSetMember.String()]++
 }

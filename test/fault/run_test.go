@@ -112,6 +112,7 @@ func needed() map[string]int {
 func (r *run) missing() (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	names = r.missingOperations()
 	for name, least := range needed() {
 		if r.counts[name] < least {
 			names = append(names, fmt.Sprintf("%s (%d of %d)", name, r.counts[name], least))
@@ -193,6 +194,7 @@ func (r *run) do(lasts time.Duration) {
 			tasks.Go(g.work)
 		}
 	}
+	tasks.Go((&keeper{run: r, prefix: r.name + "-kept/"}).work)
 	for i := range r.teams {
 		random := rand.New(rand.NewPCG(*seed, uint64(i)+1))
 		tasks.Go(func() {

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/local"
-	"github.com/fencekv/fencekv/internal/rawclient"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/rawclient"
 )
 
 // resource is something that a node uses more of while it has work, and must give back.

@@ -1,18 +1,17 @@
-//go:build linux
-
 package harness
 
 import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rawclient"
 	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/rawclient"
 )
 
 // Header is the headers of one request. Tests spell out the names, which are part of what they
@@ -44,7 +43,8 @@ type Client struct {
 	checker *apicheck.Checker
 }
 
-func newClient(t testing.TB, base string) Client {
+// NewClient returns a client for a base URL.
+func NewClient(t testing.TB, base string) Client {
 	return Client{rawclient.New(base, Patience), apicheck.New(t)}
 }
 
@@ -129,6 +129,23 @@ func (c Client) Entry(t testing.TB, key string) wire.Entry {
 func (c Client) Status(t testing.TB) wire.Status {
 	t.Helper()
 	return Decode[wire.Status](t, c.Send(t, "GET", "/v1/status", nil, nil))
+}
+
+// Metrics returns the node's own metrics, by their names and labels without the prefix fencekv_.
+func (c Client) Metrics(t testing.TB) map[string]float64 {
+	t.Helper()
+	values := map[string]float64{}
+	for line := range strings.Lines(string(c.Send(t, "GET", "/metrics", nil, nil).Body)) {
+		if line, ours := strings.CutPrefix(strings.TrimSpace(line), "fencekv_"); ours {
+			space := strings.LastIndexByte(line, ' ')
+			value, err := strconv.ParseFloat(line[space+1:], 64)
+			if err != nil {
+				t.Fatal(err)
+			}
+			values[line[:space]] = value
+		}
+	}
+	return values
 }
 
 // Role returns the node's role in Raft, or an empty string if the node does not answer.

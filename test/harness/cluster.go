@@ -53,6 +53,10 @@ func SaveSecret(t *testing.T) (secret wire.Secret, file string) {
 // second, but each election takes two or three.
 const Steady = "--raft-rtt=40ms"
 
+// Hasty is a flag only for tests of elections, which need many of them. With it, a busy machine can keep a
+// cluster without a leader for minutes.
+const Hasty = "--raft-rtt=4ms"
+
 // Start starts a new cluster of size nodes, n1, n2 and so on, and waits until all are ready. The
 // flags are for every node.
 func Start(t *testing.T, size int, flags ...string) *Cluster {

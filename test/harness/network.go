@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/fencekv/fencekv/internal/local"
@@ -176,7 +177,7 @@ func (n *Node) Starve(percent int) (feed func() (waited int)) {
 	}
 	err := os.Mkdir(group, 0o700)
 	err = errors.Join(err, write("cpu.cfs_quota_us", fmt.Sprint(percent*1000)), write("cgroup.procs", strconv.Itoa(n.Pid())))
-	if err != nil {
+	if err != nil && !errors.Is(err, syscall.ESRCH) { // an earlier fault may have just ended the process
 		n.t.Fatal(err)
 	}
 	return func() int {

@@ -4,6 +4,7 @@ package harness
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"os"
@@ -36,7 +37,14 @@ type Node struct {
 // connect makes the client and the proxy for the address that the node listens on.
 func (n *Node) connect() {
 	n.t.Helper()
-	n.Client, n.Proxy = newClient(n.t, n.Endpoint()), newProxy(n.t, n.Flag("--http"))
+	n.Client, n.Proxy = NewClient(n.t, n.Endpoint()), newProxy(n.t, n.Flag("--http"))
+	if file := n.Flag("--tls-ca"); file != "" {
+		roots := x509.NewCertPool()
+		if text, err := os.ReadFile(file); err != nil || !roots.AppendCertsFromPEM(text) {
+			n.t.Fatalf("%s has no certificate: %v", file, err)
+		}
+		n.Client.Trust(roots)
+	}
 	if n.admin != nil {
 		n.Client.Secret, n.Proxy.Secret = n.admin.secret.Text, n.admin.secret.Text
 	}

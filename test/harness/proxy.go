@@ -26,7 +26,7 @@ type Proxy struct {
 func newProxy(t *testing.T, target string) *Proxy {
 	t.Helper()
 	p := proxy.NewTCP(t, target)
-	return &Proxy{Client: newClient(t, "http://"+p.Address()), TCP: p}
+	return &Proxy{Client: NewClient(t, "http://"+p.Address()), TCP: p}
 }
 
 // Silence holds back all data between another node and this port.

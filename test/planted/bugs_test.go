@@ -97,13 +97,13 @@ var bugs = []bug{
 
 	{
 		what: "heartbeats bypass Raft's main loop, and a term has two leaders (hashicorp/raft#695)",
-		file: "cluster/transport.go", old: "SetHeartbeatHandler(_ func(raft.RPC)) {",
+		file: "cluster/internal/raftfix/transport.go", old: "SetHeartbeatHandler(_ func(raft.RPC)) {",
 		new: "SetHeartbeatHandler(handle func(raft.RPC)) {\n\tt.heartbeat = handle",
 	},
 	{
 		what: "transfers of leadership to a silent member block all writes (hashicorp/raft#696)",
-		file: "cluster/transfers.go", old: "\treturn t.toOneOf(ctx, to)\n}\n\n// handOver",
-		new: "\treturn awaitChange(ctx, t.members.raft.Load().LeadershipTransferToServer(to[0].ID, to[0].Address))\n}\n\n// handOver",
+		file: "cluster/internal/raftfix/transfers.go", old: "\tif len(voters) == 0 {",
+		new: "\tif len(voters) > 0 {\n\t\treturn true, lifetime.WaitFor(ctx, t.node.raft.Load().LeadershipTransferToServer(voters[0].ID, voters[0].Address).Error)\n\t} else {",
 	},
 	{
 		what: "a leader that was replaced still answers reads",
@@ -115,7 +115,7 @@ var bugs = []bug{
 	},
 	{
 		what: "the clock of the cluster is a quarter too fast, and leases end early",
-		file: "cluster/leader.go", old: "l.clockMs + (l.elapsed() - l.since).Milliseconds()", new: "l.clockMs + (l.elapsed()-l.since).Milliseconds()*5/4",
+		file: "cluster/internal/roster/membership.go", old: "l.ClockMs + (l.Elapsed() - l.Since).Milliseconds()", new: "l.ClockMs + (l.Elapsed()-l.Since).Milliseconds()*5/4",
 	},
 	{
 		what: "a write counts as not applied if the leader lost its leadership meanwhile",
@@ -128,11 +128,31 @@ var bugs = []bug{
 	},
 	{
 		what: "a snapshot that arrives late replaces a newer state",
-		file: "cluster/storesnapshot.go", old: "if next.Index() < s.head.Load().Index {", new: "if next == nil {",
+		file: "cluster/internal/machine/store.go", old: "if next.Index() < s.Head.Load().Index {", new: "if next == nil {",
 	},
 	{
-		what: "a node that received a snapshot as a candidate never votes again",
-		file: "cluster/transport.go", old: "if t.members.raft.Load().State() == raft.Candidate {", new: "if t.members == nil {",
+		what: "no progress: a candidate that names a dead leader never votes again",
+		file: "cluster/internal/raftfix/timers.go", old: `state != raft.Follower && leader != ""`, new: `state == raft.Leader && leader != ""`,
+	},
+	{
+		what: "no progress: nobody is elected on slow disks",
+		file: "cluster/internal/raftfix/timers.go", old: "voteMargin = 3", new: "voteMargin = 0",
+	},
+	{
+		what: "no progress: a leader blames the others for the time in which it did not run",
+		file: "cluster/internal/raftfix/timers.go", old: "time.Duration(t.patience.Load())), never", new: "time.Duration(t.patience.Load())), timeout",
+	},
+	{
+		what: "no progress: a follower blames the leader for the time in which it did not run",
+		file: "cluster/internal/raftfix/timers.go", old: "c.HeartbeatTimeout = never", new: "c.HeartbeatTimeout = timeout",
+	},
+	{
+		what: "no progress: a member on a thin line gets the same call again and again",
+		file: "cluster/transport/pulses.go", old: "s.deadline = t; s.pulses {", new: "s.deadline = t; false {",
+	},
+	{
+		what: "no progress: a leader stays although nobody can dial it",
+		file: "cluster/leader.go", old: "l.life.Run(func() { l.reach.Run(lead) })", new: "",
 	},
 	{
 		what: "a lock is taken from its holder because an earlier connection of it broke",
@@ -144,19 +164,23 @@ var bugs = []bug{
 	},
 	{
 		what: "a member that is removed just before it gets its vote comes back",
-		file: "cluster/memberchanges.go", old: "if !c.members.has(s.ID) {", new: `if s.ID == "" {`,
+		file: "cluster/memberchanges.go", old: "if !c.members.Has(s.ID) {", new: `if s.ID == "" {`,
 	},
 	{
 		what: "a cluster that starts from old files issues tokens again",
-		file: "cluster/continuity.go", old: "e.Bool(c.fresh.age() != UnknownAge)", new: "e.Bool(true)",
+		file: "cluster/internal/duties/continuity.go", old: "e.Bool(c.Witness())", new: "e.Bool(true)",
 	},
 	{
-		what: "a replica serves writes that the voters lost by starting from old files",
-		file: "cluster/forks.go", old: "if entry.Index > last {", new: "if last > 0 {",
+		what: "old files: a replica serves lost writes after the leader's log has grown past them",
+		file: "cluster/internal/raftfix/forks.go", old: "q.Leader = m.encode()", new: "_ = m",
+	},
+	{
+		what: "old files: a replica serves lost writes that are in its snapshot",
+		file: "cluster/read.go", old: "if index < own.Index && own.Level >= fsm.Level2 {", new: "if own == nil {",
 	},
 	{
 		what: "an old copy of a node replaces the original while all nodes move",
-		file: "cluster/finder.go", old: "return moves && named &&", new: "return moves && !named &&",
+		file: "cluster/internal/discovery/finder.go", old: "return moves && named &&", new: "return moves && !named &&",
 	},
 	{
 		what: "a node that crashes at the end of a log segment loses the last entry",
@@ -173,12 +197,12 @@ var bugs = []bug{
 	},
 	{
 		what: "a client sends a lost call again as a new request",
-		file: "client/call.go", old: "a, err := c.try(ctx, &op, endpoint)",
-		new: "if op.WithRequestID && tries > 1 {\n\t\t\top.RequestID = NewRequestID()\n\t\t}\n\t\ta, err := c.try(ctx, &op, endpoint)",
+		file: "client/call.go", old: "a, err := c.try(ctx, op, endpoint)",
+		new: "if op.WithRequestID && tries > 1 {\n\t\t\top.RequestID = NewRequestID()\n\t\t}\n\t\ta, err := c.try(ctx, op, endpoint)",
 	},
 	{
 		what: "a client says that a call had no effect although its answer was lost",
-		file: "client/call.go", old: "mayHaveApplied = mayHaveApplied || op.mutates()", new: "mayHaveApplied = mayHaveApplied && op.mutates()",
+		file: "client/retries.go", old: "s.inDoubt || op.mutates() && wasReceived(r.err)", new: "s.inDoubt && wasReceived(r.err)",
 	},
 	{
 		what: "a watch misses the first change after a lost connection",

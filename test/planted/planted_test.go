@@ -22,6 +22,7 @@ var (
 	plant = flag.String("plant", "", "plant the bugs whose file and description match this `pattern`")
 	only  = flag.String("layer", "", "run only the layer with this `name`")
 	first = flag.Bool("first", false, "go on to the next bug as soon as one layer has found it")
+	trust = flag.Bool("trust", false, "don't first run each layer without a bug, because make test has done that")
 )
 
 // layer is a kind of tests that looks for bugs in its own way.
@@ -41,11 +42,12 @@ const (
 )
 
 var layers = []layer{
-	{name: "package tests", of: "fsm cluster cluster/storage client", args: []string{"-test.run=^Test", "-test.skip=" + slowTests}, finding: failedTest},
+	{name: "package tests", of: "fsm cluster cluster/internal cluster/storage client", args: []string{"-test.run=^Test", "-test.skip=" + slowTests}, finding: failedTest},
+	{name: "whole nodes", of: "cluster/internal", test: "cluster", args: []string{"-test.run=^Test", "-test.skip=" + slowTests}, finding: failedTest},
 	{name: "every short history", of: "fsm", test: "fsm", args: []string{"-test.run=EveryShortHistory/^two", "-explore.depth=4"}, finding: failedTest},
 	{name: "random histories", of: "fsm", test: "fsm", args: []string{"-test.run=" + randomTests, "-rapid.checks=1000", fmt.Sprint("-rapid.seed=", time.Now().Unix()), "-rapid.shrinktime=0s", "-rapid.nofailfile"}, finding: failedTest},
-	{name: "simulation", of: "fsm cluster", test: "cluster", args: []string{"-test.run=TestSimulation"}, finding: failedTest},
-	{name: "real processes", of: "fsm cluster", test: "test/fault", args: []string{"-test.run=TestFaults"}, binary: true, finding: "this answer is wrong|both got the token"},
+	{name: "simulation", of: "fsm cluster cluster/internal cluster/transport", test: "cluster", args: []string{"-test.run=TestSimulation"}, finding: failedTest},
+	{name: "real processes", of: "fsm cluster cluster/internal", test: "test/fault", args: []string{"-test.run=TestFaults"}, binary: true, finding: "this answer is wrong|both got the token"},
 }
 
 // TestBugsFit makes sure that each bug can still be planted. Otherwise the table would be about bugs
@@ -85,7 +87,7 @@ func TestPlantedBugs(t *testing.T) {
 				continue
 			}
 			pkg := cmp.Or(l.test, filepath.Dir(b.file))
-			if !passed[l.name+pkg] {
+			if !*trust && !passed[l.name+pkg] {
 				if output, _, err := l.run(pkg, healthy, healthy); err != nil {
 					t.Fatalf("%s of %s fail without a bug: %v\n%s", l.name, pkg, err, output)
 				}
@@ -147,7 +149,11 @@ first pass without a bug. The layers run in their short forms, so a long run may
 `
 
 func (l *layer) canFind(b bug) bool {
-	return strings.Contains(" "+l.of+" ", " "+filepath.Dir(b.file)+" ") && (*only == "" || *only == l.name)
+	dir := filepath.Dir(b.file)
+	if parent := filepath.Dir(dir); filepath.Base(parent) == "internal" { // these count as one
+		dir = parent
+	}
+	return strings.Contains(" "+l.of+" ", " "+dir+" ") && (*only == "" || *only == l.name)
 }
 
 // run runs the layer's tests of a package on a product.

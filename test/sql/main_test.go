@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	for _, pair := range os.Environ() { // a test must never reach a database or a cluster of whoever runs it
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "FENCEKV_") {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "FENCEKV_") && name != "FENCEKV_BINARY" {
 			os.Unsetenv(name)
 		}
 	}
@@ -81,8 +81,11 @@ var postgresOnce = sync.OnceValue(func() (err error) {
 	return nil
 })
 
-// binaryOnce builds fencekv, and returns its directory.
+// binaryOnce builds fencekv unless FENCEKV_BINARY names it, and returns its directory.
 var binaryOnce = sync.OnceValues(func() (string, error) {
+	if given := os.Getenv("FENCEKV_BINARY"); filepath.Base(given) == "fencekv" {
+		return filepath.Dir(given), nil
+	}
 	dir := filepath.Join(sharedDir, "bin")
 	if output, err := exec.Command("go", "build", "-C", "../..", "-trimpath", "-o", dir+"/", "./cmd/fencekv").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w\n%s", err, output)

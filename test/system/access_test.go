@@ -3,7 +3,6 @@
 package system
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,14 +21,13 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/snapshot"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
 // If this fails, nodes that found a cluster together can't do so under access control, or anybody can
 // use the new cluster.
 func TestFoundWithAccessControl(t *testing.T) {
-	c, admin := startGuarded(t, "--raft-rtt=4ms")
+	c, admin := startGuarded(t)
 	for _, n := range c.Nodes {
 		if a := n.Put(t, "k", n.Name, nil); a.Status != http.StatusUnauthorized {
 			t.Errorf("without a credential, %s says %s", n.Name, a)
@@ -41,10 +39,10 @@ func TestFoundWithAccessControl(t *testing.T) {
 }
 
 // startGuarded starts a cluster with access control. It returns the secret of its administrator.
-func startGuarded(t *testing.T, rtt string) (*harness.Cluster, wire.Secret) {
+func startGuarded(t *testing.T, flags ...string) (*harness.Cluster, wire.Secret) {
 	t.Helper()
 	admin, file := harness.SaveSecret(t)
-	return harness.Start(t, 3, rtt, "--admin-secret-file", file), admin
+	return harness.Start(t, 3, append(flags, "--admin-secret-file", file)...), admin
 }
 
 func bearer(s wire.Secret) harness.Header { return harness.Header{"Authorization": "Bearer " + s.Text} }
@@ -118,63 +116,9 @@ func TestJoinSecret(t *testing.T) {
 	n4.AwaitReady()
 }
 
-// If this fails, a revoked credential works again once the leader has died.
-func TestRevocationOutlivesLeader(t *testing.T) {
-	c, admin := startGuarded(t, "--raft-rtt=4ms")
-	revoked := wire.NewSecret()
-	change := func(change wire.AccessChange) {
-		t.Helper()
-		if a := c.Nodes[0].Send(t, "POST", wire.RouteAccess, bearer(admin), change); a.Status != http.StatusOK {
-			t.Fatal(a)
-		}
-	}
-	change(wire.AccessChange{
-		Principals:  []wire.Principal{{Name: wire.Anonymous, Grants: []wire.Grant{{Rights: []string{"metrics"}}}}}, // for Leader
-		Credentials: []wire.Credential{{ID: revoked.ID, Principal: "admin", Sum: revoked.Sum[:]}},
-	})
-	leader := c.Leader()
-	if a := leader.Put(t, "k", "v", bearer(revoked)); a.Status/100 != 2 {
-		t.Fatal(a)
-	}
-	change(wire.AccessChange{RemoveCredentials: []string{revoked.ID}})
-	leader.Kill()
-	for _, n := range append(c.Others(leader), leader) {
-		if n == leader {
-			n.Start()
-		}
-		n.AwaitReady()
-		if a := n.Put(t, "k", "v", bearer(revoked)); a.Problem().Code != wire.CodeUnauthenticated {
-			t.Errorf("to a revoked credential, %s says %s", n.Name, a)
-		}
-		if a := n.Put(t, "k", "v", bearer(admin)); a.Status/100 != 2 {
-			t.Errorf("to the administrator, %s says %s", n.Name, a)
-		}
-	}
-	for _, n := range c.Others(leader) {
-		var want, got *fsm.State
-		harness.Await(t, "two nodes to be at the same index", func() bool {
-			want, got = stateOf(t, leader, admin), stateOf(t, n, admin)
-			return want.Index() == got.Index()
-		})
-		if want.Sum() != got.Sum() {
-			t.Errorf("at index %d, %s has the sum %x and %s has %x", want.Index(), leader.Name, want.Sum(), n.Name, got.Sum())
-		}
-	}
-}
-
-// stateOf returns the state of a node. Each node makes backups from its own state.
-func stateOf(t *testing.T, n *harness.Node, admin wire.Secret) *fsm.State {
-	t.Helper()
-	state, _, err := snapshot.Read(bytes.NewReader(n.Send(t, "GET", wire.RouteBackup, bearer(admin), nil).Body), 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return state
-}
-
 // If this fails, a cluster that was recovered is open to everybody, or closed to its administrator.
 func TestRecoverWithAccessControl(t *testing.T) {
-	c, admin := startGuarded(t, "--raft-rtt=4ms")
+	c, admin := startGuarded(t)
 	for _, n := range c.Nodes {
 		n.Kill()
 	}

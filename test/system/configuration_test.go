@@ -62,7 +62,7 @@ func (s *story) file(name, text string) string {
 // nodes, and kills the leader in between. A schema refuses one change. If this fails, a change is
 // lost, or the nodes disagree about who made it and why.
 func TestConfiguration(t *testing.T) {
-	s := &story{T: t, cluster: harness.Start(t, 3, "--raft-rtt", "4ms")}
+	s := &story{T: t, cluster: harness.Start(t, 3)}
 	first := s.file("web.yaml", "name: web\nlimits:\n  rps: 100\n")
 	second := s.file("web.yaml", "limits:\n  rps: 250\nfeature: new\n")
 	s.says(0, "2 changes applied", "apply", first, "app/web/", "--reason", "first rollout")

@@ -3,7 +3,9 @@
 package system
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -15,8 +17,8 @@ import (
 	"github.com/fencekv/fencekv/test/seed"
 )
 
-// expressibleInEnv returns values that people have, and those of many random ones that .env can hold.
-func expressibleInEnv(t *testing.T) tree.Tree {
+// valuesForEnv returns values that people have, and many random ones.
+func valuesForEnv() tree.Tree {
 	values := tree.Tree{}
 	add := func(text string) { values[fmt.Sprint("V", len(values))] = tree.Value{Data: []byte(text)} }
 	for _, text := range []string{
@@ -31,28 +33,15 @@ func expressibleInEnv(t *testing.T) tree.Tree {
 		for range random.IntN(7) {
 			text += pieces[random.IntN(len(pieces))]
 		}
-		_, err := tree.Write(tree.Tree{"NAME": {Data: []byte(text)}}, tree.Env)
-		if err == nil {
-			add(text)
-		} else if !strings.HasPrefix(err.Error(), "NAME has ") {
-			t.Errorf("the error for %q does not name the key: %v", text, err)
-		}
+		add(text)
 	}
 	return values
 }
 
-// If this fails, a program that reads an exported .env file gets another password than the stored one.
+// If this fails, a program that reads an exported .env file gets another password than the stored one,
+// without a warning.
 func TestExportedEnvInOtherPrograms(t *testing.T) {
 	t.Parallel()
-	want := expressibleInEnv(t)
-	text, err := tree.Write(want, tree.Env)
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "exported.env")
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
 	// Each prints NAME=value and a zero byte for each variable of the file in its last argument.
 	const shell = `set -a; . "$0"; exec env -0`
 	for name, argv := range map[string][]string{
@@ -64,6 +53,21 @@ for name, value in dotenv.dotenv_values(sys.argv[1]).items(): print(name + "=" +
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			want := valuesForEnv()
+			maps.DeleteFunc(want, func(key string, v tree.Value) bool {
+				if strings.HasSuffix(name, "sh") {
+					return bytes.ContainsRune(v.Data, '\r')
+				}
+				return tree.EnvWarnings(tree.Tree{key: v}) != nil
+			})
+			text, err := tree.Write(want, tree.Env)
+			if err != nil {
+				t.Fatal(err)
+			}
+			file := filepath.Join(t.TempDir(), "exported.env")
+			if err := os.WriteFile(file, text, 0o600); err != nil {
+				t.Fatal(err)
+			}
 			read := func(file string) ([]byte, error) { return exec.Command(argv[0], append(argv[1:], file)...).Output() }
 			if _, err := read(os.DevNull); err != nil {
 				t.Skipf("needs %s, in a version that reads .env files: %v", name, err)

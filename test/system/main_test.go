@@ -33,24 +33,6 @@ func dial(t *testing.T, endpoints ...string) *client.Client {
 	return dialWith(t, client.Config{Endpoints: endpoints, Timeout: harness.Patience})
 }
 
-// dialBoth returns a client that uses plain HTTP, and one that uses links. It checks that they do,
-// so no other client may have a link to the cluster yet.
-func dialBoth(t *testing.T, c *harness.Cluster, cfg client.Config) (both []*client.Client) {
-	t.Helper()
-	for _, cfg.PlainHTTP = range []bool{true, false} {
-		one := dialWith(t, cfg)
-		// The answer to this call doesn't send the client to the leader.
-		if _, err := one.Do(t.Context(), client.Call{Method: "GET", Path: "/v1/status"}); err != nil {
-			t.Fatal(err)
-		}
-		if links := metricSums(t, c.Nodes...)["links"]; (links == 0) != cfg.PlainHTTP {
-			t.Fatalf("the nodes have %g links after a call with PlainHTTP %t", links, cfg.PlainHTTP)
-		}
-		both = append(both, one)
-	}
-	return both
-}
-
 func dialWith(t *testing.T, cfg client.Config) *client.Client {
 	t.Helper()
 	c, err := client.New(cfg)

@@ -36,25 +36,6 @@ func TestMetrics(t *testing.T) {
 	t.Run("lag and elections", func(t *testing.T) { checkRaftMetrics(t, c) })
 }
 
-// metricSums adds up each series over some nodes. The names lack the prefix fencekv_.
-func metricSums(t *testing.T, nodes ...*harness.Node) map[string]float64 {
-	t.Helper()
-	sums := map[string]float64{}
-	for _, n := range nodes {
-		for line := range strings.Lines(string(n.Send(t, "GET", "/metrics", nil, nil).Body)) {
-			if line, ours := strings.CutPrefix(strings.TrimSpace(line), "fencekv_"); ours {
-				space := strings.LastIndexByte(line, ' ')
-				value, err := strconv.ParseFloat(line[space+1:], 64)
-				if err != nil {
-					t.Fatal(err)
-				}
-				sums[line[:space]] += value
-			}
-		}
-	}
-	return sums
-}
-
 // checkBackupMetrics expects a node that copies its backups to remote, which does not exist yet.
 func checkBackupMetrics(t *testing.T, n *harness.Node, remote string) {
 	const lastSuccess = "backup_last_success_timestamp_seconds"
@@ -194,4 +175,16 @@ func checkRaftMetrics(t *testing.T, c *harness.Cluster) {
 	})
 	others[0].Kill()
 	harness.Await(t, "the last node to miss its leader", func() bool { return metricSums(t, others[1])["has_leader"] == 0 })
+}
+
+// metricSums adds up each series over some nodes. The names lack the prefix fencekv_.
+func metricSums(t *testing.T, nodes ...*harness.Node) map[string]float64 {
+	t.Helper()
+	sums := map[string]float64{}
+	for _, n := range nodes {
+		for name, value := range n.Metrics(t) {
+			sums[name] += value
+		}
+	}
+	return sums
 }

@@ -19,7 +19,7 @@ import (
 // it still believes that it leads. If this test fails, it answers reads with old values, or
 // acknowledges writes that the others don't have.
 func TestPausedLeader(t *testing.T) {
-	c := harness.Start(t, 3, "--raft-rtt", "4ms")
+	c := harness.Start(t, 3, harness.Hasty)
 	for round := range 5 {
 		old := c.Leader()
 		old.Put(t, "k", "before", nil)

@@ -74,7 +74,7 @@ func (c *company) sign(template *x509.Certificate, public any, file string) stri
 // interruption, the nodes don't demand them, or a new one needs a restart.
 func TestOwnAuthorityBetweenNodes(t *testing.T) {
 	authority := newCompany(t)
-	c := harness.Start(t, 3, "--raft-rtt", "4ms")
+	c := harness.Start(t, 3)
 	restart := func(n *harness.Node, flag, value string) {
 		t.Helper()
 		n.Stop()

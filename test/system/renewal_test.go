@@ -35,7 +35,7 @@ func TestLastUseIsShared(t *testing.T) {
 	run("access", "secret", "web", secret, "--ttl", "2d", "--data", leader.Data())
 	harness.Await(t, "the use at another node", func() bool {
 		run("access", "whoami", "--addr", follower.URL, "--auth-token-file", secret)
-		return regexp.MustCompile(`secret +web .* \d\d:\d\d +expiring`).MatchString(run("access", "ls", "--data", leader.Data()))
+		return regexp.MustCompile(`secret +web .* \d\d:\d\d +expiring`).MatchString(run("access", "ls", "--expiries", "--data", leader.Data()))
 	})
 	if report := run("doctor", "--data", leader.Data()); !regexp.MustCompile(`(?si)fail +credentials.*A secret of web expires in`).MatchString(report) {
 		t.Errorf("the doctor says:\n%s", report)

@@ -49,7 +49,7 @@ type fleet struct {
 // startFleet starts a cluster and the replicas, and waits until all of them serve.
 func startFleet(t *testing.T) *fleet {
 	t.Setenv("GORACE", "atexit_sleep_ms=10") // the default is a second for every command that fails
-	f := &fleet{t: t, cluster: harness.Start(t, 3, "--raft-rtt", "4ms"), dir: t.TempDir()}
+	f := &fleet{t: t, cluster: harness.Start(t, 3), dir: t.TempDir()}
 	f.store = dial(t, endpoints(f.cluster)...)
 	for _, n := range f.cluster.Nodes {
 		f.addProxy(n.Endpoint())

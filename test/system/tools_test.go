@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/local"
-	"github.com/fencekv/fencekv/internal/rawclient"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/rawclient"
 )
 
 // urlTool is a tool that reads its configuration from a URL.

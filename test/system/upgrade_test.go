@@ -21,12 +21,12 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/decision.go", "type Decision struct {", "type Decision struct {\n\tShine uint64\n"},
 	{"fsm/encode_decision.go", "\tEncodeStrings(e, d.Names)\n}\n\nfunc encodeRestoration", "\tEncodeStrings(e, d.Names)\n\te.Uint(d.Shine)\n}\n\nfunc encodeRestoration"},
 	{"fsm/apply.go", "d.Op = c.Op.Kind()", "d.Op, d.Shine = c.Op.Kind(), 7"},
-	{"fsm/level.go", "func KnownLevel() uint64 { return Level2 }", "func KnownLevel() uint64 { return Level2 + 1 }\n" + gild},
-	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }, \"\", 0},\n\tKindPut: "},
+	{"fsm/level.go", "func KnownLevel() uint64 { return Level3 }", "func KnownLevel() uint64 { return Level3 + 1 }\n" + gild},
+	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }, \"\", 0, RingRefusals, Forwarded},\n\tKindPut: "},
 	{
 		"httpapi/routes.go", "\th.route(m, wire.RouteTxn,",
-		"\th.route(m, \"/v1/gild\", endpoint{\"POST\", nil, identified, authenticated, func(w http.ResponseWriter, c *call) error {\n" +
-			"\t\treturn h.submit(w, c, &fsm.Gild{})\n\t}})\n\th.route(m, wire.RouteTxn,",
+		"\th.route(m, \"/v1/gild\", endpoint{\"POST\", call.Ordinary, nil, identified, authenticated, func(w http.ResponseWriter, c *call.Call) error {\n" +
+			"\t\treturn h.submitter.Submit(w, c, &fsm.Gild{})\n\t}})\n\th.route(m, wire.RouteTxn,",
 	},
 }
 
@@ -34,7 +34,7 @@ const gild = `
 type Gild struct{}
 
 func (*Gild) Kind() Kind                         { return 99 }
-func (*Gild) traits() traits                     { return byClient(Level2+1, "") }
+func (*Gild) traits() traits                     { return byClient(Level3+1, "") }
 func (*Gild) needs(_ *Request, to []Need) []Need { return append(to, Need{RightWrite, ""}) }
 func (*Gild) validate() error                    { return nil }
 func (*Gild) encode(*codec.Encoder)              {}
@@ -79,7 +79,8 @@ func buildNext(t *testing.T) string {
 		t.Fatal(err)
 	}
 	binary := filepath.Join(dir, "fencekv-next")
-	build := exec.Command("go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "-o", binary, "../../cmd/fencekv")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-w", "-overlay", filepath.Join(dir, "overlay.json"), "-o", binary, "../../cmd/fencekv")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // like the binary under test, so that most packages are in the cache
 	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the next build: %v\n%s", err, output)
 	}
@@ -91,7 +92,7 @@ func buildNext(t *testing.T) string {
 // the upgrade is finalized, and that must be refused until every node knows the operation.
 func TestRollingUpgrade(t *testing.T) {
 	next := buildNext(t)
-	c := harness.Start(t, 3, "--raft-rtt", "4ms")
+	c := harness.Start(t, 3)
 	load := func() { // enough for two audits, which are due every 10,000 entries
 		t.Helper()
 		bench := exec.Command(os.Getenv(harness.BinaryVariable), "bench", "put", "--addr", strings.Join(endpoints(c), ","),

@@ -21,6 +21,9 @@ import (
 const (
 	ctrlC = "\x03"
 	ctrlZ = "\x1a"
+
+	// shortLock is for the stories that wait for the end of a lease. It outlasts a stall of five seconds.
+	shortLock = "fencekv lock $NAME --ttl 8s --grace 200ms -- "
 )
 
 // If this fails, a command behaves differently under fencekv than in a shell, or two holders of a lock
@@ -163,14 +166,13 @@ func (s *shellStory) started(files ...string) {
 	}
 }
 
-// needsLease skips the story if its lease is lost already. Some stories wait for the end of a lease,
-// so it must be short, and a busy machine can lose it before they have begun.
+// needsLease fails the story if its lease is lost before the story has done anything to end it.
 func (s *shellStory) needsLease() {
 	s.Helper()
 	output := s.shown() + s.read("log")
 	for _, loss := range []string{"lease is lost", "lock was lost", "no renewal"} {
 		if strings.Contains(output, loss) {
-			s.Skipf("the machine is too busy for a short lease:\n%s", output)
+			s.Fatal("the lease was lost too early")
 		}
 	}
 }
@@ -252,7 +254,7 @@ var beyondFlock = map[string]func(*shellStory){
 		s.exits(0, `$LOCK sh -c 'kill -TSTP $PPID; kill -TTIN $PPID; kill -TTOU $PPID'`)
 	},
 	"SIGSTOP of fencekv": func(s *shellStory) {
-		lock := s.start(`exec fencekv lock $NAME --ttl 4s --grace 200ms -- ` + family)
+		lock := s.start("exec " + shortLock + family)
 		workers := s.familyStarted()
 		s.kill(lock.Process.Pid, syscall.SIGSTOP)
 		s.stopped(lock.Process.Pid)
@@ -264,7 +266,7 @@ var beyondFlock = map[string]func(*shellStory){
 		s.until("log", "the lease is lost: the command was stopped for")
 	},
 	"Ctrl-Z for longer than the lease": func(s *shellStory) {
-		s.press("noted wrapper fencekv lock $NAME --ttl 4s --grace 200ms -- " + family + "\n")
+		s.press("noted wrapper " + shortLock + family + "\n")
 		workers := s.familyStarted()
 		s.press(ctrlZ)
 		s.stopped(s.pid("wrapper"))
@@ -316,13 +318,11 @@ var beyondFlock = map[string]func(*shellStory){
 		s.runs("job", false)
 	},
 	"revoked": func(s *shellStory) {
-		lock := s.start(`fencekv lock $NAME --ttl 4s --grace 100ms -- ` + family)
+		lock := s.start(shortLock + family)
 		workers := s.familyStarted()
-		code := s.wait(s.start("fencekv locks revoke --yes $NAME"))
-		s.wait(lock)
-		if code != 0 {
-			s.needsLease()
-			s.Fatalf("revoke: exit code %d", code)
+		s.exits(0, "fencekv locks revoke --yes $NAME")
+		if code := s.wait(lock); code != 123 {
+			s.Errorf("exit code %d, want 123", code)
 		}
 		for _, worker := range workers {
 			s.runs(worker, false)

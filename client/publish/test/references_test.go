@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"os"
+	"path"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -86,6 +89,7 @@ func TestCollectKeepsNamedFiles(t *testing.T) {
 		"copy without type, & escapes ü": {func(s *shelf) { copyTo(s, "b") }, true},
 		"earlier version of a copy":      {func(s *shelf) { copyTo(s, "c", pointer); must(c.Put(ctx, "c", nil)) }, true},
 		"deleted copy":                   {func(s *shelf) { copyTo(s, "d", pointer); must(c.Delete(ctx, "d")) }, true},
+		"only the name":                  {func(s *shelf) { s.value = []byte(path.Base(s.old.Object)); copyTo(s, "f") }, true},
 		"path in a text":                 {func(s *shelf) { s.value = []byte("url: https://files.example/" + s.old.Object); copyTo(s, "e") }, true},
 	} {
 		s := newShelf(t, server, "reports/"+name)
@@ -93,6 +97,22 @@ func TestCollectKeepsNamedFiles(t *testing.T) {
 		if s.collect(c); s.has(s.old) != row.kept {
 			t.Errorf("%s: kept is %v, want %v", name, !row.kept, row.kept)
 		}
+	}
+}
+
+// If this fails, gc on a whole bucket deletes the current files of publishers that use a prefix of it.
+func TestCollectAboveThePrefix(t *testing.T) {
+	server, root := clienttest.New(t), t.TempDir()
+	c, ctx := server.Client(), t.Context()
+	if err := os.Mkdir(filepath.Join(root, "production"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	below := publish.New(c, publish.Dir(filepath.Join(root, "production")))
+	must(below.Publish(ctx, "daily", lock(t, server, "daily").Token(), strings.NewReader("x"), ""))
+	key := "production/daily"
+	done := must(publish.New(c, publish.Dir(root)).Collect(ctx, key, lock(t, server, key).Token(), publish.CollectOptions{}))
+	if len(done.Deleted) > 0 || len(done.Kept) != 1 {
+		t.Errorf("gc did %+v", done)
 	}
 }
 
@@ -134,7 +154,7 @@ func TestCollectBesidePublisher(t *testing.T) {
 	}
 }
 
-// If this fails, the uploads of release 0fc8240 are never deleted, or deleted although they are named.
+// If this fails, the uploads of release 0.1.0 are never deleted, or deleted although they are named.
 func TestCollectOldNames(t *testing.T) {
 	server := clienttest.New(t)
 	s := newShelf(t, server, "report")

@@ -74,7 +74,7 @@ def problem(code, status, match="", outcome="not_applied", retry_after=0, **more
 
 def outage(match=""):
     """Ask for a pause beyond the client's timeout, so that the test needn't wait for that."""
-    return problem("no_leader", 503, match, retry_after=60)
+    return problem("not_ready", 503, match, retry_after=60)
 
 
 class Story(unittest.TestCase):

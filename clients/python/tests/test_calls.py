@@ -90,7 +90,8 @@ class Calls(Story):
         for code, status in codes.items():
             with self.subTest(code):
                 outcome = "unknown" if status == 504 else "not_applied"
-                self.faults(problem(code, status, "PUT", outcome, retry_after=60))
+                times = 8 if code == "no_leader" else 1  # the first pauses ignore Retry-After
+                self.faults(problem(code, status, "PUT", outcome, retry_after=60, times=times))
                 want = undecided.get(status, fencekv.RefusedError)
                 error = self.raises(want, self.kv.put, self.key, "v")
                 self.assertIn(code, str(error))

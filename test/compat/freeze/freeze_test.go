@@ -1,18 +1,17 @@
 //go:build linux
 
 // Package freeze writes the data directories and the backup of a release. make campaign NAME=freeze copies it into
-// the source of that release, so that all of it is written by the release's own code.
+// the source of that release, so that all of it is written by the release's own code. make test runs it with
+// this build and drops the files, so that the story is complete when the build becomes a release.
 package freeze
 
 import (
+	"cmp"
 	"flag"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/compat/frozen"
 	"github.com/fencekv/fencekv/test/harness"
@@ -20,11 +19,7 @@ import (
 
 var freezeTo = flag.String("freeze.to", "", "`directory` for the data of a release; make campaign NAME=freeze sets it")
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *freezeTo != "" {
-		os.Exit(harness.Run(m))
-	}
-}
+func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
 
 // TestFreezeData fails if the data lacks an operation or a kind of record. Then extend the story.
 func TestFreezeData(t *testing.T) {
@@ -32,15 +27,17 @@ func TestFreezeData(t *testing.T) {
 		"--max-value", "200000", "--max-size", "100000000")
 	s := &story{t: t, c: c, n: c.Nodes[0]}
 	s.tell()
-	file := func(name string) string { return filepath.Join(*freezeTo, name) }
+	dir := cmp.Or(*freezeTo, t.TempDir())
+	file := func(name string) string { return filepath.Join(dir, name) }
 
-	frozen.NeedAllOperations(t, readLog(t, s.n))
+	s.withLog(func(l *storedLog) { frozen.NeedAllOperations(t, l.commands) })
 	if len(snapshots(s.n)) > 0 {
 		t.Fatal("a snapshot hides a part of the log")
 	}
 	frozen.Pack(t, file(frozen.LogDirectory), s.n.Data())
 
-	frozen.NeedAllRecords(t, takeSnapshot(t, s.n))
+	// A running node finishes a sweep at once. TestFreezeLog has a snapshot with one.
+	frozen.NeedAllRecords(t, [][]byte{takeSnapshot(t, s.n)}, "sweep")
 	s.n.Start()
 	s.n.AwaitReady()
 	check(t, os.WriteFile(file(frozen.BackupFile), s.send("GET", wire.RouteBackup, nil, nil).Body, 0o644))
@@ -64,23 +61,6 @@ func TestFreezeData(t *testing.T) {
 	}
 	answers[frozen.BackupFile] = s.newRecorder(fresh, "").askRestored()
 	frozen.Save(t, file(frozen.AnswersFile), answers)
-}
-
-// readLog returns the commands in the log of a stopped node.
-func readLog(t *testing.T, n *harness.Node) (entries [][]byte) {
-	stores, err := storage.Open(storage.Config{Dir: n.Data()})
-	check(t, err)
-	last, err := stores.Log.LastIndex()
-	check(t, err)
-	for index := uint64(1); index <= last; index++ {
-		var entry raft.Log
-		check(t, stores.Log.GetLog(index, &entry))
-		if entry.Type == raft.LogCommand {
-			entries = append(entries, entry.Data)
-		}
-	}
-	check(t, stores.Close())
-	return entries
 }
 
 // takeSnapshot runs a stopped node until it has taken a snapshot, and returns that.

@@ -29,18 +29,22 @@ func (s *story) newRecorder(n *harness.Node, secret string) *recorder {
 // askDirectory is for a node that has opened a data directory.
 func (r *recorder) askDirectory() []frozen.Exchange {
 	r.readStatus()
-	r.serveWaiter() // early, because a waiter without a caller leaves after some seconds
+	r.serveWaiter()   // early, because a waiter without a caller leaves after some seconds
+	r.removeReplica() // it would keep the level down
 	r.readKeys()
 	r.readEarlierValues()
 	r.readLocks()
-	r.get(wire.RouteAccess)
+	r.readAccess()
 	r.get(wire.RouteDecisions + "?limit=1000&before=" + wire.FormatNumber(r.lastEvent+1))
 	for _, request := range []string{"job?id=first", "app/db?id=conflict", "app/db?id=sealed", "app/?id=txn", "gone?id=delete"} {
 		r.get(wire.RouteRequests + request)
 	}
+	r.readFeatures()
 	r.resend()
 	r.useSecrets()
 	r.useTokens()
+	r.useFeatures()
+	r.logIn()
 	return r.exchanges
 }
 
@@ -48,6 +52,7 @@ func (r *recorder) askDirectory() []frozen.Exchange {
 func (r *recorder) askRestored() []frozen.Exchange {
 	r.varying = append(r.varying, "revision", "createRevision", "storeRevision", "maxToken", "enforcedBy", "issued")
 	r.readKeys()
+	r.readRestoredFeatures()
 	r.write(wire.CodeStaleOwner, "job", "late", fenced(r.job, "after-restore"))
 	r.write(wire.CodeTokenRequired, "job", "unfenced", nil)
 	r.write(wire.CodeTokenRequired, "guarded/key", "unfenced", nil)
@@ -56,19 +61,50 @@ func (r *recorder) askRestored() []frozen.Exchange {
 
 func (r *recorder) readStatus() {
 	r.get(wire.RouteStatus)
-	status := r.exchanges[len(r.exchanges)-1].Fields
+	r.newToken()
+	status := r.last().Fields
 	for name := range status {
-		if !slices.Contains([]string{"name", "serverId", "clusterId", "token", "floor", "epoch", "horizon", "counts", "settings", "accessControl"}, name) {
+		if !slices.Contains([]string{"name", "serverId", "clusterId", "level", "floor", "epoch", "horizon", "counts", "settings", "accessControl"}, name) {
 			delete(status, name)
 		}
 	}
 	drop(status, []string{"events", "requests", "requestBytes"}) // raising the level may add some
 }
 
+func (r *recorder) readAccess() {
+	r.get(wire.RouteAccess)
+	for _, expiry := range r.last().Fields["expiries"].([]any) {
+		if expiry := expiry.(map[string]any); expiry["principal"] != "app" {
+			delete(expiry, "lastUsed") // these questions use it
+		}
+	}
+}
+
+// last returns the newest exchange, so that the caller can drop what varies.
+func (r *recorder) last() *frozen.Exchange { return &r.exchanges[len(r.exchanges)-1] }
+
+// mayRise lets numbers in the newest exchange be higher later.
+func (r *recorder) mayRise(names ...string) {
+	for _, name := range names {
+		if number, ok := r.last().Fields[name].(float64); ok {
+			r.last().Least[name] = number
+			delete(r.last().Fields, name)
+		}
+	}
+}
+
+// newToken is for a token that was issued after the start. It follows the wall clock, so all that is certain
+// is that it is no earlier one.
+func (r *recorder) newToken() {
+	drop(r.last().Fields, []string{"token", "maxToken"})
+	r.last().Least["token"] = float64(r.state.Token())
+}
+
 func (r *recorder) serveWaiter() {
 	r.get(wire.RouteLocks + "/queued")
 	r.ask("", "POST", wire.RouteRelease+"queued", nil, `{"leaseId":"`+r.queued.LeaseID+`"}`)
 	r.ask("", "POST", wire.RouteRenew+"queued", nil, `{"leaseId":"lease-patient"}`)
+	r.newToken()
 }
 
 func (r *recorder) readKeys() {
@@ -86,7 +122,7 @@ func (r *recorder) readKeys() {
 }
 
 func (r *recorder) readEarlierValues() {
-	for _, key := range []string{"app/db", "gone", "restored"} {
+	for _, key := range []string{"app/db", "gone", "restored", "kept/a", "kept/deleted"} {
 		for _, earlier := range r.node.Entry(r.t, key).History {
 			r.value(fmt.Sprint(harness.KV(key), "?revision=", earlier.Revision))
 		}
@@ -181,13 +217,8 @@ func (r *recorder) ask(want wire.Code, method, path string, header harness.Heade
 	if method != "GET" {
 		delete(e.Fields, "at")
 	}
-	for _, name := range rising {
-		if number, ok := e.Fields[name].(float64); ok {
-			e.Least[name] = number
-			delete(e.Fields, name)
-		}
-	}
 	r.exchanges = append(r.exchanges, e)
+	r.mayRise(rising...)
 	return a
 }
 

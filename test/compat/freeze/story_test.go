@@ -22,6 +22,9 @@ const (
 	stateLock = "5c1f4e0a-7b1d-4c58-9d0e-2f6a3b8c9d10"
 )
 
+// farFuture is when all credentials expire, so that the data gives the same responses on any date.
+var farFuture = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // story fills a store with data of every kind, and remembers what is needed to ask for it.
 type story struct {
 	t *testing.T
@@ -34,24 +37,35 @@ type story struct {
 	lapsed                                      wire.Granted // its token still is
 	job, tree, queued                           wire.Granted // held
 
-	lastEvent uint64 // of the evidence log; a start may add more
+	features
+
+	admin     fsm.Request // without an ID
+	state     *fsm.State  // after proposeRest
+	lastEvent uint64      // of the evidence log; a start may add more
 }
 
 func (s *story) tell() {
 	s.addAccess()
 	s.changeMembers()
-	s.restore() // early, because it ends all locks
+	s.restore()   // early, because it ends all locks
+	s.forgetKey() // the same, because a day passes
 	s.writeKeys()
 	s.takeLocks()
 	s.saveTerraformState()
-	s.n.Stop()
+	s.setPolicies()
+	s.writeTree()
+	s.takeLeaseKeys()
+	s.rollOut()
+	s.addIssuers()
+	s.addReplica()
 	s.proposeRest()
+	s.appendRest()
 }
 
 func (s *story) addAccess() {
 	s.app, s.revoked = wire.NewSecret(), wire.NewSecret()
 	credential := func(secret wire.Secret) wire.Credential {
-		return wire.Credential{ID: secret.ID, Principal: "app", Sum: secret.Sum[:], Expires: time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)}
+		return wire.Credential{ID: secret.ID, Principal: "app", Sum: secret.Sum[:], Expires: farFuture}
 	}
 	s.send("POST", wire.RouteAccess, nil, wire.AccessChange{
 		Principals: []wire.Principal{
@@ -148,26 +162,26 @@ func (s *story) proposeRest() {
 	harness.Await(s.t, "the node to be ready", func() bool { return node.Ready(s.t.Context()) == nil })
 	state, err := node.Read(s.t.Context())
 	check(s.t, err)
-	admin := fsm.Request{}
 	for c := range state.Credentials() {
 		if c.Principal != "app" && c.Join == "" {
-			admin.Author, admin.Credential = c.Principal, c.ID
+			s.admin.Author, s.admin.Credential = c.Principal, c.ID
 		}
 	}
-	request := func(id string, op fsm.Op) *fsm.Command {
-		admin.ID = id
-		return fsm.NewCommand(admin, op)
-	}
 	wait := func(id string) *fsm.Command {
-		return request(id, &fsm.Acquire{Resource: "queued", Holder: id, LeaseID: "lease-" + id, Node: "n1", TTLMs: day, WaitMs: day})
+		return s.request(id, &fsm.Acquire{Resource: "queued", Holder: id, LeaseID: "lease-" + id, Node: "n1", TTLMs: day, WaitMs: day})
 	}
 	for _, c := range []*fsm.Command{
 		wait("impatient"),
-		request("impatient", &fsm.Withdraw{Resource: "queued"}),
+		s.request("impatient", &fsm.Withdraw{Resource: "queued"}),
 		wait("patient"),
 		{Op: &fsm.SetPresence{Waits: []fsm.Wait{{Resource: "queued", RequestID: "patient"}}}},
-		request("expired", &fsm.ChangeAccess{Credentials: []fsm.Credential{{ID: "expired", Principal: "app", Sum: sha256.Sum256(nil), Expires: 1}}}),
+		s.request("expired", &fsm.ChangeAccess{Credentials: []fsm.Credential{{ID: "expired", Principal: "app", Sum: sha256.Sum256(nil), Expires: 1}}}),
 		{Op: &fsm.ExpireCredentials{ByMs: 2}},
+		{Op: &fsm.KeepKeys{Issuer: "fetched", Sum: state.Issuer("fetched").Sum(), Before: sha256.Sum256(nil), Keys: s.issuerKeys}},
+		{Op: &fsm.NoteUses{Uses: []fsm.Use{
+			{Principal: "app", ID: s.app.ID},
+			{Principal: "app", ID: "5e71a1", Issued: time.Now().UnixMilli(), Expires: farFuture.AddDate(1, 0, 0).UnixMilli()},
+		}}},
 		{Op: &fsm.Audit{}},
 		{Op: &fsm.AdvanceTokens{Above: 1}},
 		{Op: &fsm.Stage{Upload: "dropped", Data: []byte("a part")}},
@@ -180,8 +194,15 @@ func (s *story) proposeRest() {
 	}
 	state, err = node.Read(s.t.Context())
 	check(s.t, err)
-	s.lastEvent = state.Header().EventSeq
+	s.state = state
 	check(s.t, node.Close(s.t.Context()))
+}
+
+// request returns a command of the administrator.
+func (s *story) request(id string, op fsm.Op) *fsm.Command {
+	r := s.admin
+	r.ID = id
+	return fsm.NewCommand(r, op)
 }
 
 // send sends a request that must succeed.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
+	"github.com/fencekv/fencekv/test/everyop"
 )
 
 // Log is a list of histories. Each begins with an empty store.
@@ -89,8 +90,9 @@ func Records(t testing.TB, file []byte) [][]byte {
 	return all
 }
 
-// NeedAllRecords fails the test unless each kind of record is in one of the snapshots.
-func NeedAllRecords(t testing.TB, files ...[]byte) {
+// NeedAllRecords fails the test unless each kind of record is in one of the snapshots. except names
+// kinds that may be missing.
+func NeedAllRecords(t testing.TB, files [][]byte, except ...string) {
 	t.Helper()
 	var kinds []byte
 	for _, file := range files {
@@ -100,7 +102,7 @@ func NeedAllRecords(t testing.TB, files ...[]byte) {
 	}
 	count := 0
 	for kind := byte(1); kindName(t, files[0], kind) != ""; kind++ {
-		if count++; !slices.Contains(kinds, kind) {
+		if count++; !slices.Contains(kinds, kind) && !slices.Contains(except, kindName(t, files[0], kind)) {
 			t.Errorf("no snapshot has a record of the kind %q", kindName(t, files[0], kind))
 		}
 	}
@@ -125,21 +127,11 @@ func kindName(t testing.TB, sample []byte, kind byte) string {
 // NeedAllOperations fails the test unless each operation of this build is in one of the log entries.
 func NeedAllOperations(t testing.TB, entries [][]byte) {
 	t.Helper()
-	seen := map[fsm.Kind]bool{}
+	seen := everyop.Tally{}
 	for _, entry := range entries {
 		c, err := fsm.Decode(entry)
 		check(t, err)
-		seen[c.Op.Kind()] = true
-		if c.Op.Kind() == fsm.KindRenewals { // a leader logs even a single renewal like this
-			seen[fsm.KindRenew] = true
-		}
-		if txn, ok := c.Op.(*fsm.Txn); ok && slices.ContainsFunc(txn.Ops, func(op fsm.Op) bool { return op.Kind() == fsm.KindCheck }) {
-			seen[fsm.KindCheck] = true
-		}
+		seen.Add(c.Op)
 	}
-	for number := range 256 {
-		if kind := fsm.Kind(number); kind.String() != "" && !seen[kind] {
-			t.Errorf("no log entry has the operation %s", kind)
-		}
-	}
+	seen.Need(t)
 }

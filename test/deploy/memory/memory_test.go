@@ -27,7 +27,7 @@ import (
 
 var (
 	sizes    = flag.String("sizes", "256", "MiB of the containers, separated by commas")
-	previous = flag.String("previous", "", "binary of release 70d9d38, for TestStoreOfPreviousRelease")
+	previous = flag.String("previous", "", "binary of release 0.2.0, for TestStoreOfPreviousRelease")
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
@@ -115,7 +115,7 @@ func TestLimitOfNestedGroup(t *testing.T) {
 	}
 }
 
-// Release 70d9d38 let a store have a quarter of the memory. If this fails, an upgrade loses such a
+// Release 0.2.0 let a store have a quarter of the memory. If this fails, an upgrade loses such a
 // store or its backups, or a restore that can't fit kills the nodes.
 func TestStoreOfPreviousRelease(t *testing.T) {
 	if *previous == "" {

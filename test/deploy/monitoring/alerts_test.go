@@ -72,6 +72,7 @@ func faults() map[string]fault {
 		"large store":         {"LimitNear warning", 3, "size_limit", set(1)},
 		"many locks":          {"LimitNear warning", 3, `fencekv_locks"`, set(900_000)},
 		"many waiters":        {"LimitNear warning", 3, `fencekv_waiters"`, set(90_000)},
+		"many connections":    {"LimitNear warning", 1, `fencekv_connections"`, set(1e6)},
 		"many watchers":       {"LimitNear warning", 1, `fencekv_watchers"`, set(1e6)},
 		"short memory":        {"RequestWindowShort warning", 3, "request_window", set(20)},
 		"log hangs":           {"LogLinesDropped warning", 1, "log_lines", rise(1)},

@@ -33,6 +33,8 @@ from ._lease import Lease
 from ._types import Check, Delete, Entry, Event, Fate, Put, Receipt, Request, Tree
 from ._watch import Watch
 
+__version__ = "0.4.0"
+
 __all__ = [
     "AccessError",
     "AsyncClient",

@@ -11,35 +11,13 @@ from dataclasses import replace
 from . import _cancel
 from ._errors import Error, UnavailableError, UnknownOutcomeError
 from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
+from ._retries import CONCLUSIVE, State, decide
 from ._transport import Endpoint
-from ._failover import Failover
 from ._types import Fate, Request
 
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
 _MAX_PART = 7  # of a wait, at an old or frozen node. A new leader keeps the place for 10 s
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for minutes
-
-# These refusals also settle the earlier tries of a request. Any other one is only about its own
-# try, and an earlier copy may still be on its way.
-_COVER_EARLIER_TRIES = {
-    "key_not_found",
-    "not_holder",
-    "request_mismatch",
-    "request_sealed",
-    "revision_mismatch",
-    "stale_owner",
-}
-# This is how an ordinary wait ends without the lock.
-_END_WAIT = {"forbidden", "lock_held", "unauthenticated"}
-# A malformed request is always refused, and a caller without the right to write can't seal.
-_NOT_WORTH_SEALING = _COVER_EARLIER_TRIES | {
-    "forbidden",
-    "invalid_request",
-    "method_not_allowed",
-    "too_large",
-    "unauthenticated",
-    "unsupported_media",
-}
 
 
 class Caller:
@@ -58,50 +36,40 @@ class Caller:
         return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))
 
     def _repeat(self, call: Call, deadline: float, first: Endpoint | None = None) -> Answer:
-        writes = call.method != "GET"
-        new_id = writes and call.request is None
-        if new_id:
+        state = State(in_doubt=call.request is not None and call.request.sent)
+        if call.method != "GET" and call.request is None:
             seen = self._recent_revision(deadline)
-            call.request = new_request(seen.revision, seen.store_id)
-        may_have_applied = call.request is not None and call.request.sent
-        endpoint, failover, pauses = first or self.nodes.current, Failover(), backoff(0.1, 2)
-        queued = False  # a node has said that the acquire still waits
+            call.request, state = new_request(seen.revision, seen.store_id), State(new_id=True)
+        endpoint = first or self.nodes.current
         while True:
             try:
-                self._probe(call, endpoint, failover, deadline)
+                self._probe(call, endpoint, state, deadline)
                 limit = self.try_timeout
                 if call.wait():
                     limit = min(limit + call.wait(), _MAX_PART)
                 answer = self.nodes.send(call, endpoint, min(time.monotonic() + limit, deadline))
                 if not call.wait() or answer.headers["Fence-Outcome"] != "unknown":
                     return answer
-                queued, failover, pauses = True, Failover(), backoff(0.1, 2)
+                state = State(state.new_id, state.in_doubt, queued=True)
                 continue
-            except Failure as error:
-                failure = error
-            may_have_applied |= queued and failure.code not in _END_WAIT
-            if new_id and not may_have_applied and _has_outdated_base(call.request, failure):
+            except Failure as last:
+                if last.retry or last.lasting:
+                    endpoint = self.nodes.switch_from(endpoint)
+                endpoints = self.nodes.endpoints
+                state, (step, failure, pause) = decide(state, call, last, endpoints, jitter())
+            if step == "restart":
                 base = max(failure.problem.get(name, 0) for name in ("horizon", "revision"))
                 call.request = new_request(base, failure.store_id)
                 continue
-            may_have_applied |= writes and failure.received
-            if not failure.retry and not failure.lasting:
-                if new_id and failure.proxied and _is_worth_sealing(failure):
-                    may_have_applied = not self._seal_refused(call, deadline)
+            if step != "retry":
                 break
-            failover.add(endpoint, failure)
-            endpoint, pause = self.nodes.switch_from(endpoint), 0.0
-            if not failover.left(self.nodes.endpoints):
-                if fault := failover.end_round():
-                    failure = fault
-                    break
-                pause = max(next(pauses), failure.pause)
             if time.monotonic() + pause >= deadline:
-                failure = failover.report or failover.fault or failure
+                failure = state.report or state.fault or failure
                 failure.refusal = None  # the endpoints that are down might have served the call
                 break
             _cancel.sleep(pause)
-        raise final_error(failure, call.request if may_have_applied else None)
+        in_doubt = not self._seal_refused(call, deadline) if step == "seal" else state.in_doubt
+        raise final_error(failure, call.request if in_doubt else None)
 
     def _seal_refused(self, call: Call, deadline: float) -> bool:
         """Seal a refused request, and report whether no copy of it took effect.
@@ -111,10 +79,10 @@ class Caller:
         seal = Call("POST", "/v1/seal/" + call.scope(), request=call.request)
         try:
             return parse_fate(self._repeat(seal, deadline)).state in ("sealed", "refused")
-        except Error:
-            return False
+        except Error as error:
+            return call.wait_until is not None and is_forgotten(error)
 
-    def _probe(self, call: Call, endpoint: Endpoint, failover: Failover, deadline: float) -> None:
+    def _probe(self, call: Call, endpoint: Endpoint, state: State, deadline: float) -> None:
         """Make sure that an endpoint works, if the call could suffer from finding that out.
 
         A write must not go to another cluster, nor be put in doubt by a server that is no node.
@@ -123,7 +91,7 @@ class Caller:
         nodes, now, limit = self.nodes, time.monotonic(), self.try_timeout
         if endpoint in nodes.store.confirmed or not nodes.may_have_several():
             return
-        if failover.left(nodes.endpoints) > 1 or len(nodes.endpoints) == 1:
+        if len(set(nodes.endpoints) - set(state.tried)) > 1 or len(nodes.endpoints) == 1:
             limit = min(limit, max((deadline - now) / 2, _MIN_CONTACT))
         if limit < self.try_timeout or (call.method != "GET" and nodes.store.id):
             nodes.probe(endpoint, min(now + limit, deadline))
@@ -138,26 +106,16 @@ class Caller:
         return seen
 
 
-def _is_worth_sealing(failure: Failure) -> bool:
-    settled = failure.received or "applied" in failure.problem
-    return not settled and failure.code not in _NOT_WORTH_SEALING
-
-
-def _has_outdated_base(request: Request | None, failure: Failure) -> bool:
-    """Report whether the store has refused a request, and can't tell whether it has run before.
-
-    Its base may come from a node that is behind, or from another store.
-    """
-    horizon: int = failure.problem.get("horizon", 0)
-    if not request or not horizon or failure.proxied:
-        return False
-    return horizon > (request.base or 0) or len({request.store_id, failure.store_id} - {""}) == 2
+def is_forgotten(error: Error) -> bool:
+    """Report whether a seal came too late. The store never forgets a wait or a held lock."""
+    refusal = error.refusal if isinstance(error, UnknownOutcomeError) else None
+    return refusal is not None and refusal.code == "request_expired"
 
 
 def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
     """Return the exception for the user. in_doubt is set if any try may have taken effect."""
     error: Error
-    if in_doubt and (last.received or last.code not in _COVER_EARLIER_TRIES):
+    if in_doubt and (last.received or last.code not in CONCLUSIVE):
         # Leave out the node's text. It may say that nothing changed, but knows only the last try.
         why = f"the last try got {last.code}" if last.code else str(last)
         error = UnknownOutcomeError(why, replace(in_doubt, sent=True), last.refusal)
@@ -176,8 +134,13 @@ def parse_fate(answer: Answer) -> Fate:
     return Fate(fate["state"], fate.get("revision", 0), fate.get("code", ""))
 
 
+def jitter() -> float:
+    """Return a random factor. It neither uses nor disturbs the program's random.seed."""
+    return random.SystemRandom().uniform(0.5, 1.5)
+
+
 def backoff(pause: float, most: float) -> Iterator[float]:
-    """Yield random pauses that grow. They neither use nor disturb the program's random.seed."""
+    """Yield random pauses that grow."""
     while True:
-        yield pause * random.SystemRandom().uniform(0.5, 1.5)
+        yield pause * jitter()
         pause = min(pause * 1.6, most)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import NoReturn
 
 from . import _cancel
-from ._caller import Caller, backoff, new_request
+from ._caller import Caller, backoff, is_forgotten, new_request
 from ._errors import (
     AccessError,
     Error,
@@ -243,11 +243,8 @@ def _undo(caller: Caller, resource: str, call: Call) -> bool:
             with suppress(NotHolderError):
                 granted = caller.run(replace(call, wait_until=None))  # replays the lease ID
                 caller.run(_release_call(granted))
-    except UnknownOutcomeError as error:
-        # The store never forgets a request that waits or holds a lock, and refuses an expired one.
-        return error.refusal is not None and error.refusal.code == "request_expired"
-    except Error:
-        return False
+    except Error as error:
+        return is_forgotten(error)
     return state != "unknown"
 
 

@@ -129,6 +129,7 @@ class Failure(Exception):
         proxied: bool = False,
     ) -> None:
         super().__init__(f"{endpoint.url}: {why}")
+        self.endpoint = endpoint
         self.retry = retry  # another try is useful
         self.lasting = lasting  # it is not useful at this endpoint, but may be at another one
         self.received = received  # this one may have taken effect

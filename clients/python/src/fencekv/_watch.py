@@ -11,8 +11,8 @@ from typing import Any
 from ._caller import Caller, backoff, final_error
 from ._errors import describe
 from ._nodes import Call, Failure
+from ._retries import State, decide
 from ._transport import NETWORK_ERRORS, Connection
-from ._failover import Failover
 from ._types import Event, parse_entry
 
 _log = logging.getLogger("fencekv")
@@ -42,27 +42,25 @@ class Watch:
         return self
 
     def __next__(self) -> Event:
-        pauses, failures, failover = backoff(0.05, 2), 0, Failover()
+        pauses, failures, state = backoff(0.05, 2), 0, State()
         while not self._closed:
             try:
                 event = self._read_event()
             except Failure as failure:
                 if self._closed:
                     break
-                failover.add(self._endpoint, failure)
                 self._endpoint = self._caller.nodes.switch_from(self._endpoint)
-                if not failure.retry and not failure.lasting:
-                    raise final_error(failure) from failure.__cause__
                 endpoints = self._caller.nodes.endpoints
-                if not failover.left(endpoints) and (fault := failover.end_round()):
-                    raise final_error(fault) from fault.__cause__
-                if (failures := failures + 1) == len(self._caller.nodes.endpoints) + 1:
+                state, (step, cause, _) = decide(state, Call("GET", ""), failure, endpoints, 1)
+                if step == "fail":
+                    raise final_error(cause) from cause.__cause__
+                if (failures := failures + 1) == len(endpoints) + 1:
                     _log.warning(
                         "the watch of %r is cut off and retries: %s", self._prefix, failure
                     )
                 time.sleep(next(pauses))
                 continue
-            pauses, failures, failover = backoff(0.05, 2), 0, Failover()
+            pauses, failures, state = backoff(0.05, 2), 0, State()
             # Other types come from a newer release, so their fields may mean anything.
             if event["type"] in ("change", "bookmark") and event["revision"] > self.revision:
                 changes = tuple(map(parse_entry, event.get("changes", ())))

@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -18,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/doctor"
 	"github.com/fencekv/fencekv/internal/server"
 )
@@ -90,7 +90,8 @@ type listing struct {
 }
 
 func accessListCommand(a *accessApp) *cobra.Command {
-	return &cobra.Command{
+	var expiries bool
+	cmd := &cobra.Command{
 		Use:               "ls",
 		Short:             "List principals, their grants, and when their credentials expire",
 		Example:           "  fencekv access ls",
@@ -106,12 +107,17 @@ func accessListCommand(a *accessApp) *cobra.Command {
 				return err
 			}
 			all := listing{Access: now.Access}
-			all.NodeCertificates, all.UncheckedNodes = a.dueCertificates(cmd.Context(), c)
+			if !cmd.Flags().Changed("expiries") { // a script reads one table
+				expiries = a.Flags.Output == cli.AsJSON || a.ScreenOf(a.Stdout).IsTerminal()
+			}
+			if expiries {
+				all.NodeCertificates, all.UncheckedNodes = a.dueCertificates(cmd.Context(), c)
+			}
 			err = a.ShowAs(&all, func() term.Sheet {
 				a.warnOpen(now.AccessControl)
 				return accessSheet(now)
 			})
-			if err != nil {
+			if err != nil || !expiries {
 				return err
 			}
 			if err := a.showExpiries(now.Expiries); err != nil {
@@ -120,6 +126,8 @@ func accessListCommand(a *accessApp) *cobra.Command {
 			return a.showNodeCertificates(&all)
 		},
 	}
+	cmd.Flags().BoolVar(&expiries, "expiries", false, "add tables of the credentials and their expiry (default: on a terminal)")
+	return cmd
 }
 
 func accessSheet(now *accessNow) term.Sheet {
@@ -217,7 +225,7 @@ func accessWhoamiCommand(a *accessApp) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			me, err := whoami(cmd.Context(), c)
+			me, err := cli.Call(cmd.Context(), c, c.Whoami)
 			if err != nil {
 				return err
 			}
@@ -245,20 +253,19 @@ type accessNow struct {
 
 // access returns who may do what.
 func access(ctx context.Context, c *cli.Caller) (*accessNow, error) {
-	now := new(accessNow)
-	answered, err := getJSON(ctx, c, wire.RouteAccess, &now.Access)
+	ctx, trace := calltrace.Start(ctx)
+	all, err := cli.Call(ctx, c, c.Access)
 	if p, ok := errors.AsType[*cli.Refusal](err); ok && p.Code == wire.CodeForbidden {
 		p.Detail += ". Or run this on the machine of a node, with --data and its data directory"
 	}
 	if err != nil {
 		return nil, err
 	}
-	date, err := http.ParseTime(answered.Header.Get("Date"))
+	date, err := http.ParseTime(trace.Header.Get("Date"))
 	if err != nil {
 		return nil, fmt.Errorf("read the time in the answer: %w", err)
 	}
-	now.at = date.Add(time.Second)
-	return now, nil
+	return &accessNow{*all, date.Add(time.Second)}, nil
 }
 
 // principal returns a principal, and whether access control is on. Callers who may not see the others
@@ -269,29 +276,11 @@ func principal(ctx context.Context, c *cli.Caller, name string) (wire.Principal,
 		p, err := now.principal(name)
 		return p, now.AccessControl, err
 	}
-	me, failed := whoami(ctx, c)
+	me, failed := cli.Call(ctx, c, c.Whoami)
 	if failed != nil || me.Name != name {
 		return wire.Principal{}, false, err
 	}
 	return me.Principal, me.AccessControl, nil
-}
-
-func whoami(ctx context.Context, c *cli.Caller) (*wire.Caller, error) {
-	me := new(wire.Caller)
-	_, err := getJSON(ctx, c, wire.RouteWhoami, me)
-	return me, err
-}
-
-// getJSON decodes the answer of a route into body.
-func getJSON(ctx context.Context, c *cli.Caller, path string, body any) (*client.Answer, error) {
-	answered, err := c.Send(ctx, client.Call{Method: http.MethodGet, Path: path})
-	if err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(answered.Body, body); err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
-	}
-	return answered, nil
 }
 
 func (now *accessNow) principal(name string) (wire.Principal, error) {

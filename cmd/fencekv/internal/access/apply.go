@@ -17,8 +17,8 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/accessjson"
 	"github.com/fencekv/fencekv/internal/textfile"
@@ -68,7 +68,7 @@ file get exactly its mappings. If it has issuers, --prune removes the others.`,
 			if err != nil {
 				return err
 			}
-			me, err := whoami(cmd.Context(), c)
+			me, err := cli.Call(cmd.Context(), c, c.Whoami)
 			if err != nil {
 				return err
 			}
@@ -149,7 +149,7 @@ func showAccessPlan(a *cli.App, changes []tree.Change) error {
 			d.Line(term.Green, "+ ", fmt.Sprintf("%s = %q", term.Printable(c.Key), c.Want.Data))
 		}
 	}
-	return trees.ShowChanges(a, "", changes, d)
+	return plans.ShowChanges(a, "", changes, d)
 }
 
 // loadAccess reads principals and issuers from a file, or from standard input if path is -.

@@ -123,10 +123,11 @@ func isFenced(ctx context.Context, c *cli.Caller, key string) bool {
 	if key == "" {
 		return false
 	}
-	var answer wire.Fenced
-	if _, err := getJSON(ctx, c, wire.RouteAccessFenced+wire.KeyPath(key), &answer); err != nil {
+	fenced, err := cli.Call(ctx, c, func(ctx context.Context) (bool, error) { return c.FencedForOthers(ctx, key) })
+	if err != nil {
 		// The caller asks about itself, or the node is older. If this fails too, the note of decide applies.
-		_, _ = getJSON(ctx, c, wire.RouteFenced+wire.KeyPath(key+term.Mark(strings.HasSuffix(key, "/"), "-")), &answer)
+		key += term.Mark(strings.HasSuffix(key, "/"), "-")
+		fenced, _ = cli.Call(ctx, c, func(ctx context.Context) (bool, error) { return c.IsFenced(ctx, key) })
 	}
-	return answer.Fenced
+	return fenced
 }

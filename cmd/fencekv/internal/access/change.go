@@ -6,13 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
@@ -37,12 +35,7 @@ func (a *accessApp) changeAccess(ctx context.Context, plan func(now *accessNow) 
 		}
 		now.voidRevoked(change)
 		change.IfRevision = now.AccessRevision
-		body, err := json.Marshal(change)
-		if err != nil {
-			return fmt.Errorf("encode request: %w", err)
-		}
-		header := http.Header{"Content-Type": {wire.TypeJSON}}
-		_, err = c.Send(ctx, client.Call{Method: http.MethodPost, Path: wire.RouteAccess, Header: header, Body: body, WithRequestID: true})
+		_, err = cli.Call(ctx, c, func(ctx context.Context) (*wire.AccessChanged, error) { return c.ChangeAccess(ctx, *change) })
 		if err == nil {
 			now.awaitSince(change)
 		}

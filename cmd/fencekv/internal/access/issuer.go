@@ -226,7 +226,7 @@ commands and clients of fencekv log in by themselves.`,
 			if err != nil {
 				return err
 			}
-			me, err := whoami(cmd.Context(), c)
+			me, err := cli.Call(cmd.Context(), c, c.Whoami)
 			if err != nil {
 				return err
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/envproxy"
 	"github.com/fencekv/fencekv/internal/server"
 )
 
@@ -167,13 +168,14 @@ func (a *accessApp) presentedCA(ctx context.Context) (*certs.Pin, error) {
 	defer nodes.CloseIdleConnections()
 	var failed error
 	for _, endpoint := range a.Flags.Endpoints {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+wire.RouteHealth, nil)
+		var route envproxy.Route
+		request, err := http.NewRequestWithContext(route.Track(ctx), http.MethodGet, endpoint+wire.RouteHealth, nil)
 		if err != nil {
 			return nil, err
 		}
 		answer, err := nodes.Do(request)
 		if err != nil {
-			failed = errors.Join(failed, err)
+			failed = errors.Join(failed, route.Explain(err))
 			continue // the next one may be up
 		}
 		_ = answer.Body.Close()

@@ -3,7 +3,6 @@ package admin
 import (
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,9 +13,6 @@ import (
 	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
-
-// transferLimit is how long a backup or a restore may take.
-const transferLimit = 15 * time.Minute
 
 // imageInfo describes a backup.
 type imageInfo struct {
@@ -54,7 +50,7 @@ func (i imageInfo) sheet() term.Sheet {
 		{"file", fmt.Sprintf("%s, %d bytes, checksum %s", i.File, i.Bytes, i.Checksum)},
 		{"unpacked", fmt.Sprintf("%d bytes", i.Unpacked)},
 		{"cluster", i.ClusterID},
-		{"epoch", fmt.Sprint(i.Epoch)},
+		{"epoch", epochText(i.Epoch, i.Token)},
 		{"revision", fmt.Sprint(i.Revision)},
 		{"newest token", fmt.Sprint(i.Token)},
 		{"keys", fmt.Sprintf("%d, and %d tombstones", i.Keys, i.Tombstones)},
@@ -62,6 +58,15 @@ func (i imageInfo) sheet() term.Sheet {
 		{"requests", fmt.Sprint(i.Requests)},
 		{"decisions", fmt.Sprint(i.Events)},
 	}}
+}
+
+// epochText begins with the epoch to pass to --min-epoch. That is the one of the newest token, which may have
+// left the store's epoch, for example at a restart of most voters.
+func epochText(epoch, token uint64) string {
+	if reached := token / fsm.EpochSize; reached > epoch {
+		return fmt.Sprintf("%d, was %d at the last bootstrap or restore", reached, epoch)
+	}
+	return fmt.Sprint(epoch)
 }
 
 func BackupCommand(a *cli.App) *cobra.Command {

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"time"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/durable"
@@ -69,7 +67,7 @@ func (d *download) try(ctx context.Context, c *cli.Caller) error {
 			return n, err
 		}), 0))
 	}
-	_, err := c.Send(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteBackup, Query: cli.Consistency(d.stale), Sink: sink, Wait: transferLimit})
+	err := c.Run(ctx, func(ctx context.Context) error { return c.Backup(ctx, sink, cli.ReadOptions(d.stale)...) })
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 		d.broken = true
 		return errStalled

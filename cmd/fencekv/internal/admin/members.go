@@ -2,11 +2,8 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -17,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/version"
 )
 
 func MembersCommand(a *cli.App) *cobra.Command {
@@ -28,7 +26,7 @@ func MembersCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return callMembers(a, cmd, client.Call{Method: http.MethodGet, Path: wire.RouteCluster})
+			return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.Cluster(ctx) }, membersSheet)
 		},
 	}
 	join := &cobra.Command{
@@ -54,7 +52,8 @@ started with serve --join does this itself.`,
 			if err := confirmRemoval(cmd.Context(), a, args[0]); err != nil {
 				return err
 			}
-			return callMembers(a, cmd, client.Call{Method: http.MethodDelete, Path: wire.RouteMembers + "/" + url.PathEscape(args[0]), AtMostOnce: true})
+			remove := func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.RemoveMember(ctx, args[0]) }
+			return cli.Ask(cmd.Context(), a, remove, membersSheet)
 		},
 	}
 	promote := &cobra.Command{
@@ -64,12 +63,8 @@ started with serve --join does this itself.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteMembers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			body, err := json.Marshal(wire.Promote{Name: args[0]})
-			if err != nil {
-				return fmt.Errorf("encode request: %w", err)
-			}
-			h := http.Header{"Content-Type": {wire.TypeJSON}}
-			return callMembers(a, cmd, client.Call{Method: http.MethodPost, Path: wire.RoutePromote, Header: h, Body: body, AtMostOnce: true})
+			promote := func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.PromoteMember(ctx, args[0]) }
+			return cli.Ask(cmd.Context(), a, promote, membersSheet)
 		},
 	}
 	transfer := &cobra.Command{
@@ -79,11 +74,7 @@ started with serve --join does this itself.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteMembers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var t wire.Transfer
-			if len(args) == 1 {
-				t.To = args[0]
-			}
-			return transferLeadership(cmd.Context(), a, t)
+			return transferLeadership(cmd.Context(), a, append(args, "")[0])
 		},
 	}
 	cmd.AddCommand(list, join, promote, remove, transfer)
@@ -105,40 +96,25 @@ func join(a *cli.App, cmd *cobra.Command, address string) error {
 	if err != nil {
 		return err
 	}
-	answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RoutePeer, Endpoint: nodes[0]})
+	hello, err := cli.Call(cmd.Context(), c, func(ctx context.Context) (*cluster.Hello, error) { return c.Hello(ctx, nodes[0]) })
 	if err != nil {
 		return fmt.Errorf("ask the new node for its identity: %w", err)
-	}
-	var hello cluster.Hello
-	if err := json.Unmarshal(answered.Body, &hello); err != nil {
-		return fmt.Errorf("read the identity of the new node: %w", err)
 	}
 	if !hello.Fresh {
 		return fmt.Errorf("%s at %s already belongs to a cluster", hello.Name, nodes[0])
 	}
-	data, err := json.Marshal(cluster.Joiner{Name: hello.Name, ServerID: hello.ServerID, RaftAddress: hello.RaftAddress, Replica: hello.Replica})
-	if err != nil {
-		return fmt.Errorf("encode request: %w", err)
-	}
-	h := http.Header{"Content-Type": {wire.TypeJSON}, cluster.HeaderKnownLevel: {fmt.Sprint(hello.Level())}}
-	return callMembers(a, cmd, client.Call{Method: http.MethodPost, Path: wire.RouteMembers, Header: h, Body: data, AtMostOnce: true})
+	return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.Join(ctx, hello) }, membersSheet)
 }
 
-func callMembers(a *cli.App, cmd *cobra.Command, op client.Call) error {
-	if op.Method != http.MethodGet {
-		op.Wait = 10 * time.Second // the leader first asks other members whether they answer
+func membersSheet(c *wire.Cluster) term.Sheet {
+	s := term.Sheet{
+		Head:     []string{"name", "role", "http", "raft", "build", "server ID"},
+		Optional: []string{"server ID", "build"},
 	}
-	var c wire.Cluster
-	return a.Ask(cmd, op, &c, func() term.Sheet {
-		s := term.Sheet{
-			Head:     []string{"name", "role", "http", "raft", "build", "server ID"},
-			Optional: []string{"server ID", "build"},
-		}
-		for _, m := range c.Members {
-			s.Rows = append(s.Rows, []string{m.Name, role(m), m.HTTPAddress, m.RaftAddress, m.Build, m.ServerID})
-		}
-		return s
-	})
+	for _, m := range c.Members {
+		s.Rows = append(s.Rows, []string{m.Name, role(m), m.HTTPAddress, m.RaftAddress, version.OfNode(m.Build, m.KnownLevel), m.ServerID})
+	}
+	return s
 }
 
 // confirmRemoval says what is left of the cluster without a member, and asks.
@@ -147,8 +123,10 @@ func confirmRemoval(ctx context.Context, a *cli.App, name string) error {
 	if err != nil {
 		return err
 	}
-	now, err := cli.Fetch[wire.Cluster](ctx, c, wire.RouteCluster, nil)
-	if err != nil && client.CodeOf(err) != wire.CodeForbidden {
+	now, err := cli.Call(ctx, c, c.Cluster)
+	if client.CodeOf(err) == wire.CodeForbidden {
+		now = new(wire.Cluster)
+	} else if err != nil {
 		return err
 	}
 	effect := fmt.Sprintf("This removes %s for good and ends its process.", name)
@@ -163,37 +141,30 @@ func confirmRemoval(ctx context.Context, a *cli.App, name string) error {
 }
 
 // transferLeadership asks the leader to step down, waits for the next one, and prints it.
-func transferLeadership(ctx context.Context, a *cli.App, t wire.Transfer) error {
+func transferLeadership(ctx context.Context, a *cli.App, to string) error {
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
 	defer a.Progress.Show("waiting for the new leader")()
-	body, err := json.Marshal(t)
-	if err != nil {
-		return fmt.Errorf("encode request: %w", err)
-	}
-	now, err := cli.AnswerTo[wire.Cluster](ctx, c, client.Call{
-		Method: http.MethodPost, Path: wire.RouteTransfer, Header: http.Header{"Content-Type": {wire.TypeJSON}},
-		Body: body, AtMostOnce: true, Wait: 10 * time.Second,
-	})
+	now, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.Cluster, error) { return c.TransferLeadership(ctx, to) })
 	if err != nil {
 		return err
 	}
 	old := now.Node // only the leader answers a transfer
 	deadline := time.After(a.Flags.Timeout)
-	for now.Leader == "" || now.Leader == old && t.To != old {
+	for now.Leader == "" || now.Leader == old && to != old {
 		select {
 		case <-deadline:
 			return cli.ExitWith(a, wire.ExitServer, errors.New("no other node has become the leader\nRun fencekv status to see who leads."))
 		case <-time.After(50 * time.Millisecond):
 		}
-		if now, err = cli.Fetch[wire.Cluster](ctx, c, wire.RouteCluster, nil); err != nil {
+		if now, err = cli.Call(ctx, c, c.Cluster); err != nil {
 			return fmt.Errorf("%s has stepped down, but the new leader is unknown: %w", old, err)
 		}
 	}
-	if t.To != "" && now.Leader != t.To {
-		return cli.ExitWith(a, wire.ExitServer, fmt.Errorf("%s won the election instead of %s\nRun the command again.", now.Leader, t.To))
+	if to != "" && now.Leader != to {
+		return cli.ExitWith(a, wire.ExitServer, fmt.Errorf("%s won the election instead of %s\nRun the command again.", now.Leader, to))
 	}
 	return a.ShowAs(now, func() term.Sheet {
 		return term.Sheet{Rows: [][]string{{"leader", now.Leader}, {"before", old}, {"term", term.Number(now.Term)}}}

@@ -21,8 +21,8 @@ func MigrateCommand(a *cli.App) *cobra.Command {
 	var o migrate.Options
 	cmd := &cobra.Command{
 		Use:   "migrate --data DIR --old-binary PATH",
-		Short: "Convert a data directory of release 0fc8240",
-		Long: `Convert a data directory of release 0fc8240. Stop all nodes first. Without
+		Short: "Convert a data directory of release 0.1.0",
+		Long: `Convert a data directory of release 0.1.0. Stop all nodes first. Without
 --yes, migrate only shows what it would do.
 
 Run it without --yes on each node. Choose the one with the highest term, and
@@ -41,7 +41,7 @@ interrupted, run it again.`,
 			case o.Dir == "":
 				return errors.New("give the data directory with --data")
 			case o.OldBinary == "":
-				return errors.New("give the fencekv binary of release 0fc8240 with --old-binary")
+				return errors.New("give the fencekv binary of release 0.1.0 with --old-binary")
 			}
 			return migrateNode(cmd.Context(), a, o)
 		},

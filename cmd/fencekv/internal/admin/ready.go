@@ -1,14 +1,12 @@
 package admin
 
 import (
+	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func ReadyCommand(a *cli.App) *cobra.Command {
@@ -29,8 +27,7 @@ from a health check.`,
 				return err
 			}
 			for _, endpoint := range a.Flags.Endpoints {
-				probe := client.Call{Method: http.MethodGet, Path: wire.RouteReady, Endpoint: endpoint}
-				if _, err := c.Send(cmd.Context(), probe); err != nil {
+				if err := c.Run(cmd.Context(), func(ctx context.Context) error { return c.Ready(ctx, endpoint) }); err != nil {
 					fmt.Fprintln(a.Stdout, endpoint, "is not ready")
 					return cli.ExitWith(a, 1, err)
 				}

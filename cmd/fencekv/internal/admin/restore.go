@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"net/http"
-	"net/url"
 	"os"
 	"slices"
 
@@ -64,55 +61,57 @@ func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, m
 	if err := verifyFile(a.Progress, path); err != nil {
 		return err
 	}
-	c, err := a.Caller()
+	options, err := request.Options(cmd, 0)
 	if err != nil {
 		return err
 	}
-	query := url.Values{}
-	if minEpoch > 0 {
-		query.Set("min-epoch", wire.FormatNumber(minEpoch))
+	from := client.RestoreSource{
+		Open: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) }, Access: access, MinEpoch: minEpoch,
 	}
 	if dryRun {
-		query.Set("dry-run", "true")
+		return cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Forecast, error) {
+			return upload(ctx, c, c.CheckRestore, from, options...)
+		}, func(plan *wire.Forecast) term.Sheet {
+			return did("nothing: this is what a restore would do", plan.Restoration)
+		})
 	}
-	if access {
-		query.Set("access", "true")
-	}
-	h := http.Header{}
-	h.Set("Content-Type", wire.TypeBytes)
-	c.BodyArg = "@" + path
-	op := client.Call{
-		Method: http.MethodPost, Path: wire.RouteRestore, Query: query, Header: h, Wait: transferLimit,
-		GetBody: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) },
-	}
-	if err := request.Apply(cmd, &op, 0); err != nil {
+	if err := confirmRestore(cli.Shown(cmd.Context(), "", "@"+path), a, from); err != nil {
 		return err
 	}
-	if !dryRun {
-		if err := confirmRestore(cmd.Context(), a, c, op); err != nil {
-			return err
-		}
-	}
-	answered, err := c.Send(cmd.Context(), op)
-	if err != nil {
-		return err
-	}
-	if dryRun {
-		var plan wire.Forecast
-		return a.Show(answered.Body, &plan, func() term.Sheet { return did("nothing: this is what a restore would do", plan.Restoration) })
-	}
-	var done wire.Restored
-	return a.Show(answered.Body, &done, func() term.Sheet { return did("restored", done.Restoration) })
+	return cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Restored, error) {
+		return upload(ctx, c, c.Restore, from, options...)
+	}, func(done *wire.Restored) term.Sheet { return did("restored", done.Restoration) })
 }
 
-// confirmRestore says what op will change, and asks. With --yes it leaves out the counts, because they
+// upload calls send, and shows how much of the backup it has sent.
+func upload[T any](
+	ctx context.Context, c *cli.Caller, send func(context.Context, client.RestoreSource, ...client.WriteOption) (T, error),
+	from client.RestoreSource, options ...client.WriteOption,
+) (T, error) {
+	if open := from.Open; c.Progress != nil {
+		meter, done := c.Progress.ShowBytes("sending")
+		defer done()
+		from.Open = func() (io.ReadCloser, int64, error) {
+			body, size, err := open()
+			return struct {
+				io.Reader
+				io.Closer
+			}{meter.Count(body, size), body}, size, err
+		}
+	}
+	return send(ctx, from, options...)
+}
+
+// confirmRestore says what a restore will change, and asks. With --yes it leaves out the counts, because they
 // cost a second upload.
-func confirmRestore(ctx context.Context, a *cli.App, c *cli.Caller, op client.Call) error {
+func confirmRestore(ctx context.Context, a *cli.App, from client.RestoreSource) error {
 	effect := "This replaces the store's contents. Everything written after the backup is lost.\nAll locks end, and all tokens become stale."
 	if !a.Flags.Yes {
-		op.Query, op.RequestID, op.RequestBase = maps.Clone(op.Query), "", nil
-		op.Query.Set("dry-run", "true")
-		plan, err := cli.AnswerTo[wire.Forecast](ctx, c, op)
+		c, err := a.Caller()
+		if err != nil {
+			return err
+		}
+		plan, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.Forecast, error) { return upload(ctx, c, c.CheckRestore, from) })
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/survey"
+	"github.com/fencekv/fencekv/internal/version"
 )
 
 func StatusCommand(a *cli.App) *cobra.Command {
@@ -84,7 +85,7 @@ func reachMembers(a *cli.App, cmd *cobra.Command) ([]*survey.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := cli.Fetch[wire.Status](cmd.Context(), c, wire.RouteStatus, nil); err != nil {
+	if _, err := c.Status(cmd.Context()); err != nil {
 		return nil, err
 	}
 	return askMembers(a, cmd, "")
@@ -119,7 +120,7 @@ func statusSheet(nodes []*survey.Node, states []wire.Status) term.Sheet {
 		} else if !isShort(n) {
 			row = []string{
 				n.Name, n.Role, cmp.Or(n.LeaderName, "none"), term.Number(n.Term), term.Number(n.AppliedIndex),
-				fmt.Sprint(n.Counts.Keys), fmt.Sprint(n.Counts.Locks), n.Build,
+				fmt.Sprint(n.Counts.Keys), fmt.Sprint(n.Counts.Locks), version.OfNode(n.Build, n.KnownLevel),
 			}
 		}
 		s.Rows = append(s.Rows, row)
@@ -138,14 +139,14 @@ func nodeSheet(n wire.Status) term.Sheet {
 		{"last contact", term.Duration(n.LastContactMs)},
 		{"cluster", n.ClusterID},
 		{"server ID", n.ServerID},
-		{"build", n.Build},
+		{"build", version.OfNode(n.Build, n.KnownLevel)},
 		{"level", fmt.Sprintf("%d, and the build knows %d", max(n.Level, 1), max(n.KnownLevel, 1))},
 		{"term", term.Number(n.Term)},
 		{"applied", fmt.Sprintf("%d of %d committed", n.AppliedIndex, n.CommitIndex)},
 		{"revision", fmt.Sprint(n.Revision)},
 		{"newest token", fmt.Sprint(n.Token)},
 		{"floor", fmt.Sprint(n.Floor)},
-		{"epoch", fmt.Sprint(n.Epoch)},
+		{"epoch", epochText(n.Epoch, n.Token)},
 		{"horizon", fmt.Sprint(n.Horizon)},
 		{"clock", term.Duration(n.ClockMs)},
 		{"keys", fmt.Sprintf("%d, and %d tombstones", n.Counts.Keys, n.Counts.Tombstones)},

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -44,10 +42,7 @@ func finalizeUpgrade(ctx context.Context, a *cli.App) error {
 	if err := cli.Confirm(ctx, a, "After this, no node can go back to an older build.", "Finalize the upgrade?"); err != nil {
 		return err
 	}
-	done, err := cli.AnswerTo[wire.Finalized](ctx, c, client.Call{
-		Method: http.MethodPost, Path: wire.RouteFinalize,
-		Wait: 10 * time.Second, // the leader first asks all members for their builds
-	})
+	done, err := cli.Call(ctx, c, c.FinalizeUpgrade)
 	if client.CodeOf(err) == wire.CodeRouteNotFound {
 		return cli.ExitWith(a, wire.ExitServer, errors.New("a node still runs an older build, so nothing was changed\nRun fencekv status to see the builds, and upgrade every node first."))
 	}

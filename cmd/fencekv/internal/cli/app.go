@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +45,8 @@ type App struct {
 	Stderr  io.Writer
 	Environ []string
 	Flags   globalFlags
-	Version string // of this binary
+	Version string                                                               // of this binary
+	Dial    func(ctx context.Context, network, address string) (net.Conn, error) // see client.Config
 
 	Progress *term.Progress // nil unless stderr is a terminal
 }
@@ -92,6 +95,12 @@ func (s ExitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)
 // CompleteFlags reads the environment variables for flags that were not given, and checks all
 // global flags.
 func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
+	if err := applyCompat(a, cmd); err != nil {
+		return err
+	}
+	if data := cmd.Flag("data"); data != nil { // means the same directory as for serve, also in --data=~/dir
+		_ = data.Value.Set(a.ExpandHome(data.Value.String())) // a string takes any value
+	}
 	if err := selectContext(a, cmd); err != nil {
 		return err
 	}

@@ -2,20 +2,15 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"net/http"
-	"net/url"
 	"os"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 const WaitingForCluster = "waiting for the cluster to answer"
@@ -39,7 +34,7 @@ func (a *App) Caller() (*Caller, error) {
 
 // ClientConfig translates the global flags for the client.
 func ClientConfig(a *App) (client.Config, error) {
-	cfg := client.Config{Endpoints: a.Flags.Endpoints, Timeout: a.Flags.Timeout, TLS: a.Flags.Tls, AllowPlaintext: a.Env(envPlaintext) == "true"}
+	cfg := client.Config{Endpoints: a.Flags.Endpoints, Timeout: a.Flags.Timeout, TLS: a.Flags.Tls, Dial: a.Dial, AllowPlaintext: a.Env(envPlaintext) == "true"}
 	if a.Flags.Curl {
 		transport, err := client.NewTransport(a.Flags.Tls)
 		if err != nil {
@@ -66,55 +61,52 @@ type Refusal struct {
 
 func (r *Refusal) Unwrap() error { return r.Problem }
 
-// Send makes a call. It returns a *refusal if a node answered with a problem, also if no node could
-// decide and this was the last answer. Other errors are *client.UnknownError,
-// *client.UnavailableError, or local ones.
-func (c *Caller) Send(ctx context.Context, op client.Call) (*client.Answer, error) {
-	a, err := c.Do(Shown(ctx, op.Path, c.BodyArg), op)
-	problem, answered := errors.AsType[*wire.Problem](err)
-	if _, unknown := errors.AsType[*client.UnknownError](err); answered && !unknown {
-		return a, &Refusal{problem, op.Method != http.MethodGet}
+// Call makes one call of the client, with progress, and lets --curl print it. It returns a *Refusal if a
+// node answered with a problem, also if no node could decide and this was the last answer. Other errors
+// are *client.UnknownError, *client.UnavailableError, or local ones.
+func Call[T any](ctx context.Context, c *Caller, call func(context.Context) (T, error)) (T, error) {
+	trace := calltrace.Of(ctx)
+	if trace == nil {
+		ctx, trace = calltrace.Start(ctx)
 	}
-	return a, err
+	if !isShown(ctx) {
+		ctx = Shown(ctx, "", c.BodyArg)
+	}
+	defer c.Progress.ShowIfIdle(WaitingForCluster)()
+	result, err := call(ctx)
+	if problem, answered := errors.AsType[*wire.Problem](err); answered && !hasType[*client.UnknownError](err) {
+		err = &Refusal{problem, trace.Write}
+	}
+	return result, err
 }
 
-// Ask sends a request and prints the answer.
-func (a *App) Ask(cmd *cobra.Command, op client.Call, body any, view func() term.Sheet) error {
+// Run is Call for a call without a result.
+func (c *Caller) Run(ctx context.Context, call func(context.Context) error) error {
+	_, err := Call(ctx, c, func(ctx context.Context) (any, error) { return nil, call(ctx) })
+	return err
+}
+
+// Ask makes a call with a new client, and prints the result.
+func Ask[T any](ctx context.Context, a *App, call func(context.Context, *Caller) (T, error), view func(T) term.Sheet) error {
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
-	answered, err := c.Send(cmd.Context(), op)
+	ctx, trace := calltrace.Start(ctx)
+	result, err := Call(ctx, c, func(ctx context.Context) (T, error) { return call(ctx, c) })
 	if err != nil {
 		return err
 	}
-	return a.Show(answered.Body, body, view)
+	return a.show(trace, result, func() term.Sheet { return view(result) })
 }
 
-// AnswerTo sends op and decodes its JSON answer.
-func AnswerTo[T any](ctx context.Context, c *Caller, op client.Call) (body T, err error) {
-	answered, err := c.Send(ctx, op)
-	if err != nil {
-		return body, err
-	}
-	if err := json.Unmarshal(answered.Body, &body); err != nil {
-		return body, fmt.Errorf("read answer: %w", err)
-	}
-	return body, nil
+// Status is the client's Status as a Call.
+func (c *Caller) Status(ctx context.Context) (*wire.Status, error) {
+	return Call(Shown(ctx, wire.RouteStatus, ""), c, c.Client.Status)
 }
 
-// Fetch is answerTo for a GET.
-func Fetch[T any](ctx context.Context, c *Caller, path string, query url.Values) (T, error) {
-	return AnswerTo[T](ctx, c, client.Call{Method: http.MethodGet, Path: path, Query: query})
-}
-
-// AskChange is ask for operations that answer with a wire.Changed.
-func (a *App) AskChange(cmd *cobra.Command, op client.Call) error {
-	var ch wire.Changed
-	return a.Ask(cmd, op, &ch, func() term.Sheet { return changedSheet(ch) })
-}
-
-func changedSheet(ch wire.Changed) term.Sheet {
+// ChangedSheet shows what has happened to a lock.
+func ChangedSheet(ch *wire.Changed) term.Sheet {
 	return term.Sheet{
 		Head: []string{"resource", "", "token", "holder", "max token", "revision"},
 		Rows: [][]string{{ch.Resource, ch.Code, term.Number(ch.Token), ch.Holder, term.Number(ch.MaxToken), term.Number(ch.Revision)}},

@@ -3,17 +3,15 @@ package cli
 import (
 	"context"
 	"io"
-	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/client"
 )
 
 // completionTime is how long the Tab key waits for the cluster, unless --timeout is given.
@@ -56,8 +54,8 @@ func OrFiles(complete cobra.CompletionFunc) cobra.CompletionFunc {
 
 func CompleteKeys(a *App) cobra.CompletionFunc {
 	return completeNames(a, func(ctx context.Context, c *Caller, typed string) []string {
-		return oneLevel(typed, func(query url.Values) (names []string, next string) {
-			page := getOrEmpty[wire.List](ctx, c, wire.RouteKV, query)
+		return oneLevel(typed, func(options ...client.ReadOption) (names []string, next string) {
+			page := orEmpty(c.List(ctx, typed, options...))
 			for _, k := range page.Keys {
 				names = append(names, k.Key)
 			}
@@ -69,9 +67,8 @@ func CompleteKeys(a *App) cobra.CompletionFunc {
 // CompleteLocks also offers the free locks that the store remembers.
 func CompleteLocks(a *App) cobra.CompletionFunc {
 	return completeNames(a, func(ctx context.Context, c *Caller, typed string) []string {
-		return oneLevel(typed, func(query url.Values) (names []string, next string) {
-			query.Set("all", "true")
-			page := getOrEmpty[wire.Locks](ctx, c, wire.RouteLocks, query)
+		return oneLevel(typed, func(options ...client.ReadOption) (names []string, next string) {
+			page := orEmpty(c.Locks(ctx, typed, append(options, client.AlsoFree())...))
 			for _, l := range page.Locks {
 				names = append(names, l.Resource)
 			}
@@ -82,7 +79,7 @@ func CompleteLocks(a *App) cobra.CompletionFunc {
 
 func CompleteMembers(a *App) cobra.CompletionFunc {
 	return completeNames(a, func(ctx context.Context, c *Caller, _ string) (names []string) {
-		for _, m := range getOrEmpty[wire.Cluster](ctx, c, wire.RouteCluster, nil).Members {
+		for _, m := range orEmpty(c.Cluster(ctx)).Members {
 			names = append(names, m.Name)
 		}
 		return names
@@ -119,13 +116,10 @@ func completeNames(a *App, find func(ctx context.Context, c *Caller, typed strin
 
 // oneLevel lists the names that begin with prefix, each up to its next slash. Its reads are stale, so
 // they work without a leader.
-func oneLevel(prefix string, page func(url.Values) (names []string, next string)) []string {
-	query := Consistency(true)
-	query.Set("prefix", prefix)
-	query.Set("limit", strconv.Itoa(wire.DefaultPage))
+func oneLevel(prefix string, page func(...client.ReadOption) (names []string, next string)) []string {
 	var level []string
-	for {
-		names, next := page(query)
+	for options := []client.ReadOption{client.Stale()}; ; {
+		names, next := page(options...)
 		for _, name := range names {
 			if part, _, deeper := strings.Cut(strings.TrimPrefix(name, prefix), "/"); deeper {
 				name = prefix + part + "/"
@@ -138,14 +132,16 @@ func oneLevel(prefix string, page func(url.Values) (names []string, next string)
 		if part, _, deeper := strings.Cut(strings.TrimPrefix(next, prefix), "/"); deeper {
 			next = max(next, prefix+part+"/"+string(utf8.MaxRune)) // skip the rest of this subtree
 		}
-		query.Set("after", next)
+		options = []client.ReadOption{client.Stale(), client.After(next)}
 	}
 }
 
-// getOrEmpty returns the answer to a GET, or an empty one after any error.
-func getOrEmpty[T any](ctx context.Context, c *Caller, path string, query url.Values) (body T) {
-	body, _ = Fetch[T](ctx, c, path, query)
-	return body
+// orEmpty returns the result of a read, or an empty one after any error.
+func orEmpty[T any](result *T, err error) *T {
+	if err != nil {
+		return new(T)
+	}
+	return result
 }
 
 // Walk visits a command and all commands below it, except for hidden ones and help topics.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,7 +32,7 @@ type ContextFile struct {
 
 // ContextPath returns where the contexts are kept, or an empty string if there is no home directory.
 func ContextPath(a *App) string {
-	switch file, config, home := a.Env(envContextFile), a.Env("XDG_CONFIG_HOME"), cmp.Or(a.Env("HOME"), a.Env("USERPROFILE")); {
+	switch file, config, home := a.Env(envContextFile), a.Env("XDG_CONFIG_HOME"), a.home(); {
 	case file != "":
 		return file
 	case filepath.IsAbs(config):

@@ -99,6 +99,9 @@ func selectContext(a *App, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	for _, path := range []*string{&c.AuthTokenFile, &c.LoginTokenFile, &c.CACert, &c.Cert, &c.Key} {
+		*path = a.ExpandHome(*path)
+	}
 	if c.Production && (a.Env(envContextAgreed) != name || a.Env(EnvContextAddr) != c.Addr) {
 		a.Flags.production = name
 		a.Environ = append(slices.Clip(a.Environ), envContextAgreed+"="+name)

@@ -35,15 +35,22 @@ type showing struct {
 
 type showingKey struct{}
 
-// Shown returns a context in which curlPrinter prints the call to path.
+// Shown returns a context in which curlPrinter prints the call to path. An empty path means the
+// first request that does more than prepare a call.
 func Shown(ctx context.Context, path, bodyArg string) context.Context {
 	return context.WithValue(ctx, showingKey{}, &showing{path: path, bodyArg: bodyArg})
+}
+
+func isShown(ctx context.Context) bool { return ctx.Value(showingKey{}) != nil }
+
+func (s *showing) matches(path string) bool {
+	return path == s.path || s.path == "" && path != wire.RouteStatus && path != wire.RouteLogin
 }
 
 // RoundTrip implements http.RoundTripper.
 func (p *CurlPrinter) RoundTrip(r *http.Request) (*http.Response, error) {
 	show, ok := r.Context().Value(showingKey{}).(*showing)
-	if ok && r.URL.EscapedPath() == show.path && show.done.CompareAndSwap(false, true) {
+	if ok && show.matches(r.URL.EscapedPath()) && show.done.CompareAndSwap(false, true) {
 		p.print(r, show.bodyArg)
 	}
 	return p.Next.RoundTrip(r)
@@ -84,6 +91,9 @@ func bodyOf(r *http.Request) string {
 	r.Body = io.NopCloser(bytes.NewReader(data))
 	if err != nil {
 		return ""
+	}
+	if !strings.HasPrefix(r.URL.Path, wire.RouteKV+"/") { // the client ends its JSON with a line break
+		data = bytes.TrimSuffix(data, []byte("\n"))
 	}
 	var txn wire.Txn
 	if r.URL.Path != wire.RouteTxn || json.Unmarshal(data, &txn) != nil {

@@ -10,7 +10,9 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -19,6 +21,9 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/certs"
+	"github.com/fencekv/fencekv/internal/datadir"
+	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/envproxy"
 	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/snapshot"
 )
@@ -42,6 +47,13 @@ func describeError(f *globalFlags, err error) explanation {
 
 // StartAdvice says what to do if a node cannot get its address or directory. Otherwise it returns "".
 func StartAdvice(err error) string {
+	if foreign, ok := errors.AsType[*durable.ForeignDirError](err); ok {
+		advice := fmt.Sprintf("Run the node as that user, or run: chown %d %s", os.Geteuid(), ShellWord(foreign.Dir))
+		if !holdsStore(foreign.Dir) { // another directory would hide an existing store
+			advice += ". If this user may write there, you can instead pass --data " + ShellWord(filepath.Join(foreign.Dir, "fencekv"))
+		}
+		return advice
+	}
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return "Stop the program that uses this port, or choose another port."
@@ -49,6 +61,16 @@ func StartAdvice(err error) string {
 		return "Stop the node that uses this directory, or check --data. Delete no file."
 	}
 	return ""
+}
+
+// holdsStore reports whether dir may be a data directory in use, or a part of one.
+func holdsStore(dir string) bool {
+	for _, d := range []string{dir, filepath.Dir(dir), filepath.Dir(filepath.Dir(dir))} {
+		if _, err := os.Lstat(filepath.Join(d, datadir.Identity)); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 func localAdvice(f *globalFlags, err error) string {
@@ -83,6 +105,11 @@ func localAdvice(f *globalFlags, err error) string {
 
 // networkTrouble says why a node did not answer, and what to do.
 func networkTrouble(f *globalFlags, err error) (reason, advice string) {
+	if proxied, ok := errors.AsType[*envproxy.Error](err); ok {
+		reason, _ = networkTrouble(f, proxied.Err)
+		_, advice = tlsTrouble(f, proxied.Err)
+		return proxied.Through(reason), strings.TrimSpace(advice + "\n" + proxied.Advice() + ".")
+	}
 	if reason, advice = tlsTrouble(f, err); advice != "" {
 		return reason, advice
 	}

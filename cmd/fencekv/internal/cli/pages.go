@@ -1,11 +1,12 @@
 package cli
 
 import (
+	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 // Pages calls page until there are no more pages, or until it has read limit items. A limit of 0
@@ -31,7 +32,21 @@ func Pages(limit int, page func(size int) (next string, n int, err error)) error
 	}
 }
 
-// SameStore returns the header with which a read is refused unless it reaches the store that gave a.
-func SameStore(a *client.Answer) http.Header {
-	return http.Header{wire.HeaderStore: a.Header.Values(wire.HeaderStore)}
+// ListPages is Pages for a list in order of names. page gets the options for one page, and reads it under a
+// context with which a node refuses unless it belongs to the store of the page before.
+func ListPages(ctx context.Context, c *Caller, limit int, stale bool, page func(context.Context, []client.ReadOption) (next string, n int, err error)) error {
+	ctx, trace := calltrace.Start(ctx)
+	after := ""
+	return Pages(limit, func(size int) (_ string, n int, err error) {
+		options := append(ReadOptions(stale), client.Limit(size))
+		if after != "" {
+			options = append(options, client.After(after))
+		}
+		err = c.Run(ctx, func(ctx context.Context) (err error) {
+			after, n, err = page(ctx, options)
+			return err
+		})
+		trace.Store = trace.Header.Get(wire.HeaderStore)
+		return after, n, err
+	})
 }

@@ -6,22 +6,20 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
-// Show prints an answer. With -o json it prints what the server sent. Otherwise it decodes the
-// answer into body and prints the sheet that view returns.
-func (a *App) Show(answered []byte, body any, view func() term.Sheet) error {
-	if a.Flags.Output == AsJSON {
-		_, err := fmt.Fprintf(a.Stdout, "%s\n", strings.TrimRight(string(answered), "\n"))
-		return err
+// show is ShowResult, but with -o json it prints the bytes that the node sent. They may have fields that
+// this build doesn't know.
+func (a *App) show(trace *calltrace.Trace, result any, view func() term.Sheet) error {
+	if a.Flags.Output != AsJSON || trace.Body == nil {
+		return a.ShowResult(result, view)
 	}
-	if err := json.Unmarshal(answered, body); err != nil {
-		return fmt.Errorf("read answer: %w", err)
-	}
-	return view().Print(a.Stdout)
+	_, err := fmt.Fprintf(a.Stdout, "%s\n", strings.TrimRight(string(trace.Body), "\n"))
+	return err
 }
 
-// ShowAs is like show for a body that does not come from the server.
+// ShowAs prints body with -o json, and otherwise the sheet that view returns.
 func (a *App) ShowAs(body any, view func() term.Sheet) error {
 	if a.Flags.Output != AsJSON {
 		return view().Print(a.Stdout)
@@ -29,7 +27,7 @@ func (a *App) ShowAs(body any, view func() term.Sheet) error {
 	return json.NewEncoder(a.Stdout).Encode(body)
 }
 
-// ShowResult is Show for the result of a typed call. Like a node, it doesn't escape HTML in JSON.
+// ShowResult is ShowAs for the result of a typed call. Like a node, it doesn't escape HTML in JSON.
 func (a *App) ShowResult(result any, view func() term.Sheet) error {
 	if a.Flags.Output != AsJSON {
 		return view().Print(a.Stdout)

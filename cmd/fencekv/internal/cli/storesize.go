@@ -8,7 +8,7 @@ const LeastMaxSize = 32 << 20
 // new store at once. The rest is for requests, caches and garbage.
 //
 // A higher number would keep backups out: a restore accepts 2.5 times --max-size, and the store of
-// release 70d9d38 may have a quarter of the memory.
+// release 0.2.0 may have a quarter of the memory.
 const memoryPerStore = 7
 
 // StoreSizeFor returns how much a store may hold on a machine with this much memory.

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,14 +12,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-func Consistency(stale bool) url.Values {
-	if stale {
-		return url.Values{"consistency": {"stale"}}
-	}
-	return url.Values{}
-}
-
-// ReadOptions is Consistency for the typed calls of the client.
+// ReadOptions returns the options of a read for the flag --stale.
 func ReadOptions(stale bool) []client.ReadOption {
 	if stale {
 		return []client.ReadOption{client.Stale()}

@@ -2,10 +2,8 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 // WriteFlags are the flags that put, delete and rollback have in common.
@@ -52,74 +51,72 @@ func (f *WriteFlags) Define(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("no-lock", "wait")
 }
 
-// Apply adds the flags to op.
-func (f *WriteFlags) Apply(cmd *cobra.Command, op *client.Call, token uint64) error {
+// Options checks the flags, and returns them as options of a write with a token. 0 means none.
+func (f *WriteFlags) Options(cmd *cobra.Command, token uint64) ([]client.WriteOption, error) {
 	flags := cmd.Flags()
-	if op.Header == nil {
-		op.Header = http.Header{}
+	options := []client.WriteOption{client.Reason(f.Reason), client.RequestID(f.RequestID), client.Sequence(f.sequence)}
+	switch {
+	case flags.Changed("request-id") && f.RequestID == "":
+		return nil, errors.New("--request-id is empty")
+	case flags.Changed("request-base") && f.RequestID == "":
+		return nil, errors.New("--request-base needs --request-id")
+	case flags.Changed("sequence") && token == 0:
+		return nil, errors.New("--sequence counts the writes under one token, so it needs --fence-token")
+	case flags.Changed("sequence") && f.sequence == 0:
+		return nil, errors.New("--sequence begins at 1")
+	case flags.Changed("if-revision") && f.ifRevision == 0:
+		return nil, errors.New("revisions begin at 1" + term.Mark(flags.Lookup("if-absent") != nil, "; to write only if the key does not exist, use --if-absent"))
 	}
 	if token > 0 {
-		op.Header.Set(wire.HeaderToken, wire.FormatNumber(token))
-	}
-	if flags.Changed("request-id") && f.RequestID == "" {
-		return errors.New("--request-id is empty")
+		options = append(options, client.Fence(token))
 	}
 	if flags.Changed("request-base") {
-		if f.RequestID == "" {
-			return errors.New("--request-base needs --request-id")
-		}
-		op.RequestBase = &f.RequestBase
+		options = append(options, client.RequestBase(f.RequestBase))
 	}
-	if flags.Changed("sequence") {
-		if token == 0 {
-			return errors.New("--sequence counts the writes under one token, so it needs --fence-token")
-		}
-		op.Header.Set(wire.HeaderSequence, wire.FormatNumber(f.sequence))
+	if f.ifRevision != 0 {
+		options = append(options, client.If(client.AtRevision(f.ifRevision)))
 	}
-	if flags.Changed("if-revision") {
-		if f.ifRevision == 0 {
-			return errors.New("revisions begin at 1" + term.Mark(flags.Lookup("if-absent") != nil, "; to write only if the key does not exist, use --if-absent"))
-		}
-		op.Header.Set(wire.HeaderIfMatch, wire.FormatETag(f.ifRevision))
-	}
-	if f.Reason != "" {
-		op.Header.Set(wire.HeaderReason, f.Reason)
-	}
-	// A write with a sequence number needs no request ID, whose record would only use memory.
-	op.WithRequestID = !flags.Changed("sequence") || f.RequestID != ""
-	op.RequestID = f.RequestID
-	return nil
+	return options, nil
 }
 
-// Write sends a put or delete of key and prints the result. If the key is fenced and the user gave
+// KeyWrite puts or deletes a key, with the options that come from the flags and the lock.
+type KeyWrite func(context.Context, *Caller, []client.WriteOption) (*client.Written, error)
+
+// Write makes a put or delete of key and prints the result. If the key is fenced and the user gave
 // no token, it takes the lock of the key for the duration of the write.
-func (a *App) Write(cmd *cobra.Command, key string, op client.Call, bodyArg string, f *WriteFlags) error {
+func (a *App) Write(cmd *cobra.Command, key, bodyArg string, f *WriteFlags, write KeyWrite) error {
 	if err := a.CheckLock(key); err != nil {
 		return err
 	}
-	token := a.Flags.Token
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
-	c.BodyArg, op.Path = bodyArg, KVPathOf(key)
-	if err := f.Apply(cmd, &op, token); err != nil {
+	c.BodyArg = bodyArg
+	options, err := f.Options(cmd, a.Flags.Token)
+	if err != nil {
 		return err
 	}
-	var answered *client.Answer
-	if token != 0 || f.noLock {
-		answered, err = c.Send(cmd.Context(), op)
+	var w *client.Written
+	traced, trace := calltrace.Start(cmd.Context())
+	send := func(fence ...client.WriteOption) (err error) {
+		w, err = Call(traced, c, func(ctx context.Context) (*client.Written, error) { return write(ctx, c, append(fence, options...)) })
+		return err
+	}
+	if a.Flags.Token != 0 || f.noLock {
+		err = send()
 	} else {
-		answered, err = a.writeWithoutToken(cmd.Context(), c, key, op, f.Wait)
+		err = a.writeWithoutToken(cmd.Context(), c, key, f, send)
 	}
 	if err != nil {
 		return err
 	}
-	var w wire.Written
-	defer func() { a.ShowWarnings(w.Warning) }()
-	return a.Show(answered.Body, &w, func() term.Sheet {
+	if a.Flags.Output != AsJSON { // which has them in a field
+		defer a.ShowWarnings(w.Warning)
+	}
+	return a.show(trace, w, func() term.Sheet {
 		if f.Summary != nil {
-			return f.Summary(w)
+			return f.Summary(*w)
 		}
 		return term.Sheet{
 			Head:     []string{"key", "revision", "version", "token", "request", ""},
@@ -132,41 +129,33 @@ func (a *App) Write(cmd *cobra.Command, key string, op client.Call, bodyArg stri
 	})
 }
 
-// writeWithoutToken sends op, under the lock of key if the key is fenced. It asks first, because
+// writeWithoutToken calls send, under the lock of key if the key is fenced. It asks first, because
 // operators alert on refused writes.
-func (a *App) writeWithoutToken(ctx context.Context, c *Caller, key string, op client.Call, wait time.Duration) (_ *client.Answer, err error) {
+func (a *App) writeWithoutToken(ctx context.Context, c *Caller, key string, f *WriteFlags, send func(...client.WriteOption) error) (err error) {
 	sent := false
 	defer func() {
-		if !sent && op.RequestID != "" {
-			err = &unsentError{err, op.RequestID}
+		if !sent && f.RequestID != "" {
+			err = &unsentError{err, f.RequestID}
 		}
 	}()
-	answered, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteFenced + wire.KeyPath(key)})
-	if problem, ok := errors.AsType[*wire.Problem](err); ok {
-		return nil, &Refusal{Problem: problem, write: true}
-	} else if err != nil {
-		return nil, err
+	done := c.Progress.ShowIfIdle(WaitingForCluster)
+	fenced, err := c.IsFenced(ctx, key)
+	done()
+	if err != nil {
+		return err
 	}
-	var found wire.Fenced
-	if err := json.Unmarshal(answered.Body, &found); err != nil {
-		return nil, fmt.Errorf("ask whether %s is fenced: %w", term.Printable(key), err)
-	}
-	if !found.Fenced {
-		answered, err = c.Send(ctx, op)
-		if p, ok := errors.AsType[*Refusal](err); !ok || p.Code != wire.CodeTokenRequired {
+	if !fenced {
+		if err = send(); !hasType[*Refusal](err) || client.CodeOf(err) != wire.CodeTokenRequired {
 			sent = true
-			return answered, err
+			return err
 		}
 		// Somebody has locked the key since. An ID from --request-id is still unused, because the
 		// store does not record this refusal.
 	}
-	err = a.locked(ctx, c, key, wait, func(lease *client.Lease) (err error) {
+	return a.locked(ctx, c, key, f.Wait, func(lease *client.Lease) error {
 		sent = true
-		op.Header.Set(wire.HeaderToken, wire.FormatNumber(lease.Token()))
-		answered, err = c.Send(ctx, op)
-		return err
+		return send(client.Fence(lease.Token()))
 	})
-	return answered, err
 }
 
 // unsentError means that a repeated write failed before it was sent, for example on the lock. The
@@ -233,5 +222,3 @@ func (a *App) CheckLock(resource string) error {
 	}
 	return nil
 }
-
-func KVPathOf(key string) string { return wire.RouteKV + "/" + wire.KeyPath(key) }

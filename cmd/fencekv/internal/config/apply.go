@@ -11,12 +11,14 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 func ApplyCommand(a *cli.App) *cobra.Command {
-	var f trees.Flags
+	var f plans.Flags
 	var r rolloutFlags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR|- PREFIX/  |  apply PLAN|-",
@@ -60,7 +62,7 @@ with a lease, folders and flags.`,
 
 // apply changes the keys under a prefix to those of a file, or as a saved plan says. With --dry-run
 // it only shows the changes.
-func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags, r *rolloutFlags) error {
+func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rolloutFlags) error {
 	if err := r.complete(cmd); err != nil {
 		return err
 	}
@@ -70,7 +72,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags, r *rol
 	}
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
-	var p *trees.Plan
+	var p *plans.Plan
 	if len(args) == 1 {
 		p, err = reviewSaved(a, cmd, c, args[0], f)
 	} else if err = cmp.Or(trees.ParsePrefix(args[1]), a.CheckLock(args[1])); err == nil {
@@ -91,7 +93,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags, r *rol
 		if err := p.Show(cmd.Context(), a, f); err != nil {
 			return err
 		}
-		if err := cli.Confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+trees.CountOf(p.Count(tree.Delete), "key")+"?"); err != nil {
+		if err := cli.Confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+term.CountOf(p.Count(tree.Delete), "key")+"?"); err != nil {
 			return err
 		}
 	}
@@ -104,7 +106,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags, r *rol
 			if p, err = p.Refresh(ctx, f); err != nil {
 				return err
 			}
-			if err := cmp.Or(p.Show(cmd.Context(), a, f), trees.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 && !r.on {
+			if err := cmp.Or(p.Show(cmd.Context(), a, f), plans.CheckPlanSize(p, f)); err != nil || len(p.Changes) == 0 && !r.on {
 				return err
 			}
 		}
@@ -116,18 +118,18 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *trees.Flags, r *rol
 }
 
 // reviewFile returns the plan for a file or directory.
-func reviewFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix string, f *trees.Flags) (*trees.Plan, error) {
-	want, err := trees.LoadUnlessInterrupted(ctx, a, path, prefix, f)
+func reviewFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix string, f *plans.Flags) (*plans.Plan, error) {
+	want, err := treefile.Load(ctx, a, path, prefix, &f.Flags)
 	if err != nil {
 		return nil, err
 	}
 	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+prefix)
 	defer hide()
-	return want.Review(ctx, c, path, prefix, f)
+	return plans.Review(ctx, c, want, path, prefix, f)
 }
 
 // reviewSaved returns what remains to do of a saved plan.
-func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *trees.Flags) (*trees.Plan, error) {
+func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *plans.Flags) (*plans.Plan, error) {
 	saved, err := loadSaved(a, cmd, path)
 	if err != nil {
 		return nil, err
@@ -141,19 +143,19 @@ func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *
 }
 
 // loadSaved reads the only argument of diff or apply, which must be a saved plan.
-func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*trees.Saved, error) {
-	saved, err := trees.LoadSaved(cmd.Context(), a, path)
-	if errors.Is(err, trees.ErrNoPlan) {
+func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error) {
+	saved, err := plans.LoadSaved(cmd.Context(), a, path)
+	if errors.Is(err, plans.ErrNoPlan) {
 		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/", cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
 	}
-	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", trees.PlanFlags...))
+	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))
 }
 
 // writePlan writes the changes with a token of the prefix, and says that it did.
-func writePlan(ctx context.Context, a *cli.App, c *cli.Caller, p *trees.Plan, token uint64, f *trees.Flags) error {
+func writePlan(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags) error {
 	revision, err := p.Commit(ctx, a, c.Client, token, f)
 	if err == nil {
-		fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(len(p.Changes), "change"), cli.AtRevision(f.Revisions, revision))
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.Changes), "change"), cli.AtRevision(f.Revisions, revision))
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -24,11 +25,11 @@ import (
 const exitDifferent = cli.ExitStatus(8)
 
 // planFlags are the flags of diff that only mean something for a file or directory.
-var planFlags = append([]string{"out", "mode"}, trees.PlanFlags...)
+var planFlags = append([]string{"out", "mode"}, plans.MakingFlags...)
 
 // diffFlags are the flags of diff.
 type diffFlags struct {
-	trees.Flags
+	plans.Flags
 	exitCode bool
 	out      string
 	mode     safefile.Mode
@@ -36,7 +37,7 @@ type diffFlags struct {
 }
 
 func DiffCommand(a *cli.App) *cobra.Command {
-	f := diffFlags{Flags: trees.Flags{Dry: true}}
+	f := diffFlags{Flags: plans.Flags{Dry: true}}
 	cmd := &cobra.Command{
 		Use:   "diff FILE|DIR|- PREFIX/  |  diff PLAN  |  diff OLD [NEW]",
 		Short: "Show what apply would change, or how two trees or versions differ",
@@ -88,9 +89,9 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 		return nil, err
 	}
 	// With the flags of a plan, a name that ends in a slash is a directory, even if it is missing.
-	plans := strings.HasSuffix(args[0], "/") && slices.ContainsFunc(planFlags, cmd.Flags().Changed)
+	isPlan := strings.HasSuffix(args[0], "/") && slices.ContainsFunc(planFlags, cmd.Flags().Changed)
 	switch _, version := cli.CutVersion(args[0]); {
-	case f.backup.IsGiven() || namesStoredTree(args[0]) && !plans:
+	case f.backup.IsGiven() || namesStoredTree(args[0]) && !isPlan:
 		return diffTrees(a, cmd, c.Client, args, f)
 	case version != "" && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
 		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode"); err != nil {
@@ -108,7 +109,7 @@ func diffFile(a *cli.App, cmd *cobra.Command, c *cli.Caller, path, prefix string
 	ctx, saves := cmd.Context(), cmd.Flags().Changed("out")
 	err := trees.ParsePrefix(prefix)
 	if err == nil && saves {
-		err = trees.CheckPlanPath(f.out)
+		err = plans.CheckPlanPath(f.out)
 	}
 	if err != nil {
 		return nil, err
@@ -128,7 +129,7 @@ func diffFile(a *cli.App, cmd *cobra.Command, c *cli.Caller, path, prefix string
 }
 
 // diffSaved prints a saved plan, and returns those of its changes that apply would still make.
-func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *trees.Flags) ([]tree.Change, error) {
+func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *plans.Flags) ([]tree.Change, error) {
 	saved, err := loadSaved(a, cmd, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no saved plan %s\ndiff needs a plan, a file and a prefix, or a version of a key such as app/web@v3", path)
@@ -158,7 +159,7 @@ func diffTrees(a *cli.App, cmd *cobra.Command, c *client.Client, args []string, 
 	}
 	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "comparing "+strings.Join(args, " with "))
 	defer hide()
-	var found *trees.Comparison
+	var found *plans.Comparison
 	if f.backup.IsGiven() {
 		found, err = compareBackup(ctx, a, c, f.backup, args)
 	} else {
@@ -200,5 +201,5 @@ func diffVersions(ctx context.Context, a *cli.App, c *client.Client, args []stri
 	}
 	second, _ := cli.CutVersion(args[1])
 	changes := tree.Compare(sides[0], sides[1], true)
-	return changes, trees.ShowVersions(ctx, a, c, changes, first, second)
+	return changes, plans.ShowVersions(ctx, a, c, changes, first, second)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
@@ -46,7 +47,7 @@ func parseTreeName(arg string) (name treeName, err error) {
 }
 
 // compareTrees compares two trees of the store. If there is only one, it compares it with the present.
-func compareTrees(ctx context.Context, c *client.Client, args []string) (*trees.Comparison, error) {
+func compareTrees(ctx context.Context, c *client.Client, args []string) (*plans.Comparison, error) {
 	from, err := parseTreeName(args[0])
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func compareTrees(ctx context.Context, c *client.Client, args []string) (*trees.
 				return nil, noKeysAt(from.prefix, from.revision)
 			}
 		}
-		return trees.CompareKeys(ctx, c, from.prefix, diff.Keys)
+		return plans.CompareKeys(ctx, c, from.prefix, diff.Keys)
 	}
 	var sides [2]*trees.Tree
 	for i, name := range []treeName{from, to} {
@@ -84,7 +85,7 @@ func compareTrees(ctx context.Context, c *client.Client, args []string) (*trees.
 			return nil, &client.NoKeysError{Prefix: name.prefix}
 		}
 	}
-	return trees.Compare(ctx, c, sides[0], sides[1])
+	return plans.Compare(ctx, c, sides[0], sides[1])
 }
 
 // noKeysAt is the error for a tree that had no keys at a revision.
@@ -93,7 +94,7 @@ func noKeysAt(prefix string, revision uint64) error {
 }
 
 // compareBackup compares a tree in a backup with the present.
-func compareBackup(ctx context.Context, a *cli.App, c *client.Client, backup trees.Backup, args []string) (*trees.Comparison, error) {
+func compareBackup(ctx context.Context, a *cli.App, c *client.Client, backup trees.Backup, args []string) (*plans.Comparison, error) {
 	if len(args) != 1 {
 		return nil, errors.New("--from-backup compares one prefix in the backup with the store\nGive only the prefix")
 	}
@@ -111,5 +112,5 @@ func compareBackup(ctx context.Context, a *cli.App, c *client.Client, backup tre
 	if len(then.Values)+len(now.Values) == 0 {
 		return nil, &client.NoKeysError{Prefix: args[0]}
 	}
-	return trees.Compare(ctx, c, then, now)
+	return plans.Compare(ctx, c, then, now)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
@@ -33,8 +34,8 @@ otherwise.
 apply reads the file back exactly. JSON lists are written as lists, binary
 values as base64, and other content types beside their values. A .env or
 .properties file can hold none of these, and a null becomes empty there. A .env
-file only gets text that sh, python-dotenv and Node.js read in the same way, and
-export names each value that they would not.`,
+file is written for sh, and export warns of each value that python-dotenv or
+Node.js may read differently.`,
 		Example:           "  fencekv export app/web/ web.yaml",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
@@ -83,10 +84,15 @@ export names each value that they would not.`,
 			if typed {
 				write = tree.WriteTyped
 			}
-			defer a.Progress.Show("writing " + trees.CountOf(len(t.Values), "key"))()
+			defer a.Progress.Show("writing " + term.CountOf(len(t.Values), "key"))()
 			text, err := cli.Interruptible(ctx, func() ([]byte, error) { return write(t.Values, f) })
 			if err != nil {
 				return err
+			}
+			if f == tree.Env {
+				for _, warning := range tree.EnvWarnings(t.Values) {
+					cli.Notef(a, "warning: %s\n", warning)
+				}
 			}
 			if len(args) == 1 {
 				_, err = a.Stdout.Write(text)
@@ -95,7 +101,7 @@ export names each value that they would not.`,
 			if err := safefile.Replace(args[1], os.FileMode(mode), bytes.NewReader(text)); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.Stderr, "%s at revision %d\n", trees.CountOf(len(t.Values), "key"), cmp.Or(revision, t.Revision))
+			_, err = fmt.Fprintf(a.Stderr, "%s at revision %d\n", term.CountOf(len(t.Values), "key"), cmp.Or(revision, t.Revision))
 			return err
 		},
 	}

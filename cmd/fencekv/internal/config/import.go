@@ -12,13 +12,15 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func ImportCommand(a *cli.App) *cobra.Command {
-	var f trees.Flags
+	var f plans.Flags
 	cmd := &cobra.Command{
 		Use:   "import FILE|DIR|- PREFIX/",
 		Short: "Load the values of a file one by one, however many there are",
@@ -46,7 +48,7 @@ change keys together, or to delete those that are not in the file, use apply.`,
 	return cmd
 }
 
-func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.Flags) error {
+func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.Flags) error {
 	if err := trees.ParsePrefix(prefix); err != nil {
 		return err
 	}
@@ -58,7 +60,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 		return err
 	}
 	// Compare before taking the lock. It makes others wait, and from then on these keys need a token.
-	want, err := trees.LoadUnlessInterrupted(ctx, a, path, prefix, f)
+	want, err := treefile.Load(ctx, a, path, prefix, &f.Flags)
 	if err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 	}
 	ctx, hide := trees.ShowKeysRead(ctx, a, "importing into "+prefix)
 	defer hide()
-	p, err := want.Plan(ctx, c.Client, prefix, false)
+	p, err := plans.New(ctx, c.Client, want, prefix, false)
 	if err != nil {
 		return err
 	}
@@ -76,7 +78,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 	}
 	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
-			if p, err = want.Plan(ctx, c.Client, prefix, false); err != nil {
+			if p, err = plans.New(ctx, c.Client, want, prefix, false); err != nil {
 				return err
 			}
 		}
@@ -84,13 +86,13 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *trees.F
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
 		defer hide()
 		for _, part := range p.Split(client.MaxBatch) {
-			results, err := c.Batch(ctx, trees.OpsOf(p.Have, part), client.Fence(token), client.Reason(f.Reason))
+			results, err := c.Batch(ctx, plans.OpsOf(p.Have, part), client.Fence(token), client.Reason(f.Reason))
 			if err == nil {
 				err = run.count(part, results)
 			}
 			if err != nil {
 				cli.Notef(a, "fencekv: the import has stopped after at least %d of %d values\nRun the command again for the rest. The error below is only about the last part.\n", run.Written, len(p.Changes))
-				return trees.ExplainFailure(a, err, nil)
+				return plans.ExplainFailure(a, err, nil)
 			}
 			sent.Add(int64(len(part)))
 		}
@@ -104,7 +106,7 @@ type importRun struct {
 	Refused int `json:"refused"`
 
 	app  *cli.App
-	plan *trees.Plan
+	plan *plans.Plan
 	exit cli.ExitStatus // of the last refusal
 }
 

@@ -1,9 +1,9 @@
 package config
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -11,6 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -18,7 +19,7 @@ import (
 
 func RollbackCommand(a *cli.App) *cobra.Command {
 	var f cli.WriteFlags
-	var treeFlags trees.Flags
+	var treeFlags plans.Flags
 	cmd := &cobra.Command{
 		Use:   "rollback KEY [VERSION]  |  rollback PREFIX/ [REVISION]",
 		Short: "Go back to an earlier value of a key, or state of a tree",
@@ -85,23 +86,22 @@ value is no longer kept, or if the tree changes meanwhile.`,
 			if err != nil {
 				return cli.AsRefusal(err)
 			}
-			op := client.Call{Method: http.MethodPut, Header: http.Header{}, Body: e.Value}
 			// Use the content type of the write. A read returns a default if there was none.
-			if to.ContentType != "" {
-				op.Header.Set("Content-Type", to.ContentType)
-			}
+			own := []client.WriteOption{client.ContentType(to.ContentType)}
 			if !cmd.Flags().Changed("if-revision") {
 				current := h.Revision
 				if h.Deleted {
 					current = 0
 				}
-				op.Header.Set(wire.HeaderIfMatch, wire.FormatETag(current))
+				own = append(own, client.If(client.AtRevision(current)))
 			}
 			f.Reason = strings.TrimSuffix(fmt.Sprintf("rollback to v%d: %s", to.Version, f.Reason), ": ")
 			f.Summary = func(w wire.Written) term.Sheet {
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}
-			return a.Write(cmd, key, op, "@-", &f)
+			return a.Write(cmd, key, "@-", &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
+				return c.Put(ctx, key, e.Value, append(options, own...)...)
+			})
 		},
 	}
 	f.Define(cmd)

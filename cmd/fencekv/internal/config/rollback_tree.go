@@ -11,6 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -21,22 +22,23 @@ type treeRollback struct {
 	app    *cli.App
 	caller *cli.Caller
 	write  *cli.WriteFlags
-	flags  *trees.Flags
+	flags  *plans.Flags
 	prefix string
 	to     uint64 // 0 undoes the last change
 	repeat bool   // write has the request base of an earlier try
 }
 
-func rollbackTree(a *cli.App, cmd *cobra.Command, args []string, write *cli.WriteFlags, f *trees.Flags) (err error) {
+func rollbackTree(a *cli.App, cmd *cobra.Command, args []string, write *cli.WriteFlags, f *plans.Flags) (err error) {
 	r := &treeRollback{app: a, write: write, flags: f, prefix: args[0], repeat: cmd.Flags().Changed("request-base")}
 	if len(args) == 2 {
 		if r.to, err = parseRevision(args[1]); err != nil {
 			return err
 		}
 	}
+	_, badRepeat := write.Options(cmd, 0)
 	err = cmp.Or(
 		trees.ParsePrefix(r.prefix), a.CheckLock(r.prefix), cli.RefuseFlags(cmd, "a prefix", "sequence", "if-revision", "no-lock"),
-		write.Apply(cmd, &client.Call{}, 0), // checks the flags of a repeat
+		badRepeat,
 	)
 	if err != nil {
 		return err
@@ -82,7 +84,7 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if r.flags.Dry || len(plan.Keys) == 0 {
 		return nil
 	}
-	if err := cli.Confirm(ctx, r.app, "", "Roll back "+trees.CountOf(len(plan.Keys), "key")+"?"); err != nil {
+	if err := cli.Confirm(ctx, r.app, "", "Roll back "+term.CountOf(len(plan.Keys), "key")+"?"); err != nil {
 		return err
 	}
 	return r.app.WithToken(ctx, r.caller, r.prefix, r.write.Wait, func(ctx context.Context, token uint64) error {
@@ -159,11 +161,11 @@ func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) erro
 			keys = append(keys, wire.KeyDiff{Key: k.Key, Old: k.New, New: k.Old})
 		}
 	}
-	shown, err := trees.CompareKeys(ctx, r.caller.Client, r.prefix, keys)
+	shown, err := plans.CompareKeys(ctx, r.caller.Client, r.prefix, keys)
 	if err != nil {
 		return err
 	}
-	shown.Summary = fmt.Sprintf("rollback to revision %d: %s", plan.To, trees.CountChanges(shown.Changes))
+	shown.Summary = fmt.Sprintf("rollback to revision %d: %s", plan.To, plans.CountChanges(shown.Changes))
 	return shown.Show(ctx, r.app, r.flags)
 }
 
@@ -182,7 +184,7 @@ func (r *treeRollback) commit(ctx context.Context, to, reviewed, token uint64) e
 		}
 	}
 	if err == nil {
-		fmt.Fprintf(r.app.Stderr, "%s rolled back, at revision %d\n", trees.CountOf(len(done.Versions), "key"), done.Revision)
+		fmt.Fprintf(r.app.Stderr, "%s rolled back, at revision %d\n", term.CountOf(len(done.Versions), "key"), done.Revision)
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -57,7 +58,7 @@ func (r *rolloutFlags) complete(cmd *cobra.Command) error {
 
 // verify is run for a plan without changes, before any lock is taken. A job that is run again must not
 // succeed just because its first run has written the values.
-func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p *trees.Plan, f *trees.Flags) error {
+func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, f *plans.Flags) error {
 	if !r.on || f.Dry {
 		return nil
 	}
@@ -76,7 +77,7 @@ func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p 
 
 // resume watches the rollout of keys that matched the plan before the lock was taken. The previous holder
 // may have undone them since, and consumers that work with the old values say nothing about the plan.
-func (r *rolloutFlags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *trees.Plan, token uint64, f *trees.Flags) error {
+func (r *rolloutFlags) resume(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags) error {
 	now, err := p.Refresh(ctx, f)
 	if err != nil {
 		return err
@@ -100,7 +101,7 @@ func (r *rolloutFlags) checkConsumers(s *wire.RolloutStatus) error {
 	}
 	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
 		"To report, consumers need --watch, the rights write and lock on %s%[1]s, and a cluster whose upgrade is finalized",
-		s.Prefix, trees.CountOf(n, "consumer"), r.consumers, wire.RolloutPrefix)
+		s.Prefix, term.CountOf(n, "consumer"), r.consumers, wire.RolloutPrefix)
 }
 
 // pipeline writes a change, watches its consumers, and undoes the change if they don't work with it.
@@ -117,7 +118,7 @@ type pipeline struct {
 }
 
 // run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
-func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan *trees.Plan, token uint64, f *trees.Flags) error {
+func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
 	p := &pipeline{rolloutFlags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes}
 	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason}
 	if err := p.prepare(ctx, plan); err != nil {
@@ -131,7 +132,7 @@ func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan 
 	if len(p.changes) == 0 {
 		p.record.Revision, err = p.writeRecord(ctx)
 	} else if p.record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, p.recordOp()); err == nil {
-		fmt.Fprintf(a.Stderr, "%s applied%s\n", trees.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
+		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
 	}
 	if err != nil {
 		return err
@@ -147,7 +148,7 @@ func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan 
 const recordSize = 16 << 10
 
 // prepare reads the old values. It returns an error if the change could not be watched or undone.
-func (p *pipeline) prepare(ctx context.Context, plan *trees.Plan) error {
+func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1)
 	if err != nil {
 		return err
@@ -171,7 +172,7 @@ func (p *pipeline) prepare(ctx context.Context, plan *trees.Plan) error {
 
 // checkUndo returns an error unless the change and its undo each fit into one transaction, and the
 // store would still accept the old values. Its schemas may have changed since they were written.
-func (p *pipeline) checkUndo(ctx context.Context, plan *trees.Plan) error {
+func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 	var puts []client.Op
 	forward, back := recordSize, recordSize
 	for _, c := range p.changes {
@@ -199,10 +200,10 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *trees.Plan) error {
 
 // checkSpace returns an error unless quotas and the store have space for the change and its undo. It
 // leaves other refusals to the change itself.
-func (p *pipeline) checkSpace(ctx context.Context, plan *trees.Plan) error {
+func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	failed := *p
 	failed.record.Failure = strings.Repeat("x", maxFailure)
-	ops := append(trees.OpsOf(plan.Have, p.changes), failed.recordOp())
+	ops := append(plans.OpsOf(plan.Have, p.changes), failed.recordOp())
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && lacksSpace(&refusals[0]) {
 		err = fmt.Errorf("--rollout would have no space to undo this change: %s\nNothing was changed", refusals[0].Detail)
@@ -213,7 +214,7 @@ func (p *pipeline) checkSpace(ctx context.Context, plan *trees.Plan) error {
 // lacksSpace reports whether err is the refusal by a quota or a full store.
 func lacksSpace(err error) bool {
 	refusal, ok := errors.AsType[*client.Problem](err)
-	return ok && (refusal.Limit == "size" || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys)
+	return ok && (refusal.Limit == fsm.LimitSize || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys)
 }
 
 func (p *pipeline) recordOp() client.Op {
@@ -243,7 +244,7 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 		return err
 	}
 	if s.Counts.Gone > 0 {
-		cli.Notef(p.app, "fencekv: %s stopped reporting without trying the change%s\n", trees.CountOf(int(s.Counts.Gone), "consumer"), namesOf(s, wire.ConsumerGone))
+		cli.Notef(p.app, "fencekv: %s stopped reporting without trying the change%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), namesOf(s, wire.ConsumerGone))
 	}
 	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 	return nil
@@ -292,7 +293,7 @@ func (p *pipeline) writeBack(ctx context.Context, ops []client.Op) error {
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
 		return err
 	}
-	if refusal, ok := errors.AsType[*client.Problem](err); ok && (refusal.Limit == "unchanged_keys" || refusal.Code == wire.CodeClusterConflict) {
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && (refusal.Limit == fsm.LimitUnchangedKeys || refusal.Code == wire.CodeClusterConflict) {
 		_, err = p.write(ctx, ops, reason)
 	}
 	return err

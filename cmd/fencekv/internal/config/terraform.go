@@ -2,9 +2,9 @@ package config
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 
@@ -13,8 +13,8 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -37,8 +37,10 @@ func terraformHistoryCommand(a *cli.App) *cobra.Command {
 		Example: "  fencekv terraform history shop/prod",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var h wire.TerraformHistory
-			return a.Ask(cmd, terraformCall(http.MethodGet, args[0], url.Values{"history": {"true"}}), &h, func() term.Sheet {
+			read := func(ctx context.Context, c *cli.Caller) (*wire.TerraformHistory, error) {
+				return c.TerraformHistory(ctx, args[0])
+			}
+			return cli.Ask(cmd.Context(), a, read, func(h *wire.TerraformHistory) term.Sheet {
 				s := term.Sheet{Head: []string{"version", "written", "serial", "size", "author", "from"}}
 				for _, v := range h.Versions {
 					s.Rows = append(s.Rows, []string{
@@ -74,7 +76,7 @@ compared with the newest. The output can contain secrets.`,
 			defer a.Progress.Show("reading the versions of " + name)()
 			var sides [2]tree.Tree
 			for i, query := range queries {
-				state, err := c.Send(cmd.Context(), terraformCall(http.MethodGet, name, query))
+				state, err := cli.Call(cmd.Context(), c, func(ctx context.Context) (*client.Answer, error) { return c.TerraformState(ctx, name, query) })
 				if err != nil {
 					return err
 				}
@@ -85,7 +87,7 @@ compared with the newest. The output can contain secrets.`,
 			for _, change := range changes {
 				d.Change(name, change)
 			}
-			return trees.ShowChanges(a, "", changes, d)
+			return plans.ShowChanges(a, "", changes, d)
 		},
 	}
 }
@@ -105,10 +107,10 @@ so run a plan afterwards.`,
 			if err != nil {
 				return err
 			}
-			op := terraformCall(http.MethodPost, args[0], query)
-			op.WithRequestID, op.Header = true, http.Header{wire.HeaderReason: {reason}}
-			var done wire.TerraformChanged
-			err = a.Ask(cmd, op, &done, func() term.Sheet {
+			send := func(ctx context.Context, c *cli.Caller) (*wire.TerraformChanged, error) {
+				return c.RollBackTerraform(ctx, args[0], query, reason)
+			}
+			err = cli.Ask(cmd.Context(), a, send, func(done *wire.TerraformChanged) term.Sheet {
 				return term.Sheet{Head: []string{"state", "version", "rolled back to"}, Rows: [][]string{{done.Name, cli.VersionName(done.Version), args[1]}}}
 			})
 			if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
@@ -119,10 +121,6 @@ so run a plan afterwards.`,
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`text` kept in the history")
 	return cmd
-}
-
-func terraformCall(method, name string, query url.Values) client.Call {
-	return client.Call{Method: method, Path: wire.RouteTerraform + wire.KeyPath(name), Query: query}
 }
 
 // versionQuery returns a query whose parameter has the number of a version such as v1.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/url"
 	"os"
 	"os/exec"
 	"slices"
@@ -158,13 +157,13 @@ func (d *demo) play(ctx context.Context) error {
 
 // lockAsA takes the lock for worker A. Nobody renews it, because A is about to freeze.
 func (d *demo) lockAsA(ctx context.Context) error {
-	op, err := cli.LeaseCall(wire.RouteAcquire, d.key, wire.Acquire{Holder: "worker A", TTLMs: demoLease.Milliseconds()}, "")
+	granted, err := cli.Call(ctx, d.store, func(ctx context.Context) (*wire.Granted, error) {
+		return d.store.Acquire(ctx, d.key, wire.Acquire{Holder: "worker A", TTLMs: demoLease.Milliseconds()})
+	})
 	if err != nil {
 		return err
 	}
-	if d.leaseA, err = cli.AnswerTo[wire.Granted](ctx, d.store, op); err != nil {
-		return err
-	}
+	d.leaseA = *granted
 	d.story.tell(term.Green, "Worker A takes the lock", "%s, token %d, lease of %s", d.key, d.leaseA.Token, demoLease)
 	return nil
 }
@@ -226,8 +225,8 @@ func (d *demo) readReport(ctx context.Context) error {
 }
 
 func (d *demo) findRefusal(ctx context.Context) error {
-	query := url.Values{"resource": {d.key}, "code": {string(wire.CodeStaleOwner)}}
-	found, err := cli.Fetch[wire.Decisions](ctx, d.store, wire.RouteDecisions, query)
+	filter := client.DecisionFilter{Resource: d.key, Codes: []string{string(wire.CodeStaleOwner)}}
+	found, err := cli.Call(ctx, d.store, func(ctx context.Context) (*wire.Decisions, error) { return d.store.Decisions(ctx, filter) })
 	if err != nil {
 		return fmt.Errorf("read the decisions: %w", err)
 	}
@@ -259,11 +258,8 @@ func (d *demo) deleteAndRelease(ctx context.Context) error {
 		}
 		return errors.Join(err, d.leaseB.Release(ctx))
 	}
-	op, err := cli.LeaseCall(wire.RouteRelease, d.key, wire.Release{LeaseID: d.leaseA.LeaseID}, "")
-	if err != nil {
-		return err
-	}
-	if _, err = d.store.Send(ctx, op); client.CodeOf(err) == wire.CodeNotHolder {
+	_, err := cli.Call(ctx, d.store, func(ctx context.Context) (*wire.Changed, error) { return d.store.Release(ctx, d.key, d.leaseA.LeaseID) })
+	if client.CodeOf(err) == wire.CodeNotHolder {
 		return nil // A's lease has run out
 	}
 	return err

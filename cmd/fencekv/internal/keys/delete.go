@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
@@ -38,7 +38,9 @@ each transaction. Keys that are added or changed after the question stay.`,
 			case strings.HasSuffix(args[0], "/"):
 				return fmt.Errorf("%s ends in a slash, which only a prefix does\nTo delete all keys under it, add --prefix", term.Printable(args[0]))
 			}
-			return a.Write(cmd, args[0], client.Call{Method: http.MethodDelete}, "", &f)
+			return a.Write(cmd, args[0], "", &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
+				return c.Delete(ctx, args[0], options...)
+			})
 		},
 	}
 	f.Define(cmd)
@@ -65,18 +67,18 @@ func deletePrefix(a *cli.App, cmd *cobra.Command, prefix string, f *cli.WriteFla
 	if err != nil {
 		return err
 	}
-	flags := &trees.Flags{Reason: f.Reason}
-	p, err := trees.PlanDeletion(cmd.Context(), a, c, prefix, flags)
+	flags := &plans.Flags{Reason: f.Reason}
+	p, err := plans.PlanDeletion(cmd.Context(), a, c, prefix, flags)
 	if err != nil {
 		return err
 	}
-	count := trees.CountOf(len(p.Changes), "key")
+	count := term.CountOf(len(p.Changes), "key")
 	if err := cli.Confirm(cmd.Context(), a, describeDeletion(p), "Delete "+count+"?"); err != nil {
 		return err
 	}
 	return a.WithToken(cmd.Context(), c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		if a.Flags.Yes { // nobody has agreed to a list, and the previous holder may have changed keys
-			if p, err = trees.PlanDeletion(ctx, a, c, prefix, flags); err != nil {
+			if p, err = plans.PlanDeletion(ctx, a, c, prefix, flags); err != nil {
 				return err
 			}
 		}
@@ -87,16 +89,16 @@ func deletePrefix(a *cli.App, cmd *cobra.Command, prefix string, f *cli.WriteFla
 		return a.ShowAs(deletion{prefix, len(p.Changes), revision}, func() term.Sheet {
 			return term.Sheet{
 				Head: []string{"prefix", "revision", "deleted"},
-				Rows: [][]string{{prefix, term.Number(revision), trees.CountOf(len(p.Changes), "key")}},
+				Rows: [][]string{{prefix, term.Number(revision), term.CountOf(len(p.Changes), "key")}},
 			}
 		})
 	})
 }
 
 // describeDeletion names the first keys that p deletes, and counts the others.
-func describeDeletion(p *trees.Plan) string {
+func describeDeletion(p *plans.Plan) string {
 	const named = 10
-	lines := []string{fmt.Sprintf("This deletes %s under %s:", trees.CountOf(len(p.Changes), "key"), term.Printable(p.Have.Prefix))}
+	lines := []string{fmt.Sprintf("This deletes %s under %s:", term.CountOf(len(p.Changes), "key"), term.Printable(p.Have.Prefix))}
 	for _, c := range p.Changes[:min(named, len(p.Changes))] {
 		lines = append(lines, "  "+term.Printable(p.Have.Prefix+c.Key))
 	}

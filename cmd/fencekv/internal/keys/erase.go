@@ -3,14 +3,12 @@ package keys
 import (
 	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -43,8 +41,8 @@ func erase(a *cli.App, cmd *cobra.Command, key string, f *cli.WriteFlags) error 
 	if problem := fsm.KeyProblem(key); problem != "" {
 		return fmt.Errorf("key %q %s", key, problem)
 	}
-	op := client.Call{Method: http.MethodPost, Path: wire.RouteErase + wire.KeyPath(key)}
-	if err := f.Apply(cmd, &op, 0); err != nil {
+	options, err := f.Options(cmd, 0)
+	if err != nil {
 		return err
 	}
 	c, err := a.Caller()
@@ -58,8 +56,10 @@ func erase(a *cli.App, cmd *cobra.Command, key string, f *cli.WriteFlags) error 
 	if err := cli.Confirm(cmd.Context(), a, effect, "Erase for good?"); err != nil {
 		return err
 	}
-	var done wire.Changed
-	err = a.Ask(cmd, op, &done, func() term.Sheet {
+	send := func(ctx context.Context, c *cli.Caller) (*client.Changed, error) {
+		return c.Erase(ctx, key, options...)
+	}
+	err = cli.Ask(cmd.Context(), a, send, func(done *client.Changed) term.Sheet {
 		return term.Sheet{Head: []string{"key", "revision", ""}, Rows: [][]string{{key, term.Number(done.Revision), done.Code}}}
 	})
 	if err != nil {
@@ -91,7 +91,7 @@ func describeErase(ctx context.Context, c *client.Client, key string) (effect st
 			values++
 		}
 	}
-	effect = fmt.Sprintf("This erases %s%s of %s.", term.Mark(len(h.History) == wire.MaxPage, "at least "), trees.CountOf(values, "earlier value"), name)
+	effect = fmt.Sprintf("This erases %s%s of %s.", term.Mark(len(h.History) == wire.MaxPage, "at least "), term.CountOf(values, "earlier value"), name)
 	if !h.Deleted {
 		effect += fmt.Sprintf("\nThe current value (%s) stays. If that is the secret, overwrite or delete the key first.", cli.VersionName(h.Version))
 	}

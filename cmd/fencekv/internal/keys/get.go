@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // read is the output of get -o json. The server sends the same facts in headers, with the value as
@@ -69,14 +70,15 @@ prints exactly the bytes.`,
 			if err != nil {
 				return err
 			}
-			ctx, done := c.Begin(cmd.Context(), cli.KVPathOf(args[0]))
-			entry, err := c.Get(ctx, args[0], options...)
-			if err != nil && !cmd.Flags().Changed("revision") {
-				entry, err = getVersion(ctx, c.Client, args[0], options, err)
-			}
-			done()
+			entry, err := cli.Call(cmd.Context(), c, func(ctx context.Context) (*client.Entry, error) {
+				entry, err := c.Get(ctx, args[0], options...)
+				if err != nil && !cmd.Flags().Changed("revision") && !compat.VersionNames.On() {
+					return getVersion(ctx, c.Client, args[0], options, err)
+				}
+				return entry, err
+			})
 			if err != nil {
-				return cli.AsRefusal(err)
+				return err
 			}
 			return showValue(a, entry)
 		},

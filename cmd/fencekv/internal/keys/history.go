@@ -2,6 +2,7 @@ package keys
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -66,12 +67,10 @@ func showEntry(a *cli.App, cmd *cobra.Command, key string, options []client.Read
 	if err != nil {
 		return err
 	}
-	ctx, done := c.Begin(cmd.Context(), cli.KVPathOf(key))
-	e, err := c.History(ctx, key, options...)
-	done()
+	e, err := cli.Call(cmd.Context(), c, func(ctx context.Context) (*client.History, error) { return c.History(ctx, key, options...) })
 	if err != nil {
 		trees.HintPrefix(cmd.Context(), a, c.Client, key, err)
-		return cli.AsRefusal(err)
+		return err
 	}
 	return a.ShowResult(e, func() term.Sheet { return view(*e) })
 }

@@ -1,9 +1,8 @@
 package keys
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"net/http"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -34,32 +33,20 @@ func ListCommand(a *cli.App) *cobra.Command {
 				}
 				return a.ShowAs(all, func() term.Sheet { return listSheet(all, values) })
 			}
-			query := cli.Consistency(stale)
-			if len(args) == 1 {
-				query.Set("prefix", args[0])
-			}
-			if values {
-				query.Set("values", "true")
-			}
 			c, err := a.Caller()
 			if err != nil {
 				return err
 			}
 			all := wire.List{Keys: []wire.ListedKey{}}
-			var header http.Header
-			err = cli.Pages(limit, func(size int) (string, int, error) {
-				query.Set("limit", strconv.Itoa(size))
-				answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteKV, Query: query, Header: header})
+			err = cli.ListPages(cmd.Context(), c, limit, stale, func(ctx context.Context, options []client.ReadOption) (string, int, error) {
+				if values {
+					options = append(options, client.Values())
+				}
+				page, err := c.List(ctx, append(args, "")[0], options...)
 				if err != nil {
 					return "", 0, err
 				}
-				var page wire.List
-				if err := json.Unmarshal(answered.Body, &page); err != nil {
-					return "", 0, fmt.Errorf("read answer: %w", err)
-				}
 				all.Keys, all.Next, all.Read = append(all.Keys, page.Keys...), page.Next, page.Read
-				query.Set("after", page.Next)
-				header = cli.SameStore(answered)
 				return page.Next, len(page.Keys), nil
 			})
 			if err != nil {

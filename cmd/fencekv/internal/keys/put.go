@@ -2,9 +2,9 @@ package keys
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
@@ -49,28 +50,27 @@ any, put takes the key's lock for the duration of the write, or refuses with
 			if err != nil {
 				return err
 			}
-			op := client.Call{Method: http.MethodPut, Header: http.Header{}, Body: data}
 			if strings.HasPrefix(args[1], "@") && !cmd.Flags().Changed("content-type") {
 				contentType = fileTypes[strings.ToLower(filepath.Ext(args[1]))]
 			}
-			if curl != "" {
-				if op.Body, err = cleanValue(args[0], args[1], data, cmd.Flags().Changed("content-type")); err != nil {
+			if curl != "" && !compat.PutBytes.On() {
+				read := data
+				if data, err = cleanValue(args[0], args[1], read, cmd.Flags().Changed("content-type")); err != nil {
 					return err
 				}
-				if !bytes.Equal(op.Body, data) {
+				if !bytes.Equal(data, read) {
 					curl = "" // the file has other bytes
 				}
 			}
-			if contentType != "" {
-				op.Header.Set("Content-Type", contentType)
-			}
-			if ifAbsent {
-				op.Header.Set(wire.HeaderIfNoneMatch, "*")
-			}
 			if cmd.Flags().Changed("ttl") {
-				return putWithTTL(a, cmd, args[0], op, *ttl, &f)
+				return putWithTTL(a, cmd, args[0], data, contentType, ifAbsent, *ttl, &f)
 			}
-			return a.Write(cmd, args[0], op, curl, &f)
+			return a.Write(cmd, args[0], curl, &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
+				if ifAbsent {
+					options = append(options, client.If(client.Absent()))
+				}
+				return c.Put(ctx, args[0], data, append(options, client.ContentType(contentType))...)
+			})
 		},
 	}
 	f.Define(cmd)

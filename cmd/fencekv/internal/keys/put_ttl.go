@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // defineTTL defines --ttl, after the flags that it excludes.
@@ -22,33 +22,26 @@ func defineTTL(cmd *cobra.Command) *time.Duration {
 	return ttl
 }
 
-// putWithTTL sends put as an acquire of the key whose lease nobody renews. So the token of a
+// putWithTTL writes a key under a new lease that nobody renews. So the token of a
 // surrounding fencekv lock is not sent.
-func putWithTTL(a *cli.App, cmd *cobra.Command, key string, put client.Call, ttl time.Duration, f *cli.WriteFlags) error {
+func putWithTTL(a *cli.App, cmd *cobra.Command, key string, value []byte, contentType string, ifAbsent bool, ttl time.Duration, f *cli.WriteFlags) error {
 	if cmd.Flags().Changed("fence-token") && a.Flags.Token != 0 {
 		return errors.New("--ttl takes a new lease, so it can't be combined with --fence-token")
 	}
 	if ttl < client.MinTTL || ttl > client.MaxTTL {
 		return fmt.Errorf("--ttl %s must be 1s to 24h", ttl)
 	}
-	request := wire.Acquire{
-		Holder: wire.TTLHolder, TTLMs: ttl.Milliseconds(), Replace: true,
-		Key: key, ContentType: put.Header.Get("Content-Type"),
-	}
-	request.SetValue(put.Body)
-	if revision, _ := cmd.Flags().GetUint64("if-revision"); revision != 0 || put.Header.Get(wire.HeaderIfNoneMatch) != "" {
-		request.IfRevision = &revision
-	}
-	op, err := cli.LeaseCall(wire.RouteAcquire, key, request, "")
+	options, err := f.Options(cmd, 0)
 	if err != nil {
 		return err
 	}
-	if err := f.Apply(cmd, &op, 0); err != nil {
-		return err
+	if ifAbsent {
+		options = append(options, client.If(client.AtRevision(0)))
 	}
-	op.Header.Del(wire.HeaderIfMatch) // the body has the condition
-	var g wire.Granted
-	return a.Ask(cmd, op, &g, func() term.Sheet {
+	put := func(ctx context.Context, c *cli.Caller) (*client.Granted, error) {
+		return c.PutWithTTL(ctx, key, value, ttl, append(options, client.ContentType(contentType))...)
+	}
+	return cli.Ask(cmd.Context(), a, put, func(g *client.Granted) term.Sheet {
 		return term.Sheet{
 			Head: []string{"key", "revision", "token", "ttl", "lease ID", ""},
 			Rows: [][]string{{

@@ -1,12 +1,13 @@
 package keys
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func RequestCommand(a *cli.App) *cobra.Command {
@@ -20,17 +21,10 @@ resource of the lock or transaction.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Caller()
-			if err != nil {
-				return err
+			show := func(ctx context.Context, c *cli.Caller) (*client.Fate, error) {
+				return c.RequestFate(ctx, args[0], args[1])
 			}
-			ctx, done := c.Begin(cmd.Context(), wire.RouteRequests+wire.KeyPath(args[0]))
-			fate, err := c.RequestFate(ctx, args[0], args[1])
-			done()
-			if err != nil {
-				return cli.AsRefusal(err)
-			}
-			return showFate(a, fate)
+			return cli.Ask(cmd.Context(), a, show, fateSheet)
 		},
 	}
 	var base uint64
@@ -52,17 +46,10 @@ be "unknown" for a request that is not on record.`,
 			if cmd.Flags().Changed("request-base") {
 				given = &base
 			}
-			c, err := a.Caller()
-			if err != nil {
-				return err
+			seal := func(ctx context.Context, c *cli.Caller) (*client.Fate, error) {
+				return c.Seal(ctx, args[0], args[1], given)
 			}
-			ctx, done := c.Begin(cmd.Context(), wire.RouteSeal+wire.KeyPath(args[0]))
-			fate, err := c.Seal(ctx, args[0], args[1], given)
-			done()
-			if err != nil {
-				return err
-			}
-			return showFate(a, fate)
+			return cli.Ask(cmd.Context(), a, seal, fateSheet)
 		},
 	}
 	seal.Flags().Uint64Var(&base, "request-base", 0, "`revision` of the store that you knew before you first sent the request")
@@ -70,21 +57,19 @@ be "unknown" for a request that is not on record.`,
 	return cmd
 }
 
-func showFate(a *cli.App, f *client.Fate) error {
-	return a.ShowResult(f, func() term.Sheet {
-		return term.Sheet{Rows: [][]string{
-			{"scope", f.Scope},
-			{"request", f.RequestID},
-			{"state", f.State},
-			{"operation", f.Op},
-			{"code", string(f.Code)},
-			{"revision", term.Number(f.Revision)},
-			{"version", term.Number(f.Version)},
-			{"token", term.Number(f.Token)},
-			{"holder", f.Holder},
-			{"author", f.Author},
-			{"key", f.Key},
-			{"remaining", term.Duration(f.RemainingMs)},
-		}}
-	})
+func fateSheet(f *client.Fate) term.Sheet {
+	return term.Sheet{Rows: [][]string{
+		{"scope", f.Scope},
+		{"request", f.RequestID},
+		{"state", f.State},
+		{"operation", f.Op},
+		{"code", string(f.Code)},
+		{"revision", term.Number(f.Revision)},
+		{"version", term.Number(f.Version)},
+		{"token", term.Number(f.Token)},
+		{"holder", f.Holder},
+		{"author", f.Author},
+		{"key", f.Key},
+		{"remaining", term.Duration(f.RemainingMs)},
+	}}
 }

@@ -1,13 +1,12 @@
 package keys
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
@@ -41,14 +40,16 @@ written. To write under several locks, list their tokens in the file.`,
 			if err != nil {
 				return err
 			}
-			op := client.Call{Method: http.MethodPost, Path: wire.RouteTxn, Header: http.Header{}, Body: body}
-			if err := f.Apply(cmd, &op, 0); err != nil {
+			if _, err := f.Options(cmd, 0); err != nil {
 				return err
 			}
-			op.Header.Set("Content-Type", wire.TypeJSON)
-			var done wire.Committed
-			defer func() { a.ShowWarnings(done.Warning) }()
-			return a.Ask(cmd, op, &done, func() term.Sheet {
+			var warning string
+			defer func() { a.ShowWarnings(warning) }()
+			send := func(ctx context.Context, c *cli.Caller) (*wire.Committed, error) {
+				return c.TxnFromFile(ctx, cmd, body, &f)
+			}
+			return cli.Ask(cmd.Context(), a, send, func(done *wire.Committed) term.Sheet {
+				warning = done.Warning
 				return term.Sheet{Rows: [][]string{
 					{"resource", done.Resource},
 					{"revision", term.Number(done.Revision)},

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,26 +61,14 @@ a lock, use fencekv lock, which does both.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op, err := cli.LeaseCall(wire.RouteAcquire, args[0], f.keys.addToRequest(wire.Acquire{
+			request := f.keys.addToRequest(wire.Acquire{
 				Holder: f.holderName(a), TTLMs: f.ttl.Milliseconds(), WaitMs: f.wait.Milliseconds(),
 				Fence: f.fence, IfToken: ifToken, Delegates: f.delegates,
-			}), requestID)
-			if err != nil {
-				return err
-			}
-			op.Wait, op.RetryDuringWait = f.wait, true
-			c, err := a.Caller()
-			if err != nil {
-				return err
-			}
-			done := c.ShowLockWait(cmd.Context(), args[0])
-			answered, err := c.Send(cmd.Context(), op)
-			done()
-			if err != nil {
-				return err
-			}
-			var g wire.Granted
-			return a.Show(answered.Body, &g, func() term.Sheet { return grantedSheet(g) })
+			})
+			return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Granted, error) {
+				defer c.ShowLockWait(cmd.Context(), args[0])() // its reads stay out of the trace and of --curl
+				return c.Acquire(ctx, args[0], request, client.RequestID(requestID))
+			}, grantedSheet)
 		},
 	}
 	f.define(cmd, 0)
@@ -88,7 +77,7 @@ a lock, use fencekv lock, which does both.`,
 	return cmd
 }
 
-func grantedSheet(g wire.Granted) term.Sheet {
+func grantedSheet(g *wire.Granted) term.Sheet {
 	return term.Sheet{Rows: [][]string{
 		{"resource", g.Resource},
 		{"token", term.Number(g.Token)},
@@ -113,12 +102,10 @@ func RenewCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op, err := cli.LeaseCall(wire.RouteRenew, args[0], wire.Renew{LeaseID: args[1], TTLMs: ttl.Milliseconds()}, client.NewRequestID())
-			if err != nil {
-				return err
+			renew := func(ctx context.Context, c *cli.Caller) (*wire.Renewed, error) {
+				return c.Renew(ctx, args[0], args[1], ttl)
 			}
-			var r wire.Renewed
-			return a.Ask(cmd, op, &r, func() term.Sheet {
+			return cli.Ask(cmd.Context(), a, renew, func(r *wire.Renewed) term.Sheet {
 				return term.Sheet{
 					Head: []string{"resource", "token", "holder", "ttl", "remaining"},
 					Rows: [][]string{{r.Resource, term.Number(r.Token), r.Holder, term.Duration(r.TTLMs), term.Duration(r.RemainingMs)}},
@@ -140,11 +127,10 @@ can't release a lock that somebody else holds by now.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op, err := cli.LeaseCall(wire.RouteRelease, args[0], wire.Release{LeaseID: args[1]}, client.NewRequestID())
-			if err != nil {
-				return err
+			release := func(ctx context.Context, c *cli.Caller) (*wire.Changed, error) {
+				return c.Release(ctx, args[0], args[1])
 			}
-			return a.AskChange(cmd, op)
+			return cli.Ask(cmd.Context(), a, release, cli.ChangedSheet)
 		},
 	}
 }

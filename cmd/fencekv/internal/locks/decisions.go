@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -52,9 +51,9 @@ appear as they happen.`,
 				f.from = max(f.from, 1)
 			}
 			if f.follow {
-				return followDecisions(cmd.Context(), a, f.query())
+				return followDecisions(cmd.Context(), a, f.filter(), f.limit)
 			}
-			return listDecisions(cmd.Context(), a, f.query())
+			return listDecisions(cmd.Context(), a, f.filter(), f.limit)
 		},
 	}
 	flags := cmd.Flags()
@@ -83,40 +82,38 @@ appear as they happen.`,
 	return cmd
 }
 
-func (f decisionFlags) query() url.Values {
+func (f decisionFlags) filter() client.DecisionFilter {
+	filter := client.DecisionFilter{Resource: f.resource, Codes: f.codes, Refused: f.refused, Since: f.since, Before: f.before}
 	if f.late {
-		f.codes = []string{string(wire.CodeStaleOwner), string(wire.CodeTokenRetired)}
-	}
-	query := url.Values{"limit": {strconv.Itoa(f.limit)}}
-	for name, value := range map[string]string{
-		"resource": f.resource, "code": strings.Join(f.codes, ","), "before": term.Number(f.before),
-		"outcome": term.Mark(f.refused, string(wire.Refused)), "since": term.Mark(f.since != 0, f.since.String()),
-	} {
-		if value != "" {
-			query.Set(name, value)
-		}
+		filter.Codes = []string{string(wire.CodeStaleOwner), string(wire.CodeTokenRetired)}
 	}
 	if f.from != 0 {
-		query.Set("order", "asc")
-		query.Set("after", wire.FormatNumber(f.from-1))
+		filter.OldestFirst, filter.After = true, new(f.from-1)
 	}
-	return query
+	return filter
 }
 
-func listDecisions(ctx context.Context, a *cli.App, query url.Values) error {
+func readDecisions(ctx context.Context, c *cli.Caller, filter client.DecisionFilter, limit int) (*wire.Decisions, error) {
+	return cli.Call(ctx, c, func(ctx context.Context) (*wire.Decisions, error) {
+		return c.Decisions(ctx, filter, client.Limit(limit))
+	})
+}
+
+func listDecisions(ctx context.Context, a *cli.App, filter client.DecisionFilter, limit int) error {
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
-	page, err := cli.Fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+	page, err := readDecisions(ctx, c, filter, limit)
+	if err != nil {
+		return err
+	}
 	if a.Flags.Output != cli.AsJSON {
 		nameLateHolders(ctx, c, page.Decisions)
 	}
 	switch screen := a.ScreenOf(a.Stdout); {
-	case err != nil:
-		return err
 	case a.Flags.Output == cli.AsJSON || !screen.IsTerminal():
-		err = a.ShowAs(page, func() term.Sheet { return decisionsSheet(page) })
+		err = a.ShowAs(page, func() term.Sheet { return decisionsSheet(*page) })
 	case len(page.Decisions) == 0:
 		fmt.Fprintln(a.Stderr, "No such decision is on record.")
 	default:
@@ -126,7 +123,7 @@ func listDecisions(ctx context.Context, a *cli.App, query url.Values) error {
 	}
 	switch {
 	case page.Next == 0 || a.Flags.Output == cli.AsJSON:
-	case query.Has("order"):
+	case filter.OldestFirst:
 		fmt.Fprintf(a.Stderr, "To see newer ones, use --from %d or raise --limit.\n", page.Next+1)
 	default:
 		fmt.Fprintf(a.Stderr, "To see older ones, add --before %d or raise --limit.\n", page.Next)

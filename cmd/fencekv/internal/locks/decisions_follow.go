@@ -5,11 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,33 +14,33 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 const decisionPollInterval = 500 * time.Millisecond
 
 // followDecisions prints the newest page, and then every new decision until ctx ends. All nodes number
 // the decisions alike, so any of them can continue where another one stopped.
-func followDecisions(ctx context.Context, a *cli.App, query url.Values) error {
+func followDecisions(ctx context.Context, a *cli.App, filter client.DecisionFilter, limit int) error {
 	c, err := clusterCaller(ctx, a)
 	if err != nil {
 		return err
 	}
 	r := &decisionReader{Caller: c}
-	page, err := r.page(ctx, query)
+	page, err := r.page(ctx, filter, limit)
 	if err != nil {
 		return err
 	}
 	if page.Next != 0 {
 		fmt.Fprintln(a.Stderr, "Older decisions are left out. To see them, raise --limit.")
 	}
-	query.Del("since") // it would hide what happens during a long outage
-	query.Set("limit", strconv.Itoa(wire.MaxPage))
+	filter.Since = 0 // it would hide what happens during a long outage
 	for err == nil {
 		if a.Flags.Output != cli.AsJSON {
 			nameLateHolders(ctx, c, page.Decisions)
 		}
 		if err = printFollowed(a, page); err == nil {
-			page, err = awaitDecisions(ctx, a, r, query, page.Newest)
+			page, err = awaitDecisions(ctx, a, r, filter, page.Newest)
 		}
 	}
 	if ctx.Err() != nil {
@@ -59,7 +56,7 @@ func clusterCaller(ctx context.Context, a *cli.App) (*cli.Caller, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, err := cli.Fetch[wire.Status](ctx, c, wire.RouteStatus, nil)
+	status, err := c.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -80,19 +77,19 @@ func clusterCaller(ctx context.Context, a *cli.App) (*cli.Caller, error) {
 func isHTTPS(endpoint string) bool { return strings.HasPrefix(endpoint, "https://") }
 
 // awaitDecisions polls until the cluster answers. It gives up only if the caller is refused.
-func awaitDecisions(ctx context.Context, a *cli.App, r *decisionReader, query url.Values, after uint64) (wire.Decisions, error) {
+func awaitDecisions(ctx context.Context, a *cli.App, r *decisionReader, filter client.DecisionFilter, after uint64) (*wire.Decisions, error) {
 	for away := false; ; {
 		select {
 		case <-ctx.Done():
-			return wire.Decisions{}, ctx.Err()
+			return nil, ctx.Err()
 		case <-time.After(decisionPollInterval):
 		}
-		page, err := decisionsAfter(ctx, r, query, after)
+		page, err := decisionsAfter(ctx, r, filter, after)
 		problem, refused := errors.AsType[*wire.Problem](err)
 		switch {
 		case err == nil && page.Newest < after, refused && problem.Code == wire.CodeCompacted:
 			fmt.Fprintln(a.Stderr, "fencekv: the cluster was replaced, so decisions may be missing here")
-			r.store, after = nil, 0
+			r.store, after = "", 0
 		case err == nil:
 			fmt.Fprint(a.Stderr, term.Mark(away, "fencekv: the cluster answers again\n"))
 			return page, nil
@@ -106,15 +103,15 @@ func awaitDecisions(ctx context.Context, a *cli.App, r *decisionReader, query ur
 }
 
 // decisionsAfter returns all pages after a line as one.
-func decisionsAfter(ctx context.Context, r *decisionReader, query url.Values, after uint64) (wire.Decisions, error) {
-	query = maps.Clone(query)
-	query.Set("after", wire.FormatNumber(after))
-	all, err := r.page(ctx, query)
+func decisionsAfter(ctx context.Context, r *decisionReader, filter client.DecisionFilter, after uint64) (*wire.Decisions, error) {
+	filter.After = &after
+	all, err := r.page(ctx, filter, wire.MaxPage)
 	for err == nil && all.Next != 0 {
-		query.Set("before", wire.FormatNumber(all.Next))
-		var page wire.Decisions
-		page, err = r.page(ctx, query)
-		all.Decisions, all.Next, all.Missed = append(all.Decisions, page.Decisions...), page.Next, all.Missed+page.Missed
+		filter.Before = all.Next
+		var page *wire.Decisions
+		if page, err = r.page(ctx, filter, wire.MaxPage); err == nil {
+			all.Decisions, all.Next, all.Missed = append(all.Decisions, page.Decisions...), page.Next, all.Missed+page.Missed
+		}
 	}
 	return all, err
 }
@@ -122,22 +119,20 @@ func decisionsAfter(ctx context.Context, r *decisionReader, query url.Values, af
 // decisionReader reads pages from one store, because each store numbers its decisions differently.
 type decisionReader struct {
 	*cli.Caller
-	store http.Header // see sameStore; nil for any store
+	store string // its ID; empty for any store
 }
 
-func (r *decisionReader) page(ctx context.Context, query url.Values) (page wire.Decisions, err error) {
-	answered, err := r.Send(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteDecisions, Query: query, Header: r.store})
-	if err != nil {
-		return page, err
+func (r *decisionReader) page(ctx context.Context, filter client.DecisionFilter, limit int) (*wire.Decisions, error) {
+	ctx, trace := calltrace.Start(ctx)
+	trace.Store = r.store
+	page, err := readDecisions(ctx, r.Caller, filter, limit)
+	if err == nil {
+		r.store = trace.Header.Get(wire.HeaderStore)
 	}
-	if err := json.Unmarshal(answered.Body, &page); err != nil {
-		return page, fmt.Errorf("read answer: %w", err)
-	}
-	r.store = cli.SameStore(answered)
-	return page, nil
+	return page, err
 }
 
-func printFollowed(a *cli.App, page wire.Decisions) (err error) {
+func printFollowed(a *cli.App, page *wire.Decisions) (err error) {
 	if page.Missed > 0 {
 		fmt.Fprintln(a.Stderr, "fencekv: decisions may be missing here: the store dropped some, or was restored")
 	}

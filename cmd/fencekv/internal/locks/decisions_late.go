@@ -3,12 +3,10 @@ package locks
 import (
 	"cmp"
 	"context"
-	"net/url"
-	"strconv"
 	"strings"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -24,8 +22,7 @@ func nameLateHolders(ctx context.Context, c *cli.Caller, decisions []wire.Decisi
 		}
 	}
 	for len(unnamed) > 0 && before != 0 {
-		query := url.Values{"code": {"granted"}, "before": {term.Number(before)}, "limit": {strconv.Itoa(wire.MaxPage)}}
-		page, err := cli.Fetch[wire.Decisions](ctx, c, wire.RouteDecisions, query)
+		page, err := readDecisions(ctx, c, client.DecisionFilter{Codes: []string{"granted"}, Before: before}, wire.MaxPage)
 		if err != nil {
 			return // the refusals are still worth showing
 		}

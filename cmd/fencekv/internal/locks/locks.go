@@ -1,11 +1,8 @@
 package locks
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -20,9 +17,9 @@ func LocksCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "locks", Short: "List, inspect and revoke locks", Args: cobra.NoArgs}
 	cmd.AddCommand(
 		locksListCommand(a), locksShowCommand(a),
-		locksChangeCommand(a, "revoke", wire.RouteRevoke, "Free a lock and shut its holder out at once"),
+		locksChangeCommand(a, "revoke", "Free a lock and shut its holder out at once", revokeLock),
 		locksTouchCommand(a), locksReportCommand(a),
-		locksChangeCommand(a, "require", wire.RouteRequire, "Refuse writes without a token before the first lock"),
+		locksChangeCommand(a, "require", "Refuse writes without a token before the first lock", requireToken),
 	)
 	return cmd
 }
@@ -37,29 +34,17 @@ func locksListCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			query := cli.Consistency(stale)
-			if len(args) == 1 {
-				query.Set("prefix", args[0])
-			}
 			c, err := a.Caller()
 			if err != nil {
 				return err
 			}
 			all := wire.Locks{Locks: []wire.Lock{}}
-			var header http.Header
-			err = cli.Pages(limit, func(size int) (string, int, error) {
-				query.Set("limit", strconv.Itoa(size))
-				answered, err := c.Send(cmd.Context(), client.Call{Method: http.MethodGet, Path: wire.RouteLocks, Query: query, Header: header})
+			err = cli.ListPages(cmd.Context(), c, limit, stale, func(ctx context.Context, options []client.ReadOption) (string, int, error) {
+				page, err := c.Locks(ctx, append(args, "")[0], options...)
 				if err != nil {
 					return "", 0, err
 				}
-				var page wire.Locks
-				if err := json.Unmarshal(answered.Body, &page); err != nil {
-					return "", 0, fmt.Errorf("read answer: %w", err)
-				}
 				all.Locks, all.Next, all.Read = append(all.Locks, page.Locks...), page.Next, page.Read
-				query.Set("after", page.Next)
-				header = cli.SameStore(answered)
 				return page.Next, len(page.Locks), nil
 			})
 			if err != nil {
@@ -96,16 +81,16 @@ func locksShowCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := client.Call{Method: http.MethodGet, Path: wire.RouteLocks + "/" + wire.KeyPath(args[0]), Query: cli.Consistency(stale)}
-			var d wire.LockDetail
-			return a.Ask(cmd, op, &d, func() term.Sheet { return lockSheet(d) })
+			return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.LockDetail, error) {
+				return c.LockDetail(ctx, args[0], cli.ReadOptions(stale)...)
+			}, lockSheet)
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")
 	return cmd
 }
 
-func lockSheet(d wire.LockDetail) term.Sheet {
+func lockSheet(d *wire.LockDetail) term.Sheet {
 	held := "no"
 	if d.Held {
 		held = fmt.Sprintf("by %s, %s left of %s", d.Holder, term.Duration(d.RemainingMs), term.Duration(d.TTLMs))
@@ -160,7 +145,9 @@ write.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askFenced(a, cmd, http.MethodPost, wire.RouteTouch+wire.KeyPath(args[0]), new(wire.Changed))
+			return askFenced(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*client.Changed, error) {
+				return c.Touch(ctx, args[0], client.Fence(a.Flags.Token))
+			})
 		},
 	}
 	return cmd
@@ -176,25 +163,29 @@ NAME. fencekv locks show NAME lists what each store has reported.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := wire.RoutePoints + wire.KeyPath(args[0]) + "/" + url.PathEscape(args[1])
-			return askFenced(a, cmd, http.MethodPut, path, new(wire.Written))
+			return askFenced(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*client.Written, error) {
+				return c.ReportPoint(ctx, args[0], args[1], client.Fence(a.Flags.Token))
+			})
 		},
 	}
 }
 
 // askFenced sends a request that needs a token.
-func askFenced(a *cli.App, cmd *cobra.Command, method, path string, into any) error {
+func askFenced[T any](ctx context.Context, a *cli.App, call func(context.Context, *cli.Caller) (T, error)) error {
 	if a.Flags.Token == 0 {
 		return fmt.Errorf("give the token with --fence-token or %s", cli.EnvFenceToken)
 	}
-	op := client.Call{
-		Method: method, Path: path, WithRequestID: true,
-		Header: http.Header{wire.HeaderToken: {wire.FormatNumber(a.Flags.Token)}},
-	}
-	return a.Ask(cmd, op, into, func() term.Sheet { return term.Sheet{Rows: [][]string{{"enforced", term.Number(a.Flags.Token)}}} })
+	return cli.Ask(ctx, a, call, func(T) term.Sheet { return term.Sheet{Rows: [][]string{{"enforced", term.Number(a.Flags.Token)}}} })
 }
 
-func locksChangeCommand(a *cli.App, verb, route, short string) *cobra.Command {
+func requireToken(ctx context.Context, a *cli.App, name string, options ...client.WriteOption) error {
+	require := func(ctx context.Context, c *cli.Caller) (*client.Changed, error) {
+		return c.Require(ctx, name, options...)
+	}
+	return cli.Ask(ctx, a, require, cli.ChangedSheet)
+}
+
+func locksChangeCommand(a *cli.App, verb, short string, change func(context.Context, *cli.App, string, ...client.WriteOption) error) *cobra.Command {
 	var reason, requestID string
 	cmd := &cobra.Command{
 		Use:               verb + " NAME",
@@ -203,15 +194,7 @@ func locksChangeCommand(a *cli.App, verb, route, short string) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := client.Call{Method: http.MethodPost, Path: route + wire.KeyPath(args[0]), Header: http.Header{}, WithRequestID: true}
-			if reason != "" {
-				op.Header.Set(wire.HeaderReason, reason)
-			}
-			op.RequestID = requestID
-			if route == wire.RouteRevoke {
-				return revokeLock(cmd, a, args[0], op)
-			}
-			return a.AskChange(cmd, op)
+			return change(cmd.Context(), a, args[0], client.Reason(reason), client.RequestID(requestID))
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`text` kept with the decision")

@@ -1,10 +1,8 @@
 package locks
 
 import (
+	"context"
 	"fmt"
-	"net/url"
-
-	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -12,15 +10,14 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// revokeLock shows who holds a lock, asks, and sends op. The lock may change hands while the user
-// thinks, so op names the token that the user has seen.
-func revokeLock(cmd *cobra.Command, a *cli.App, name string, op client.Call) error {
+// revokeLock shows who holds a lock, asks, and revokes it. The lock may change hands while the user
+// thinks, so the request names the token that the user has seen.
+func revokeLock(ctx context.Context, a *cli.App, name string, options ...client.WriteOption) error {
 	c, err := a.Caller()
 	if err != nil {
 		return err
 	}
-	ctx, path := cmd.Context(), wire.RouteLocks+"/"+wire.KeyPath(name)
-	seen, err := cli.Fetch[wire.LockDetail](ctx, c, path, nil)
+	seen, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.LockDetail, error) { return c.LockDetail(ctx, name) })
 	visible := err == nil
 	effect := fmt.Sprintf("This shuts out whoever holds %s.", name)
 	if code := client.CodeOf(err); visible {
@@ -31,13 +28,17 @@ func revokeLock(cmd *cobra.Command, a *cli.App, name string, op client.Call) err
 	if err := cli.Confirm(ctx, a, effect, "Revoke it?"); err != nil {
 		return err
 	}
+	var issued *uint64
 	if visible && !a.Flags.Yes {
-		op.Query = url.Values{"token": {wire.FormatNumber(seen.Issued)}}
+		issued = &seen.Issued
 	}
-	return a.AskChange(cmd, op)
+	revoke := func(ctx context.Context, c *cli.Caller) (*client.Changed, error) {
+		return c.RevokeIf(ctx, name, issued, options...)
+	}
+	return cli.Ask(ctx, a, revoke, cli.ChangedSheet)
 }
 
-func revokeEffect(d wire.LockDetail) string {
+func revokeEffect(d *wire.LockDetail) string {
 	if !d.Held {
 		return fmt.Sprintf("Nobody holds %s.\nAll tokens issued for it so far will be refused.", d.Resource)
 	}

@@ -2,18 +2,15 @@
 package policy
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -118,12 +115,12 @@ func send(cmd *cobra.Command, a *cli.App, prefix string, request *cli.WriteFlags
 	if err != nil {
 		return err
 	}
-	list, err := cli.Fetch[wire.Policies](cmd.Context(), c, wire.RoutePolicies, url.Values{"prefix": {prefix}})
+	policies, err := cli.Call(cmd.Context(), c, func(ctx context.Context) ([]wire.Policy, error) { return c.Policies(ctx, prefix) })
 	if err != nil {
 		return err
 	}
 	var now wire.Policy
-	for _, p := range list.Policies {
+	for _, p := range policies {
 		if p.Prefix == prefix {
 			now = p
 		}
@@ -136,17 +133,14 @@ func send(cmd *cobra.Command, a *cli.App, prefix string, request *cli.WriteFlags
 			return err
 		}
 	}
-	op := client.Call{
-		Method: http.MethodPut, Path: wire.RoutePolicies + "/" + wire.KeyPath(prefix), Header: http.Header{"Content-Type": {wire.TypeJSON}},
-	}
-	if op.Body, err = json.Marshal(change); err != nil {
+	options, err := request.Options(cmd, 0)
+	if err != nil {
 		return err
 	}
-	if err := request.Apply(cmd, &op, 0); err != nil {
-		return err
+	set := func(ctx context.Context, c *cli.Caller) (*wire.Changed, error) {
+		return c.SetPolicy(ctx, prefix, change, options...)
 	}
-	var done wire.Changed
-	return a.Ask(cmd, op, &done, func() term.Sheet {
+	return cli.Ask(cmd.Context(), a, set, func(done *wire.Changed) term.Sheet {
 		return term.Sheet{Head: []string{"prefix", "revision"}, Rows: [][]string{{done.Resource, term.Number(done.Revision)}}}
 	})
 }
@@ -160,13 +154,9 @@ func listCommand(a *cli.App) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			query := cli.Consistency(stale)
-			if len(args) == 1 {
-				query.Set("prefix", args[0])
-			}
-			var list wire.Policies
-			op := client.Call{Method: http.MethodGet, Path: wire.RoutePolicies, Query: query}
-			return a.Ask(cmd, op, &list, func() term.Sheet { return policySheet(list.Policies) })
+			return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) ([]wire.Policy, error) {
+				return c.Policies(ctx, append(args, "")[0], cli.ReadOptions(stale)...)
+			}, policySheet)
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "read what one node has, without asking the others")

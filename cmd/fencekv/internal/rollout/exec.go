@@ -15,14 +15,14 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 // execConfig has the flags of `fencekv exec`.
 type execConfig struct {
-	trees.ConsumerFlags
+	follow.ConsumerFlags
 	argv           []string
 	keys           []string // globs of the keys that the command gets; all if there are none
 	exclude        []string // globs of keys that it doesn't get
@@ -45,8 +45,8 @@ func ExecCommand(a *cli.App) *cobra.Command {
 		Use:   "exec --prefix PREFIX/ [--watch] -- COMMAND [ARG...]",
 		Short: "Run a command with the keys under a prefix in its environment",
 		Long: `Run a command with the keys under a prefix in its environment. With the prefix
-app/, the key app/db/host becomes DB_HOST, and also db__host as in a .env file.
-All values are of one revision. A null is empty.
+app/, the key app/db/host becomes DB_HOST, and also db__host as in a .env file
+unless that is set already. All values are of one revision. A null is empty.
 
 fencekv replaces itself with the command, which keeps its process ID. With
 --watch, fencekv keeps running and restarts the command when the values have

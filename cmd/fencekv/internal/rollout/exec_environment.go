@@ -11,7 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
@@ -65,8 +65,9 @@ func childEnvironment(a *cli.App) []string {
 }
 
 // environment returns the environment of the command: the variables of the caller, and the chosen
-// keys of a tree. It returns these keys, too. If both set a variable, the key counts. If the command
-// could not start with it, or must not, environment returns an error that names the key.
+// keys of a tree. It returns these keys, too. If both set a variable, the key counts, unless that
+// is its second name. If the command could not start with it, or must not, environment returns an
+// error that names the key.
 func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 	set, keys, err := x.cfg.variables(t)
 	if err != nil {
@@ -86,6 +87,7 @@ func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 		}
 	}
 	inherited, accepted := env, maxArguments()
+	x.keepInherited(inherited, set)
 	env = withVariables(inherited, set)
 	if argumentBytes(x.path, x.cfg.argv, env) > accepted {
 		// The command may still fit with one name for each key.
@@ -101,6 +103,19 @@ func (x *executor) environment(t *client.Tree) (env, keys []string, err error) {
 			x.cfg.Prefix, needed, accepted, longest)
 	}
 	return env, keys, nil
+}
+
+// keepInherited removes the second names that the caller's environment has, too.
+func (x *executor) keepInherited(inherited []string, set map[string]variable) {
+	for _, pair := range inherited {
+		name, value, _ := strings.Cut(pair, "=")
+		if v := set[name]; v.second {
+			delete(set, name)
+			if v.value != value {
+				cli.Notef(x.app, "fencekv: %s is set already, so %s gets only its name in capitals. Unset it to give the key both names\n", name, v.key)
+			}
+		}
+	}
 }
 
 // variable is what a key gives to the command under one name.
@@ -124,13 +139,13 @@ func (c *execConfig) variables(t *client.Tree) (set map[string]variable, keys []
 	set = map[string]variable{}
 	all := slices.Sorted(maps.Keys(t.Keys))
 	for _, prefix := range c.Prefix {
-		keyOf, err := nameVariables(c.chosen(all, prefix), prefix)
+		named, err := nameVariables(c.chosen(all, prefix), prefix)
 		if err != nil {
 			return nil, nil, err
 		}
-		for name, key := range keyOf {
-			capital := capitalName(strings.TrimPrefix(key, prefix))
-			set[name] = variable{key, trees.ValueOf(t.Keys[key]).Text(), name != capital && keyOf[capital] == key}
+		for name, v := range named {
+			v.value = programText(follow.ValueOf(t.Keys[v.key]))
+			set[name] = v
 		}
 	}
 	if len(set) == 0 && len(all) > 0 && !c.AllowEmpty {

@@ -5,10 +5,13 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // A key arrives under up to two names. Its capital name is what most programs expect: db/host is
-// DB_HOST. Its exact name is the one that it has in a .env file: db__host.
+// DB_HOST. Its exact name is the one that it has in a .env file: db__host. That is only a
+// second name, which gives way to any variable that exists.
 
 var validVariable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
@@ -48,32 +51,47 @@ func isLetterOrDigit(r rune) bool {
 	return r >= 'A' && r <= 'Z' || r >= 'a' && r <= 'z' || r >= '0' && r <= '9'
 }
 
-// nameVariables returns the key of each variable. The keys are all under prefix, and in order.
-func nameVariables(keys []string, prefix string) (map[string]string, error) {
-	exact, keyOf := map[string]bool{}, map[string]string{}
-	for _, key := range keys {
-		exact[exactName(strings.TrimPrefix(key, prefix))] = true
-	}
+// nameVariables returns the variables of keys by name, without their values. The keys are all under
+// prefix, and in order.
+func nameVariables(keys []string, prefix string) (map[string]variable, error) {
+	sharing, exact := map[string]int{}, map[string]bool{}
 	for _, key := range keys {
 		short := strings.TrimPrefix(key, prefix)
-		if !hasUsableName(short) {
-			return nil, fmt.Errorf("%s can't be a variable: its name would be %s, because only ASCII letters and digits stay; rename the key, or leave it out with --exclude", key, capitalName(short))
+		sharing[capitalName(short)]++
+		exact[exactName(short)] = true
+	}
+	set, onlyCapitals := map[string]variable{}, compat.CapitalNames.On()
+	for _, key := range keys {
+		short := strings.TrimPrefix(key, prefix)
+		name, own := capitalName(short), exactName(short)
+		switch {
+		case onlyCapitals:
+		case !hasUsableName(short):
+			return nil, fmt.Errorf("%s can't be a variable: its name would be %s, because only ASCII letters and digits stay; rename the key, or leave it out with --exclude", key, name)
+		case sharing[name] > 1 && exact[name] && own != "" && (own == short || own == strings.ToUpper(own)):
+			// http_proxy and HTTP_PROXY are two variables, and so are A__B and A_B. But whoever writes
+			// db/host beside DB_HOST means the same one twice.
+			name = own
 		}
-		own := exactName(short)
-		names := []string{own, capitalName(short)}
-		// http_proxy and HTTP_PROXY are two variables, and so are A__B and A_B. But whoever writes
-		// db/host beside DB_HOST means the same one twice.
-		if own != "" && exact[names[1]] && (own == short || own == strings.ToUpper(own)) {
-			names = names[:1]
+		if other, taken := set[name]; taken {
+			return nil, fmt.Errorf("%s and %s would both be the variable %s", other.key, key, name)
 		}
-		for _, name := range names {
-			if other, taken := keyOf[name]; taken && other != key {
-				return nil, fmt.Errorf("%s and %s would both be the variable %s", other, key, name)
-			}
-			if name != "" {
-				keyOf[name] = key
-			}
+		set[name] = variable{key: key}
+	}
+	if !onlyCapitals {
+		addSecondNames(set, keys, prefix)
+	}
+	return set, nil
+}
+
+// addSecondNames adds the exact names that are still free. Of db/host and db__host, the key that is
+// spelled like the name gets it.
+func addSecondNames(set map[string]variable, keys []string, prefix string) {
+	for _, key := range keys {
+		short := strings.TrimPrefix(key, prefix)
+		name := exactName(short)
+		if other, taken := set[name]; name != "" && (!taken || other.second && name == short) {
+			set[name] = variable{key: key, second: true}
 		}
 	}
-	return keyOf, nil
 }

@@ -14,9 +14,9 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 // rollout runs the command of `fencekv exec --watch` and restarts it when its values change. New
@@ -26,10 +26,7 @@ type rollout struct {
 	*executor
 	*proc.Work // the command
 	signals    *proc.Signals
-	changes    <-chan *client.Tree
-	order      *trees.Order
-	settle     *trees.Settling
-	turns      *turns
+	*consumer
 	standing
 
 	newest  *configuration // what the store has; the running one if the command can't use that
@@ -61,10 +58,7 @@ func (c *configuration) same(other *configuration) bool {
 
 // rollOut runs the command until it ends. The exit code is valid even with an error.
 func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
-	r := &rollout{
-		executor: x, quit: time.NewTimer(0),
-		settle: trees.NewSettling(x.cfg.Quiescence), turns: newTurns(x.app, c, x.cfg.Prefix, filepath.Base(x.path), x.cfg.MaxParallel),
-	}
+	r := &rollout{executor: x, quit: time.NewTimer(0)}
 	r.quit.Stop()
 	r.reporter = x.cfg.NewReporter(x.app, c, filepath.Base(x.path))
 	defer r.reporter.Close()
@@ -81,13 +75,13 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 	if ctx.Err() != nil {
 		return proc.ExitFailed, errInterrupted
 	}
-	defer r.turns.close()
-	defer func() { r.health.stop() }()
 	// Keep watching after a signal, because the command may continue.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	r.consumer = newConsumer(ctx, x.app, c, &x.cfg.ConsumerFlags, r.newest.tree, filepath.Base(x.path), x.cfg.MaxParallel)
+	defer r.turns.close()
+	defer func() { r.health.stop() }()
 	defer cancel()
-	r.changes, r.order = x.cfg.Follow(ctx, x.app, c, r.newest.tree), x.cfg.NewTreeOrder(r.newest.tree)
-	code, err := r.supervise()
+	code, err := r.supervise(ctx)
 	r.reportEnd(code, err)
 	return code, err
 }
@@ -108,7 +102,7 @@ func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
 	if r.cfg.Cache == "" || ctx.Err() != nil {
 		return err
 	}
-	saved, at, failed := trees.LoadCache(r.cfg.Cache, r.cfg.Prefix)
+	saved, at, failed := follow.LoadCache(r.cfg.Cache, r.cfg.Prefix)
 	if failed == nil {
 		r.worked, failed = r.configure(saved)
 	}
@@ -136,84 +130,87 @@ func (r *rollout) configure(t *client.Tree) (*configuration, error) {
 }
 
 // supervise starts the command and rolls out changes until it ends.
-func (r *rollout) supervise() (int, error) {
+func (r *rollout) supervise(ctx context.Context) (int, error) {
 	err := r.try(r.newest)
-	for err == nil {
-		switch {
-		case r.Over() && (r.ending || r.quitting || !r.onTrial() || r.worked == nil),
-			r.Over() && r.ExitCode() == 0 && !r.changed: // a job that has done its work
-			r.finish()
-			return r.ExitCode(), nil
-		// The command does not work with the values on trial.
-		case r.Over():
-			err = r.goBack(fmt.Errorf("it ended with exit code %d", r.ExitCode()))
-			continue
-		case r.failure != nil && !r.ending && !r.quitting:
-			err = r.goBack(r.failure)
-			continue
-		case r.ending || r.quitting || r.settle.Pending():
-			// Nothing may change now.
-		case r.newest.same(r.running):
-			// There is nothing to do, except to wait for the end of a trial.
-			if !r.onTrial() {
-				r.refused = ""
-				r.turns.giveBack()
-			}
-		case r.newest.id == r.refused:
-			// Keep the turn, so that no other instance tries these values.
-		case r.cfg.signal != 0:
-			r.notify(r.newest)
-		case r.missing():
-			r.turns.giveBack()
-			r.settle.Again()
-		case !r.turns.mine():
-			r.turns.request()
-		default:
-			r.changed = true
-			err = r.try(r.newest)
-			continue
-		}
-		r.report()
-		r.wait()
+	if err != nil {
+		err = r.revert(ctx, err)
 	}
-	return proc.CannotRun(err), err
+	if err == nil {
+		err = r.keepUpToDate(ctx, r)
+	}
+	if err != nil {
+		return proc.CannotRun(err), err
+	}
+	r.finish()
+	return r.ExitCode(), nil
 }
 
-// wait waits for the next event.
-func (r *rollout) wait() {
-	select {
-	case <-r.Ended:
-	case s := <-r.signals.C:
-		r.forward(s)
-	case <-r.quit.C:
-		r.quitting = false
-	case <-r.signaled:
-		r.signaled = nil
-	case t := <-r.changes:
-		if r.order.IsReplaced(t) {
-			r.refused = "" // it names revisions of the old store
+func (r *rollout) prepare(context.Context) step {
+	switch {
+	case r.Over() && (r.ending || r.quitting || !r.onTrial() || r.worked == nil),
+		r.Over() && r.ExitCode() == 0 && !r.changed: // a job that has done its work
+		return step{over: true}
+	// The command does not work with the values on trial.
+	case r.Over():
+		return step{failure: fmt.Errorf("it ended with exit code %d", r.ExitCode())}
+	case r.failure != nil && !r.ending && !r.quitting:
+		return step{failure: r.failure}
+	case r.ending || r.quitting || r.settle.Pending():
+		// Nothing may change now.
+	case r.newest.same(r.running):
+		// There is nothing to do, except to wait for the end of a trial.
+		if !r.onTrial() {
+			r.refused = ""
+			r.turns.giveBack()
 		}
-		if r.order.AcceptFollowed(t) {
-			r.learn(t)
-		}
-	case <-r.settle.Timer.C:
-		r.settle.Done()
-	case turn := <-r.turns.granted:
-		r.turns.lease = turn.lease
-		if r.order.Accept(turn.tree) {
-			r.learn(turn.tree)
-		}
-		if r.newest.id == turn.refused && r.refused != turn.refused {
-			r.refused, r.reason = turn.refused, errRefusedElsewhere
-			cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another instance did not work with those of revision %d\n", r.newest.tree.Revision)
-		}
-	case r.failure = <-r.health.result:
-		r.health.stop()
-		if r.failure == nil && !r.Over() {
-			r.worked = r.running
-			r.cfg.Keep(r.app, r.worked.tree)
-			r.turns.giveBack() // even if there are newer values, so that everybody gets a turn
-		}
+	case r.newest.id == r.refused:
+		// Keep the turn, so that no other instance tries these values.
+	case r.cfg.signal == 0 && r.missing():
+		r.turns.giveBack()
+		r.settle.Again()
+	default:
+		return step{change: true, inTurn: r.cfg.signal == 0}
+	}
+	return step{}
+}
+
+func (r *rollout) apply(context.Context) error {
+	if r.cfg.signal != 0 {
+		r.notify(r.newest)
+		return nil
+	}
+	r.changed = true
+	return r.try(r.newest)
+}
+
+func (r *rollout) idle() []event {
+	r.report()
+	return []event{
+		on(r.Ended, func(struct{}) {}),
+		on(r.signals.C, r.forward),
+		on(r.quit.C, func(time.Time) { r.quitting = false }),
+		on(r.signaled, func(time.Time) { r.signaled = nil }),
+		on(r.health.result, r.endTrial),
+	}
+}
+
+func (r *rollout) beginTurn(t *turn) {
+	if t.tree != nil {
+		r.learn(t.tree, false)
+	}
+	if r.newest.id == t.refused && r.refused != t.refused {
+		r.refused, r.reason = t.refused, errRefusedElsewhere
+		cli.Notef(r.app, "fencekv: the command keeps the values it has, because that of another instance did not work with those of revision %d\n", r.newest.tree.Revision)
+	}
+}
+
+// endTrial takes the result of the health check.
+func (r *rollout) endTrial(failure error) {
+	r.health.stop()
+	if r.failure = failure; failure == nil && !r.Over() {
+		r.worked = r.running
+		r.cfg.Keep(r.app, r.worked.tree)
+		r.turns.giveBack() // even if there are newer values, so that everybody gets a turn
 	}
 }
 
@@ -221,7 +218,10 @@ func (r *rollout) wait() {
 func (r *rollout) onTrial() bool { return !r.running.same(r.worked) }
 
 // learn makes t the newest values. If the command can't use them, it keeps those it has.
-func (r *rollout) learn(t *client.Tree) {
+func (r *rollout) learn(t *client.Tree, replaced bool) {
+	if replaced {
+		r.refused = "" // it names revisions of the old store
+	}
 	c, err := r.configure(t)
 	problem := ""
 	if err != nil {
@@ -259,15 +259,12 @@ func (r *rollout) notify(c *configuration) {
 // try restarts the command with new values.
 func (r *rollout) try(c *configuration) error {
 	r.reportTrial()
-	if err := r.restart(c); err != nil {
-		return r.goBack(err)
-	}
-	return nil
+	return r.restart(c)
 }
 
-// goBack restarts the command with the last values that worked. If there are none, it ends the
+// revert restarts the command with the last values that worked. If there are none, it ends the
 // command and returns the reason.
-func (r *rollout) goBack(reason error) error {
+func (r *rollout) revert(_ context.Context, reason error) error {
 	if r.worked == nil {
 		r.stop()
 		return fmt.Errorf("the command does not work with the values of revision %d: %w", r.running.tree.Revision, reason)

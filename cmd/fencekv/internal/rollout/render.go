@@ -13,19 +13,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 // renderConfig has the flags of `fencekv render`.
 type renderConfig struct {
-	trees.ConsumerFlags
+	follow.ConsumerFlags
 	pairs []string // TEMPLATE:FILE
 	files []renderedFile
 	check string
 	exec  string
 	mode  safefile.Mode
+
+	keepNewline bool
 
 	checkTimeout, execTimeout time.Duration // 0 for no limit
 }
@@ -49,6 +51,7 @@ one revision. The FILE - is standard output. In a template:
 
   {{key "db/host"}}                  the value of PREFIX/db/host; it must exist
   {{keyOrDefault "db/port" "5432"}}  the value, or a default
+  {{keyJSON "timeout"}}              the value as JSON, such as 30 or null
   {{range tree "servers"}}…{{end}}   .Key and .Value under PREFIX/servers/
   {{(key "limits" | parseJSON).rps}} a field of a value that is JSON
   {{tree "db" | explode | toYAML}}   keys as YAML; or toJSON
@@ -95,6 +98,7 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 	}
 	cfg.Define(cmd)
 	cfg.mode.Define(cmd)
+	cmd.Flags().BoolVar(&cfg.keepNewline, "keep-newline", false, "keep the line ends and the byte order mark of the templates")
 	cmd.Flags().StringVar(&cfg.check, "check", "", "`command` that checks the new file $1, and fails if it must not be used")
 	cmd.Flags().StringVar(&cfg.exec, "exec", "", "`command` to run after a file was replaced")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "end --check after this time; 0 for no limit")
@@ -131,7 +135,7 @@ func (c *renderConfig) readTemplates(a *cli.App) error {
 		if out == toStdout && (c.check != "" || c.exec != "") {
 			return errors.New("--check and --exec need files, but the output - is none\nName a file, or leave the flag out")
 		}
-		t, err := loadTemplate(a, path)
+		t, err := loadTemplate(a, path, c.keepNewline)
 		if err != nil {
 			return err
 		}

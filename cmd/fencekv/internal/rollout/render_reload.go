@@ -6,11 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -18,7 +17,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 // renderer replaces the files of `fencekv render` when their contents change, and then runs --exec.
@@ -29,10 +27,10 @@ type renderer struct {
 	turn     proc.Lease // under which --exec runs; nil if it needs none
 	turnLost bool       // --exec was ended with its turn, and must wait for the next one
 
-	printed []byte // what standard output got last
+	printed []byte          // what standard output got last
+	warned  map[string]bool // the warnings of the last run of the templates
 
 	reporter *client.Reporter // nil without --watch
-	updated  bool             // it has had a first try at the files, with a turn if that needed one
 }
 
 // scriptGrace is the time between SIGTERM and SIGKILL for --check and --exec. It is shorter than the
@@ -74,6 +72,12 @@ func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileC
 		}
 		changes = append(changes, fileChange{f.out, content, t.Revision, missing})
 	}
+	for _, warning := range slices.Sorted(maps.Keys(keys.nulls.warnings)) {
+		if !r.warned[warning] {
+			cli.Notef(r.app, "%s\n", warning)
+		}
+	}
+	r.warned = keys.nulls.warnings
 	if text := slices.Concat(printed...); printed != nil && !bytes.Equal(text, r.printed) {
 		changes = append(changes, fileChange{out: toStdout, content: text})
 	}
@@ -115,16 +119,6 @@ type checkError struct {
 
 func (e *checkError) Unwrap() error { return e.error }
 
-// reportRefusal tells the store why the values of a tree are not in use.
-func (r *renderer) reportRefusal(ctx context.Context, t *client.Tree, err error) {
-	if check, ok := errors.AsType[*checkError](err); ok && len(check.said) > 0 {
-		err = fmt.Errorf("%w: %s", err, check.said)
-	}
-	if ctx.Err() == nil && !errors.Is(err, proc.ErrLeaseLost) { // those say nothing about the values
-		r.reporter.Refused(t, err)
-	}
-}
-
 // run runs --check or --exec, for at most the time that a flag allows.
 func (r *renderer) run(ctx context.Context, c proc.Command, flag string, limit time.Duration) error {
 	if limit > 0 {
@@ -139,9 +133,9 @@ func (r *renderer) run(ctx context.Context, c proc.Command, flag string, limit t
 	return proc.Run(ctx, c)
 }
 
-// apply replaces files and runs --exec. It also runs --exec if that is still due for a file that
+// install replaces files and runs --exec. It also runs --exec if that is still due for a file that
 // was replaced earlier.
-func (r *renderer) apply(ctx context.Context, changes []fileChange) error {
+func (r *renderer) install(ctx context.Context, changes []fileChange) error {
 	if last := len(changes) - 1; last >= 0 && changes[last].out == toStdout {
 		if _, err := r.app.Stdout.Write(changes[last].content); err != nil {
 			return err
@@ -215,7 +209,7 @@ func (r *renderer) once(ctx context.Context, c *cli.Caller) error {
 		if err != nil {
 			return err
 		}
-		return r.apply(ctx, changes)
+		return r.install(ctx, changes)
 	})
 	switch {
 	case errors.Is(err, proc.ErrKeeperKilled):
@@ -224,113 +218,4 @@ func (r *renderer) once(ctx context.Context, c *cli.Caller) error {
 		return cli.ExitWith(r.app, proc.ExitInterrupted, err)
 	}
 	return err
-}
-
-// watch keeps the files up to date until ctx ends. With --exec, it takes a turn before it replaces
-// files, and keeps the turn until --exec has succeeded. So values with which the program does not
-// work reach only one replica.
-func (r *renderer) watch(ctx context.Context, c *cli.Caller) error {
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
-	r.reporter = r.cfg.NewReporter(r.app, c, "render")
-	defer r.reporter.Close()
-	var newest *client.Tree
-	var changes []fileChange
-	err := r.cfg.First(ctx, r.app, c, func(t *client.Tree) (err error) {
-		newest = t
-		if changes, err = r.compare(ctx, t); err != nil {
-			r.reportRefusal(ctx, t, err)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	parallel := r.cfg.MaxParallel
-	if r.cfg.exec == "" {
-		parallel = 0
-	}
-	turns := newTurns(r.app, c, r.cfg.Prefix, "render", parallel)
-	defer turns.close()
-	settle := trees.NewSettling(r.cfg.Quiescence)
-	trees, order := r.cfg.Follow(ctx, r.app, c, newest), r.cfg.NewTreeOrder(newest)
-	update := func(changes []fileChange, refused error) {
-		if err := r.update(ctx, newest, changes, refused, turns); err != nil && ctx.Err() == nil {
-			cli.Notef(r.app, "fencekv: %v\n", err)
-			r.reportRefusal(ctx, newest, err)
-			settle.Again()
-		}
-	}
-	update(changes, nil)
-	for {
-		select {
-		case t, more := <-trees:
-			if !more {
-				return nil
-			}
-			if order.AcceptFollowed(t) {
-				newest = t
-				settle.Change()
-			}
-			continue
-		case turn := <-turns.granted:
-			turns.lease = turn.lease
-			if order.Accept(turn.tree) {
-				newest = turn.tree
-			}
-			if settle.Pending() {
-				continue
-			}
-		case <-settle.Timer.C:
-			settle.Done()
-		case <-hangups:
-			r.reread()
-			if settle.Pending() {
-				continue
-			}
-		}
-		update(r.compare(ctx, newest))
-	}
-}
-
-// reread reads the templates again. If one of them is wrong, all stay as they were.
-func (r *renderer) reread() {
-	if err := r.cfg.readTemplates(r.app); err != nil {
-		cli.Notef(r.app, "fencekv: SIGHUP: the old templates stay in use: %v\n", err)
-		return
-	}
-	cli.Notef(r.app, "fencekv: SIGHUP: read the templates again\n")
-}
-
-// update applies what compare has returned for the values of a tree, or requests a turn if it needs one
-// for that.
-func (r *renderer) update(ctx context.Context, t *client.Tree, changes []fileChange, refused error, turns *turns) error {
-	// A new file is for a program that does not run yet, so it does not have to wait.
-	replaces := slices.ContainsFunc(changes, func(c fileChange) bool { return !c.create })
-	if (replaces || r.turnLost) && !turns.mine() {
-		if !r.updated {
-			r.reporter.Healthy(&client.Tree{}) // it runs with files of an unknown revision, and must be waited for
-		}
-		turns.request()
-		return nil
-	}
-	r.updated = true
-	if refused == nil && (len(changes) > 0 || len(r.reloadsDue()) > 0) {
-		r.reporter.Trying(t)
-	}
-	r.turn = nil
-	if turns.lease != nil && (replaces || r.turnLost || turns.mine()) {
-		r.turn = turns.lease
-	}
-	if err := r.apply(ctx, changes); err != nil {
-		turns.request() // it may have none yet, or have lost it
-		return errors.Join(refused, err)
-	}
-	turns.giveBack()
-	if refused == nil {
-		r.cfg.Keep(r.app, t)
-		r.reporter.Healthy(t)
-	}
-	return refused
 }

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"testing/synctest"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/bubble"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
@@ -32,57 +33,61 @@ func awaitConsumer(t *testing.T, c *client.Client, state string) (found wire.Con
 
 // If this fails, a rollout doesn't see what a Go program thinks of a change, or prints its passwords.
 func TestFollowReports(t *testing.T) {
-	c := clienttest.New(t).Client()
-	put := func(key, value string) {
-		if _, err := c.Put(t.Context(), key, []byte(value)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	put("app/url", "db://app:hunter22@db")
-	errBad := errors.New("no connection")
-	use := func(tree *client.Tree) error {
-		awaitConsumer(t, c, wire.ConsumerTrying)
-		if pin, bad := tree.Keys["app/pin"]; bad {
-			return fmt.Errorf("%w\x1b\nwith %q and password hunter22", errBad, pin.Value)
-		}
-		return nil
-	}
-	for tree, err := range c.Follow(t.Context(), "app/", client.Report(use)) {
-		if err == nil {
-			if got := awaitConsumer(t, c, wire.ConsumerHealthy); got.Running != tree.Revision {
-				t.Errorf("it runs revision %d, want %d", got.Running, tree.Revision)
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 1).Client()
+		put := func(key, value string) {
+			if _, err := c.Put(t.Context(), key, []byte(value)); err != nil {
+				t.Fatal(err)
 			}
-			put("app/pin", "12\t34")
-			continue
 		}
-		if !errors.Is(err, errBad) {
-			t.Fatal(err)
+		put("app/url", "db://app:hunter22@db")
+		errBad := errors.New("no connection")
+		use := func(tree *client.Tree) error {
+			awaitConsumer(t, c, wire.ConsumerTrying)
+			if pin, bad := tree.Keys["app/pin"]; bad {
+				return fmt.Errorf("%w\x1b\nwith %q and password hunter22", errBad, pin.Value)
+			}
+			return nil
 		}
-		const want = `no connection with "<app/pin>" and password <app/url>`
-		if got := awaitConsumer(t, c, wire.ConsumerRefused); got.Reason != want {
-			t.Errorf("the reason is %q, want %q", got.Reason, want)
+		for tree, err := range c.Follow(t.Context(), "app/", client.Report(use)) {
+			if err == nil {
+				if got := awaitConsumer(t, c, wire.ConsumerHealthy); got.Running != tree.Revision {
+					t.Errorf("it runs revision %d, want %d", got.Running, tree.Revision)
+				}
+				put("app/pin", "12\t34")
+				continue
+			}
+			if !errors.Is(err, errBad) {
+				t.Fatal(err)
+			}
+			const want = `no connection with "<app/pin>" and password <app/url>`
+			if got := awaitConsumer(t, c, wire.ConsumerRefused); got.Reason != want {
+				t.Errorf("the reason is %q, want %q", got.Reason, want)
+			}
+			break
 		}
-		break
-	}
-	awaitConsumer(t, c, "")
+		awaitConsumer(t, c, "")
+	})
 }
 
 // If this fails, a consumer stays invisible after an outage, or a retry hides its refusal.
 func TestReporterReturns(t *testing.T) {
-	c := clienttest.New(t).Client()
-	r := c.NewReporter(client.ReporterOptions{Prefixes: []string{"app/"}, Name: "web"})
-	defer r.Close()
-	r.Refused(&client.Tree{}, errors.New("no"))
-	awaitConsumer(t, c, wire.ConsumerRefused)
-	r.Trying(&client.Tree{})
-	awaitConsumer(t, c, wire.ConsumerRefused)
-	page, err := c.List(t.Context(), wire.RolloutPrefix)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Revoke(t.Context(), page.Keys[0].Key); err != nil {
-		t.Fatal(err)
-	}
-	r.Healthy(&client.Tree{})
-	awaitConsumer(t, c, wire.ConsumerHealthy)
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 1).Client()
+		r := c.NewReporter(client.ReporterOptions{Prefixes: []string{"app/"}, Name: "web"})
+		defer r.Close()
+		r.Refused(&client.Tree{}, errors.New("no"))
+		awaitConsumer(t, c, wire.ConsumerRefused)
+		r.Trying(&client.Tree{})
+		awaitConsumer(t, c, wire.ConsumerRefused)
+		page, err := c.List(t.Context(), wire.RolloutPrefix)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Revoke(t.Context(), page.Keys[0].Key); err != nil {
+			t.Fatal(err)
+		}
+		r.Healthy(&client.Tree{})
+		awaitConsumer(t, c, wire.ConsumerHealthy)
+	})
 }

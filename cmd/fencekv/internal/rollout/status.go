@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -123,7 +121,7 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 }
 
 func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
-	all, err := cli.Fetch[wire.Rollouts](ctx, c, wire.RouteRollouts, url.Values{"limit": {strconv.Itoa(wire.MaxPage)}})
+	all, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.Rollouts, error) { return c.Rollouts(ctx, client.Limit(wire.MaxPage)) })
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"text/template"
-	"text/template/parse"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/internal/textfile"
@@ -15,8 +14,12 @@ import (
 const maxRendered = 256 << 20
 
 // loadTemplate reads the template in a file, or in standard input if path is -.
-func loadTemplate(a *cli.App, path string) (*template.Template, error) {
-	name, text, err := textfile.ReadArg(path, a.Stdin, textfile.MaxSettings)
+func loadTemplate(a *cli.App, path string, keepNewline bool) (*template.Template, error) {
+	name, data, err := textfile.ReadArgBytes(path, a.Stdin, textfile.MaxSettings)
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.DecodeTemplate(name, data, keepNewline)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +30,7 @@ func loadTemplate(a *cli.App, path string) (*template.Template, error) {
 		return nil, err
 	}
 	for _, defined := range t.Templates() {
-		printNullAsNothing(defined.Root)
+		watchNulls(name, defined.Root)
 	}
 	return t, nil
 }
@@ -52,34 +55,6 @@ func (o *templateOutput) Write(b []byte) (int, error) {
 		return 0, fmt.Errorf("the output of %s is larger than %d MiB\nCheck its loops", o.name, maxRendered>>20)
 	}
 	return o.text.Write(b)
-}
-
-// printNullAsNothing sends the result of each action through print. Otherwise the template package
-// would write "<no value>" for a null, and it has no option to change that.
-func printNullAsNothing(list *parse.ListNode) {
-	if list == nil {
-		return
-	}
-	for _, node := range list.Nodes {
-		var branch *parse.BranchNode
-		switch n := node.(type) {
-		case *parse.ActionNode:
-			if len(n.Pipe.Decl) == 0 {
-				call := []parse.Node{parse.NewIdentifier("print").SetPos(n.Pos)}
-				n.Pipe.Cmds = append(n.Pipe.Cmds, &parse.CommandNode{NodeType: parse.NodeCommand, Pos: n.Pos, Args: call})
-			}
-		case *parse.IfNode:
-			branch = &n.BranchNode
-		case *parse.RangeNode:
-			branch = &n.BranchNode
-		case *parse.WithNode:
-			branch = &n.BranchNode
-		}
-		if branch != nil {
-			printNullAsNothing(branch.List)
-			printNullAsNothing(branch.ElseList)
-		}
-	}
 }
 
 // envFunctions returns the functions that read variables. Like the commands that render runs, they

@@ -159,7 +159,7 @@ func plainData(v any, indented bool, depth int, number func(json.Number) any) (_
 			return nil, errBinary
 		}
 	case listed:
-		return plainData(map[string]any{"Key": v.Key, "Value": v.Value, "Path": v.Path}, indented, depth, number)
+		return plainData(map[string]any{"Key": v.Key, "Value": v.Value(), "Path": v.Path}, indented, depth, number)
 	}
 	switch r := reflect.ValueOf(v); r.Kind() {
 	case reflect.Slice:

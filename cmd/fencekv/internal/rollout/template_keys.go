@@ -8,35 +8,42 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // templateKeys are the keys as templates see them, without their prefixes.
 type templateKeys struct {
-	prefixes trees.Layers
+	prefixes follow.Layers
 	values   tree.Tree
 	sorted   []string // lets ls find its keys without looking at all others, see BenchmarkRender
+	nulls    nullWatch
 }
 
-func newTemplateKeys(t *client.Tree, prefixes trees.Layers) *templateKeys {
+func newTemplateKeys(t *client.Tree, prefixes follow.Layers) *templateKeys {
 	values := prefixes.Values(t)
-	return &templateKeys{prefixes, values, values.Keys()}
+	return &templateKeys{prefixes, values, values.Keys(), nullWatch{inVariable: map[string]string{}, warnings: map[string]bool{}}}
 }
 
 func (k *templateKeys) functions() template.FuncMap {
 	return template.FuncMap{
-		"key": k.key, "keyExists": k.exists, "keyOr": k.keyOr, "keyOrDefault": k.keyOrDefault,
+		"key": k.key, "keyExists": k.exists, "keyOr": k.keyOr, "keyOrDefault": k.keyOrDefault, "keyJSON": k.keyJSON,
 		"ls": k.list, "tree": k.list, "safeLs": k.listSome, "safeTree": k.listSome,
 		"explode": explode, "byKey": byKey,
+		"beginAction": k.nulls.beginAction, "printAction": k.nulls.printAction, "setAction": k.nulls.setAction,
 	}
 }
 
-func (k *templateKeys) key(name string) (string, error) {
+func (k *templateKeys) value(name string) (tree.Value, error) {
 	if !k.exists(name) {
-		return "", fmt.Errorf("there is no key %s", k.fullNames(name))
+		return tree.Value{}, fmt.Errorf("there is no key %s", k.fullNames(name))
 	}
-	return k.values[name].Text(), nil
+	return k.values[name], nil
+}
+
+func (k *templateKeys) key(name string) (string, error) {
+	v, err := k.value(name)
+	return k.nulls.text(name, v), err
 }
 
 func (k *templateKeys) exists(name string) bool {
@@ -48,7 +55,7 @@ func (k *templateKeys) keyOr(name, other string) string {
 	if !k.exists(name) {
 		return other
 	}
-	return k.values[name].Text()
+	return k.nulls.text(name, k.values[name])
 }
 
 // keyOrDefault also replaces an empty value, as in consul-template.
@@ -58,12 +65,16 @@ func (k *templateKeys) keyOrDefault(name string, other any) any {
 
 // listed is a key that ls returns.
 type listed struct {
-	Key   string // relative to the argument of ls
-	Value string
-	Path  string // as the function key takes it
+	Key  string // relative to the argument of ls
+	Path string // as the function key takes it
 
-	isJSON bool
+	of *templateKeys
 }
+
+// Value is a method, so that a null is noticed when a template reads it.
+func (l listed) Value() string { return l.of.nulls.text(l.Path, l.of.values[l.Path]) }
+
+func (l listed) String() string { return "{" + l.Key + " " + l.Value() + "}" }
 
 // list returns the keys at all levels below a name, in order.
 func (k *templateKeys) list(under string) []listed {
@@ -77,8 +88,7 @@ func (k *templateKeys) list(under string) []listed {
 		if !inside {
 			break
 		}
-		v := k.values[path]
-		all = append(all, listed{name, v.Text(), path, v.ContentType == wire.TypeJSON})
+		all = append(all, listed{name, path, k})
 	}
 	return all
 }
@@ -116,10 +126,10 @@ func explode(keys []listed) (map[string]any, error) {
 			}
 			level, rest = level[name].(map[string]any), below // only keys with a value are something else
 		}
-		level[rest] = k.Value
-		if k.isJSON {
+		level[rest] = k.Value()
+		if k.of.values[k.Path].ContentType == wire.TypeJSON {
 			var err error
-			if level[rest], err = parseJSON(k.Value); err != nil {
+			if level[rest], err = parseJSON(k.Value()); err != nil {
 				return nil, fmt.Errorf("%s: %w", k.Path, err)
 			}
 		}

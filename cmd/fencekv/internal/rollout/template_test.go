@@ -11,17 +11,17 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 func renderText(ctx context.Context, text string, keys *client.Tree) (string, error) {
 	a := &cli.App{Stdin: strings.NewReader(text), Environ: []string{"ZONE=west", cli.EnvAuthToken + "=secret"}}
-	parsed, err := loadTemplate(a, "-")
+	parsed, err := loadTemplate(a, "-", false)
 	if err != nil {
 		return "", err
 	}
-	out, err := executeTemplate(ctx, parsed, newTemplateKeys(keys, trees.Layers{"p/"}))
+	out, err := executeTemplate(ctx, parsed, newTemplateKeys(keys, follow.Layers{"p/"}))
 	return string(out), err
 }
 
@@ -132,7 +132,7 @@ func FuzzTemplateJSON(f *testing.F) {
 // If this fails, Ctrl-C does not stop a template that takes long.
 func TestTemplateIsInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	parsed, err := loadTemplate(&cli.App{Stdin: strings.NewReader(`{{env "X"}}`)}, "-")
+	parsed, err := loadTemplate(&cli.App{Stdin: strings.NewReader(`{{env "X"}}`)}, "-", false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -158,7 +158,7 @@ func itemsOf(list any) (items []string, err error) {
 	for i := range r.Len() {
 		item := r.Index(i).Interface()
 		if k, isKey := item.(listed); isKey {
-			item = k.Value
+			item = k.Value()
 		}
 		items = append(items, textOf(item))
 	}

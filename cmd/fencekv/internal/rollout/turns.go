@@ -10,7 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 )
 
 // turns lets the instances of a service apply a change one after another, or a few at a time. An
@@ -29,7 +29,7 @@ import (
 type turns struct {
 	app      *cli.App
 	client   *cli.Caller
-	prefixes trees.Layers
+	prefixes follow.Layers
 	lock     string // the name of the lock; empty if nobody has to wait for a turn
 
 	granted chan *turn         // receives a turn that was requested
@@ -56,7 +56,7 @@ const turnRelease = 5 * time.Second
 // newTurns returns the turns of the instances of a service that follow prefixes. As many as parallel have
 // their turn at the same time, each with another lock. This process always uses the same one, chosen
 // at random. With 0 everybody always has their turn.
-func newTurns(a *cli.App, c *cli.Caller, prefixes trees.Layers, service string, parallel int) *turns {
+func newTurns(a *cli.App, c *cli.Caller, prefixes follow.Layers, service string, parallel int) *turns {
 	t := &turns{app: a, client: c, prefixes: prefixes}
 	if parallel > 0 {
 		// Not under the prefix itself, because its lock would then wait for the turns.

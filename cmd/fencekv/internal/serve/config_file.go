@@ -31,15 +31,27 @@ func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 		return errors.Join(errs...)
 	}
 	if cfg.file != "" {
-		if err := loadServeFile(cfg.file, flags); err != nil {
+		if err := loadServeFile(a.ExpandHome(cfg.file), flags); err != nil {
 			return fmt.Errorf("--config: %w", err)
 		}
+	}
+	for _, path := range cfg.paths() {
+		*path = a.ExpandHome(*path)
 	}
 	if cfg.node.HTTPAddress == "" {
 		cfg.node.HTTPAddress = cfg.node.Expect[cfg.node.Name]
 	}
 	cfg.joinText = a.Env("FENCEKV_JOIN_SECRET")
 	return cfg.validate()
+}
+
+// paths returns the settings that name a file or a directory, by their flags.
+func (c *serveConfig) paths() map[string]*string {
+	return map[string]*string{
+		"data": &c.node.Dir, "backup-dir": &c.node.Backups.Dir, "audit-log": &c.auditLog,
+		"tls-cert": &c.tls.Cert, "tls-key": &c.tls.Key, "tls-client-ca": &c.tls.CA, "tls-ca": &c.tlsCA,
+		"peer-cert": &c.nodeTLS.Cert, "peer-ca": &c.nodeTLS.CA, "join-secret-file": &c.joinFile, "admin-secret-file": &c.secret,
+	}
 }
 
 func loadServeFile(path string, flags *pflag.FlagSet) error {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -46,6 +47,21 @@ func TestUnclearSettings(t *testing.T) {
 			t.Errorf("%q: %v, want %s", file, err, want)
 		}
 	}
+}
+
+// If this fails, a setting takes ~ for the name of a directory.
+func TestAllPathsAreKnown(t *testing.T) {
+	var cfg serveConfig
+	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+	cfg.define(flags)
+	flags.VisitAll(func(f *pflag.Flag) {
+		if kind, _ := pflag.UnquoteUsage(f); kind != "file" && kind != "directory" || f.Name == "config" {
+			return
+		}
+		if err, path := f.Value.Set(f.Name), cfg.paths()[f.Name]; err != nil || path == nil || *path != f.Name {
+			t.Errorf("serveConfig.paths lacks --%s: %v", f.Name, err)
+		}
+	})
 }
 
 func FuzzParseSize(f *testing.F) {

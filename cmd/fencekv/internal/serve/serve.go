@@ -117,6 +117,11 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 		defer stop()
 		logger.Info("profiles", "address", bound)
 	}
+	for flag, path := range cfg.paths() {
+		if cli.BeginsWithTilde(*path) {
+			logger.Warn("this path is in a directory named ~, not in the home directory. Stop the node, move the files and give the full path", "flag", flag, "path", *path)
+		}
+	}
 	o := cfg.node
 	available := memory.Available()
 	logger.Info("memory", "available", available, "runtime_limit", memory.LimitRuntime(available))

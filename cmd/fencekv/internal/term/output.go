@@ -229,3 +229,8 @@ func ShownTime(t time.Time) string {
 	}
 	return t.UTC().Format(time.DateTime) + " UTC"
 }
+
+// CountOf returns "1 key" or "2 keys".
+func CountOf(n int, noun string) string {
+	return fmt.Sprintf("%d %s%s", n, noun, Mark(n != 1, "s"))
+}

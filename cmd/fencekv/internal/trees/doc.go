@@ -1,3 +1,3 @@
-// Package trees reads, compares and follows trees of keys, for the commands that manage or use
-// configuration.
+// Package trees reads the trees of keys that are in the store or in a backup, with their history and
+// their rollouts.
 package trees

@@ -3,17 +3,23 @@ package trees
 import (
 	"context"
 	"fmt"
-	"net/url"
-	"strconv"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // ReadRollout asks which consumers run the keys under a prefix. The response lists the worst ones, up
 // to limit.
 func ReadRollout(ctx context.Context, c *cli.Caller, prefix string, limit int) (wire.RolloutStatus, error) {
-	return cli.Fetch[wire.RolloutStatus](ctx, c, wire.RouteRollouts+"/"+wire.KeyPath(prefix), url.Values{"limit": {strconv.Itoa(limit)}})
+	s, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.RolloutStatus, error) {
+		return c.RolloutStatus(ctx, prefix, client.Limit(limit))
+	})
+	if err != nil {
+		return wire.RolloutStatus{}, err
+	}
+	return *s, nil
 }
 
 // IsUnderWay reports whether there is a rollout that its pipeline is watching.
@@ -28,7 +34,7 @@ func CountConsumers(n wire.ConsumerCounts) int {
 
 // DescribeCounts returns a text such as "1 of 3 consumers healthy, 1 trying, 1 waiting".
 func DescribeCounts(n wire.ConsumerCounts) string {
-	text := fmt.Sprintf("%d of %s healthy", n.Healthy, CountOf(CountConsumers(n)+int(n.Lost), "consumer"))
+	text := fmt.Sprintf("%d of %s healthy", n.Healthy, term.CountOf(CountConsumers(n)+int(n.Lost), "consumer"))
 	add := func(count int64, state string) {
 		if count > 0 {
 			text += fmt.Sprintf(", %d %s", count, state)

@@ -1,0 +1,102 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const (
+	// membersWait is how long the leader may ask other members before it changes the cluster.
+	membersWait = 10 * time.Second
+	// transferWait is how long a backup or a restore may take.
+	transferWait = 15 * time.Minute
+)
+
+// Status returns the state of the node that answers.
+func (c *Client) Status(ctx context.Context) (*wire.Status, error) {
+	return get[wire.Status](ctx, c, wire.RouteStatus, nil)
+}
+
+// Ready waits until the node at endpoint can serve reads and its cluster commits writes, for up to
+// Config.Timeout. It needs no credential.
+func (c *Client) Ready(ctx context.Context, endpoint string) error {
+	_, err := c.do(ctx, Call{Method: http.MethodGet, Path: wire.RouteReady, Endpoint: endpoint})
+	return err
+}
+
+// Cluster returns the members and the leader.
+func (c *Client) Cluster(ctx context.Context) (*wire.Cluster, error) {
+	return get[wire.Cluster](ctx, c, wire.RouteCluster, nil)
+}
+
+// PromoteMember gives a replica a vote.
+func (c *Client) PromoteMember(ctx context.Context, name string) (*wire.Cluster, error) {
+	return post[wire.Cluster](ctx, c, Call{Path: wire.RoutePromote, AtMostOnce: true, Wait: membersWait}, wire.Promote{Name: name})
+}
+
+// RemoveMember removes a node from the cluster for good, which ends its process.
+func (c *Client) RemoveMember(ctx context.Context, name string) (*wire.Cluster, error) {
+	op := Call{Method: http.MethodDelete, Path: wire.RouteMembers + "/" + url.PathEscape(name), AtMostOnce: true, Wait: membersWait}
+	return send[wire.Cluster](ctx, c, op)
+}
+
+// TransferLeadership asks the leader to step down in favor of a member, or of any if to is empty. It
+// does not wait for the election. Node in the result is the old leader.
+func (c *Client) TransferLeadership(ctx context.Context, to string) (*wire.Cluster, error) {
+	return post[wire.Cluster](ctx, c, Call{Path: wire.RouteTransfer, AtMostOnce: true, Wait: membersWait}, wire.Transfer{To: to})
+}
+
+// FinalizeUpgrade raises the cluster to the level that all nodes know. No node can go back to an older
+// build afterwards.
+func (c *Client) FinalizeUpgrade(ctx context.Context) (*wire.Finalized, error) {
+	return send[wire.Finalized](ctx, c, Call{Method: http.MethodPost, Path: wire.RouteFinalize, Wait: membersWait})
+}
+
+// Backup downloads a backup into save, which works like Call.Sink. It accepts Stale.
+func (c *Client) Backup(ctx context.Context, save func(io.Reader) error, options ...ReadOption) error {
+	_, err := c.do(ctx, Call{
+		Method: http.MethodGet, Path: wire.RouteBackup, Query: readQuery(options), Sink: save, Wait: transferWait,
+		Header: http.Header{"Accept": {wire.TypeBytes}}, // any format, so the node never takes this for the command of 0.2.0
+	})
+	return err
+}
+
+// RestoreSource is a backup, and how to restore it.
+type RestoreSource struct {
+	Open     func() (io.ReadCloser, int64, error) // returns the backup and its length, once for each try
+	Access   bool                                 // also add the principals and secrets of the backup
+	MinEpoch uint64                               // the lowest epoch for new tokens
+}
+
+// Restore replaces the store's contents with a backup. All locks end, and all tokens become stale. It
+// accepts RequestID and RequestBase.
+func (c *Client) Restore(ctx context.Context, from RestoreSource, options ...WriteOption) (*wire.Restored, error) {
+	return restore[wire.Restored](ctx, c, url.Values{}, from, options)
+}
+
+// CheckRestore returns what Restore would do, and changes nothing.
+func (c *Client) CheckRestore(ctx context.Context, from RestoreSource, options ...WriteOption) (*wire.Forecast, error) {
+	return restore[wire.Forecast](ctx, c, url.Values{"dry-run": {"true"}}, from, options)
+}
+
+func restore[T any](ctx context.Context, c *Client, q url.Values, from RestoreSource, options []WriteOption) (*T, error) {
+	opts := collectOptions(options)
+	if err := opts.checkOnlyRequest("Restore"); err != nil {
+		return nil, err
+	}
+	if from.MinEpoch > 0 {
+		q.Set("min-epoch", wire.FormatNumber(from.MinEpoch))
+	}
+	if from.Access {
+		q.Set("access", "true")
+	}
+	return send[T](ctx, c, Call{
+		Method: http.MethodPost, Path: wire.RouteRestore, Query: q, Header: http.Header{"Content-Type": {wire.TypeBytes}},
+		GetBody: from.Open, Wait: transferWait, WithRequestID: true, RequestID: opts.requestID, RequestBase: opts.requestBase,
+	})
+}

@@ -1,0 +1,70 @@
+// Turns keys, values and fields into requests, and reads responses.
+
+import { invalid } from "./errors.js";
+
+// Nodes of older releases name no store.
+export function storeIdOf({ headers }) {
+  return headers.get("Fence-Store") ?? undefined;
+}
+
+// Slashes are escaped, too. Otherwise fetch would resolve "a/../b", and address another key.
+export function pathOf(route, name) {
+  if (typeof name !== "string" || /^\.{0,2}$|\p{Surrogate}/u.test(name)) {
+    throw invalid(`"${name}" is not a valid key.\nUse a string such as "app/report".`);
+  }
+  return `/v1/${route}/${encodeURIComponent(name)}`;
+}
+
+export function post(path, fields) {
+  const headers = fields && { "Content-Type": "application/json" };
+  return { method: "POST", path, headers, body: JSON.stringify(fields, checkField) };
+}
+
+// JSON turns NaN into null, and a node takes null for a field that was left out. So a broken
+// condition would become no condition.
+function checkField(name, value) {
+  if (/^if[A-Z]/.test(name) && JSON.stringify(value) === "null") {
+    throw invalid(`${name} is ${value}.\nGive it a valid value, or leave it out.`);
+  }
+  return value;
+}
+
+export function present(fields) {
+  const absent = [undefined, null, false, ""];
+  return Object.entries(fields).filter(([, value]) => !absent.includes(value));
+}
+
+export function bytesOf({ value, valueBase64 }) {
+  if (valueBase64 !== undefined) return Uint8Array.from(atob(valueBase64), (c) => c.charCodeAt(0));
+  return value === undefined ? undefined : encode(value);
+}
+
+// Bytes are copied, so that a resend is the same request even if the caller reuses them.
+export function encode(value) {
+  if (typeof value === "string") return new TextEncoder().encode(value);
+  if (value instanceof Uint8Array) return new Uint8Array(value);
+  throw invalid("A value must be a string or a Uint8Array.\nUse JSON.stringify for other data.");
+}
+
+export function latin1(bytes) {
+  return Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+}
+
+export function jsonOf({ bytes }) {
+  return JSON.parse(new TextDecoder().decode(bytes));
+}
+
+export function textOf(bytes) {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return null;
+  }
+}
+
+// Node.js 18 has no global crypto, and pages without TLS have no crypto.randomUUID.
+export async function randomId() {
+  const crypto = globalThis.crypto ?? (await import("node:crypto")).webcrypto;
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}

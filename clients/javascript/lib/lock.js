@@ -1,0 +1,183 @@
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { jsonOf, pathOf, post, randomId } from "./encoding.js";
+import { errorOf, LockLostError } from "./errors.js";
+import { onAbort } from "./time.js";
+
+const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
+const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
+
+// A lease is counted from when the last answered request was sent. The store counts from when it
+// decided, which is later. So nobody else gets the lock while remainingMs is above zero.
+export class Lock {
+  slot;
+  #client;
+  #nodes;
+  #lease; // the answer to the acquire
+  #graceMs;
+  #releaseId;
+  #released; // the answer to the release
+  #ended = new AbortController();
+  #sent; // a Stopwatch, started with the last answered request
+  #lastsMs; // from then on
+  #renewing = false;
+  #renewalError;
+  #timer;
+
+  constructor(client, nodes, answer, graceMs) {
+    this.#client = client;
+    this.#nodes = nodes;
+    this.#lease = jsonOf(answer);
+    this.#graceMs = graceMs;
+    this.#countFrom(answer);
+    this.resource = this.#lease.resource;
+    this.token = this.#lease.token;
+    this.signal = this.#ended.signal;
+  }
+
+  static async start(client, nodes, answer, graceMs, signal) {
+    const lock = new Lock(client, nodes, answer, graceMs);
+    try {
+      // After a wait, the lock was granted an unknown time after the acquire was sent.
+      if (lock.#untilRenewal() <= 0) await lock.#renew(signal);
+      signal?.throwIfAborted();
+    } catch (error) {
+      await lock.release({ signal: cleanupSignal() }).catch(() => {});
+      signal?.throwIfAborted();
+      throw lock.#lostError("it could not be renewed after the wait", error);
+    }
+    lock.#keepAlive(signal);
+    return lock;
+  }
+
+  get remainingMs() {
+    return Math.max(0, Math.floor(this.#lastsMs - this.#sent.elapsedMs));
+  }
+
+  async put(key, value, options) {
+    return this.#guard(options, (token) => this.#client.put(key, value, { ...options, token }));
+  }
+
+  async delete(key, options) {
+    return this.#guard(options, (token) => this.#client.delete(key, { ...options, token }));
+  }
+
+  async txn(ops, options) {
+    return this.#guard(options, (token) =>
+      this.#client.txn({ resource: this.resource, tokens: [token], ops }, options));
+  }
+
+  async release(options) {
+    this.#lastsMs = 0;
+    this.#ended.abort(new DOMException("The lock was released.", "AbortError"));
+    const requestId = await (this.#releaseId ??= randomId());
+    this.#released ??= await this.#client.release(this.#lease, { ...options, requestId });
+  }
+
+  // A write that has begun continues even if the lock ends, and so does a resend. The token makes
+  // that safe, and the caller learns the outcome.
+  async #guard(options, write) {
+    if (options?.requestBase === undefined) this.signal.throwIfAborted();
+    try {
+      return await write(this.token);
+    } catch (error) {
+      if (error instanceof LockLostError) this.#endByRefusal(error);
+      throw error;
+    }
+  }
+
+  #keepAlive(callerSignal) {
+    const unlisten = onAbort(callerSignal, () => this.#ended.abort(callerSignal.reason));
+    onAbort(this.signal, () => {
+      clearTimeout(this.#timer);
+      unlisten();
+    });
+    // No timer fires while the event loop is blocked. So asking the signal checks the clocks.
+    const aborted = () => {
+      this.#endIfExpired();
+      return Reflect.get(AbortSignal.prototype, "aborted", this.signal);
+    };
+    const throwIfAborted = () => {
+      if (aborted()) throw this.signal.reason;
+    };
+    Object.defineProperty(this.signal, "aborted", { get: aborted });
+    Object.defineProperty(this.signal, "throwIfAborted", { value: throwIfAborted });
+    this.#tick();
+  }
+
+  // This never waits for a renewal, because that may hang.
+  #tick() {
+    clearTimeout(this.#timer);
+    if (this.signal.aborted) return;
+    if (!this.#renewing && this.#untilRenewal() <= 0) this.#renewInBackground();
+    const untilRenewal = this.#renewing ? Infinity : this.#untilRenewal();
+    const next = Math.min(CLOCK_CHECK_MS, untilRenewal, this.remainingMs - this.#graceMs);
+    this.#timer = setTimeout(() => this.#tick(), Math.max(0, next));
+  }
+
+  async #renewInBackground() {
+    this.#renewing = true;
+    try {
+      await this.#renew(this.signal);
+    } catch (error) {
+      if (endsLease(error)) this.#endByRefusal(error); // otherwise the time is up
+    }
+    this.#renewing = false;
+    this.#tick();
+  }
+
+  // A renewal has no request ID, so its answer can't be the replay of an earlier one.
+  async #renew(signal) {
+    const { leaseId, ttlMs } = this.#lease;
+    const answer = await this.#nodes.send({
+      ...post(pathOf("renew", this.resource), { leaseId }),
+      signal,
+      deadline: performance.now() + ttlMs,
+      attemptMs: Math.max(ttlMs / 6, 250),
+      maxPauseMs: Math.min(ttlMs / 20, 1000),
+      probes: false, // a renewal does no harm anywhere
+      shouldRetry: (error) => {
+        this.#renewalError = error;
+        return !endsLease(error);
+      },
+    });
+    if (!this.signal.aborted) this.#countFrom(answer);
+  }
+
+  #countFrom(answer) {
+    this.#sent = answer.sent;
+    this.#lastsMs = jsonOf(answer).remainingMs;
+    this.#renewalError = undefined;
+  }
+
+  #untilRenewal() {
+    return this.remainingMs - (this.#lease.ttlMs * 2) / 3;
+  }
+
+  #endIfExpired() {
+    if (this.remainingMs > this.#graceMs || this.signal.reason !== undefined) return;
+    const why = this.#renewing
+      ? "no renewal was answered in time"
+      : "the event loop was blocked, the process was paused, or the clock was set forward";
+    this.#ended.abort(this.#lostError(why, this.#renewalError));
+  }
+
+  #endByRefusal(refusal) {
+    this.#lastsMs = 0;
+    this.#ended.abort(this.#lostError(`the store answered ${refusal.code}`, refusal));
+  }
+
+  #lostError(why, cause) {
+    const { resource, token } = this;
+    const detail = `The lock "${resource}" with token ${token} is lost: ${why}.\n` +
+      "Stop the work. Somebody else may have the lock now.";
+    return errorOf({ code: "lock_lost", title: "Lock lost", detail, resource, token }, { cause });
+  }
+}
+
+export function cleanupSignal() {
+  return /** @type {any} */ (AbortSignal).timeout(CLEANUP_MS);
+}
+
+function endsLease(error) {
+  return ["not_holder", "unauthenticated", "forbidden"].includes(error?.code);
+}

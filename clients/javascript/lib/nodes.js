@@ -1,0 +1,385 @@
+// Sends and resends requests with a credential, and works out what became of them.
+
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
+import { Endpoints } from "./endpoints.js";
+import { checkNoOptions, errorOf, failureOf, hintsOf, invalid, otherStoreError } from "./errors.js";
+import { problemError, replacedError, strangerError, watchEndError } from "./errors.js";
+import { DirectHttp, Exchange, linesOf } from "./http.js";
+import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
+import { mayHaveApplied, RESENDS_SILENTLY } from "./retries.js";
+import { sleep, Stopwatch, until } from "./time.js";
+
+const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for minutes
+const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
+const MAX_PART_MS = 7000; // of a wait. After a frozen leader, the place is kept for 10 s
+const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that it works
+
+// Nodes forward requests to the leader, so the secret never goes to an address that the caller has
+// not listed.
+export class Nodes {
+  #endpoints;
+  #fetch;
+  #direct; // replaces fetch where that can't do the job
+  #timeoutMs;
+  #retryReads;
+  #readSecret;
+  #secret; // the latest result of readSecret
+  #tokenFile; // to log in with
+  #session; // of the last login: its secret, a Stopwatch, and lastsMs and renewAfterMs on that
+  #loggingIn; // a promise, while a login is under way
+  #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
+  storeId; // of the store that the last revision came from
+
+  constructor(endpoints, options) {
+    const { secret, loginTokenFile, allowPlaintext, timeoutMs = 10_000, ...others } = options;
+    const { retryReads = true, fetch, cacert, cert, key, ...unknown } = others;
+    checkNoOptions(unknown);
+    if (endpoints.length === 0) throw invalid("There is no endpoint.\nList the URLs of the nodes.");
+    if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) {
+      throw invalid(`timeoutMs is ${timeoutMs}.\nUse a number from 1 to ${2 ** 31 - 1}.`);
+    }
+    if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
+    const urls = [...new Set(endpoints.map(parseEndpoint))];
+    this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
+    this.#direct = new DirectHttp({ ca: cacert, cert, key });
+    if (secret && loginTokenFile) {
+      throw invalid("There are two credentials.\nPass secret or loginTokenFile.");
+    }
+    this.#tokenFile = loginTokenFile;
+    if ((secret || loginTokenFile) && !allowPlaintext && !urls.every(isConfidential)) {
+      throw invalid("A secret must not cross the network unencrypted.\nUse an https:// address.");
+    }
+    if (typeof secret === "function") this.#readSecret = secret;
+    else this.#secret = parseSecret(secret ?? "");
+    this.#fetch = fetch;
+    this.#timeoutMs = timeoutMs;
+    this.#retryReads = retryReads;
+  }
+
+  read(request) {
+    const once = !this.#retryReads && { attemptMs: this.#timeoutMs, once: true };
+    const storeId = request.query?.revision ? this.storeId : undefined;
+    return this.send({ method: "GET", storeId, ...request, ...once, reads: true });
+  }
+
+  // Gives all attempts the same ID and base, so that the write takes effect at most once.
+  async write(request) {
+    const deadline = (request.waitEnd ?? performance.now()) + this.#timeoutMs;
+    // An ID from the caller may have been sent before, so only the caller knows its base.
+    if (request.requestId !== undefined) {
+      if (!request.requestId) throw invalid("requestId is empty.\nLeave it out to get a new one.");
+      return this.send({ ...request, deadline, inDoubt: request.requestBase !== undefined });
+    }
+    // A browser can't begin again with a new base, so it needs a fresher one.
+    if (!(this.#base?.age.elapsedMs <= (RESENDS_SILENTLY ? 1000 : MAX_BASE_AGE_MS))) {
+      const { signal } = request;
+      this.#base = baseOf(await this.read({ path: "/v1/access/whoami", deadline, signal }));
+    }
+    const { revision: requestBase, storeId } = this.#base;
+    const identity = { requestId: await randomId(), requestBase, storeId, newId: true };
+    return this.send({ ...request, ...identity, deadline });
+  }
+
+  // Makes attempts until one succeeds, one is refused, or the time is up. A request may have:
+  // - waitEnd: until then the node may wait for a lock before it answers
+  // - inDoubt: an earlier one with its ID may have taken effect, or still may
+  // - newId: nobody else knows its ID
+  // - reads: it changes nothing, so its outcome is never in doubt
+  async send(request) {
+    const { signal, waitEnd = 0, once, probes = !once, maxPauseMs = Infinity } = request;
+    const { deadline = performance.now() + this.#timeoutMs } = request;
+    const { attemptMs = Math.max(this.#timeoutMs / 3, 1000) } = request;
+    let state = { ...FIRST_ATTEMPT, inDoubt: request.inDoubt ?? false };
+    while (!signal?.aborted) {
+      const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(state.tried);
+      let next;
+      try {
+        if (probes) await this.#probe(endpoint, spare, request, attemptMs, deadline);
+        const waitMs = until(waitEnd);
+        const limitMs = waitMs ? Math.min(attemptMs + waitMs, MAX_PART_MS) : attemptMs;
+        const answer = await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
+        if (!waitEnd || answer.headers.get("Fence-Outcome") !== "unknown") return answer;
+        state = { ...FIRST_ATTEMPT, inDoubt: state.inDoubt, queued: true };
+        continue;
+      } catch (error) {
+        const lookupMs = Math.min(attemptMs, until(deadline)) / 4;
+        next = await this.#afterFailure(state, request, endpoint, error, lookupMs);
+      }
+      const { step, error, pauseMs } = next;
+      state = next.state;
+      if (step === "restart") {
+        if (until(deadline) <= 0) throw errorOf({ ...error.problem, outcome: "not_applied" });
+        const { horizon, revision = 0 } = error.problem;
+        const base = { requestBase: Math.max(horizon, revision), storeId: this.storeId };
+        request = { ...request, ...base, requestId: await randomId() };
+        continue;
+      }
+      if (signal?.aborted) break;
+      if (step === "seal") throw finalError(request, error, !(await this.#seal(request, deadline)));
+      if (step === "fail" || once) throw finalError(request, error, state.inDoubt);
+      // An attempt without time for an answer would only put the outcome in doubt. So the last
+      // pause is shortened, unless the node has asked for it.
+      const spareMs = until(deadline) - Math.min(attemptMs, this.#timeoutMs) / 3;
+      if (spareMs <= Math.min(pauseMs, maxPauseMs, hintsOf(error).retryAfterMs)) {
+        throw finalError(request, state.report ?? state.fault ?? error, state.inDoubt);
+      }
+      await sleep(Math.min(pauseMs, maxPauseMs, spareMs), signal);
+    }
+    if (!state.inDoubt && !state.queued) throw signal.reason;
+    const detail = "The request was aborted after it was sent.\nResend or seal it.";
+    const error = errorOf({ code: "aborted", title: "Aborted", detail }, { cause: signal.reason });
+    throw finalError(request, error, true);
+  }
+
+  // Leaves the endpoint unless the store has decided, and returns the decision on what follows.
+  async #afterFailure(state, request, endpoint, error, lookupMs) {
+    const { signal, shouldRetry = isPassing } = request;
+    const [passing, lasting] = [!signal?.aborted && shouldRetry(error), this.#isLasting(error)];
+    if (!signal?.aborted && (passing || lasting)) {
+      await this.#endpoints.leave(endpoint, !error.status || lasting, lookupMs);
+    }
+    const endsRound = this.#endpoints.untried(state.tried).every((other) => other === endpoint);
+    const attempt = { endpoint, error, passing, lasting, endsRound, storeId: this.storeId };
+    return decide(state, request, attempt, 0.5 + Math.random());
+  }
+
+  // Seals a refused request, and reports whether no copy of it took effect.
+  async #seal({ path, scope, requestId: id, requestBase, storeId, signal, waitEnd }, deadline) {
+    try {
+      const seal = post(pathOf("seal", scope ?? decodeURIComponent(path.split("/")[3])));
+      const request = { ...seal, query: { id }, requestBase, storeId, signal, deadline };
+      return ["sealed", "refused"].includes(jsonOf(await this.send(request)).state);
+    } catch (/** @type {any} */ error) {
+      // The store never forgets a request that waits or holds a lock.
+      return Boolean(waitEnd) && error?.code === "request_expired";
+    }
+  }
+
+  // Yields the events of one connection, and throws the reason for its end. If no other connection
+  // can succeed, it sets watch.final. The first node that names its store sets watch.storeId, and
+  // other stores then refuse the watch.
+  async *events(query, watch, signal) {
+    const { storeId, state = FIRST_ATTEMPT } = watch;
+    const [endpoint = this.#endpoints.current] = this.#endpoints.untried(state.tried);
+    const headers = { Accept: "application/x-ndjson" };
+    const request = { method: "GET", path: "/v1/watch", query, headers, storeId, signal };
+    const exchange = new Exchange(signal);
+    try {
+      const response = this.#open(endpoint, request, exchange);
+      const attemptMs = Math.max(this.#timeoutMs / 3, 1000);
+      const named = storeIdOf(await exchange.limit(attemptMs, response));
+      watch.storeId ||= named;
+      const lines = linesOf(exchange.chunks());
+      for (;;) {
+        const { value, done } = await exchange.limit(MAX_SILENCE_MS, lines.next());
+        if (done) throw new Error("the connection was closed");
+        const event = JSON.parse(value);
+        if (event.type === "end") throw watchEndError(event);
+        watch.state = undefined;
+        // Other types come from a newer release, so their fields may mean anything.
+        if (event.type === "change" || event.type === "bookmark") yield event;
+      }
+    } catch (cause) {
+      const error = finalError(request, failureOf(endpoint.url, cause), false);
+      const before = watch.state ?? FIRST_ATTEMPT;
+      const next = await this.#afterFailure(before, request, endpoint, error, this.#timeoutMs / 3);
+      watch.state = next.state;
+      if (next.step === "fail") watch.final = next.error;
+      throw error;
+    } finally {
+      exchange.close();
+    }
+  }
+
+  // Makes sure that an endpoint works, if the request could suffer from finding that out. A write
+  // must not go to another cluster, nor be put in doubt by a server that is no node. And an
+  // endpoint that hangs must leave time for the next one.
+  async #probe(endpoint, spare, { method, signal }, attemptMs, deadline) {
+    if (endpoint.confirmed || !(this.#endpoints.several || endpoint.unresolved)) return;
+    const shareMs = Math.max(until(deadline) / 2, MIN_CONTACT_MS);
+    const hurried = (spare || endpoint.unresolved) && shareMs < attemptMs;
+    if (!hurried && (method === "GET" || !this.#endpoints.storeId)) return;
+    const limitMs = Math.min(hurried ? shareMs : attemptMs, until(deadline));
+    try {
+      await this.#attempt(endpoint, { method: "GET", path: "/v1/status", signal }, limitMs);
+    } catch (/** @type {any} */ error) {
+      if (error.status && !this.#isLasting(error)) return; // a node of the store has answered
+      throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
+    }
+  }
+
+  async #attempt(endpoint, request, limitMs) {
+    const sent = new Stopwatch();
+    const exchange = new Exchange(request.signal);
+    try {
+      const answer = this.#open(endpoint, request, exchange).then(async (response) =>
+        ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
+      const whole = await exchange.limit(limitMs, answer);
+      if (request.method !== "GET") jsonOf(whole); // a proxy may have cut it short
+      return whole;
+    } catch (cause) {
+      throw failureOf(endpoint.url, cause, exchange.unsent);
+    } finally {
+      exchange.close();
+    }
+  }
+
+  // Returns a node's successful response. Its body is left for `exchange` to read.
+  async #open(endpoint, request, exchange, mayRefresh = !request.loginToken) {
+    const { method, path, query = {}, body } = request;
+    const secret = request.loginToken ?? (this.#tokenFile
+      ? await this.#sessionSecret(endpoint, exchange)
+      : this.#secret ?? (await this.#refreshSecret()));
+    const url = new URL(endpoint.url + path);
+    url.search = String(new URLSearchParams(present(query)));
+    const send = this.#fetch ?? this.#direct.fetchFor(endpoint) ?? fetch;
+    const sent = new Stopwatch();
+    const response = await send(url.href, {
+      method,
+      headers: headersOf(request, secret),
+      body: typeof body === "function" ? body() : body,
+      signal: exchange.signal,
+      redirect: "manual",
+    });
+    exchange.adopt(response);
+    if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint.url, response);
+    if (!this.#endpoints.accepts(endpoint, storeIdOf(response))) {
+      throw otherStoreError(endpoint.url, response);
+    }
+    if (response.ok || [409, 412, 423].includes(response.status)) {
+      this.#endpoints.learn(endpoint, storeIdOf(response));
+    }
+    if (response.headers.has("Fence-Revision")) this.#learnRevision(method, response, sent);
+    if (response.ok) return response;
+    const problem = jsonOf({ bytes: await exchange.bytes() });
+    if (!problem.code || !problem.outcome) throw strangerError(endpoint.url, response);
+    const error = problemError(problem, response.headers);
+    if (response.status !== 401 || !mayRefresh) throw error;
+    if (this.#tokenFile) {
+      if (this.#session?.secret === secret) this.#session = undefined;
+      if (mayHaveApplied(request, error)) throw replacedError();
+      return this.#open(endpoint, request, exchange, false);
+    }
+    if (!this.#readSecret) throw error;
+    if (!mayHaveApplied(request, error)) {
+      if ((await this.#refreshSecret()) === secret) throw error;
+      return this.#open(endpoint, request, exchange, false);
+    }
+    // A proxy may have sent a first copy with a valid secret, so the doubt must reach the caller.
+    if ((await this.#refreshSecret().catch(() => secret)) === secret) throw error;
+    throw replacedError();
+  }
+
+  // Returns a valid secret, and logs in at the endpoint if there is none. Once half of a session is
+  // over, it gets the next one in the background. So renewals don't wait for a login.
+  async #sessionSecret(endpoint, exchange) {
+    const logIn = () =>
+      (this.#loggingIn ??= this.#logIn(endpoint).finally(() => (this.#loggingIn = undefined)));
+    const session = this.#session;
+    const ageMs = session?.age.elapsedMs;
+    if (!(ageMs < session?.lastsMs)) {
+      exchange.unsent = true;
+      const secret = await logIn();
+      exchange.signal.throwIfAborted();
+      exchange.unsent = false;
+      return secret;
+    }
+    if (ageMs >= session.renewAfterMs) {
+      session.renewAfterMs = ageMs + Math.max((session.lastsMs - ageMs) / 8, 250);
+      logIn().catch(() => {}); // the old secret stays in use
+    }
+    return session.secret;
+  }
+
+  // A failure counts as that of a request that was never sent.
+  async #logIn(endpoint) {
+    const loginToken = await readToken(this.#tokenFile);
+    try {
+      const request = { ...post("/v1/access/login"), loginToken };
+      const answer = await this.#attempt(endpoint, request, Math.max(this.#timeoutMs / 3, 1000));
+      const { secret, remainingMs: lastsMs } = jsonOf(answer);
+      const renewAfterMs = Math.max(lastsMs / 2, 250);
+      this.#session = { secret, age: answer.sent, lastsMs, renewAfterMs };
+      return secret;
+    } catch (error) {
+      const { problem, cause } = failureOf(endpoint.url, error);
+      const detail = problem.code === "route_not_found"
+        ? "The node is too old for a login with a token.\nUse a secret, or upgrade the cluster."
+        : `The login failed: ${problem.detail}`;
+      throw errorOf({ ...problem, detail, outcome: "not_applied" }, { cause });
+    }
+  }
+
+  async #refreshSecret() {
+    try {
+      return (this.#secret = parseSecret(await this.#readSecret()));
+    } catch (cause) {
+      throw invalid(`The secret can't be read: ${cause}\nCheck the option "secret".`, { cause });
+    }
+  }
+
+  // The revision of a read may be stale, and that of a replay is old.
+  #learnRevision(method, { headers }, sent) {
+    const base = baseOf({ headers, sent });
+    if (method !== "GET" && headers.get("Idempotency-Replayed") !== "true") this.#base = base;
+    this.storeId = base.storeId ?? this.storeId;
+  }
+
+  // Reports whether another attempt would fail in the same way at this endpoint, but may succeed
+  // at another one. A node of another cluster doesn't know the secret.
+  #isLasting({ code }) {
+    if (code === "unauthenticated") return !this.#endpoints.storeId;
+    return ENDPOINT_CODES.includes(code);
+  }
+}
+
+function baseOf({ headers, sent }) {
+  const revision = Number(headers.get("Fence-Revision"));
+  return { revision, storeId: storeIdOf({ headers }), age: sent };
+}
+
+// The message leaves out the text, which may contain a password.
+function parseEndpoint(text) {
+  try {
+    const { protocol, origin, href } = new URL(text);
+    if (/^https?:$/.test(protocol) && href === `${origin}/`) return origin;
+  } catch {
+    // It is no URL at all.
+  }
+  throw invalid("An endpoint is not the URL of a node.\nWrite it like https://n1.example:8700.");
+}
+
+function parseSecret(text) {
+  if (typeof text === "string" && /^[!-~]*$/.test(text.trim())) return text.trim();
+  throw invalid("This is not a secret.\nA secret is one word that begins with fkv_.");
+}
+
+async function readToken(file) {
+  try {
+    const token = (await (await import("node:fs/promises")).readFile(file, "utf8")).trim();
+    if (/^[!-~]+$/.test(token)) return token;
+    throw new Error("it is not one word of visible ASCII");
+  } catch (cause) {
+    throw invalid(`The login token can't be read: ${cause}\nCheck the file ${file}.`, { cause });
+  }
+}
+
+export function isConfidential(endpoint) {
+  const { protocol, hostname } = new URL(endpoint);
+  return protocol === "https:" || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+}
+
+// fetch would refuse a bad header, too, but that would look like a lost connection.
+function headersOf({ headers, requestId, requestBase, storeId }, secret) {
+  const fields = present({
+    ...headers,
+    "Request-Id": requestId,
+    "Request-Base": requestBase,
+    "Fence-Store": storeId,
+    Authorization: secret && `Bearer ${secret}`,
+  });
+  const [bad] = fields.find(([, value]) => /[^ -~\x80-\xff]/.test(value)) ?? [];
+  if (bad) throw invalid(`${bad} can't be sent.\nUse one line of plain text.`);
+  return Object.fromEntries(fields);
+}

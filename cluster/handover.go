@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+)
+
+// transfer does what Node.Transfer promises.
+func (c *memberChanges) transfer(ctx context.Context, name string) error {
+	if !c.members.Leads() {
+		return noLeader(c.members)
+	}
+	if name == NameOf(c.members.Self) {
+		return nil // it already leads
+	}
+	if s, ok := c.members.Named(name); ok && raftfix.IsReplica(s) {
+		return &Error{Reason: Conflict, Err: fmt.Errorf("%s is a replica, and only a voter can lead", name)}
+	}
+	to := c.otherVoters()
+	if name != "" {
+		if to = slices.DeleteFunc(to, func(s raftfix.Server) bool { return NameOf(s.ID) != name }); len(to) == 0 {
+			return &Error{Reason: NoSuchMember}
+		}
+	}
+	return c.transferTo(ctx, to)
+}
+
+// handOver does what Node.HandOver promises. It waits for a transfer that is under way, which may fail.
+func (c *memberChanges) handOver() error {
+	ctx, cancel := context.WithTimeout(c.life.Ctx, 6*c.heartbeat)
+	defer cancel()
+	c.transfers.AwaitIdle(ctx)
+	if to := c.otherVoters(); c.members.Leads() && len(to) > 0 {
+		return c.transferTo(ctx, to)
+	}
+	return nil
+}
+
+func (c *memberChanges) otherVoters() []raftfix.Server {
+	return slices.DeleteFunc(c.members.Voters(), func(s raftfix.Server) bool { return s.ID == c.members.Self })
+}
+
+func (c *memberChanges) transferTo(ctx context.Context, voters []raftfix.Server) error {
+	switch asked, err := c.transfers.ToOneOf(ctx, voters); {
+	case asked:
+		return changeError(err)
+	case errors.Is(err, raftfix.ErrNotLeading):
+		return noLeader(c.members)
+	case errors.Is(err, ctx.Err()):
+		return &Error{Reason: TimedOut, Err: err}
+	default:
+		return &Error{Reason: Conflict, Err: err}
+	}
+}

@@ -1,0 +1,66 @@
+package duties
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/cluster/internal/machine"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/internal/roster"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/trouble"
+)
+
+const (
+	ExpireEvery = time.Minute     // how often the leader looks for expired credentials
+	expireDelay = 5 * time.Minute // how long they are kept, because clocks differ a little
+	maxSkew     = time.Hour       // by which the leader's clock may differ from those of the other voters
+)
+
+// Expirer removes credentials that have expired. Otherwise a clock that is set back could revive them.
+// A leader whose clock is wrong removes nothing, because it could lock everybody out.
+type Expirer struct {
+	Members   *roster.Membership
+	Peers     *roster.Peers
+	Store     *machine.Store
+	TryCommit func(c *fsm.Command) bool
+	Wall      func() time.Time
+	Log       hclog.Logger
+	Troubles  *trouble.Set
+}
+
+// RemoveExpired commits the end of credentials that have expired, if there are any.
+func (e *Expirer) RemoveExpired(ctx context.Context) {
+	by := e.Wall().Add(-expireDelay).UnixMilli()
+	due := false
+	for c := range e.Store.State().Credentials() {
+		due = due || c.HasExpired(by)
+	}
+	for l := range e.Store.State().Logins() {
+		due = due || l.HasExpired(by)
+	}
+	if due && !e.clockAgrees(ctx) {
+		e.Troubles.Report(e.Log, trouble.Expiry, "")
+		return
+	}
+	e.Troubles.End(trouble.Expiry, "")
+	if due {
+		e.TryCommit(&fsm.Command{Op: &fsm.ExpireCredentials{ByMs: by}})
+	}
+}
+
+// clockAgrees reports whether the clocks of most voters show about the same as that of this node.
+func (e *Expirer) clockAgrees(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
+	defer cancel()
+	_, most := raftfix.Majority(e.Members.Voters(), func(s raftfix.Server) bool {
+		if s.ID == e.Members.Self {
+			return true
+		}
+		ms, err := e.Peers.AskNumber(ctx, s, roster.MethodClock)
+		return err == nil && e.Wall().Sub(time.UnixMilli(int64(ms))).Abs() <= maxSkew
+	})
+	return most
+}

@@ -1,0 +1,125 @@
+package machine
+
+import (
+	"errors"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
+	"github.com/fencekv/fencekv/cluster/storage"
+	"github.com/fencekv/fencekv/internal/trouble"
+)
+
+const snapshotMaxAge = time.Hour // after which there is a new snapshot if anything changed
+
+// Snapshotter takes a snapshot whenever one is due, after which Raft removes the log behind it.
+type Snapshotter struct {
+	Life     *lifetime.Lifetime
+	Raft     *raftfix.Raft
+	Stores   *storage.Stores
+	Store    *Store
+	Elapsed  func() time.Duration
+	Log      hclog.Logger
+	Troubles *trouble.Set
+
+	Interval        time.Duration // between two looks at the backlog
+	LeastEntries    uint64        // between two snapshots
+	TrailingEntries uint64        // that stay in the log behind a snapshot
+
+	Failures  atomic.Uint64 // snapshots that could not be taken
+	scrubbing scrubbing
+}
+
+// Run takes snapshots until the node stops. With few writes the size of the log never asks for
+// one, so one is also taken by age if anything was applied. All nodes apply the same entries, so
+// each stretches its limits by chance. Otherwise all would be busy with a snapshot at once.
+func (c *Snapshotter) Run() {
+	tick := time.NewTicker(c.Interval)
+	defer tick.Stop()
+	newest, stretch := c.Elapsed(), 1+rand.Float64()/2
+	c.Store.Backlog.markStored(c.Stores.Log) // here, so that the start does not wait for it
+	for {
+		select {
+		case <-c.Life.Ctx.Done():
+			return
+		case <-tick.C:
+		case <-c.Store.Backlog.long:
+		}
+		c.Scrub()
+		behind, head := &c.Store.Backlog, c.Store.Head.Load()
+		old := head.Index > behind.index.Load() && c.Elapsed()-newest >= snapshotMaxAge
+		if !old && !behind.due(head, c.LeastEntries, stretch) {
+			continue
+		}
+		switch err := c.TakeSnapshot(); {
+		case err == nil, errors.Is(err, raftfix.ErrNothingNewToSnapshot):
+			newest, stretch = c.Elapsed(), 1+rand.Float64()/2
+			c.Troubles.End(trouble.Snapshot, "")
+		case !errors.Is(err, raftfix.ErrRaftShutdown):
+			c.Failures.Add(1)
+			c.Troubles.Check(c.Log, trouble.Snapshot, "", err)
+		}
+	}
+}
+
+// TakeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
+// followers may still need.
+func (c *Snapshotter) TakeSnapshot() error { return c.snapshotKeeping(c.TrailingEntries) }
+
+// snapshotKeeping is TakeSnapshot, but keeps at most so many entries.
+func (c *Snapshotter) snapshotKeeping(entries uint64) error {
+	return c.Raft.TakeSnapshot(min(entries, c.Store.Backlog.trailing(c.Store.Head.Load().Index)))
+}
+
+// scrubPause is the least time between two snapshots that are only taken to get rid of erased values.
+const scrubPause = time.Minute
+
+// scrubbing is how far a node has got with removing erased values from its disk.
+type scrubbing struct {
+	done atomic.Uint64 // index of the newest Erase whose values are gone
+
+	// Owned by the goroutine of the snapshotter.
+	tried uint64 // index of the Erase at the last try
+	at    time.Duration
+	pause time.Duration // until the next try for the same Erase
+}
+
+// Scrub removes the files with values that were erased: it takes a snapshot, and drops the log and the
+// snapshots before it. The newest file of the log stays if an entry has arrived meanwhile. It is then tried
+// again, less and less often, until a try meets no write or that file is full.
+func (c *Snapshotter) Scrub() {
+	s, erased := &c.scrubbing, c.Store.Head.Load().ErasedIndex
+	if erased <= s.done.Load() {
+		return
+	}
+	if erased != s.tried {
+		s.pause = scrubPause
+	}
+	if s.tried != 0 && c.Elapsed()-s.at < s.pause {
+		return
+	}
+	clean, err := c.Stores.Scrub(erased)
+	if !clean {
+		if erased == s.tried {
+			s.pause = min(2*s.pause, snapshotMaxAge)
+		}
+		if err = c.snapshotKeeping(0); err == nil {
+			clean, err = c.Stores.Scrub(erased)
+		}
+		s.tried, s.at = erased, c.Elapsed()
+	}
+	if clean {
+		s.done.Store(erased)
+	} else if err != nil && !errors.Is(err, raftfix.ErrRaftShutdown) && !errors.Is(err, raftfix.ErrNothingNewToSnapshot) {
+		c.Log.Error("erased values are still on the disk", "error", err)
+	}
+}
+
+// HoldsErased reports whether the disk may still have values that were erased.
+func (c *Snapshotter) HoldsErased() bool {
+	return c.Store.Head.Load().ErasedIndex > c.scrubbing.done.Load()
+}

@@ -1,0 +1,183 @@
+package raftfix
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+	"github.com/fencekv/fencekv/cluster/transport"
+)
+
+var (
+	errFormerLeader = errors.New("this node no longer leads in that term")
+	errAbstaining   = errors.New("this node has given way, and leaves the election to the others")
+)
+
+// checkLeads refuses a call of a term that is over, or in which this node gave way.
+//
+// Raft's replication may run on for seconds after the leader has stepped down. It then reads a log that
+// the next leader is rewriting, and sends what it finds under the old term. The term rises before the log
+// changes. So a call that passes this check was made from the right log.
+func (t *guardedTransport) checkLeads(term uint64) error {
+	if r := t.node.raft.Load(); r == nil || r.CurrentTerm() != term || t.node.givenUp.Load() == term {
+		return errFormerLeader
+	}
+	return nil
+}
+
+// AppendEntries implements raft.Transport.
+func (t *guardedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	toReplica := len(q.Entries) > 0 && t.node.IsReplica(id)
+	if toReplica && len(q.Entries) == MaxGroup { // before checkLeads, which covers all that was read from the log
+		extendGroup(q, t.node.cfg.Stores.Log, t.node.raft.Load().LastIndex())
+	}
+	due := len(q.Entries)
+	err := t.early.appendEntries(id, to, q, a)
+	if err != nil || !a.Success || isHeartbeat(q) {
+		return err
+	}
+	t.node.hooks.Transfers.noteAccepted(id, q, due < MaxGroup && len(q.Entries) == due)
+	if due > 0 && !toReplica { // no commit waits for a replica
+		t.node.worked.Store(true)
+	}
+	return nil
+}
+
+// sendEntries sends a call of Raft or of headStart.
+func (t *guardedTransport) sendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	t.node.addMark(q) // before checkLeads, which covers all that was read from the log
+	if err := t.checkLeads(q.Term); err != nil {
+		return err
+	}
+	began := time.Now()
+	err := t.sendPart(id, to, q, a)
+	if err == nil {
+		t.node.timers.noteContact(id)
+	}
+	last := q.PrevLogEntry + uint64(len(q.Entries)) // 0 in a heartbeat
+	if err == nil && a.Success && last > 0 {
+		t.node.hooks.OnStored(id, last)
+		if len(q.Entries) > 0 {
+			t.node.timers.noteWrite(id, time.Since(began))
+		}
+	} else if err == nil && isHeartbeat(q) && !t.node.IsReplica(id) {
+		t.node.timers.beaten.Store(q.Term)
+	}
+	return err
+}
+
+// sendPart sends the first entries of q, and removes the others from it. Raft only limits the number of
+// entries in a call, and many large ones would take too much memory. Raft continues after the
+// last entry that it then finds in q.
+func (t *guardedTransport) sendPart(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	size := 0
+	for i, entry := range q.Entries {
+		if size += len(entry.Data); size > MaxGroupBytes && i > 0 {
+			q.Entries = q.Entries[:i]
+			break
+		}
+	}
+	if isHeartbeat(q) {
+		id = transport.ForHeartbeats(id)
+	}
+	return t.checkAnswer(t.NetworkTransport.AppendEntries(id, to, q, a), &a.Term)
+}
+
+func isHeartbeat(q *raft.AppendEntriesRequest) bool {
+	return q.PrevLogEntry == 0 && len(q.Entries) == 0
+}
+
+// checkAnswer returns the error of a call, or that of the term in its answer.
+func (t *guardedTransport) checkAnswer(err error, term *uint64) error {
+	if err == nil {
+		err = t.checkTerm(*term)
+	}
+	return err
+}
+
+// maxReplicaGroup is how many entries one call to a replica may carry.
+const maxReplicaGroup = 4096
+
+// extendGroup adds the next entries of the log to a full call. Raft sends one call at a time, so a replica
+// at a distance of 80 ms could otherwise follow only 12 full calls a second. Raft continues after the last
+// entry that it finds in q.
+func extendGroup(q *raft.AppendEntriesRequest, log raft.LogStore, last uint64) {
+	size := 0
+	for _, entry := range q.Entries {
+		size += len(entry.Data)
+	}
+	for next := q.PrevLogEntry + uint64(len(q.Entries)) + 1; next <= last && len(q.Entries) < maxReplicaGroup && size < MaxGroupBytes; next++ {
+		entry := new(raft.Log)
+		if log.GetLog(next, entry) != nil {
+			return
+		}
+		q.Entries, size = append(q.Entries, entry), size+len(entry.Data)
+	}
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *guardedTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := t.checkLeads(q.Term); err != nil {
+		return err
+	}
+	return t.checkAnswer(t.NetworkTransport.InstallSnapshot(id, to, q, a, data), &a.Term)
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t *guardedTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+	if t.node.abstaining.Load() {
+		return errAbstaining
+	}
+	return t.askVoter(votePart{id, true}, &a.Term, func() error { return t.NetworkTransport.RequestPreVote(id, to, q, a) })
+}
+
+// RequestVote implements raft.Transport.
+func (t *guardedTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	err := t.askVoter(votePart{id, false}, &a.Term, func() error { return t.NetworkTransport.RequestVote(id, to, q, a) })
+	if err == nil && a.Granted {
+		t.node.hooks.OnVote(id, q.Term)
+	}
+	return err
+}
+
+// askVoter makes a call of an election, and notes how long the response took.
+func (t *guardedTransport) askVoter(part votePart, term *uint64, call func() error) error {
+	began := t.node.timers.now()
+	err := t.checkAnswer(call(), term)
+	if err == nil {
+		t.node.timers.noteCost(part, began, 1)
+	}
+	return err
+}
+
+// TimeoutNow implements raft.Transport. It is the last step of a transfer. Raft refuses all entries until
+// it returns, so it waits no longer than the transfer itself.
+func (t *guardedTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+	ctx, cancel := context.WithTimeout(context.Background(), t.node.cfg.Heartbeat)
+	defer cancel()
+	return lifetime.WaitFor(ctx, func() error { return t.NetworkTransport.TimeoutNow(id, to, q, &raft.TimeoutNowResponse{}) })
+}
+
+// GiveWay ends this node's leadership in term, and leaves elections to the others until resume is called.
+//
+// To step down or to transfer leadership needs a Raft that works. So the node stops sending as
+// the leader of its term. Its lease then expires, and the others elect a leader.
+func (g *Raft) GiveWay(term uint64) (resume func()) {
+	g.abstaining.Store(true)
+	g.givenUp.Store(term)
+	return func() { g.abstaining.Store(false) }
+}
+
+// SawWork reports whether a voter has stored entries since the last call, or has been busy with a call of Raft.
+func (g *Raft) SawWork() bool { return g.worked.Swap(false) }
+
+// noteWork notes that a member is busy with a call.
+func (g *Raft) noteWork(id raft.ServerID) {
+	if !g.IsReplica(id) {
+		g.worked.Store(true)
+	}
+}

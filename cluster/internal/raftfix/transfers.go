@@ -1,0 +1,188 @@
+package raftfix
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fencekv/fencekv/cluster/internal/lifetime"
+)
+
+// roundsToDrain is how many rounds of replication a member must complete after a failed transfer. Before
+// each round, Raft takes a waiting request with a chance of one in two or better.
+const roundsToDrain = 32
+
+// ErrNotLeading refuses what only the leader may do.
+var ErrNotLeading = errors.New("this node does not lead")
+
+// Transfers moves leadership to another voter. Nothing else may ask Raft for that.
+//
+// Raft refuses all entries during a transfer. It puts a request into a queue with one place, which the
+// replication to that member empties between two rounds. A request stays there if the transfer times out.
+// The next transfer then blocks, and if the leader steps down meanwhile, it blocks for ever
+// (hashicorp/raft#696). Hence these rules:
+//
+//  1. There is one transfer at a time.
+//  2. The member must have responded to replication since the transfer was asked for, and be nearly up
+//     to date.
+//  3. After a failed transfer, the member must first complete roundsToDrain rounds.
+type Transfers struct {
+	life      *lifetime.Lifetime
+	node      *Raft
+	leads     func() bool // this node leads and may propose
+	heartbeat time.Duration
+
+	underWay chan struct{} // holds a value during a transfer
+
+	// Guarded by mu.
+	mu        sync.Mutex
+	responded map[raft.ServerID]bool // since the transfer began; nil between transfers
+	draining  map[memberInTerm]int   // rounds left
+}
+
+// memberInTerm names one of Raft's queues. Each term has new ones.
+type memberInTerm struct {
+	id   raft.ServerID
+	term uint64
+}
+
+// NewTransfers returns the transfers of node. There must be only one.
+func NewTransfers(node *Raft, leads func() bool) *Transfers {
+	return &Transfers{
+		life: node.cfg.Life, node: node, leads: leads, heartbeat: node.cfg.Heartbeat,
+		underWay: make(chan struct{}, 1), draining: map[memberInTerm]int{},
+	}
+}
+
+// AwaitIdle waits until no transfer is under way, or ctx ends.
+func (t *Transfers) AwaitIdle(ctx context.Context) {
+	select {
+	case t.underWay <- struct{}{}:
+		<-t.underWay
+	case <-ctx.Done():
+	}
+}
+
+// ToOneOf transfers leadership to the first of the voters that is fit for it. Unless Raft was asked, nothing
+// has happened. The error is then ErrNotLeading, that of ctx, or says why the transfer was refused.
+func (t *Transfers) ToOneOf(ctx context.Context, voters []raft.Server) (asked bool, err error) {
+	if len(voters) == 0 {
+		return false, errors.New("there is no other voter that could lead")
+	}
+	select {
+	case t.underWay <- struct{}{}:
+	default:
+		return false, errors.New("another transfer of leadership is under way")
+	}
+	to, err := t.awaitFit(ctx, voters)
+	if err != nil {
+		<-t.underWay
+		return false, err
+	}
+	ended := make(chan error, 1)
+	go func() { // counts as under way even if the caller gives up
+		err := t.ask(to)
+		<-t.underWay
+		ended <- err
+	}()
+	select {
+	case err = <-ended:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	return true, err
+}
+
+// awaitFit returns the first of the voters that meets rules 2 and 3. Writes continue meanwhile.
+func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Server, error) {
+	t.setResponded(map[raft.ServerID]bool{})
+	defer t.setResponded(nil)
+	patience := 2 * t.heartbeat
+	for _, s := range voters {
+		patience = max(patience, t.node.timers.transferTime(s.ID))
+	}
+	look, limit := time.NewTicker(t.heartbeat/100), time.After(patience)
+	defer look.Stop()
+	for t.leads() {
+		if i := slices.IndexFunc(voters, t.fit); i >= 0 {
+			return voters[i], nil
+		}
+		select {
+		case <-look.C:
+		case <-limit:
+			return raft.Server{}, t.refusal(voters)
+		case <-ctx.Done():
+			return raft.Server{}, ctx.Err()
+		}
+	}
+	return raft.Server{}, ErrNotLeading
+}
+
+// ask asks Raft for the transfer, and waits for the result.
+func (t *Transfers) ask(to raft.Server) error {
+	r := t.node.raft.Load()
+	t.node.timers.transfer.Store(int64(t.node.timers.transferTime(to.ID)))
+	t.node.timers.apply(r)
+	var err error
+	if !t.life.UntilDown(func() { err = r.LeadershipTransferToServer(to.ID, to.Address).Error() }) {
+		return raft.ErrRaftShutdown
+	}
+	if err != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		term := r.CurrentTerm()
+		maps.DeleteFunc(t.draining, func(m memberInTerm, _ int) bool { return m.term < term })
+		t.draining[memberInTerm{to.ID, term}] = roundsToDrain
+	}
+	return err
+}
+
+func (t *Transfers) setResponded(responded map[raft.ServerID]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.responded = responded
+}
+
+func (t *Transfers) fit(s raft.Server) bool { return t.obstacle(s) == "" }
+
+// obstacle says why s can't take over now. It is empty if s can.
+func (t *Transfers) obstacle(s raft.Server) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case !t.responded[s.ID]:
+		return NameOf(s.ID) + " does not respond or is far behind"
+	case t.draining[memberInTerm{s.ID, t.node.raft.Load().CurrentTerm()}] > 0:
+		return "a transfer to " + NameOf(s.ID) + " has just failed"
+	}
+	return ""
+}
+
+func (t *Transfers) refusal(voters []raft.Server) error {
+	var obstacles []string
+	for _, s := range voters {
+		obstacles = append(obstacles, cmp.Or(t.obstacle(s), NameOf(s.ID)+" responded too late"))
+	}
+	return fmt.Errorf("leadership was not transferred: %s", strings.Join(obstacles, ", "))
+}
+
+// noteAccepted notes that a member has accepted q, which is no heartbeat. If q had all the entries that
+// were due, it has ended a round.
+func (t *Transfers) noteAccepted(id raft.ServerID, q *raft.AppendEntriesRequest, endsRound bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.responded != nil && q.PrevLogEntry+uint64(len(q.Entries))+MaxBehind >= t.node.raft.Load().LastIndex() {
+		t.responded[id] = true
+	}
+	if queue := (memberInTerm{id, q.Term}); endsRound && t.draining[queue] > 0 {
+		t.draining[queue]--
+	}
+}

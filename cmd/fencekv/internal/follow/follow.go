@@ -1,0 +1,154 @@
+// Package follow gives exec and render the keys under their prefixes, and each later version of them.
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/compat"
+)
+
+// ConsumerFlags are the flags that exec and render have in common.
+type ConsumerFlags struct {
+	Prefix Layers // each --prefix
+	Watch  bool
+	wait   string
+	Cache  string
+	name   string // in reports; empty for the default
+	// allowEmpty accepts a prefix without keys. Otherwise it counts as a mistake, such as a typo or a
+	// new cluster, and not as a configuration.
+	AllowEmpty bool
+
+	MaxParallel int // instances that may apply a change at the same time; 0 for all
+	Quiescence  quiescence
+}
+
+func (f *ConsumerFlags) Define(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringArrayVar((*[]string)(&f.Prefix), "prefix", nil, "use the keys under `PREFIX/`; repeatable, and later ones win")
+	flags.BoolVar(&f.Watch, "watch", false, "keep running, and react to every change")
+	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
+	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
+	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of instances that may apply a change at the same time; 0 for all")
+	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this instance in fencekv rollout status (default: program, host and process)")
+	flags.BoolVar(&f.AllowEmpty, "allow-empty", false, "accept that there are no keys under PREFIX/")
+}
+
+func (f *ConsumerFlags) Complete() (err error) {
+	if len(f.Prefix) == 0 {
+		return errors.New("--prefix is missing\nSay which keys to use, for example with --prefix app/web/")
+	}
+	if compat.LastPrefix.On() {
+		f.Prefix = Layers{f.Prefix.Top()}
+	}
+	for _, prefix := range f.Prefix {
+		if err := trees.ParsePrefix(prefix); err != nil {
+			return fmt.Errorf("--prefix: %w", err)
+		}
+	}
+	if f.Quiescence, err = parseQuiescence(f.wait); err != nil {
+		return fmt.Errorf("--wait %s: %w", f.wait, err)
+	}
+	if f.MaxParallel < 0 {
+		return fmt.Errorf("--max-parallel %d must be 0 or more", f.MaxParallel)
+	}
+	return nil
+}
+
+// First calls use with the values to start with. They come from the store, or from the cache if
+// they can't be read. Values that use refuses don't replace good ones in the cache.
+func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, use func(*client.Tree) error) error {
+	start := func(t *client.Tree) error {
+		if err := f.checkKeys(t); err != nil {
+			return fmt.Errorf("%w\nCheck --prefix. If it may have no keys, pass --allow-empty", err)
+		}
+		return use(t)
+	}
+	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
+	t, err := f.Prefix.Read(counted, c.Client)
+	done()
+	if err == nil {
+		if err := start(t); err != nil {
+			return err
+		}
+		f.Keep(a, t)
+		return nil
+	}
+	err = cli.AsRefusal(err)
+	if f.Cache == "" || ctx.Err() != nil {
+		return err
+	}
+	t, at, failed := LoadCache(f.Cache, f.Prefix)
+	if failed != nil {
+		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
+	}
+	cli.Notef(a, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be read: %v\n", t.Revision, at, err)
+	return start(t)
+}
+
+// checkKeys returns an error if a prefix has no keys in t, unless that is allowed.
+func (f *ConsumerFlags) checkKeys(t *client.Tree) error {
+	if f.AllowEmpty {
+		return nil
+	}
+	return f.Prefix.checkKeys(t)
+}
+
+// Keep saves a tree in the cache. If that fails, it only prints a warning, because a full disk
+// must not stop a worker.
+func (f *ConsumerFlags) Keep(a *cli.App, t *client.Tree) {
+	if f.Cache == "" {
+		return
+	}
+	if err := saveCache(f.Cache, f.Prefix, t); err != nil {
+		cli.Notef(a, "fencekv: --cache: %v\n", err)
+	}
+}
+
+// Follow sends every new version of the tree that consumers may use, until ctx ends. It prints why
+// it can't read the keys, and keeps trying. The consumer has started with the tree in start.
+func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, start *client.Tree) <-chan *client.Tree {
+	versions := make(chan *client.Tree)
+	go func() {
+		defer close(versions)
+		var since time.Time // of the last contact; zero while there is contact
+		for t, err := range f.Prefix.follow(ctx, c.Client) {
+			if ctx.Err() != nil {
+				return
+			}
+			if err == nil {
+				err = f.checkKeys(t)
+			}
+			if cutOff, ok := errors.AsType[*client.CutOffError](err); ok {
+				since = cutOff.Since
+			} else if !since.IsZero() {
+				cli.Notef(a, "fencekv: in contact with the cluster again, after %s\n", time.Since(since).Round(time.Second))
+				since = time.Time{}
+			}
+			_, replaced := errors.AsType[*client.ReplacedError](err)
+			if replaced || err == nil && start != nil && fromAnotherStore(t, start) {
+				cli.Notef(a, "fencekv: %v\n", &client.ReplacedError{})
+			} else if err != nil {
+				cli.Notef(a, "fencekv: the current values stay in use: %v\n", err)
+			}
+			if replaced || err == nil {
+				start = nil // from here on, Follow notices another store
+			}
+			if err != nil {
+				continue
+			}
+			select {
+			case versions <- t:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return versions
+}

@@ -1,0 +1,101 @@
+package plans
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Commit writes the changes in as few transactions as possible, and returns the revision of the last
+// one. That one also has the extra operations.
+func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token uint64, f *Flags, extra ...client.Op) (revision uint64, err error) {
+	applied := 0
+	count, hide := a.Progress.ShowCount("applying the changes", len(p.Changes))
+	defer hide()
+	calls, cancel := withGrace(ctx)
+	defer cancel()
+	for _, changes := range p.Split(fsm.MaxTxnOps) {
+		if ctx.Err() != nil {
+			return 0, fmt.Errorf("stopped after %d of %d changes: %w\nThe others were not applied. Run the command again for the rest", applied, len(p.Changes), context.Cause(ctx))
+		}
+		ops := OpsOf(p.Have, changes)
+		if applied+len(changes) == len(p.Changes) {
+			ops = append(ops, extra...)
+		}
+		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason)}
+		if p.saved != nil {
+			options = append(options, p.saved.options(progress{p.done.changes + applied, cmp.Or(revision, p.done.revision)}, token)...)
+		}
+		done, err := c.Txn(calls, p.Have.Prefix, ops, options...)
+		if outdated := p.findOutdated(ctx, err); outdated != nil {
+			return 0, trees.Report(a, outdated)
+		}
+		if err != nil {
+			if applied > 0 {
+				cli.Notef(a, "fencekv: %d of %d changes were applied, then a part failed\nRun the command again for the rest. The error below is only about that part.\n", applied, len(p.Changes))
+			}
+			return 0, ExplainFailure(a, err, changes)
+		}
+		applied, revision = applied+len(changes), done.Revision
+		count.Store(int64(applied))
+		a.ShowWarnings(done.Warning)
+	}
+	return revision, nil
+}
+
+// findOutdated says who has changed what, if that is why the store has refused a saved plan with err.
+func (p *Plan) findOutdated(ctx context.Context, err error) *trees.OutdatedError {
+	if _, unknown := errors.AsType[*client.UnknownError](err); p.saved == nil || unknown || !isConflict(client.CodeOf(err)) {
+		return nil
+	}
+	_, err = p.saved.readProgress(ctx, p.client, p.Have)
+	outdated, _ := errors.AsType[*trees.OutdatedError](err)
+	return outdated
+}
+
+// withGrace returns a context that ends half a second after ctx. So a write that is under way at
+// Ctrl-C usually gets its response, and its outcome is known.
+func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(500*time.Millisecond, cancel) })
+	return calls, func() {
+		stop()
+		cancel()
+	}
+}
+
+// valueRefusals are the refusals that are about a value in the file, not about the token.
+var valueRefusals = map[client.Code]bool{
+	wire.CodeSchemaViolation: true, wire.CodeSchemaInvalid: true, wire.CodeRevisionMismatch: true, wire.CodeKeyNotFound: true, wire.CodeLimitExceeded: true,
+}
+
+// ExplainFailure returns the error for a failed transaction. If one value is the reason, it prints
+// where that value is in the file.
+func ExplainFailure(a *cli.App, err error, changes []tree.Change) error {
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
+		cli.Notef(a, "fencekv: %v\nThe outcome is unknown. Run the command again: it only makes the changes that are missing.\n", err)
+		return cli.ExitStatus(wire.ExitUnknown)
+	}
+	problem, refused := errors.AsType[*client.Problem](err)
+	if refused && a.Flags.Output != cli.AsJSON && isConflict(problem.Code) {
+		cli.Notef(a, "fencekv: %s has changed since the plan was made\nNothing was applied. Run the command again to see the new plan.\n", term.Printable(problem.Key))
+		info, _ := wire.Lookup(problem.Code)
+		return cli.ExitStatus(info.Exit)
+	}
+	if refused && valueRefusals[problem.Code] && problem.FailedOp != nil && int(*problem.FailedOp) < len(changes) {
+		if at := changes[*problem.FailedOp].Want.Position; at != "" {
+			fmt.Fprintf(a.Stderr, "%s:\n", term.Printable(at))
+		}
+	}
+	return cli.AsRefusal(err)
+}

@@ -1,0 +1,96 @@
+// Package plans compares trees of keys, and shows, checks, saves and applies their differences.
+package plans
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+)
+
+// Flags are the flags of diff, apply and import.
+type Flags struct {
+	treefile.Flags
+	full      bool
+	Prune     bool
+	Revisions bool
+
+	// Only apply and import have these.
+	Dry    bool
+	Reason string
+	Wait   time.Duration
+}
+
+func (f *Flags) Define(cmd *cobra.Command) {
+	f.Flags.Define(cmd)
+	f.DefineFull(cmd)
+	cmd.Flags().BoolVar(&f.Prune, "prune", false, "delete the keys under PREFIX/ that are not in FILE")
+	cmd.Flags().BoolVar(&f.Revisions, "revisions", false, "also show the store's revisions")
+}
+
+// Plan has the changes that turn the keys in the store into those of a file.
+type Plan struct {
+	Have    *trees.Tree
+	Want    treefile.Tree
+	Changes []tree.Change
+	Refused error // why the store would refuse the changes; only review sets it
+
+	client *client.Client
+	source treefile.Tree // Want without the notes of this plan
+	mask   mask          // nil until it is read
+	saved  *Saved        // nil unless the plan comes from diff --out
+	done   progress      // of the saved plan; Changes has the rest
+
+	byFolder bool // Split keeps folders whole where it can
+}
+
+// Refresh returns the plan for the keys that the store has now.
+func (p *Plan) Refresh(ctx context.Context, f *Flags) (*Plan, error) {
+	switch {
+	case p.Have.IsCurrent(ctx, p.client):
+		return p, nil
+	case p.saved != nil:
+		return p.saved.plan(ctx, p.client)
+	}
+	return New(ctx, p.client, p.source, p.Have.Prefix, f.Prune)
+}
+
+// New compares w with the keys under prefix.
+func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, prune bool) (*Plan, error) {
+	have, err := trees.Read(ctx, c, prefix)
+	if err != nil {
+		return nil, err
+	}
+	return cli.Interruptible(ctx, func() (*Plan, error) {
+		p := &Plan{Have: have, Want: w, client: c, source: w}
+		p.Changes, p.Want.Notes = w.Compare(have, prune)
+		return p, nil
+	})
+}
+
+// Review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,
+// the plan would be incomplete. The error then lists them, together with those that the store finds.
+func Review(ctx context.Context, c *cli.Caller, w treefile.Tree, path, prefix string, f *Flags) (*Plan, error) {
+	if w.Mistakes != nil && len(w.Tree) == 0 {
+		return nil, w.Mistakes
+	}
+	p, err := New(ctx, c.Client, w, prefix, f.Prune && w.Mistakes == nil)
+	var found treefile.Mistakes
+	if err == nil {
+		p.Refused = checkPlan(ctx, c, path, p, f)
+		found, _ = errors.AsType[treefile.Mistakes](p.Refused)
+	}
+	if w.Mistakes != nil {
+		return nil, append(found, w.Mistakes...)
+	}
+	return p, err
+}
+
+func (p *Plan) Count(kind tree.Kind) int { return countKind(p.Changes, kind) }

@@ -1,0 +1,176 @@
+package plans
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Saved is a plan from a file. It applies only while nothing under its prefix has changed, except by the
+// plan itself. The log decides that for each transaction. The checks here explain a refusal, and avoid
+// taking the lock for one.
+//
+// The request IDs of its transactions begin with its checksum. So the tree's history tells how much
+// of the plan was applied, long after the store has forgotten the requests.
+type Saved struct {
+	name string
+	file planFile
+}
+
+// MakingFlags are the flags that say how a plan is made. A saved plan has no use for them.
+var MakingFlags = []string{"format", "document", "files", "keep-newline", "from", "in-parts", "prune"}
+
+const makeNewPlan = "Nothing was applied. Make a new plan with fencekv diff --out PLAN."
+
+// Prefix returns the prefix whose keys the plan changes.
+func (s *Saved) Prefix() string { return s.file.Prefix }
+
+// Show prints the plan as it was saved. It needs no cluster.
+func (s *Saved) Show(ctx context.Context, a *cli.App, f *Flags) error {
+	p := &Plan{Have: &trees.Tree{Prefix: s.file.Prefix, Revision: s.file.Revision}, Want: treefile.Tree{Notes: s.notes()}, mask: s.mask(), saved: s}
+	for _, c := range s.file.Changes {
+		p.Changes = append(p.Changes, tree.Change{Key: c.Key, Kind: c.Kind, Have: c.Have.value(), Want: c.Want.value()})
+	}
+	return p.Show(ctx, a, f)
+}
+
+// Review is like Plan, and also asks the store whether it would accept the changes.
+func (s *Saved) Review(ctx context.Context, c *cli.Caller, f *Flags) (*Plan, error) {
+	p, err := s.plan(ctx, c.Client)
+	if err != nil {
+		return nil, err
+	}
+	f.InParts = s.file.InParts
+	p.Refused = checkPlan(ctx, c, s.name, p, f)
+	return p, nil
+}
+
+// plan returns the changes that are not applied yet, or an *OutdatedError.
+func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
+	have, err := trees.Read(ctx, c, s.file.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	done, err := s.readProgress(ctx, c, have)
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{Have: have, Want: treefile.Tree{Notes: s.notes()}, client: c, saved: s, done: done}
+	for _, saved := range s.file.Changes[done.changes:] {
+		p.Changes = append(p.Changes, tree.Change{Key: saved.Key, Kind: saved.Kind, Have: have.Values[saved.Key], Want: saved.Want.value()})
+	}
+	return p, nil
+}
+
+// progress says how much of a saved plan was applied.
+type progress struct {
+	changes  int    // the first so many
+	revision uint64 // of the last of them, or else of the plan
+}
+
+// readProgress returns an *OutdatedError unless the tree has only changes of this plan.
+func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.Tree) (done progress, err error) {
+	prefix := s.file.Prefix
+	if have.Store != s.file.Store && have.Store != "" { // ReadChanges explains a node that is too old to name its store
+		return done, &trees.OutdatedError{Prefix: prefix, Wrong: "the plan was made for another cluster", Advice: "Nothing was applied. Check --addr or --context, or make a new plan."}
+	}
+	since, err := trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(s.file.Revision))
+	if err != nil {
+		return done, err
+	}
+	done.revision = s.file.Revision
+	var others []wire.TreeChange
+	for _, change := range since.Changes {
+		if strings.HasPrefix(change.RequestID, s.id()) {
+			done = progress{min(done.changes+len(change.Keys), len(s.file.Changes)), max(done.revision, change.Revision)}
+		} else {
+			others = append(others, change)
+		}
+	}
+	// A part of the plan is only applied to an unchanged tree, so it needs no history before it.
+	if others == nil && (since.Complete || done.changes > 0) {
+		if !since.Complete {
+			done.changes = s.countApplied(have, since.Changes)
+		}
+		if unchanged, err := isUnchanged(ctx, c, prefix, done.revision); unchanged || err != nil {
+			return done, err
+		}
+		if since, err = trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(done.revision)); err != nil {
+			return done, err
+		}
+		others = since.Changes // they have just arrived
+	}
+	outdated := trees.Outdated(prefix, others, makeNewPlan)
+	if done.changes > 0 {
+		outdated.Wrong = fmt.Sprintf("%s was applied at revision %d, but %s has changed since", s.appliedPart(done), done.revision, prefix)
+		outdated.Advice = "Nothing was applied now. Make a new plan with fencekv diff --out PLAN."
+	}
+	return done, outdated
+}
+
+// countApplied returns how many changes the parts of the plan have made, although the store may have
+// forgotten the keys that they deleted.
+func (s *Saved) countApplied(have *trees.Tree, parts []wire.TreeChange) int {
+	listed := map[string]bool{}
+	for _, part := range parts {
+		for _, k := range part.Keys {
+			listed[k.Key] = true
+		}
+	}
+	for i, c := range s.file.Changes {
+		if _, exists := have.Values[c.Key]; !listed[s.file.Prefix+c.Key] && (exists || c.Kind != tree.Delete) {
+			return i
+		}
+	}
+	return len(s.file.Changes)
+}
+
+func (s *Saved) appliedPart(done progress) string {
+	return term.Mark(done.changes < len(s.file.Changes), "a part of ") + "this plan"
+}
+
+func (s *Saved) id() string { return "plan-" + s.file.Sum[:24] + "-" }
+
+// options returns what makes a transaction the next part of the plan. Each lock gets its own request ID,
+// because a refusal or a seal uses one up.
+func (s *Saved) options(done progress, token uint64) []client.WriteOption {
+	return []client.WriteOption{
+		client.IfUnchanged(s.file.Prefix, done.revision), client.RequestID(fmt.Sprintf("%s%d-%d", s.id(), done.changes, token)),
+	}
+}
+
+func (s *Saved) mask() mask {
+	m := mask{}
+	for _, c := range s.file.Changes {
+		if c.WriteOnly {
+			m[c.Key] = true
+		}
+	}
+	return m
+}
+
+func (s *Saved) notes() []string {
+	notes := slices.Clone(s.file.Notes)
+	for i, note := range notes {
+		notes[i] = term.Printable(note)
+	}
+	return notes
+}
+
+// isUnchanged asks the store whether it would accept the condition client.IfUnchanged.
+func isUnchanged(ctx context.Context, c *client.Client, prefix string, since uint64) (bool, error) {
+	refusals, err := c.CheckTxn(ctx, prefix, nil, client.IfUnchanged(prefix, since))
+	if err == nil && len(refusals) > 0 && !isConflict(refusals[0].Code) {
+		err = &refusals[0]
+	}
+	return err == nil && len(refusals) == 0, cli.AsRefusal(err)
+}

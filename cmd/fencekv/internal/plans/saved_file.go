@@ -1,0 +1,199 @@
+package plans
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/textfile"
+)
+
+const planFormat = 1
+
+// planFile is a saved plan as JSON. It has no time and no random part, so the same changes to the same
+// revision give the same file.
+type planFile struct {
+	Format   int           `json:"fencekvPlan"`
+	Store    string        `json:"store"`
+	Prefix   string        `json:"prefix"`
+	Revision uint64        `json:"revision"` // at which the tree was read
+	InParts  bool          `json:"inParts,omitempty"`
+	Changes  []savedChange `json:"changes"`
+	Notes    []string      `json:"notes,omitempty"`
+	// Sum finds damage and edits by hand. It is no signature. It covers the fields and not the bytes,
+	// because version control and CI systems change line ends and spacing. See checksum.
+	Sum string `json:"sha256"`
+}
+
+type savedChange struct {
+	Key       string     `json:"key"` // without the prefix
+	Kind      tree.Kind  `json:"kind"`
+	WriteOnly bool       `json:"writeOnly,omitempty"` // Have has no value then
+	Have      savedValue `json:"have,omitzero"`       // only for reviewers
+	Want      savedValue `json:"want,omitzero"`
+}
+
+type savedValue struct {
+	wire.Value
+	ContentType string `json:"contentType,omitempty"`
+	Position    string `json:"from,omitempty"`
+}
+
+func saveValue(v tree.Value) savedValue {
+	return savedValue{wire.MakeValue(v.Data), v.ContentType, strings.ToValidUTF8(v.Position, "?")}
+}
+
+// value returns v without data if it has none.
+func (v savedValue) value() tree.Value {
+	data, _ := v.Bytes()
+	return tree.Value{Data: data, ContentType: v.ContentType, Position: v.Position}
+}
+
+// CheckPlanPath returns an error if saving a plan at path would destroy another kind of file, such as the
+// configuration itself.
+func CheckPlanPath(path string) error {
+	if path == "" {
+		return errors.New("--out is empty\nName a file, or - for standard output")
+	}
+	if info, err := os.Stat(path); path == "-" || err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return nil // Save reports what else is wrong
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	head, err := io.ReadAll(io.LimitReader(file, 128))
+	if err != nil {
+		return err
+	}
+	if text, _ := textfile.Decode(path, head); !treefile.IsPlan(head) && !treefile.IsPlan(text) {
+		return fmt.Errorf("%s exists and is not a saved plan\nChoose another name, or move the file away", path)
+	}
+	return nil
+}
+
+// Save writes the plan to a file, or to standard output if path is -.
+func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMode, f *Flags) error {
+	if err := p.checkGuard(ctx); err != nil {
+		return err
+	}
+	m, err := p.readMask(ctx)
+	if err != nil {
+		return err
+	}
+	file, secrets := p.file(m, f.InParts)
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(file); err != nil {
+		return err
+	}
+	if secrets > 0 {
+		cli.Notef(a, "warning: the saved plan contains %s in plain text, so keep it secret\n", term.CountOf(secrets, "new writeOnly value"))
+	}
+	if path == "-" {
+		_, err := text.WriteTo(a.Stdout)
+		return err
+	}
+	saved, err := safefile.New(path, mode, secrets > 0, &text)
+	if err == nil {
+		err = saved.Replace()
+	}
+	if err == nil {
+		cli.Notef(a, "The plan is saved. To apply exactly this plan:\n  %s\n", term.Printable(a.Flags.Suggest("apply", path)))
+	}
+	return err
+}
+
+// checkGuard returns an error if the store could never apply the saved plan. People should learn that
+// before the review.
+func (p *Plan) checkGuard(ctx context.Context) error {
+	if _, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 1, client.AfterRevision(p.Have.Revision)); err != nil {
+		return err
+	}
+	_, err := isUnchanged(ctx, p.client, p.Have.Prefix, p.Have.Revision)
+	return err
+}
+
+// file returns p as it is saved, and how many writeOnly values that contains.
+func (p *Plan) file(m mask, inParts bool) (f planFile, secrets int) {
+	f = planFile{Format: planFormat, Store: p.Have.Store, Prefix: p.Have.Prefix, Revision: p.Have.Revision, InParts: inParts, Changes: []savedChange{}}
+	for _, c := range p.Changes {
+		saved := savedChange{Key: c.Key, Kind: c.Kind, WriteOnly: m[c.Key]}
+		if c.Kind != tree.Add {
+			saved.Have = saveValue(c.Have)
+		}
+		if c.Kind != tree.Delete {
+			saved.Want = saveValue(c.Want)
+		}
+		if saved.WriteOnly {
+			saved.Have.Value = wire.Value{}
+		}
+		if saved.WriteOnly && c.Kind != tree.Delete {
+			secrets++
+		}
+		f.Changes = append(f.Changes, saved)
+	}
+	for _, note := range p.Want.Notes {
+		f.Notes = append(f.Notes, strings.ToValidUTF8(note, "?"))
+	}
+	f.Sum = f.checksum()
+	return f, secrets
+}
+
+// ErrNoPlan means that a file is no saved plan at all.
+var ErrNoPlan = errors.New("not a saved plan")
+
+// LoadSaved reads a saved plan from a file, or from standard input if path is -.
+func LoadSaved(ctx context.Context, a *cli.App, path string) (*Saved, error) {
+	if info, err := os.Stat(path); path != "-" && err == nil && info.IsDir() {
+		return nil, ErrNoPlan
+	}
+	return cli.Interruptible(ctx, func() (*Saved, error) {
+		name, text, err := textfile.ReadArg(path, a.Stdin, (&treefile.Flags{InParts: true}).MaxBytes())
+		switch {
+		case err != nil:
+			return nil, err
+		case len(bytes.TrimSpace(text)) == 0:
+			return nil, fmt.Errorf("%s is empty\nCheck the step that should have saved the plan. Nothing was changed", name)
+		case !bytes.Contains(text, []byte(`"`+treefile.PlanMark+`"`)): // other output may have got in before it
+			return nil, ErrNoPlan
+		}
+		return parsePlan(name, text)
+	})
+}
+
+func parsePlan(name string, text []byte) (*Saved, error) {
+	var f planFile
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&f)
+	if f.Format > planFormat {
+		return nil, fmt.Errorf("%s is a plan of a newer fencekv\nApply it with the build that saved it. Nothing was changed", name)
+	}
+	wrong := func(c savedChange) bool {
+		_, err := c.Want.Bytes()
+		return c.Kind != tree.Delete && (err != nil || c.Kind != tree.Add && c.Kind != tree.Update)
+	}
+	if err != nil || len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 || f.Sum != f.checksum() ||
+		trees.ParsePrefix(f.Prefix) != nil || slices.ContainsFunc(f.Changes, wrong) {
+		return nil, fmt.Errorf("the plan in %s is damaged, or was edited\nMake a new one with fencekv diff --out PLAN. Nothing was changed", name)
+	}
+	return &Saved{name: name, file: f}, nil
+}

@@ -1,0 +1,103 @@
+package plans
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/fsm"
+)
+
+const (
+	longPlan    = 100 // changes that somebody still reads on a terminal
+	shownOfKind = 20  // changes of each kind in a shortened plan, so that adds can't hide deletes
+)
+
+// DefineFull defines the flag of Show.
+func (f *Flags) DefineFull(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.full, "full", false, "show every change of a long plan")
+}
+
+// Show prints the plan for a review. It shortens a long one, unless --full is given.
+// It returns as soon as ctx ends, also if nobody reads the output.
+func (p *Plan) Show(ctx context.Context, a *cli.App, f *Flags) error {
+	m, err := p.readMask(ctx)
+	if err == nil {
+		_, err = cli.Interruptible(ctx, func() (any, error) { return nil, p.show(a, m, f) })
+	}
+	return err
+}
+
+// readMask returns the keys that are writeOnly now, or were when the plan was saved.
+func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
+	if p.mask == nil {
+		if p.mask, err = readMask(ctx, p.client, p.Changes, p.Have.Prefix); err == nil && p.saved != nil {
+			maps.Copy(p.mask, p.saved.mask())
+		}
+	}
+	return p.mask, err
+}
+
+func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
+	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m}
+	if f.Revisions && p.Have.Revisions != nil {
+		shown.Changes = slices.Clone(p.Changes)
+		for i, c := range p.Changes {
+			shown.Changes[i].Have.Position += cli.AtRevision(c.Kind != tree.Add, p.Have.Revisions[c.Key])
+		}
+	}
+	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
+	// A pipe gets all of a review. Only the log of a run in several parts is shortened there.
+	long := d.Screen.IsTerminal() && len(p.Changes) > longPlan || !f.Dry && len(p.Changes) > fsm.MaxTxnOps
+	if a.Flags.Output != cli.AsJSON {
+		shown.write(d, long && !f.full)
+	}
+	switch at := cli.AtRevision(f.Revisions, p.Have.Revision); {
+	case len(p.Changes) > 0:
+		d.Line("", "", "plan"+at+": "+CountChanges(p.Changes))
+	case p.done.changes > 0:
+		d.Line("", "", "no changes: "+p.Applied())
+	case len(p.Want.Tree) == 0 && p.saved == nil:
+		d.Line("", "", "no changes: there is nothing to compare with "+p.Have.Prefix)
+	default:
+		d.Line("", "", "no changes: "+p.Have.Prefix+" already matches"+at)
+	}
+	err := shown.print(a, d)
+	if len(p.Changes) > 0 && p.done.changes > 0 {
+		cli.Notef(a, "%s, and this is the rest\n", p.Applied())
+	}
+	for _, note := range p.Want.Notes { // last, so that a long plan doesn't hide them
+		cli.Notef(a, "%s\n", note)
+	}
+	return err
+}
+
+// Applied says that a saved plan was applied before, or a part of it. Otherwise it returns "".
+func (p *Plan) Applied() string {
+	if p.done.changes == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s was already applied at revision %d", p.saved.appliedPart(p.done), p.done.revision)
+}
+
+func (c *Comparison) write(d *term.DiffText, shorten bool) {
+	seen := map[tree.Kind]int{}
+	for _, change := range c.Changes {
+		if seen[change.Kind]++; shorten && seen[change.Kind] > shownOfKind {
+			continue
+		}
+		d.Change(c.Prefix+change.Key, c.mask.hide(change))
+		d.WriteByte('\n')
+	}
+	for _, kind := range []tree.Kind{tree.Add, tree.Update, tree.Delete} {
+		if more := seen[kind] - shownOfKind; shorten && more > 0 {
+			d.Line(term.Bold, "", fmt.Sprintf("... and %d more to %s, which --full shows", more, kind))
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package treefile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/textfile"
+)
+
+// loadPath reads a file or a directory.
+func loadPath(a *cli.App, path, prefix string, f *Flags) (Tree, error) {
+	info, err := os.Stat(path)
+	isDir := path != "-" && err == nil && info.IsDir()
+	switch {
+	case isDir && (f.format != "" || f.document != 0):
+		return Tree{}, fmt.Errorf("%s is a directory, but --format and --document are for one file\nTo parse the files in it, use --files sections or --files merged", path)
+	case isDir:
+		return loadDir(a, path, f)
+	case f.files != "" && (err == nil || path == "-"):
+		return Tree{}, fmt.Errorf("--files is for a directory, and %s is none", path)
+	}
+	return loadFile(a, path, prefix, f)
+}
+
+func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
+	files, known := map[string]tree.Files{"values": tree.Values, "sections": tree.Sections, "merged": tree.Merged}[cmp.Or(f.files, "values")]
+	switch {
+	case !known:
+		return t, fmt.Errorf("--files %q must be values, sections or merged", f.files)
+	case f.keepNewline && files != tree.Values:
+		return t, fmt.Errorf("--keep-newline does not go with --files %s", f.files)
+	case f.keepNewline:
+		files = tree.ExactValues
+	}
+	progress, hide := showReading(a, path, "files")
+	defer hide()
+	t.untyped, t.exact = true, f.keepNewline
+	if files == tree.Values || files == tree.ExactValues {
+		t.dir = path
+	}
+	t.Tree, err = tree.Reader{Files: files, Progress: progress}.Load(path)
+	if err := findPlan(t.Tree); err != nil {
+		return Tree{}, err
+	}
+	if f.files != "" {
+		t.typed = typedKeys(t.Tree)
+	}
+	return t, err
+}
+
+// typedKeys returns the keys that were parsed from a format with content types.
+func typedKeys(t tree.Tree) (typed []string) {
+	for key, v := range t {
+		if file, line := splitPosition(v.Position); line > 0 {
+			if format, _ := tree.FormatOf(file); hasTypes(format) {
+				typed = append(typed, key)
+			}
+		}
+	}
+	return typed
+}
+
+func hasTypes(f tree.Format) bool { return f == tree.YAML || f == tree.JSON || f == tree.TOML }
+
+// loadFile reads a file of configuration or an export. It reads only once, so path can be a pipe.
+func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
+	name, text, err := textfile.ReadArg(path, a.Stdin, f.MaxBytes())
+	if err != nil {
+		return t, err
+	}
+	if IsPlan(text) {
+		return t, fmt.Errorf("%s is a saved plan, not configuration\nGive it to diff or apply without a prefix. Nothing was changed", name)
+	}
+	progress, hide := showReading(a, name, "lines")
+	defer hide()
+	named, unknown := tree.FormatOf(path)
+	if path == "-" {
+		named = tree.YAML
+	}
+	format := cmp.Or(tree.Format(f.format), named)
+	if format != tree.TOML { // a table begins like a list of Consul
+		format = cmp.Or(detectExport(text, f.maxEntries()), format)
+	}
+	switch {
+	case format == "":
+		return t, fmt.Errorf("%w\nGive the file such an ending, or use --format", unknown)
+	case f.document != 0 && format != tree.YAML:
+		return t, errors.New("--document is only for YAML")
+	case format == formatConsul || format == formatEtcd:
+		return importTree(name, format, text, prefix, f)
+	}
+	t.untyped = !hasTypes(format)
+	reader := tree.Reader{Document: f.document, Large: f.InParts, MaxEntries: f.maxEntries(), Progress: progress}
+	if t.Tree, err = reader.Parse(name, format, text); errors.Is(err, tree.ErrFormat) {
+		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
+	}
+	return t, err
+}
+
+// MaxBytes returns the largest size of a file. With --in-parts every export must fit, so the only
+// limit is the memory, which has to hold the text and its values.
+func (f *Flags) MaxBytes() int {
+	if !f.InParts {
+		return textfile.MaxData
+	}
+	if half := memory.Available() >> 21 << 20; half > 0 { // in whole MiB
+		return int(min(max(half, textfile.MaxData), textfile.Unlimited))
+	}
+	return textfile.Unlimited
+}
+
+// maxEntries returns the largest number of names and list items in a file. Each takes about a kilobyte.
+func (f *Flags) maxEntries() int {
+	if !f.InParts {
+		return textfile.MaxEntries
+	}
+	if kilobytes := memory.Available() >> 10; kilobytes > 0 {
+		return int(min(max(kilobytes, textfile.MaxEntries), textfile.Unlimited))
+	}
+	return textfile.Unlimited
+}
+
+// isTooBig reports whether a file was refused for its bytes or entries, which --in-parts allows.
+func isTooBig(name string, err error) bool {
+	mistake, _ := errors.AsType[*textfile.Error](err)
+	if parsed, ok := errors.AsType[*tree.Error](err); ok {
+		mistake = (*textfile.Error)(parsed)
+	}
+	return mistake != nil && (*mistake == *textfile.TooLarge(name, textfile.MaxData) || *mistake == *textfile.TooMany(name))
+}
+
+// showReading shows how many lines or files a tree.Reader has read.
+func showReading(a *cli.App, name, unit string) (progress func(done, total int), hide func()) {
+	var read, all atomic.Int64
+	hide = a.Progress.ShowFunc(func() string {
+		if all.Load() == 0 {
+			return "reading " + name
+		}
+		return fmt.Sprintf("reading %s: %d of %d %s", name, read.Load(), all.Load(), unit)
+	})
+	return func(done, total int) {
+		all.Store(int64(total))
+		read.Store(int64(done))
+	}, hide
+}

@@ -1,0 +1,160 @@
+package fsm_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// featureSteps adds the features of level 2 and later that the random author doesn't know. Each goes
+// into a history with access control and one without.
+func (w *logWriter) featureSteps(number int) {
+	switch number {
+	case 4, 5:
+		w.policies()
+	case 8, 9:
+		w.logins()
+		w.treeSchema()
+	case 6, 10, 12, 13:
+		w.reports()
+	case 14:
+		w.do("", &fsm.AdvanceTokens{Above: w.s.Token() + 1_000})
+		w.do("", &fsm.AdvanceTokens{Above: 1})
+	}
+}
+
+// sweeps ends a history with work that takes several entries, and a snapshot in between.
+func (w *logWriter) sweeps() {
+	w.do("", &fsm.Configure{Settings: fsm.Settings{RequestRetentionMs: 5_000, MaxRequests: 6, MaxValue: 4, MaxSize: 1 << 30}})
+	w.do("kept", &fsm.SetPolicy{Prefix: "many/", RetentionMs: 5_000})
+	txn := &fsm.Txn{Resource: "many/"}
+	for i := range fsm.Stride(fsm.TaskReschedule) + 1 {
+		txn.Ops = append(txn.Ops, &fsm.Put{Key: fmt.Sprint("many/", i)})
+	}
+	w.do("first", txn)
+	w.do("second", txn)
+	w.do("longer", &fsm.SetPolicy{Prefix: "many/", RetentionMs: 9_000})
+	w.snapshot()
+	w.do("", &fsm.Tick{})
+}
+
+// raise lifts the level, first with a member whose build is too old.
+func (w *logWriter) raise() {
+	w.do("", &fsm.SetMember{Member: fsm.Member{Name: "old", ServerID: "old-0", Format: fsm.Level1}})
+	w.do("", &fsm.Raise{Level: fsm.KnownLevel()})
+	for _, m := range slices.Collect(w.s.Members()) {
+		w.do("", &fsm.RemoveMember{Name: m.Name})
+	}
+	w.do("", &fsm.Raise{Level: fsm.KnownLevel()})
+}
+
+// keepingOp returns a random operation about what the store keeps of the random author's keys.
+func (w *logWriter) keepingOp(c *choices) fsm.Op {
+	prefix := pick(c, "app/", "app/db/")
+	switch c.of(4) {
+	case 0:
+		return &fsm.Erase{Key: pick(c, keys...)}
+	case 1:
+		since := w.s.Revision() - min(w.s.Revision(), uint64(c.of(8)))
+		return &fsm.Txn{Resource: "app/", Unchanged: []fsm.Unchanged{{Prefix: prefix, Since: since}}}
+	}
+	return &fsm.SetPolicy{
+		Prefix: prefix, RetentionMs: pick(c, int64(0), 2_000, 2*fsm.DeletedKeptMs),
+		MaxBytes: pick(c, int64(0), 0, fsm.KeepSetting, 1_500), MaxKeys: pick(c, int64(0), 0, fsm.KeepSetting, 2),
+	}
+}
+
+// policies fills a prefix up to its quota, and keeps its values until their time is over.
+func (w *logWriter) policies() {
+	w.do("policy", &fsm.SetPolicy{Prefix: "kept/", RetentionMs: 5_000, MaxBytes: 8_000, MaxKeys: 2})
+	w.do("forever", &fsm.SetPolicy{Prefix: "kept/1/", RetentionMs: fsm.MaxRetentionMs})
+	for i := range 45 {
+		w.author.clock += 200
+		w.do(fmt.Sprint("p", i), &fsm.Put{Key: fmt.Sprint("kept/", i%3, "/key"), Value: fmt.Append(nil, i)})
+	}
+	w.do("delete", &fsm.Delete{Key: "kept/1/key"})
+	w.do("erase", &fsm.Erase{Key: "kept/0/key"})
+	w.do("erase", &fsm.Erase{Key: "kept/0/key"})
+	w.do("unknown", &fsm.Erase{Key: "kept/never"})
+	w.snapshot()
+}
+
+// logins adds logins and uses, and ends some by a new mapping and by expiry.
+func (w *logWriter) logins() {
+	issuer := fsm.Issuer{
+		Name: "ci", URL: "https://ci.example", Audience: "fencekv",
+		Mappings: []fsm.Mapping{{Subject: "build", Principal: "ann"}, {Subject: "deploy", Principal: "bob"}},
+	}
+	change := func(id string) {
+		w.send(fsm.NewCommand(fsm.Request{ID: id, Credential: fsm.SocketCredential}, &fsm.ChangeAccess{Principals: everybody, Issuers: []fsm.Issuer{issuer}}))
+	}
+	change("issuer")
+	for _, keys := range []string{"first keys", "keys of a slow node"} {
+		w.send(&fsm.Command{Op: &fsm.KeepKeys{Issuer: "ci", Sum: issuer.Sum(), Before: sha256.Sum256(nil), Keys: keys}})
+	}
+	for i, m := range slices.Concat(issuer.Mappings, issuer.Mappings, []fsm.Mapping{{Subject: "unmapped", Principal: "ann"}}) {
+		c := fsm.Credential{ID: fmt.Sprint("login", i), Principal: m.Principal, Expires: w.wallMs() + 1_000 + int64(i)*fsm.MaxLoginMs}
+		w.send(&fsm.Command{Op: &fsm.LogIn{Login: fsm.Login{Credential: c, Issuer: "ci", Subject: m.Subject}, IssuerSum: issuer.Sum()}})
+	}
+	for i := range 2 {
+		w.send(&fsm.Command{Op: &fsm.NoteUses{Uses: []fsm.Use{
+			{Principal: "ann", ID: "of-ann"}, {Principal: "ann", ID: "unknown"}, {Principal: "cy", ID: "5e71a1", Issued: 9, Expires: w.wallMs() + 60_000},
+		}}})
+		w.send(fsm.NewCommand(fsm.Request{ID: fmt.Sprint("l", i), Author: "ann", Credential: "login0"}, &fsm.Put{Key: "by/login"}))
+		w.author.clock += 2_000
+	}
+	w.snapshot()
+	w.send(&fsm.Command{Op: &fsm.ExpireCredentials{ByMs: w.wallMs()}})
+	issuer.Mappings = issuer.Mappings[:1]
+	change("fewer")
+}
+
+// treeSchema writes to a tree with a schema, once after a check that is out of date.
+func (w *logWriter) treeSchema() {
+	w.do("schema", &fsm.Put{Key: "_schema/web/*/@tree", Value: []byte("{}")})
+	late := &fsm.Put{Key: "web/prod/late"}
+	seen := w.s.TreeSum(w.s.TreesToCheck(late))
+	w.do("fill", &fsm.Txn{Resource: "web/prod/", Ops: []fsm.Op{&fsm.Put{Key: "web/prod/a"}, &fsm.Put{Key: "web/prod/b"}}})
+	w.send(fsm.NewCommand(fsm.Request{ID: "late", Author: "root", Credential: "of-root", TreeSum: seen}, late))
+	w.do("delete", &fsm.Delete{Key: "web/prod/a"})
+	w.do("lease", &fsm.Acquire{Resource: "web/prod/c", Holder: "A", LeaseID: "in-tree", TTLMs: 1_000, Put: &fsm.Put{Key: "web/prod/c"}})
+}
+
+// reports mixes the reports of consumers with locks around them, under the limits of principals and a quota.
+func (w *logWriter) reports() {
+	change := &fsm.ChangeAccess{}
+	for i, name := range []string{"web", "worker"} {
+		change.Principals = append(change.Principals, fsm.Principal{
+			Name: name, Limits: fsm.PrincipalLimits{Locks: int64(1 + i), Waiters: 1},
+			Grants: []fsm.Grant{{Prefix: "rollouts/", Rights: fsm.RightRead | fsm.RightWrite | fsm.RightLock}},
+		})
+		change.Credentials = append(change.Credentials, fsm.Credential{ID: "of-" + name, Principal: name})
+	}
+	w.do("consumers", change)
+	w.do("quota", &fsm.SetPolicy{Prefix: "rollouts/x/", MaxKeys: 2})
+	for i := range 120 {
+		c, id := w.choices(), fmt.Sprint("c", i)
+		w.author.clock += pick(&c, int64(0), 0, 100, 700)
+		who, report := pick(&c, "web", "web", "worker", "root"), "rollouts/x/@consumers/"+pick(&c, "A", "B", "C")
+		op := &fsm.Acquire{Resource: report, Holder: who, LeaseID: id, Node: "n1", TTLMs: 3_000, WaitMs: pick(&c, int64(0), 1_500)}
+		switch held := slices.Collect(w.s.Locks("rollouts/", "")); {
+		case c.of(3) == 0 && len(held) > 0:
+			f := pick(&c, held...)
+			key := strings.TrimSuffix(f.Resource, "/")
+			w.do(id, pick[fsm.Op](&c,
+				&fsm.Release{Resource: f.Resource, LeaseID: f.Lock.LeaseID}, &fsm.Renew{Resource: f.Resource, LeaseID: f.Lock.LeaseID},
+				&fsm.Revoke{Resource: f.Resource}, &fsm.Put{Key: key, Token: f.Lock.Token}, &fsm.Put{Key: report, Token: f.Lock.Token},
+				&fsm.Delete{Key: report, Token: f.Lock.Token}))
+			continue
+		case c.of(2) == 0:
+			op.Put = &fsm.Put{Key: report, Value: []byte(`{"state":"healthy"}`), ContentType: "application/json"}
+		default:
+			op.Resource = pick(&c, "rollouts/", "rollouts/x/", "rollouts/x/", "rollouts/x/@consumers/", "rollouts/x/nginx/1", "rollouts/y/", report)
+		}
+		w.doAs(who, id, op)
+	}
+	w.snapshot()
+}

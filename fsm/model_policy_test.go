@@ -1,0 +1,308 @@
+package fsm_test
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// The model's rules for retention, quotas, erasure and forgotten keys. It counts everything again each time.
+
+const retainedMs = math.MaxInt64 // Entry.DeletedMs of a deleted key with retained values
+
+// policiesOf returns the policies that cover key, the shortest prefix first.
+func (m *model) policiesOf(key string) []*fsm.Policy {
+	return slices.DeleteFunc(sorted(m.policies), func(p *fsm.Policy) bool { return !covers(p.Prefix, key) })
+}
+
+func (m *model) setPolicy(c *fsm.Command, op *fsm.SetPolicy) fsm.Decision {
+	return m.administer(c, func() fsm.Decision {
+		if m.numbersUsedUp() {
+			return m.refuseLimit(fsm.MaxNumber)
+		}
+		p := m.policies[op.Prefix]
+		if p == nil {
+			p = &fsm.Policy{Prefix: op.Prefix, Forgotten: m.forgotten(op.Prefix)}
+		}
+		old := *p
+		for field, to := range map[*int64]int64{&p.RetentionMs: op.RetentionMs, &p.MaxBytes: op.MaxBytes, &p.MaxKeys: op.MaxKeys} {
+			if to != fsm.KeepSetting {
+				*field = to
+			}
+		}
+		if m.policies[op.Prefix] = p; p.RetentionMs+p.MaxBytes+p.MaxKeys == 0 {
+			delete(m.policies, op.Prefix)
+		}
+		m.sweepPolicy(old, *p)
+		m.header.Revision++
+		return fsm.Decision{}
+	})
+}
+
+func (m *model) erase(c *fsm.Command, op *fsm.Erase) fsm.Decision {
+	return m.administer(c, func() fsm.Decision {
+		e := m.entries[op.Key]
+		switch {
+		case m.numbersUsedUp():
+			return m.refuseLimit(fsm.MaxNumber)
+		case e == nil && m.forgotten(op.Key).Revision == 0 && len(m.header.Lost) == 0:
+			return m.refuseCondition(c, fsm.KeyNotFound, 0, op.Key, 0)
+		}
+		m.header.Revision++
+		m.erasedIndex = m.header.Index
+		m.journal = m.journal.erase(op.Key, m.header.Revision)
+		if e == nil {
+			return fsm.Decision{Current: m.header.Revision}
+		}
+		m.dropRetained(op.Key, len(m.retained[op.Key]))
+		e.Earlier = nil
+		return fsm.Decision{Version: e.Now.Version, Current: e.Now.Revision}
+	})
+}
+
+func (m *model) retention(key string) (ms int64) {
+	for _, p := range m.policiesOf(key) {
+		ms = max(ms, p.RetentionMs)
+	}
+	return ms
+}
+
+func (m *model) retains(key string) bool { return m.retention(key) > 0 || len(m.retained[key]) > 0 }
+
+// trimEarlier drops the earlier values that e may not keep, or retains them.
+func (m *model) trimEarlier(e *fsm.Entry) {
+	retains, keep := m.retains(e.Key), min(len(e.Earlier), int(m.header.Settings.History))
+	if e.Now.Deleted && retains {
+		keep, e.DeletedMs = 0, retainedMs
+	} else if m.bare[e.Key] && !e.Now.Deleted {
+		keep = 0
+	}
+	for _, v := range slices.Backward(e.Earlier[keep:]) {
+		if retains {
+			m.retained[e.Key] = append(slices.Clip(m.retained[e.Key]), &fsm.RetainedValue{Key: e.Key, Value: v, SinceMs: m.header.ClockMs})
+		}
+	}
+	e.Earlier = append([]*fsm.Value(nil), e.Earlier[:keep]...)
+}
+
+// dropRetained drops the n oldest retained values of key.
+func (m *model) dropRetained(key string, n int) {
+	all := m.retained[key]
+	if m.retained[key] = all[n:]; n < len(all) {
+		return
+	}
+	delete(m.retained, key)
+	if e := m.entries[key]; e.DeletedMs == retainedMs {
+		e.DeletedMs = all[n-1].SinceMs
+	}
+}
+
+// expireRetained ends the retention that is most overdue, and reports whether there was one.
+func (m *model) expireRetained() bool {
+	key, firstMs := "", m.header.ClockMs+1
+	for _, all := range sorted(m.retained) {
+		if atMs := all[0].SinceMs + m.retention(all[0].Key); atMs < firstMs {
+			key, firstMs = all[0].Key, atMs
+		}
+	}
+	if key == "" || slices.ContainsFunc(m.sweeps, func(s fsm.Sweep) bool { return s.Task == fsm.TaskReschedule }) {
+		return false
+	}
+	all, e := m.retained[key], m.entries[key]
+	together := all[0].SinceMs == all[len(all)-1].SinceMs && int64(len(all)) <= m.header.Settings.History
+	if e.DeletedMs != retainedMs || !together || all[0].SinceMs+dayMs <= m.header.ClockMs {
+		m.dropRetained(key, 1)
+		return true
+	}
+	m.dropRetained(key, len(all)) // the deleted key gets back what it would have without a retention
+	for _, r := range slices.Backward(all) {
+		e.Earlier = append(e.Earlier, r.Value)
+	}
+	m.dropMostDeleted(1)
+	return true
+}
+
+// usage returns what the keys that start with prefix add to the size of the store.
+func (m *model) usage(prefix string) fsm.Usage { return m.usageOf(prefix, anyName) }
+
+func anyName(string) bool { return true }
+
+// usageOf is usage for some of the keys.
+func (m *model) usageOf(prefix string, counts func(key string) bool) (u fsm.Usage) {
+	for key, e := range m.entries {
+		if !strings.HasPrefix(key, prefix) || !counts(key) || e.Now.Deleted && e.DeletedMs != retainedMs {
+			continue
+		}
+		bytes := e.Size()
+		for _, r := range m.retained[key] {
+			bytes += r.Size()
+		}
+		u.Bytes, u.HistoryBytes = u.Bytes+bytes, u.HistoryBytes+bytes
+		if !e.Now.Deleted {
+			u.Keys++
+			u.HistoryBytes -= (&fsm.Entry{Key: key, Now: e.Now}).Size()
+		}
+	}
+	return u
+}
+
+// trial calls look while the changes are made, and then takes them back.
+func (m *model) trial(c *fsm.Command, changes []change, passes []tokenOwner, look func()) {
+	entries, retained, journal := m.entries, m.retained, m.journal
+	m.entries, m.retained = map[string]*fsm.Entry{}, maps.Clone(retained)
+	for key, e := range entries {
+		m.entries[key] = new(*e)
+	}
+	for i, one := range changes {
+		m.setValue(c, one, passes[i])
+	}
+	look()
+	m.entries, m.retained, m.journal = entries, retained, journal
+}
+
+// bareUnder lets the puts under prefix give up their earlier values, and reports whether that is news.
+func (m *model) bareUnder(prefix string, changes []change) (news bool) {
+	for _, one := range changes {
+		if one.put != nil && strings.HasPrefix(one.key, prefix) && !m.retains(one.key) && !m.bare[one.key] {
+			m.bare[one.key], news = true, true
+		}
+	}
+	return news
+}
+
+// quotaRule refuses changes that would grow beyond a quota, even if their keys lost their earlier values.
+func (m *model) quotaRule(c *fsm.Command, changes []change, passes []tokenOwner) *fsm.Decision {
+	for _, one := range changes {
+		for _, p := range m.policiesOf(one.key) {
+			if one.put == nil || p.MaxBytes+p.MaxKeys == 0 {
+				continue
+			}
+			before, after := m.usage(p.Prefix), fsm.Usage{}
+			m.trial(c, changes, passes, func() { after = m.usage(p.Prefix) })
+			unseen := m.usageOf(p.Prefix, func(key string) bool { return m.awaitsSweep(fsm.TaskCountKeys, p.Prefix, key) })
+			var d fsm.Decision
+			switch {
+			case p.MaxKeys > 0 && after.Keys > max(before.Keys, p.MaxKeys+unseen.Keys):
+				d = m.refuseLimit(p.MaxKeys)
+			case p.MaxBytes > 0 && after.Bytes > max(before.Bytes, p.MaxBytes+unseen.Bytes):
+				d = m.refuseLimit(p.MaxBytes)
+			default:
+				continue
+			}
+			if m.bareUnder(p.Prefix, changes) {
+				return m.quotaRule(c, changes, passes)
+			}
+			d.Key = p.Prefix
+			return &d
+		}
+	}
+	return nil
+}
+
+// lockBytes returns what counts towards the limit that a quota sets for locks.
+func (m *model) lockBytes(p *fsm.Policy, counts func(resource string) bool) (n int64) {
+	add := func(resource string, size int64) {
+		if covers(p.Prefix, resource) && counts(resource) && p.MaxBytes+p.MaxKeys > 0 {
+			n += size
+		}
+	}
+	for _, f := range m.fences {
+		add(f.Resource, f.Size())
+	}
+	for resource := range m.marks {
+		add(resource, fsm.RequiredSize(resource))
+	}
+	for _, w := range m.waiters {
+		add(w.Resource, w.Size())
+		if key := m.leaseKeys[nameOf(w.Resource, w.RequestID)]; key != nil {
+			add(w.Resource, key.Size())
+		}
+	}
+	return n
+}
+
+// lockQuotaRule refuses if a quota that covers resource is full of locks. With wanted resources, it only
+// does so if one of them is new.
+func (m *model) lockQuotaRule(resource string, wanted ...string) *fsm.Decision {
+	for _, p := range m.policiesOf(resource) {
+		limit := p.MaxBytes
+		if limit == 0 {
+			limit = p.MaxKeys * 2048
+		}
+		limit = max(limit, min(4<<20, m.header.Settings.MaxSize/16))
+		isNew := func(one string) bool { return one != p.Prefix && m.fences[one] == nil && !m.marks[one] }
+		seen := func(one string) bool { return !m.awaitsSweep(fsm.TaskCountLocks, p.Prefix, one) }
+		if m.lockBytes(p, seen) >= limit && (wanted == nil || slices.ContainsFunc(wanted, isNew)) {
+			d := m.refuseLimit(limit)
+			d.Key = p.Prefix
+			return &d
+		}
+	}
+	return nil
+}
+
+// countedPolicies returns the policies as a state has them.
+func (m *model) countedPolicies() (all []fsm.Policy) {
+	for _, p := range sorted(m.policies) {
+		counted := *p
+		counted.Usage, counted.LockBytes = m.usage(p.Prefix), m.lockBytes(p, anyName)
+		all = append(all, counted)
+	}
+	return all
+}
+
+func folderOf(key string) string { return key[:strings.LastIndex(key, "/")+1] }
+
+// noteForgotten notes in its folder and its policies that the deleted key of e is forgotten.
+func (m *model) noteForgotten(e *fsm.Entry) {
+	if len(m.forgettings) == 0 {
+		m.forgettings[""] = fsm.Forgetting{Deep: fsm.Moment{Revision: m.header.Compacted}}
+	}
+	deletion, f := fsm.Moment{Revision: e.Now.Revision, WallMs: e.Now.WallMs}, m.forgettings[folderOf(e.Key)]
+	f.Folder, f.Direct = folderOf(e.Key), f.Direct.Later(deletion)
+	m.forgettings[f.Folder] = f
+	for _, p := range m.policiesOf(e.Key) {
+		p.Forgotten = p.Forgotten.Later(deletion)
+	}
+}
+
+// forgotten returns up to when keys that start with prefix may be gone without a trace.
+func (m *model) forgotten(prefix string) fsm.Moment {
+	newest := m.forgettings[""].Deep
+	if len(m.forgettings) == 0 {
+		newest.Revision = m.header.Compacted
+	}
+	for _, f := range sorted(m.forgettings) {
+		if f.Folder == folderOf(prefix) || strings.HasPrefix(f.Folder, prefix) {
+			newest = newest.Later(f.Direct)
+		}
+	}
+	for _, p := range m.policiesOf(prefix) {
+		if p.Forgotten.Revision < newest.Revision {
+			newest = p.Forgotten
+		}
+	}
+	return newest
+}
+
+// unchangedRule refuses a transaction if one of its trees may have changed.
+func (m *model) unchangedRule(c *fsm.Command, op *fsm.Txn) *fsm.Decision {
+	for _, u := range op.Unchanged {
+		newest := m.forgotten(u.Prefix).Revision
+		if by := m.header.FloorSet; by != nil {
+			newest = max(newest, by.Revision)
+		}
+		for key, e := range m.entries {
+			if covers(u.Prefix, key) {
+				newest = max(newest, e.Now.Revision)
+			}
+		}
+		if newest > u.Since {
+			return new(m.refuseCondition(c, fsm.RevisionMismatch, newest, u.Prefix, 0))
+		}
+	}
+	return nil
+}

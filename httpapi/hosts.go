@@ -1,0 +1,60 @@
+package httpapi
+
+import (
+	"net/netip"
+
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// hostCheck refuses requests for a host name that is not an address of this cluster.
+//
+// A website can make its own name resolve to a node (DNS rebinding, as in etcd #9353). To
+// the browser, the node is then part of that site, so the site could use a node that trusts
+// its network.
+type hostCheck struct {
+	advertised string   // host of the node's own URL
+	allowed    []string // Config.Hosts
+	voterURLs  func() []string
+}
+
+func (c hostCheck) check(r *call.Call) error {
+	if r.Is(call.Probe) {
+		return nil // load balancers use any address, and these answers say nothing of value
+	}
+	if call.ForwardedBy(r.Request) != "" {
+		return nil // that node has checked it
+	}
+	host := call.HostOnly(r.Host)
+	if host == "localhost" || host == c.advertised {
+		return nil
+	}
+	if ip, err := netip.ParseAddr(host); err == nil && ip.IsLoopback() {
+		return nil
+	}
+	for _, allowed := range c.allowed {
+		if call.HostOnly(allowed) == host {
+			return nil
+		}
+	}
+	for _, address := range c.voterURLs() {
+		if hostOfURL(address) == host {
+			return nil
+		}
+	}
+	return problem.New(wire.CodeWrongHost)
+}
+
+// hostOfURL returns the host in a URL, normalized by HostOnly.
+func hostOfURL(address string) string {
+	u, err := wire.ParseEndpoint(address)
+	if err != nil {
+		return ""
+	}
+	return call.HostOnly(u.Host)
+}
+
+// NetworkOf returns the addresses that belong to the same client as this one. With IPv6, each has a
+// whole network to choose from.
+func NetworkOf(address netip.Addr) netip.Prefix { return call.NetworkOf(address) }

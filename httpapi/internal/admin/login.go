@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/expiry"
+	"github.com/fencekv/fencekv/httpapi/internal/login"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// codeLoggedIn is in the audit log for the first login that gets a credential.
+const codeLoggedIn = "logged_in"
+
+// LogIn gives a credential for a token. That comes as a bearer token, because clients and proxies
+// already keep those out of their logs.
+func (h *Principals) LogIn(w http.ResponseWriter, c *call.Call) error {
+	scheme, token, _ := strings.Cut(c.Header.Get("Authorization"), " ")
+	if len(c.Header["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") {
+		return &problem.Problem{Code: wire.CodeUnauthenticated, Detail: "a login needs one header Authorization, with Bearer and the token of your issuer"}
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), call.ReadTimeout+call.ProposeTimeout)
+	defer cancel()
+	result, err := h.Logins.LogIn(ctx, token)
+	if err != nil {
+		return loginProblem(err)
+	}
+	if result.IsNew {
+		c.Who, c.Names = fsm.Who{Principal: result.Principal, Credential: result.ID}, []string{result.Issuer, result.Subject}
+		h.Answers.Audit.AddChange(c, codeLoggedIn, 0)
+	}
+	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.Applied]
+	call.SendOK(w, &wire.LoggedIn{Login: loginOf(&result.Login), Secret: result.Secret, RemainingMs: max(0, result.Expires-time.Now().UnixMilli())})
+	return nil
+}
+
+// loginProblem never says that the outcome is unknown. A credential whose secret nobody got is as good
+// as none.
+func loginProblem(err error) *problem.Problem {
+	if refusal, ok := errors.AsType[login.Refusal](err); ok {
+		return &problem.Problem{Code: wire.CodeUnauthenticated, Detail: refusal.Error()}
+	}
+	if errors.Is(err, login.ErrNoKeys) {
+		return &problem.Problem{Code: wire.CodeNotReady, Detail: err.Error()}
+	}
+	if p := problem.Of(err); !p.Unknown && p.Code != wire.CodeInternal {
+		return p
+	}
+	return problem.New(wire.CodeNotReady)
+}
+
+func loginOf(l *fsm.Login) wire.Login {
+	return wire.Login{ID: l.ID, Principal: l.Principal, Issuer: l.Issuer, Subject: l.Subject, Expires: expiry.TimeOf(l.Expires)}
+}
+
+func issuerOf(i *fsm.Issuer) wire.Issuer {
+	issuer := wire.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys}
+	for _, m := range i.Mappings {
+		issuer.Mappings = append(issuer.Mappings, wire.Mapping(m))
+	}
+	return issuer
+}
+
+func parseIssuer(i *wire.Issuer) (fsm.Issuer, error) {
+	issuer := fsm.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys}
+	for _, m := range i.Mappings {
+		issuer.Mappings = append(issuer.Mappings, fsm.Mapping(m))
+	}
+	slices.SortFunc(issuer.Mappings, func(a, b fsm.Mapping) int { return strings.Compare(a.Subject, b.Subject) })
+	return issuer, login.CheckIssuer(&issuer)
+}

@@ -1,0 +1,128 @@
+package answer
+
+import (
+	"cmp"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/view"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// auditLog is the part of httpapi.AuditLog that takes lines.
+type auditLog interface {
+	Change(line []byte)
+	Refusal(line []byte)
+}
+
+// auditor writes the audit log. A line is about the request, and never has a secret or a value.
+type auditor struct {
+	log  auditLog // nil for none
+	node string   // its name
+}
+
+type auditLine struct {
+	At         time.Time  `json:"at"`
+	Node       string     `json:"node"`
+	Principal  string     `json:"principal,omitempty"`
+	Credential string     `json:"credential,omitempty"` // ID
+	Address    netip.Addr `json:"address,omitzero"`
+	Method     string     `json:"method"`
+	Route      string     `json:"route"`
+	Key        string     `json:"key,omitempty"` // or resource, or member, as in the path
+	Names      []string   `json:"names,omitempty"`
+	Code       wire.Code  `json:"code"`
+	Revision   uint64     `json:"revision,omitempty"` // of the change
+}
+
+// AddChange adds a change by an administrator, also if it is only the answer to a resend: nobody may
+// have heard the first one.
+func (a *auditor) AddChange(c *call.Call, code fsm.Code, revision uint64) {
+	if a.log == nil {
+		return
+	}
+	if c.Who.Credential == fsm.SocketCredential {
+		code = fsm.BreakGlass
+	}
+	a.log.Change(a.line(c, wire.Code(code), c.Arg, revision))
+}
+
+// AddDecision adds a decision of the store if it is about the work of an administrator.
+func (a *auditor) AddDecision(c *call.Call, d *fsm.Decision) {
+	if c.Is(call.Audited) {
+		a.AddChange(c, d.Code, d.Revision)
+	}
+}
+
+// AddProblem adds a refusal of a caller who may not do that. It also adds an administrator's request
+// whose outcome is unknown. Otherwise somebody could hide a change by hanging up early.
+func (a *auditor) AddProblem(c *call.Call, p *problem.Problem) {
+	if a.log == nil {
+		return
+	}
+	switch info, _ := wire.Lookup(p.Code); {
+	case info.Status == http.StatusUnauthorized || info.Status == http.StatusForbidden:
+		a.log.Refusal(a.line(c, p.Code, cmp.Or(c.Arg, p.Facts.Key), 0))
+	case p.Unknown && c.Is(call.Audited):
+		a.log.Change(a.line(c, p.Code, c.Arg, 0))
+	}
+}
+
+func (a *auditor) line(c *call.Call, code wire.Code, key string, revision uint64) []byte {
+	line := auditLine{
+		At: time.Now().UTC(), Node: a.node, Principal: c.Who.Principal, Credential: c.Who.Credential, Address: call.AddressOf(c.Request),
+		Method: c.Method, Route: c.Route, Key: key[:min(len(key), fsm.MaxKeyBytes)], Code: code, Revision: revision,
+	}
+	for _, name := range c.Names[:min(len(c.Names), fsm.MaxEventNames)] {
+		line.Names = append(line.Names, problem.Truncate(name)) // a stranger may have chosen it
+	}
+	if line.Credential == "" { // it may be one that was revoked
+		_, text, _ := strings.Cut(call.Authorization(c), " ")
+		secret, _ := wire.ParseSecret(text)
+		line.Credential = secret.ID
+	}
+	return call.AppendJSON(nil, &line)
+}
+
+// LogLateWrite logs the evidence if d refuses a token whose lock is over. The store keeps only its
+// newest refusals, and does not know the caller's address.
+func (a *Sender) LogLateWrite(c *call.Call, d *fsm.Decision) {
+	if !isLateWrite(d) {
+		return
+	}
+	// Callers choose names and IDs. Quotes keep them from forging fields or lines.
+	fields := []any{"code", string(d.Code), "op", d.Op.String(), "resource", hclog.Quote(d.Resource)}
+	if d.Key != "" && d.Key != d.Resource {
+		fields = append(fields, "key", hclog.Quote(d.Key))
+	}
+	fields = append(fields,
+		"token", d.Token, "max_token", d.MaxToken, "issued", d.Issued, "revision", d.Revision,
+		"request_id", hclog.Quote(d.RequestID), "principal", view.AuthorName(c.Who.Principal), "address", call.AddressOf(c.Request).String(),
+	)
+	if by := d.EnforcedBy; by != nil {
+		fields = append(fields,
+			"enforced_cause", by.Cause.String(), "enforced_holder", hclog.Quote(by.Holder), "enforced_resource", hclog.Quote(by.Resource),
+			"enforced_revision", by.Revision, "enforced_at", wire.FormatTime(by.WallMs),
+		)
+	}
+	switch {
+	case d.Applied != nil:
+		fields = append(fields, "applied_earlier", strconv.FormatUint(d.Applied.Revision, 10))
+	case d.Horizon != 0:
+		fields = append(fields, "applied_earlier", "unknown")
+	}
+	a.log.Warn("late write refused", fields...)
+}
+
+func isLateWrite(d *fsm.Decision) bool {
+	forgotten := d.Code == fsm.TokenNotIssued && d.IssuedFor == "" // or made up: the store can't tell
+	return d.Op.Writes() && (d.Code == fsm.StaleOwner || d.Code == fsm.TokenRetired || forgotten)
+}

@@ -1,0 +1,136 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/fencekv/fencekv/cluster/watch"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// maxKeyWait limits a long poll.
+const maxKeyWait = 10 * time.Minute
+
+// waitForKey answers a GET of a key as soon as the key is at another revision than the one
+// that the caller has, or when the wait is over.
+func (s *Watches) waitForKey(w http.ResponseWriter, c *call.Call, q keyQuery) error {
+	if err := s.start(c); err != nil {
+		return err
+	}
+	call.ExtendAnswerTime(w, q.wait+call.ReadTimeout)
+	ctx, cancel := context.WithTimeout(c.Context(), q.wait)
+	defer cancel()
+	expired, stop := c.Permission.Expired()
+	defer stop()
+	for over := false; ; {
+		if !acceptsStale(c) {
+			if err := s.catchUp(c.Context()); err != nil {
+				return err
+			}
+		}
+		state, read, err := s.States.Read(w, c)
+		if err != nil {
+			return err
+		}
+		if over || !q.known.has(q.currentRevision(state)) {
+			return sendKey(w, c, q, state, read)
+		}
+		over = !s.waitForChange(ctx, c, q.key, state.Revision(), expired)
+	}
+}
+
+// acceptsStale reports whether the caller wants what this node has, however old that is.
+func acceptsStale(c *call.Call) bool { return c.Query.Get("consistency") == "stale" }
+
+// currentRevision returns the revision of the key, or 0 if a GET would not find it.
+func (q keyQuery) currentRevision(state *fsm.State) uint64 {
+	if e := state.Entry(q.key); e != nil && (q.meta || !e.Now.Deleted) {
+		return e.Now.Revision
+	}
+	return 0
+}
+
+// waitForChange waits until a key may have changed after a revision, or the caller may not read it
+// any more. At an outdated node, any key may have changed. It returns false if the wait is over.
+func (s *Watches) waitForChange(ctx context.Context, c *call.Call, key string, after uint64, expired <-chan time.Time) bool {
+	watcher, err := s.Node.Watch(ctx, key, after)
+	if err != nil {
+		return true // there was a restore, or too many changes
+	}
+	defer watcher.Close()
+	hasKey := func(e *watch.Event) bool {
+		return slices.ContainsFunc(e.Changes, func(c fsm.Change) bool { return c.Key == key })
+	}
+	ageCheck := time.NewTimer(s.untilAgeCheck())
+	defer ageCheck.Stop()
+	if acceptsStale(c) {
+		ageCheck.Stop()
+	}
+	for {
+		if s.Access.Check(c, s.Node.Access()) != nil {
+			return true
+		}
+		select {
+		case <-expired:
+		case <-ageCheck.C:
+			if s.checkAge() != nil {
+				return true
+			}
+			ageCheck.Reset(s.untilAgeCheck())
+		case <-watcher.Ready():
+			if events, _, err := watcher.NewEvents(); err != nil || slices.ContainsFunc(events, hasKey) {
+				return true
+			}
+		case <-s.Draining.Done():
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// Watches and long polls wait for changes, so they must not stay at a node that gets none. The node sends
+// them away with codes after which clients try another one.
+//
+// If an outdated node knows a leader, other nodes are likely to be current, so its watches end at once.
+// maxLeaderSilence is the age at which they end if it knows none. There may be no better node then.
+const maxLeaderSilence = 15 * time.Second
+
+// checkAge returns why callers should not wait for changes at this node any longer, or nil.
+func (s *Watches) checkAge() *problem.Problem {
+	age := s.Node.Age()
+	if age < store.MaxLag {
+		return nil
+	}
+	if leader, _ := s.Node.Leader(); leader.Name != "" {
+		return &problem.Problem{Code: wire.CodeNotReady, Detail: fmt.Sprintf("the node has not been up to date for %s or longer", store.MaxLag)}
+	}
+	if age >= maxLeaderSilence {
+		return &problem.Problem{Code: wire.CodeNoLeader, Detail: "the node has lost contact with the leader"}
+	}
+	return nil
+}
+
+// untilAgeCheck returns when to call checkAge again. At a healthy node that is rarely.
+func (s *Watches) untilAgeCheck() time.Duration {
+	return max(store.MaxLag-s.Node.Age(), time.Second)
+}
+
+// catchUp gives an outdated node a moment to become current. A read would wait much longer, while the
+// caller could be served by another node.
+func (s *Watches) catchUp(ctx context.Context) error {
+	if s.Node.Age() < store.MaxLag {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	_, err := s.Node.Read(ctx)
+	return err
+}

@@ -1,0 +1,78 @@
+package keys
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
+)
+
+// GetRollout says which consumers run the keys under a prefix.
+func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
+	prefix, err := c.Resource()
+	if err != nil {
+		return err
+	}
+	if !strings.HasSuffix(prefix, "/") {
+		return problem.Invalid("prefix", "must end in a slash")
+	}
+	state, read, limit, err := h.readRollouts(w, c)
+	if err != nil {
+		return err
+	}
+	status := rollouts.Status(state, prefix, func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) })
+	list := call.JsonList{Call: c}
+	for _, consumer := range status.Consumers[:min(limit, len(status.Consumers))] {
+		if err := list.Add(consumer); err != nil {
+			return err
+		}
+	}
+	status.Consumers, status.Read = []wire.Consumer{}, read
+	list.Send(w, status)
+	return nil
+}
+
+// ListRollouts returns the latest rollout of each prefix that the caller may read.
+func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
+	state, read, limit, err := h.readRollouts(w, c)
+	if err != nil {
+		return err
+	}
+	mayRead := func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) }
+	var stuck, others []*wire.Rollout
+	for r := range rollouts.All(state, mayRead) {
+		if !mayRead(rollouts.RecordKey(r.Prefix)) {
+			r.Failure = ""
+		}
+		if r.Phase == wire.PhaseStuck {
+			stuck = append(stuck, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	all, list := slices.Concat(stuck, others), call.JsonList{Call: c}
+	for _, r := range all[:min(limit, len(all))] {
+		if err := list.Add(r); err != nil {
+			return err
+		}
+	}
+	list.Send(w, &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read})
+	return nil
+}
+
+// readRollouts returns the state and the limit for both routes. They count as long lists, because they
+// walk over all reports.
+func (h *Handlers) readRollouts(w http.ResponseWriter, c *call.Call) (state *fsm.State, read wire.Read, limit int, err error) {
+	if limit, err = c.QueryLimit(); err != nil {
+		return nil, read, 0, err
+	}
+	if state, read, err = h.States.Read(w, c); err != nil {
+		return nil, read, 0, err
+	}
+	return state, read, limit, c.StartBuilding()
+}

@@ -1,0 +1,67 @@
+package keys
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/httpapi/wire/link"
+)
+
+// This file has the compact form of a list, which the Go client asks for to read a tree. JSON and its short
+// pages take ten times as long, see the row tree of make bench-peers.
+
+var typeTree = []string{link.TypeTree}
+
+// wantsTree reports whether the caller asks for the compact form, and that has room for the whole response.
+func wantsTree(c *call.Call) bool {
+	accept, _ := call.HeaderValue(c.Header, "Accept")
+	return accept == link.TypeTree && !c.Query.Has("mentions") && !c.Query.Has("shallow") && !c.Query.Has("consistency")
+}
+
+// sendTree answers with keys in the compact form. It ends the page early if their names make it too long.
+// It calls keepState if there is a next page.
+func sendTree(w http.ResponseWriter, c *call.Call, page *wire.List, keys []keyAt, keepState func()) error {
+	head := link.TreePage{Revision: page.StoreRevision, Next: page.Next}
+	size := 0
+	for _, k := range keys {
+		if size > maxListBytes {
+			head.Next = keys[head.Keys-1].entry.Key
+			break
+		}
+		key := k.treeKey()
+		size += key.Size()
+		head.Keys++
+	}
+	// The page is never in memory as a whole, but it keeps its values there.
+	if err := c.ReserveList(size); err != nil {
+		return err
+	}
+	if head.Next != "" {
+		keepState()
+	}
+	c.Ticket.EndBuilding()
+	piece := head.Append(make([]byte, 0, min(size, 2*call.PieceSize)))
+	w.Header()["Content-Type"], w.Header()["Content-Length"] = typeTree, []string{strconv.Itoa(len(piece) + size)}
+	w.WriteHeader(http.StatusOK)
+	call.SendParts(w, func(yield func([]byte) bool) {
+		for _, k := range keys[:head.Keys] {
+			key := k.treeKey()
+			if piece = key.Append(piece); len(piece) >= call.PieceSize {
+				whole := len(piece) - len(piece)%call.PieceSize
+				if !yield(piece[:whole]) {
+					return
+				}
+				piece = append(piece[:0], piece[whole:]...)
+			}
+		}
+		yield(piece)
+	})
+	return nil
+}
+
+func (k keyAt) treeKey() link.TreeKey {
+	v := k.value
+	return link.TreeKey{Key: k.entry.Key, ContentType: v.ContentType, Revision: v.Revision, Version: v.Version, Value: v.Data}
+}

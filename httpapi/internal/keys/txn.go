@@ -1,0 +1,156 @@
+package keys
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/view"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/schema"
+)
+
+// maxTxnRefusals limits the answer to a dry run.
+const maxTxnRefusals = 100
+
+// Txn applies several operations, all or none. With ?dry-run it only says why it would refuse them.
+func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
+	dryRun, dryRunErr := c.QueryFlag("dry-run")
+	undo, undoErr := c.QueryFlag("undo")
+	if err := cmp.Or(dryRunErr, undoErr); err != nil {
+		return err
+	}
+	if undo && !dryRun {
+		return problem.Invalid("undo", "is only for a dry run")
+	}
+	var body wire.Txn
+	if err := c.ReadJSON(w, call.MaxTxnBody, &body); err != nil {
+		return err
+	}
+	c.Data = nil // it still counts, for the copies of its values
+	if len(body.Ops) > fsm.MaxTxnOps {
+		return problem.Invalid("ops", "must be 1 to %d operations", fsm.MaxTxnOps)
+	}
+	txn := &fsm.Txn{Resource: body.Resource, Tokens: body.Tokens}
+	for _, u := range body.Unchanged {
+		txn.Unchanged = append(txn.Unchanged, fsm.Unchanged(u))
+	}
+	for i := range body.Ops {
+		op, err := call.TxnOp(&body.Ops[i], fmt.Sprintf("ops[%d].", i))
+		if err != nil {
+			return err
+		}
+		txn.Ops = append(txn.Ops, op)
+	}
+	if err := h.Access.RequireOps(c, txn, dryRun); err != nil {
+		return err
+	}
+	if dryRun {
+		return h.checkTxn(w, c, txn, undo)
+	}
+	if rollouts.RecordsUndo(txn) {
+		state, _ := h.States.Stale() // a level never falls
+		txn.Rollback = state.Level() >= fsm.Level3
+	}
+	return h.Submitter.Submit(w, c, txn)
+}
+
+// checkTxn answers with every reason for which txn would be refused now. With undo, there must also be
+// space to undo it.
+func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, undo bool) error {
+	request, err := c.StoreRequest()
+	if err != nil {
+		return err
+	}
+	if err := fsm.Validate(&fsm.Command{Request: request, Op: txn}); err != nil {
+		return err
+	}
+	state, read, err := h.States.Read(w, c)
+	if err != nil {
+		return err
+	}
+	refusals, err := h.txnRefusals(w, c, state, request, txn)
+	if err != nil {
+		return err
+	}
+	if undo && len(refusals) == 0 {
+		if refusal := state.RefusesUndo(request, txn); refusal != nil {
+			refusals = append(refusals, *h.Answers.ProblemBody(problem.OfRefusal(refusal)))
+		}
+	}
+	call.SendOK(w, &wire.Refusals{DryRun: true, Refusals: refusals, Read: read})
+	return nil
+}
+
+// txnRefusals returns why state would refuse txn, for the response to a dry run. The token comes first.
+func (h *Handlers) txnRefusals(w http.ResponseWriter, c *call.Call, state *fsm.State, request fsm.Request, txn *fsm.Txn) ([]wire.Problem, error) {
+	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
+	if err := cluster.CheckLevel(txn, state.Level()); err != nil {
+		return nil, err
+	}
+	var ofValues, ofToken, others []*problem.Problem
+	for refusal := range h.Schemas.Refusals(c.Context(), state, txn) {
+		if refusal.Reason == schema.Busy {
+			return nil, refusal
+		}
+		if ofValues = append(ofValues, problem.OfSchema(refusal)); len(ofValues) == maxTxnRefusals {
+			break
+		}
+	}
+	for refusal := range state.Refusals(request, txn) {
+		view.HideForeign(refusal, state, c.Who)
+		if refusal.Token != 0 {
+			ofToken = append(ofToken, problem.OfRefusal(refusal))
+		} else if refusal.Code != fsm.SchemaChanged { // which only says that the loop above has ended early
+			others = append(others, problem.OfRefusal(refusal))
+		}
+		if len(others) == maxTxnRefusals {
+			break
+		}
+	}
+	all := slices.Concat(ofToken, ofValues, others)
+	bodies := []wire.Problem{}
+	for _, p := range all[:min(len(all), maxTxnRefusals)] {
+		bodies = append(bodies, *h.Answers.ProblemBody(p))
+	}
+	return bodies, nil
+}
+
+// FindWriteOnly says which of some keys have values that should be masked. The caller needs no right
+// on their schemas.
+func (h *Handlers) FindWriteOnly(w http.ResponseWriter, c *call.Call) error {
+	var body wire.WriteOnlyQuery
+	if err := c.ReadJSON(w, call.MaxTxnBody, &body); err != nil {
+		return err
+	}
+	if len(body.Keys) == 0 || len(body.Keys) > fsm.MaxTxnOps {
+		return problem.Invalid("keys", "must be 1 to %d keys", fsm.MaxTxnOps)
+	}
+	c.Needs, c.Permission = nil, call.Permission{}
+	for i, key := range body.Keys {
+		if wrong := fsm.KeyProblem(key); wrong != "" {
+			return problem.Invalid(fmt.Sprintf("keys[%d]", i), "%s", wrong)
+		}
+		c.Needs = append(c.Needs, fsm.Need{Right: fsm.RightRead | fsm.RightWrite, Key: key})
+	}
+	if err := h.Access.Require(c); err != nil {
+		return err
+	}
+	state, read, err := h.States.Read(w, c)
+	if err != nil {
+		return err
+	}
+	keys, err := h.Schemas.WriteOnly(c.Context(), state, body.Keys)
+	if err != nil {
+		return err
+	}
+	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
+	call.SendOK(w, &wire.WriteOnly{WriteOnly: keys, Read: read})
+	return nil
+}

@@ -1,0 +1,157 @@
+package problem
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/view"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// OfRefusal returns the problem that explains a refusal of the store.
+func OfRefusal(d *fsm.Decision) *Problem {
+	p := &Problem{Code: wire.Code(d.Code), Detail: explain(d), Facts: view.Facts(d), Unknown: d.Horizon != 0}
+	if d.Code == fsm.LockHeld {
+		p.Facts.Token = 0 // scripts would take the holder's token for their own, and write with it
+		p.RetryAfter = max(time.Duration(d.RemainingMs)*time.Millisecond, time.Second)
+		if fsm.IsEndless(d.RemainingMs) {
+			p.RetryAfter = time.Minute
+		}
+	}
+	return p
+}
+
+// explain says why the store refused an operation. It returns "" if the text of the code
+// says it all.
+func explain(d *fsm.Decision) string {
+	text := refusalReason(d)
+	switch {
+	case text == "":
+	case d.Applied != nil:
+		text += fmt.Sprintf(". This request had already taken effect, at revision %d", d.Applied.Revision)
+	case d.Horizon != 0:
+		text += ". Whether this request had already taken effect is not known any more"
+	}
+	return text
+}
+
+func refusalReason(d *fsm.Decision) string {
+	subject := d.Resource
+	if d.Key != "" {
+		subject = d.Key
+	}
+	switch d.Code {
+	case fsm.StaleOwner:
+		return fmt.Sprintf("token %d is stale on %q: %s", d.Token, subject, staleReason(d))
+	case fsm.TokenRequired:
+		return fmt.Sprintf("%q needs a token. Lock %s, and write with the token of the lock", subject, wire.LocksFor(subject))
+	case fsm.TokenNotIssued:
+		return notIssuedReason(d, subject)
+	case fsm.TokenRetired:
+		return fmt.Sprintf("the lock with token %d on %q was released, or its lease ended with a key or more than a day ago", d.Token, subject)
+	case fsm.TokenNotYours:
+		return fmt.Sprintf("the lock with token %d on %q belongs to another principal", d.Token, subject)
+	case fsm.Forbidden:
+		if d.Right == 0 {
+			return ""
+		}
+		return ForbiddenReason(fsm.Need{Right: d.Right, Key: d.Key})
+	case fsm.RevisionMismatch:
+		if strings.HasSuffix(d.Key, "/") {
+			return fmt.Sprintf("the tree %q is not as expected. The newest change is at revision %d", d.Key, d.Current)
+		}
+		if d.Current == 0 {
+			return DoesNotExist(subject)
+		}
+		return fmt.Sprintf("%q is at revision %d", subject, d.Current)
+	case fsm.KeyNotFound:
+		return DoesNotExist(subject)
+	case fsm.SequenceGap, fsm.SequencePassed:
+		return fmt.Sprintf("the next sequence number of token %d is %d", d.Token, d.Expected)
+	case fsm.LockHeld:
+		if d.Token == 0 && d.RemainingMs == 0 {
+			return fmt.Sprintf("you waited for the lock %q, and did not get it. It may be free now. Ask again", subject)
+		}
+		if d.Token == 0 { // nobody holds it yet
+			return fmt.Sprintf("%s is waiting for the lock %q, for at most %d ms, and comes first", holderName(d.Holder), subject, d.RemainingMs)
+		}
+		if fsm.IsEndless(d.RemainingMs) {
+			return fmt.Sprintf("%s holds the lock %q, which has no end. Wait until that run has finished, or use force-unlock", holderName(d.Holder), subject)
+		}
+		return fmt.Sprintf("%s holds the lock %q. The lease ends in %d ms, unless it is renewed", holderName(d.Holder), subject, d.RemainingMs)
+	case fsm.LockChanged:
+		return fmt.Sprintf("nothing was revoked, because the lock %q has changed hands. The newest token is %d, not %d", subject, d.Issued, d.Token)
+	case fsm.NotHolder:
+		return fmt.Sprintf("the lease on %q has ended, or belongs to somebody else. The lock is held by %s", subject, holderName(d.Holder))
+	case fsm.LimitExceeded:
+		switch d.Limit {
+		case fsm.LimitSize:
+			return fmt.Sprintf("the store is full. Its size is limited to %d bytes. Delete keys, or raise --max-size; under a retention, shorten that instead of deleting", d.Bound)
+		case fsm.LimitQuotaKeys:
+			return fmt.Sprintf("%q has a quota of %d keys. Delete keys, or have an administrator raise it", subject, d.Bound)
+		case fsm.LimitQuotaBytes:
+			return fmt.Sprintf("%q has a quota of %d bytes, history included. Delete keys, or have an administrator raise it or shorten the retention", subject, d.Bound)
+		case fsm.LimitQuotaLockBytes:
+			return fmt.Sprintf("locks under %q have used up their quota of %d bytes. A name counts while it has a key, and for 10 minutes after a release or a day after an expiry. Use the same names again and wait for no lock with a value, or have an administrator raise --max-bytes above this quota", subject, d.Bound)
+		case "value":
+			return fmt.Sprintf("the value of %q is longer than %d bytes. Store large data elsewhere, or raise --max-value", subject, d.Bound)
+		}
+		return fmt.Sprintf("the limit %q of %d is reached", d.Limit, d.Bound)
+	}
+	return ""
+}
+
+// staleReason says what made the token of d stale.
+func staleReason(d *fsm.Decision) string {
+	e := d.EnforcedBy
+	if e == nil {
+		return fmt.Sprintf("token %d is enforced", d.MaxToken)
+	}
+	switch e.Cause {
+	case fsm.CauseIssue:
+		return fmt.Sprintf("%s took the lock %q over at revision %d, with token %d", holderName(e.Holder), e.Resource, e.Revision, e.Token)
+	case fsm.CauseWrite:
+		return fmt.Sprintf("%s locked %q later, and wrote with token %d at revision %d", holderName(e.Holder), e.Resource, e.Token, e.Revision)
+	case fsm.CauseRevoke:
+		return fmt.Sprintf("the lock %q was revoked at revision %d", e.Resource, e.Revision)
+	case fsm.CauseDisplace:
+		return fmt.Sprintf("the lock %q has been granted too many times since, most recently at revision %d", e.Resource, e.Revision)
+	}
+	return fmt.Sprintf("the store was restored or recovered at revision %d, which ended all locks", e.Revision)
+}
+
+// notIssuedReason helps a caller whose token has nothing to do with the key. Most have locked
+// something else. A few slept for days.
+func notIssuedReason(d *fsm.Decision, subject string) string {
+	if d.Op == fsm.KindReport {
+		return fmt.Sprintf("token %d is newer than every token issued for %q", d.Token, subject)
+	}
+	if d.IssuedFor != "" {
+		return fmt.Sprintf("the lock %q does not cover %s. Lock %s, or write without a token", d.IssuedFor, subject, wire.LocksFor(subject))
+	}
+	return fmt.Sprintf("no lock that covers %s has token %d. The token belongs to another lock, or its lock ended long ago. Lock %s, or write without a token",
+		subject, d.Token, wire.LocksFor(subject))
+}
+
+// ForbiddenReason names the smallest grant that the caller lacks.
+func ForbiddenReason(need fsm.Need) string {
+	grant := need.Grant()
+	rights := strings.ReplaceAll(grant.Rights.String(), ",", " or ")
+	if grant.Prefix == "" {
+		return fmt.Sprintf("this needs the right %s on the whole store. Ask an administrator for it", rights)
+	}
+	return fmt.Sprintf("this needs the right %s on %q. Ask an administrator for it", rights, grant.Prefix)
+}
+
+// DoesNotExist returns the detail for a missing key.
+func DoesNotExist(key string) string { return strconv.Quote(key) + " does not exist" }
+
+func holderName(holder string) string {
+	if holder == "" {
+		return "nobody"
+	}
+	return strconv.Quote(holder)
+}

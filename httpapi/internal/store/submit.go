@@ -1,0 +1,221 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/access"
+	"github.com/fencekv/fencekv/httpapi/internal/admit"
+	"github.com/fencekv/fencekv/httpapi/internal/answer"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/schema"
+)
+
+// Submitter has the store decide on the commands of calls.
+type Submitter struct {
+	node      SubmitNode
+	name      string // of the node
+	access    *access.Checker
+	schemas   *schema.Checker
+	answers   *answer.Sender
+	forwarder *Forwarder
+	draining  context.Context // ends all waits for locks
+}
+
+// SubmitNode is the part of a node that a Submitter uses.
+type SubmitNode interface {
+	schema.Node
+	Await(ctx context.Context, resource, requestID string) (fsm.Decision, error)
+	Access() *fsm.Access
+	IsLeader() bool
+}
+
+// NewSubmitter returns a Submitter that answers like f.
+func NewSubmitter(draining context.Context, node SubmitNode, a *access.Checker, schemas *schema.Checker, f *Forwarder) *Submitter {
+	return &Submitter{node: node, name: f.name, access: a, schemas: schemas, answers: f.answers, forwarder: f, draining: draining}
+}
+
+// Submit proposes op to the cluster, and answers with the decision. The cluster validates the
+// command first.
+func (h *Submitter) Submit(w http.ResponseWriter, c *call.Call, op fsm.Op) error {
+	if acquire, ok := op.(*fsm.Acquire); ok {
+		if err := h.access.RequireKey(c, acquire); err != nil {
+			return err
+		}
+	}
+	request, err := c.StoreRequest()
+	if err != nil {
+		return err
+	}
+	command := fsm.NewCommand(request, op)
+	if acquire, ok := op.(*fsm.Acquire); ok && acquire.WaitMs > 0 {
+		return h.submitWaiting(w, c, command, time.Duration(acquire.WaitMs)*time.Millisecond)
+	}
+	return h.Propose(w, c, command)
+}
+
+// Propose checks command against the schemas, proposes it, and answers with the decision.
+func (h *Submitter) Propose(w http.ResponseWriter, c *call.Call, command *fsm.Command) error {
+	if err := h.access.RequireTreeReads(c, command.Op); err != nil {
+		return err
+	}
+	decision, err := h.Decide(c.Context(), command)
+	if err != nil {
+		return problem.WithOutcome(h.doubtFullDisk(c, command, err))
+	}
+	c.Warning = strings.Join(schema.Warnings(h.node, command.Op), "\n")
+	return h.answers.SendDecision(w, c, &decision)
+}
+
+// Decide is Propose without the answer.
+func (h *Submitter) Decide(ctx context.Context, command *fsm.Command) (fsm.Decision, error) {
+	return h.schemas.Propose(ctx, h.node, call.ProposeTimeout, command)
+}
+
+// doubtFullDisk returns err, unless a full disk has kept out the resend of a proxy, and the store knows the
+// first copy. The caller doesn't know that there was one.
+func (h *Submitter) doubtFullDisk(c *call.Call, command *fsm.Command, err error) error {
+	if problem.Of(err).Code == wire.CodeStorageLow && h.answers.Proxies.MayHaveCarried(c.Request) {
+		if state, _ := h.node.Stale(); state.Record(fsm.Scope(command.Op), c.RequestID) != nil {
+			return &problem.Problem{Code: wire.CodeOutcomeUnknown, Unknown: true}
+		}
+	}
+	return err
+}
+
+// submitWaiting proposes an acquire that may wait for its lock, and answers once it has the
+// lock or the wait is over.
+//
+// A follower forwards the request to the leader. There the caller's connection keeps the
+// place in the queue, so the leader must notice when the caller hangs up.
+//
+// Proxies take a long silence for a failure, so the caller may ask for an answer in between. That
+// counts as hanging up: the caller keeps its place if it is back within fsm.AbsenceMs.
+func (h *Submitter) submitWaiting(w http.ResponseWriter, c *call.Call, acquire *fsm.Command, wait time.Duration) error {
+	if err := c.Ticket.StartWaiting(admit.ForLock); err != nil {
+		return err
+	}
+	// A node that stops ends the wait with an unknown outcome. So the caller resends the request to another
+	// node, and keeps its place.
+	ctx, stop := context.WithCancel(c.Context())
+	defer stop()
+	defer context.AfterFunc(h.draining, func() { time.AfterFunc(drainGrace, stop) })()
+	patience := wait + call.ProposeTimeout
+	if until := c.Permission.Until; !until.IsZero() {
+		patience = min(patience, time.Until(until))
+	}
+	if !h.node.IsLeader() {
+		return h.forwarder.ToLeader(ctx, w, c, patience)
+	}
+	call.ExtendAnswerTime(w, patience)
+	start := time.Now()
+	// A wait that is nearly over is not interrupted, because it could end before the caller is back.
+	if silence := c.PreferredSilence(); silence > 0 && wait > silence+silence/10 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, silence, errStillWaiting)
+		defer cancel()
+	}
+	decision, err := h.Decide(c.Context(), acquire)
+	if err == nil && decision.Outcome == fsm.OutcomeWaiting {
+		waiting := decision
+		decision, err = h.awaitLock(ctx, c, patience, acquire, &waiting)
+		if errors.Is(err, errStillWaiting) {
+			h.sendStillWaiting(w, &waiting, wait-time.Since(start))
+			return nil
+		}
+	}
+	if err != nil {
+		return problem.WithOutcome(err)
+	}
+	return h.answers.SendDecision(w, c, &decision)
+}
+
+// drainGrace lets an acquire that needn't wait get its response from a node that stops.
+const drainGrace = 250 * time.Millisecond
+
+var errStillWaiting = errors.New("the caller wants to hear that it still waits")
+
+// sendStillWaiting tells the caller of an acquire to send it again.
+func (h *Submitter) sendStillWaiting(w http.ResponseWriter, waiting *fsm.Decision, rest time.Duration) {
+	state, _ := h.node.Stale()
+	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.Unknown]
+	call.SendJSON(w, call.TypeJSON, http.StatusAccepted, &wire.Fate{
+		Scope: waiting.Resource, RequestID: waiting.RequestID, State: wire.RequestWaiting, Op: fsm.KindAcquire.String(),
+		Holder: waiting.Holder, RemainingMs: max(1, rest.Milliseconds()),
+		Read: wire.Read{StoreRevision: state.Revision(), ClockMs: state.ClockMs(), Node: h.name},
+	})
+}
+
+// awaitLock returns the final decision on an acquire that waits. The wait also ends when the caller
+// may not have the lock any more.
+func (h *Submitter) awaitLock(ctx context.Context, c *call.Call, patience time.Duration, acquire *fsm.Command, waiting *fsm.Decision) (fsm.Decision, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	decision, err := h.node.Await(ctx, waiting.Resource, waiting.RequestID)
+	if err != nil && errors.Is(context.Cause(ctx), errStillWaiting) {
+		return decision, errStillWaiting
+	}
+	if err != nil || decision.Outcome != fsm.OutcomeRefused {
+		return decision, err
+	}
+	state, _ := h.node.Stale()
+	if floor, _ := state.Floor(); floor > waiting.Revision {
+		// It may have had the lock just before the restore, which has left no record of that.
+		return decision, &problem.Problem{Code: wire.CodeOutcomeUnknown, Unknown: true, Detail: "a restore has ended all locks and waits. Ask for the lock again"}
+	}
+	explainRefusedValue(state, acquire, &decision)
+	return decision, h.access.Check(c, h.node.Access()) // a better reason than that somebody holds the lock
+}
+
+// explainRefusedValue replaces the refusal of an acquire that has waited, if the store would not write
+// its key any more. That is a better reason than that somebody holds the lock.
+func explainRefusedValue(state *fsm.State, acquire *fsm.Command, d *fsm.Decision) {
+	if why := state.RefusesValue(acquire.Request, acquire.Op.(*fsm.Acquire)); why != nil && d.Code == fsm.LockHeld {
+		why.Op, why.Resource, why.RequestID, why.ClockMs = d.Op, d.Resource, d.RequestID, d.ClockMs
+		*d = *why
+	}
+}
+
+// WithJSON returns the handler for an operation on the resource in the path, with a JSON
+// body of type B.
+func WithJSON[B any](h *Submitter, operation func(resource string, body *B) (fsm.Op, error)) call.Handler {
+	return func(w http.ResponseWriter, c *call.Call) error {
+		resource, err := c.Resource()
+		if err != nil {
+			return err
+		}
+		body := new(B)
+		if err := c.ReadJSON(w, call.MaxJSONBody, body); err != nil {
+			return err
+		}
+		op, err := operation(resource, body)
+		if err != nil {
+			return err
+		}
+		return h.Submit(w, c, op)
+	}
+}
+
+// WithoutBody returns the handler for an operation on the resource in the path.
+func (h *Submitter) WithoutBody(operation func(resource string, c *call.Call) (fsm.Op, error)) call.Handler {
+	return func(w http.ResponseWriter, c *call.Call) error {
+		resource, err := c.Resource()
+		if err != nil {
+			return err
+		}
+		op, err := operation(resource, c)
+		if err != nil {
+			return err
+		}
+		if err := c.ReadEmptyBody(w); err != nil {
+			return err
+		}
+		return h.Submit(w, c, op)
+	}
+}

@@ -1,0 +1,64 @@
+package version
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// If this fails, a package or a client names another release than the binary does.
+func TestCopiesOfTheNumber(t *testing.T) {
+	for _, c := range []struct{ files, before string }{
+		{"package.json", `  "version": `},
+		{"clients/javascript/package.json", `  "version": `},
+		{"clients/javascript/*.js", `export const VERSION = `},
+		{"clients/python/pyproject.toml", `version = `},
+		{"clients/python/src/fencekv/*.py", `__version__ = `},
+	} {
+		paths, err := filepath.Glob("../../" + c.files)
+		if err != nil {
+			t.Fatal(err)
+		}
+		line := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(c.before) + `"(.*)"`)
+		copies := 0
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, match := range line.FindAllSubmatch(text, -1) {
+				copies++
+				if string(match[1]) != Number {
+					t.Errorf("%s has version %s, want %s", path, match[1], Number)
+				}
+			}
+		}
+		if copies != 1 {
+			t.Errorf("%s: %d lines begin with %q, want one", c.files, copies, c.before)
+		}
+	}
+}
+
+// If this fails, an operator can't see which nodes still need the upgrade.
+func TestOfNode(t *testing.T) {
+	for _, c := range []struct {
+		build string
+		level uint64
+		want  string
+	}{
+		{"(devel)", 0, "0.2.0"},
+		{"(devel)", 1, "0.2.0"},
+		{"(devel)", 2, "0.3.0"},
+		{"v0.0.0-20261225205311-0123456789ab+dirty", 2, "0.3.0"}, // go build
+		{"v0.0.0-20261225205311.g0123456", 1, "0.2.0"},           // make release
+		{"(devel)", 3, "(devel)"},
+		{"v1.2.3", 2, "v1.2.3"},
+		{"0.4.0", 2, "0.4.0"},
+		{"", 0, ""}, // a member that has not announced itself
+	} {
+		if got := OfNode(c.build, c.level); got != c.want {
+			t.Errorf("%q with level %d: got %q, want %q", c.build, c.level, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+// Connects the JavaScript client to the cases, with a fake fetch and a fake clock. See doc.go.
+// Its argument is the file of the client.
+
+import { webcrypto } from "node:crypto";
+import { readSync, writeSync } from "node:fs";
+import { pathToFileURL } from "node:url";
+
+let now = 0;
+const timers = new Set();
+globalThis.setTimeout = (run, ms) => {
+  const timer = { run, at: now + Math.ceil(ms) };
+  timers.add(timer);
+  return timer;
+};
+globalThis.clearTimeout = (timer) => timers.delete(timer);
+Date.now = performance.now = () => now;
+AbortSignal.timeout = (ms) => {
+  const controller = new AbortController();
+  setTimeout(() => controller.abort(), ms);
+  return controller.signal;
+};
+if (!globalThis.crypto) globalThis.crypto = webcrypto; // an import would take real time
+
+// Advances the clock from one timer to the next until the promise is fulfilled.
+async function simulate(promise) {
+  let done = false;
+  promise.then(() => (done = true));
+  for (;;) {
+    await new Promise(setImmediate);
+    if (done) return promise;
+    const next = [...timers].reduce((a, b) => (b.at < a.at ? b : a));
+    timers.delete(next);
+    now = next.at;
+    next.run();
+  }
+}
+
+function tell(event) {
+  writeSync(1, `${JSON.stringify({ atMs: now, ...event })}\n`);
+}
+
+// Only one line is under way at a time.
+function hear() {
+  const buffer = Buffer.alloc(4096);
+  let line = "";
+  while (!line.endsWith("\n")) {
+    const length = readSync(0, buffer);
+    if (length === 0) return undefined;
+    line += buffer.toString("latin1", 0, length);
+  }
+  return JSON.parse(line);
+}
+
+function failure(cause) {
+  return Object.assign(new TypeError("fetch failed"), { cause });
+}
+
+async function fakeFetch(url, { method, headers, body }) {
+  tell({ connect: new URL(url).origin });
+  const { fault } = hear();
+  if (fault === "down") throw failure({ code: "ECONNREFUSED", syscall: "connect" });
+  if (fault === "untrusted") throw failure({ code: "CERT_HAS_EXPIRED" });
+  headers = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, `${value}`]));
+  tell({ method, url, headers, body: Buffer.from(body ?? "").toString() });
+  const reply = hear();
+  await new Promise((resolve) => setTimeout(resolve, reply.afterMs));
+  if (reply.fault === "cut") throw failure({ code: "ECONNRESET" });
+  const chunks = [Buffer.from(reply.body)];
+  const pull = (stream) => {
+    if (chunks.length > 0) stream.enqueue(chunks.pop());
+    else if (reply.fault === "half") stream.error(failure({ code: "ECONNRESET" }));
+    else stream.close();
+  };
+  return new Response(new ReadableStream({ pull }), reply);
+}
+
+const { Client } = await import(pathToFileURL(process.argv[2]).href);
+const calls = {
+  get: (kv) => kv.get("k"),
+  put: (kv, { requestId }) => kv.put("k", "", { requestId: requestId || undefined }),
+  resend: (kv, _, { requestId, requestBase }) => kv.put("k", "", { requestId, requestBase }),
+  txn: (kv) => kv.txn({ resource: "k", ops: [{ op: "delete", key: "other" }] }),
+  lock: (kv, { waitMs }) => kv.lock("k", { ttlMs: 3_600_000, waitMs, holder: "adapter" }),
+};
+
+for (let order, kv, last; (order = hear()); ) {
+  if (order.endpoints) {
+    kv = new Client(order.endpoints, { fetch: fakeFetch });
+    timers.clear();
+  }
+  now += order.idleMs;
+  const call = calls[order.call](kv, order, last);
+  last = await simulate(call.then(() => ({ outcome: "applied" }), (error) => error));
+  const { outcome = "none", code, requestId, message } = last;
+  tell({ outcome, code, requestId, message });
+}

@@ -1,0 +1,111 @@
+package contract
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+)
+
+// goAdapter connects the Go client to the cases. Its clock is that of a synctest bubble.
+type goAdapter struct {
+	t       *testing.T
+	start   time.Time
+	client  *client.Client
+	network func(event) reply
+	unknown *client.UnknownError // of the last call
+}
+
+func newGoAdapter(t *testing.T) adapter { return (&goAdapter{t: t, start: time.Now()}).run }
+
+func (a *goAdapter) run(o order, network func(event) reply) event {
+	if a.network = network; o.Endpoints != nil {
+		var err error
+		if a.client, err = client.New(client.Config{Endpoints: o.Endpoints, Transport: a}); err != nil {
+			a.t.Fatal(err)
+		}
+		a.t.Cleanup(a.client.Close)
+	}
+	<-time.After(duration(o.IdleMs))
+	err := a.call(o)
+	verdict := event{AtMs: a.now(), Outcome: "applied", Code: string(client.CodeOf(err))}
+	if err != nil {
+		verdict.Message = err.Error()
+	}
+	problem, refused := errors.AsType[*client.Problem](err)
+	if a.unknown, _ = errors.AsType[*client.UnknownError](err); a.unknown != nil {
+		verdict.Outcome, verdict.RequestID = "unknown", a.unknown.RequestID
+	} else if _, unavailable := errors.AsType[*client.UnavailableError](err); unavailable {
+		verdict.Outcome, verdict.Code = "not_applied", ""
+	} else if err != nil && (!refused || problem.Applied == nil) {
+		verdict.Outcome = "not_applied"
+	}
+	return verdict
+}
+
+func (a *goAdapter) call(o order) (err error) {
+	switch ctx := a.t.Context(); o.Call {
+	case "get":
+		_, err = a.client.Get(ctx, "k")
+	case "put":
+		_, err = a.client.Put(ctx, "k", nil, client.RequestID(o.RequestID))
+	case "resend":
+		_, err = a.client.Put(ctx, "k", nil, a.unknown.Resend())
+	case "txn":
+		_, err = a.client.Txn(ctx, "k", []client.Op{client.DeleteOp("other", client.Exists())})
+	case "lock":
+		_, err = a.client.Lock(ctx, "k", client.LockOptions{TTL: time.Hour, Wait: duration(o.WaitMs)})
+	default:
+		a.t.Fatalf("there is no call %s", o.Call)
+	}
+	return err
+}
+
+func (a *goAdapter) RoundTrip(r *http.Request) (*http.Response, error) {
+	trace := httptrace.ContextClientTrace(r.Context())
+	trace.GetConn(r.URL.Host)
+	switch a.network(event{AtMs: a.now(), Connect: "http://" + r.URL.Host}).Fault {
+	case "down":
+		return nil, errors.New("connection refused")
+	case "untrusted":
+		return nil, &tls.CertificateVerificationError{Err: errors.New("it has expired")}
+	}
+	trace.GotConn(httptrace.GotConnInfo{})
+	sent, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	request := event{AtMs: a.now(), Method: r.Method, URL: r.URL.String(), Body: string(sent), Headers: map[string]string{}}
+	for name := range r.Header {
+		request.Headers[name] = r.Header.Get(name)
+	}
+	got := a.network(request)
+	select {
+	case <-time.After(duration(got.AfterMs)):
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+	var body io.Reader = strings.NewReader(got.Body)
+	switch got.Fault {
+	case "cut":
+		return nil, io.ErrUnexpectedEOF
+	case "half":
+		body = io.MultiReader(body, iotest.ErrReader(io.ErrUnexpectedEOF))
+	}
+	response := &http.Response{StatusCode: got.Status, Header: http.Header{}, Body: io.NopCloser(body)}
+	for name, value := range got.Headers {
+		response.Header.Set(name, value)
+	}
+	return response, nil
+}
+
+func (a *goAdapter) now() float64 { return time.Since(a.start).Seconds() * 1000 }
+
+func duration(ms float64) time.Duration { return time.Duration(ms * float64(time.Millisecond)) }

@@ -1,0 +1,93 @@
+package contract
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"github.com/fencekv/fencekv/clients/javascript"
+)
+
+const pythonSource = "../../../clients/python/src"
+
+// If one of these tests fails, a program in that language writes twice, learns the wrong outcome, floods a
+// busy cluster, or waits longer for a new leader than it must.
+
+func TestGo(t *testing.T) {
+	for _, c := range readCases(t) {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { runCase(t, c, newGoAdapter(t)) })
+		})
+	}
+}
+
+func TestPython(t *testing.T) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("needs Python: apt-get install python3")
+	}
+	t.Setenv("PYTHONPATH", pythonSource)
+	runProgram(t, "python3", "-B", "adapter.py")
+}
+
+func TestJavaScript(t *testing.T) {
+	runProgram(t, needNode(t), "adapter.js", "../../../clients/javascript/fencekv.js")
+}
+
+// The console loads the client as one file.
+func TestJavaScriptInOneFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "fencekv.mjs")
+	if err := os.WriteFile(file, []byte(javascript.Source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	runProgram(t, needNode(t), "adapter.js", file)
+}
+
+func needNode(t *testing.T) string {
+	node, err := exec.LookPath(cmp.Or(os.Getenv("NODE"), "node"))
+	if err != nil {
+		t.Skip("needs Node.js: apt-get install nodejs")
+	}
+	return node
+}
+
+// runProgram runs all cases against an adapter that is a program.
+func runProgram(t *testing.T, name string, args ...string) {
+	for _, dir := range []string{".", pythonSource + "/fencekv"} { // go test must see that its cached result depends on these
+		if _, err := os.ReadDir(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Stderr = os.Stderr
+	stdin, inErr := cmd.StdinPipe()
+	stdout, outErr := cmd.StdoutPipe()
+	if err := cmp.Or(inErr, outErr, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the context has killed it
+	in, out := json.NewEncoder(stdin), json.NewDecoder(stdout)
+	var broken error
+	exchange := func(message any) (e event) {
+		if err := cmp.Or(in.Encode(message), out.Decode(&e)); err != nil {
+			broken, e.Outcome = fmt.Errorf("the adapter has failed: %w", err), "none"
+		}
+		return e
+	}
+	program := func(o order, network func(event) reply) event {
+		e := exchange(o)
+		for e.Outcome == "" {
+			e = exchange(network(e))
+		}
+		return e
+	}
+	for _, c := range readCases(t) {
+		if t.Run(c.name, func(t *testing.T) { runCase(t, c, program) }); broken != nil {
+			t.Fatal(broken)
+		}
+	}
+}

@@ -1,0 +1,25 @@
+// Package contract runs cases.txt against every client. That file has the rules for retries, pauses and
+// outcomes, and describes its own format. No case uses a socket or waits for real time.
+//
+// The test plays the network and judges the client. So a client needs only an adapter, which gives it a
+// fake transport and a fake clock, and leaves its call loop as it is. See adapter.py and adapter.js. The
+// test and the adapter take turns to write one line of JSON to the adapter's stdin and stdout.
+//
+// The test begins with a call, always of the key "k" and with the default timeout:
+//
+//	{"call":"put", "endpoints":[…], "idleMs":0, "requestId":"", "waitMs":0}
+//
+// It is get, put, txn, lock (with a TTL of one hour) or resend, which repeats the last put after an
+// unknown outcome. Endpoints ask for a new client. The adapter advances its clock by idleMs, and makes
+// the call. Each of its lines has the time of that clock in "atMs":
+//
+//	adapter                                       test
+//	{"connect":URL}                               {} or {"fault":"down"} or {"fault":"untrusted"}
+//	{"method", "url", "headers", "body"}          {"afterMs", "status", "headers", "body", "fault"}
+//	{"outcome", "code", "requestId", "message"}   the next call, or the end of the input
+//
+// Each request needs a new connection. Its response comes after afterMs, unless the client gives up
+// before. With the fault "cut" the connection breaks instead, and with "half" it breaks after the body,
+// which is incomplete. The outcome is applied, not_applied or unknown. The code is that of a refusal, and
+// the request ID that of an unknown outcome.
+package contract

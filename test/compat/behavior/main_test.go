@@ -1,0 +1,31 @@
+//go:build linux
+
+package behavior
+
+import (
+	"flag"
+	"os"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/compat"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if flag.Lookup("releases").Value.String() == "false" {
+		os.Exit(m.Run()) // the tests that need a binary are skipped
+	}
+	os.Exit(harness.Run(m))
+}
+
+// releases returns the releases to compare with. The first is left out, because the second has
+// changed too much of its output. The changelog lists that.
+func releases() []compat.Release { return compat.Releases()[1:] }
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

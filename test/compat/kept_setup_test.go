@@ -1,0 +1,148 @@
+//go:build linux
+
+package compat
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// writeContexts also writes the files that go with access control: secrets, and the grants.
+func writeContexts(d *desk) {
+	d.write("admin.secret", wire.NewSecret().Text+"\n")
+	d.start("--admin-secret-file", d.path("admin.secret"))
+	asAdmin := func(args ...string) string { return d.fencekv(append(args, "--auth-token-file", "admin.secret")...) }
+	asAdmin("put", "app/greeting", "hello")
+	asAdmin("access", "grant", "bill", "app/", "read,write")
+	asAdmin("access", "secret", "bill", "bill.secret", "--ttl", "0")
+	d.write("access.json", asAdmin("access", "ls", "-o", "json"))
+
+	d.env = []string{"FENCEKV_CONTEXT_FILE=" + d.path("contexts.yaml")}
+	d.fencekv("tls", "init", "tls", "--node", "n1=127.0.0.1", "--client", "web")
+	d.fencekv("context", "set", "prod", "--addr", noCluster, "--auth-token-file", "bill.secret", "--production")
+	d.fencekv("context", "set", "secure", "--addr", "https://127.0.0.1:0", "--cacert", "tls/ca.pem",
+		"--cert", "tls/clients/web/cert.pem", "--key", "tls/clients/web/key.pem")
+	d.fencekv("context", "use", "prod")
+	d.write("contexts.json", d.fencekv("context", "ls", "-o", "json"))
+}
+
+func useContexts(d *desk) {
+	d.start()
+	d.relocate("contexts.yaml", "contexts.json")
+	d.env = []string{"FENCEKV_CONTEXT_FILE=" + d.path("contexts.yaml")}
+	d.sameFields(d.fencekv("context", "ls", "-o", "json"), "contexts.json")
+	d.fencekv("context", "set", "prod", "--addr", d.node.Endpoint())
+	d.refused("--yes", d.binary, "put", "app/greeting", "in production")
+
+	admin := []string{"--addr", d.node.Endpoint(), "--auth-token-file", "admin.secret", "--yes"}
+	d.fencekv(append(admin, "access", "grant", "bill", "other/", "read")...)
+	d.fencekv(append(admin, "access", "apply", "access.json")...)
+	d.refused("forbidden", d.binary, "get", "other/key")
+	d.same("the greeting", strings.TrimSpace(d.fencekv("get", "app/greeting")), "hello")
+}
+
+// sampleSettings has a value for the settings of a node. The others are texts, and stay empty.
+func sampleSettings(d *desk) map[string]string {
+	return map[string]string{
+		"name": "n1", "data": d.path("data"), "http": "127.0.0.1:0", "raft": "127.0.0.1:0", "role": "voter",
+		"max-connections": "500", "max-per-address": "400", "insecure-allow-plaintext": "false",
+		"allow-hosts": "[kv.example, 192.0.2.1]", "trusted-proxies": "192.0.2.0/24",
+		"revocation-limit": "4m", "terraform-lock-ttl": "2h", "raft-rtt": "12ms",
+		"snapshot-interval": "2s", "snapshot-entries": "5000", "storage-low": "1048576",
+		"backup-dir": d.path("backups"), "backup-interval": "1s", "backup-keep": "1", "backup-command": "cp {} " + d.path("copy"),
+		"request-retention": "20m", "max-requests": "3000000", "history": "3", "max-value": "200000", "max-size": "100000000",
+		"log-level": "debug", "log-json": "true", "audit-log": d.path("audit.log"),
+	}
+}
+
+// writeSettings names every setting of the release in a file, and notes what its node makes of them.
+func writeSettings(d *desk) {
+	var text strings.Builder
+	samples, global := sampleSettings(d), complete(d.t, build{binary: d.binary}, []string{"version"}, "--")
+	for _, flag := range complete(d.t, build{binary: d.binary}, []string{"serve"}, "--") {
+		if flag == "--config" || slices.Contains(global, flag) {
+			continue
+		}
+		value, ok := samples[flag[2:]]
+		if !ok {
+			value = `""`
+		}
+		fmt.Fprintf(&text, "%s: %s\n", flag[2:], value)
+	}
+	d.write("fencekv.yaml", text.String())
+	d.write("settings.json", startWithSettings(d))
+}
+
+// useSettings founds a new cluster, because the old one has the settings in its data.
+func useSettings(d *desk) {
+	d.relocate("fencekv.yaml")
+	for _, name := range []string{"data", "backups", "copy", "audit.log"} {
+		check(d.t, os.RemoveAll(d.path(name)))
+	}
+	d.sameFields(startWithSettings(d), "settings.json")
+	d.same("the response for an allowed host", fmt.Sprint(statusForHost(d, "kv.example")), "200")
+	if log := d.node.LogEnd(); !strings.Contains(log, `{"`) || !exists(d.path("audit.log")) {
+		d.t.Errorf("want an audit log, and a log in JSON:\n%s", log)
+	}
+}
+
+// startWithSettings returns the cluster's settings, after the node has made and copied a backup.
+func startWithSettings(d *desk) string {
+	check(d.t, os.Mkdir(d.path("backups"), 0o700))
+	d.start("--config", d.path("fencekv.yaml"))
+	d.fencekv("put", "key", "worth a backup")
+	harness.Await(d.t, "an automatic backup", func() bool {
+		found, _ := filepath.Glob(d.path("backups/*")) // the pattern is valid
+		return len(found) > 0 && exists(d.path("copy"))
+	})
+	status := decode[map[string]json.RawMessage](d.t, d.node.Send(d.t, "GET", wire.RouteStatus, nil, nil).Body)
+	return string(status["settings"])
+}
+
+func writeTLS(d *desk) { d.fencekv("tls", "init", "tls", "--node", "n1=127.0.0.1", "--client", "web") }
+
+// useTLS issues a certificate with the release's CA, as long as that lasts. Then it replaces the CA, which
+// also renews the certificates that have expired, and uses them.
+func useTLS(d *desk) {
+	certificate := func(name string) *x509.Certificate {
+		block, _ := pem.Decode([]byte(d.read(name)))
+		c, err := x509.ParseCertificate(block.Bytes)
+		check(d.t, err)
+		return c
+	}
+	if ca := certificate("tls/ca.pem"); ca.NotAfter.After(time.Now().AddDate(1, 1, 0)) {
+		d.fencekv("tls", "init", "tls", "--client", "new")
+		check(d.t, certificate("tls/clients/new/cert.pem").CheckSignatureFrom(ca))
+	}
+	d.fencekv("tls", "rotate-ca", "tls")
+	d.fencekv("tls", "rotate-ca", "tls", "--copied")
+	d.start(tlsFlags(d.path("tls"))...)
+	d.fencekv("put", "key", "value", "--cacert", "tls/ca.pem")
+}
+
+// tlsFlags returns the flags for a node with the certificate of n1 in a directory of fencekv tls init.
+func tlsFlags(dir string) []string {
+	return []string{"--tls-cert", dir + "/nodes/n1/cert.pem", "--tls-key", dir + "/nodes/n1/key.pem", "--tls-ca", dir + "/ca.pem"}
+}
+
+// statusForHost returns the HTTP status for a request to a name of the node.
+func statusForHost(d *desk, host string) int {
+	r, err := http.NewRequestWithContext(d.t.Context(), "GET", d.node.Endpoint()+wire.RouteStatus, nil)
+	check(d.t, err)
+	r.Host, r.Close = host, true
+	response, err := new(http.Transport).RoundTrip(r)
+	check(d.t, err)
+	defer response.Body.Close()
+	return response.StatusCode
+}

@@ -1,0 +1,132 @@
+//go:build linux
+
+package fault
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/everyop"
+	"github.com/fencekv/fencekv/test/harness"
+)
+
+// whyNotRun returns the reason why a run need not count an operation, or "". It counts the others under
+// their names.
+func (r *run) whyNotRun(kind fsm.Kind) string {
+	switch kind {
+	case fsm.KindTick, fsm.KindConfigure, fsm.KindFoundCluster, fsm.KindRaise, fsm.KindAudit, fsm.KindExpire, fsm.KindRenewals,
+		fsm.KindWithdraw, fsm.KindSetPresence, fsm.KindNoteUses, fsm.KindAdvanceTokens, fsm.KindUnstage:
+		return "nodes propose it by themselves, and no response shows that"
+	case fsm.KindLogIn, fsm.KindKeepKeys:
+		return "it needs an issuer of tokens, and a run has none"
+	case fsm.KindStage, fsm.KindRestore, fsm.KindSetMember, fsm.KindRemoveMember:
+		if r.disks == nil {
+			return "only a run with all faults has an operator"
+		}
+	}
+	return ""
+}
+
+// missingOperations returns the operations that the run must still see. Callers hold r.mu.
+func (r *run) missingOperations() (names []string) {
+	for _, kind := range everyop.Kinds() {
+		if r.counts[kind.String()] == 0 && r.whyNotRun(kind) == "" {
+			names = append(names, "the operation "+kind.String())
+		}
+	}
+	return names
+}
+
+// keeper looks after a tree with a policy, and uses the operations that workers don't. It is alone there,
+// so its responses need no search for an order.
+type keeper struct {
+	run    *run
+	prefix string
+	calls  int
+	node   int // that it uses, until a call fails there
+}
+
+func (k *keeper) work() {
+	for round := 0; !k.run.over(); round++ {
+		folder := fmt.Sprint(k.prefix, round, "/")
+		k.keep(folder)
+		k.report(folder + "lock")
+		k.change(fsm.KindChangeAccess, "POST", wire.RouteAccess, nil, wire.AccessChange{RemovePrincipals: []string{"nobody"}})
+		k.run.wait(500 * time.Millisecond)
+	}
+}
+
+// keep checks that a retention keeps a first value, that a rollback brings it back, and that it is gone
+// after an erasure. It gives up at a refusal, which a restore can cause.
+func (k *keeper) keep(folder string) {
+	begin, key := k.run.now(), folder+"key"
+	policy := wire.PolicyChange{RetentionMs: new(time.Hour.Milliseconds()), MaxKeys: new(int64(1_000_000))}
+	if !k.change(fsm.KindSetPolicy, "PUT", wire.RoutePolicies+"/"+k.prefix, nil, policy) {
+		return
+	}
+	a := k.send("PUT", harness.KV(key), nil, "first")
+	if a.Status/100 != 2 {
+		return
+	}
+	first := harness.Decode[wire.Written](k.run.t, a).Revision
+	expect := func(when, query string, found bool) {
+		a := k.send("GET", harness.KV(key)+query, nil, nil)
+		if a.Status != 0 && (string(a.Body) == "first") != found && !k.run.restoredSince(begin) {
+			k.run.fail("%s, a read of %s%s gets %s", when, key, query, a)
+		}
+	}
+	for range fsm.DefaultSettings().History + 1 {
+		k.send("PUT", harness.KV(key), nil, "later")
+	}
+	expect("under a retention", fmt.Sprint("?revision=", first), true)
+	if k.change(fsm.KindTxn, "POST", wire.RouteRollback+folder, nil, wire.Rollback{To: &first}) {
+		expect("after a rollback", "", true)
+	}
+	if k.change(fsm.KindErase, "POST", wire.RouteErase+key, nil, nil) {
+		expect("after an erasure", fmt.Sprint("?revision=", first), false)
+	}
+	k.change(fsm.KindCheck, "POST", wire.RouteTxn, nil, wire.Txn{Resource: folder, Ops: []wire.TxnOp{
+		{Op: wire.OpCheck, Key: folder + "none", IfExists: new(false)}, {Op: wire.OpDelete, Key: key},
+	}})
+}
+
+// report tells an enforcement point of a new token.
+func (k *keeper) report(resource string) {
+	if a := k.send("POST", wire.RouteAcquire+resource, nil, wire.Acquire{Holder: "keeper", TTLMs: 1_000}); a.Status == http.StatusCreated {
+		token := harness.Header{"Fence-Token": wire.FormatNumber(harness.Decode[wire.Granted](k.run.t, a).Token)}
+		k.change(fsm.KindReport, "PUT", wire.RoutePoints+resource+"/database", token, nil)
+	}
+}
+
+// change sends an operation. It reports whether that was applied, and counts it then.
+func (k *keeper) change(kind fsm.Kind, method, path string, header harness.Header, body any) bool {
+	applied := k.send(method, path, header, body).Status/100 == 2
+	if applied {
+		k.run.count(kind.String())
+	}
+	return applied
+}
+
+// send asks one node after the other until a response is final. The status is 0 if the run ends first.
+func (k *keeper) send(method, path string, more harness.Header, body any) harness.Answer {
+	header := harness.Header{}
+	if k.calls++; method != "GET" {
+		header["Idempotency-Key"] = fmt.Sprint(k.run.name, "-keeper-", k.calls)
+	}
+	maps.Copy(header, more)
+	for ; !k.run.over(); k.node++ {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		a, err := k.run.http[k.node%len(k.run.http)].Do(ctx, method, path, header, body)
+		cancel()
+		if err == nil && a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests {
+			return a
+		}
+		k.run.wait(20 * time.Millisecond)
+	}
+	return harness.Answer{}
+}
