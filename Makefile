@@ -20,8 +20,11 @@ cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops the
 
 # Two packages run at a time, because clusters often wait for timers. make check runs go vet.
 TEST_FLAGS := -count=1 -p 2 -timeout 15m -vet=off
-GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(if $(RACE),-race) $(TEST_FLAGS)
 PLAIN_TEST = $(GO) test $(TEST_FLAGS)
+
+# Go 1.26 gives all timers of a synctest bubble one context in the race detector, which crashes if two
+# threads use it at once (go.dev/issue/78156). So each package runs its goroutines on one thread.
+GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(if $(RACE),-race -cpu 1) $(TEST_FLAGS)
 
 # The slowest packages start first.
 SLOWEST := ./cmd/fencekv ./cluster ./httpapi
