@@ -67,7 +67,7 @@ func TestScripts(t *testing.T) {
 			env.Setenv("GORACE", "atexit_sleep_ms=10") // the default is a second for every command
 			env.Defer(n.Kill)
 			env.Defer(func() { killProcesses(env.WorkDir) })
-			return nil
+			return useGivenBinary(env)
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
@@ -89,6 +89,22 @@ func TestScripts(t *testing.T) {
 			"refusing-proxy": refusingProxyScript,
 		},
 	})
+}
+
+// useGivenBinary runs the commands of a script with FENCEKV_BINARY, if that is set. With the race
+// detector, this binary takes a fifth of a second to start. It stays in use for the node, and for
+// scripts that leave something running in the background.
+func useGivenBinary(env *testscript.Env) error {
+	given := os.Getenv("FENCEKV_BINARY")
+	if filepath.Base(given) != "fencekv" {
+		return nil
+	}
+	name := strings.TrimPrefix(filepath.Base(env.WorkDir), "script-")
+	script, err := os.ReadFile(filepath.Join("testdata", "script", name+".txtar"))
+	if !bytes.Contains(script, []byte("&\n")) {
+		env.Setenv("PATH", filepath.Dir(given)+string(filepath.ListSeparator)+env.Getenv("PATH"))
+	}
+	return err
 }
 
 // killProcesses kills what a script has left running, also the children of children. testscript only
