@@ -180,6 +180,8 @@ func TestLimits(t *testing.T) {
 		{"f.yaml", "a:\n" + r("- ", 100_000), deep},
 		{"f.yaml", "a: &a " + r("[", 600) + r("]", 600) + "\nb: " + r("[", 600) + "*a" + r("]", 600), deep},
 		{"f.toml", "a = " + r("[", 1_000_000), deep},
+		{"f.toml", "a = " + r(`["]", ']', """]"""", ''']'''', "\"]", "", # ]`+"\n", 20_000), deep},
+		{"f.toml", "a = " + r(`{"}" = `, 20_000), deep},
 		{"f.toml", r("a.", 100_000) + "a = 1", deep},
 		// Nothing before the deep part is parsed, not even the broken line.
 		{"f.yaml", "a: b: c\nd: " + r("[", 1_001), "f.yaml:2: is " + deep},

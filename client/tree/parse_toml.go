@@ -155,7 +155,8 @@ func (b *tomlBuilder) setValue(v *tomlValue, n *unstable.Node) {
 	}
 }
 
-// explain reports a mistake in the syntax.
+// explain reports a mistake in the syntax. It is never the depth, because checkTOMLLimits allows far
+// fewer levels than the library.
 func (b *tomlBuilder) explain(text []byte, err error) {
 	at := len(text)
 	if located, ok := errors.AsType[*unstable.ParserError](err); ok && len(located.Highlight) > 0 {
@@ -164,8 +165,6 @@ func (b *tomlBuilder) explain(text []byte, err error) {
 	end := len(bytes.TrimRight(text, " \t\n"))
 	line := textfile.LineAt(text, min(at, end))
 	switch invisible := textfile.FindInvisible(textfile.Line(text, line)); {
-	case strings.Contains(err.Error(), "nested"):
-		b.stop(textfile.TooDeep(b.file, line))
 	case invisible != "":
 		b.fail(line, "has %s, which may be why the line can't be read", invisible)
 	case at >= end-1:
