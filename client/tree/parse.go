@@ -63,7 +63,7 @@ type parser struct {
 
 	tree    Tree
 	bytes   int64 // of all keys and values
-	errs    []error
+	errs    []*textfile.Error
 	stopped bool // a limit was reached, so the rest is not read
 
 	// These are about the current file.
@@ -86,7 +86,16 @@ func newParser() *parser {
 	return &parser{limits: usualLimits, repeats: compat.RepeatedSections.On(), tree: Tree{}}
 }
 
-func (p *parser) result() (Tree, error) { return p.tree, errors.Join(p.errs...) }
+func (p *parser) result() (Tree, error) {
+	if len(p.errs) == 0 {
+		return p.tree, nil
+	}
+	joined := &joinedError{first: p.errs[0]}
+	for _, mistake := range p.errs {
+		joined.all = append(joined.all, newError(mistake))
+	}
+	return p.tree, joined
+}
 
 // parseFile adds the keys of a file. It reports whether it knows the format.
 func (p *parser) parseFile(file string, f Format, data []byte) bool {
@@ -136,7 +145,7 @@ func (p *parser) report(mistake *textfile.Error) {
 	if p.stopped = len(p.errs) == maxMistakes; p.stopped {
 		mistake = &textfile.Error{File: p.file, Line: mistake.Line, Text: "has more mistakes from here on"}
 	}
-	p.errs = append(p.errs, (*Error)(mistake))
+	p.errs = append(p.errs, mistake)
 }
 
 // stop reports that a limit is reached.

@@ -74,7 +74,7 @@ func (r Reader) Load(path string) (Tree, error) {
 	}
 	data, err := textfile.ReadBytes(path, limit)
 	if mistake, ok := errors.AsType[*textfile.Error](err); ok {
-		return nil, (*Error)(mistake)
+		return nil, newError(mistake)
 	} else if err != nil {
 		return nil, err
 	}

@@ -41,6 +41,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // Value is the value of a key.
@@ -65,6 +67,21 @@ type Error struct {
 
 // Error returns the text with the file and line before it.
 func (e *Error) Error() string { return position(e.File, e.Line) + ": " + e.Text }
+
+func newError(mistake *textfile.Error) *Error {
+	return &Error{mistake.File, mistake.Line, mistake.Text}
+}
+
+// joinedError is like the result of errors.Join. errors.As also finds its first mistake as a
+// *textfile.Error, which has the exceeded limit. A new field in Error would break unkeyed literals.
+type joinedError struct {
+	all   []error
+	first *textfile.Error
+}
+
+func (e *joinedError) Error() string   { return errors.Join(e.all...).Error() }
+func (e *joinedError) Unwrap() []error { return e.all }
+func (e *joinedError) As(to any) bool  { return errors.As(e.first, to) }
 
 func position(file string, line int) string {
 	if line == 0 {

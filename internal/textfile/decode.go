@@ -35,7 +35,7 @@ func decode(name string, data []byte) ([]byte, error) {
 	for at := 0; ; {
 		r, size := utf8.DecodeRune(text[at:])
 		if r == utf8.RuneError && size == 1 {
-			return nil, &Error{name, LineAt(text, at), fmt.Sprintf("is not UTF-8: it has the byte 0x%02X. Save the file as UTF-8", text[at])}
+			return nil, &Error{File: name, Line: LineAt(text, at), Text: fmt.Sprintf("is not UTF-8: it has the byte 0x%02X. Save the file as UTF-8", text[at])}
 		}
 		at += size
 	}
@@ -50,7 +50,7 @@ func narrow(name string, data []byte) ([]byte, error) {
 	text, complete := e.toUTF8(data)
 	if !complete {
 		text = unixLines(text)
-		return nil, &Error{name, LineAt(text, len(text)), fmt.Sprintf("begins as UTF-%d, but is cut off or damaged here", 8*e.width)}
+		return nil, &Error{File: name, Line: LineAt(text, len(text)), Text: fmt.Sprintf("begins as UTF-%d, but is cut off or damaged here", 8*e.width)}
 	}
 	return bytes.TrimLeft(text, byteOrderMark), nil
 }

@@ -14,7 +14,7 @@ func CheckFence(name string, text []byte) *Error {
 	first := len(content) - len(bytes.TrimLeft(content, " \t\n"))
 	for _, start := range []int{first, bytes.LastIndexByte(content, '\n') + 1} {
 		if line, _, _ := bytes.Cut(content[start:], []byte("\n")); fenceLine.Match(line) {
-			return &Error{name, LineAt(text, start), "is a Markdown fence (```). Keep only the text between the fences"}
+			return &Error{File: name, Line: LineAt(text, start), Text: "is a Markdown fence (```). Keep only the text between the fences"}
 		}
 	}
 	return nil

@@ -75,5 +75,5 @@ func Quote(name string) string {
 
 // Twice returns the error for a name that a section has twice.
 func Twice(file, name string, line, first int) *Error {
-	return &Error{file, line, fmt.Sprintf("%s is there twice, first in line %d. Remove one, or join them", Quote(name), first)}
+	return &Error{File: file, Line: line, Text: fmt.Sprintf("%s is there twice, first in line %d. Remove one, or join them", Quote(name), first)}
 }

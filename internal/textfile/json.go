@@ -58,7 +58,7 @@ func PlainJSON(name string, text []byte, maxEntries int) ([]byte, *Error) {
 		}
 		if end, closed := commentEnd(text, i); end > i {
 			if !closed {
-				return nil, &Error{name, LineAt(text, i), "is cut off: this comment has no end"}
+				return nil, &Error{File: name, Line: LineAt(text, i), Text: "is cut off: this comment has no end"}
 			}
 			blank(i, end)
 			i = end - 1
@@ -69,7 +69,7 @@ func PlainJSON(name string, text []byte, maxEntries int) ([]byte, *Error) {
 		case '"':
 			end := stringEnd(text, i)
 			if HasHalfCharacter(text[i:end]) {
-				return nil, &Error{name, LineAt(text, i), `has a \u escape that is only half of a character`}
+				return nil, &Error{File: name, Line: LineAt(text, i), Text: `has a \u escape that is only half of a character`}
 			}
 			i = end - 1
 		case '[', '{':
@@ -156,15 +156,15 @@ func CheckJSONSyntax(name string, text []byte) *Error {
 	}
 	content := bytes.TrimRight(text, " \t\n")
 	if len(content) == 0 {
-		return &Error{name, 0, "is empty"}
+		return &Error{File: name, Text: "is empty"}
 	}
 	// The zero byte is wrong everywhere, so a mistake there means that all before it is right.
 	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(append(slices.Clip(content), 0), new(json.RawMessage)))
 	if !ok || int(syntax.Offset) > len(content) {
-		return &Error{name, LineAt(content, len(content)), "is cut off: the JSON ends before all its quotes and brackets are closed"}
+		return &Error{File: name, Line: LineAt(content, len(content)), Text: "is cut off: the JSON ends before all its quotes and brackets are closed"}
 	}
 	at := max(int(syntax.Offset)-1, 0)
-	mistake := &Error{name, LineAt(text, at), syntax.Error()}
+	mistake := &Error{File: name, Line: LineAt(text, at), Text: syntax.Error()}
 	word := wordAt(text, at)
 	switch r, _ := utf8.DecodeRune(text[at:]); {
 	case r == '\n' && strings.Contains(mistake.Text, "in string"):

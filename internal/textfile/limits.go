@@ -16,10 +16,10 @@ const Unlimited = math.MaxInt - 1
 
 // TooDeep returns the error for a file with more than MaxDepth levels.
 func TooDeep(name string, line int) *Error {
-	return &Error{name, line, fmt.Sprintf("is nested more than %d levels deep, the limit for a file", MaxDepth)}
+	return &Error{File: name, Line: line, Text: fmt.Sprintf("is nested more than %d levels deep, the limit for a file", MaxDepth)}
 }
 
 // TooMany returns the error for a file with more than MaxEntries entries.
 func TooMany(name string) *Error {
-	return &Error{name, 0, fmt.Sprintf("has more than %d keys and list items, the limit for a file", MaxEntries)}
+	return &Error{File: name, Text: fmt.Sprintf("has more than %d keys and list items, the limit for a file", MaxEntries), Limit: MaxEntries}
 }

@@ -25,6 +25,8 @@ type Error struct {
 	File string
 	Line int // from 1; 0 if it is about the whole file
 	Text string
+	// Limit is the number of bytes or entries that the whole file exceeds, or 0 for other mistakes.
+	Limit int
 }
 
 func (e *Error) Error() string {
@@ -114,7 +116,7 @@ func TooLarge(name string, limit int) *Error {
 	if limit%(1<<20) == 0 {
 		size = fmt.Sprintf("%d MiB", limit>>20)
 	}
-	return &Error{name, 0, "is larger than " + size + ", the limit for such a file"}
+	return &Error{File: name, Text: "is larger than " + size + ", the limit for such a file", Limit: limit}
 }
 
 // LineAt returns the number of the line that has the byte at offset.

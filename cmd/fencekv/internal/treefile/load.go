@@ -128,11 +128,8 @@ func (f *Flags) maxEntries() int {
 
 // isTooBig reports whether a file was refused for its bytes or entries, which --in-parts allows.
 func isTooBig(name string, err error) bool {
-	mistake, _ := errors.AsType[*textfile.Error](err)
-	if parsed, ok := errors.AsType[*tree.Error](err); ok {
-		mistake = (*textfile.Error)(parsed)
-	}
-	return mistake != nil && (*mistake == *textfile.TooLarge(name, textfile.MaxData) || *mistake == *textfile.TooMany(name))
+	mistake, ok := errors.AsType[*textfile.Error](err)
+	return ok && mistake.File == name && (mistake.Limit == textfile.MaxData || mistake.Limit == textfile.MaxEntries)
 }
 
 // showReading shows how many lines or files a tree.Reader has read.
