@@ -20,10 +20,12 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
-			"internal/accessjson", "internal/calltrace", "internal/datadir", "internal/envproxy", "internal/format1", "internal/keycount", "internal/migrate",
+			"internal/accessjson", "internal/calltrace", "internal/datadir", "internal/envproxy", "internal/format1", "internal/keycount", "cmd/fencekv/internal/migrate",
 			"internal/doctor", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
 			"internal/history", "internal/pgguard", "internal/rollouts", "internal/compat", "internal/version",
 		},
+		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
+
 		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/trouble"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"console":            {"clients/javascript"},
@@ -49,7 +51,6 @@ func imports() map[string][]string {
 		"internal/epoch":      {"fsm"},
 		"internal/history":    {"fsm"},
 		"internal/format1":    {"fsm", "snapshot"},
-		"internal/migrate":    {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
 		"internal/load":       {"client", "fsm", "httpapi/wire", "internal/platform"},
 		"internal/compat":     {},
 		"internal/calltrace":  {},
@@ -90,7 +91,7 @@ func listed(dir string) (string, bool) {
 // commandImports keeps the packages of the command line in layers. Those with commands import only
 // the shared ones, and never each other.
 func commandImports() rule {
-	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"term", "safefile", "cli", "proc", "help", "trees", "treefile", "plans", "follow"})
+	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"migrate", "term", "safefile", "cli", "proc", "help", "trees", "treefile", "plans", "follow"})
 }
 
 // handlerImports does the same for httpapi, so that a handler for keys can't reach one for members.
@@ -222,7 +223,7 @@ func standardRule() rule {
 // librariesRule keeps each library that shapes the code around itself to one package.
 func librariesRule() rule {
 	users := map[string][]string{
-		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "internal/migrate", "test/compat/freeze", "test/nodetest", "test/sim"}, // raft-wal and raft-boltdb as well
+		"github.com/hashicorp/raft": {"cluster", "cluster/storage", "cluster/transport", "cmd/fencekv/internal/migrate", "test/compat/freeze", "test/nodetest", "test/sim"}, // raft-wal and raft-boltdb as well
 		"github.com/gorilla/mux":    {"httpapi"},
 		"C":                         {}, // cgo is off
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/migrate"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/datadir"
 	"github.com/fencekv/fencekv/internal/memory"
-	"github.com/fencekv/fencekv/internal/migrate"
 	"github.com/fencekv/fencekv/internal/platform"
 )
 

@@ -15,7 +15,7 @@ import (
 // TestContentsFitTheSizeLimit gives the store a limit below its contents, as on a machine with little
 // memory. It must take writes, and drop no request record or deleted key to make room.
 func TestContentsFitTheSizeLimit(t *testing.T) {
-	file, err := os.Open("../../test/compat/testdata/0fc8240/wal.backup")
+	file, err := os.Open("../../../../test/compat/testdata/0fc8240/wal.backup")
 	if err != nil {
 		t.Fatal(err)
 	}
