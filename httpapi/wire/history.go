@@ -31,7 +31,7 @@ type TreeChange struct {
 	Token     uint64       `json:"token,omitempty"`  // that wrote the first key
 	Holder    string       `json:"holder,omitempty"` // of the lock with this token
 	RequestID string       `json:"requestId,omitempty"`
-	Rollback  bool         `json:"rollback,omitempty"` // its reason says that it has returned a tree to an earlier revision
+	Rollback  bool         `json:"rollback,omitempty"` // it has returned a tree to an earlier revision
 	Partial   bool         `json:"partial,omitempty"`  // keys may be missing, and an update may have been an add
 	Keys      []ChangedKey `json:"keys"`
 }

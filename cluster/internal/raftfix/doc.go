@@ -1,7 +1,8 @@
 // Package raftfix runs hashicorp/raft, with a guard for each of its bugs and traps. The DESIGN.md of package
 // cluster lists them. Raft gets one log (log.go) and one transport (transport.go), and starts in Raft.Start.
 //
-// The rest of the node doesn't import hashicorp/raft. It knows only the names below, and the calls of Handle.
+// Packages storage and transport implement interfaces of hashicorp/raft. The rest of the node doesn't import it,
+// and knows only the names below, and the calls of Handle.
 package raftfix
 
 import "github.com/hashicorp/raft"
