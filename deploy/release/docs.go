@@ -1,8 +1,10 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,11 +12,34 @@ import (
 )
 
 // installPage is the page that the systemd unit and the message after an installation name.
-const installPage = "To set up a node, read [docs/install.md](docs/install.md). [README.md](README.md) lists all pages.\n"
+const installPage = "To set up a node, read [docs/install.md](docs/install.md). [docs/README.md](docs/README.md) lists all pages.\n"
 
-// listDocs returns the manual with its pictures, and the other pages, to which it links.
+// link matches a link of a page to a file or folder of the repository.
+var link = regexp.MustCompile(`\]\(([^:#()\s]+)[#)]`)
+
+// listDocs returns the manual with its pictures, the other pages, and the files to which they link.
 func listDocs() ([]string, error) {
-	names, err := output(exec.Command("git", "ls-files", "--", "docs/", "*.md", ":!*/testdata/*"))
+	pages, err := listFiles("*.md", ":!*/testdata/*")
+	if err != nil {
+		return nil, err
+	}
+	wanted := []string{"docs/", ":!LICENSE"} // each package has the licence already
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			return nil, err
+		}
+		wanted = append(wanted, page)
+		for _, match := range link.FindAllSubmatch(text, -1) {
+			wanted = append(wanted, path.Join(path.Dir(page), string(match[1])))
+		}
+	}
+	return listFiles(wanted...)
+}
+
+// listFiles returns the files in Git that match these pathspecs.
+func listFiles(pathspecs ...string) ([]string, error) {
+	names, err := output(exec.Command("git", append([]string{"ls-files", "--"}, pathspecs...)...))
 	return strings.Split(names, "\n"), err
 }
 
