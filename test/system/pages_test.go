@@ -38,6 +38,7 @@ func followPage(t *testing.T, name, setup string) {
 		c := harness.Start(t, 3, harness.Steady, "--small-numbers") // as make cluster does
 		text = strings.NewReplacer("localhost:8700", c.Nodes[0].URL, "localhost:8710", c.Nodes[1].URL, "localhost:8720", c.Nodes[2].URL).Replace(text)
 		mask = stableFields
+		script += "export FENCEKV_ADDR=" + c.Nodes[0].URL + "\n"
 	case strings.Contains(text, "\n    fencekv dev\n"):
 		address := harness.Start(t, 1, "--small-numbers").Nodes[0].URL
 		script += "export FENCEKV_ADDR=" + address + "\n"
