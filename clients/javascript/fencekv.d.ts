@@ -464,7 +464,7 @@ export interface TreeChange {
   at?: string;
   author: string;
   reason?: string;
-  /** Its reason says that it has returned a tree to an earlier revision. */
+  /** It has returned a tree to an earlier revision. */
   rollback?: boolean;
   /** Keys may be missing, and an "update" may have been an "add". */
   partial?: boolean;

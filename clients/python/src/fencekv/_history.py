@@ -18,7 +18,7 @@ class Change:
     reason: str
     keys: dict[str, Literal["add", "update", "delete"]]
     partial: bool  # keys may be missing, and an update may have been an add
-    rollback: bool  # its reason says that it has returned the tree to an earlier revision
+    rollback: bool  # it has returned the tree to an earlier revision
 
 
 @dataclass(frozen=True)
