@@ -1,11 +1,17 @@
 package fsm_test
 
 import (
+	"maps"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/everyop"
 	"github.com/fencekv/fencekv/test/seed"
 )
 
@@ -67,5 +73,40 @@ func TestForwarding(t *testing.T) {
 		if got := op.Kind().Forwarding(); got != want {
 			t.Errorf("%s has rule %d, want %d", op.Kind(), got, want)
 		}
+	}
+}
+
+// If this fails, an operation changes keys that no schema checks. Add it to Writes and to package schema.
+func TestWritesNamesEveryChange(t *testing.T) {
+	seed.Check(t, func(t *rapid.T) {
+		run(t, scripts().Draw(t, "history"), func(_ *history, e entry, before, after *fsm.State, _ fsm.Decision) {
+			if e.c.Op.Kind() == fsm.KindRestore {
+				return
+			}
+			named := maps.Collect(fsm.Writes(e.c.Op))
+			for changed := range after.Entries("", "") {
+				if _, ok := named[changed.Key]; !ok && changed.Now.Revision > before.Revision() && !changed.Now.Leased {
+					t.Fatalf("%s has changed %s, which Writes doesn't name", e.c.Op.Kind(), changed.Key)
+				}
+			}
+		})
+	})
+}
+
+// If this fails, the console misses the late writes of an operation.
+func TestConsoleKnowsWrites(t *testing.T) {
+	var names []string
+	for _, kind := range everyop.Kinds() {
+		if kind.Writes() {
+			names = append(names, strconv.Quote(kind.String()))
+		}
+	}
+	source, err := os.ReadFile("../console/static/lib/decisions.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := "WRITE_OPS = [" + strings.Join(names, ", ") + "]"
+	if got := regexp.MustCompile(`WRITE_OPS = \[.*\]`).Find(source); string(got) != want {
+		t.Errorf("the console has %s, want %s", got, want)
 	}
 }

@@ -145,12 +145,12 @@ func TestWidth(t *testing.T) {
 	}
 }
 
-// TestNamesInDesign wants every function, type, test and file that the README or a DESIGN file
-// mentions to exist: whoever reads about one will search for it.
+// TestNamesInDesign wants every function, type, test and file that the README, ARCHITECTURE.md or
+// a DESIGN file mentions to exist: whoever reads about one will search for it.
 func TestNamesInDesign(t *testing.T) {
 	known := declared(readTree(t, ".."))
 	for page, text := range pages(t) {
-		if path.Base(page) == "DESIGN.md" || page == "README.md" {
+		if path.Base(page) == "DESIGN.md" || page == "README.md" || page == "ARCHITECTURE.md" {
 			for _, name := range known.missing(text) {
 				t.Errorf("%s mentions %s, which does not exist", page, name)
 			}
