@@ -30,7 +30,7 @@ func TestMigrate(t *testing.T) {
 		}
 		t.Cleanup(redis.Stop)
 		script := page.Code(readPage(t, "other-stores"), "lua")[0]
-		followPage(t, "migrate/redlock", fmt.Sprintf("REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
+		followPage(t, "migrate/redlock", fmt.Sprintf("export REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
 	})
 }
 
