@@ -4,13 +4,16 @@ package system
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
+
+	"github.com/fencekv/fencekv/test/harness"
 )
 
 // If TestHowTo fails, a recipe that people copy does not work, or lets a late worker through.
 func TestHowTo(t *testing.T) {
 	for name, tools := range map[string][]string{
-		"cron": nil, "deploy": nil, "move-cluster": nil, "task-queue": {"jq"}, "leader-election": {"jq"},
+		"cron": nil, "deploy": nil, "move-cluster": nil, "task-queue": {"jq"}, "leader-election": nil,
 		"change-configuration": {"nginx", "curl"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -26,6 +29,36 @@ func TestReplicasPage(t *testing.T) {
 	t.Parallel()
 	followPage(t, "replicas", "")
 }
+
+// If TestAccessPage fails, people can't protect a cluster, or lock themselves out.
+func TestAccessPage(t *testing.T) {
+	t.Parallel()
+	needTools(t, "curl")
+	followText(t, patient.Replace(readPage(t, "access")), "")
+}
+
+// If TestMembersPage fails, people can't add a node to a protected cluster, or remove it. The cluster
+// is the one from docs/access.md, and this machine plays all others.
+func TestMembersPage(t *testing.T) {
+	t.Parallel()
+	cluster, _, _ := strings.Cut(readPage(t, "access"), "**4. ")
+	const admin = "```sh\nexport FENCEKV_AUTH_TOKEN=$(cat n1/admin.secret)\n```\n"
+	members := strings.NewReplacer(
+		"10.0.0.4:870", "127.0.0.1:873", "10.0.0.4", "127.0.0.1", "10.0.0.1", "127.0.0.1",
+		"$ fencekv serve", "$ unset ${!FENCEKV_@}; mkdir new; cp n4.secret new; cp -r tls/nodes/n4 new/tls; cd new\n$ fencekv serve",
+	).Replace(readPage(t, "members"))
+	members = strings.ReplaceAll(members, "n4", "fourth") // the names n1 to n9 all match each other
+	followText(t, patient.Replace(cluster+admin+members), "")
+}
+
+// patient prepares the commands of a page for a busy machine.
+var patient = strings.NewReplacer(
+	"fencekv serve ", "fencekv serve "+harness.Steady+" ",
+	"fencekv access ", "fencekv access --timeout 1m ",
+	"fencekv members ", "fencekv members --timeout 1m ",
+	"fencekv put ", "fencekv put --timeout 1m ",
+	"fencekv get ", "fencekv get --timeout 1m ",
+)
 
 func needTools(t *testing.T, tools ...string) {
 	t.Helper()
