@@ -9,7 +9,7 @@ import (
 )
 
 // If this fails, the simulation can't tell Raft's messages apart, or they get around a hold. Its faults
-// would then miss them. Perhaps one of simSenders was renamed, or there is a new one.
+// would then miss them. Perhaps one of the senders in package sim was renamed, or there is a new one.
 func TestHoldingMessages(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		seen := map[sim.Message]bool{}
@@ -22,7 +22,12 @@ func TestHoldingMessages(t *testing.T) {
 		leader := w.leader()
 		behind := net.names[(net.Place(leader)+1)%3]
 		before := net.node(behind).Status()
-		w.fallBehind(leader, behind)()
+		had, _ := net.logOf(behind).LastIndex()
+		resume := w.fallBehind(leader, behind)
+		if has, _ := net.logOf(behind).LastIndex(); has != had {
+			t.Errorf("the entries %d to %d have got around the hold", had+1, has)
+		}
+		resume()
 		if now := net.node(behind).Status(); now.AppliedIndex != before.AppliedIndex || now.Role != "follower" {
 			t.Errorf("%s should have got heartbeats but no entries: it was %+v, and is %+v", behind, before, now)
 		}

@@ -37,6 +37,7 @@ var senders = map[string]Kind{
 	"raft.(*NetworkTransport).TimeoutNow":      KindTransfer,
 	"raft.(*Raft).heartbeat":                   KindHeartbeat,
 	"raft.(*Raft).replicateTo":                 KindEntries,
+	"raftfix.(*headStart).runSender":           KindEntries,
 }
 
 // kindBeingSent returns the kind of the request that the calling goroutine writes. The network sees
