@@ -131,6 +131,7 @@ func TestRollingRestartKeepsCounting(t *testing.T) {
 func TestWrongClockAtRestart(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		w.tokenOf("first")
+		w.agree("before the crash") // otherwise n1 mostly has the shortest log, and can't win
 		net.crashAll()
 		net.setClocks(toToday, "n2", "n3")
 		net.setClocks(3*toToday, "n1")
