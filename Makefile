@@ -63,7 +63,7 @@ chaos: ## workers on a cluster in which everything fails, for DURATION, with fau
 	mkdir -p bin/chaos
 	$(GO) test ./test/fault -run AllFaults -count=1 -v -timeout 0 -args -results $(CURDIR)/bin/chaos -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
-bench: $(if $(NAME),build) ## micro-benchmarks, or NAME=protection, overload, leases, growth, endurance, connections, replicas or restart; writes to bin/bench/
+bench: $(if $(NAME),build) ## micro-benchmarks, or NAME=protection, overload, leases, registrations, growth, endurance, connections, replicas or restart; writes to bin/bench/
 	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi/...)
 
 bench-peers: build bin/etcd bin/nats-server ## fencekv against etcd and NATS, three processes each; writes to bin/bench/

@@ -131,6 +131,18 @@ func (e *endpoints) switchFrom(failed target) {
 	}
 }
 
+// overtake makes later tries use fast, if they would go to slow.
+func (e *endpoints) overtake(slow, fast target) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.leader == slow {
+		e.leader = target{}
+	}
+	if e.leader == (target{}) && slices.Contains(e.listed, fast) {
+		e.current = fast
+	}
+}
+
 // markFaulty notes that t is silent, or can't serve this client.
 func (e *endpoints) markFaulty(t target) {
 	e.mu.Lock()

@@ -67,6 +67,8 @@ func AllowEmpty() FollowOption { return func(f *follower) { f.allowEmpty = true 
 //   - A [ReplacedError] says that the next Tree comes from another cluster.
 //   - With [Report], your own error says that you have refused the newest keys.
 //
+// For keys that expire, such as a list of live servers, pass [KeepLeased].
+//
 // Follow ends only when ctx ends, and the last error is that of ctx.
 func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOption) iter.Seq2[*Tree, error] {
 	return func(yield func(*Tree, error) bool) {
@@ -92,9 +94,12 @@ type follower struct {
 	yield      func(*Tree, error) bool
 	allowEmpty bool
 	use        func(*Tree) error // see Report; may be nil
+	grace      *grace            // see KeepLeased; may be nil
 
 	watch watch // owned by readStream while that runs
 	tree  *Tree // the keys that the caller knows; nil before the first read
+
+	configured bool // the caller's latest Tree has keys that don't expire
 
 	// These two are zero while the caller knows of no loss of contact.
 	nextReport time.Time
@@ -116,6 +121,7 @@ func (f *follower) run(ctx context.Context) error {
 	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
+	defer f.grace.stop()
 	pause := newBackoff(100*time.Millisecond, 5*time.Second)
 	for ctx.Err() == nil {
 		var err error
@@ -130,7 +136,7 @@ func (f *follower) run(ctx context.Context) error {
 		if errors.Is(err, errStopped) {
 			return err
 		}
-		if f.watch.live {
+		if f.watch.live || errors.Is(err, errContactLost) {
 			pause.Reset()
 		}
 		waitFor(ctx, pause.NextBackOff())
@@ -147,6 +153,7 @@ func (f *follower) read(ctx context.Context) error {
 	case err != nil:
 		return f.report(err)
 	}
+	f.grace.afterRead(ctx, f.tree, t)
 	old := f.watch.store
 	if old == unnamedStore {
 		old = ""
@@ -159,32 +166,41 @@ func (f *follower) read(ctx context.Context) error {
 		f.tree = nil
 	}
 	f.watch.store, f.watch.after, f.watch.heard = t.StoreID, t.Revision, time.Now()
-	return f.show(t)
+	return f.show(ctx, t)
 }
 
 // readChanges reads a stream of changes and shows the keys after them, until the stream ends. It
 // continues to read while the caller is busy with a tree, and then shows all changes at once.
 func (f *follower) readChanges(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+	stream, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := newPendingChanges()
 	f.watch.handle = changes.add
 	ended := make(chan error, 1)
-	go func() { ended <- f.watch.readStream(ctx) }()
+	go func() { ended <- f.watch.readStream(stream) }()
 	for {
 		var err error
-		more := true
+		more, graceOver := true, false
 		select {
 		case <-changes.arrived:
+		case <-f.grace.lost():
+		case <-f.grace.end(f.tree):
+			graceOver = true
 		case err = <-ended:
 			more = false
 		}
-		t, failed := changes.applyTo(f.tree)
+		t, failed := changes.applyTo(f.tree, f.grace)
+		if failed == nil && graceOver && !f.grace.contactLost() {
+			t = t.withoutMissing()
+		}
 		switch {
 		case ctx.Err() != nil:
 			failed = ctx.Err()
 		case failed == nil && t != f.tree:
-			failed = f.show(t)
+			failed = f.show(ctx, t)
+		}
+		if failed == nil && f.grace.contactLost() {
+			failed = errContactLost
 		}
 		if failed != nil {
 			if cancel(); more {
@@ -200,23 +216,30 @@ func (f *follower) readChanges(ctx context.Context) error {
 }
 
 // show yields t, unless the caller knows these keys and has not heard of a loss of contact since.
-func (f *follower) show(t *Tree) error {
+func (f *follower) show(ctx context.Context, t *Tree) error {
+	f.grace.probeFor(ctx, t)
 	known := f.tree != nil && f.nextReport.IsZero() && maps.EqualFunc(f.tree.Keys, t.Keys, func(a, b TreeKey) bool {
-		return a.Revision == b.Revision && bytes.Equal(a.Value, b.Value)
+		return a.Revision == b.Revision && a.Missing == b.Missing && bytes.Equal(a.Value, b.Value)
 	})
 	f.tree, f.nextReport, f.interval = t, time.Time{}, 0
 	more := true
 	switch {
 	case known:
-	case len(t.Keys) == 0 && !f.allowEmpty:
+	case !f.allowEmpty && f.lacksKeys(t):
 		more = f.yield(nil, &NoKeysError{f.watch.prefix})
 	default:
+		f.configured = t.isConfigured()
 		more = f.yield(t, nil)
 	}
 	if !more {
 		return errStopped
 	}
 	return nil
+}
+
+// lacksKeys reports whether t counts as empty. Missing keys must not hide that the configuration is gone.
+func (f *follower) lacksKeys(t *Tree) bool {
+	return !t.hasKey(func(_ string, k TreeKey) bool { return !k.Missing || !f.configured })
 }
 
 // report yields a CutOffError, unless the last one was a short time ago. It always returns an

@@ -83,6 +83,14 @@ func IfUnchanged(prefix string, since uint64) WriteOption {
 	return func(o *writeOptions) { o.unchanged = append(o.unchanged, wire.Unchanged{Prefix: prefix, Since: since}) }
 }
 
+// IfConfigUnchanged is IfUnchanged without the keys that expire, see [TreeKey.Leased]. They still count
+// below cluster level 3, and nodes before 0.4.0 refuse a Txn with this option.
+func IfConfigUnchanged(prefix string, since uint64) WriteOption {
+	return func(o *writeOptions) {
+		o.unchanged = append(o.unchanged, wire.Unchanged{Prefix: prefix, Since: since, IgnoreLeased: true})
+	}
+}
+
 // Rollback returns the keys under prefix to their values at the revision to, in one transaction. It
 // deletes the keys that were added since. If to is 0, it undoes the last change. The result has one
 // version for each key that changed.

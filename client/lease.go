@@ -31,6 +31,7 @@ type Lease struct {
 	granted   Granted
 	ttl       time.Duration
 	grace     time.Duration
+	horizon   time.Duration // limits remaining, unless it is 0; see pace
 	isSlot    bool
 	releaseID string // request ID of the release, the same for every call of Release
 
@@ -109,13 +110,15 @@ func (l *Lease) Release(ctx context.Context) error {
 //
 // If the acquire had to wait, the lock was granted some time after the acquire was sent. The client
 // counts from the sending, so the lease may seem to be nearly over. A renewal gives it a known end.
+// It also writes a key that is pending, because it shows that the caller has not died while it waited.
 // Without a wait, no renewal is needed.
 func (l *Lease) start(ctx context.Context) error {
 	received := time.Now()
 	pause := l.newBackoff()
-	for received.After(l.renewAt()) {
-		err := l.renew(ctx)
+	for l.granted.KeyPending || received.After(l.renewAt()) {
+		err := l.renewUntil(ctx, received.Add(l.ttl))
 		if err == nil {
+			l.granted.KeyPending = false
 			break
 		}
 		over := leaseEnded(err) || time.Since(received) > l.ttl
@@ -129,6 +132,13 @@ func (l *Lease) start(ctx context.Context) error {
 		l.endIfExpired()
 	})
 	return nil
+}
+
+// renewUntil limits a renewal that the end of Context can't, because the work has not begun.
+func (l *Lease) renewUntil(ctx context.Context, end time.Time) error {
+	ctx, cancel := context.WithDeadline(ctx, end)
+	defer cancel()
+	return l.renew(ctx)
 }
 
 func (l *Lease) renewUnlessEnded() error {
@@ -161,21 +171,23 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 	return newBackoff(min(l.ttl/50, 100*time.Millisecond), min(l.ttl/20, time.Second))
 }
 
-// renew sends one renewal. Each has a new request ID, because the answer to a repeated request
-// would name the old end of the lease.
+// renew sends one renewal, and copies of it if the response is late.
 //
 // The lease is over only if leaseEnded is true for the error. After any other error, for example a
 // lost answer, the renewal may have succeeded or not.
 func (l *Lease) renew(ctx context.Context) error {
+	node := l.client.nextEndpoint()
+	return l.hedge(ctx, node, time.Now(), func() error { return l.renewAtNode(ctx, node) })
+}
+
+// renewAtNode makes one try. Each has a new request ID, because the answer to a repeated request
+// would name the old end of the lease.
+func (l *Lease) renewAtNode(ctx context.Context, node target) error {
 	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
 	op.WithRequestID, op.RequestID = true, NewRequestID()
-	op.deadline = time.Now().Add(l.renewTimeout())
-	node := l.client.nextEndpoint()
 	a, err := l.client.try(ctx, &op, node)
 	return l.noteRenewal(node, a, err)
 }
-
-func (l *Lease) renewTimeout() time.Duration { return max(l.ttl/6, 250*time.Millisecond) }
 
 // noteRenewal notes how a renewal that was sent to node has ended, and recycles a.
 func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
@@ -190,8 +202,11 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.renewErr = err
-	if err == nil {
+	if err == nil && !a.Sent.Before(l.lastSent) { // a later copy may have overtaken this one
 		l.lastSent, l.remaining = a.Sent, time.Duration(remainingMs)*time.Millisecond
+		if l.horizon > 0 {
+			l.remaining = min(l.remaining, l.horizon)
+		}
 	}
 	return err
 }
@@ -246,7 +261,19 @@ func (l *Lease) endsWithin(now time.Time, d time.Duration) bool {
 func (l *Lease) renewAt() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.sentAt().Add(l.remaining / 3)
+	return l.sentAt().Add(l.renewAfter())
+}
+
+// A lease of minSurvivingTTL or more must outlast an election, even one with a second vote.
+const minSurvivingTTL, electionTime = 5 * time.Second, 2500 * time.Millisecond
+
+// renewAfter returns a third of the lease, or down to a sixth if a long grace would otherwise leave no time
+// for an election. The caller must hold l.mu.
+func (l *Lease) renewAfter() time.Duration {
+	if l.ttl < minSurvivingTTL {
+		return l.remaining / 3
+	}
+	return min(l.remaining/3, max(l.remaining/6, l.remaining-l.grace-electionTime))
 }
 
 // rest stops the timer of a lease that was just granted or renewed. It returns when the renewer must
@@ -255,7 +282,7 @@ func (l *Lease) rest() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopTimer()
-	return l.sentAt().Add(min(l.remaining/3, l.remaining-l.grace))
+	return l.sentAt().Add(min(l.renewAfter(), l.remaining-l.grace))
 }
 
 func (l *Lease) stopTimer() {

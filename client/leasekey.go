@@ -22,12 +22,12 @@ func (l *Lease) Slot() int {
 }
 
 // PutWithTTL writes a key that is deleted after ttl, from MinTTL to MaxTTL. Call it again to replace the
-// value and restart the time. For a key that lives as long as your program, use LockOptions.Key.
+// value and restart the time. For a key that lives as long as your program, use Register.
 //
-// The key ends with a lease on it that nobody renews. So other writes need the token in the answer,
-// and PutWithTTL returns a [LockHeldError] while somebody else holds a lock that covers the key, or
-// waits for one. It takes the options of Put, except for Fence and Sequence. If the key has expired
-// or was replaced before a resend, the answer has no LeaseID and no time left.
+// A write with the token in the answer keeps the TTL, and any other write ends it. While somebody holds a
+// lock that covers the key, a new value gets a [LockHeldError]. Below cluster level 3, the key has a lock of
+// its own, so other writes need that token. PutWithTTL takes the options of Put, except for Fence and
+// Sequence. If the key has expired or was replaced before a resend, the answer has no LeaseID and no time left.
 func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options ...WriteOption) (*Granted, error) {
 	opts := collectOptions(options)
 	if len(opts.tokens) > 0 || opts.sequence != 0 {

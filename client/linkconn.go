@@ -69,6 +69,7 @@ type linkConn struct {
 	crowded    bool                 // the newest call began while another had no answer
 	lastID     uint32
 	received   uint64      // number of frames
+	askedAt    time.Time   // when the first call since the last frame was sent; zero if there is none
 	quiet      int         // ping intervals since the last frame, while answers are due
 	idle       int         // ping intervals without a call
 	pinger     *time.Timer // runs checkSilence
@@ -133,6 +134,9 @@ func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
 		c.lastID++
 	}
 	call.id, call.received = c.lastID, c.received
+	if c.askedAt.IsZero() {
+		c.askedAt = call.answer.Sent
+	}
 	call.lane.calls--
 	call.lane.bytes -= call.cost
 	if kind == link.KindRequest {
@@ -193,6 +197,13 @@ func (c *linkConn) retire() {
 	c.closeIfUnused()
 }
 
+// isSilent reports whether a call was sent some time ago, and nothing has arrived since.
+func (c *linkConn) isSilent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
+}
+
 // expireCalls ends the calls whose deadline has passed.
 func (c *linkConn) expireCalls() {
 	c.mu.Lock()
@@ -233,7 +244,7 @@ func (c *linkConn) checkSilence() {
 
 func (c *linkConn) receive(f link.Frame) error {
 	c.received++
-	c.quiet = 0
+	c.quiet, c.askedAt = 0, time.Time{}
 	call := c.calls[f.ID]
 	switch {
 	case f.Kind == link.KindNode:

@@ -48,6 +48,10 @@ type upgrade struct {
 	background bool            // the last attempt failed, so calls don't wait for this one
 	route      envproxy.Route
 
+	// Guarded by links.mu, see replaceIfSilent.
+	replacingSince time.Time
+	replaced       chan struct{} // closed when that attempt has ended
+
 	done    chan struct{} // closed when the fields below are set
 	conn    *linkConn
 	err     error     // errUseHTTP, or why there was no connection
@@ -128,6 +132,40 @@ func (l *links) current(endpoint target, token string) *linkConn {
 		return u.conn
 	}
 	return nil
+}
+
+// replaceIfSilent opens another link to endpoint if the current one is silent. The connection may be lost, or a
+// load balancer may have led it to a frozen node. The old link stays in use until the new one works,
+// because the line may only be slow.
+func (l *links) replaceIfSilent(ctx context.Context, endpoint target) {
+	l.mu.Lock()
+	old := l.to[endpoint]
+	if old == nil || !old.isDone() || old.conn == nil || !old.conn.isSilent() {
+		l.mu.Unlock()
+		return
+	}
+	if time.Since(old.replacingSince) >= minSilence { // otherwise the callers share an attempt
+		old.replacingSince, old.replaced = time.Now(), make(chan struct{})
+		go l.replace(endpoint, old, old.replaced)
+	}
+	replaced := old.replaced
+	l.mu.Unlock()
+	select {
+	case <-replaced:
+	case <-ctx.Done():
+	}
+}
+
+func (l *links) replace(endpoint target, old *upgrade, done chan<- struct{}) {
+	defer close(done)
+	u := &upgrade{token: old.token, transport: old.transport, done: make(chan struct{})}
+	u.run(l.client, endpoint)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if u.conn != nil && l.to[endpoint] == old {
+		l.to[endpoint], u = u, old
+	}
+	go u.retire()
 }
 
 // close closes each link as soon as it has no calls.

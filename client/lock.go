@@ -155,14 +155,29 @@ func (c *Client) Revoke(ctx context.Context, resource string) (*Changed, error) 
 	return c.RevokeIf(ctx, resource, nil)
 }
 
-// acquire sends request. An empty id means a new request ID.
+// acquire sends request for a lease that the client will renew. An empty id means a new request ID.
 func (c *Client) acquire(ctx context.Context, resource string, request wire.Acquire, id string, base *uint64) (*Granted, *Answer, error) {
 	op, err := newAcquire(resource, request)
 	if err != nil {
 		return nil, nil, err
 	}
 	op.RequestID, op.RequestBase = id, base
-	return c.sendAcquire(ctx, op, resource, request)
+	if request.WaitMs > 0 && (request.Key != "" || request.Value != nil || request.ValueBase64 != nil) {
+		op.Header.Set(wire.HeaderPrefer, wire.PreferConfirm)
+	}
+	granted, a, err := c.sendAcquire(ctx, op, resource, request)
+	if err != nil || !granted.KeyPending {
+		return granted, a, err
+	}
+	// A resend writes the key as a renewal would, and also names its revision.
+	op.RequestID = granted.RequestID
+	confirming, cancel := context.WithTimeout(ctx, time.Duration(request.TTLMs)*time.Millisecond/4)
+	defer cancel()
+	if confirmed, again, err := c.sendAcquire(confirming, op, resource, request); err == nil {
+		confirmed.Outcome, confirmed.Replayed = granted.Outcome, granted.Replayed
+		return confirmed, again, nil
+	}
+	return granted, a, nil // Lease.start tries a renewal
 }
 
 // sendAcquire sends op, which has request as its body, and waits as long as that says.

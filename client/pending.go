@@ -36,7 +36,8 @@ func (p *pendingChanges) add(e *Event) error {
 }
 
 // applyTo removes the changes, and returns the tree after them. That is t itself if there are none.
-func (p *pendingChanges) applyTo(t *Tree) (*Tree, error) {
+// Deleted keys stay as long as g keeps them.
+func (p *pendingChanges) applyTo(t *Tree, g *grace) (*Tree, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.keys) == 0 {
@@ -44,12 +45,16 @@ func (p *pendingChanges) applyTo(t *Tree) (*Tree, error) {
 	}
 	next := &Tree{Revision: p.revision, Keys: maps.Clone(t.Keys), StoreID: t.StoreID}
 	for _, k := range p.keys {
-		if k.Deleted {
+		switch old := t.Keys[k.Key]; {
+		case !k.Deleted:
+			if err := next.set(k.Key, k.ValueMeta, k.Value); err != nil {
+				return nil, err
+			}
+		case g.keeps(old, k):
+			old.Missing = true
+			next.Keys[k.Key] = old
+		default:
 			delete(next.Keys, k.Key)
-			continue
-		}
-		if err := next.set(k.Key, k.ValueMeta, k.Value); err != nil {
-			return nil, err
 		}
 	}
 	clear(p.keys)

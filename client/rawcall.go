@@ -20,7 +20,7 @@ func (op *Call) readScope() string {
 	}
 	for _, route := range []string{
 		wire.RouteKV + "/", wire.RouteAcquire, wire.RouteRelease, wire.RouteRevoke, wire.RouteRequire, wire.RouteTouch, wire.RoutePoints,
-		wire.RouteRollback, wire.RouteErase, wire.RoutePolicies + "/",
+		wire.RouteRollback, wire.RouteAbort, wire.RouteAccept, wire.RouteErase, wire.RoutePolicies + "/",
 	} {
 		if escaped, found := strings.CutPrefix(op.Path, route); found {
 			scope, _ := url.PathUnescape(escaped) // a call with a bad path is never sent

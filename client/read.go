@@ -178,7 +178,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 	return func(yield func(storePage, error) bool) {
 		for op := newList(prefix, options); ; {
 			if asTree {
-				op.Header, op.asTree = http.Header{"Accept": {link.TypeTree}}, true
+				op.Header, op.asTree = http.Header{"Accept": {link.TypeTree2}}, true
 			}
 			var page storePage
 			answer, err := c.do(ctx, op)

@@ -77,7 +77,7 @@ func (r *renewal) queue(conn *linkConn, endpoint target, id string, sent time.Ti
 	r.call = conn.spare.Get().(*linkCall)
 	*r.call = linkCall{
 		conn: conn, done: r.call.done, answer: Answer{Sent: sent, endpoint: endpoint},
-		deadline: sent.Add(min(l.renewTimeout(), l.client.cfg.tryTimeout())),
+		deadline: sent.Add(l.client.cfg.tryTimeout()),
 		op:       link.Renew, request: &r.request, lane: &conn.holders, cost: link.Cost(len(payload), 0),
 	}
 	return conn.tryQueue(r.call, payload)
@@ -87,7 +87,8 @@ func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 	for i, r := range started {
 		switch l, call := r.lease, r.call; {
 		case !receive(call.done, late):
-			l.continueAlone(func() error { return r.finish(call.wait(l.ctx, false)) })
+			rest := func() error { return r.finish(call.wait(l.ctx, false)) }
+			l.continueAlone(func() error { return l.hedge(l.ctx, call.answer.endpoint, call.answer.Sent, rest) })
 		case call.err != nil || call.answer.compact == nil:
 			l.continueAlone(func() error { return r.finish(call.err) })
 		default:

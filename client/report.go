@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -30,32 +31,28 @@ type ReporterOptions struct {
 // that, and `fencekv apply --rollout` undoes a change that is refused. The [Report] option of Follow
 // is the short way to use it.
 //
-// It writes in the background, to a key that ends with a lease. That needs the rights write and lock on
-// "rollouts/" + prefix, and cluster level 2. Without them your program runs as usual, but unseen.
+// It writes in the background, to a key like that of a [Registration]. That needs the right rollout
+// on the last prefix. At cluster level 2, it needs write and lock on "rollouts/" + prefix instead. Without
+// them your program runs as usual, but unseen.
 //
 // All methods may be called from several goroutines. Call Close at the end.
 type Reporter struct {
-	client  *Client
 	options ReporterOptions
-	key     string
+	key     *Registration // nil if the program can't report
+	started time.Time
 
-	changed chan struct{} // holds a value if there may be a new report
-	closing context.Context
-	close   context.CancelFunc // asks run to finish
-	abort   context.CancelFunc // ends its calls
-	ended   chan struct{}
-
-	mu      sync.Mutex // guards the fields below
-	newest  *report    // nil before the first one
-	failing bool       // the last write failed, so nobody waits for the next one
+	mu         sync.Mutex  // guards the fields below
+	newest     report      // zero before the first one
+	delayed    *time.Timer // passes newest on to key; nil if that has it
+	quiet      *backoff.ExponentialBackOff
+	quietUntil time.Time
+	reasons    reasons
 }
 
-// report is one state of a program. It never changes.
+// report is one state of a program.
 type report struct {
 	wire.ConsumerReport
 	cause string // of a refusal, before values were hidden
-	sent  context.Context
-	done  context.CancelFunc // ends sent, after the first try to write it
 }
 
 const (
@@ -73,40 +70,50 @@ func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 		o.Name = fmt.Sprintf("%s@%s:%d", filepath.Base(os.Args[0]), host, os.Getpid())
 	}
 	o.Prefixes = slices.Clone(o.Prefixes)
-	r := &Reporter{client: c, options: o, changed: make(chan struct{}, 1), ended: make(chan struct{})}
-	r.closing, r.close = context.WithCancel(context.Background())
-	ctx, abort := context.WithCancel(context.Background())
-	r.abort = abort
-	if n := len(o.Prefixes); n > 0 {
-		r.key = wire.RolloutPrefix + o.Prefixes[n-1] + wire.ConsumerInfix + NewRequestID()
-	}
-	// If the program followed its own report, each one would cause the next.
-	if r.key == "" || slices.ContainsFunc(o.Prefixes, func(prefix string) bool { return strings.HasPrefix(r.key, prefix) }) {
-		r.failing = true
-		close(r.ended)
+	r := &Reporter{options: o, started: time.Now(), quiet: newBackoff(minQuiet, maxQuiet)}
+	if len(o.Prefixes) == 0 {
 		return r
 	}
-	go r.run(ctx)
+	key := wire.RolloutPrefix + o.Prefixes[len(o.Prefixes)-1] + wire.ConsumerInfix + NewRequestID()
+	// If the program followed its own report, each one would cause the next.
+	if slices.ContainsFunc(o.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
+		return r
+	}
+	onError := func(err error) {
+		if o.OnError != nil && c.needsOperator(err) {
+			o.OnError(err)
+		}
+	}
+	// No request depends on a report, and many programs have no right to one. So it takes its time.
+	r.key = c.newRegistration(key, fmt.Sprintf("%.64s", oneLine(o.Name)),
+		RegisterOptions{TTL: DefaultTTL, ContentType: wire.TypeJSON, OnError: onError}, pace{DefaultTTL, 30 * time.Second, 5 * time.Minute})
 	return r
+}
+
+// needsOperator reports whether reports will fail until an operator changes something. A refused
+// credential is often replaced soon, unlike a missing one.
+func (c *Client) needsOperator(err error) bool {
+	if CodeOf(err) == wire.CodeUnauthenticated {
+		return c.login == nil && c.AuthToken() == ""
+	}
+	return isRefusal(err) && CodeOf(err) != wire.CodeLockHeld
 }
 
 // Trying says that your program is about to use t. It waits up to three seconds for the store, so that
 // a crash counts against these keys. After a refusal of t it does nothing.
 func (r *Reporter) Trying(t *Tree) {
-	if next, wait := r.set(wire.ConsumerTrying, t, ""); wait {
-		select {
-		case <-next.sent.Done():
-		case <-r.ended:
-		case <-time.After(reportPatience):
-		}
+	if r.set(wire.ConsumerTrying, t, "") {
+		ctx, cancel := context.WithTimeout(context.Background(), reportPatience)
+		defer cancel()
+		r.key.flush(ctx)
 	}
 }
 
 // Healthy says that your program works with t.
 func (r *Reporter) Healthy(t *Tree) { r.set(wire.ConsumerHealthy, t, "") }
 
-// Refused says that your program does not work with t, and why. In the report, the values of t are
-// replaced by the names of their keys, because they may be secret.
+// Refused says that your program does not work with t, and why. In the report, the values of t and of
+// earlier reports are replaced by the names of their keys, because they may be secret.
 func (r *Reporter) Refused(t *Tree, why error) {
 	r.set(wire.ConsumerRefused, t, fmt.Sprint(why))
 }
@@ -114,167 +121,91 @@ func (r *Reporter) Refused(t *Tree, why error) {
 // Close removes the report, and waits up to three seconds for that. If your program is not healthy then, a
 // rollout counts it as failed.
 func (r *Reporter) Close() {
-	r.close()
-	defer r.abort()
+	if r.key == nil {
+		return
+	}
 	r.mu.Lock()
-	failing := r.failing
+	r.stopDelay()
+	healthy := r.newest.State == wire.ConsumerHealthy
 	r.mu.Unlock()
-	if !failing {
-		select {
-		case <-r.ended:
-		case <-time.After(reportPatience):
-		}
+	ctx, cancel := context.WithTimeout(context.Background(), reportPatience)
+	defer cancel()
+	if r.key.isCutOff() { // don't keep the program waiting
+		cancel()
+	}
+	var farewell func(token uint64)
+	if healthy {
+		farewell = func(token uint64) { r.sayStopped(ctx, token) }
+	} else {
+		r.key.flush(ctx) // the last report must show how the program has ended
+	}
+	_ = r.key.remove(ctx, farewell) // if this fails, the key ends with its TTL
+}
+
+// sayStopped deletes the report with a reason that tells rollouts not to miss the program. Below cluster
+// level 3 that needs the token. From then on, the token is stale if somebody has locked a prefix above.
+func (r *Reporter) sayStopped(ctx context.Context, token uint64) {
+	c, key := r.key.client, r.key.Key()
+	if _, err := c.Delete(ctx, key, Fence(token), Reason(wire.ConsumerStopped)); isRefusal(err) {
+		_, _ = c.Delete(ctx, key, Reason(wire.ConsumerStopped)) // the release follows in any case
 	}
 }
 
-// set makes a report the newest one, unless it says nothing new. It returns it, and whether it is worth
-// waiting for.
-func (r *Reporter) set(state string, t *Tree, cause string) (next *report, wait bool) {
+// set makes a report the newest one, and returns true, unless it says nothing new.
+func (r *Reporter) set(state string, t *Tree, cause string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last := cmp.Or(r.newest, &report{})
+	last := r.newest
 	retried := state == wire.ConsumerTrying && last.State == wire.ConsumerRefused // a rollout must not miss the refusal
-	if last.Revision == t.Revision && (last.State == state && last.cause == cause || retried) {
-		return nil, false
+	if r.key == nil || last.Revision == t.Revision && (last.State == state && last.cause == cause || retried) {
+		return false
 	}
-	next = &report{cause: cause, ConsumerReport: wire.ConsumerReport{
-		Name: r.options.Name, Prefixes: r.options.Prefixes, State: state,
-		Revision: t.Revision, Running: last.Running, Reason: shownReason(cause, t),
+	r.newest = report{cause: cause, ConsumerReport: wire.ConsumerReport{
+		Name: r.options.Name, Prefixes: r.options.Prefixes, State: state, StartedMs: r.started.UnixMilli(),
+		Revision: t.Revision, Running: last.Running, Reason: r.reasons.shown(cause, t, state == wire.ConsumerHealthy),
 	}}
 	if state == wire.ConsumerHealthy {
-		next.Running = t.Revision
+		r.newest.Running = t.Revision
 	}
-	next.sent, next.done = context.WithCancel(context.Background())
-	r.newest = next
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
-	return next, !r.failing
-}
-
-func (r *Reporter) newestReport() *report {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.newest
-}
-
-// run keeps the newest report in the store until Close.
-func (r *Reporter) run(ctx context.Context) {
-	defer close(r.ended)
-	key := reportKey{client: r.client, name: r.key}
-	defer func() { key.remove(ctx, r.newestReport()) }()
-	afterFault, afterRefusal := newBackoff(time.Second, 10*time.Second), newBackoff(30*time.Second, 5*time.Minute)
-	quiet := newBackoff(minQuiet, maxQuiet)
-	var quietUntil time.Time
-	var refusal Code // that OnError has got
-	for r.closing.Err() == nil {
-		changed := r.changed
-		var again <-chan time.Time
-		switch next := r.newestReport(); {
-		case next == key.written:
-		case key.hasState(next.State) && next.State == wire.ConsumerHealthy && time.Now().Before(quietUntil):
-			again = time.After(time.Until(quietUntil))
-		default:
-			if key.hasState(next.State) {
-				if time.Since(quietUntil) > maxQuiet {
-					quiet.Reset()
-				}
-				quietUntil = time.Now().Add(quiet.NextBackOff())
-			}
-			err := key.write(ctx, next)
-			r.mu.Lock()
-			r.failing = err != nil
-			r.mu.Unlock()
-			switch {
-			case err == nil:
-				refusal = ""
-				afterFault.Reset()
-				afterRefusal.Reset()
-			case key.lease == nil && r.isLastingRefusal(err):
-				if CodeOf(err) != refusal && r.options.OnError != nil && ctx.Err() == nil {
-					r.options.OnError(err)
-				}
-				refusal, changed, again = CodeOf(err), nil, time.After(afterRefusal.NextBackOff())
-			default:
-				again = time.After(afterFault.NextBackOff())
-			}
-			next.done()
-		}
-		select {
-		case <-changed:
-		case <-again:
-		case <-r.closing.Done():
-		case <-key.lost():
-			key.lease, key.written = nil, nil
-		}
-	}
-}
-
-// isLastingRefusal reports whether an acquire will fail until an operator changes something. A refused
-// credential is often replaced soon, unlike a missing one. The lock is free when the reporter's own
-// earlier lease ends.
-func (r *Reporter) isLastingRefusal(err error) bool {
-	code := CodeOf(err)
-	if code == wire.CodeUnauthenticated {
-		return r.client.login == nil && r.client.AuthToken() == ""
-	}
-	return !rulesOf(err).Has(wire.TryLater) && code != "" && code != wire.CodeLockHeld
-}
-
-// reportKey is the key of a Reporter. Only its goroutine uses it.
-type reportKey struct {
-	client  *Client
-	name    string
-	lease   *Lease  // nil if there is none
-	written *report // under that lease
-}
-
-func (k *reportKey) hasState(state string) bool { return k.written != nil && k.written.State == state }
-
-// lost returns a channel that is closed when the lease is lost.
-func (k *reportKey) lost() <-chan struct{} {
-	if k.lease == nil {
-		return nil
-	}
-	return k.lease.Context().Done()
-}
-
-// write stores a report. The first one takes the lease.
-func (k *reportKey) write(ctx context.Context, next *report) error {
-	value, err := json.Marshal(next.ConsumerReport)
-	if err != nil {
-		return err
-	}
-	if k.lease == nil {
-		// The store may still know an earlier lease. Waiting for its end leaves no moment without a report.
-		k.lease, err = k.client.Lock(ctx, k.name, LockOptions{
-			Holder: fmt.Sprintf("%.64s", oneLine(next.Name)), Value: value, ContentType: wire.TypeJSON, Wait: DefaultTTL,
-		})
+	if state == wire.ConsumerHealthy && last.State == state {
+		r.sendWhenQuiet()
 	} else {
-		_, err = k.client.Put(k.lease.Context(), k.name, value, k.lease.Fence(), ContentType(wire.TypeJSON))
-		if info, _ := wire.Lookup(CodeOf(err)); info.Exit == wire.ExitStaleOwner {
-			k.lease.cancel(err) // the next renewal would find that out, too
-		}
+		r.send()
 	}
-	if err == nil {
-		k.written = next
-	}
-	return err
+	return true
 }
 
-// remove ends the key. Only a healthy program deletes it. Of any other one, the last report must show
-// how it ended. If a call fails, the key ends with its lease.
-func (k *reportKey) remove(ctx context.Context, last *report) {
-	switch {
-	case last == nil:
-	case last.State != wire.ConsumerHealthy && last != k.written:
-		_ = k.write(ctx, last)
-	case last.State == wire.ConsumerHealthy && k.lease != nil:
-		_, _ = k.client.Delete(k.lease.Context(), k.name, k.lease.Fence(), Reason(wire.ConsumerStopped))
+// The callers of the methods below hold r.mu.
+
+func (r *Reporter) sendWhenQuiet() {
+	r.stopDelay()
+	if wait := time.Until(r.quietUntil); wait > 0 {
+		r.delayed = time.AfterFunc(wait, func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if r.delayed != nil {
+				r.sendWhenQuiet()
+			}
+		})
+		return
 	}
-	if k.lease != nil {
-		_ = k.lease.Release(ctx)
+	if time.Since(r.quietUntil) > maxQuiet {
+		r.quiet.Reset()
+	}
+	r.quietUntil = time.Now().Add(r.quiet.NextBackOff())
+	r.send()
+}
+
+func (r *Reporter) send() {
+	r.stopDelay()
+	value, _ := json.Marshal(r.newest.ConsumerReport) // it has only texts and numbers
+	r.key.Update(value)
+}
+
+func (r *Reporter) stopDelay() {
+	if r.delayed != nil {
+		r.delayed.Stop()
+		r.delayed = nil
 	}
 }
 

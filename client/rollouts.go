@@ -15,3 +15,23 @@ func (c *Client) Rollouts(ctx context.Context, options ...ReadOption) (*wire.Rol
 func (c *Client) RolloutStatus(ctx context.Context, prefix string, options ...ReadOption) (*wire.RolloutStatus, error) {
 	return get[wire.RolloutStatus](ctx, c, wire.RouteRollouts+"/"+wire.KeyPath(prefix), readQuery(options))
 }
+
+// AbortRollout undoes the change of a rollout that is running or stuck, and revokes the lock of its
+// pipeline. end has the token from RolloutStatus. It accepts Reason, RequestID and RequestBase.
+func (c *Client) AbortRollout(ctx context.Context, prefix string, end wire.EndRollout, options ...WriteOption) (*Committed, error) {
+	return c.endRollout(ctx, wire.RouteAbort, prefix, end, options)
+}
+
+// AcceptRollout is like AbortRollout, but keeps the change. A running pipeline then succeeds.
+func (c *Client) AcceptRollout(ctx context.Context, prefix string, end wire.EndRollout, options ...WriteOption) (*Committed, error) {
+	return c.endRollout(ctx, wire.RouteAccept, prefix, end, options)
+}
+
+func (c *Client) endRollout(ctx context.Context, route, prefix string, end wire.EndRollout, options []WriteOption) (*Committed, error) {
+	op, err := newPost(route+wire.KeyPath(prefix), end)
+	if err != nil {
+		return nil, err
+	}
+	op.scope = prefix
+	return write[Committed](ctx, c, op, options)
+}

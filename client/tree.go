@@ -24,8 +24,29 @@ type Tree struct {
 type TreeKey struct {
 	Value       []byte
 	ContentType string // empty if the writer gave none
+	Kind        string // what the value is in a document, see Op.WithKind; empty if that is not known
 	Revision    uint64 // when the value was written; pass it to AtRevision
 	Version     uint64 // counts the writes to the key
+
+	// Leased says that the key expires, so it is not configuration. Nodes before 0.4.0 never say so.
+	Leased bool
+	// Missing says that the store lacks the key, and that only [KeepLeased] keeps it in the Tree.
+	Missing bool
+}
+
+// isConfigured reports whether t has keys that don't expire.
+func (t *Tree) isConfigured() bool {
+	return t.hasKey(func(_ string, k TreeKey) bool { return !k.Leased })
+}
+
+// hasKey reports whether matches is true for a key of t.
+func (t *Tree) hasKey(matches func(key string, k TreeKey) bool) bool {
+	for key, k := range t.Keys {
+		if matches(key, k) {
+			return true
+		}
+	}
+	return false
 }
 
 // treeTries is how often Tree starts again if the store dropped a revision while Tree was reading
@@ -82,8 +103,8 @@ func readTreePage(body io.Reader) (*storePage, error) {
 	head := r.Page()
 	keys := make(map[string]TreeKey, head.Keys)
 	for range head.Keys {
-		k := r.Key()
-		keys[k.Key] = TreeKey{k.Value, k.ContentType, k.Revision, k.Version}
+		k, traits := r.Key(), r.Traits()
+		keys[k.Key] = TreeKey{Value: k.Value, ContentType: k.ContentType, Kind: traits.Kind, Revision: k.Revision, Version: k.Version, Leased: traits.Leased}
 	}
 	return &storePage{Page: &Page{Next: head.Next, Read: wire.Read{StoreRevision: head.Revision}}, tree: keys}, r.End()
 }
@@ -94,6 +115,6 @@ func (t *Tree) set(key string, meta wire.ValueMeta, v wire.Value) error {
 	if err != nil {
 		return fmt.Errorf("read value of %s: %w", key, err)
 	}
-	t.Keys[key] = TreeKey{value, meta.ContentType, meta.Revision, meta.Version}
+	t.Keys[key] = TreeKey{Value: value, ContentType: meta.ContentType, Kind: meta.Kind, Revision: meta.Revision, Version: meta.Version, Leased: meta.Leased}
 	return nil
 }

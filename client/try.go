@@ -177,7 +177,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		}
 		return a, op.Sink(response.Body)
 	}
-	if op.asTree && a.Header.Get("Content-Type") == link.TypeTree {
+	if op.asTree && a.Header.Get("Content-Type") == link.TypeTree2 {
 		a.page, err = readTreePage(response.Body)
 	} else {
 		a.Body, err = readBody(response)

@@ -15,6 +15,7 @@ type Op struct {
 	key         string
 	value       []byte
 	contentType string
+	valueKind   string
 	condition   Condition
 }
 
@@ -39,8 +40,16 @@ func (o Op) WithContentType(contentType string) Op {
 	return o
 }
 
+// WithKind says what the value of a PutOp is in the document of its tree: "string", "number", "boolean" or
+// "date", or the TreeKey.Kind of an earlier value. It has no effect below cluster level 3, and nodes before
+// 0.4.0 refuse it.
+func (o Op) WithKind(kind string) Op {
+	o.valueKind = kind
+	return o
+}
+
 func (o Op) wire() wire.TxnOp {
-	w := wire.TxnOp{Op: o.kind, Key: o.key, ContentType: o.contentType}
+	w := wire.TxnOp{Op: o.kind, Key: o.key, ContentType: o.contentType, Kind: o.valueKind}
 	if o.kind == wire.OpPut {
 		w.Value = wire.MakeValue(o.value)
 	}
@@ -80,26 +89,34 @@ func (c *Client) Txn(ctx context.Context, resource string, ops []Op, options ...
 // most 100. It changes nothing. Without Fence it does not check tokens, so you can call it before you
 // take a lock.
 func (c *Client) CheckTxn(ctx context.Context, resource string, ops []Op, options ...WriteOption) ([]Problem, error) {
+	refusals, _, err := c.CheckKinds(ctx, resource, ops, options...)
+	return refusals, err
+}
+
+// CheckKinds is like CheckTxn, and also returns the kinds that schemas would choose, by key. A key that ops
+// don't write is older than its schema, and gets that kind with its next write.
+func (c *Client) CheckKinds(ctx context.Context, resource string, ops []Op, options ...WriteOption) ([]Problem, map[string]string, error) {
 	return c.checkTxn(ctx, url.Values{"dry-run": {""}}, resource, ops, options)
 }
 
 // CheckUndo is like CheckTxn, but quotas and the store must also have space to write the keys under
 // resource back afterwards. That space is not reserved.
 func (c *Client) CheckUndo(ctx context.Context, resource string, ops []Op, options ...WriteOption) ([]Problem, error) {
-	return c.checkTxn(ctx, url.Values{"dry-run": {""}, "undo": {""}}, resource, ops, options)
+	refusals, _, err := c.checkTxn(ctx, url.Values{"dry-run": {""}, "undo": {""}}, resource, ops, options)
+	return refusals, err
 }
 
-func (c *Client) checkTxn(ctx context.Context, query url.Values, resource string, ops []Op, options []WriteOption) ([]Problem, error) {
+func (c *Client) checkTxn(ctx context.Context, query url.Values, resource string, ops []Op, options []WriteOption) ([]Problem, map[string]string, error) {
 	op, err := newTxn(resource, ops, collectOptions(options))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	op.Query, op.WithRequestID = query, false
 	answer, err := send[wire.Refusals](ctx, c, op)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return answer.Refusals, nil
+	return answer.Refusals, answer.Kinds, nil
 }
 
 func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -31,7 +32,7 @@ func (op *Call) splitWait(start time.Time) {
 	if op.Header = op.Header.Clone(); op.Header == nil {
 		op.Header = http.Header{}
 	}
-	op.Header.Set(wire.HeaderPrefer, preferParts)
+	op.Header.Set(wire.HeaderPrefer, strings.Join(append([]string{preferParts}, op.Header.Values(wire.HeaderPrefer)...), ", "))
 	path, rest := op.Path, op.rest // a closure over op would move every call to the heap
 	op.GetBody = func() (io.ReadCloser, int64, error) {
 		next, err := newPost(path, rest(time.Since(start).Milliseconds()))

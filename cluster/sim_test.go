@@ -77,6 +77,10 @@ func simulate(t *testing.T, seed uint64) {
 	for i := range 2 {
 		clients.Go(func() { w.registrant(rand.New(rand.NewPCG(seed, uint64(450+i))), fmt.Sprint("tree-live", i), end) })
 	}
+	for i, key := range ttlKeys {
+		clients.Go(func() { w.heartbeat(rand.New(rand.NewPCG(seed, uint64(460+i))), fmt.Sprint("tree-ttl", i), key, end) })
+	}
+	clients.Go(func() { w.lockAboveTTLs(rand.New(rand.NewPCG(seed, 470)), end) })
 	clients.Go(func() { w.restorer(rand.New(rand.NewPCG(seed, 700)), end) })
 	clients.Go(func() { w.runErrands(rand.New(rand.NewPCG(seed, 750)), end) })
 	if protected {
@@ -126,6 +130,7 @@ type simWorld struct {
 
 	revokedWatches atomic.Int64
 	probes         atomic.Int64
+	keptTTLs       atomic.Int64 // how often a read has shown that a TTL was kept
 
 	removals int // of members; owned by the goroutine that makes the faults
 }
@@ -178,6 +183,7 @@ func (w *simWorld) watch(end time.Time) {
 			}
 			last[node] = state
 			w.checkLocks(name, state)
+			w.checkTTLs(state)
 			if state.Index()%16 != 0 {
 				continue
 			}

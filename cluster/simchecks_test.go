@@ -24,7 +24,10 @@ func (w *simWorld) checkAll() {
 		w.t.Errorf("only %d calls and %d grants, too few to prove anything", w.calls, len(w.grants))
 	}
 	w.t.Logf("%d calls, %d acknowledged writes, %d grants, %d restores, %d members replaced; index %d", w.calls, len(w.writes), len(w.grants), len(w.restores), w.removals, states[0].Index())
-	w.t.Logf("%v", w.codes)
+	w.t.Logf("%v; %d TTLs were seen to be kept", w.codes, w.keptTTLs.Load())
+	if w.keptTTLs.Load() < int64(leastToProve()) {
+		w.t.Error("too few keys with a TTL to prove anything")
+	}
 	w.checkRoles()
 	w.checkWrites(states[0])
 	w.checkAccess(states[0])

@@ -15,8 +15,8 @@ const (
 	liveKey    = liveSlot + "owner"
 )
 
-// registrant takes the slot with its key, again and again. It releases the lease or lets it lapse, and
-// updates the key whether or not the lease has ended.
+// registrant takes the slot with its key, again and again. It may confirm the grant. It releases the lease
+// or lets it lapse, and updates the key whether or not the lease has ended.
 func (w *simWorld) registrant(rng *rand.Rand, name string, end time.Time) {
 	for n := 0; time.Now().Before(end); n++ {
 		id := fmt.Sprint(name, "-", n)
@@ -30,6 +30,9 @@ func (w *simWorld) registrant(rng *rand.Rand, name string, end time.Time) {
 		if !ok || grant.Code != fsm.Granted {
 			continue
 		}
+		if rng.IntN(2) == 0 {
+			w.send(rng, id+"-confirm", func(string) fsm.Op { return &fsm.Renew{Resource: grant.Resource, LeaseID: grant.LeaseID} })
+		}
 		w.send(rng, id+"-update", func(string) fsm.Op { return &fsm.Put{Key: liveKey, Value: []byte(id), Token: grant.Token} })
 		if rng.IntN(2) == 0 {
 			w.send(rng, id+"-free", func(string) fsm.Op { return &fsm.Release{Resource: grant.Resource, LeaseID: grant.LeaseID} })
@@ -37,14 +40,19 @@ func (w *simWorld) registrant(rng *rand.Rand, name string, end time.Time) {
 	}
 }
 
-// checkLiveKey checks that the key exists exactly while the slot is held, and names its holder.
+// checkLiveKey checks that the key exists exactly while the slot is held, and names its holder. If that
+// has waited, the key appears only with its first sign of life.
 func (w *simWorld) checkLiveKey(state *fsm.State) {
 	holder, value := deleted, deleted
-	if f := state.Fence(liveSlot); f != nil && f.Lock != nil {
-		holder = f.Lock.Holder
-	}
-	if e := state.Entry(liveKey); e != nil {
+	e := state.Entry(liveKey)
+	if e != nil {
 		value = textOf(e.Now)
+	}
+	if f := state.Fence(liveSlot); f != nil && f.Lock != nil {
+		updated := e != nil && e.Now.RequestID == f.Lock.Holder+"-update"
+		if !state.LeaseKeyOf(f).Pending || f.Lock.RenewID != "" || updated {
+			holder = f.Lock.Holder
+		}
 	}
 	if holder != value {
 		w.t.Errorf("at revision %d, the holder of the slot is %s and its key says %s", state.Revision(), holder, value)

@@ -22,9 +22,12 @@ const (
 	RightMembers
 	RightAccess // read and change principals and credentials
 	RightMetrics
+
+	// RightRollout on a tree is for its reports, turns and records, see Need.RolloutGrant. It needs Level3.
+	RightRollout
 )
 
-// AllRights is what an administrator of the whole store has.
+// AllRights is what an administrator of the whole store has. It lacks RightRollout, which would add nothing.
 const AllRights = RightRead | RightWrite | RightLock | RightAdmin | storeRights
 
 const (
@@ -32,7 +35,7 @@ const (
 	socketRights = RightMembers | RightAccess | RightMetrics
 )
 
-var rightNames = [...]string{"read", "write", "lock", "admin", "backup", "restore", "members", "access", "metrics"}
+var rightNames = [...]string{"read", "write", "lock", "admin", "backup", "restore", "members", "access", "metrics", "rollout"}
 
 // Names returns the names of the rights.
 func (r Right) Names() (names []string) {
@@ -277,7 +280,15 @@ func (t *accessTable) authenticate(who Who) *Principal {
 
 // GrantFor returns a grant that gives the principal one of the rights in right on key, or nil.
 func (p *Principal) GrantFor(right Right, key string) *Grant {
-	least := Need{right, key}.Grant()
+	need := Need{right, key}
+	if g := p.findGrant(need.Grant()); g != nil {
+		return g
+	}
+	return p.rolloutGrantFor(need)
+}
+
+// findGrant returns a grant that covers the prefix of least with one of its rights, or nil.
+func (p *Principal) findGrant(least Grant) *Grant {
 	for i := range p.Grants {
 		g := &p.Grants[i]
 		if g.Rights&least.Rights != 0 && (g.Prefix == "" || Covers(g.Prefix, least.Prefix)) {

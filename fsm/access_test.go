@@ -20,7 +20,11 @@ func randomPrincipals(t testing.TB, r *rand.Rand, prefixes []string) *fsm.State 
 	for _, name := range []string{"a", "b", "anonymous"} {
 		p := &fsm.Principal{Name: name, Disabled: r.IntN(6) == 0, Since: int64(r.IntN(3))}
 		for range r.IntN(4) {
-			p.Grants = append(p.Grants, fsm.Grant{Prefix: prefixes[r.IntN(len(prefixes))], Rights: fsm.Right(r.IntN(16))})
+			g := fsm.Grant{Prefix: prefixes[r.IntN(len(prefixes))], Rights: fsm.Right(r.IntN(16))}
+			if g.Prefix == folderOf(g.Prefix) && r.IntN(2) == 0 {
+				g.Rights |= fsm.RightRollout
+			}
+			p.Grants = append(p.Grants, g)
 		}
 		if r.IntN(2) == 0 {
 			p.Subjects = []string{"spiffe://x", "spiffe://" + name}
@@ -42,8 +46,13 @@ func randomPrincipals(t testing.TB, r *rand.Rand, prefixes []string) *fsm.State 
 // TestAllows: a caller could otherwise read or change what is not theirs. It compares every decision
 // with a second implementation, and each query for a prefix with all keys that start so.
 func TestAllows(t *testing.T) {
-	prefixes := []string{"", "app/", "app/x", "app2/", "app/bill/", "apple", "app"}
+	prefixes := []string{"", "app/", "app/x", "app2/", "app/bill/", "apple", "app", "rollouts/app/"}
 	keys := []string{"", "app", "app/", "app/x", "app/xy", "app/x/", "app/bill/", "app/bill/x", "app2/x", "apple", "_schema/app", "_schema/app/x", "_schema/app/", "_schema/", "_schema", "_other/app", "x"}
+	for _, tree := range []string{"", "app/", "app/bill/", "_schema/app/"} {
+		for _, name := range []string{"", "x", "1", "bill/1", "@consumers/a", "x@consumers/1", "@consumers/@rollout", "@rollout", "@pipelines/1", "@pipelines/"} {
+			keys = append(keys, "rollouts/"+tree+name)
+		}
+	}
 	r := rand.New(rand.NewPCG(1, 2))
 	pick := func(all ...string) string { return all[r.IntN(len(all))] }
 	yes, cases := 0, 0

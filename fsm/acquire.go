@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"math"
 	"strings"
 
@@ -32,8 +31,8 @@ type Acquire struct {
 	// it names the key in slot 0.
 	Put *Put
 
-	// Replace takes the place of a lease on the same resource that has Replace too, unless somebody
-	// waits. The key is not deleted in between. It is for values with a TTL, which nobody holds.
+	// Replace makes it a put with a TTL. At Level2 that takes the place of a lease on the same resource that
+	// has Replace too, unless somebody waits. From Level3 on it takes no lock, see Lifetime.
 	Replace bool
 }
 
@@ -101,7 +100,7 @@ func (op *Acquire) encode(e *codec.Encoder) {
 	e.Byte(byte(op.Mode))
 	e.Uint(op.IfToken)
 	EncodeStrings(e, op.Delegates)
-	op.encodeLevel2(e, (*Put).encode)
+	op.encodeLevel2(e, (*Put).encodeLevel1)
 }
 
 // encodeLevel2 appends nothing to an acquire of Level1, whose bytes must stay as they are.
@@ -131,7 +130,7 @@ func (op *Acquire) decode(d *codec.Decoder) {
 	}
 	if op.Slots = d.Int(); d.Bool() {
 		op.Replace, op.Put = d.Bool(), new(Put)
-		op.Put.decode(d)
+		op.Put.decodeLevel1(d)
 	}
 	if LevelOf(op) == Level1 {
 		d.Fail(codec.ErrCanonical)
@@ -164,10 +163,13 @@ func (op *Acquire) apply(b *Batch) Decision {
 		return record.replay()
 	}
 	if record != nil && op.Replace {
-		return op.replayEndedValue(b.s, record)
+		return op.replayPutWithTTL(b.s, record)
 	}
 	if record != nil { // it had the lock, and its lease has ended
 		return *b.refuseEndedLease(b.s.Fence(op.Resource), record)
+	}
+	if op.Replace && b.s.level >= Level3 {
+		return op.putWithTTL(b)
 	}
 	if resource := op.freeResource(b); resource != "" {
 		return op.grant(b, resource)
@@ -182,10 +184,7 @@ func (op *Acquire) apply(b *Batch) Decision {
 // freeResource returns the resource whose lock a new acquire can have now, or "".
 func (op *Acquire) freeResource(b *Batch) string {
 	if c := op.slotChoice(b); c != nil {
-		if slot := b.s.freeSlot(c, math.MaxUint64); b.s.surplusConsumer(slot) == nil {
-			return slot
-		}
-		return ""
+		return b.s.freeSlot(c, math.MaxUint64)
 	}
 	if _, blocked := b.s.findBlocker(op.Resource); blocked && !op.replaces(b.s) {
 		return ""
@@ -251,7 +250,11 @@ func (b *Batch) replayGrant(resource string, f *Fence) Decision {
 		return *b.refuse(RequestMismatch)
 	}
 	b.s.removeAbsence(Wait{resource, b.id})
-	return grantDecision(f, OutcomeReplayed, b.s.clockMs)
+	if refusal := b.confirmGrant(f); refusal != nil {
+		refusal.Applied = &Applied{Revision: f.Lock.Revision, Token: f.Lock.Token}
+		return *refusal
+	}
+	return grantDecision(b.s.Fence(f.Resource), OutcomeReplayed, b.s.clockMs)
 }
 
 // grantDecision returns the decision that granted the lock of f, with the time that is left now.
@@ -277,7 +280,7 @@ type blocker struct {
 // overtakes a waiter. Otherwise a lock on a/ would never be granted while locks on keys under it
 // come and go.
 func (s *State) findBlocker(resource string) (blocker, bool) {
-	if f := cmp.Or(s.overlappingLock(resource), s.surplusConsumer(resource)); f != nil {
+	if f := s.overlappingLock(resource); f != nil {
 		return blocker{f.Resource, f.Lock.Holder, remaining(f.Lock.DeadlineMs, s.clockMs), f.Lock.Token}, true
 	}
 	first := s.firstWaiterFor(resource)

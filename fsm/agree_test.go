@@ -46,10 +46,12 @@ type contents struct {
 	LeaseKeys []*fsm.LeaseKey
 	Choices   []*fsm.SlotChoice
 	Absences  []*fsm.Absence
+	Lifetimes []*fsm.Lifetime
 
 	Policies    []fsm.Policy
 	Retained    []*fsm.RetainedValue
 	Forgettings []fsm.Forgetting
+	LeasedGone  []fsm.Forgetting
 	ErasedIndex uint64
 	Parts       []*fsm.Part
 	Sweeps      []fsm.Sweep
@@ -69,13 +71,14 @@ func contentsOf(s *fsm.State) contents {
 		Principals: slices.Collect(s.Principals()), Credentials: slices.Collect(s.Credentials()),
 		LeaseKeys: slices.Collect(s.LeaseKeys()), Choices: slices.Collect(s.SlotChoices()), Absences: slices.Collect(s.Absences()),
 		Policies: slices.Collect(s.Policies()), Retained: slices.Collect(s.Retained("")), Forgettings: slices.Collect(s.Forgettings()),
+		Lifetimes: slices.Collect(s.Lifetimes()), LeasedGone: slices.Collect(s.LeasedForgettings()),
 		ErasedIndex: s.ErasedIndex(), Parts: s.Staged(), Sweeps: slices.Collect(s.Sweeps()),
 		Issuers: slices.Collect(s.Issuers()), Logins: slices.Collect(s.Logins()), Uses: slices.Collect(s.Uses()),
 	}
 	for f := range s.Locks("", "") {
 		w.Locked = append(w.Locked, f.Resource)
 	}
-	for _, resource := range slices.Concat([]string{"app/0/", "app/1/"}, resources, rolloutResources) {
+	for _, resource := range slices.Concat([]string{"app/0/", "app/1/", "app/2/"}, resources) {
 		for one := range s.Queue(resource) {
 			w.Queues[resource] = append(w.Queues[resource], one.RequestID)
 		}
@@ -105,6 +108,7 @@ func (m *model) contents() contents {
 		Principals: sorted(m.principals), Credentials: sorted(m.credentials),
 		LeaseKeys: sorted(m.leaseKeys), Choices: sorted(m.choices), Absences: sorted(m.absences),
 		Policies: m.countedPolicies(), Forgettings: sorted(m.forgettings), ErasedIndex: m.erasedIndex, Parts: m.parts,
+		Lifetimes: sorted(m.lifetimes), LeasedGone: sorted(m.leasedGone),
 		Issuers: sorted(m.issuers), Logins: sorted(m.logins), Uses: sorted(m.uses),
 	}
 	for _, all := range sorted(m.retained) {
@@ -140,7 +144,7 @@ func (m *model) contents() contents {
 	w.Counts = fsm.Counts{
 		Fences: int64(len(m.fences)), Locks: int64(len(w.Locked)), Waiters: int64(len(m.waiters)), Requests: int64(len(m.records)),
 		Events: int64(len(m.events)), Members: int64(len(m.members)),
-		Principals: int64(len(m.principals)), Credentials: int64(len(m.credentials)),
+		Principals: int64(len(m.principals)), Credentials: int64(len(m.credentials)), Lifetimes: int64(len(m.lifetimes)),
 		Bytes: m.contentBytes(), DeletedBytes: m.deletedBytes(), RequestBytes: m.recordBytes(),
 	}
 	for _, e := range m.entries {

@@ -4,8 +4,10 @@ package fsm
 // one Attributes, which never changes.
 type Attributes struct {
 	ContentType string
-	Deleted     bool // a tombstone, which has no Data
-	Leased      bool // written by a lease that the key ends with, or under it; from Level2 on
+	Kind        string // see Put.ValueKind
+	Deleted     bool   // a tombstone, which has no Data
+	Leased      bool   // the key expires, see leased.go; from Level2 on
+	NoPast      bool   // all values before it that were kept are leased; from Level3 on
 	Origin      Origin
 	Holder      string // to whom the token was issued
 	Author      string
@@ -20,6 +22,7 @@ const (
 	OriginUnknown Origin = iota // written below Level3
 	OriginWrite
 	OriginRollback // see Txn.Rollback
+	OriginExpiry   // a leased key was deleted because its time was over, and not because somebody asked
 )
 
 // originOf returns the origin of the values that op writes. op is nil for the key of a lease.

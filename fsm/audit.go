@@ -57,6 +57,9 @@ func (b *Batch) addToSum(d *Decision) {
 		e.Uint(uint64(b.s.policies.Len()))
 		e.Int(b.s.retainedBytes)
 	}
+	if b.s.level >= Level3 {
+		e.Uint(uint64(b.s.lifetimes.Len()))
+	}
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
 	}

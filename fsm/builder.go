@@ -75,6 +75,9 @@ func (b *Builder) AddPolicy(p Policy) { b.s.policies.Set(p.Prefix, p) }
 // AddForgetting adds f.
 func (b *Builder) AddForgetting(f Forgetting) { b.s.forgettings.Set(f.Folder, f) }
 
+// AddLeasedForgetting adds f to State.LeasedForgettings.
+func (b *Builder) AddLeasedForgetting(f Forgetting) { b.s.leasedForgettings.Set(f.Folder, f) }
+
 // SetErasedIndex sets State.ErasedIndex.
 func (b *Builder) SetErasedIndex(index uint64) { b.s.erasedIndex = index }
 
@@ -110,6 +113,9 @@ func (b *Builder) AddAbsence(a *Absence) { b.s.addAbsence(a) }
 
 // AddLeaseKey adds k, which must not be changed afterwards.
 func (b *Builder) AddLeaseKey(k *LeaseKey) { b.s.leaseKeys.set(k) }
+
+// AddLifetime adds l, which must not be changed afterwards.
+func (b *Builder) AddLifetime(l *Lifetime) { b.s.putLifetime(l) }
 
 // AddSlotChoice adds c, which must not be changed afterwards.
 func (b *Builder) AddSlotChoice(c *SlotChoice) { b.s.slotChoices.set(c) }

@@ -38,11 +38,18 @@ type ChangeAccess struct {
 func (*ChangeAccess) Kind() Kind { return KindChangeAccess }
 
 func (op *ChangeAccess) traits() traits {
-	if len(op.RemoveIssuers)+len(op.Issuers) > 0 {
+	for _, p := range op.Principals {
+		if slices.ContainsFunc(p.Grants, func(g Grant) bool { return g.Rights&RightRollout != 0 }) {
+			return byClient(Level3, AccessScope)
+		}
+	}
+	if op.changesIssuers() {
 		return byClient(Level2, AccessScope)
 	}
 	return byClient(Level1, AccessScope)
 }
+
+func (op *ChangeAccess) changesIssuers() bool { return len(op.RemoveIssuers)+len(op.Issuers) > 0 }
 
 func (*ChangeAccess) needs(_ *Request, to []Need) []Need { return append(to, Need{RightAccess, ""}) }
 
@@ -61,7 +68,7 @@ func (op *ChangeAccess) encode(e *codec.Encoder) {
 	for i := range op.Credentials {
 		EncodeCredential(e, &op.Credentials[i])
 	}
-	if LevelOf(op) == Level1 { // its bytes must stay as they are
+	if !op.changesIssuers() { // the bytes of Level1 must stay as they are
 		return
 	}
 	EncodeStrings(e, op.RemoveIssuers)
@@ -98,7 +105,7 @@ func (op *ChangeAccess) decode(d *codec.Decoder) {
 	for n := d.Count(maxBlob); n > 0 && d.Err() == nil; n-- {
 		op.Issuers = append(op.Issuers, DecodeIssuer(d))
 	}
-	if LevelOf(op) == Level1 {
+	if !op.changesIssuers() {
 		d.Fail(codec.ErrCanonical)
 	}
 }

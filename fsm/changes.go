@@ -39,11 +39,12 @@ func (t *keyTable) appendChanges(to []Change, e *Entry, after uint64) ([]Change,
 	if e.Now.Revision <= after {
 		return to, true
 	}
+	version := e.Now.Version
 	for v := range t.Values(e) {
-		if v.Revision <= after {
-			return to, true
+		if v.Version != version || v.Revision <= after {
+			return to, v.Version == version
 		}
-		to = append(to, Change{e.Key, v})
+		to, version = append(to, Change{e.Key, v}), version-1
 	}
-	return to, to[len(to)-1].Value.Version == 1
+	return to, version == 0
 }

@@ -13,6 +13,7 @@ type deadline struct {
 	resource string
 	request  string // whose wait ends; empty if it isn't about a waiter
 	absence  bool   // the request's Absence ends, not its wait
+	lifetime bool   // the Lifetime of the key ends, not a lock on it
 }
 
 func deadlineBefore(a, b deadline) bool {
@@ -22,7 +23,7 @@ func deadlineBefore(a, b deadline) bool {
 	if order := cmp.Or(strings.Compare(a.resource, b.resource), strings.Compare(a.request, b.request)); order != 0 {
 		return order < 0
 	}
-	return b.absence && !a.absence
+	return b.absence && !a.absence || b.lifetime && !a.lifetime
 }
 
 // treeOptions turn off the locks of btree. They would protect nothing, because a tree is only

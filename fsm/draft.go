@@ -1,5 +1,7 @@
 package fsm
 
+import "strings"
+
 // draft is the next state while a command changes it. Its methods check the limits of the store and
 // keep its parts consistent. Whatever depends on the command's request is in Batch.
 type draft struct {
@@ -44,9 +46,9 @@ func (d *draft) refuseLimit(name string, bound int64) *Decision {
 
 // checkNumbersLeft refuses when revisions or tokens are almost used up. What is left is for
 // releases, and for leases and waits that end: they are never refused, and need at most one
-// revision for each lock and waiter.
+// revision for each lock, waiter and lifetime.
 func (d *draft) checkNumbersLeft() *Decision {
-	if d.s.revision > MaxNumber-reservedNumbers || d.s.token > MaxNumber-reservedNumbers {
+	if d.s.revision > MaxNumber-reservedNumbers-2*uint64(d.s.lifetimes.Len()) || d.s.token > MaxNumber-reservedNumbers {
 		return d.refuseLimit("number", MaxNumber)
 	}
 	return nil
@@ -62,9 +64,39 @@ func (d *draft) checkStoreSize(growth, limit int64) *Decision {
 	return nil
 }
 
+// successor returns the entry of key after v was written with a. old is the entry before, or nil.
+func (d *draft) successor(old *Entry, key string, v Value, a Attributes) *Entry {
+	v.Version, v.WallMs = 1, d.wallMs
+	if old != nil {
+		v.Version = old.Now.Version + 1
+	}
+	if d.s.level >= Level3 {
+		a.Leased = a.Leased || a.Deleted && old != nil && old.Now.Leased
+		a.NoPast = (a.Leased || old != nil) && (!d.s.keepsTreePast(old) || d.s.wasOnlyLeasedAtLevel2(old))
+	}
+	v.Attributes = d.attributes.Share(a)
+	next := old.successor(key, v, d.s.settings.History)
+	if !a.Deleted {
+		return next
+	}
+	next.DeletedMs = d.s.clockMs
+	// It looks older, so that it also goes before all others. But a report shows who has dropped out.
+	if a.NoPast && d.s.Lifetime(key) != nil && !strings.HasPrefix(key, "rollouts/") {
+		next.DeletedMs -= DeletedKeptMs - ExpiredKeptMs
+	}
+	return next
+}
+
 // setEntry replaces the entry of a key.
 func (d *draft) setEntry(e *Entry) {
-	if d.s.retains(e.Key) {
+	if l := d.s.Lifetime(e.Key); l != nil && l.Token != e.Now.Token {
+		d.removeLifetime(l)
+	}
+	if e.Now.NoPast {
+		d.s.noteLostPast(e.Key)
+		d.s.dropRetained(e.Key) // see wasOnlyLeasedAtLevel2
+	}
+	if d.s.retains(e) {
 		d.s.retainDropped(e)
 	}
 	if d.s.setEntry(e) {
@@ -108,14 +140,20 @@ func (d *draft) updateIdleFences(resource string) {
 
 // fenceInUse reports whether f must be kept even after its KeptUntilMs. That is so while its
 // resource is locked, and while there is a key at its resource or under it, or another fence
-// under it.
+// under it. A key with a TTL keeps its own fence only while that has to refuse its token.
 func (s *State) fenceInUse(f *Fence) bool {
 	if f.Lock != nil {
 		return true
 	}
 	if !isPrefix(f.Resource) {
+		if l := s.Lifetime(f.Resource); l != nil {
+			return l.Token < f.Issued
+		}
 		_, exists := s.entries.Get(f.Resource)
 		return exists
+	}
+	for range withPrefix(s.lifetimes, f.Resource, "") {
+		return true
 	}
 	for range withPrefix(s.entries, f.Resource, "") {
 		return true

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // Entry is one key with its current value and the earlier ones that are still kept. An Entry in a
 // State never changes, a write replaces it.
 type Entry struct {
@@ -56,7 +58,12 @@ func (e *Entry) successor(key string, v Value, history int64) *Entry {
 	if e.Now.Deleted && !v.Deleted {
 		next.CreateRevision = v.Revision
 	}
-	next.Earlier = earlierValues(e.Now, e.Earlier, history)
+	last, earlier := e.Now, e.Earlier
+	if v.Origin != OriginUnknown && !v.NoPast && (last.Leased || slices.ContainsFunc(earlier, isLeased)) {
+		kept := thinned(append([]*Value{last}, earlier...), history)
+		last, earlier = kept[0], kept[1:]
+	}
+	next.Earlier = earlierValues(last, earlier, history)
 	return next
 }
 

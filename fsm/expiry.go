@@ -2,7 +2,7 @@ package fsm
 
 import "math"
 
-// endDue ends the leases, waits, absences and uploads whose time is over, in the order of their deadlines.
+// endDue ends the leases, lifetimes, waits, absences and uploads whose time is over, in the order of their deadlines.
 // op is the operation that will run next.
 func (d *draft) endDue(op Op) {
 	if end := d.s.uploadDeadline(); end != 0 && end <= d.s.clockMs {
@@ -14,6 +14,8 @@ func (d *draft) endDue(op Op) {
 			return
 		}
 		switch {
+		case due.lifetime:
+			d.lifetimeIsOver(d.s.Lifetime(due.resource))
 		case due.request == "":
 			d.leaseIsOver(due.resource)
 		case due.absence:

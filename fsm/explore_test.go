@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/fencekv/fencekv/fsm"
 )
 
 // The explorer tries every history of a small store, the short ones first. Random histories may miss
@@ -29,11 +31,12 @@ var (
 // IDs for writes, and all commands about locks. The more there is in a store, the shorter are the
 // histories that can all be tried.
 var smallStores = []smallStore{
-	{name: "two workers", workers: 2, deeper: 1},
 	{name: "three workers", workers: 3, deeper: 1},
 	{name: "two workers and restores", workers: 2, deeper: 1, restores: true},
 	{name: "two workers and access control", workers: 2, deeper: 1, access: true},
-	{name: "two workers, keys of leases and restores", workers: 2, deeper: 1, restores: true, leaseKeys: true},
+	{name: "two workers, keys of leases and restores", workers: 2, deeper: 1, restores: true, level: fsm.Level2},
+	{name: "two workers and keys with a TTL", workers: 2, deeper: 1, level: fsm.Level3},
+	{name: "two workers, keys with a TTL and restores", workers: 2, restores: true, level: fsm.Level3},
 	{name: "everything", workers: 3, restores: true, access: true},
 }
 
@@ -59,7 +62,7 @@ type smallStore struct {
 	restores bool
 	access   bool // access control is on, and each worker is a principal
 
-	leaseKeys bool // acquires may carry the key
+	level uint64 // from level 2 on, acquires may carry the key
 }
 
 type explorer struct {

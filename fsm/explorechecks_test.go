@@ -35,7 +35,7 @@ func (p *place) checkAccess(h *history, m move, before *fsm.State, d *fsm.Decisi
 
 // probes returns short series of moves that the explorer makes and checks, but does not continue from.
 func (p *place) probes() [][]move {
-	return slices.Concat(p.wrongTokens(), p.lateCopies(), p.aroundDeadlines())
+	return slices.Concat(p.wrongTokens(), p.lateCopies(), p.aroundDeadlines(), p.confirmations())
 }
 
 // refused returns a move that must be refused with one of the codes.
@@ -53,6 +53,9 @@ func (p *place) wrongTokens() (all [][]move) {
 		all = append(all, []move{refused(&fsm.Put{Key: theKey, Token: token}, p.requestOf(by, id, p.s.Revision()), codes...)})
 	}
 	for _, token := range slices.Compact([]uint64{p.w.last, p.w.newest[theKey].token, p.s.Token() + 1}) {
+		if p.store.level >= fsm.Level3 && token <= p.s.Token() {
+			continue // it may be that of a TTL, see ttlsShutOut
+		}
 		if token > 0 && p.w.tokens[token] == nil {
 			put("root", "forged", token, fsm.TokenNotIssued, fsm.StaleOwner)
 		}
@@ -112,10 +115,29 @@ func (p *place) aroundDeadlines() (all [][]move) {
 	return all
 }
 
-// deadlines returns how long it is until each lease, token and fence ends, in order.
+// confirmations lets the lock pass to a waiter with a key, who then renews the lease or asks again.
+func (p *place) confirmations() (all [][]move) {
+	for _, w := range p.workers {
+		a := w.acquire
+		if a == nil || a.Put == nil || p.s.Waiter(a.Resource, w.id) == nil {
+			continue
+		}
+		for f := range p.s.Locks("", "") {
+			free := move{op: &fsm.Release{Resource: f.Resource, LeaseID: f.Lock.LeaseID}, request: p.requestOf("root", "free", p.s.Revision())}
+			renew := move{op: &fsm.Renew{Resource: a.Resource, LeaseID: a.LeaseID}, request: p.requestOf(w.name, "confirm", p.s.Revision())}
+			all = append(all, []move{free, renew}, []move{free, p.resends(w)[0]})
+		}
+	}
+	return all
+}
+
+// deadlines returns how long it is until each lease, TTL, token and fence ends, in order.
 func (p *place) deadlines() (all []int64) {
 	for _, t := range p.w.tokens {
 		all = append(all, t.lifeLeft(p.clock))
+	}
+	for l := range p.s.Lifetimes() {
+		all = append(all, l.DeadlineMs-p.clock)
 	}
 	for f := range p.s.Fences("", "") {
 		all = append(all, f.KeptUntilMs-p.clock)

@@ -21,7 +21,7 @@ func (n numbering) of(token uint64) byte {
 // tokensAt returns the numbering for a place.
 func tokensAt(p *place) numbering {
 	floor, _ := p.s.Floor()
-	n := numbering{0, floor, p.w.newest[theKey].token}
+	n := numbering{0, floor, p.w.newest[theKey].token, p.w.ttls[theKey].token}
 	for f := range p.s.Fences("", "") {
 		n = append(n, f.MaxToken, f.Issued)
 		for _, t := range f.Tokens {
@@ -68,7 +68,7 @@ func (p *place) formOfWitness(to []byte, n numbering) []byte {
 		stored, leftMs := t.in(p.s, token), t.lifeLeft(p.clock)
 		if stored != nil || token >= newest.token || t.hasLock() {
 			sameHolder := stored != nil && stored.Holder == t.holder
-			to = append(to, 'i', n.of(token), flags(t.resource == thePrefix, t.over, t.hasLock(), token < newest.token, sameHolder, t.key != ""))
+			to = append(to, 'i', n.of(token), flags(t.resource == thePrefix, t.over, t.hasLock(), token < newest.token, sameHolder, t.key != "", t.pending))
 			to = appendTime(to, leftMs)
 			continue
 		}
@@ -76,6 +76,10 @@ func (p *place) formOfWitness(to []byte, n numbering) []byte {
 		if !t.over {
 			workingMs = max(workingMs, leftMs)
 		}
+	}
+	if t := p.w.ttls[theKey]; t.token != 0 {
+		to = append(to, 'x', n.of(t.token), flags(t.released, t.replaced, t.before != 0))
+		to = appendTime(appendTime(to, t.deadlineMs-p.clock), t.graceMs-p.clock)
 	}
 	_, evidence := p.s.Enforced(theKey)
 	forgotten := slices.ContainsFunc(p.requests[:], func(r request) bool { return r.op != nil && p.isForgotten(&r) })
@@ -109,6 +113,9 @@ func appendTime(to []byte, leftMs int64) []byte { return binary.AppendVarint(to,
 func (p *place) formOfStore(to []byte, s *fsm.State, n numbering) []byte {
 	e := s.Entry(theKey)
 	to = append(to, flags(e != nil, e != nil && e.Now.Deleted, e != nil && e.Now.Token > 0, s.LeaseOfKey(theKey) != nil))
+	if l := s.Lifetime(theKey); l != nil && n != nil {
+		to = appendTime(append(to, 'x', n.of(l.Token), flags(l.Released, l.LeaseID == "")), l.DeadlineMs-p.clock)
+	}
 	for _, resource := range []string{thePrefix, theKey} {
 		f := s.Fence(resource)
 		if f == nil {
@@ -145,6 +152,8 @@ func (p *place) formOfWorker(w worker, n numbering) (to []byte) {
 		switch {
 		case f != nil && f.Lock != nil && f.Lock.RequestID == w.id:
 			to = append(to, 'l', flags(a.Resource == thePrefix, a.Replace))
+		case p.s.Lifetime(a.Resource) != nil && p.s.Lifetime(a.Resource).Holder == w.name:
+			to = append(to, 'x', flags(p.s.Lifetime(a.Resource).LeaseID == a.LeaseID))
 		case waits != nil:
 			ahead := byte(0)
 			for other := range p.s.Waiters() {
@@ -197,7 +206,7 @@ func (p *place) formOfRequest(r *request) []byte {
 func (w *witness) copy() *witness {
 	next := &witness{
 		keys: w.keys, tokens: make(map[uint64]*issued, len(w.tokens)+1), newest: maps.Clone(w.newest),
-		last: w.last, applied: slices.Clip(w.applied), marked: slices.Clip(w.marked),
+		last: w.last, applied: slices.Clip(w.applied), marked: slices.Clip(w.marked), ttls: maps.Clone(w.ttls),
 	}
 	for token, t := range w.tokens {
 		one := *t

@@ -62,9 +62,7 @@ func (store *smallStore) begin() *place {
 	h := fsm.New().Header()
 	h.AccessControl, h.ClockMs = store.access, shortMs // a time of 0 stands for none
 	h.Settings.RequestRetentionMs, h.Settings.History = longMs, 0
-	if store.leaseKeys {
-		h.Level = fsm.Level2
-	}
+	h.Level = max(h.Level, store.level)
 	b := fsm.NewBuilder(h)
 	p := &place{store: store, at: fsm.Position{Term: 1}, clock: h.ClockMs, w: newWitness([]string{theKey})}
 	for _, name := range []string{"A", "B", "C"}[:store.workers] {
@@ -151,6 +149,10 @@ func (p *place) moves() (all []move) {
 	for _, token := range tokens {
 		t := p.w.tokens[token]
 		add(t.holder, fresh, &fsm.Touch{Resource: t.resource, Token: token}, nil)
+	}
+	if t := p.w.ttls[theKey]; t.token != 0 {
+		add("root", fresh, &fsm.Put{Key: theKey, Value: []byte(fresh), Token: t.token}, nil)
+		add("root", fresh, &fsm.Delete{Key: theKey, Token: t.token}, nil)
 	}
 	for _, resource := range []string{theKey, thePrefix} {
 		add("root", fresh, &fsm.Revoke{Resource: resource}, nil)
@@ -318,10 +320,13 @@ func (p *place) addLocking(add func(string, string, fsm.Op, func(*place, *fsm.De
 				take(fsm.Acquire{Resource: resource, Mode: mode, WaitMs: shortMs})
 			}
 		}
-		if put := (&fsm.Put{Key: theKey, Value: []byte(fresh)}); p.store.leaseKeys {
+		if put := (&fsm.Put{Key: theKey, Value: []byte(fresh)}); p.store.level >= fsm.Level2 {
 			take(fsm.Acquire{Resource: resource, Put: put, WaitMs: shortMs})
 			if resource == theKey {
 				take(fsm.Acquire{Resource: resource, Put: put, Replace: true})
+			}
+			if l := p.s.Lifetime(resource); l != nil && l.Holder == w.name { // a refresh
+				take(fsm.Acquire{Resource: resource, Put: &fsm.Put{Key: theKey, Value: p.s.Entry(theKey).Now.Data}, Replace: true})
 			}
 		}
 		if f := p.s.Fence(resource); f != nil && f.Issued > 0 && f.Lock == nil {

@@ -15,8 +15,8 @@ type fenceTable struct {
 
 	leases    leaseTree                  // all that a renewal changes
 	locked    *btree.Map[string, int]    // slot in leases of each resource that is locked now
-	locksOf   usage                      // locks held
-	issuedFor *btree.Map[uint64, string] // resource of each token in Fence.Tokens
+	locksOf   tally                      // locks held, by principal; without access control there is none
+	issuedFor *btree.Map[uint64, string] // resource of each token in Fence.Tokens or a Lifetime
 	idle      *btree.BTreeG[deadline]    // fences to forget, at their KeptUntilMs
 
 	fenceBytes int64 // of fences and required
@@ -27,7 +27,7 @@ func newFenceTable() fenceTable {
 		fences:    new(btree.Map[string, *Fence]),
 		required:  new(btree.Map[string, struct{}]),
 		locked:    new(btree.Map[string, int]),
-		locksOf:   newUsage(),
+		locksOf:   newTally(),
 		issuedFor: new(btree.Map[uint64, string]),
 		idle:      newDeadlines(),
 	}
@@ -90,8 +90,7 @@ func (t *fenceTable) Locks(prefix, after string) iter.Seq[*Fence] {
 	}
 }
 
-// overlappingLock returns the fence of a locked resource that overlaps resource and doesn't give way to
-// it, or nil.
+// overlappingLock returns the fence of a locked resource that overlaps resource, or nil.
 func (s *State) overlappingLock(resource string) *Fence {
 	for r := range covering(resource) {
 		if _, locked := s.locked.Get(r); locked {
@@ -100,9 +99,7 @@ func (s *State) overlappingLock(resource string) *Fence {
 	}
 	if isPrefix(resource) {
 		for locked := range within(s.locked, under(resource)) {
-			if !s.givesWay(locked, resource) {
-				return s.Fence(locked)
-			}
+			return s.Fence(locked)
 		}
 	}
 	return nil
@@ -150,10 +147,10 @@ func (t *fenceTable) putFence(f *Fence) (old *Fence) {
 	}
 	wasLocked := old != nil && old.Lock != nil
 	t.putLease(old, f)
-	if !wasLocked {
-		t.locksOf.add(f.lockToken().Principal, f.Resource, 1)
-	} else if f.Lock == nil {
-		t.locksOf.add(old.lockToken().Principal, f.Resource, -1)
+	if p := f.lockToken().Principal; p != "" && !wasLocked {
+		t.locksOf.add(p, 1)
+	} else if wasLocked && f.Lock == nil && old.lockToken().Principal != "" {
+		t.locksOf.add(old.lockToken().Principal, -1)
 	}
 	return old
 }

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -19,7 +18,7 @@ func (w *logWriter) featureSteps(number int) {
 		w.logins()
 		w.treeSchema()
 	case 6, 10, 12, 13:
-		w.reports()
+		w.lifetimes()
 	case 14:
 		w.do("", &fsm.AdvanceTokens{Above: w.s.Token() + 1_000})
 		w.do("", &fsm.AdvanceTokens{Above: 1})
@@ -123,38 +122,22 @@ func (w *logWriter) treeSchema() {
 	w.do("lease", &fsm.Acquire{Resource: "web/prod/c", Holder: "A", LeaseID: "in-tree", TTLMs: 1_000, Put: &fsm.Put{Key: "web/prod/c"}})
 }
 
-// reports mixes the reports of consumers with locks around them, under the limits of principals and a quota.
-func (w *logWriter) reports() {
-	change := &fsm.ChangeAccess{}
-	for i, name := range []string{"web", "worker"} {
-		change.Principals = append(change.Principals, fsm.Principal{
-			Name: name, Limits: fsm.PrincipalLimits{Locks: int64(1 + i), Waiters: 1},
-			Grants: []fsm.Grant{{Prefix: "rollouts/", Rights: fsm.RightRead | fsm.RightWrite | fsm.RightLock}},
-		})
-		change.Credentials = append(change.Credentials, fsm.Credential{ID: "of-" + name, Principal: name})
-	}
-	w.do("consumers", change)
-	w.do("quota", &fsm.SetPolicy{Prefix: "rollouts/x/", MaxKeys: 2})
-	for i := range 120 {
-		c, id := w.choices(), fmt.Sprint("c", i)
-		w.author.clock += pick(&c, int64(0), 0, 100, 700)
-		who, report := pick(&c, "web", "web", "worker", "root"), "rollouts/x/@consumers/"+pick(&c, "A", "B", "C")
-		op := &fsm.Acquire{Resource: report, Holder: who, LeaseID: id, Node: "n1", TTLMs: 3_000, WaitMs: pick(&c, int64(0), 1_500)}
-		switch held := slices.Collect(w.s.Locks("rollouts/", "")); {
-		case c.of(3) == 0 && len(held) > 0:
-			f := pick(&c, held...)
-			key := strings.TrimSuffix(f.Resource, "/")
-			w.do(id, pick[fsm.Op](&c,
-				&fsm.Release{Resource: f.Resource, LeaseID: f.Lock.LeaseID}, &fsm.Renew{Resource: f.Resource, LeaseID: f.Lock.LeaseID},
-				&fsm.Revoke{Resource: f.Resource}, &fsm.Put{Key: key, Token: f.Lock.Token}, &fsm.Put{Key: report, Token: f.Lock.Token},
-				&fsm.Delete{Key: report, Token: f.Lock.Token}))
-			continue
-		case c.of(2) == 0:
-			op.Put = &fsm.Put{Key: report, Value: []byte(`{"state":"healthy"}`), ContentType: "application/json"}
-		default:
-			op.Resource = pick(&c, "rollouts/", "rollouts/x/", "rollouts/x/", "rollouts/x/@consumers/", "rollouts/x/nginx/1", "rollouts/y/", report)
+// lifetimes mixes keys with a TTL with ordinary values, locks around them and standbys, under a policy.
+func (w *logWriter) lifetimes() {
+	w.do("policy", &fsm.SetPolicy{Prefix: "app/db/", RetentionMs: 5_000, MaxKeys: 2})
+	for i := range 50 {
+		c, id := w.choices(), fmt.Sprint("ttl", i)
+		w.author.clock += pick(&c, int64(0), 100, 700, 2_000)
+		draw := pick(&c, drawTTL, drawTTL, drawLifetime, drawLifetime, drawWrites, drawRollback, drawStandby, drawSlots)
+		for n, op := range draw(w.author, w.s, id, &c) {
+			w.do(fmt.Sprint(id, "-", n), op)
 		}
-		w.doAs(who, id, op)
 	}
+	w.author.clock += fsm.TokenLifeMs
+	w.do("expires", putWithTTL("live/a", "a", "expires"))
+	w.author.clock += 2_000
+	w.do("", &fsm.Tick{})
+	w.author.clock += fsm.ExpiredKeptMs
+	w.do("stays", putWithTTL("live/b", "b", "stays"))
 	w.snapshot()
 }

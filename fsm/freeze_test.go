@@ -119,6 +119,7 @@ func (w *logWriter) queue() {
 	}
 	wait("ann", "q1", "app/db/")
 	w.doAs("bob", "stolen", &fsm.Put{Key: "app/db/x", Token: w.s.Token()})
+	w.doAs("cy", "stolen", &fsm.Put{Key: "app/db/x", Token: w.s.Token()})
 	wait("bob", "q2", "app/db/x")
 	wait("bob", "q3", "app/db/z") // may wait only once
 	wait("bob", "q4", "app/y")    // now holds as many as allowed

@@ -10,7 +10,10 @@ func (d *draft) checkLockLimits(w *Waiter) *Decision {
 	if d.s.locked.Len() >= MaxLocks {
 		return d.refuseLimit("locks", MaxLocks)
 	}
-	return d.checkUsage(d.s.locksOf, w, "principalLocks", AccessOf(d.s).LimitsOf(w.Principal).Locks, DefaultPrincipalLocks)
+	if limits := AccessOf(d.s).LimitsOf(w.Principal); d.s.locksOf.get(w.Principal) >= limits.Locks {
+		return d.refuseLimit("principalLocks", limits.Locks)
+	}
+	return nil
 }
 
 // checkAcquireSize refuses a new acquire for resource if the store has no space for it. key and choice
@@ -20,15 +23,17 @@ func (d *draft) checkAcquireSize(resource string, w *Waiter, key *LeaseKey, choi
 	if choice != nil {
 		growth += choice.Size()
 	}
-	if key != nil { // values may not use the space that is reserved for locks
-		growth, limit = growth+key.Size(), d.s.settings.MaxSize
+	if key != nil {
+		growth += key.Size()
+	}
+	if key != nil && d.s.level < Level3 { // its value may not use the space that is reserved for locks
+		limit = d.s.settings.MaxSize
 	}
 	return d.checkStoreSize(growth, limit)
 }
 
 // grantLock gives w the next token and the lock of resource, which is w.Resource or one of its slots.
 func (d *draft) grantLock(w *Waiter, resource string, continuity bool) Decision {
-	d.releaseConsumers(resource, MaxLocks)
 	next := Fence{Resource: resource}
 	if f := d.s.Fence(resource); f != nil {
 		next = *f
@@ -59,7 +64,9 @@ func (d *draft) grantLock(w *Waiter, resource string, continuity bool) Decision 
 	if c := d.s.slotChoices.get(w.wait()); c != nil {
 		d.s.slotChoices.set(&SlotChoice{Wait: c.Wait, Slots: c.Slots, Granted: resource})
 	}
-	d.writeLeaseKey(w, &next)
+	if k := d.s.leaseKeys.get(w.wait()); k != nil {
+		d.grantLeaseKey(k, &next, w.Order != 0)
+	}
 	return grantDecision(&next, OutcomeApplied, d.s.clockMs)
 }
 

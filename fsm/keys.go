@@ -15,11 +15,13 @@ type keyTable struct {
 	schemas   schemaIndex
 	compacted uint64 // revision of the newest deletion that was forgotten
 
-	forgettings *btree.Map[string, Forgetting]     // by folder. If there is none, compacted counts for all
-	policies    *btree.Map[string, Policy]         // by prefix
-	retained    *btree.Map[string, retainedValues] // by key
-	expiries    *btree.BTreeG[deadline]            // of the oldest retained value of each key
-	generation  uint64                             // rises with each copy
+	forgettings       forgettings // if there is none, compacted counts for all
+	leasedForgettings forgettings // from Level3 on, of what was no part of a tree
+
+	policies   *btree.Map[string, Policy]         // by prefix
+	retained   *btree.Map[string, retainedValues] // by key
+	expiries   *btree.BTreeG[deadline]            // of the oldest retained value of each key
+	generation uint64                             // rises with each copy
 
 	entryBytes    int64 // of entries
 	deletedBytes  int64 // of deleted, unless they are retained
@@ -28,14 +30,15 @@ type keyTable struct {
 
 func newKeyTable() keyTable {
 	return keyTable{
-		entries:     new(btree.Map[string, *Entry]),
-		deleted:     new(btree.Map[string, *Entry]),
-		deletions:   newDeadlines(),
-		forgettings: new(btree.Map[string, Forgetting]),
-		policies:    new(btree.Map[string, Policy]),
-		retained:    new(btree.Map[string, retainedValues]),
-		expiries:    newDeadlines(),
-		schemas:     newSchemaIndex(),
+		entries:           new(btree.Map[string, *Entry]),
+		deleted:           new(btree.Map[string, *Entry]),
+		deletions:         newDeadlines(),
+		forgettings:       newForgettings(),
+		leasedForgettings: newForgettings(),
+		policies:          new(btree.Map[string, Policy]),
+		retained:          new(btree.Map[string, retainedValues]),
+		expiries:          newDeadlines(),
+		schemas:           newSchemaIndex(),
 	}
 }
 
@@ -43,7 +46,7 @@ func (t *keyTable) copy() keyTable {
 	next := *t
 	next.entries, next.deleted, next.deletions = t.entries.Copy(), t.deleted.Copy(), t.deletions.Copy()
 	next.schemas = t.schemas.copy()
-	next.forgettings, next.policies = t.forgettings.Copy(), t.policies.Copy()
+	next.forgettings, next.leasedForgettings, next.policies = t.forgettings.copy(), t.leasedForgettings.copy(), t.policies.Copy()
 	next.retained, next.expiries = t.retained.Copy(), t.expiries.Copy()
 	next.generation++
 	return next
@@ -159,7 +162,7 @@ func (s *State) forgetDeleted() {
 	first, _ := s.deletions.Min()
 	e := s.removeDeleted(first.resource)
 	if s.level >= Level2 {
-		s.noteForgotten(e)
+		s.noteForgotten(e, s.level)
 	}
 	s.compacted = max(s.compacted, e.Now.Revision)
 }

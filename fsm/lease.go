@@ -57,7 +57,7 @@ func (d *draft) unlock(f *Fence, released bool, keepMs int64) *Fence {
 	acquire := d.s.acquireOf(f)
 	d.s.removeAbsence(acquire)
 	d.s.slotChoices.remove(acquire)
-	released = d.deleteLeaseKey(acquire, f.Lock) || released
+	released = d.deleteLeaseKey(acquire, f.Lock, !released) || released
 	next := *f
 	next.Lock = nil
 	next.KeptUntilMs = max(f.KeptUntilMs, d.s.clockMs+keepMs)

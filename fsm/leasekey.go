@@ -7,7 +7,8 @@ import (
 
 // An acquire may carry a key that lives as long as its lease:
 //
-//  1. The grant writes the key with the new token, at the revision of the grant.
+//  1. The grant writes the key with the new token, at the revision of the grant. From Level3 on, the key
+//     of a waiter stays pending until its caller shows that it is alive, see confirmGrant.
 //  2. Until the lease ends, only that token can write the key, because the lock covers it.
 //  3. The end of the lease deletes the key, at the revision of that end.
 //  4. The token is retired then, also if the lease has lapsed. So it can't bring the key back.
@@ -19,7 +20,7 @@ type LeaseKey struct {
 	Key     string // for a slot that is not chosen yet, the key in slot 0
 	Replace bool   // see Acquire.Replace
 
-	// What the grant will write. It is zero from then on.
+	// What will be written. It is zero from then on.
 	Pending     bool
 	Value       []byte
 	ContentType string
@@ -81,6 +82,8 @@ func (op *Acquire) validateKey() error {
 		return invalid("key", "is longer than %d bytes in the last slot", MaxKeyBytes)
 	case strings.HasPrefix(p.Key, SchemaPrefix):
 		return invalid("key", "is a schema, which cannot end with a lease")
+	case p.ValueKind != "":
+		return invalid("kind", "is not for a key that expires")
 	case p.Token != 0:
 		return invalid("token", "cannot come with a key that takes a new lease")
 	case p.If != Condition{} && (op.WaitMs != 0 || op.Slots != 0):
@@ -97,12 +100,7 @@ func (d *draft) checkLeaseKey(k *LeaseKey, w *Waiter, resource string) *Decision
 		return nil
 	}
 	put := k.putUnder(resource)
-	if refusal := d.checkSchema(put); refusal != nil {
-		return refusal
-	}
-	if d.s.TreesOf(put.Key) != nil { // the end of the lease could not be refused
-		refusal := d.refuse(SchemaChanged)
-		refusal.Key = put.Key
+	if refusal := d.checkLeasedSchema(put); refusal != nil {
 		return refusal
 	}
 	if refusal := d.checkValueSize(put); refusal != nil {
@@ -118,70 +116,71 @@ func (s *State) RefusesValue(r Request, op *Acquire) *Decision {
 	return b.checkLeaseKey(op.leaseKey(b), &Waiter{Holder: op.Holder, Principal: r.Author}, op.Resource)
 }
 
-// replaces reports whether the acquire takes the place of the lease on its resource.
+// replaces reports whether the acquire takes the place of the lease on its resource, at Level2.
 func (op *Acquire) replaces(s *State) bool {
-	f := s.storedFence(op.Resource)
-	if !op.Replace || f == nil || f.Lock == nil || s.firstWaiterFor(op.Resource) != nil {
-		return false
-	}
-	k := s.LeaseKeyOf(f)
-	return k != nil && k.Replace
+	return op.Replace && s.isReplaceable(s.storedFence(op.Resource), op.Resource) && s.firstWaiterFor(op.Resource) == nil
 }
 
-// replayEndedValue answers the resend of a value with a TTL that has expired or was replaced since. Its
-// caller asked for a write, which took effect. There is no lease left, and so no lease ID.
-func (op *Acquire) replayEndedValue(s *State, r *Record) Decision {
-	d := r.replay()
-	d.TTLMs = op.TTLMs
-	if f := s.storedFence(op.Resource); f != nil {
-		d.MaxToken, d.Issued = f.MaxToken, f.Issued
+// grantLeaseKey writes k, or keeps it pending if its acquire has waited. That has just got the lock of f.
+func (d *draft) grantLeaseKey(k *LeaseKey, f *Fence, waited bool) {
+	granted := *k
+	granted.Key = k.putUnder(f.Resource).Key
+	if waited && d.s.level >= Level3 {
+		d.s.setLeaseKey(&granted)
+	} else {
+		d.writeLeaseKey(&granted, f)
 	}
-	return d
 }
 
-// writeLeaseKey writes the key of w, if it has one. w has just got the lock of f.
-func (d *draft) writeLeaseKey(w *Waiter, f *Fence) {
-	k := d.s.removeLeaseKey(w.wait())
-	if k == nil {
-		return
+// confirmGrant writes the pending key of the lock of f, if it has one. Its holder has renewed the lease or sent
+// the acquire again, so it was alive after the grant. If the key may not be written any more, the lock ends.
+func (d *draft) confirmGrant(f *Fence) *Decision {
+	k := d.s.LeaseKeyOf(f)
+	if k == nil || !k.Pending {
+		return nil
 	}
-	key := k.putUnder(f.Resource).Key
-	d.s.setLeaseKey(&LeaseKey{Wait: k.Wait, Key: key, Replace: k.Replace})
-	d.setLeasedValue(key, k.Value, f.Lock, Attributes{ContentType: k.ContentType, Author: w.Principal, Reason: k.Reason})
+	if e := d.s.Entry(k.Key); e != nil && e.Now.Token == f.Lock.Token { // the holder has written it already
+		d.s.setLeaseKey(&LeaseKey{Wait: k.Wait, Key: k.Key})
+		return nil
+	}
+	holder := &Waiter{Holder: f.Lock.Holder, Principal: f.lockToken().Principal}
+	if d.checkNumbersLeft() != nil || d.checkLeaseKey(k, holder, k.Resource) != nil {
+		event := d.release(f)
+		event.Reason = "its key may not be written any more"
+		d.addEffectEvent(event)
+		d.serveQueues(f.Resource)
+		refusal := d.refuseNotHolder(d.s.Fence(f.Resource))
+		refusal.Token = f.Lock.Token
+		return refusal
+	}
+	next, lock := *f, *f.Lock
+	next.Lock, lock.Revision = &lock, d.nextRevision() // callers take it for the revision of the key
+	d.setFence(&next)
+	d.writeLeaseKey(k, &next)
+	return nil
 }
 
-// leaseEnded is the reason of a deletion by the end of a lease.
-const leaseEnded = "the lease has ended"
+// writeLeaseKey writes k at the newest revision, with the token of the lock of f.
+func (d *draft) writeLeaseKey(k *LeaseKey, f *Fence) {
+	d.s.setLeaseKey(&LeaseKey{Wait: k.Wait, Key: k.Key, Replace: k.Replace})
+	a := Attributes{ContentType: k.ContentType, Holder: f.Lock.Holder, Author: f.lockToken().Principal, Reason: k.Reason}
+	e := d.leasedEntry(k.Key, Value{Data: k.Value, Revision: d.s.revision, Token: f.Lock.Token}, a)
+	if d.s.policies.Len() > 0 {
+		d.fitQuotas([]*Entry{e}) // checkLeaseKey has shown that it can fit
+	}
+	d.setEntry(e)
+}
 
 // deleteLeaseKey deletes the key of the acquire that holds lock. It reports whether the acquire had one.
-func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock) bool {
+func (d *draft) deleteLeaseKey(acquire Wait, lock *Lock, expired bool) bool {
 	k := d.s.removeLeaseKey(acquire)
 	if k == nil {
 		return false
 	}
-	if _, exists := d.s.entries.Get(k.Key); exists { // the holder may have deleted it
-		d.setLeasedValue(k.Key, nil, lock, Attributes{Deleted: true, Reason: leaseEnded})
-		d.s.limitDeleted(d.s.settings.deletedShare(), 1)
+	if e := d.s.Entry(k.Key); e != nil && e.Now.Token == lock.Token { // otherwise it is still pending
+		d.deleteLeased(k.Key, lock.Token, lock.Holder, expired)
 	}
 	return true
-}
-
-// setLeasedValue writes or deletes key at the newest revision. The value has no request ID, because
-// that of the acquire is secret.
-func (d *draft) setLeasedValue(key string, data []byte, lock *Lock, a Attributes) {
-	a.Holder, a.Leased, a.Origin = lock.Holder, true, d.s.originOf(nil)
-	v := Value{Attributes: d.attributes.Share(a), Data: data, Version: 1, Revision: d.s.revision, Token: lock.Token, WallMs: d.wallMs}
-	old := d.s.Entry(key)
-	if old != nil {
-		v.Version = old.Now.Version + 1
-	}
-	next := old.successor(key, v, d.s.settings.History)
-	if v.Deleted {
-		next.DeletedMs = d.s.clockMs
-	} else if d.s.policies.Len() > 0 {
-		d.fitQuotas([]*Entry{next}) // the check before the grant has shown that it can fit
-	}
-	d.setEntry(next)
 }
 
 // LeaseKeyOf returns the key that ends with the lock of f, or nil.

@@ -232,7 +232,7 @@ func BenchmarkExpiry(b *testing.B) {
 func (a *author) extend(s *fsm.State, op fsm.Op, step choices) {
 	more := sha256.Sum256(step)
 	c := choices(more[:])
-	slot := pick(&c, "app/0/", "app/1/")
+	slot := pick(&c, "app/0/", "app/1/", "app/2/")
 	if acquire, ok := op.(*fsm.Acquire); ok {
 		a.extendAcquire(s, acquire, &c)
 	}
@@ -259,7 +259,7 @@ func (a *author) extendAcquire(s *fsm.State, op *fsm.Acquire, c *choices) {
 		}
 	}
 	if c.of(3) == 0 {
-		op.Resource, op.Slots, op.IfToken, key = "app/", int64(1+c.of(2)), 0, "app/0/x"
+		op.Resource, op.Slots, op.IfToken, key = "app/", int64(1+c.of(3)), 0, "app/0/x"
 	}
 	if c.of(3) == 0 {
 		return
@@ -291,20 +291,25 @@ func resendTerms(op *fsm.Acquire, s *fsm.State, w *fsm.Waiter) {
 }
 
 // keysFollowLeases: a grant writes the key that was asked for, and the entry that ends the lease deletes
-// it. It returns the revisions at which a lease has changed a key. The witness has seen the events.
-func (w *witness) keysFollowLeases(h *history, e entry, before, after *fsm.State, d fsm.Decision) (revisions []uint64) {
-	if after.Level() < fsm.Level2 {
-		return nil
-	}
-	twin := before.Begin()
-	twin.Apply(e.at, e.c)
+// it. From level 3 on, the key of a waiter appears only when its caller renews the lease or asks again. It
+// returns the revisions at which a lease has changed a key. The witness has seen the events.
+func (w *witness) keysFollowLeases(h *history, e entry, changes []fsm.Change, before, after *fsm.State, d fsm.Decision) (revisions []uint64) {
 	for event := range after.Events(before.Header().EventSeq) {
-		lease := event.Decision
-		at := slices.IndexFunc(twin.Changes(), func(c fsm.Change) bool { return c.Value.Revision == lease.Revision })
-		if at < 0 || !slices.Contains([]fsm.Code{fsm.Granted, fsm.Expired, fsm.Released, fsm.Revoked}, lease.Code) {
+		lease, t := event.Decision, w.tokens[event.Decision.Token]
+		if t == nil || !slices.Contains([]fsm.Code{fsm.Granted, fsm.Expired, fsm.Released, fsm.Revoked}, lease.Code) {
 			continue
 		}
-		c, t := twin.Changes()[at], w.tokens[lease.Token]
+		at := slices.IndexFunc(changes, func(c fsm.Change) bool { return c.Value.Revision == lease.Revision })
+		if lease.Code == fsm.Granted && before.Level() >= fsm.Level3 && (d.Outcome != fsm.OutcomeApplied || d.Code != fsm.Granted || d.Token != lease.Token) {
+			if at >= 0 {
+				h.fatalf("%s appears although nobody knows if the waiter with token %d is alive", changes[at].Key, lease.Token)
+			}
+			t.awaitKey(after, lease.Token)
+		}
+		if at < 0 {
+			continue
+		}
+		c := changes[at]
 		if lease.Code == fsm.Granted {
 			t.key = c.Key
 		}
@@ -313,12 +318,15 @@ func (w *witness) keysFollowLeases(h *history, e entry, before, after *fsm.State
 		}
 		revisions = append(revisions, lease.Revision)
 	}
-	if op, ok := e.c.Op.(*fsm.Acquire); ok && d.Code == fsm.Granted && d.Outcome == fsm.OutcomeApplied {
+	if op, ok := e.c.Op.(*fsm.Acquire); ok && d.Code == fsm.Granted && d.Outcome == fsm.OutcomeApplied && !isPutWithTTL(op, before) {
 		if key := w.tokens[d.Token].key; (op.Put != nil) != (key != "") || key != "" && !bytes.Equal(after.Entry(key).Now.Data, op.Put.Value) {
 			h.fatalf("the grant has written the key %q", key)
 		}
 	}
 	for token, t := range w.tokens {
+		if t.pending && t.hasLock() {
+			revisions = append(revisions, t.keyAwaitsCaller(h, token, after, d)...)
+		}
 		if t.key == "" || t.hasLock() {
 			continue
 		}
@@ -328,4 +336,28 @@ func (w *witness) keysFollowLeases(h *history, e entry, before, after *fsm.State
 		}
 	}
 	return revisions
+}
+
+// awaitKey notes the key of a waiter that has got its lock, if it has one.
+func (t *issued) awaitKey(s *fsm.State, token uint64) {
+	if stored := t.in(s, token); !t.hasLock() {
+		t.over = t.over || stored != nil && stored.Released
+	} else if k := s.LeaseKeyOf(s.Fence(t.resource)); k != nil {
+		t.key, t.pending = k.Key, true
+	}
+}
+
+// keyAwaitsCaller: a pending key is written if and only if its holder shows that it is alive. It returns the
+// revision of that.
+func (t *issued) keyAwaitsCaller(h *history, token uint64, after *fsm.State, d fsm.Decision) []uint64 {
+	e := after.Entry(t.key)
+	written, confirmed := e != nil && e.Now.Token == token, d.Token == token && (d.Code == fsm.Renewed || d.Code == fsm.Granted)
+	byHolder := slices.Contains([]fsm.Code{fsm.Written, fsm.Deleted, fsm.Committed}, d.Code)
+	if written != confirmed && !byHolder {
+		h.fatalf("the key %s of the waiter with token %d is written: %t, and confirmed: %t", t.key, token, written, confirmed)
+	}
+	if t.pending = !written; confirmed {
+		return []uint64{e.Now.Revision}
+	}
+	return nil
 }

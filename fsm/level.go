@@ -19,8 +19,10 @@ const (
 	// Trees can have schemas (TreePattern).
 	Level2 = 2
 
-	// Level3 lets the leases of consumers give way to other locks (consumers.go).
+	// Level3 gives a key with a TTL a Lifetime instead of a lock, and keeps leased values out of trees
+	// (leased.go). A waiter's LeaseKey waits for its caller, and a waiter blocks only slots that it can take.
 	// Values have an Origin. Work that grows with the store continues in later entries (Sweep).
+	// What is under rollouts/ belongs to its tree (rollouts.go).
 	Level3 = 3
 )
 
@@ -74,7 +76,7 @@ func (op *Raise) apply(b *Batch) Decision {
 		b.addAdministrationEvent(b.applied(Recorded), nil)
 	}
 	if op.Level >= Level3 {
-		b.serveQueues(consumersPrefix) // some may have waited only for consumers
+		b.serveQueues(b.s.slotQueues()...) // some may have waited behind a waiter with fewer slots
 	}
 	return b.applied(Recorded)
 }

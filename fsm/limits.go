@@ -13,6 +13,7 @@ const (
 	MaxTxnOps           = 4_000   // operations of one transaction; BenchmarkTxn says how long they delay others
 	MaxTxnBytes         = 4 << 20 // bytes of all keys, content types and values of one transaction
 	MaxTxnTokens        = 128     // tokens of one transaction
+	MaxKindBytes        = 128     // of Put.ValueKind
 	MaxTxnTrees         = 16      // prefixes that one transaction expects to be unchanged
 	MaxTxnTreeKeys      = 100_000 // keys under all of them, because other writes wait while they are checked
 
@@ -75,6 +76,10 @@ const (
 	// DeletedKeptMs is how long the history of a deleted key is kept. Until then the key can be
 	// brought back, and a watch can resume from before the deletion.
 	DeletedKeptMs = 24 * 3_600_000
+
+	// ExpiredKeptMs takes the place of DeletedKeptMs for a key that has only had values with a TTL. It is
+	// enough for a watcher to catch up.
+	ExpiredKeptMs = 600_000
 
 	// StageTimeoutMs is how long an upload is kept after its newest part.
 	StageTimeoutMs = 600_000

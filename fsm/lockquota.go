@@ -30,7 +30,13 @@ func (s *State) lockBytesIn(r stretch) (n int64) {
 		n += RequiredSize(resource)
 	}
 	for _, w := range within(s.waiters, r) {
-		n += w.Size() + s.leaseKeys.get(w.wait()).pendingSize()
+		n += w.Size()
+	}
+	for _, k := range within(s.leaseKeys.parts, r) {
+		n += k.pendingSize()
+	}
+	for _, l := range within(s.lifetimes, r) {
+		n += l.Size()
 	}
 	return n
 }
@@ -38,7 +44,7 @@ func (s *State) lockBytesIn(r stretch) (n int64) {
 // countLocks is countKeys for TaskCountLocks. A stride doesn't end within a queue.
 func (s *State) countLocks(prefix string, rest stretch) string {
 	most := s.stride(TaskCountLocks)
-	r := shorten(shorten(rest, s.fences, most), s.queueLengths.counts, most)
+	r := shorten(shorten(shorten(rest, s.fences, most), s.queueLengths.counts, most), s.lifetimes, most)
 	p, _ := s.policies.Get(prefix)
 	p.LockBytes += s.lockBytesIn(r)
 	s.policies.Set(prefix, p)
@@ -81,8 +87,8 @@ func (s *State) removeLeaseKey(w Wait) *LeaseKey {
 	return k
 }
 
-// checkLockQuota refuses a new mark, enforcement point or waiting value if a quota that covers resource is full
-// of locks.
+// checkLockQuota refuses a new mark, enforcement point, lifetime or waiting value if a quota that covers
+// resource is full of locks.
 func (d *draft) checkLockQuota(resource string) *Decision {
 	for p := range d.s.policiesOf(resource) {
 		if d.s.isFullOfLocks(p) {

@@ -86,9 +86,33 @@ func BenchmarkLongestEntry(b *testing.B) {
 			s.lockAll(fsm.MaxWaitersTotal-2, fsm.MaxTTLMs, nil)
 			s.measure(patientAcquire("app/keys/"))
 		}},
-		{"acquire-above-consumers", func(s *bigStore) {
-			s.lockAll(million/10, fsm.MaxTTLMs, func(op *fsm.Acquire) { op.Resource = "rollouts/app/@consumers/" + op.Resource })
-			s.measure(patientAcquire("rollouts/"))
+		{"end-of-lifetimes", func(s *bigStore) {
+			s.giveTTLs(million / 10)
+			s.clock += 2_000
+			s.measure(&fsm.Tick{})
+		}},
+		{"end-of-lifetimes-under-lock", func(s *bigStore) {
+			s.giveTTLs(million / 10)
+			s.do(patientAcquire("app/"))
+			s.clock += 2_000
+			s.measure(&fsm.Tick{})
+		}},
+		{"waiters-for-slots", func(s *bigStore) { // only the last waiter can take any slot but the first
+			forSlots := func(n int64) *fsm.Acquire {
+				op := patientAcquire("workers/")
+				op.Slots = n
+				return op
+			}
+			for range fsm.MaxSlots {
+				s.do(forSlots(fsm.MaxSlots))
+			}
+			for range 10_000 - 2 {
+				s.do(forSlots(1))
+			}
+			s.measure(forSlots(fsm.MaxSlots))
+			s.measure(&fsm.Release{Resource: fsm.SlotResource("workers/", fsm.MaxSlots-1), LeaseID: "l"})
+			s.measure(&fsm.Release{Resource: "workers/0/", LeaseID: "l"})
+			s.measure(patientAcquire("workers/other"))
 		}},
 		{"end-of-slots", func(s *bigStore) {
 			s.lockAll(2*fsm.MaxSlots, 1_000, func(op *fsm.Acquire) { op.Resource, op.Slots = "workers/", fsm.MaxSlots })
@@ -190,6 +214,13 @@ func (s *bigStore) lockAll(n int, ttlMs int64, change func(*fsm.Acquire)) {
 			change(op)
 		}
 		s.do(op)
+	}
+}
+
+// giveTTLs overwrites n keys with values that expire.
+func (s *bigStore) giveTTLs(n int) {
+	for i := range n {
+		s.do(putWithTTL(bigKey(i), "up", "l"))
 	}
 }
 

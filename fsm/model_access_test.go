@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -47,6 +48,33 @@ func allows(s principals, who fsm.Who, right fsm.Right, key string) bool {
 	} else if strings.HasPrefix(key, "_") {
 		key = ""
 	}
+	return hasRight(p, right, key) || allowsByRollout(p, right, key)
+}
+
+// The names under rollouts/ that belong to the tree in the first group.
+var (
+	reportName   = regexp.MustCompile(`^rollouts/(.*/)?[^/]*@consumers/[^@/][^/]*$`)
+	turnName     = regexp.MustCompile(`^rollouts/(.*/)?[^@/][^/]*/\d+$`)
+	recordName   = regexp.MustCompile(`^rollouts/(.*/)?@[^/]*$`)
+	pipelineName = regexp.MustCompile(`^rollouts/(.*/)?@[^/]*/[^/]+$`)
+)
+
+// allowsByRollout is what the right rollout promises.
+func allowsByRollout(p *fsm.Principal, right fsm.Right, key string) bool {
+	if rest, under := strings.CutPrefix(key, "rollouts/"); under && right&fsm.RightRead != 0 && hasRight(p, fsm.RightRollout, rest) {
+		return true
+	}
+	for _, name := range []*regexp.Regexp{reportName, turnName, recordName, pipelineName} {
+		if match := name.FindStringSubmatch(key); match != nil {
+			tree, ofConsumer := match[1], name == reportName || name == turnName
+			changes := right&(fsm.RightWrite|fsm.RightLock) != 0 && (ofConsumer || hasRight(p, fsm.RightWrite, tree))
+			return hasRight(p, fsm.RightRollout, tree) && (changes || right == fsm.RightAdmin && hasRight(p, right, tree))
+		}
+	}
+	return false
+}
+
+func hasRight(p *fsm.Principal, right fsm.Right, key string) bool {
 	for _, g := range p.Grants {
 		covered := g.Prefix == "" || g.Prefix == key || strings.HasSuffix(g.Prefix, "/") && strings.HasPrefix(key, g.Prefix)
 		if covered && g.Rights&right != 0 {
@@ -209,27 +237,27 @@ func (m *model) mayLock(w *fsm.Waiter) bool {
 }
 
 // locksOf returns how many locks a principal holds, and how many it may hold.
-func (m *model) locksOf(principal, resource string) (held, most int64) {
+func (m *model) locksOf(principal string) (held, most int64) {
 	for _, f := range m.fences {
-		if f.Lock != nil && f.Tokens[len(f.Tokens)-1].Principal == principal && m.isConsumer(f.Resource) == m.isConsumer(resource) {
+		if f.Lock != nil && f.Tokens[len(f.Tokens)-1].Principal == principal {
 			held++
 		}
 	}
 	p := m.principals[principal]
-	if principal == "" || p == nil || m.isConsumer(resource) {
+	if principal == "" || p == nil {
 		return 0, 10_000
 	}
 	return held, cmp.Or(p.Limits.Locks, 10_000)
 }
 
-func (m *model) waitsOf(principal, resource string) (waiting, most int64) {
+func (m *model) waitsOf(principal string) (waiting, most int64) {
 	for _, w := range m.waiters {
-		if w.Principal == principal && m.isConsumer(w.Resource) == m.isConsumer(resource) {
+		if w.Principal == principal {
 			waiting++
 		}
 	}
 	p := m.principals[principal]
-	if principal == "" || p == nil || m.isConsumer(resource) {
+	if principal == "" || p == nil {
 		return 0, 1_000
 	}
 	return waiting, cmp.Or(p.Limits.Waiters, 1_000)

@@ -77,10 +77,10 @@ func (m *model) freeFor(resource string, choice *fsm.SlotChoice, order uint64) s
 	return ""
 }
 
-// isReplaceable reports whether the lock of resource is that of a value with a TTL, and nobody waits.
+// isReplaceable reports whether the lock of resource is that of a value with a TTL from level 2.
 func (m *model) isReplaceable(resource string) bool {
 	f := m.fences[resource]
-	if f == nil || f.Lock == nil || m.isOvertaking(&fsm.Waiter{Resource: resource, Order: fsm.MaxNumber}) {
+	if f == nil || f.Lock == nil {
 		return false
 	}
 	key := m.leaseKeys[nameOf(resource, f.Lock.RequestID)]
@@ -112,7 +112,7 @@ func (m *model) valueRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fs
 	return &d
 }
 
-// beginTerms gives w its slot and writes its key. It has just got the lock of f.
+// beginTerms gives w its slot and its key. It has just got the lock of f.
 func (m *model) beginTerms(w *fsm.Waiter, f *fsm.Fence) {
 	name := nameOf(w.Resource, w.RequestID)
 	if choice := m.choices[name]; choice != nil {
@@ -122,17 +122,46 @@ func (m *model) beginTerms(w *fsm.Waiter, f *fsm.Fence) {
 	if key == nil {
 		return
 	}
-	written := keyUnder(key, f.Resource)
-	m.leaseKeys[name] = &fsm.LeaseKey{Wait: key.Wait, Key: written, Replace: key.Replace}
-	m.leasedQuotaRule(key, w, f.Resource) // for m.bare
-	c, put := leasedWrite(key, w, f.Resource)
+	key.Key = keyUnder(key, f.Resource)
+	if w.Order == 0 || m.header.Level < fsm.Level3 {
+		m.publish(key, w, f)
+	}
+}
+
+// publish writes the key of the lock of f.
+func (m *model) publish(key *fsm.LeaseKey, w *fsm.Waiter, f *fsm.Fence) {
+	m.leasedQuotaRule(key, w, key.Resource) // for m.bare
+	c, put := leasedWrite(key, w, key.Resource)
 	m.setValue(c, put, tokenOwner{token: f.Lock.Token, holder: w.Holder})
+	*key = fsm.LeaseKey{Wait: key.Wait, Key: key.Key, Replace: key.Replace}
+}
+
+// confirm takes a sign of life from the holder of f. It writes a pending key, or else releases the lock.
+func (m *model) confirm(f *fsm.Fence) *fsm.Decision {
+	key, token := m.leaseKeys[nameOf(m.scopeOfLock(f), f.Lock.RequestID)], f.Tokens[len(f.Tokens)-1]
+	w := &fsm.Waiter{Holder: token.Holder, Principal: token.Principal}
+	switch {
+	case key == nil || !key.Pending:
+	case m.entries[key.Key] != nil && m.entries[key.Key].Now.Token == token.Token: // the holder was faster
+		*key = fsm.LeaseKey{Wait: key.Wait, Key: key.Key}
+	case m.numbersUsedUp() || m.valueRule(key, w, key.Resource) != nil:
+		m.displace(f, "its key may not be written any more")
+		m.serveQueues()
+		d := m.notHolder(f.Resource)
+		d.Token = token.Token
+		return &d
+	default:
+		m.header.Revision++
+		f.Lock.Revision = m.header.Revision
+		m.publish(key, w, f)
+	}
+	return nil
 }
 
 // leasedWrite returns the write that a grant of resource to w makes.
 func leasedWrite(key *fsm.LeaseKey, w *fsm.Waiter, resource string) (*fsm.Command, change) {
 	return &fsm.Command{Request: fsm.Request{Author: w.Principal, Reason: key.Reason}},
-		change{key: keyUnder(key, resource), put: &fsm.Put{Value: key.Value, ContentType: key.ContentType}}
+		change{key: keyUnder(key, resource), leased: true, put: &fsm.Put{Value: key.Value, ContentType: key.ContentType}}
 }
 
 func (m *model) leasedQuotaRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
@@ -142,19 +171,26 @@ func (m *model) leasedQuotaRule(key *fsm.LeaseKey, w *fsm.Waiter, resource strin
 }
 
 // endTerms deletes the key of the lock of f, and retires the token if there is one.
-func (m *model) endTerms(f *fsm.Fence) {
+func (m *model) endTerms(f *fsm.Fence, expired bool) {
 	name := nameOf(m.scopeOfLock(f), f.Lock.RequestID)
 	key := m.leaseKeys[name]
-	defer delete(m.leaseKeys, name) // the deletion of the key still belongs to the lease
+	delete(m.leaseKeys, name)
 	delete(m.choices, name)
 	delete(m.absences, name)
 	if key == nil {
 		return
 	}
 	f.Tokens[slices.IndexFunc(f.Tokens, func(i fsm.IssuedToken) bool { return i.Token == f.Lock.Token })].Released = true
-	if e := m.entries[key.Key]; e != nil && !e.Now.Deleted {
-		m.setValue(&fsm.Command{Request: fsm.Request{Reason: "the lease has ended"}},
-			change{key: key.Key}, tokenOwner{token: f.Lock.Token, holder: f.Lock.Holder})
+	if e := m.entries[key.Key]; e != nil && e.Now.Token == f.Lock.Token {
+		m.deleteLeased(key.Key, f.Lock.Token, f.Lock.Holder, expired)
+	}
+}
+
+// deleteLeased deletes a key whose time is over, if it exists.
+func (m *model) deleteLeased(key string, token uint64, holder string, expired bool) {
+	if e := m.entries[key]; e != nil && !e.Now.Deleted {
+		c := &fsm.Command{Request: fsm.Request{Reason: "the lease has ended"}}
+		m.setValue(c, change{key: key, leased: true, expired: expired}, tokenOwner{token: token, holder: holder})
 		m.dropMostDeleted(1)
 	}
 }

@@ -3,7 +3,6 @@ package fsm_test
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
@@ -12,22 +11,20 @@ import (
 
 func overlaps(a, b string) bool { return covers(a, b) || covers(b, a) }
 
-var consumerKey = regexp.MustCompile(`^rollouts/(.*/)?@consumers/.*[^/]$`)
-
-// isConsumer reports whether the rules for the leases of consumers apply to resource.
-func (m *model) isConsumer(resource string) bool {
-	return m.header.Level >= fsm.Level3 && consumerKey.MatchString(resource)
-}
-
-// blocks reports whether a lock or a waiter of one resource keeps an acquire from the wanted one.
-func (m *model) blocks(resource, wanted string) bool {
-	return resource == wanted || overlaps(resource, wanted) && !m.isConsumer(resource)
+// blocks reports whether w could get a lock that overlaps resource. Below level 3, a waiter for a slot counts
+// as one for the whole prefix.
+func (m *model) blocks(w *fsm.Waiter, resource string) bool {
+	choice := m.choices[nameOf(w.Resource, w.RequestID)]
+	if m.header.Level < fsm.Level3 {
+		choice = nil
+	}
+	return slices.ContainsFunc(wantedBy(w.Resource, choice), func(one string) bool { return overlaps(one, resource) })
 }
 
 // heldBy returns the first lock that blocks resource, or nil.
 func (m *model) heldBy(resource string) *fsm.Fence {
 	for _, one := range slices.Sorted(maps.Keys(m.fences)) {
-		if m.fences[one].Lock != nil && m.blocks(one, resource) {
+		if m.fences[one].Lock != nil && overlaps(one, resource) {
 			return m.fences[one]
 		}
 	}
@@ -43,10 +40,10 @@ func (m *model) waiting(resource, id string) *fsm.Waiter {
 	return nil
 }
 
-// isOvertaking reports whether somebody who joined before w waits for an overlapping resource.
+// isOvertaking reports whether somebody who joined before w could get an overlapping lock.
 func (m *model) isOvertaking(w *fsm.Waiter) bool {
 	return slices.ContainsFunc(m.waiters, func(one *fsm.Waiter) bool {
-		return one.Order < w.Order && m.blocks(one.Resource, w.Resource)
+		return one.Order < w.Order && m.blocks(one, w.Resource)
 	})
 }
 
@@ -94,14 +91,14 @@ func (m *model) lockLimits(w *fsm.Waiter, size int64, hasKey bool, quota *fsm.De
 	if m.fences[w.Resource] != nil {
 		limit += most
 	}
-	if hasKey {
+	if hasKey && m.header.Level < fsm.Level3 {
 		limit = most
 	}
-	switch held, mayHold := m.locksOf(w.Principal, w.Resource); {
+	switch held, mayHold := m.locksOf(w.Principal); {
 	case m.numbersUsedUp():
 		d = m.refuseLimit(fsm.MaxNumber)
 	case w.Order == 0 && w.DeadlineMs > 0 && w.Node != "": // it only joins the queue
-		waits, mayWait := m.waitsOf(w.Principal, w.Resource)
+		waits, mayWait := m.waitsOf(w.Principal)
 		if waits >= mayWait {
 			d = m.refuseLimit(mayWait)
 		} else if quota != nil {
@@ -130,11 +127,6 @@ func (m *model) invalid(i fsm.IssuedToken) bool {
 
 // grant gives w the lock of resource.
 func (m *model) grant(w fsm.Waiter, resource string, ifToken uint64) fsm.Decision {
-	for _, one := range slices.Sorted(maps.Keys(m.fences)) {
-		if m.fences[one].Lock != nil && m.isConsumer(one) && covers(resource, one) {
-			m.displace(m.fences[one], "")
-		}
-	}
 	f := m.fences[resource]
 	if f == nil {
 		f = &fsm.Fence{Resource: resource}
@@ -177,7 +169,7 @@ func (m *model) grant(w fsm.Waiter, resource string, ifToken uint64) fsm.Decisio
 
 // unlock ends the lock of f. Its token stays valid for a day.
 func (m *model) unlock(f *fsm.Fence, keep time.Duration) {
-	m.endTerms(f)
+	m.endTerms(f, !f.Tokens[len(f.Tokens)-1].Released)
 	for i := range f.Tokens {
 		if f.Tokens[i].Token == f.Lock.Token {
 			f.Tokens[i].EndMs = m.header.ClockMs + (24 * time.Hour).Milliseconds()
@@ -217,7 +209,7 @@ func (m *model) lockHeld(resource string) fsm.Decision {
 		return d
 	}
 	for _, w := range m.waiters {
-		if m.blocks(w.Resource, resource) {
+		if m.blocks(w, resource) {
 			d.Key, d.Holder, d.RemainingMs = w.Resource, w.Holder, w.DeadlineMs-m.header.ClockMs
 			return d
 		}
@@ -231,6 +223,11 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 			return m.refuse(fsm.RequestMismatch)
 		}
 		delete(m.absences, nameOf(op.Resource, c.Request.ID))
+		granted := &fsm.Applied{Revision: f.Lock.Revision, Token: f.Lock.Token}
+		if refusal := m.confirm(f); refusal != nil {
+			refusal.Applied = granted
+			return *refusal
+		}
 		d := m.leaseDecision(f)
 		d.Outcome, d.Code, d.Revision, d.Continuity = fsm.OutcomeReplayed, fsm.Granted, f.Lock.Revision, f.Lock.Continuity
 		return d
@@ -242,13 +239,8 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	if record != nil && record.Verdict == fsm.VerdictRevisionMismatch {
 		return m.replay(record)
 	}
-	if record != nil && op.Replace { // a value with a TTL was written, even if it is gone by now
-		d := m.replay(record)
-		d.TTLMs = op.TTLMs
-		if f := m.fences[op.Resource]; f != nil {
-			d.MaxToken, d.Issued = f.MaxToken, f.Issued
-		}
-		return d
+	if record != nil && op.Replace {
+		return m.replayPutWithTTL(op, record)
 	}
 	if record != nil {
 		d := m.notHolder(op.Resource)
@@ -261,6 +253,9 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	}
 	if m.mayBeForgotten(c.Request) {
 		return m.expired()
+	}
+	if op.Replace && m.header.Level >= fsm.Level3 {
+		return m.putWithTTL(c, op)
 	}
 	w := &fsm.Waiter{
 		Resource: op.Resource, RequestID: c.Request.ID, Fingerprint: c.Request.Fingerprint, Holder: op.Holder,
@@ -276,7 +271,7 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 		more += choice.Size()
 	}
 	resource := m.freeFor(op.Resource, choice, fsm.MaxNumber)
-	replaces := op.Replace && m.isReplaceable(op.Resource)
+	replaces := op.Replace && m.isReplaceable(op.Resource) && !m.isOvertaking(&fsm.Waiter{Resource: op.Resource, Order: fsm.MaxNumber})
 	if replaces {
 		resource = op.Resource
 	}
@@ -389,6 +384,9 @@ func (m *model) continuous(resource string, token uint64) (uint64, bool) {
 }
 
 func (m *model) renew(c *fsm.Command, op *fsm.Renew) fsm.Decision {
+	if l := m.lifetimes[op.Resource]; l != nil && l.LeaseID == op.LeaseID {
+		return m.renewLifetime(l, op.TTLMs)
+	}
 	f := m.fences[op.Resource]
 	if f == nil || f.Lock == nil || f.Lock.LeaseID != op.LeaseID {
 		return m.notHolder(op.Resource)
@@ -400,6 +398,9 @@ func (m *model) renew(c *fsm.Command, op *fsm.Renew) fsm.Decision {
 	if f.Lock.RenewID != c.Request.ID {
 		if m.numbersUsedUp() {
 			return m.refuseLimit(fsm.MaxNumber)
+		}
+		if refusal := m.confirm(f); refusal != nil {
+			return *refusal
 		}
 		d.Outcome = fsm.OutcomeApplied
 		m.header.Revision++
@@ -450,6 +451,9 @@ func (m *model) administer(c *fsm.Command, act func() fsm.Decision) fsm.Decision
 
 func (m *model) release(c *fsm.Command, op *fsm.Release) fsm.Decision {
 	return m.administer(c, func() fsm.Decision {
+		if l := m.lifetimes[op.Resource]; l != nil && l.LeaseID == op.LeaseID {
+			return m.releaseLifetime(l)
+		}
 		f := m.fences[op.Resource]
 		if f == nil || f.Lock == nil || f.Lock.LeaseID != op.LeaseID {
 			return m.notHolder(op.Resource)
@@ -478,6 +482,9 @@ func (m *model) withdraw(c *fsm.Command, op *fsm.Withdraw) fsm.Decision {
 func (m *model) revoke(c *fsm.Command, op *fsm.Revoke) fsm.Decision {
 	return m.administer(c, func() fsm.Decision {
 		f := m.fences[op.Resource]
+		if l := m.lifetimes[op.Resource]; l != nil && (f == nil || f.Issued < l.Token) {
+			return m.revokeLifetime(l, op)
+		}
 		if f == nil || f.Issued == 0 {
 			return m.refuse(fsm.LockNotFound)
 		}
@@ -493,7 +500,7 @@ func (m *model) revoke(c *fsm.Command, op *fsm.Revoke) fsm.Decision {
 		d := fsm.Decision{Issued: f.Issued}
 		if f.Lock != nil {
 			d.Token, d.Holder, d.Mode = f.Lock.Token, f.Lock.Holder, f.Lock.Mode
-			m.endTerms(f)
+			m.endTerms(f, false)
 			f.Lock = nil
 		}
 		m.keepFence(f, 24*time.Hour)

@@ -25,7 +25,7 @@ func (m *model) setPolicy(c *fsm.Command, op *fsm.SetPolicy) fsm.Decision {
 		}
 		p := m.policies[op.Prefix]
 		if p == nil {
-			p = &fsm.Policy{Prefix: op.Prefix, Forgotten: m.forgotten(op.Prefix)}
+			p = &fsm.Policy{Prefix: op.Prefix, Forgotten: m.treeForgotten(op.Prefix)}
 		}
 		old := *p
 		for field, to := range map[*int64]int64{&p.RetentionMs: op.RetentionMs, &p.MaxBytes: op.MaxBytes, &p.MaxKeys: op.MaxKeys} {
@@ -70,18 +70,26 @@ func (m *model) retention(key string) (ms int64) {
 	return ms
 }
 
-func (m *model) retains(key string) bool { return m.retention(key) > 0 || len(m.retained[key]) > 0 }
+// retains reports whether the next write of key retains the values that it drops.
+func (m *model) retains(key string) bool {
+	return !m.hasNoPast(key) && (m.retention(key) > 0 || len(m.retained[key]) > 0)
+}
 
 // trimEarlier drops the earlier values that e may not keep, or retains them.
-func (m *model) trimEarlier(e *fsm.Entry) {
-	retains, keep := m.retains(e.Key), min(len(e.Earlier), int(m.header.Settings.History))
+func (m *model) trimEarlier(e *fsm.Entry, retains bool) {
+	m.thin(e)
+	keep := min(len(e.Earlier), int(m.header.Settings.History))
 	if e.Now.Deleted && retains {
 		keep, e.DeletedMs = 0, retainedMs
 	} else if m.bare[e.Key] && !e.Now.Deleted {
 		keep = 0
 	}
 	for _, v := range slices.Backward(e.Earlier[keep:]) {
-		if retains {
+		var before *fsm.Value
+		if all := m.retained[e.Key]; len(all) > 0 {
+			before = all[len(all)-1].Value
+		}
+		if retains && !m.isNothingToTree(v, before) {
 			m.retained[e.Key] = append(slices.Clip(m.retained[e.Key]), &fsm.RetainedValue{Key: e.Key, Value: v, SinceMs: m.header.ClockMs})
 		}
 	}
@@ -151,16 +159,16 @@ func (m *model) usageOf(prefix string, counts func(key string) bool) (u fsm.Usag
 
 // trial calls look while the changes are made, and then takes them back.
 func (m *model) trial(c *fsm.Command, changes []change, passes []tokenOwner, look func()) {
-	entries, retained, journal := m.entries, m.retained, m.journal
+	entries, retained := m.entries, m.retained
 	m.entries, m.retained = map[string]*fsm.Entry{}, maps.Clone(retained)
 	for key, e := range entries {
 		m.entries[key] = new(*e)
 	}
 	for i, one := range changes {
-		m.setValue(c, one, passes[i])
+		m.storeValue(c, one, passes[i])
 	}
 	look()
-	m.entries, m.retained, m.journal = entries, retained, journal
+	m.entries, m.retained = entries, retained
 }
 
 // bareUnder lets the puts under prefix give up their earlier values, and reports whether that is news.
@@ -217,9 +225,14 @@ func (m *model) lockBytes(p *fsm.Policy, counts func(resource string) bool) (n i
 	}
 	for _, w := range m.waiters {
 		add(w.Resource, w.Size())
-		if key := m.leaseKeys[nameOf(w.Resource, w.RequestID)]; key != nil {
-			add(w.Resource, key.Size())
+	}
+	for _, key := range m.leaseKeys {
+		if key.Pending {
+			add(key.Resource, key.Size())
 		}
+	}
+	for _, l := range m.lifetimes {
+		add(l.Key, l.Size())
 	}
 	return n
 }
@@ -256,29 +269,55 @@ func (m *model) countedPolicies() (all []fsm.Policy) {
 
 func folderOf(key string) string { return key[:strings.LastIndex(key, "/")+1] }
 
-// noteForgotten notes in its folder and its policies that the deleted key of e is forgotten.
+// noteForgotten notes that the deleted key of e is forgotten. A tree only misses what was part of it.
 func (m *model) noteForgotten(e *fsm.Entry) {
+	if m.header.Level < fsm.Level3 || !e.Now.Leased {
+		m.noteTreeForgotten(e.Key, momentOf(e.Now))
+		return
+	}
+	noteInFolder(m.leasedGone, e.Key, momentOf(e.Now))
+	m.noteTreeForgotten(e.Key, m.treeChanged(e))
+}
+
+// noteTreeForgotten notes in its folder and its policies that the past of key is gone up to a moment.
+func (m *model) noteTreeForgotten(key string, upTo fsm.Moment) {
 	if len(m.forgettings) == 0 {
 		m.forgettings[""] = fsm.Forgetting{Deep: fsm.Moment{Revision: m.header.Compacted}}
 	}
-	deletion, f := fsm.Moment{Revision: e.Now.Revision, WallMs: e.Now.WallMs}, m.forgettings[folderOf(e.Key)]
-	f.Folder, f.Direct = folderOf(e.Key), f.Direct.Later(deletion)
-	m.forgettings[f.Folder] = f
-	for _, p := range m.policiesOf(e.Key) {
-		p.Forgotten = p.Forgotten.Later(deletion)
+	noteInFolder(m.forgettings, key, upTo)
+	for _, p := range m.policiesOf(key) {
+		p.Forgotten = p.Forgotten.Later(upTo)
 	}
+}
+
+func noteInFolder(all map[string]fsm.Forgetting, key string, upTo fsm.Moment) {
+	if f := all[folderOf(key)]; upTo.Revision != 0 {
+		f.Folder, f.Direct = folderOf(key), f.Direct.Later(upTo)
+		all[f.Folder] = f
+	}
+}
+
+// newestIn returns the newest moment that is noted for a folder with keys that start with prefix.
+func newestIn(all map[string]fsm.Forgetting, prefix string) fsm.Moment {
+	newest := all[""].Deep
+	for _, f := range sorted(all) {
+		if f.Folder == folderOf(prefix) || strings.HasPrefix(f.Folder, prefix) {
+			newest = newest.Later(f.Direct)
+		}
+	}
+	return newest
 }
 
 // forgotten returns up to when keys that start with prefix may be gone without a trace.
 func (m *model) forgotten(prefix string) fsm.Moment {
-	newest := m.forgettings[""].Deep
+	return m.treeForgotten(prefix).Later(newestIn(m.leasedGone, prefix))
+}
+
+// treeForgotten is forgotten for the keys that were part of the tree.
+func (m *model) treeForgotten(prefix string) fsm.Moment {
+	newest := newestIn(m.forgettings, prefix)
 	if len(m.forgettings) == 0 {
 		newest.Revision = m.header.Compacted
-	}
-	for _, f := range sorted(m.forgettings) {
-		if f.Folder == folderOf(prefix) || strings.HasPrefix(f.Folder, prefix) {
-			newest = newest.Later(f.Direct)
-		}
 	}
 	for _, p := range m.policiesOf(prefix) {
 		if p.Forgotten.Revision < newest.Revision {
@@ -292,11 +331,16 @@ func (m *model) forgotten(prefix string) fsm.Moment {
 func (m *model) unchangedRule(c *fsm.Command, op *fsm.Txn) *fsm.Decision {
 	for _, u := range op.Unchanged {
 		newest := m.forgotten(u.Prefix).Revision
+		if u.IgnoreLeased {
+			newest = m.treeForgotten(u.Prefix).Revision
+		}
 		if by := m.header.FloorSet; by != nil {
 			newest = max(newest, by.Revision)
 		}
 		for key, e := range m.entries {
-			if covers(u.Prefix, key) {
+			if covers(u.Prefix, key) && u.IgnoreLeased {
+				newest = max(newest, m.treeChanged(e).Revision)
+			} else if covers(u.Prefix, key) {
 				newest = max(newest, e.Now.Revision)
 			}
 		}

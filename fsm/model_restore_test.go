@@ -63,6 +63,11 @@ func (m *model) restore(c *fsm.Command, op *fsm.Restore) fsm.Decision {
 	laterMs := h.ClockMs - saved.ClockMs
 	m.sweeps = nil
 	m.restoreKeys(op.Image, number, laterMs)
+	if h.Level >= fsm.Level3 { // an older backup may have keys that were never part of a tree
+		maps.DeleteFunc(m.entries, func(key string, e *fsm.Entry) bool {
+			return m.hasNoPast(key) && len(m.retained[key]) == 0 && m.treeKnownFrom(e).Revision == 0
+		})
+	}
 	m.restoreFences(op.Image, laterMs)
 	if h.Level >= fsm.Level2 {
 		m.restorePolicies(op.Image, func(at fsm.Moment) fsm.Moment {
@@ -72,8 +77,13 @@ func (m *model) restore(c *fsm.Command, op *fsm.Restore) fsm.Decision {
 			return at
 		})
 	}
-	if m.journal = m.journals[saved.Index].restore(op.Image); renumbers {
+	if m.journal = m.journals[saved.Index]; renumbers {
 		m.journal = newJournal(above, m.entries)
+	}
+	for _, e := range sorted(m.entries) {
+		if e.Now.Leased && h.Level >= fsm.Level3 {
+			m.deleteLeased(e.Key, 0, "", false)
+		}
 	}
 	return fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.Restored, Revision: above, MaxToken: h.Floor}
 }
@@ -127,6 +137,7 @@ func (m *model) restoreFences(image *fsm.State, laterMs int64) {
 	clear(m.leaseKeys)
 	clear(m.choices)
 	clear(m.absences)
+	clear(m.lifetimes)
 }
 
 // restorePolicies keeps the model's quotas, and the longer retentions.
@@ -134,6 +145,10 @@ func (m *model) restorePolicies(image *fsm.State, moment func(fsm.Moment) fsm.Mo
 	m.forgettings = map[string]fsm.Forgetting{"": {Deep: moment(fsm.Moment{Revision: image.Header().Compacted})}}
 	for f := range image.Forgettings() {
 		m.forgettings[f.Folder] = fsm.Forgetting{Folder: f.Folder, Direct: moment(f.Direct), Deep: moment(f.Deep)}
+	}
+	clear(m.leasedGone)
+	for f := range image.LeasedForgettings() {
+		m.leasedGone[f.Folder] = fsm.Forgetting{Folder: f.Folder, Direct: moment(f.Direct)}
 	}
 	for saved := range image.Policies() {
 		if p := m.policies[saved.Prefix]; p != nil {
@@ -143,6 +158,6 @@ func (m *model) restorePolicies(image *fsm.State, moment func(fsm.Moment) fsm.Mo
 		}
 	}
 	for _, p := range m.policies {
-		p.Forgotten = moment(image.Forgotten(p.Prefix))
+		p.Forgotten = moment(image.TreeForgotten(p.Prefix))
 	}
 }

@@ -81,7 +81,7 @@ func (m *model) namesOf(task fsm.Task) [][]string {
 	case task == fsm.TaskCountKeys:
 		return [][]string{existing, deleted}
 	case task == fsm.TaskCountLocks:
-		return [][]string{slices.Collect(maps.Keys(m.fences)), queues}
+		return [][]string{slices.Collect(maps.Keys(m.fences)), queues, slices.Collect(maps.Keys(m.lifetimes))}
 	case task == fsm.TaskReschedule:
 		return [][]string{slices.Collect(maps.Keys(m.retained))}
 	case m.header.AccessControl:

@@ -28,10 +28,13 @@ type model struct {
 	leaseKeys map[string]*fsm.LeaseKey
 	choices   map[string]*fsm.SlotChoice
 	absences  map[string]*fsm.Absence
+	lifetimes map[string]*fsm.Lifetime
+	quiet     bool // the command at hand leaves no event, because it is about a key with a TTL
 
 	policies    map[string]*fsm.Policy          // without what they count
 	retained    map[string][]*fsm.RetainedValue // oldest first
 	forgettings map[string]fsm.Forgetting
+	leasedGone  map[string]fsm.Forgetting // the forgettings of leased keys
 	erasedIndex uint64
 	sweeps      []fsm.Sweep
 	cleaned     bool // an earlier renewal of the entry at hand has cleaned up
@@ -60,10 +63,12 @@ func newModel(s *fsm.State) *model {
 		leaseKeys: map[string]*fsm.LeaseKey{},
 		choices:   map[string]*fsm.SlotChoice{},
 		absences:  map[string]*fsm.Absence{},
+		lifetimes: map[string]*fsm.Lifetime{},
 
 		policies:    map[string]*fsm.Policy{},
 		retained:    map[string][]*fsm.RetainedValue{},
 		forgettings: map[string]fsm.Forgetting{},
+		leasedGone:  map[string]fsm.Forgetting{},
 		journals:    map[uint64]journal{},
 
 		principals:  map[string]*fsm.Principal{},
@@ -105,12 +110,16 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 	if !m.cleaned {
 		m.forget(m.mostForgotten(c.Op))
 	}
+	m.quiet = false
 	d := m.run(c)
 	d.Op, d.Resource, d.RequestID = c.Op.Kind(), cmp.Or(d.Resource, scopeOf(c.Op)), c.Request.ID
-	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence(d.Code) {
+	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence(d.Code) && !m.quiet {
 		m.ownEvent(d)
 	}
 	m.serveQueues()
+	if m.header.Level < fsm.Level3 {
+		m.journal.oldRules = m.header.Revision
+	}
 	m.journals[at.Index] = m.journal
 	return d
 }
@@ -242,7 +251,7 @@ func scopeOf(op fsm.Op) string {
 	return ""
 }
 
-// due is a lease, a wait or an absence, with the time at which it ends.
+// due is a lease, a lifetime, a wait or an absence, with the time at which it ends.
 type due struct {
 	atMs int64
 	name string // orders those of the same time
@@ -257,6 +266,9 @@ func (m *model) deadlines() (all []due) {
 	}
 	for _, w := range m.waiters {
 		all = append(all, due{w.DeadlineMs, nameOf(w.Resource, w.RequestID), func() { m.header.Revision++; m.endWait(w, fsm.WaitOver) }})
+	}
+	for key, l := range m.lifetimes {
+		all = append(all, due{l.DeadlineMs, nameOf(key, ""), func() { m.expireLifetime(l) }})
 	}
 	for name, a := range m.absences {
 		all = append(all, due{a.UntilMs, nameOf(name, "absent"), func() { m.giveUp(a) }})
@@ -347,7 +359,10 @@ func (m *model) forgettable() (found *fsm.Fence) {
 		}
 		guards := false
 		for key, e := range m.entries {
-			guards = guards || !e.Now.Deleted && covers(f.Resource, key)
+			guards = guards || !e.Now.Deleted && covers(f.Resource, key) && m.lifetimes[f.Resource] == nil
+		}
+		for key, l := range m.lifetimes {
+			guards = guards || covers(f.Resource, key) && (key != f.Resource || l.Token < f.Issued)
 		}
 		for other := range m.fences {
 			guards = guards || other != f.Resource && covers(f.Resource, other)
@@ -387,6 +402,9 @@ func (m *model) contentBytes() (n int64) {
 	}
 	for _, key := range m.leaseKeys {
 		n += key.Size()
+	}
+	for _, l := range m.lifetimes {
+		n += l.Size()
 	}
 	for _, choice := range m.choices {
 		n += choice.Size()
@@ -444,7 +462,7 @@ func (m *model) ownEvent(d fsm.Decision) {
 // numbersUsedUp reports whether revisions or tokens are nearly used up.
 func (m *model) numbersUsedUp() bool {
 	const left = 2 * (fsm.MaxLocks + fsm.MaxWaitersTotal)
-	return max(m.header.Revision, m.header.Token) > fsm.MaxNumber-left
+	return max(m.header.Revision+2*uint64(len(m.lifetimes)), m.header.Token) > fsm.MaxNumber-left
 }
 
 func (m *model) refuseLimit(bound int64) fsm.Decision {

@@ -14,6 +14,8 @@ type change struct {
 	want     fsm.Condition
 	token    uint64
 	sequence uint64
+	leased   bool // the store makes it, for a lease or a TTL
+	expired  bool // the time of that was over
 }
 
 // tokenOwner says to whom a valid token was issued, and for which resource. It is zero for a write
@@ -22,6 +24,7 @@ type tokenOwner struct {
 	token    uint64
 	resource string
 	holder   string
+	lifetime *fsm.Lifetime // if it is the token of a key with a TTL
 }
 
 // covering returns the fences that cover key, the one with the shortest resource first.
@@ -82,20 +85,41 @@ func (m *model) tokenRule(key string, token uint64) (tokenOwner, fsm.Code) {
 	case token < e:
 		return tokenOwner{}, fsm.StaleOwner
 	}
-	for _, f := range m.covering(key) {
+	switch issue, p := m.issue(token); {
+	case p.token == 0 || !covers(p.resource, key):
+		return tokenOwner{}, fsm.TokenNotIssued
+	case m.invalid(issue):
+		return tokenOwner{}, fsm.TokenRetired
+	case m.tokenOwnerRule(issue, p.resource) != "":
+		return tokenOwner{}, m.tokenOwnerRule(issue, p.resource)
+	default:
+		return p, ""
+	}
+}
+
+// issue returns what the store remembers of a token. That is zero if it is nothing.
+func (m *model) issue(token uint64) (fsm.IssuedToken, tokenOwner) {
+	for _, f := range m.fences {
 		for _, issue := range f.Tokens {
-			switch {
-			case issue.Token != token:
-			case issue.Released, issue.EndMs > 0 && issue.EndMs <= m.header.ClockMs:
-				return tokenOwner{}, fsm.TokenRetired
-			case m.tokenOwnerRule(issue, f.Resource) != "":
-				return tokenOwner{}, m.tokenOwnerRule(issue, f.Resource)
-			default:
-				return tokenOwner{token, f.Resource, issue.Holder}, ""
+			if issue.Token == token {
+				return issue, tokenOwner{token, f.Resource, issue.Holder, nil}
 			}
 		}
 	}
-	return tokenOwner{}, fsm.TokenNotIssued
+	for _, l := range m.lifetimes {
+		if l.Token == token {
+			return l.IssuedToken, tokenOwner{token, l.Key, l.Holder, l}
+		}
+	}
+	return fsm.IssuedToken{}, tokenOwner{}
+}
+
+// sequence returns where the newest numbered write with the token of p is noted.
+func (m *model) sequence(p tokenOwner) **fsm.Sequence {
+	if p.lifetime != nil {
+		return &p.lifetime.Sequence
+	}
+	return &m.fences[p.resource].Sequence
 }
 
 // refuseToken refuses a write because of its token, and says what became of an earlier copy.
@@ -104,12 +128,10 @@ func (m *model) refuseToken(c *fsm.Command, key string, token uint64, code fsm.C
 	d.Token = token
 	d.MaxToken, _ = m.enforced(key)
 	d.EnforcedBy = m.evidence(key)
-	if code == fsm.TokenNotIssued {
-		for _, f := range m.fences {
-			if slices.ContainsFunc(f.Tokens, func(i fsm.IssuedToken) bool { return i.Token == token }) {
-				d.IssuedFor = f.Resource
-			}
-		}
+	if _, p := m.issue(token); code == fsm.TokenNotIssued && p.token != 0 {
+		d.IssuedFor = p.resource
+	} else if code == fsm.TokenNotIssued {
+		m.explainByValues(key, &d)
 	}
 	number := uint64(0)
 	switch op := c.Op.(type) {
@@ -147,12 +169,16 @@ func (m *model) earlierNumberedWrite(c *fsm.Command, key string, token, number u
 	if number == 0 {
 		return
 	}
-	known, unknown := false, false
-	for _, f := range m.fences {
-		known = known || slices.ContainsFunc(f.Tokens, func(i fsm.IssuedToken) bool { return i.Token == token })
-	}
+	_, p := m.issue(token)
+	known, unknown := p.token != 0, false
+	var all []*fsm.Sequence
 	for _, f := range m.covering(key) {
-		s := f.Sequence
+		all = append(all, f.Sequence)
+	}
+	if l := m.lifetimes[key]; l != nil {
+		all = append(all, l.Sequence)
+	}
+	for _, s := range all {
 		known = known || s != nil && s.Token == token
 		if s == nil || s.Token < token || s.Token == token && s.Number < number {
 			continue
@@ -199,7 +225,7 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 		return m.withTokens(w, m.refuseLimit(m.header.Settings.MaxValue))
 	}
 	numbering := int64(0)
-	if w.sequence > 0 && m.fences[p.resource].Sequence == nil {
+	if w.sequence > 0 && *m.sequence(p) == nil {
 		numbering = 112 + int64(len(w.key))
 	}
 	if refusal := m.growthRule(c, numbering, []change{w}, []tokenOwner{p}); refusal != nil {
@@ -211,7 +237,7 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 	m.raise(p, c.Request.ID)
 	m.recordVerdict(c.Op, c.Request, fsm.Record{Verdict: fsm.VerdictApplied, Created: created, Version: v.Version, Token: w.token})
 	if w.sequence > 0 {
-		m.fences[p.resource].Sequence = &fsm.Sequence{
+		*m.sequence(p) = &fsm.Sequence{
 			Token: p.token, Number: w.sequence, Fingerprint: c.Request.Fingerprint,
 			Key: w.key, Revision: v.Revision, Version: v.Version, Created: created,
 		}
@@ -333,7 +359,7 @@ func (m *model) report(c *fsm.Command, op *fsm.Report) fsm.Decision {
 
 func (m *model) withTokens(w change, d fsm.Decision) fsm.Decision {
 	if d.Token = w.token; w.token > 0 {
-		d.MaxToken, _ = m.enforced(w.key)
+		d.MaxToken = w.token
 	}
 	return d
 }
@@ -368,8 +394,7 @@ func (m *model) sequenceRule(c *fsm.Command, w change, p tokenOwner) (fsm.Decisi
 		return fsm.Decision{}, false
 	}
 	expected := uint64(1)
-	if f := m.fences[p.resource]; f != nil && f.Sequence != nil && f.Sequence.Token == w.token {
-		s := f.Sequence
+	if s := *m.sequence(p); s != nil && s.Token == w.token {
 		expected = s.Number + 1
 		if w.sequence == s.Number && m.isResend(c, s.Fingerprint) {
 			d := fsm.Decision{Outcome: fsm.OutcomeReplayed, Code: codes[c.Op.Kind()], Revision: s.Revision, Version: s.Version, Created: s.Created}
@@ -424,8 +449,22 @@ func (m *model) refuseCondition(c *fsm.Command, code fsm.Code, current uint64, k
 	return d
 }
 
-// setValue writes the value at the newest revision.
+// setValue writes the value at the newest revision. That ends a TTL, unless it has the token.
 func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bool) {
+	if e := m.entries[w.key]; e != nil && !e.Now.NoPast && m.hasNoPast(w.key) {
+		m.noteTreeForgotten(w.key, m.treeKnownFrom(e)) // the new value will hide that something is missing
+		delete(m.retained, w.key)
+	}
+	v, created := m.storeValue(c, w, p)
+	if l := m.lifetimes[w.key]; l != nil && l.Token != p.token {
+		delete(m.lifetimes, w.key)
+	}
+	m.journal = m.journal.add(w.key, v)
+	return v, created
+}
+
+// storeValue is the part of setValue that changes the entry and the retained values.
+func (m *model) storeValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bool) {
 	revision := m.header.Revision
 	v := &fsm.Value{
 		Version: 1, Revision: revision, Token: p.token, RequestID: c.Request.ID, WallMs: m.wallMs,
@@ -436,18 +475,21 @@ func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bo
 	}
 	if txn, ok := c.Op.(*fsm.Txn); ok && txn.Rollback {
 		v.Origin = fsm.OriginRollback
+	} else if m.header.Level >= fsm.Level3 && w.expired {
+		v.Origin = fsm.OriginExpiry
 	} else if m.header.Level >= fsm.Level3 {
 		v.Origin = fsm.OriginWrite
 	}
-	for _, key := range m.leaseKeys {
-		v.Leased = v.Leased || !key.Pending && key.Key == w.key
-	}
-	m.journal = m.journal.add(w.key, v)
+	e, retains := m.entries[w.key], m.retains(w.key)
+	v.Leased = w.leased || p.lifetime != nil || m.endsWithLease(w.key) || m.header.Level >= fsm.Level3 && v.Deleted && e.Now.Leased
+	v.NoPast = m.hasNoPast(w.key) && (v.Leased || e != nil)
 	deletedMs := int64(0)
 	if v.Deleted {
 		deletedMs = m.header.ClockMs
 	}
-	e := m.entries[w.key]
+	if v.Deleted && v.NoPast && m.lifetimes[w.key] != nil && !strings.HasPrefix(w.key, "rollouts/") { // it is forgotten after ten minutes
+		deletedMs += 600_000 - dayMs
+	}
 	if e == nil {
 		m.entries[w.key] = &fsm.Entry{Key: w.key, CreateRevision: v.Revision, Now: v, DeletedMs: deletedMs}
 		return v, w.put != nil
@@ -457,7 +499,7 @@ func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bo
 	v.Version = e.Now.Version + 1
 	e.Earlier = append([]*fsm.Value{e.Now}, e.Earlier...)
 	e.Now = v
-	m.trimEarlier(e)
+	m.trimEarlier(e, retains)
 	if created {
 		e.CreateRevision = v.Revision
 	}
@@ -467,7 +509,7 @@ func (m *model) setValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, bo
 // raise enforces a token on the resource that it was issued for. It reports whether that changed
 // anything.
 func (m *model) raise(p tokenOwner, id string) bool {
-	return p.token > 0 && m.enforce(m.fences[p.resource], p.token, p.holder, id, fsm.CauseWrite)
+	return p.token > 0 && p.lifetime == nil && m.enforce(m.fences[p.resource], p.token, p.holder, id, fsm.CauseWrite)
 }
 
 // enforce raises the maxToken of f, and reports whether it was lower before.
@@ -587,10 +629,8 @@ func (m *model) uselessToken(c *fsm.Command, op *fsm.Txn) (inTrees []tokenOwner,
 		}
 		for _, u := range op.Unchanged {
 			resource := u.Prefix
-			for _, f := range m.fences {
-				if covers(u.Prefix, f.Resource) && slices.ContainsFunc(f.Tokens, func(i fsm.IssuedToken) bool { return i.Token == token }) {
-					resource = f.Resource
-				}
+			if _, p := m.issue(token); covers(u.Prefix, p.resource) {
+				resource = p.resource
 			}
 			if p, code := m.tokenRule(resource, token); !passed && code == "" {
 				inTrees, passed = append(inTrees, p), true
@@ -623,15 +663,15 @@ func conditionOf(op fsm.Op) (key string, want fsm.Condition, deletes bool) {
 // firstValidToken returns the owner of the first token that may write key, or else the highest
 // token and why it is refused.
 func (m *model) firstValidToken(key string, tokens []uint64) (tokenOwner, uint64, fsm.Code) {
-	if !m.fenced(key) {
-		return tokenOwner{}, 0, ""
-	}
 	var highest uint64
 	for _, token := range tokens {
 		if p, code := m.tokenRule(key, token); code == "" {
 			return p, token, ""
 		}
 		highest = max(highest, token)
+	}
+	if !m.fenced(key) {
+		return tokenOwner{}, 0, ""
 	}
 	_, code := m.tokenRule(key, highest)
 	return tokenOwner{}, highest, code

@@ -2,7 +2,7 @@ package fsm
 
 import "iter"
 
-// Values yields the values of a key that are kept, the newest first. None is missing in between.
+// Values yields the values of a key that are kept, the newest first. Only after a leased one may some be missing.
 func (t *keyTable) Values(e *Entry) iter.Seq[*Value] {
 	return func(yield func(*Value) bool) {
 		last := e.Now
@@ -37,6 +37,18 @@ func (t *keyTable) Oldest(e *Entry) *Value {
 // ValueAt returns the value or tombstone that a key had at revision, and whether that is known. The
 // value is nil if the key was first written later.
 func (t *keyTable) ValueAt(e *Entry, revision uint64) (*Value, bool) {
+	v := t.keptAt(e, revision)
+	if v == nil {
+		return nil, t.Oldest(e).Version == 1
+	}
+	if v.Leased && v != e.Now && v.Revision != revision && t.isGapAfter(e, v) {
+		return nil, false
+	}
+	return v, true
+}
+
+// keptAt returns the newest value of a key up to revision that is kept, or nil.
+func (t *keyTable) keptAt(e *Entry, revision uint64) *Value {
 	v, kept := e.At(revision)
 	if !kept {
 		t.descendRetained(e.Key, revision, func(retained *Value) bool {
@@ -44,5 +56,15 @@ func (t *keyTable) ValueAt(e *Entry, revision uint64) (*Value, bool) {
 			return false
 		})
 	}
-	return v, v != nil || t.Oldest(e).Version == 1
+	return v
+}
+
+// isGapAfter reports whether the value that followed v is missing.
+func (t *keyTable) isGapAfter(e *Entry, v *Value) bool {
+	for later := range t.Values(e) {
+		if later.Version <= v.Version+1 {
+			return later.Version <= v.Version
+		}
+	}
+	return true
 }

@@ -15,9 +15,9 @@ type Policy struct {
 	MaxBytes    int64 // see quota.go
 	MaxKeys     int64
 
-	Forgotten Moment // see State.Forgotten
+	Forgotten Moment // see State.TreeForgotten
 	Usage     Usage  // follows from the keys, so a snapshot doesn't have it
-	LockBytes int64  // of fences, marks and waiters, and 0 without a quota; not in a snapshot either
+	LockBytes int64  // of fences, marks, waiters and lifetimes, and 0 without a quota; not in a snapshot either
 }
 
 func (p *Policy) isEmpty() bool { return p.RetentionMs == 0 && !p.hasQuota() }
@@ -110,7 +110,7 @@ func (op *SetPolicy) apply(b *Batch) Decision {
 	}
 	p, exists := b.s.policies.Get(op.Prefix)
 	if !exists {
-		p = Policy{Prefix: op.Prefix, Forgotten: b.s.Forgotten(op.Prefix)}
+		p = Policy{Prefix: op.Prefix, Forgotten: b.s.TreeForgotten(op.Prefix)}
 	}
 	var names []string
 	set := func(name string, field *int64, to int64) {

@@ -20,6 +20,7 @@ type witness struct {
 	newest  map[string]takeover // by key
 	applied []effect            // the oldest first
 	marked  []string            // resources that require a token
+	ttls    map[string]ttl      // the newest of each key
 }
 
 // takeover is a token that took effect on a key, or shut others out.
@@ -27,12 +28,13 @@ type takeover struct {
 	token   uint64
 	holder  string // empty unless its holder has enforced it
 	byAdmin bool   // a revoke or restore has enforced it
+	byTTL   bool   // a put with a TTL has, whose evidence may end before that of an earlier takeover
 }
 
 // isShownBy reports whether the evidence in a refusal names this takeover.
 func (t takeover) isShownBy(e *fsm.Enforcement) bool {
 	if e == nil || e.Token != t.token {
-		return false
+		return e != nil && t.byTTL
 	}
 	if e.Cause == fsm.CauseRevoke || e.Cause == fsm.CauseRestore {
 		return t.byAdmin
@@ -47,15 +49,18 @@ type effect struct {
 }
 
 type issued struct {
-	resource string
-	holder   string
-	key      string // that ends with its lease
-	over     bool   // released or revoked, or its key has ended
-	endedMs  int64  // when its lease lapsed or was revoked, 0 while it lives
+	resource    string
+	holder      string
+	key         string // that ends with its lease
+	over        bool   // released or revoked, or its key has ended
+	endedMs     int64  // when its lease lapsed or was revoked, 0 while it lives
+	mode        fsm.Mode
+	pending     bool   // its key waits for a sign of life
+	from, until uint64 // revisions of the grant and of the end of the lock; until is 0 while it is held
 }
 
 func newWitness(keys []string) *witness {
-	return &witness{keys: keys, tokens: map[uint64]*issued{}, newest: map[string]takeover{}}
+	return &witness{keys: keys, tokens: map[uint64]*issued{}, newest: map[string]takeover{}, ttls: map[string]ttl{}}
 }
 
 // check checks the promises that are about one command, and remembers its effect.
@@ -75,14 +80,23 @@ func (w *witness) check(h *history, e entry, before, after *fsm.State, d fsm.Dec
 		w.grantsExclude(h, event.Decision)
 		w.noteEvent(event.Decision, after)
 	}
-	byLeases := w.keysFollowLeases(h, e, before, after, d)
+	var changes []fsm.Change
+	if after.Level() >= fsm.Level2 {
+		twin := before.Begin()
+		twin.Apply(e.at, e.c)
+		changes = twin.Changes()
+	}
+	byLeases := w.keysFollowLeases(h, e, changes, before, after, d)
 	if d.Code == fsm.Restored { // keys and numbers are those of another past
+		w.restoreEndsTTLs(h, after)
 		return
 	}
+	w.locksProtect(h, e.c.Op, changes)
+	byLeases = append(byLeases, w.keysFollowTTLs(h, e.c.Op, changes, before, after, d)...)
 	numbersRise(h, before, after)
 	w.nobodyBetween(h, e.c.Op, d)
 	w.writesPass(h, before, after, d, byLeases)
-	if len(byLeases) == 0 {
+	if lostGrant := d.Code == fsm.NotHolder && d.Token != 0; len(byLeases) == 0 && !lostGrant {
 		refusalsChangeNothing(h, before, after, d)
 	}
 	leasesLast(h, before, after)
@@ -99,7 +113,7 @@ func (w *witness) noteCommand(e entry, before, after *fsm.State, d fsm.Decision)
 			}
 		}
 	}
-	if d.Outcome == fsm.OutcomeApplied && d.Code == fsm.Touched {
+	if d.Outcome == fsm.OutcomeApplied && d.Code == fsm.Touched && w.tokens[d.Token] != nil {
 		w.refuseBelow(w.tokens[d.Token].resource, d.Token, w.tokens[d.Token])
 	}
 	if d.Outcome == fsm.OutcomeReplayed && d.MaxToken > 0 { // a new holder finished an old one's request
@@ -113,9 +127,19 @@ func (w *witness) noteCommand(e entry, before, after *fsm.State, d fsm.Decision)
 }
 
 func (w *witness) noteEvent(d *fsm.Decision, after *fsm.State) {
+	if d.Code == fsm.Revoked && d.MaxToken == 0 { // of a key with a TTL
+		return
+	}
+	defer func() {
+		for _, t := range w.tokens {
+			if t.until == 0 && !t.hasLock() {
+				t.until = d.Revision
+			}
+		}
+	}()
 	switch d.Code {
 	case fsm.Granted:
-		w.tokens[d.Token] = &issued{resource: d.Resource, holder: d.Holder}
+		w.tokens[d.Token] = &issued{resource: d.Resource, holder: d.Holder, mode: d.Mode, from: d.Revision}
 		w.last = d.Token
 		if d.Mode == fsm.ModeIssue {
 			w.refuseBelow(d.Resource, d.Token, w.tokens[d.Token])
@@ -255,6 +279,11 @@ func (w *witness) nobodyBetween(h *history, op fsm.Op, d fsm.Decision) {
 	if !ok || a.IfToken == 0 || d.Code != fsm.Granted || d.Outcome != fsm.OutcomeApplied {
 		return
 	}
+	for key, t := range w.ttls {
+		if a.IfToken < t.token && covers(a.Resource, key) {
+			h.fatalf("%s is granted as if nobody had it since token %d, but %s had a TTL with token %d", a.Resource, a.IfToken, key, t.token)
+		}
+	}
 	for token, t := range w.tokens {
 		if a.IfToken < token && token < d.Token && (covers(t.resource, a.Resource) || covers(a.Resource, t.resource)) {
 			h.fatalf("%s is granted as if nobody had it since token %d, but %s had token %d of %s", a.Resource, a.IfToken, t.holder, token, t.resource)
@@ -270,7 +299,7 @@ func (w *witness) openToAll(h *history, key string, before, after *fsm.State) {
 			h.fatalf("%s was written without a token while token %d of %s lives", key, number, t.holder)
 		}
 	}
-	if x := before.Entry(key); x != nil && !x.Now.Deleted && x.Now.Token > 0 {
+	if x := before.Entry(key); x != nil && !x.Now.Deleted && x.Now.Token > 0 && !x.Now.Leased {
 		h.fatalf("%s was written under token %d, and then without any", key, x.Now.Token)
 	}
 	for _, resource := range w.marked {
@@ -283,6 +312,7 @@ func (w *witness) openToAll(h *history, key string, before, after *fsm.State) {
 // tokensCount tries every token on every key. Its holder can write until somebody replaces it. A
 // holder that was replaced is told by whom, for a day.
 func (w *witness) tokensCount(h *history, at fsm.Position, after *fsm.State) {
+	w.ttlsShutOut(h, at, after)
 	for token, t := range w.tokens {
 		for _, key := range w.keys {
 			if !covers(t.resource, key) {
@@ -478,7 +508,7 @@ func TestNothingStays(t *testing.T) {
 		for resource := range s.Required("", "") {
 			marks += fsm.RequiredSize(resource)
 		}
-		if left.Keys+left.Tombstones+left.Fences+left.Locks+left.Waiters+left.Requests != 0 || left.Bytes != marks || left.RequestBytes != 0 {
+		if left.Keys+left.Tombstones+left.Fences+left.Locks+left.Waiters+left.Requests+left.Lifetimes != 0 || left.Bytes != marks || left.RequestBytes != 0 {
 			t.Fatalf("left after everything was over: %+v", left)
 		}
 		if next, some := s.NextCleanup(); some {

@@ -20,9 +20,8 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 		return *b.refuseLimit("waitersTotal", MaxWaitersTotal)
 	}
 	w.Node, w.DeadlineMs = op.Node, b.s.clockMs+op.WaitMs
-	limits := AccessOf(b.s).LimitsOf(w.Principal)
-	if refusal := b.checkUsage(b.s.waitsOf, w, "principalWaiters", limits.Waiters, DefaultPrincipalWaits); refusal != nil {
-		return *refusal
+	if limits := AccessOf(b.s).LimitsOf(w.Principal); b.s.waitsOf.get(w.Principal) >= limits.Waiters {
+		return *b.refuseLimit("principalWaiters", limits.Waiters)
 	}
 	if refusal := b.checkAcquireQuota(op.Resource, op.Slots); refusal != nil {
 		return *refusal
@@ -39,9 +38,6 @@ func (op *Acquire) joinQueue(b *Batch) Decision {
 	b.s.enqueue(w)
 	b.s.setLeaseKey(key)
 	b.s.slotChoices.set(choice)
-	if b.s.surplusConsumer(op.Resource) != nil { // nothing else may be in its way
-		b.s.queueSweep(TaskServe, "")
-	}
 	return w.decision(ahead, b.s.clockMs)
 }
 

@@ -84,7 +84,7 @@ func (d *draft) fitQuotas(entries []*Entry) *Decision {
 		}
 		freed := false
 		for _, e := range entries {
-			if len(e.Earlier) > 0 && !e.Now.Deleted && Covers(refusal.Key, e.Key) && !d.s.retains(e.Key) {
+			if len(e.Earlier) > 0 && !e.Now.Deleted && Covers(refusal.Key, e.Key) && !d.s.retains(e) {
 				e.Earlier, freed = nil, true
 			}
 		}
@@ -135,6 +135,6 @@ func (d *draft) checkLeasedQuota(put *Put, w *Waiter, reason string) *Decision {
 	if d.s.policies.Len() == 0 {
 		return nil
 	}
-	v := Value{Attributes: &Attributes{ContentType: put.ContentType, Holder: w.Holder, Author: w.Principal, Reason: reason}, Data: put.Value}
-	return d.fitQuotas([]*Entry{d.s.Entry(put.Key).successor(put.Key, v, d.s.settings.History)})
+	a := Attributes{ContentType: put.ContentType, Holder: w.Holder, Author: w.Principal, Reason: reason}
+	return d.fitQuotas([]*Entry{d.leasedEntry(put.Key, Value{Data: put.Value, Revision: d.s.revision + 1}, a)})
 }

@@ -21,6 +21,7 @@ type draw func(a *author, s *fsm.State, id string, c *choices) []fsm.Op
 var rareDraws = []draw{
 	drawPolicy, drawPolicy, drawPolicy, drawWrites, drawWrites, drawWrites, drawErase, drawRollback, drawRollback,
 	drawRestore, drawUpload, drawAbsence, drawAbsence, drawLogin, drawDuty,
+	drawTTL, drawTTL, drawTTL, drawLifetime, drawLifetime, drawLifetime, drawStandby, drawSlots,
 }
 
 // nextOfAll returns the commands of a step. Unlike next, it draws from every operation. past has the states
@@ -28,7 +29,7 @@ var rareDraws = []draw{
 func (a *author) nextOfAll(t failer, past []*fsm.State, step choices) (all []entry) {
 	s, more := past[len(past)-1], sha512.Sum512(step)
 	c := choices(more[:])
-	if c.of(4) != 3 {
+	if c.of(3) != 2 {
 		if e, ok := a.next(s, step); ok {
 			all = append(all, e)
 		}
@@ -129,6 +130,7 @@ func drawRollback(a *author, s *fsm.State, _ string, c *choices) []fsm.Op {
 	ago := func(most int) uint64 { return s.Revision() - min(s.Revision(), uint64(c.of(most))) }
 	prefix := pick(c, "app/", "app/db/")
 	txn := &fsm.Txn{Resource: prefix, Unchanged: []fsm.Unchanged{{Prefix: prefix, Since: ago(3)}}, Rollback: s.Level() >= fsm.Level3}
+	txn.Unchanged[0].IgnoreLeased = txn.Rollback && c.of(4) != 0
 	if changes, err := pasts.Rollback(s, prefix, ago(12)); err == nil {
 		txn.Ops, _ = pasts.Ops(changes)
 	}

@@ -137,9 +137,6 @@ func (a *author) next(s *fsm.State, c choices) (entry, bool) {
 	if s.Level() >= fsm.Level2 {
 		a.extend(s, op, whole)
 	}
-	if s.Level() >= fsm.Level3 {
-		a.moveToRollouts(s, op, whole)
-	}
 	a.at.Index++
 	a.at.Term += uint64(c.of(24) / 23)
 	r := fsm.Request{ID: pick(&c, requests...)}
@@ -299,6 +296,9 @@ func (a *author) renewals(s *fsm.State, step *choices) fsm.Op {
 	for f := range s.Locks("", "") {
 		names = append(names, f.Resource, f.Resource)
 	}
+	for l := range s.Lifetimes() {
+		names = append(names, l.Key)
+	}
 	all := &fsm.Renewals{}
 	for range 1 + c.of(4) {
 		name, r := pick(&c, names...), fsm.Request{ID: pick(&c, requests[1:]...)}
@@ -415,6 +415,9 @@ func (a *author) token(s *fsm.State, key string, c *choices) uint64 {
 			good = append(good, issue.Token)
 		}
 	}
+	if l := s.Lifetime(key); l != nil {
+		good = append(good, l.Token)
+	}
 	enforced, _ := s.Enforced(key)
 	switch n := c.of(16); {
 	case n < 9 && len(good) > 0:
@@ -433,6 +436,9 @@ func (a *author) token(s *fsm.State, key string, c *choices) uint64 {
 
 // lease returns the lease that is held, in most cases, or another one.
 func (a *author) lease(s *fsm.State, resource string, c *choices) string {
+	if l := s.Lifetime(resource); l != nil && l.LeaseID != "" && c.of(3) != 2 {
+		return l.LeaseID
+	}
 	if f := s.Fence(resource); f != nil && f.Lock != nil && c.of(5) != 4 {
 		return f.Lock.LeaseID
 	}
@@ -447,6 +453,11 @@ func (a *author) learn(before, after *fsm.State) {
 	if after.Token() == before.Token() {
 		return
 	}
+	for l := range after.Lifetimes() {
+		if l.Token > before.Token() {
+			a.tokens, a.leases = append(a.tokens, l.Token), append(a.leases, l.LeaseID)
+		}
+	}
 	for f := range after.Locks("", "") {
 		if f.Lock.Token > before.Token() {
 			a.tokens, a.leases = append(a.tokens, f.Lock.Token), append(a.leases, f.Lock.LeaseID)
@@ -459,7 +470,7 @@ func (a *author) learn(before, after *fsm.State) {
 var everybody = []fsm.Principal{
 	{Name: "root", Grants: []fsm.Grant{{Rights: 1<<9 - 1}}},
 	{Name: "ann", Subjects: []string{"spiffe://ann"}, Grants: []fsm.Grant{{Rights: fsm.RightRead | fsm.RightWrite | fsm.RightLock}, {Prefix: "app/", Rights: fsm.RightAdmin}}},
-	{Name: "bob", Limits: fsm.PrincipalLimits{Locks: 1, Waiters: 1}, Grants: []fsm.Grant{{Prefix: "app/", Rights: fsm.RightWrite | fsm.RightLock}, {Prefix: "app/db/", Rights: fsm.RightAdmin}, {Prefix: "rollouts/", Rights: fsm.RightWrite | fsm.RightLock}}},
+	{Name: "bob", Limits: fsm.PrincipalLimits{Locks: 1, Waiters: 1}, Grants: []fsm.Grant{{Prefix: "app/", Rights: fsm.RightWrite | fsm.RightLock}, {Prefix: "app/db/", Rights: fsm.RightAdmin}}},
 	{Name: "cy", Since: 5, Grants: []fsm.Grant{{Prefix: "app/db/x", Rights: fsm.RightRead | fsm.RightWrite}, {Prefix: "app/y", Rights: fsm.RightLock}}},
 }
 

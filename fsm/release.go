@@ -36,6 +36,9 @@ func (op *Release) apply(b *Batch) Decision {
 	if known := b.answerFromRecord(); known != nil {
 		return *known
 	}
+	if l := b.s.lifetimeOf(op.Resource, op.LeaseID); l != nil {
+		return b.releaseLifetime(l)
+	}
 	f := b.s.Fence(op.Resource)
 	if f == nil || f.Lock == nil || f.Lock.LeaseID != op.LeaseID {
 		return *b.refuseNotHolder(f)

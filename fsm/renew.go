@@ -42,6 +42,9 @@ func (op *Renew) fingerprint(e *codec.Encoder) { op.encode(e) }
 func (op *Renew) apply(b *Batch) Decision {
 	slot, locked := b.s.locked.Get(op.Resource)
 	if !locked || b.s.leases.get(slot).fence.Lock.LeaseID != op.LeaseID {
+		if l := b.s.lifetimeOf(op.Resource, op.LeaseID); l != nil {
+			return b.renewLifetime(l, op.TTLMs)
+		}
 		return *b.refuseNotHolder(b.s.Fence(op.Resource))
 	}
 	l := b.s.leases.get(slot)
@@ -53,6 +56,11 @@ func (op *Renew) apply(b *Batch) Decision {
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
+	}
+	if l.renewID == "" && !b.s.leaseKeys.isEmpty() {
+		if refusal := b.confirmGrant(l.view(nil)); refusal != nil {
+			return *refusal
+		}
 	}
 	l = b.s.leases.edit(slot) // Apply calls reindex, once for the whole entry
 	if op.TTLMs != 0 {

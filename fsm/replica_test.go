@@ -153,6 +153,8 @@ var everyOp = []fsm.Op{
 	&fsm.Erase{Key: "a"}, &fsm.SetPolicy{Prefix: "a/", RetentionMs: 1000, MaxBytes: fsm.KeepSetting, MaxKeys: 3},
 	&fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a"}}, Unchanged: []fsm.Unchanged{{Prefix: "b/", Since: 7}}},
 	&fsm.Txn{Resource: "a/", Ops: []fsm.Op{&fsm.Put{Key: "a/b"}}, Unchanged: []fsm.Unchanged{{Prefix: "a/", Since: 7}}, Rollback: true},
+	&fsm.Put{Key: "a/b", Value: []byte("1"), ValueKind: "string/1"},
+	&fsm.Txn{Resource: "a/", Ops: []fsm.Op{&fsm.Put{Key: "a/b", ValueKind: "string"}, &fsm.Put{Key: "a/c"}}, Unchanged: []fsm.Unchanged{{Prefix: "a/", IgnoreLeased: true}}},
 	&fsm.SetPresence{Waits: []fsm.Wait{{Resource: "a", RequestID: "r"}, {Resource: "b/", RequestID: "s"}}, Present: true},
 	&fsm.Put{Key: "a", Value: []byte("v"), Token: 1, Sequence: 1}, &fsm.Delete{Key: "a"},
 	&fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}, &fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a", Schema: 7}, &fsm.Put{Key: "b"}}},

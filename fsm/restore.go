@@ -164,8 +164,8 @@ func (op *Restore) replay(b *Batch, by *Enforcement) Decision {
 
 // Restored returns the state after image was restored over s, and what that changes:
 //
-//   - Keys, their history and the request records come from the image. Keys that end with a lease
-//     are left out.
+//   - Keys, their history and the request records come from the image. Leased keys are left out, see
+//     LeavesOut.
 //   - Policies come from both. If both have one for a prefix, the running store's quota and the longer
 //     retention count.
 //   - The cluster's ID, its level, its members and its settings stay.
@@ -201,9 +201,14 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 	// image keeps its age. So a caller can send a request again for as long as when the image
 	// was taken.
 	laterMs := h.ClockMs - image.clockMs
+	var leased []string // keys that come only for their past
 	for e := range image.Entries("", "") {
-		if image.LeaseOfKey(e.Key) == nil {
-			b.AddEntry(e.renumbered(numbers.image, laterMs))
+		if image.LeavesOut(e, s.level) {
+			continue
+		}
+		b.AddEntry(e.renumbered(numbers.image, laterMs))
+		if e.Now.Leased && s.level >= Level3 {
+			leased = append(leased, e.Key)
 		}
 	}
 	for r := range image.Records() {
@@ -233,6 +238,10 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 	next, err := b.State()
 	if err != nil {
 		panic("fsm: a state has two records of one request")
+	}
+	d := draft{s: next, wallMs: by.WallMs}
+	for _, key := range leased {
+		d.deleteLeased(key, 0, "", false)
 	}
 	return next, changes
 }
@@ -271,7 +280,7 @@ func (t *accessTable) addIssuersOf(image, running *State) {
 func (b *Builder) addHistoryOf(s, image *State, numbers renumbering, laterMs int64) {
 	b.SetErasedIndex(s.erasedIndex)
 	for r := range image.Retained("") {
-		if image.LeaseOfKey(r.Key) == nil {
+		if s.level >= Level3 || image.LeaseOfKey(r.Key) == nil {
 			b.AddRetained(&RetainedValue{r.Key, numbers.newValue(r.Value), r.SinceMs + laterMs})
 		}
 	}
@@ -281,10 +290,13 @@ func (b *Builder) addHistoryOf(s, image *State, numbers renumbering, laterMs int
 	for f := range image.Forgettings() {
 		b.AddForgetting(Forgetting{f.Folder, numbers.newMoment(f.Direct), numbers.newMoment(f.Deep)})
 	}
+	for f := range image.LeasedForgettings() {
+		b.AddLeasedForgetting(Forgetting{f.Folder, numbers.newMoment(f.Direct), numbers.newMoment(f.Deep)})
+	}
 	for _, past := range []*State{image, s} {
 		for p := range past.Policies() {
 			saved, _ := image.policies.Get(p.Prefix)
-			p.RetentionMs, p.Forgotten = max(p.RetentionMs, saved.RetentionMs), numbers.newMoment(image.Forgotten(p.Prefix))
+			p.RetentionMs, p.Forgotten = max(p.RetentionMs, saved.RetentionMs), numbers.newMoment(image.TreeForgotten(p.Prefix))
 			b.AddPolicy(p)
 		}
 	}
@@ -326,7 +338,7 @@ func evidenceAfterRestore(running, image *State) *State {
 func (r *Restoration) countKeys(s, image *State) {
 	for e := range withPrefix(image.entries, "", "") {
 		switch was, existed := s.entries.Get(e.Key); {
-		case image.LeaseOfKey(e.Key) != nil:
+		case e.Now.Leased:
 		case !existed:
 			r.Added++
 		case !bytes.Equal(was.Now.Data, e.Now.Data) || was.Now.ContentType != e.Now.ContentType:
@@ -334,7 +346,7 @@ func (r *Restoration) countKeys(s, image *State) {
 		}
 	}
 	for was := range withPrefix(s.entries, "", "") {
-		if _, exists := image.entries.Get(was.Key); !exists || image.LeaseOfKey(was.Key) != nil {
+		if e, exists := image.entries.Get(was.Key); !exists || e.Now.Leased {
 			r.Removed++
 		}
 	}

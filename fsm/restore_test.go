@@ -212,6 +212,9 @@ func TestRestoreLowersNothing(t *testing.T) {
 			other, more := lineage(t, "image")
 			img, tokens = other[len(other)-1], append(tokens, more...)
 		}
+		if img.Level() > running.Level() { // nodes refuse such an image before the log
+			running, img = img, running
+		}
 		running, img = founded(running, "one"), founded(img, map[bool]string{true: "one", false: "two"}[own])
 		img = reread(t, img)
 		least := rapid.SampledFrom([]uint64{0, 1, 5*fsm.EpochSize + 77}).Draw(t, "least")
@@ -235,6 +238,20 @@ func TestRestoreLowersNothing(t *testing.T) {
 		twice, second := restoring(after, img, "again", least)
 		checkRestored(t, after, img, twice, second, least)
 	})
+}
+
+// ordinaryPast returns the values of each key. Of a leased key it has only the newest ordinary one, because the
+// restore deletes that key, and so may push out older ones.
+func ordinaryPast(all map[string][]fsm.Value, history int64) map[string][]fsm.Value {
+	past := map[string][]fsm.Value{}
+	for key, values := range all {
+		if i := slices.IndexFunc(values, func(v fsm.Value) bool { return !v.Leased }); i == 0 {
+			past[key] = values
+		} else if i > 0 && history >= 2 { // the first leased value takes one place
+			past[key] = values[i : i+1]
+		}
+	}
+	return past
 }
 
 func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, least uint64) {
@@ -269,11 +286,15 @@ func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, l
 	}
 	values := valuesOf(img, number)
 	for k := range img.LeaseKeys() {
-		if !k.Pending {
+		if !k.Pending && h.Level < fsm.Level3 {
 			delete(values, k.Key)
 		}
 	}
-	hist.same("entries", valuesOf(after, func(r uint64) uint64 { return r }), values)
+	got := valuesOf(after, func(r uint64) uint64 { return r })
+	if h.Level >= fsm.Level3 {
+		got, values = ordinaryPast(got, h.Settings.History), ordinaryPast(values, h.Settings.History)
+	}
+	hist.same("entries", got, values)
 	var records []fsm.Record
 	for r := range img.Records() {
 		moved := *r
@@ -385,7 +406,7 @@ func checkNumbersRefused(t *rapid.T, running, img, after *fsm.State, tokens []ui
 	for _, resource := range resources {
 		acquire := &fsm.Acquire{Resource: resource, Holder: "new", LeaseID: "l", TTLMs: fsm.MinTTLMs}
 		_, d := after.Apply(at, byRoot("acquire", acquire))
-		if d.Code != fsm.Granted || d.Token <= last {
+		if d.Limit != fsm.LimitQuotaLockBytes && (d.Code != fsm.Granted || d.Token <= last) { // the fences of both may fill a quota
 			t.Fatalf("the first lock after the restore on %s got %+v", resource, d)
 		}
 	}

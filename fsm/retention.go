@@ -40,26 +40,42 @@ func (t *keyTable) retentionOf(key string) (ms int64) {
 	return ms
 }
 
-// retains reports whether the values that key drops are retained.
-func (s *State) retains(key string) bool {
-	return s.retentionOf(key) > 0 || s.oldestRetained(key) != nil
+// retains reports whether values are retained that e drops when it replaces the entry of its key.
+func (s *State) retains(e *Entry) bool {
+	return !e.Now.NoPast && (s.retentionOf(e.Key) > 0 || s.oldestRetained(e.Key) != nil)
 }
 
 // droppedBy returns the values to retain if e replaces the entry of its key, the newest first.
-func (t *keyTable) droppedBy(e *Entry) []*Value {
+func (t *keyTable) droppedBy(e *Entry) (dropped []*Value) {
 	old := t.Entry(e.Key)
-	switch {
-	case old == nil:
+	if old == nil {
 		return nil
-	case e.Now.Deleted || len(e.Earlier) == 0:
-		return append([]*Value{old.Now}, old.Earlier...)
 	}
-	return old.Earlier[len(e.Earlier)-1:]
+	keptFrom := uint64(math.MaxUint64)
+	if n := len(e.Earlier); n > 0 && !e.Now.Deleted {
+		keptFrom = e.Earlier[n-1].Revision
+	}
+	values := append([]*Value{old.Now}, old.Earlier...)
+	for i, v := range values {
+		if v.Revision >= keptFrom {
+			continue
+		}
+		var before *Value
+		if i+1 < len(values) {
+			before = values[i+1]
+		} else if r := t.newestRetained(e.Key); r != nil {
+			before = r.Value
+		}
+		if e.Now.Origin == OriginUnknown || !meansNothing(v, before) {
+			dropped = append(dropped, v)
+		}
+	}
+	return dropped
 }
 
 // retainedGrowth returns how many bytes the store retains if e replaces the entry of its key.
 func (s *State) retainedGrowth(e *Entry) (bytes int64) {
-	if !s.retains(e.Key) {
+	if !s.retains(e) {
 		return 0
 	}
 	for _, v := range s.droppedBy(e) {
@@ -100,7 +116,8 @@ func (s *State) expireRetained(key string) {
 // and the key would still have them without a retention. Otherwise it returns nil.
 func (s *State) lastValues(key string) (last []*Value) {
 	e, oldest := s.Entry(key), s.oldestRetained(key)
-	if e == nil || !e.IsRetained() || oldest.SinceMs+DeletedKeptMs <= s.clockMs || int64(e.Now.Version-oldest.Value.Version) > s.settings.History {
+	values, _ := s.retained.Get(key)
+	if e == nil || !e.IsRetained() || oldest.SinceMs+DeletedKeptMs <= s.clockMs || int64(values.byRevision.Len()) > s.settings.History {
 		return nil
 	}
 	s.descendRetained(key, e.Now.Revision, func(v *Value) bool {

@@ -43,6 +43,9 @@ func (op *Revoke) apply(b *Batch) Decision {
 		return *known
 	}
 	f := b.s.Fence(op.Resource)
+	if l := b.s.Lifetime(op.Resource); l != nil && (f == nil || f.Issued < l.Token) {
+		return b.revokeLifetime(l, op)
+	}
 	if f == nil || f.Issued == 0 {
 		return *b.refuse(LockNotFound)
 	}

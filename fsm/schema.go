@@ -70,14 +70,49 @@ func (d *draft) checkSchema(op Op) *Decision {
 	if !ok {
 		return nil
 	}
-	revision := uint64(0)
-	if e := d.s.Schema(put.Key); e != nil {
-		revision = e.Now.Revision
-	}
-	if put.Schema == revision {
+	if put.Schema == d.s.schemaRevision(put.Key) {
 		return nil
 	}
+	return d.refuseSchema(put.Key)
+}
+
+func (s *State) schemaRevision(key string) uint64 {
+	if e := s.Schema(key); e != nil {
+		return e.Now.Revision
+	}
+	return 0
+}
+
+func (d *draft) refuseSchema(key string) *Decision {
 	refusal := d.refuse(SchemaChanged)
-	refusal.Key = put.Key
+	refusal.Key = key
 	return refusal
+}
+
+// LeasedSchema returns the Put.Schema of a leased value for key: the sum of the revisions of its own schema
+// and those of its trees. The node checks that none of the latter describes the key.
+func (s *State) LeasedSchema(key string) uint64 {
+	sum := s.schemaRevision(key)
+	for _, t := range s.TreesOf(key) {
+		sum += s.Entry(t.Schema).Now.Revision
+	}
+	return sum
+}
+
+// MayLease reports whether the tree schemas let key get a leased value, as far as that doesn't depend on what
+// they say. At Level2 they never do. From Level3 on, the value must not take an ordinary one out of the tree.
+func (s *State) MayLease(key string) bool {
+	if s.TreesOf(key) == nil {
+		return true
+	}
+	e, exists := s.entries.Get(key)
+	return s.level >= Level3 && (!exists || e.Now.Leased)
+}
+
+// checkLeasedSchema is checkSchema for a leased value.
+func (d *draft) checkLeasedSchema(put *Put) *Decision {
+	if d.s.MayLease(put.Key) && put.Schema == d.s.LeasedSchema(put.Key) {
+		return nil
+	}
+	return d.refuseSchema(put.Key)
 }

@@ -10,7 +10,7 @@ func (b *Batch) checkSequence(owner tokenOwner, number uint64) (*Sequence, *Deci
 		return nil, nil
 	}
 	expected := uint64(1)
-	last := b.s.storedFence(owner.resource).Sequence
+	last := b.s.sequenceOf(owner)
 	if last != nil && last.Token != owner.token {
 		last = nil
 	}
@@ -53,15 +53,29 @@ func (q *Sequence) replay(op Kind) Decision {
 // sequenceGrowth returns how many bytes setSequence will add. Only the first numbered write of a
 // resource adds any.
 func (b *Batch) sequenceGrowth(owner tokenOwner, key string, number uint64) int64 {
-	if number == 0 || b.s.storedFence(owner.resource).Sequence != nil {
+	if number == 0 || b.s.sequenceOf(owner) != nil {
 		return 0
 	}
 	return (&Sequence{Key: key}).size()
 }
 
+// sequenceOf returns the newest numbered write at the resource of a token, or nil.
+func (s *State) sequenceOf(owner tokenOwner) *Sequence {
+	if owner.lifetime != nil {
+		return owner.lifetime.Sequence
+	}
+	return s.storedFence(owner.resource).Sequence
+}
+
 func (b *Batch) setSequence(owner tokenOwner, q Sequence) {
-	next := *b.s.storedFence(owner.resource)
 	q.Fingerprint = b.cmd.Request.Fingerprint
+	if owner.lifetime != nil {
+		next := *owner.lifetime
+		next.Sequence = &q
+		b.setLifetime(&next)
+		return
+	}
+	next := *b.s.storedFence(owner.resource)
 	next.Sequence = &q
 	b.setFence(&next)
 }
@@ -78,8 +92,14 @@ func (b *Batch) findOutcomeBySequence(refusal *Decision) {
 	rules := b.s.tokenRules(Scope(b.cmd.Op))
 	_, known := b.s.issuedFor.Get(token)
 	forgotten := false
+	var sequences []*Sequence
 	for _, f := range rules.fences {
-		q := f.Sequence
+		sequences = append(sequences, f.Sequence)
+	}
+	if l := b.s.Lifetime(rules.resource); l != nil {
+		sequences = append(sequences, l.Sequence)
+	}
+	for _, q := range sequences {
 		known = known || q != nil && q.Token == token
 		switch {
 		case q == nil || q.Token < token || q.Token == token && q.Number < number:

@@ -7,8 +7,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// stepsOfWaiter is what it costs to serve a waiter or to release a consumer. A look at a queue or a slot is
-// one step.
+// stepsOfWaiter is what it costs to serve a waiter. A look at a waiter or a slot is one step.
 const stepsOfWaiter = 16
 
 // mayServe spends steps of this log entry on serving queues. If there are none left, it leaves all queues to
@@ -72,21 +71,22 @@ func (d *draft) addHeads(heads *btree.BTreeG[*Waiter], resource string) bool {
 // serve serves heads and the waiters behind them, and reports whether there was time for all. heads has those
 // of all queues that overlap resources.
 func (d *draft) serve(heads *btree.BTreeG[*Waiter], resources []string) bool {
-	blocked := new(btree.Map[string, struct{}]) // resources of waiters that go on waiting
+	blocked := new(btree.Map[string, struct{}]) // below Level3, resources of waiters that go on waiting
+	var found *Waiter                           // by a search, which the next entry would have to repeat
 	for w, more := heads.PopMin(); more; w, more = heads.PopMin() {
-		if !d.mayServe(stepsOfWaiter) {
+		if w != found && !d.mayServe(stepsOfWaiter) {
 			return false
 		}
 		switch resource := d.freeResourceFor(w, blocked); {
 		case resource == "":
-			if !d.s.givesWay(w.Resource, "") { // to all others that overlap it
+			if d.s.level < Level3 {
 				blocked.Set(w.Resource, struct{}{})
+			} else if found = d.waiterForMoreSlots(w); found != nil {
+				heads.Set(found)
 			}
 			continue
 		case !d.mayLock(w) || d.checkLockLimits(w) != nil || d.checkLeaseKey(d.s.leaseKeys.get(w.wait()), w, resource) != nil:
 			d.addEffectEvent(d.endWait(w, WaitOver))
-		case !d.makeWay(resource):
-			return false
 		default:
 			d.leaveQueue(w)
 			d.addEffectEvent(d.grantLock(w, resource, false))
@@ -94,7 +94,7 @@ func (d *draft) serve(heads *btree.BTreeG[*Waiter], resources []string) bool {
 				continue // its lock blocks all that w has blocked
 			}
 		}
-		next := d.s.firstWaiterFrom(w.Resource, 0)
+		next := d.s.firstWaiterFrom(w.Resource, w.Order)
 		follows := next != nil && next.Resource == w.Resource
 		if follows {
 			heads.Set(next)
@@ -115,19 +115,16 @@ func (d *draft) freeResourceFor(w *Waiter, blocked *btree.Map[string, struct{}])
 		d.served += int(c.Slots)
 		return d.s.freeSlot(c, w.Order)
 	}
-	if overlapsAny(blocked, w.Resource) || d.s.overlappingLock(w.Resource) != nil || d.overtakesUnserved(w) {
+	if overlapsAny(blocked, w.Resource) || d.s.overlappingLock(w.Resource) != nil || d.s.level >= Level3 && d.overtakes(w) {
 		return ""
 	}
 	return w.Resource
 }
 
-// overtakesUnserved reports whether w must let an earlier waiter go first that TaskServe has yet to reach.
-func (d *draft) overtakesUnserved(w *Waiter) bool {
-	if !d.s.isSweeping(TaskServe) {
-		return false
-	}
-	for other := range d.s.overlappingWaiters(w.Resource) {
-		if d.served++; other.Order < w.Order && !d.s.givesWay(other.Resource, w.Resource) {
+// overtakes reports whether w must let an earlier waiter go first. TaskServe may have yet to reach that one.
+func (d *draft) overtakes(w *Waiter) bool {
+	for other := range d.s.rivals(w.Resource) {
+		if d.served++; other.Order < w.Order {
 			return true
 		}
 	}

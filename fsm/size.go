@@ -17,7 +17,7 @@ func (s *Settings) recordShare() int64  { return s.MaxSize / 8 }
 
 // size returns what counts towards Settings.MaxSize.
 func (s *State) size() int64 {
-	return s.entryBytes + s.retainedBytes + s.fenceBytes + s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes
+	return s.entryBytes + s.retainedBytes + s.fenceBytes + s.waiterBytes + s.leaseKeys.bytes + s.slotChoices.bytes + s.lifetimeBytes
 }
 
 // lockSizeLimit returns how large the store may get with a lock on resource.
@@ -49,7 +49,7 @@ func (e *Entry) earlierSize() int64 {
 }
 
 func (v *Value) size() int64 {
-	return int64(160 + len(v.Data) + len(v.ContentType) + len(v.RequestID) + len(v.Holder) + len(v.Author) + len(v.Reason))
+	return int64(160 + len(v.Data) + len(v.ContentType) + len(v.Kind) + len(v.RequestID) + len(v.Holder) + len(v.Author) + len(v.Reason))
 }
 
 // Size returns how much the fence adds to the size of the store. What a write, a renewal or a

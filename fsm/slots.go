@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -49,19 +50,78 @@ func (op *Acquire) validateSlots() error {
 	return validateResource("resource", SlotResource(op.Resource, op.Slots-1))
 }
 
-// freeSlot returns the resource of the lowest slot that overlaps no lock, and no waiter whose
+// freeSlot returns the resource of the lowest slot that overlaps no lock, and has no rival whose
 // Waiter.Order is below order. It returns "" if there is none.
 func (s *State) freeSlot(c *SlotChoice, order uint64) string {
-	for slot := range c.Slots {
+	for slot := int64(0); slot < c.Slots; slot++ {
 		resource := SlotResource(c.Resource, slot)
 		if s.overlappingLock(resource) != nil {
 			continue
 		}
-		if w := s.firstWaiterFor(resource); w == nil || w.Order >= order {
+		w := s.firstWaiterFor(resource)
+		if w == nil || w.Order >= order {
 			return resource
+		}
+		if Covers(w.Resource, c.Resource) { // saves finding w again for the other slots that it blocks
+			other := s.slotChoices.get(w.wait())
+			if other == nil || w.Resource != c.Resource {
+				break
+			}
+			slot = max(slot, other.Slots-1)
 		}
 	}
 	return ""
+}
+
+// mayTakeFrom reports whether w could get a lock that overlaps resource. Their resources overlap. Below
+// Level3, a waiter for a slot counts as one for the whole prefix.
+func (s *State) mayTakeFrom(w *Waiter, resource string) bool {
+	if s.level < Level3 || Covers(resource, w.Resource) {
+		return true
+	}
+	c := s.slotChoices.get(w.wait())
+	if c == nil {
+		return true
+	}
+	name, _, _ := strings.Cut(resource[len(w.Resource):], "/")
+	slot, err := strconv.ParseUint(name, 10, 31)
+	return err == nil && int64(slot) < c.Slots && Covers(SlotResource(w.Resource, int64(slot)), resource)
+}
+
+// waiterForMoreSlots returns the first waiter behind w, which goes on waiting, that asks for a slot that is
+// not locked and that w can't take. It returns nil if there is none.
+func (d *draft) waiterForMoreSlots(w *Waiter) (found *Waiter) {
+	own := d.s.slotChoices.get(w.wait())
+	if own == nil {
+		return nil
+	}
+	free := own.Slots
+	for free < MaxSlots && d.s.overlappingLock(SlotResource(w.Resource, free)) != nil {
+		d.served++
+		free++
+	}
+	d.s.queues.Ascend(w, func(next *Waiter) bool {
+		d.served++
+		c := d.s.slotChoices.get(next.wait())
+		if next.Resource != w.Resource || c == nil { // nobody overtakes a waiter for the whole prefix
+			return false
+		}
+		if c.Slots > free {
+			found = next
+		}
+		return found == nil
+	})
+	return found
+}
+
+// slotQueues returns the prefixes whose slots somebody waits for.
+func (s *State) slotQueues() (prefixes []string) {
+	for w := range s.Waiters() {
+		if s.slotChoices.get(w.wait()) != nil {
+			prefixes = append(prefixes, w.Resource)
+		}
+	}
+	return slices.Compact(prefixes)
 }
 
 // lockOf returns the fence whose lock an acquire holds, or nil.

@@ -18,7 +18,7 @@ type State struct {
 	members   *btree.Map[string, *Member] // by name
 
 	clockMs   int64
-	deadlines *btree.BTreeG[deadline] // of waiters and absences
+	deadlines *btree.BTreeG[deadline] // of waiters, absences and lifetimes
 
 	revision uint64 // of the newest change
 	token    uint64 // newest token issued for any resource
@@ -30,6 +30,7 @@ type State struct {
 	fenceTable
 	waiterTable
 	absenceTable
+	lifetimeTable
 	recordTable
 	eventTable
 	accessTable
@@ -50,19 +51,20 @@ type State struct {
 // New returns the state of an empty store.
 func New() *State {
 	return &State{
-		level:        Level1,
-		settings:     DefaultSettings(),
-		members:      new(btree.Map[string, *Member]),
-		deadlines:    newDeadlines(),
-		keyTable:     newKeyTable(),
-		fenceTable:   newFenceTable(),
-		waiterTable:  newWaiterTable(),
-		absenceTable: newAbsenceTable(),
-		leaseKeys:    newAcquireTable[*LeaseKey](),
-		slotChoices:  newAcquireTable[*SlotChoice](),
-		recordTable:  newRecordTable(),
-		eventTable:   newEventTable(),
-		accessTable:  newAccessTable(),
+		level:         Level1,
+		settings:      DefaultSettings(),
+		members:       new(btree.Map[string, *Member]),
+		deadlines:     newDeadlines(),
+		keyTable:      newKeyTable(),
+		fenceTable:    newFenceTable(),
+		waiterTable:   newWaiterTable(),
+		absenceTable:  newAbsenceTable(),
+		lifetimeTable: newLifetimeTable(),
+		leaseKeys:     newAcquireTable[*LeaseKey](),
+		slotChoices:   newAcquireTable[*SlotChoice](),
+		recordTable:   newRecordTable(),
+		eventTable:    newEventTable(),
+		accessTable:   newAccessTable(),
 	}
 }
 
@@ -76,6 +78,7 @@ func (s *State) copy() *State {
 	next.fenceTable = s.fenceTable.copy()
 	next.waiterTable = s.waiterTable.copy()
 	next.absenceTable = s.absenceTable.copy()
+	next.lifetimeTable = s.lifetimeTable.copy()
 	next.leaseKeys = s.leaseKeys.copy()
 	next.slotChoices = s.slotChoices.copy()
 	next.recordTable = s.recordTable.copy()
@@ -155,7 +158,7 @@ func (s *State) Members() iter.Seq[*Member] { return withPrefix(s.members, "", "
 // Counts says how much a State holds.
 type Counts struct {
 	Keys, Tombstones, Fences, Locks, Waiters, Requests, Events, Members int64
-	Principals, Credentials                                             int64
+	Principals, Credentials, Lifetimes                                  int64
 
 	// Bytes is what counts towards Settings.MaxSize. Deleted keys and request records
 	// have shares of their own.
@@ -174,6 +177,7 @@ func (s *State) Counts() Counts {
 		Members:      int64(s.members.Len()),
 		Principals:   int64(s.principals.Len()),
 		Credentials:  int64(s.credentials.Len()),
+		Lifetimes:    int64(s.lifetimes.Len()),
 		Bytes:        s.size(),
 		DeletedBytes: s.deletedBytes,
 		RequestBytes: s.recordBytes,

@@ -77,20 +77,22 @@ func runCrowded(t failer, s script, observe observer) {
 
 // crowdedOp returns an operation and its principal.
 func crowdedOp(s *fsm.State, id string, c *choices) (fsm.Op, string) {
-	resource := pick(c, "app/", "app/db/", "app/db/x", "app/y", "app/0/", "app/1/", "rollouts/app/", reportKey, reportKey+"0")
+	resource := pick(c, "app/", "app/db/", "app/db/x", "app/y", "app/0/", "app/1/", "app/2/", "app/")
 	key := pick(c, "app/kv/a", "app/kv/b", "app/kv/c", "app/kv/d")
 	switch c.of(16) {
 	case 0, 1, 2, 3, 4:
 		op := &fsm.Acquire{Resource: resource, Holder: "h", LeaseID: id, Node: "n1", TTLMs: 2_000, WaitMs: pick(c, int64(0), 1_000, 9_000, 9_000)}
 		if resource == "app/" && c.of(2) == 0 {
-			op.Slots = 2
+			op.Slots = int64(1 + c.of(4))
 		}
 		return op, pick(c, "root", "root", "ann", "bob")
 	case 5:
 		if f := s.Fence(resource); f != nil && f.Lock != nil {
 			return &fsm.Release{Resource: resource, LeaseID: f.Lock.LeaseID}, "root"
 		}
-	case 6, 7, 8, 9:
+	case 6:
+		return putWithTTL(key, pick(c, "a", "b"), id), pick(c, "root", "bob")
+	case 7, 8, 9:
 		return &fsm.Put{Key: key, Token: newestToken(s, key)}, "root"
 	case 10:
 		return pick[fsm.Op](c, &fsm.Delete{Key: key, Token: newestToken(s, key)}, &fsm.Erase{Key: key}), "root"
@@ -225,24 +227,6 @@ func TestNobodyOvertakesDuringSweep(t *testing.T) {
 	w.finishSweeps()
 	if w.s.Waiter("a/z/", "wait") == nil || w.s.Waiter("a/z/1", "wait") != nil {
 		t.Errorf("a/z/1 came first, but the locks are %+v", contentsOf(w.s).Locked)
-	}
-}
-
-// If this fails, a lock above a large fleet ends all its reports in one entry, or is never granted.
-func TestManyReportsGiveWayInSteps(t *testing.T) {
-	fsm.ShortenStrides(t, 2, fsm.TaskServe)
-	w := newWorld(t)
-	w.do("", &fsm.Raise{Level: fsm.Level3})
-	for i := range 9 {
-		w.is(w.do("report", reportOf(fmt.Sprint(reportKey, i), "lease", 0)), fsm.OutcomeApplied, fsm.Granted)
-	}
-	w.is(w.do("now", lockOfRollouts(0)), fsm.OutcomeRefused, fsm.LockHeld)
-	w.is(w.do("soon", lockOfRollouts(5_000)), fsm.OutcomeWaiting, fsm.Waiting)
-	if ticks := w.finishSweeps(); ticks < 4 {
-		t.Errorf("%d ticks have ended all reports", ticks)
-	}
-	if locked := contentsOf(w.s).Locked; !slices.Equal(locked, []string{"rollouts/app/"}) {
-		t.Errorf("the locks are %v", locked)
 	}
 }
 

@@ -68,6 +68,7 @@ type tokenOwner struct {
 	token    uint64
 	resource string
 	holder   string
+	lifetime *Lifetime // if the token is that of a key with a TTL, which has no fence
 }
 
 // knownToken is what the store knows about a token, whatever key it comes with.
@@ -83,8 +84,13 @@ func (b *Batch) findToken(token uint64) knownToken {
 	if !found {
 		return known
 	}
-	f := b.s.storedFence(resource)
-	issued := f.Tokens[slices.IndexFunc(f.Tokens, func(i IssuedToken) bool { return i.Token == token })]
+	var issued IssuedToken
+	if l := b.s.Lifetime(resource); l != nil && l.Token == token {
+		issued, known.owner.lifetime = l.IssuedToken, l
+	} else {
+		f := b.s.storedFence(resource)
+		issued = f.Tokens[slices.IndexFunc(f.Tokens, func(i IssuedToken) bool { return i.Token == token })]
+	}
 	known.owner.resource, known.owner.holder = resource, issued.Holder
 	if known.refusal = TokenRetired; issued.valid(b.s.clockMs) {
 		known.refusal = b.checkTokenOwner(issued, resource)
@@ -151,9 +157,27 @@ func (b *Batch) refuseToken(code Code, key string, token uint64, rules *tokenRul
 	}
 	if code == TokenNotIssued {
 		refusal.IssuedFor, _ = b.s.issuedFor.Get(token)
+		b.s.explainEndedLifetime(refusal, key)
 	}
 	b.findOutcome(refusal)
 	return refusal
+}
+
+// explainEndedLifetime gives a better code to the refusal of a token that the store doesn't know, if it
+// was that of a TTL of key. Only the values of the key still show that.
+func (s *State) explainEndedLifetime(refusal *Decision, key string) {
+	e := s.Entry(key)
+	if e == nil || s.level < Level3 || refusal.IssuedFor != "" {
+		return
+	}
+	wrote := func(v *Value) bool { return v.Leased && v.Token == refusal.Token }
+	switch v := e.Now; {
+	case v.Leased && v.Token > refusal.Token:
+		refusal.Code, refusal.MaxToken, refusal.Issued = StaleOwner, v.Token, max(refusal.Issued, v.Token)
+		refusal.EnforcedBy = &Enforcement{Resource: key, Token: v.Token, Holder: v.Holder, Revision: v.Revision, WallMs: v.WallMs, Cause: CauseIssue}
+	case wrote(v) || slices.ContainsFunc(e.Earlier, wrote):
+		refusal.Code = TokenRetired
+	}
 }
 
 // evidenceFor returns the evidence for what is enforced on key. The fence of a prefix may name a
@@ -189,7 +213,7 @@ func (b *Batch) enforceToken(owner tokenOwner, revision uint64) {
 
 // raisesMaxToken reports whether enforceToken would change anything.
 func (d *draft) raisesMaxToken(owner tokenOwner) bool {
-	return owner.token > 0 && d.s.storedFence(owner.resource).MaxToken < owner.token
+	return owner.token > 0 && owner.lifetime == nil && d.s.storedFence(owner.resource).MaxToken < owner.token
 }
 
 func (d *draft) newEnforcement(resource string, token uint64, holder string, cause Cause, revision uint64) Enforcement {

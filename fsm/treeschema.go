@@ -134,7 +134,9 @@ func (s *State) TreeSum(trees []SchemaTree) uint64 {
 			schema = entry.Now.Revision
 		}
 		for entry := range s.TreeEntries(t.Prefix) {
-			keys, newest = keys+1, max(newest, entry.Now.Revision)
+			if !entry.Now.Leased || s.level < Level3 {
+				keys, newest = keys+1, max(newest, entry.Now.Revision)
+			}
 		}
 		e.String(t.Prefix)
 		e.String(t.Schema)
@@ -153,9 +155,7 @@ func (b *Batch) checkTrees(op Op) *Decision {
 	if sum := b.cmd.Request.TreeSum; len(trees) == 0 || sum != 0 && sum == b.s.TreeSum(trees) {
 		return nil
 	}
-	refusal := b.refuse(SchemaChanged)
-	refusal.Key = trees[0].Prefix
-	return refusal
+	return b.refuseSchema(trees[0].Prefix)
 }
 
 // treeIndex holds the keys of the tree schemas, by the part of their pattern before the first *. Its

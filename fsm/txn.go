@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/fencekv/fencekv/fsm/codec"
 )
@@ -20,14 +21,22 @@ type Txn struct {
 	Rollback bool
 }
 
-// rollbackMark follows the operations and conditions of a rollback in the log. No Kind has this number.
-const rollbackMark = 255
+// These take the place of a Kind in the log. No Kind has these numbers.
+const (
+	putWithKindMark = 253 // begins a put with a ValueKind
+	rollbackMark    = 255 // follows the operations and conditions of a rollback
+)
+
+func hasValueKind(op Op) bool {
+	put, ok := op.(*Put)
+	return ok && put.ValueKind != ""
+}
 
 // Kind returns KindTxn.
 func (*Txn) Kind() Kind { return KindTxn }
 
 func (op *Txn) traits() traits {
-	if op.Rollback {
+	if op.Rollback || slices.ContainsFunc(op.Ops, hasValueKind) || slices.ContainsFunc(op.Unchanged, func(u Unchanged) bool { return u.IgnoreLeased }) {
 		return byClient(Level3, op.Resource)
 	}
 	if len(op.Unchanged) > 0 {
@@ -101,10 +110,14 @@ func (op *Txn) encode(e *codec.Encoder) {
 	}
 	e.Uint(uint64(len(op.Ops) + len(op.Unchanged) + len(marks)))
 	for _, one := range op.Ops {
-		e.Byte(byte(one.Kind()))
+		if hasValueKind(one) {
+			e.Byte(putWithKindMark)
+		} else {
+			e.Byte(byte(one.Kind()))
+		}
 		one.encode(e)
 	}
-	encodeUnchanged(e, op.Unchanged)
+	encodeUnchanged(e, op.Unchanged, true)
 	e.Bytes = append(e.Bytes, marks...)
 }
 
@@ -115,12 +128,18 @@ func (op *Txn) decode(d *codec.Decoder) {
 	}
 	for left := d.Count(maxBlob); left > 0 && d.Err() == nil; left-- {
 		switch kind := Kind(d.Byte()); kind {
-		case KindPut, KindDelete, KindCheck:
+		case KindPut, putWithKindMark:
+			put := new(Put)
+			if put.decodeLevel1(d); kind == putWithKindMark {
+				put.decodeKind(d)
+			}
+			op.Ops = append(op.Ops, put)
+		case KindDelete, KindCheck:
 			one := kinds[kind].empty()
 			one.decode(d)
 			op.Ops = append(op.Ops, one)
-		case unchangedMark:
-			op.Unchanged = append(op.Unchanged, Unchanged{Prefix: d.String(maxBlob), Since: d.Uint()})
+		case unchangedMark, unchangedTreeMark:
+			op.Unchanged = append(op.Unchanged, Unchanged{d.String(maxBlob), d.Uint(), kind == unchangedTreeMark})
 		case rollbackMark:
 			if op.Rollback = true; left > 1 {
 				d.Fail(codec.ErrCanonical)
@@ -138,7 +157,7 @@ func (op *Txn) fingerprint(e *codec.Encoder) {
 		e.Byte(byte(one.Kind()))
 		one.fingerprint(e)
 	}
-	encodeUnchanged(e, op.Unchanged)
+	encodeUnchanged(e, op.Unchanged, false)
 }
 
 // apply checks each rule of a write for all operations before it checks the next rule. Nothing

@@ -7,15 +7,26 @@ import "github.com/fencekv/fencekv/fsm/codec"
 type Unchanged struct {
 	Prefix string
 	Since  uint64
+
+	// IgnoreLeased leaves out what is no part of the tree, see leased.go. It needs Level3. The fingerprint
+	// leaves it out, because the level may rise before a resend.
+	IgnoreLeased bool
 }
 
-// unchangedMark takes the place of the kind where an Unchanged follows the operations of a Txn in the
-// log. No Kind has this number.
-const unchangedMark = 0
+// One of these takes the place of the kind where an Unchanged follows the operations of a Txn in the
+// log. No Kind has these numbers.
+const (
+	unchangedMark     = 0
+	unchangedTreeMark = 254 // with IgnoreLeased
+)
 
-func encodeUnchanged(e *codec.Encoder, all []Unchanged) {
+func encodeUnchanged(e *codec.Encoder, all []Unchanged, forLog bool) {
 	for _, u := range all {
-		e.Byte(unchangedMark)
+		if forLog && u.IgnoreLeased {
+			e.Byte(unchangedTreeMark)
+		} else {
+			e.Byte(unchangedMark)
+		}
 		e.String(u.Prefix)
 		e.Uint(u.Since)
 	}
@@ -48,7 +59,11 @@ func validatePrefix(field, prefix string) error {
 func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 	keys := 0
 	for _, u := range trees {
-		newest := d.s.Forgotten(u.Prefix).Revision
+		forgotten, changed := d.s.Forgotten, func(e *Entry) Moment { return Moment{Revision: e.Now.Revision} }
+		if u.IgnoreLeased {
+			forgotten, changed = d.s.TreeForgotten, d.s.TreeChanged
+		}
+		newest := forgotten(u.Prefix).Revision
 		if by := d.s.floorSet; by != nil && by.Cause == CauseRestore {
 			newest = max(newest, by.Revision)
 		}
@@ -56,7 +71,7 @@ func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 			if keys++; keys > MaxTxnTreeKeys {
 				return d.refuseLimit(LimitUnchangedKeys, MaxTxnTreeKeys)
 			}
-			newest = max(newest, e.Now.Revision)
+			newest = max(newest, changed(e).Revision)
 		}
 		if newest > u.Since || u.Since > d.s.revision {
 			refusal := d.refuse(RevisionMismatch)

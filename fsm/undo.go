@@ -42,7 +42,7 @@ func (s *State) afterUndo(resource string, written *Entry) *Entry {
 	}
 	a.Reason = ""
 	size += usualRequestIDBytes + undoReasonBytes
-	if s.retains(key) {
+	if s.retains(written) {
 		size += usualRequestIDBytes + retainedSize(key, written.Now)
 		if written.Now.Deleted && old != nil { // its earlier values take more space when they are retained
 			for _, v := range old.Earlier {

@@ -94,6 +94,9 @@ func validateWrite(op Op) error {
 		if len(op.ContentType) > MaxContentTypeBytes {
 			return invalid("contentType", "is longer than %d bytes", MaxContentTypeBytes)
 		}
+		if len(op.ValueKind) > MaxKindBytes {
+			return invalid("kind", "is longer than %d bytes", MaxKindBytes)
+		}
 	case *Check:
 		if condition == (Condition{}) {
 			return invalid("check", "has no condition")

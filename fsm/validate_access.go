@@ -97,7 +97,7 @@ func validatePrincipal(p *Principal) (int, error) {
 }
 
 func validateGrant(name string, g Grant) error {
-	if g.Rights == 0 || g.Rights&^AllRights != 0 {
+	if g.Rights == 0 || g.Rights&^(AllRights|RightRollout) != 0 {
 		return invalid("rights", "of %s are empty or unknown", name)
 	}
 	if name == Anonymous && g.Rights&^(RightRead|RightMetrics) != 0 {
@@ -108,6 +108,9 @@ func validateGrant(name string, g Grant) error {
 	}
 	if g.Rights&storeRights != 0 {
 		return invalid("rights", "of %s on %q contain some that are about the whole store: grant them on the empty prefix", name, g.Prefix)
+	}
+	if g.Rights&RightRollout != 0 && !isPrefix(g.Prefix) {
+		return invalid("rights", "of %s on %q contain rollout, which is about a tree: end the prefix with a slash", name, g.Prefix)
 	}
 	if strings.HasPrefix(g.Prefix, "_") {
 		return invalid("prefix", "%q begins with an underscore: such keys need a grant on the empty prefix, or on the tree that a schema is for", g.Prefix)

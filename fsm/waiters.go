@@ -14,7 +14,7 @@ type waiterTable struct {
 	waiters      *btree.Map[string, *Waiter] // by recordKey
 	queues       *btree.BTreeG[*Waiter]      // by resource and, within it, Waiter.Order
 	queueLengths tally                       // by resource
-	waitsOf      usage
+	waitsOf      tally                       // by principal; without access control there is none
 
 	waiterBytes int64
 }
@@ -24,7 +24,7 @@ func newWaiterTable() waiterTable {
 		waiters:      new(btree.Map[string, *Waiter]),
 		queues:       btree.NewBTreeGOptions(queuedBefore, treeOptions),
 		queueLengths: newTally(),
-		waitsOf:      newUsage(),
+		waitsOf:      newTally(),
 	}
 }
 
@@ -82,11 +82,27 @@ func (t *waiterTable) overlappingWaiters(resource string) iter.Seq[*Waiter] {
 	}
 }
 
-// firstWaiterFor returns the waiter that joined first of all that overlap resource and don't give way to
-// it, or nil.
+// rivals yields the first waiter of each queue that could get a lock which overlaps resource.
+func (s *State) rivals(resource string) iter.Seq[*Waiter] {
+	return func(yield func(*Waiter) bool) {
+		for head := range s.overlappingWaiters(resource) {
+			for w := range s.Queue(head.Resource) {
+				if !s.mayTakeFrom(w, resource) {
+					continue
+				}
+				if !yield(w) {
+					return
+				}
+				break
+			}
+		}
+	}
+}
+
+// firstWaiterFor returns the one of rivals that joined first, or nil.
 func (s *State) firstWaiterFor(resource string) (first *Waiter) {
-	for w := range s.overlappingWaiters(resource) {
-		if (first == nil || w.Order < first.Order) && !s.givesWay(w.Resource, resource) {
+	for w := range s.rivals(resource) {
+		if first == nil || w.Order < first.Order {
 			first = w
 		}
 	}
@@ -119,5 +135,7 @@ func (t *waiterTable) removeWaiter(w *Waiter) {
 
 func (t *waiterTable) countWaiter(w *Waiter, change int64) {
 	t.queueLengths.add(w.Resource, change)
-	t.waitsOf.add(w.Principal, w.Resource, change)
+	if w.Principal != "" {
+		t.waitsOf.add(w.Principal, change)
+	}
 }

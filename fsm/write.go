@@ -164,7 +164,7 @@ func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 		return nil
 	}
 	for _, e := range entries {
-		if !e.Now.Deleted && !d.s.retains(e.Key) {
+		if !e.Now.Deleted && !d.s.retains(e) {
 			growth -= e.earlierSize()
 			e.Earlier = nil
 		}
@@ -174,28 +174,21 @@ func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 
 // nextEntry returns the entry of the key after op. It takes the next revision.
 func (b *Batch) nextEntry(op Op, owner tokenOwner) *Entry {
-	v := Value{Version: 1, Revision: b.s.revision + 1, Token: owner.token, RequestID: b.id, WallMs: b.wallMs}
+	v := Value{Revision: b.s.revision + 1, Token: owner.token, RequestID: b.id}
 	key, _ := keyAndCondition(op)
 	old := b.s.Entry(key)
-	if old != nil {
-		v.Version = old.Now.Version + 1
-	} else if strings.HasPrefix(b.key, key) {
+	if old == nil && strings.HasPrefix(b.key, key) {
 		key = b.key[:len(key)] // to keep these bytes only once
 	}
 	a := Attributes{Holder: owner.holder, Author: b.cmd.Request.Author, Reason: b.cmd.Request.Reason}
 	a.Origin = b.s.originOf(b.cmd.Op)
-	a.Leased = owner.token != 0 && b.s.LeaseOfKey(key) != nil
+	a.Leased = owner.lifetime != nil || owner.token != 0 && b.s.LeaseOfKey(key) != nil
 	if put, ok := op.(*Put); ok {
-		v.Data, a.ContentType = put.Value, put.ContentType
+		v.Data, a.ContentType, a.Kind = put.Value, put.ContentType, put.KindAfter(old)
 	} else {
 		a.Deleted = true
 	}
-	v.Attributes = b.attributes.Share(a)
-	next := old.successor(key, v, b.s.settings.History)
-	if v.Deleted {
-		next.DeletedMs = b.s.clockMs
-	}
-	return next
+	return b.successor(old, key, v, a)
 }
 
 // keyAndCondition returns the key and condition of a put, delete or check.

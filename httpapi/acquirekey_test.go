@@ -56,3 +56,25 @@ func TestRefusedKeyOfAcquire(t *testing.T) {
 	}
 	s.do("POST", "/v1/acquire/web/", `{"holder":"A","ttlMs":1000,"key":"web/port","value":"80","waitMs":1000}`).is(201, wire.Applied)
 }
+
+// If this fails, a standby that has died is published as the leader, or curl gets a lock without its key.
+func TestKeyOfWaiterNeedsSignOfLife(t *testing.T) {
+	for prefer, pending := range map[string]bool{wire.PreferConfirm: true, "nothing": false} {
+		s := newSiteAtLevel3(t)
+		first, granted := s.acquire("leader", "A"), make(chan *answer)
+		go func() {
+			granted <- s.do("POST", "/v1/acquire/leader", `{"holder":"B","ttlMs":5000,"waitMs":60000,"value":"B"}`, "Idempotency-Key: b", "Prefer: "+prefer)
+		}()
+		s.waitFor(func() bool { return s.node.state.Waiter("leader", "b") != nil })
+		s.do("POST", "/v1/release/leader", leaseOf(first)).is(200, wire.Applied)
+		g := decode[wire.Granted]((<-granted).is(201, wire.Applied))
+		if equal(t, "keyPending", pending, g.KeyPending); pending {
+			s.do("GET", "/v1/kv/leader", "").fails(wire.CodeKeyNotFound)
+			s.do("POST", "/v1/renew/leader", leaseOf(g)).is(200, wire.Applied)
+		}
+		key := s.do("GET", "/v1/kv/leader", "").is(200, "")
+		if equal(t, "value", "B", key.body); !pending {
+			key.has("ETag", wire.FormatETag(g.Revision))
+		}
+	}
+}

@@ -154,7 +154,7 @@ func TestRollbackToEmptyTree(t *testing.T) {
 	s.do("POST", "/v1/rollback/app/", to(first-1)).fails(wire.CodeInvalidRequest)
 	s.do("POST", "/v1/rollback/app/", to(first)).is(200, wire.Applied) // it only deletes, but some keys stay
 
-	s.do("PUT", "/v1/kv/"+rollouts.RecordKey("app/"), string((&rollouts.Record{Phase: wire.PhaseRolling, Previous: early, Keys: 3}).Encode()))
+	s.do("PUT", "/v1/kv/"+rollouts.RecordKey("app/"), string((&rollouts.Record{Phase: wire.PhaseRolling, Previous: early, Keys: 2}).Encode()))
 	s.do("POST", "/v1/rollback/app/", to(early-1)).fails(wire.CodeInvalidRequest)
 	s.do("POST", "/v1/rollback/app/", to(early)).is(200, wire.Applied)
 	equal(t, "tree after the undo of its first rollout", "w=up", s.tree())
@@ -184,7 +184,6 @@ func TestReasonMakesNoRollback(t *testing.T) {
 	s.commit("a=3", reason)
 	s.do("POST", "/v1/rollback/app/", `{}`).is(200, wire.Applied)
 	s.do("PUT", "/v1/kv/app/b", "1", reason).is(201, wire.Applied)
-	s.do("POST", "/v1/acquire/app/w", `{"holder":"A","ttlMs":1000,"key":"app/w","value":"up"}`, reason).is(201, wire.Applied)
 	for _, phase := range []string{wire.PhaseRolling, wire.PhaseRolledBack} {
 		s.do("POST", "/v1/txn", fmt.Sprintf(`{"resource":"app/","ops":[{"op":"put","key":"app/b","value":%q},{"op":"put","key":%q,"value":%q}]}`,
 			phase, rollouts.RecordKey("app/"), (&rollouts.Record{Phase: phase}).Encode())).is(200, wire.Applied)
@@ -195,7 +194,7 @@ func TestReasonMakesNoRollback(t *testing.T) {
 	for _, change := range slices.Backward(page.Changes) {
 		marks = append(marks, change.Rollback)
 	}
-	equal(t, "marks, the oldest first", []bool{false, false, true, false, true, false, false, false, true}, marks)
+	equal(t, "marks, the oldest first", []bool{false, false, true, false, true, false, false, true}, marks)
 }
 
 // If this fails, a rollback says that the tree is as it was, although a key has appeared meanwhile.

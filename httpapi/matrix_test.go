@@ -76,6 +76,7 @@ var routes = []route{
 	{"GET /v1/locks?prefix=#", "", "read", forPrefix},
 	{"GET /v1/locks/#", "", "read", forResource},
 	{"GET /v1/timeline/#", "", "read", forResource},
+	{"GET /v1/document/#", "", "read", forResource},
 	{"GET /v1/rollouts/#", "", "read", forResource},
 	{"GET /v1/fenced/#", "", "write", forKey},
 	{"GET /v1/requests/#?id=x", "", "read", forResource},
@@ -303,6 +304,9 @@ func (g *guarded) checkRoutes() {
 			path := strings.ReplaceAll(strings.ReplaceAll(template, "{arg:.*}", "#"), "{arg:[^/]*}", "")
 			path = strings.Replace(strings.Replace(path, "/points/#", "/points/#/db", 1), "/members/", "/members/n9", 1)
 			path = strings.Replace(path, "/ui/#", "/ui/", 1)
+			if strings.HasPrefix(path, wire.RouteAbort) || strings.HasPrefix(path, wire.RouteAccept) {
+				continue // their rights depend on the rollout, see TestEndRolloutKeepsToRights
+			}
 			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && path != wire.RoutePolicies && path != wire.RouteRollouts && !tested[method+" "+path] {
 				g.t.Errorf("%s %s is not tested", method, path)
 			}

@@ -52,6 +52,7 @@ func (h *Handler) router(g groups) *mux.Router {
 		endpoint{"GET", call.Ordinary, []string{"revision", "version", "meta", "wait", consistency}, []string{wire.HeaderIfNoneMatch}, onKey(fsm.RightRead), g.keys.GetKey},
 		endpoint{"PUT", call.Ordinary, nil, write, onKey(fsm.RightWrite), g.keys.PutKey},
 		endpoint{"DELETE", call.Ordinary, nil, write, onKey(fsm.RightWrite), g.keys.DeleteKey})
+	h.route(m, wire.RouteDocument+"{arg:.*}", endpoint{"GET", call.Ordinary, []string{"wait", consistency}, []string{wire.HeaderIfNoneMatch}, onResource(fsm.RightRead), g.keys.GetDocument})
 	h.route(m, wire.RouteWriteOnly, endpoint{"POST", call.Ordinary, nil, nil, authenticated, g.keys.FindWriteOnly})
 	h.route(m, wire.RouteWatch, endpoint{"GET", call.Ordinary, []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), g.keys.Watches.Watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", call.Ordinary, nil, nil, nothing, h.links.upgrade})
@@ -78,6 +79,8 @@ func (h *Handler) router(g groups) *mux.Router {
 
 	h.route(m, wire.RouteRollouts, endpoint{"GET", call.Ordinary, []string{"limit", consistency}, nil, authenticated, g.keys.ListRollouts})
 	h.route(m, wire.RouteRollouts+"/{arg:.*}", endpoint{"GET", call.Ordinary, []string{"limit", consistency}, nil, onResource(fsm.RightRead), g.keys.GetRollout})
+	h.route(m, wire.RouteAbort+"{arg:.*}", endpoint{"POST", call.Audited, nil, identified, onResource(fsm.RightRead), g.keys.AbortRollout})   // checks the other rights itself
+	h.route(m, wire.RouteAccept+"{arg:.*}", endpoint{"POST", call.Audited, nil, identified, onResource(fsm.RightRead), g.keys.AcceptRollout}) // likewise
 
 	h.route(m, wire.RouteRequests+"{arg:.*}", endpoint{"GET", call.Ordinary, []string{"id", consistency}, nil, onResource(fsm.RightRead), h.locks.GetRequest})
 	h.route(m, wire.RouteSeal+"{arg:.*}", endpoint{"POST", call.Ordinary, []string{"id"}, []string{wire.HeaderRequestBase}, onResource(fsm.RightWrite | fsm.RightLock | fsm.RightAdmin), h.locks.SealRequest})

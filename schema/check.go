@@ -14,6 +14,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/fencekv/fencekv/fsm"
+	doc "github.com/fencekv/fencekv/internal/document"
 )
 
 const (
@@ -109,10 +110,9 @@ func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error 
 		if op.Put == nil {
 			return nil
 		}
-		if refusal := checkLeaseKey(state, op.Put); refusal != nil {
+		if refusal := c.checkLeased(newBudget(ctx, c.maxSteps), state, op.Put); refusal != nil {
 			return refusal
 		}
-		return c.check(ctx, state, op.Put)
 	case *fsm.Txn:
 		for refusal := range c.valueRefusals(ctx, state, op) {
 			return refusal
@@ -198,8 +198,14 @@ func (c *Checker) checkPut(work *budget, state *fsm.State, put *fsm.Put) *Error 
 	}
 	put.Schema = schema.Now.Revision
 	refusal := Error{Key: put.Key, Schema: schema.Key, Revision: schema.Now.Revision}
-	for _, reading := range readings(put) {
-		err := c.validators.use(work.ctx, func(v *validator) error { return v.validate(schema, reading, work) })
+	key := keyOf(state, put)
+	for _, reading := range readings(key) {
+		err := c.validators.use(work.ctx, func(v *validator) error { return v.validate(schema, reading.value, work) })
+		if written, _ := doc.ParseKind(key.Kind); err == nil && state.Level() >= fsm.Level3 {
+			if kind, changed := settled(key, reading.as, written.Joined); changed {
+				put.ValueKind = kind
+			}
+		}
 		invalid, ok := errors.AsType[*jsonschema.ValidationError](err)
 		if !ok {
 			return unusable(err, fmt.Sprintf("the schema %q is not usable", schema.Key), refusal)
@@ -210,30 +216,45 @@ func (c *Checker) checkPut(work *budget, state *fsm.State, put *fsm.Put) *Error 
 	}
 	if len(refusal.Violations) > 0 {
 		first := refusal.Violations[0]
-		refusal.Detail = put.Key + first.At + " " + first.Message
+		refusal.Detail = put.Key + first.At + " " + first.Message + whyText(put.Value)
 		return &refusal
 	}
-	refusal.Detail = fmt.Sprintf("%s is not JSON with numbers of at most %d digits", put.Key, maxDigits)
-	if put.ContentType != typeJSON {
-		refusal.Detail += ", and not UTF-8 text"
+	refusal.Detail = put.Key + " " + notJSON(put.Value)
+	if put.ContentType != typeJSON && !utf8.Valid(put.Value) {
+		refusal.Detail = put.Key + " is not JSON, and not UTF-8 text"
 	}
 	return &refusal
 }
 
 const typeJSON = "application/json"
 
+// reading is one meaning of a value.
+type reading struct {
+	value any
+	as    doc.Type
+}
+
 // readings returns what a value can mean, the most likely first. `8080` in a shell may be
 // the number or the text. A value whose content type is JSON means only one thing.
-func readings(put *fsm.Put) (all []any) {
-	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(put.Value))
+func readings(k doc.Key) (all []reading) {
+	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(k.Data))
+	as := k.Type()
 	if err == nil && computable(v) {
-		all = append(all, v)
+		if all = append(all, reading{v, as}); as == doc.String {
+			all[0].as = doc.JSON
+		}
 	}
 	switch v.(type) {
 	case nil, bool, json.Number:
-		if utf8.Valid(put.Value) && put.ContentType != typeJSON {
-			all = append(all, string(put.Value))
+		if !utf8.Valid(k.Data) || k.ContentType == typeJSON {
+			break
 		}
+		if all = append(all, reading{string(k.Data), doc.String}); as == doc.Date {
+			all[len(all)-1].as = as
+		}
+	}
+	if written, _ := doc.ParseKind(k.Kind); written.Type == doc.String {
+		slices.Reverse(all)
 	}
 	return all
 }

@@ -2,135 +2,50 @@ package schema
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	doc "github.com/fencekv/fencekv/internal/document"
 )
 
-// node is a key or a folder of a tree, or both.
-type node struct {
-	key      string // empty if it is only a folder
-	data     []byte
-	isJSON   bool
-	children map[string]*node
-}
-
-// add adds the key that has path below n.
-func (n *node) add(path, key string, data []byte, contentType string) {
-	for name := range strings.SplitSeq(path, "/") {
-		child := n.children[name]
-		if child == nil {
-			if n.children == nil {
-				n.children = map[string]*node{}
-			}
-			child = &node{}
-			n.children[name] = child
-		}
-		n = child
-	}
-	n.key, n.data, n.isJSON = key, data, contentType == typeJSON
-}
-
-// hasValue reports whether the value of n is part of the document. A null or an empty object only keeps
-// the place of a folder, so it gives way to keys in that folder.
-func (n *node) hasValue() bool {
-	return n.key != "" && (n.children == nil || !n.isJSON || string(n.data) != "{}" && string(n.data) != "null")
-}
-
-// document turns the keys of a tree into the JSON document that they came from. It is the inverse of what
-// package client/tree does with a file.
+// document is a tree that is compared with its schema.
 type document struct {
-	prefix     string
-	root       *node
+	prefix  string
+	change  *change
+	records bool      // the store keeps the kinds that settle chooses
+	keys    []doc.Key // as they are after change, in order
+	leased  []string  // keys that expire, which are not among them
+
+	top        *doc.Node
 	work       *budget
 	violations []Violation
 }
 
-// object returns the fields of a folder.
-func (d *document) object(folder *node, at place) map[string]any {
-	object := make(map[string]any, len(folder.children))
-	at = at.expand(false, d.work)
-	for name, child := range folder.children {
-		d.addField(object, at, name, child)
+// value returns n in the types of the validator.
+func (d *document) value(n *doc.Node) any {
+	if n.Key == nil {
+		object := make(map[string]any, len(n.Fields))
+		for name, field := range n.Fields {
+			object[name] = d.value(field)
+		}
+		return object
 	}
-	return object
-}
-
-func (d *document) addField(object map[string]any, at place, name string, n *node) {
-	field := at.field(name, d.work)
-	switch {
-	case n.hasValue(): // keys under it keep their slash, as in an export
-		object[name] = d.value(n, field)
-	case !at.continuesName(name, field, d.work):
-		object[name] = d.object(n, field)
-		return
-	}
-	for rest, child := range n.children {
-		d.addField(object, at, name+"/"+rest, child)
-	}
-}
-
-// value returns what the value of a key means. A file stores 8080 and "8080" as the same text, so
-// the schema chooses. It chooses once for all its rules, or a number could pass a maximum as text.
-func (d *document) value(n *node, at place) any {
-	d.work.spend(stepsToOpen + len(n.data)/4)
-	if n.isJSON {
-		v, ok := parseJSON(n.data)
+	switch n.Key.Type() {
+	case doc.JSON:
+		v, ok := parseJSON(n.Key.Data)
 		if !ok {
-			d.report(Violation{Key: n.key, Message: fmt.Sprintf("is not JSON with numbers of at most %d digits", maxDigits)})
+			d.report(Violation{Key: d.prefix + n.Key.Name, Message: notJSON(n.Key.Data)})
 		}
 		return v
+	case doc.Date:
+		return string(n.Key.Data)
 	}
-	text := string(n.data)
-	if v, usual, ok := otherReading(text); ok {
-		if lead := at.countFitting(v, d.work) - at.countFitting(text, d.work); lead > 0 || lead == 0 && usual {
-			return v
-		}
-	}
-	return text
+	return n.Key.Value()
 }
-
-// otherReading returns what text means if it is not a string. Usual says that it means that unless the
-// schema asks for a string. Otherwise the schema has to ask for it.
-func otherReading(text string) (v any, usual, ok bool) {
-	switch text {
-	case "":
-		return nil, false, false
-	case "true", "True", "TRUE":
-		return true, text == "true", true
-	case "false", "False", "FALSE":
-		return false, text == "false", true
-	case "null":
-		return nil, false, true
-	}
-	switch first := text[0]; {
-	case first == '[' || first == '{':
-		v, ok = parseJSON([]byte(text))
-		return v, false, ok
-	case !strings.ContainsRune("0123456789+-.", rune(first)):
-		return nil, false, false
-	case jsonNumber.MatchString(text):
-		return json.Number(text), true, computable(json.Number(text))
-	}
-	if n, err := strconv.ParseInt(text, 0, 64); err == nil { // as in YAML: 0644, 0x1f, 1_000
-		return json.Number(strconv.FormatInt(n, 10)), false, true
-	}
-	if f, err := strconv.ParseFloat(text, 64); err == nil && yamlFraction.MatchString(text) {
-		return json.Number(strconv.FormatFloat(f, 'g', -1, 64)), false, true
-	}
-	return nil, false, false
-}
-
-var (
-	jsonNumber   = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)
-	yamlFraction = regexp.MustCompile(`^[+-]?[0-9]*\.[0-9]*$`)
-)
 
 func parseJSON(data []byte) (v any, ok bool) {
 	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(data))
@@ -223,15 +138,13 @@ func meantAlternatives(e *jsonschema.ValidationError) (meant []*jsonschema.Valid
 
 // locate returns the key or folder at a path in the document, and the rest of the path inside its value.
 func (d *document) locate(path []string) (key, at string) {
-	n, folder := d.root, d.prefix
+	n, folder := d.top, d.prefix
 	for i, name := range path {
-		for segment := range strings.SplitSeq(name, "/") {
-			if n = n.children[segment]; n == nil {
-				return folder, ""
-			}
+		if n = n.Fields[name]; n == nil {
+			return folder, ""
 		}
-		if n.hasValue() {
-			return n.key, shorten(pointer(path[i+1:]))
+		if n.Key != nil {
+			return d.prefix + n.Key.Name, shorten(pointer(path[i+1:]))
 		}
 		folder += name + "/"
 	}

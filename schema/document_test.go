@@ -61,7 +61,7 @@ func TestDocumentOfFile(t *testing.T) {
 		`tls: {days: soon}`:                            "app/tls/days must be of type integer",
 		`users: [{name: a}, {nmae: b}]`:                `app/users/1 is missing "name"`,
 		`ingress: {example.com/tls: 3}`:                "app/ingress/example.com/tls must be of type boolean",
-		`free: {$value: '{', $type: application/json}`: "app/free is not JSON with numbers of at most 1000 digits; app/free must be of type object",
+		`free: {$value: '{', $type: application/json}`: "app/free is not JSON: it is cut off: the JSON ends before all its quotes and brackets are closed; app/free must be of type object",
 	} {
 		values, err := tree.Parse("values.yaml", tree.YAML, []byte(file))
 		if err != nil {

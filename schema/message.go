@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"math/big"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // maxMessageBytes limits a message, which may quote a long enum or pattern.
@@ -21,6 +24,22 @@ func message(broken jsonschema.ErrorKind) string {
 		text = shapeMessage(broken)
 	}
 	return shorten(text)
+}
+
+// notJSON is like message for a value that can't be read as JSON.
+func notJSON(value []byte) string {
+	if why := textfile.WhyNotJSON(value); why != "" {
+		return "is not JSON: " + why
+	}
+	return fmt.Sprintf("has a number with more than %d digits", maxDigits)
+}
+
+// whyText returns a sentence to add to a refusal if the value begins like JSON, but was checked as text.
+func whyText(value []byte) string {
+	if start := bytes.TrimSpace(value); len(start) == 0 || start[0] != '{' && start[0] != '[' || json.Valid(value) {
+		return ""
+	}
+	return ". It counts as text, because it " + notJSON(value)
 }
 
 // shorten keeps a refusal small, whatever is in the schema or the names of fields.

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"slices"
@@ -19,6 +20,7 @@ type outline struct {
 	allowed   []map[string]bool // by const and enum, see appendCanonical
 	never     bool              // the schema false
 	writeOnly bool
+	bounded   bool // it has a rule for numbers, such as maximum
 
 	// For the same place in the value.
 	all     []*outline   // $ref and allOf
@@ -47,6 +49,7 @@ func (m *outliner) of(s *jsonschema.Schema) *outline {
 	}
 	o := &outline{never: s.Bool != nil && !*s.Bool, writeOnly: m.isWriteOnly(s)}
 	m.made[s] = o
+	o.bounded = cmp.Or(s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf) != nil
 	same, inner := subschemas(s)
 	o.same = m.ofAll(slices.DeleteFunc(same, func(one *jsonschema.Schema) bool { return one == s.Not }))
 	o.inner = m.ofAll(inner)
@@ -198,6 +201,16 @@ func (p place) continuesName(name string, field place, work *budget) bool {
 		return slashed && !takesObject
 	}
 	return slashed || !takesObject && (len(field) > 0 || closed)
+}
+
+// names reports whether the schema has a property with this name. p must be expanded.
+func (p place) names(name string) bool {
+	return slices.ContainsFunc(p, func(o *outline) bool { return o.named[name] != nil })
+}
+
+// impliesNumber reports whether a rule for numbers stands without a type. Any string would pass it.
+func (p place) impliesNumber() bool {
+	return slices.ContainsFunc(p, func(o *outline) bool { return o.bounded && len(o.types) == 0 })
 }
 
 func (p place) countFitting(value any, work *budget) (n int) {

@@ -53,7 +53,9 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 	if Concerns(node, command.Op) {
 		state, _ = node.Stale()
 	}
+	reset := resetKinds(command.Op) // what one schema has settled must not bind the next
 	for attempt := 1; ; attempt++ {
+		reset()
 		refusal := c.checkCommand(ctx, state, command)
 		if refusal != nil {
 			// node.Propose would find this out, but the command may not get there.
@@ -66,7 +68,8 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 			if state, err = newest(); err != nil {
 				return fsm.Decision{}, err
 			}
-			if schemaChanged(refusal, state) || treesChanged(command.Op, checked, state) {
+			if schemaChanged(refusal, state) || treesChanged(command.Op, checked, state) || command.Op.Kind() == fsm.KindAcquire {
+				reset()
 				refusal = c.checkCommand(ctx, state, command)
 			}
 		}

@@ -91,6 +91,9 @@ func mayBeResend(s *fsm.State, command *fsm.Command) bool {
 
 // lastSequence returns the sequence number of the newest write with a token for key, or 0.
 func lastSequence(s *fsm.State, key string, token uint64) uint64 {
+	if l := s.Lifetime(key); l != nil && l.Sequence != nil && l.Sequence.Token == token {
+		return l.Sequence.Number
+	}
 	for end := 1; end <= len(key); end++ {
 		if resource := key[:end]; fsm.Covers(resource, key) {
 			if f := s.Fence(resource); f != nil && f.Sequence != nil && f.Sequence.Token == token {

@@ -12,6 +12,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/fencekv/fencekv/fsm"
+	doc "github.com/fencekv/fencekv/internal/document"
 )
 
 // A tree with a schema is always valid or empty. These limits let one transaction fill or delete it.
@@ -40,6 +41,14 @@ func (c *change) has(key string) bool {
 	return has
 }
 
+// schemaOf returns the schema that tree has after c.
+func (c *change) schemaOf(state *fsm.State, tree fsm.SchemaTree) *fsm.Entry {
+	if put := c.puts[tree.Schema]; put != nil { // it has no revision yet, so it is cached by its text
+		return fsm.NewEntry(fmt.Sprintf("%x", sha256.Sum256(put.Value)), 0, fsm.Value{Data: put.Value})
+	}
+	return state.Entry(tree.Schema)
+}
+
 // treeRefusals yields a refusal with all violations for each of trees that op would leave invalid.
 func (c *Checker) treeRefusals(work *budget, state *fsm.State, op fsm.Op, trees []fsm.SchemaTree) iter.Seq[*Error] {
 	return func(yield func(*Error) bool) {
@@ -57,13 +66,13 @@ func (c *Checker) treeRefusals(work *budget, state *fsm.State, op fsm.Op, trees 
 
 func (c *Checker) checkTree(work *budget, state *fsm.State, change *change, tree fsm.SchemaTree) *Error {
 	refusal := Error{Key: tree.Prefix, Schema: tree.Schema}
-	schema := state.Entry(tree.Schema)
-	if put := change.puts[tree.Schema]; put != nil { // it has no revision yet, so it is cached by its text
-		schema = fsm.NewEntry(fmt.Sprintf("%x", sha256.Sum256(put.Value)), 0, fsm.Value{Data: put.Value})
-	}
+	schema := change.schemaOf(state, tree)
 	refusal.Revision = schema.Now.Revision
-	d := &document{prefix: tree.Prefix, root: &node{}, work: work}
-	if d.load(state, change); len(d.violations) == 0 && d.root.children != nil {
+	d := &document{prefix: tree.Prefix, change: change, records: state.Level() >= fsm.Level3, work: work}
+	if d.load(state); !change.has(tree.Schema) {
+		d.leased = nil // they were compared with this schema when they were written
+	}
+	if len(d.violations) == 0 && (d.keys != nil || d.leased != nil) {
 		err := c.validators.use(work.ctx, func(v *validator) error { return v.validateTree(schema, d) })
 		invalid, ok := errors.AsType[*jsonschema.ValidationError](err)
 		if ok {
@@ -96,51 +105,50 @@ func (v *validator) validateTree(e *fsm.Entry, d *document) error {
 	if err != nil {
 		return err
 	}
-	return v.compare(schema, d.object(d.root, place{schema.outline}))
+	for _, key := range d.leased {
+		if (place{schema.outline}).describes(key[len(d.prefix):], d.work) {
+			d.report(leaseViolation(key))
+		}
+	}
+	if d.keys == nil {
+		return nil
+	}
+	d.settle(schema.outline)
+	d.top = doc.Arrange(d.keys)
+	return v.compare(schema, d.value(d.top))
 }
 
-// load adds the keys that the tree has after change.
-func (d *document) load(state *fsm.State, change *change) {
-	keys, bytes := 0, 0
-	add := func(key string, data []byte, contentType string) bool {
-		keys, bytes = keys+1, bytes+len(key)+len(data)+len(contentType)
+// load adds the keys that the tree has after its change.
+func (d *document) load(state *fsm.State) {
+	change, keys, bytes := d.change, 0, 0
+	add := func(key string, k doc.Key) bool {
+		keys, bytes = keys+1, bytes+len(key)+len(k.Data)+len(k.ContentType)
 		if keys > maxTreeKeys || bytes > maxTreeBytes {
 			d.report(Violation{Key: d.prefix, Message: fmt.Sprintf("has more than %d keys or %d MiB, the limit for a tree with a schema", maxTreeKeys, maxTreeBytes>>20)})
 			return false
 		}
-		if state.LeaseOfKey(key) != nil {
+		if state.Level() < fsm.Level3 && state.LeaseOfKey(key) != nil {
 			d.report(leaseViolation(key))
 		}
-		d.root.add(key[len(d.prefix):], key, data, contentType)
+		k.Name = key[len(d.prefix):]
+		d.keys = append(d.keys, k)
 		return true
 	}
 	for e := range state.TreeEntries(d.prefix) {
-		if !change.has(e.Key) && !add(e.Key, e.Now.Data, e.Now.ContentType) {
+		switch {
+		case change.has(e.Key):
+		case e.Now.Leased && state.Level() >= fsm.Level3:
+			d.leased = append(d.leased, e.Key)
+		case !add(e.Key, doc.Key{Data: e.Now.Data, ContentType: e.Now.ContentType, Kind: e.Now.Kind}):
 			return
 		}
 	}
 	first, _ := slices.BinarySearch(change.keys, d.prefix)
 	for _, key := range change.keys[first:] {
-		if put := change.puts[key]; !strings.HasPrefix(key, d.prefix) || put != nil && !add(key, put.Value, put.ContentType) {
+		if put := change.puts[key]; !strings.HasPrefix(key, d.prefix) || put != nil && !add(key, keyOf(state, put)) {
 			return
 		}
 	}
-}
-
-// leaseViolation refuses a key that ends with a lease. Nobody could refuse its end, whatever the tree
-// needs by then.
-func leaseViolation(key string) Violation {
-	return Violation{Key: key, Message: "cannot expire with a lease, because its tree has a schema"}
-}
-
-// checkLeaseKey refuses the key of an acquire if it is in a tree with a schema.
-func checkLeaseKey(state *fsm.State, put *fsm.Put) *Error {
-	trees := state.TreesOf(put.Key)
-	if len(trees) == 0 {
-		return nil
-	}
-	refusal := Error{Schema: trees[0].Schema, Revision: state.Entry(trees[0].Schema).Now.Revision}
-	return refusal.with(nil, []Violation{leaseViolation(put.Key)})
 }
 
 // checkTreeLevel refuses a new tree schema that the store would not enforce.

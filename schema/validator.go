@@ -151,11 +151,8 @@ func (v *validator) compare(schema prepared, value any) error {
 // prepare compiles a schema. It refuses one that would take too long to use.
 func (v *validator) prepare(text []byte) (prepared, error) {
 	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
-	if err != nil {
-		return prepared{}, err
-	}
-	if !computable(document) {
-		return prepared{}, fmt.Errorf("it has a number with more than %d digits", maxDigits)
+	if err != nil || !computable(document) {
+		return prepared{}, errors.New("it " + notJSON(text))
 	}
 	v.parts = 0
 	v.measure(document, 0, 0)

@@ -55,7 +55,7 @@ func (c *Checker) WriteOnly(ctx context.Context, state *fsm.State, keys []string
 	return found, nil
 }
 
-// hides reports whether the value at a path below at is writeOnly. It reads the path like document.addField.
+// hides reports whether the value at a path below at is writeOnly. It reads the path like document.settleNames.
 func hides(at place, path string, work *budget) bool {
 	if path == "" {
 		return at.expand(true, work).isWriteOnly()
@@ -64,6 +64,9 @@ func hides(at place, path string, work *budget) bool {
 		return true
 	}
 	name, rest, more := strings.Cut(path, "/")
+	if more && at.field(path, work).expand(false, work).isWriteOnly() { // its kind may say that the rest is one name
+		return true
+	}
 	for more && at.continuesName(name, at.field(name, work), work) {
 		var next string
 		next, rest, more = strings.Cut(rest, "/")

@@ -33,7 +33,7 @@ type checker struct {
 	parts       uint64 // of the upload so far
 	absences    int64  // so far
 
-	issuers, mappings, logins, uses int // so far
+	issuers, mappings, logins, uses, leasedForgettings int // so far
 
 	state  stateCounts // of the records so far
 	upload int64       // bytes of the uploaded parts and the sweeps so far
@@ -82,6 +82,10 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkErasure(record)
 	case fsm.Sweep:
 		err = c.checkSweep(record)
+	case leasedForgetting:
+		err = c.checkLeasedForgetting(record)
+	case *fsm.Lifetime:
+		err = c.checkLifetime(record)
 	case *fsm.Fence:
 		err = errors.Join(c.checkOrder(k, record.Resource), c.checkFence(record))
 	case required:
@@ -243,7 +247,7 @@ func (c *checker) checkAbsence(a *fsm.Absence) error {
 	return nil
 }
 
-// checkLeaseKey checks that the lock covers the key, and that only a waiter has a value.
+// checkLeaseKey checks that the lock covers the key, and that only a pending one has a value.
 func checkLeaseKey(k *fsm.LeaseKey) error {
 	if !fsm.Covers(k.Resource, k.Key) || !k.Pending && len(k.Value)+len(k.ContentType)+len(k.Reason) > 0 {
 		return errShape

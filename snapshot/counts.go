@@ -39,6 +39,9 @@ func (t *stateCounts) add(record any) {
 		t.Bytes += record.Size()
 	case *fsm.SlotChoice:
 		t.Bytes += record.Size()
+	case *fsm.Lifetime:
+		t.Lifetimes++
+		t.Bytes += record.Size()
 	case *fsm.Member:
 		t.Members++
 	case *fsm.Principal:

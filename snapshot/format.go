@@ -72,6 +72,8 @@ const (
 
 	// From format 3 on.
 	kindSweep
+	kindLeasedForgetting
+	kindLifetime
 
 	kinds // one more than the highest
 )
@@ -84,7 +86,7 @@ var kindNames = [...]string{
 	kindLeaseKey: "key of a lease", kindSlotChoice: "choice of a slot",
 	kindIssuer: "issuer", kindLogin: "login", kindUse: "use of a credential",
 	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
-	kindSweep: "sweep",
+	kindSweep: "sweep", kindLeasedForgetting: "forgotten folder of leased keys", kindLifetime: "lifetime of a key",
 }
 
 func (k kind) String() string {

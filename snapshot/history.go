@@ -14,7 +14,7 @@ type erasure uint64
 // writeHistory writes the records that say how much of the past a state keeps.
 func (w *writer) writeHistory(s *fsm.State) {
 	for r := range s.Retained("") {
-		if w.backup && s.LeaseOfKey(r.Key) != nil {
+		if w.backup && s.Level() < fsm.Level3 && s.LeaseOfKey(r.Key) != nil {
 			continue
 		}
 		w.startRecord()
@@ -34,9 +34,7 @@ func (w *writer) writeHistory(s *fsm.State) {
 	}
 	for f := range s.Forgettings() {
 		w.startRecord()
-		w.record.String(f.Folder)
-		encodeMoment(&w.record, f.Direct)
-		encodeMoment(&w.record, f.Deep)
+		encodeForgetting(&w.record, f)
 		w.writeRecord(kindForgetting, f)
 	}
 	if index := s.ErasedIndex(); index != 0 && !w.backup {
@@ -55,6 +53,12 @@ func decodeRetained(d *codec.Decoder, in *interner) *fsm.RetainedValue {
 
 func decodePolicy(d *codec.Decoder) fsm.Policy {
 	return fsm.Policy{Prefix: d.String(fsm.MaxKeyBytes), RetentionMs: d.Int(), MaxBytes: d.Int(), MaxKeys: d.Int(), Forgotten: decodeMoment(d)}
+}
+
+func encodeForgetting(e *codec.Encoder, f fsm.Forgetting) {
+	e.String(f.Folder)
+	encodeMoment(e, f.Direct)
+	encodeMoment(e, f.Deep)
 }
 
 func decodeForgetting(d *codec.Decoder) fsm.Forgetting {

@@ -41,6 +41,10 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.SetErasedIndex(uint64(record))
 		case fsm.Sweep:
 			builder.AddSweep(record)
+		case leasedForgetting:
+			builder.AddLeasedForgetting(fsm.Forgetting(record))
+		case *fsm.Lifetime:
+			builder.AddLifetime(record)
 		case *fsm.Fence:
 			builder.AddFence(record)
 		case required:
@@ -300,6 +304,10 @@ func (r *reader) decode(fields []byte) error {
 		record = erasure(d.Uint())
 	case kindSweep:
 		record = decodeSweep(d)
+	case kindLeasedForgetting:
+		record = leasedForgetting(decodeForgetting(d))
+	case kindLifetime:
+		record = decodeLifetime(d, r.intern)
 	case kindFence:
 		record = decodeFence(d, r.intern)
 	case kindRequired:

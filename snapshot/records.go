@@ -84,7 +84,11 @@ const (
 	flagDeleted = 1 << iota
 	flagLeased
 
-	originShift = 2 // the bits above them have the fsm.Origin, from format 3 on
+	// From format 3 on.
+	flagNoPast
+	flagKind // the kind follows
+
+	originShift = 4 // the bits above them have the fsm.Origin
 )
 
 func encodeValue(e *codec.Encoder, v *fsm.Value) {
@@ -95,9 +99,17 @@ func encodeValue(e *codec.Encoder, v *fsm.Value) {
 	if v.Leased {
 		flags |= flagLeased
 	}
+	if v.NoPast {
+		flags |= flagNoPast
+	}
+	if v.Kind != "" {
+		flags |= flagKind
+	}
 	e.Blob(v.Data)
 	e.String(v.ContentType)
-	e.Byte(flags)
+	if e.Byte(flags); v.Kind != "" {
+		e.String(v.Kind)
+	}
 	e.Uint(v.Version)
 	e.Uint(v.Revision)
 	e.Uint(v.Token)
@@ -113,10 +125,15 @@ func decodeValue(d *codec.Decoder, in *interner) (v fsm.Value, requestID []byte)
 	var a fsm.Attributes
 	v.Data, a.ContentType = in.data(d), in.string(d)
 	flags := d.Byte()
-	if a.Origin = fsm.Origin(flags >> originShift); a.Origin > fsm.OriginRollback {
+	if a.Origin = fsm.Origin(flags >> originShift); a.Origin > fsm.OriginExpiry {
 		d.Fail(codec.ErrCanonical)
 	}
-	a.Deleted, a.Leased = flags&flagDeleted != 0, flags&flagLeased != 0
+	a.Deleted, a.Leased, a.NoPast = flags&flagDeleted != 0, flags&flagLeased != 0, flags&flagNoPast != 0
+	if flags&flagKind != 0 {
+		if a.Kind = in.string(d); a.Kind == "" {
+			d.Fail(codec.ErrCanonical)
+		}
+	}
 	v.Version, v.Revision, v.Token, requestID = d.Uint(), d.Uint(), d.Uint(), d.View(maxText)
 	a.Holder, a.Author, a.Reason, v.WallMs = in.string(d), in.string(d), in.string(d), d.Int()
 	v.Attributes = in.attributes.Share(a)
@@ -132,12 +149,7 @@ func encodeFence(e *codec.Encoder, f *fsm.Fence) {
 	fsm.EncodeEnforcement(e, f.Enforced)
 	e.Uint(uint64(len(f.Tokens)))
 	for _, issue := range f.Tokens {
-		e.Uint(issue.Token)
-		e.String(issue.Holder)
-		e.Bool(issue.Released)
-		e.Int(issue.EndMs)
-		e.String(issue.Principal)
-		fsm.EncodeStrings(e, issue.Delegates)
+		encodeIssuedToken(e, issue)
 	}
 	e.Uint(uint64(len(f.Points)))
 	for _, p := range f.Points {
@@ -159,16 +171,29 @@ func decodeFence(d *codec.Decoder, in *interner) *fsm.Fence {
 		by.Resource = f.Resource // to keep one copy in memory
 	}
 	for range d.Count(fsm.MaxValidTokens) {
-		f.Tokens = append(f.Tokens, fsm.IssuedToken{
-			Token: d.Uint(), Holder: in.string(d), Released: d.Bool(), EndMs: d.Int(),
-			Principal: in.string(d), Delegates: fsm.DecodeStrings(d, fsm.MaxDelegates),
-		})
+		f.Tokens = append(f.Tokens, decodeIssuedToken(d, in))
 	}
 	for range d.Count(fsm.MaxPoints) {
 		f.Points = append(f.Points, fsm.Point{Name: d.String(maxText), Token: d.Uint(), Revision: d.Uint(), WallMs: d.Int()})
 	}
 	f.Sequence, f.Lock = decodeSequence(d), decodeLock(d)
 	return f
+}
+
+func encodeIssuedToken(e *codec.Encoder, issue fsm.IssuedToken) {
+	e.Uint(issue.Token)
+	e.String(issue.Holder)
+	e.Bool(issue.Released)
+	e.Int(issue.EndMs)
+	e.String(issue.Principal)
+	fsm.EncodeStrings(e, issue.Delegates)
+}
+
+func decodeIssuedToken(d *codec.Decoder, in *interner) fsm.IssuedToken {
+	return fsm.IssuedToken{
+		Token: d.Uint(), Holder: in.string(d), Released: d.Bool(), EndMs: d.Int(),
+		Principal: in.string(d), Delegates: fsm.DecodeStrings(d, fsm.MaxDelegates),
+	}
 }
 
 func encodeSequence(e *codec.Encoder, q *fsm.Sequence) {

@@ -18,8 +18,8 @@ import (
 func Write(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, false) }
 
 // WriteBackup writes what a restore of s needs. It leaves out the locks, the waiters and the requests
-// of both. Whoever can read a backup could otherwise take over a lock that is still held. The keys
-// that end with those locks are left out too.
+// of both. Whoever can read a backup could otherwise take over a lock that is still held. Keys that
+// expire are left out too, see State.LeavesOut.
 func WriteBackup(w io.Writer, s *fsm.State) (Info, error) { return write(w, s, true) }
 
 func write(w io.Writer, s *fsm.State, backup bool) (Info, error) {
@@ -75,7 +75,7 @@ func (w *writer) writeState(s *fsm.State) {
 	encodeHeader(&w.record, s.Header())
 	w.writeRecord(kindHeader, nil)
 	for e := range s.Entries("", "") {
-		if w.backup && s.LeaseOfKey(e.Key) != nil {
+		if w.backup && s.LeavesOut(e, s.Level()) {
 			continue
 		}
 		w.startRecord()
@@ -175,6 +175,7 @@ func (w *writer) writeState(s *fsm.State) {
 	if !w.backup { // a restore does all work at once
 		w.writeSweeps(s)
 	}
+	w.writeLeased(s)
 }
 
 // writeEnd writes the last record.

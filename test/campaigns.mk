@@ -1,5 +1,5 @@
 # For make campaign NAME=….
-.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks expiry fleet watchers growth comparison freeze
+.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks expiry live-servers fleet watchers growth comparison freeze
 
 # Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
@@ -49,6 +49,9 @@ attacks: ## tries to exhaust a node in several ways; prints what others notice
 
 expiry: ## 100,000 keys of leases, or KEYS, expire together; prints what that costs writers
 	$(GO) test ./test/system -run KeysExpireTogether -count=1 -v -timeout 30m -args -expiring-keys $(or $(KEYS),100000)
+
+live-servers: ## requests through HAProxy to registered servers, with a minute without a quorum, or OUTAGE
+	$(GO) test ./test/system -run LiveServers -count=1 -v -timeout 30m -args -no-quorum $(or $(OUTAGE),1m)
 
 fleet: ## a service of REPLICAS replicas, and all that goes wrong with a configuration; prints what served
 	$(GO) test ./test/system -run Fleet -count=1 -v -timeout 30m -args -replicas $(or $(REPLICAS),8) -outage $(or $(OUTAGE),1m)

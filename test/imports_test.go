@@ -21,12 +21,12 @@ func imports() map[string][]string {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
 			"internal/accessjson", "internal/calltrace", "internal/datadir", "internal/envproxy", "internal/format1", "internal/keycount", "cmd/fencekv/internal/migrate",
-			"internal/doctor", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
-			"internal/history", "internal/pgguard", "internal/rollouts", "internal/compat", "internal/version",
+			"internal/doctor", "internal/document", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
+			"internal/history", "internal/pgguard", "internal/redact", "internal/rollouts", "internal/compat", "internal/version",
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
 
-		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/trouble"},
+		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/document", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/trouble"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
@@ -34,10 +34,10 @@ func imports() map[string][]string {
 		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/datadir", "internal/envproxy", "internal/epoch", "internal/format1", "internal/durable", "internal/randomid", "internal/memory", "internal/platform", "internal/trouble"},
 		"cluster/storage":    {"internal/durable", "internal/memory", "internal/platform"},
 		"cluster/transport":  {"internal/certs", "internal/socket", "internal/memory", "internal/trouble"},
-		"schema":             {"fsm"},
+		"schema":             {"fsm", "internal/document", "internal/textfile"},
 		"snapshot":           {"fsm"},
 		"fsm":                {},
-		"client":             {"httpapi/wire", "internal/calltrace", "internal/certs", "internal/compat", "internal/envproxy", "internal/keycount", "internal/randomid", "internal/textfile", "internal/version", "internal/yamlfile"},
+		"client":             {"httpapi/wire", "internal/calltrace", "internal/certs", "internal/compat", "internal/document", "internal/envproxy", "internal/keycount", "internal/randomid", "internal/redact", "internal/textfile", "internal/version", "internal/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":   {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":            {"client", "httpapi/wire"},
@@ -48,6 +48,7 @@ func imports() map[string][]string {
 		"internal/survey":     {"client", "httpapi/wire", "internal/envproxy"},
 		"internal/durable":    {"internal/platform"},
 		"internal/datadir":    {"internal/durable", "internal/platform"},
+		"internal/document":   {},
 		"internal/epoch":      {"fsm"},
 		"internal/history":    {"fsm"},
 		"internal/format1":    {"fsm", "snapshot"},
@@ -62,6 +63,7 @@ func imports() map[string][]string {
 		"internal/pgguard":    {"client"},
 		"internal/platform":   {},
 		"internal/randomid":   {},
+		"internal/redact":     {},
 		"internal/rollouts":   {"fsm", "httpapi/wire"},
 		"internal/server":     {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket", "internal/textfile", "internal/platform", "internal/trouble"},
 		"internal/yamlfile":   {"internal/compat", "internal/textfile"},
@@ -91,7 +93,7 @@ func listed(dir string) (string, bool) {
 // commandImports keeps the packages of the command line in layers. Those with commands import only
 // the shared ones, and never each other.
 func commandImports() rule {
-	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"migrate", "term", "safefile", "cli", "proc", "help", "trees", "treefile", "plans", "follow"})
+	return layersRule("imports of commands", "cmd/fencekv/internal/", []string{"migrate", "term", "safefile", "cli", "proc", "masking", "help", "trees", "treefile", "plans", "follow"})
 }
 
 // handlerImports does the same for httpapi, so that a handler for keys can't reach one for members.

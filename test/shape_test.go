@@ -227,8 +227,13 @@ func sleeps(syntax *ast.File) (found []*ast.CallExpr) {
 // call that opens it stands elsewhere, and says where.
 func bubbled() map[string]string {
 	return map[string]string{
+		"test/bubble/register_test.go":               "all its stories run in simulated time",
+		"cmd/fencekv/internal/follow/leased_test.go": "atSites runs each story in a bubble",
+
+		"cmd/fencekv/oncall_test.go":        "inService runs each story in a bubble",
 		"client/endpoints_test.go":          "calls that run in a bubble for each bad endpoint",
 		"cluster/simleasekeys_test.go":      "registrants of the simulation",
+		"cluster/simttl_test.go":            "heartbeats of the simulation",
 		"cluster/simprogress_test.go":       "the endings of the simulation",
 		"cluster/transport/streams_test.go": "faults that run in a bubble for each call",
 		"test/sim/network.go":               "the simulated network, which only runs in bubbles",

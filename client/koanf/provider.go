@@ -17,15 +17,19 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"mime"
 	"net/http"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 // Options say what is read.
@@ -41,6 +45,7 @@ type Options struct {
 type Config struct {
 	client  *client.Client
 	options Options
+	typed   bool
 
 	mu      sync.Mutex
 	tree    *client.Tree       // of the watch; nil without one
@@ -51,6 +56,13 @@ type Config struct {
 
 // Provider returns the provider of the keys that o names.
 func Provider(c *client.Client, o Options) *Config { return &Config{client: c, options: o} }
+
+// TypedProvider is like Provider, but gives the typed document of the tree, without the keys that expire.
+// A number is an int64 or a float64, or a json.Number if those would round it. A date is a string.
+// Keys under a value keep their slash, so there is no CollisionError.
+func TypedProvider(c *client.Client, o Options) *Config {
+	return &Config{client: c, options: o, typed: true}
+}
 
 // ErrBytes is returned by ReadBytes: keys are no document.
 var ErrBytes = errors.New("koanf: the keys of fencekv are no document; give Load no parser")
@@ -84,7 +96,7 @@ func (p *Config) Read() (map[string]any, error) {
 	p.mu.Lock()
 	p.read = t
 	p.mu.Unlock()
-	return nest(t, p.options.Prefix)
+	return p.nest(t)
 }
 
 // Watch calls cb with the revision, a uint64, whenever keys under the prefix have
@@ -120,7 +132,7 @@ func (p *Config) follow(ctx context.Context, stopped chan struct{}, cb func(even
 	show := func(t *client.Tree) {
 		p.setTree(t)
 		// After an interruption, the keys may be those that are known already.
-		if ctx.Err() == nil && (known == nil || !maps.EqualFunc(known.Keys, t.Keys, same)) {
+		if ctx.Err() == nil && (known == nil || p.differ(known, t)) {
 			cb(t.Revision, nil)
 		}
 		known = t
@@ -165,7 +177,7 @@ func (p *Config) readChanges(ctx context.Context, show func(*client.Tree)) error
 			if err != nil {
 				return fmt.Errorf("koanf: %s: %w", k.Key, err)
 			}
-			t.Keys[k.Key] = client.TreeKey{Value: value, ContentType: k.ContentType, Revision: k.Revision, Version: k.Version}
+			t.Keys[k.Key] = client.TreeKey{Value: value, ContentType: k.ContentType, Kind: k.Kind, Revision: k.Revision, Version: k.Version, Leased: k.Leased}
 		}
 		show(t)
 	}
@@ -183,6 +195,26 @@ func (p *Config) setTree(t *client.Tree) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tree = t
+}
+
+// differ reports whether the program must hear of next. A write that only records a kind counts only if it
+// changes what Read returns, and so does every write for a TypedProvider.
+func (p *Config) differ(known, next *client.Tree) bool {
+	if maps.EqualFunc(known.Keys, next.Keys, same) {
+		return false
+	}
+	onlyKinds := maps.EqualFunc(known.Keys, next.Keys, func(a, b client.TreeKey) bool {
+		if a.Kind != b.Kind {
+			a.Revision = b.Revision
+		}
+		return same(a, b)
+	})
+	if !onlyKinds && !p.typed {
+		return true
+	}
+	before, errBefore := p.nest(known)
+	after, errAfter := p.nest(next)
+	return errBefore != nil || errAfter != nil || !reflect.DeepEqual(before, after)
 }
 
 // same compares the values too: after a restore a revision may be of another write.
@@ -216,30 +248,58 @@ func (e *CollisionError) Error() string {
 }
 
 // nest returns the keys of a tree as nested maps.
-func nest(t *client.Tree, prefix string) (map[string]any, error) {
-	top := map[string]any{}
+func (p *Config) nest(t *client.Tree) (map[string]any, error) {
+	prefix := p.options.Prefix
+	var keys []document.Key
 	for _, key := range slices.Sorted(maps.Keys(t.Keys)) {
-		value, err := decode(t.Keys[key])
-		if err != nil {
-			return nil, fmt.Errorf("koanf: %s: %w", key, err)
+		if k := t.Keys[key]; !p.typed || !k.Leased {
+			keys = append(keys, document.Key{Name: strings.TrimPrefix(key, prefix), Data: k.Value, ContentType: k.ContentType, Kind: k.Kind})
 		}
-		at := top
-		segments := strings.Split(strings.TrimPrefix(key, prefix), "/")
-		for i, segment := range segments[:len(segments)-1] {
-			above := prefix + strings.Join(segments[:i+1], "/")
-			if _, taken := t.Keys[above]; taken {
-				return nil, &CollisionError{above, key}
-			}
-			next, there := at[segment].(map[string]any)
-			if !there {
-				next = map[string]any{}
-				at[segment] = next
-			}
-			at = next
-		}
-		at[segments[len(segments)-1]] = value
 	}
-	return top, nil
+	if p.typed {
+		return document.Arrange(keys).Map(func(k *document.Key) any { return withGoNumbers(k.Plain()) }), nil
+	}
+	top, above, below := document.Nest(keys)
+	if above != nil {
+		return nil, &CollisionError{prefix + above.Name, prefix + below.Name}
+	}
+	values := make(map[string]any, len(keys))
+	for _, k := range keys {
+		var err error
+		if values[k.Name], err = decode(t.Keys[prefix+k.Name]); err != nil {
+			return nil, fmt.Errorf("koanf: %s: %w", prefix+k.Name, err)
+		}
+	}
+	return top.Map(func(k *document.Key) any { return values[k.Name] }), nil
+}
+
+// withGoNumbers replaces each json.Number in v that Go has a type for. koanf reads others through a float64.
+func withGoNumbers(v any) any {
+	switch v := v.(type) {
+	case json.Number:
+		if whole, err := v.Int64(); err == nil {
+			return whole
+		}
+		if f, err := v.Float64(); err == nil && strings.ContainsAny(v.String(), ".eE") && isShortestOf(f, v) {
+			return f
+		}
+	case []any:
+		for i, item := range v {
+			v[i] = withGoNumbers(item)
+		}
+	case map[string]any:
+		for name, field := range v {
+			v[name] = withGoNumbers(field)
+		}
+	}
+	return v
+}
+
+// isShortestOf reports whether f prints as a number of the same value as n.
+func isShortestOf(f float64, n json.Number) bool {
+	printed, _ := new(big.Rat).SetString(strconv.FormatFloat(f, 'g', -1, 64))
+	written, ok := new(big.Rat).SetString(n.String())
+	return ok && written.Cmp(printed) == 0
 }
 
 func decode(k client.TreeKey) (any, error) {

@@ -40,11 +40,12 @@ type dirFile struct {
 	format Format // empty if it is one value
 }
 
-func (r Reader) readDir(dir string) (Tree, error) {
+func (r Reader) readDir(dir string) (Tree, Kinds, error) {
 	p := newParser()
+	p.expand = r.Expand
 	files, err := r.list(p, dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i, f := range files {
 		if p.stopped {
@@ -55,7 +56,7 @@ func (r Reader) readDir(dir string) (Tree, error) {
 		}
 		data, err := textfile.ReadBytes(f.path, textfile.MaxData)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if f.format != "" {
 			p.section = f.key

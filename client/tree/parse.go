@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/compat"
+	"github.com/fencekv/fencekv/internal/document"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
@@ -60,41 +61,50 @@ type parser struct {
 	limits   limits
 	progress func(line, lines int) // may be nil
 	repeats  bool                  // a section may be there twice
+	expand   bool                  // see Reader.Expand
 
 	tree    Tree
+	kinds   Kinds
 	bytes   int64 // of all keys and values
 	errs    []*textfile.Error
 	stopped bool // a limit was reached, so the rest is not read
 
 	// These are about the current file.
 	file        string
-	section     string // begins each of its keys; empty, or ends in a slash
-	document    int    // the only one to read; 0 for all
-	line, lines int    // the last one that progress got, and all
+	section     string   // begins each of its keys; empty, or ends in a slash
+	names       []string // of the sections that the walk is in
+	document    int      // the only one to read; 0 for all
+	line, lines int      // the last one that progress got, and all
 	// valueObjects are the values that are objects, by key. They join the tree at the end of the
 	// file, when all their fields are known.
 	valueObjects map[string]*valueObject
+	sectionTypes map[string]int // the lines of the names $type that have no text, by the path of their object
 }
 
 // valueObject is a value in the form {$value: ..., $type: ...}.
 type valueObject struct {
 	line   int
+	kind   string
 	fields map[string]string
+
+	// A $type alone is an ordinary name, as in the files of .NET. These are for that key.
+	typeLine int
+	typeKind string
 }
 
 func newParser() *parser {
-	return &parser{limits: usualLimits, repeats: compat.RepeatedSections.On(), tree: Tree{}}
+	return &parser{limits: usualLimits, repeats: compat.RepeatedSections.On(), tree: Tree{}, kinds: Kinds{}}
 }
 
-func (p *parser) result() (Tree, error) {
+func (p *parser) result() (Tree, Kinds, error) {
 	if len(p.errs) == 0 {
-		return p.tree, nil
+		return p.tree, p.kinds, nil
 	}
 	joined := &joinedError{first: p.errs[0]}
 	for _, mistake := range p.errs {
 		joined.all = append(joined.all, newError(mistake))
 	}
-	return p.tree, joined
+	return p.tree, p.kinds, joined
 }
 
 // parseFile adds the keys of a file. It reports whether it knows the format.
@@ -105,7 +115,7 @@ func (p *parser) parseFile(file string, f Format, data []byte) bool {
 	if parse == nil {
 		return false
 	}
-	p.file, p.valueObjects = file, map[string]*valueObject{}
+	p.file, p.valueObjects, p.sectionTypes = file, map[string]*valueObject{}, map[string]int{}
 	if len(data) > p.limits.fileBytes {
 		p.stop(textfile.TooLarge(file, p.limits.fileBytes))
 		return true
@@ -172,6 +182,18 @@ func (p *parser) add(line int, key string, v Value) {
 	}
 }
 
+// addWithKind is add for a format that has kinds.
+func (p *parser) addWithKind(line int, key string, v Value, kind string) {
+	before := len(p.tree)
+	if p.add(line, key, v); len(p.tree) > before && kind != "" {
+		p.kinds[p.section+key] = kind
+	}
+}
+
+// enter begins the section with this name, and leave ends it.
+func (p *parser) enter(name string) { p.names = append(p.names, name) }
+func (p *parser) leave()            { p.names = p.names[:len(p.names)-1] }
+
 // checkKey reports whether a key, or the path of a section, is within the limits.
 func (p *parser) checkKey(line int, key string) bool {
 	if len(key) > maxKeyBytes {
@@ -201,9 +223,10 @@ func joinKey(path, name string) string {
 
 // addScalar adds the text under a name inside path. The text is either the value of a key, or a
 // field of the value object at path.
-func (p *parser) addScalar(line int, path, name, text string) {
-	if !isValueField(name) {
-		p.add(line, joinKey(path, name), Value{Data: []byte(text)})
+func (p *parser) addScalar(line int, path, name, text string, t document.Type) {
+	kind := kindAt(append(p.names, name), document.Kind{Type: t})
+	if !isValueField(name) || name == fieldType && path == "" {
+		p.addWithKind(line, joinKey(path, name), Value{Data: []byte(text)}, kind)
 		return
 	}
 	if path == "" {
@@ -212,13 +235,24 @@ func (p *parser) addScalar(line int, path, name, text string) {
 	}
 	o := p.valueObjects[path]
 	if o == nil {
-		o = &valueObject{line, map[string]string{}}
+		o = &valueObject{line: line, kind: kindAt(p.names, document.Kind{}), fields: map[string]string{}}
 		p.valueObjects[path] = o
 	}
 	if _, twice := o.fields[name]; twice {
 		p.fail(line, "%s has %s twice", path, name)
 	}
-	o.fields[name] = text
+	if o.fields[name] = text; name == fieldType {
+		o.typeLine, o.typeKind = line, kind
+	}
+}
+
+// allowsNested reports whether a name inside path can have a section, a list or a null. For $type that is only
+// known at the end of the file, so addValueObjects checks it.
+func (p *parser) allowsNested(line int, path, name string) bool {
+	if name == fieldType {
+		p.sectionTypes[path] = line
+	}
+	return name == fieldType || !isValueField(name)
 }
 
 // addValueObjects adds the values that were written as objects.
@@ -228,7 +262,15 @@ func (p *parser) addValueObjects() {
 		text, isText := o.fields[fieldValue]
 		coded, isCoded := o.fields[fieldBase64]
 		v := Value{Data: []byte(text), ContentType: o.fields[fieldType]}
-		if isText == isCoded {
+		if !isText && !isCoded {
+			p.addWithKind(o.typeLine, joinKey(key, fieldType), Value{Data: []byte(o.fields[fieldType])}, o.typeKind)
+			continue
+		}
+		if p.sectionTypes[key] != 0 {
+			p.fail(p.sectionTypes[key], "%s must be text", fieldType)
+			continue
+		}
+		if isText && isCoded {
 			p.fail(o.line, "%s needs %s or %s", key, fieldValue, fieldBase64)
 			continue
 		}
@@ -240,6 +282,6 @@ func (p *parser) addValueObjects() {
 				continue
 			}
 		}
-		p.add(o.line, key, v)
+		p.addWithKind(o.line, key, v, o.kind)
 	}
 }

@@ -9,21 +9,25 @@ import (
 )
 
 // parseEnv reads lines of the form NAME=value. Text in single quotes is taken literally, and text in
-// double quotes can have escapes. A variable such as ${HOME} stays text. It refuses what only a shell
-// can read, and what dotenv libraries read in different ways.
+// double quotes can have escapes. A variable such as ${HOME} stays text, unless p.expand is set.
+// It refuses what only a shell can read, and what dotenv libraries read in different ways.
 func (p *parser) parseEnv(text []byte) {
 	if !p.checkLines(text, "#") {
 		return
 	}
+	var known envVariables
+	if p.expand {
+		known = envVariables{}
+	}
 	for rest, line := string(text), 1; rest != "" && !p.stopped; {
-		left := p.addEnvStatement(line, rest)
+		left := p.addEnvStatement(line, rest, known)
 		line += strings.Count(rest[:len(rest)-len(left)], "\n")
 		rest = left
 	}
 }
 
 // addEnvStatement adds the variable that text begins with, if any, and returns the lines after it.
-func (p *parser) addEnvStatement(line int, text string) (left string) {
+func (p *parser) addEnvStatement(line int, text string, known envVariables) (left string) {
 	statement, next, _ := strings.Cut(text, "\n")
 	if trimmed := strings.TrimSpace(statement); trimmed == "" || trimmed[0] == '#' {
 		return next
@@ -38,16 +42,26 @@ func (p *parser) addEnvStatement(line int, text string) (left string) {
 		}
 		return next
 	}
-	value, left, problem := parseEnvValue(text[len(before)+1:])
+	value, left, problem := parseEnvValue(text[len(before)+1:], known)
 	if problem != "" {
 		p.fail(line, "%s %s", name[1], problem)
-		return next
+		// The other lines of the value must not become names, which messages quote.
+		if problem == envUnclosed {
+			return ""
+		}
+		return skipLine(text[len(envQuoted.FindString(text)):])
+	}
+	if known != nil {
+		known[name[1]] = value
 	}
 	p.add(line, strings.ReplaceAll(name[1], envSlash, "/"), Value{Data: []byte(value)})
 	return left
 }
 
 var envName = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][A-Za-z0-9_.-]*)$`)
+
+// envQuoted matches a statement up to the quote that closes its value.
+var envQuoted = regexp.MustCompile(`^[^=]*=[ \t]*(?s:'[^']*'|"(?:[^"\\]|\\.)*")`)
 
 // envShellSyntax matches quotes, escapes, a command, or a second statement in a value without quotes.
 var envShellSyntax = regexp.MustCompile("[\"'\\\\`]|\\$\\(|[;&|][ \t]|;$")
@@ -56,7 +70,7 @@ const envUnclosed = "has no closing quote, or the file is cut off"
 
 // parseEnvValue reads a value, which can have several lines if it is quoted. It returns the lines
 // after it in left, and in problem what is wrong with it.
-func parseEnvValue(from string) (value, left, problem string) {
+func parseEnvValue(from string, known envVariables) (value, left, problem string) {
 	if trimmed := strings.TrimLeft(from, " \t"); strings.HasPrefix(trimmed, "'") || strings.HasPrefix(trimmed, `"`) {
 		from = trimmed
 	}
@@ -86,7 +100,8 @@ func parseEnvValue(from string) (value, left, problem string) {
 		if envShellSyntax.MatchString(value) {
 			return "", "", "has a character with a special meaning in a shell: put the value in single quotes"
 		}
-		return value, left, ""
+		value, problem = known.expand(value)
+		return value, left, problem
 	}
 	var b strings.Builder
 	for i := 1; i < len(from); i++ {
@@ -96,10 +111,16 @@ func parseEnvValue(from string) (value, left, problem string) {
 			return b.String(), skipLine(left), checkAfterQuote(left)
 		case c == '`' || strings.HasPrefix(from[i:], "$("):
 			return "", "", "has a " + string(c) + " that begins a command in a shell: put a backslash before it"
+		case c == '$':
+			length, problem := known.writeNext(&b, from[i:])
+			if problem != "" {
+				return "", "", problem
+			}
+			i += length - 1
 		case c == '\\' && i+1 < len(from):
 			i++
-			c, known := envEscapes[from[i]]
-			if !known {
+			c, isEscape := envEscapes[from[i]]
+			if !isEscape {
 				return "", "", "has a backslash that not all programs read in the same way: write two, or put the value in single quotes"
 			}
 			b.WriteByte(c)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 
+	"github.com/fencekv/fencekv/internal/document"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
@@ -111,11 +112,13 @@ func (w *jsonWalk) addObject(path string) error {
 			return err
 		}
 		if text, scalar := jsonScalar(first); scalar {
-			w.addScalar(line, path, name, text)
+			w.addScalar(line, path, name, text, typeOf(first))
 			return nil
 		}
-		if first == json.Delim('{') && w.decoder.More() && !isValueField(name) {
+		if first == json.Delim('{') && w.decoder.More() && w.allowsNested(line, path, name) {
 			if key := joinKey(path, name); w.checkKey(line, key) {
+				w.enter(name)
+				defer w.leave()
 				return w.addObject(key)
 			}
 			_, err := w.readValue(first)
@@ -175,7 +178,7 @@ func (w *jsonWalk) readValue(first json.Token) (any, error) {
 
 // addJSON adds a list, a null or an empty object under a name inside path.
 func (p *parser) addJSON(line int, path, name string, v any) {
-	if isValueField(name) {
+	if !p.allowsNested(line, path, name) {
 		p.fail(line, "%s must be text", name)
 		return
 	}
@@ -184,5 +187,6 @@ func (p *parser) addJSON(line int, path, name string, v any) {
 		p.fail(line, "%v", err)
 		return
 	}
-	p.add(line, joinKey(path, name), Value{Data: bytes.TrimSuffix(data, []byte("\n")), ContentType: jsonType})
+	kind := kindAt(append(p.names, name), document.Kind{Type: document.JSON, Marks: marksOf(v)})
+	p.addWithKind(line, joinKey(path, name), Value{Data: bytes.TrimSuffix(data, []byte("\n")), ContentType: jsonType}, kind)
 }

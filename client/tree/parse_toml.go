@@ -3,6 +3,7 @@ package tree
 import (
 	"bytes"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
@@ -149,7 +150,7 @@ func (b *tomlBuilder) setValue(v *tomlValue, n *unstable.Node) {
 		v.text = string(n.Data)
 		var pair struct{ V any }
 		if err := toml.Unmarshal([]byte("V="+v.text), &pair); err != nil {
-			b.fail(v.line, "%s", strings.TrimPrefix(err.Error(), "toml: "))
+			b.fail(v.line, "%s", tomlCause(err))
 		}
 		v.decoded = pair.V
 	}
@@ -168,11 +169,22 @@ func (b *tomlBuilder) explain(text []byte, err error) {
 	case invisible != "":
 		b.fail(line, "has %s, which may be why the line can't be read", invisible)
 	case at >= end-1:
-		b.fail(line, "%v. The file may be cut off", err)
+		b.fail(line, "%s. The file may be cut off", tomlCause(err))
 	default:
-		b.fail(line, "%v", err)
+		b.fail(line, "%s", tomlCause(err))
 	}
 }
+
+// tomlCause returns a message of the library without the text that it quotes.
+func tomlCause(err error) string {
+	cause := tomlQuoted.ReplaceAllString(strings.TrimPrefix(err.Error(), "toml: "), "")
+	if strings.HasSuffix(cause, "at start of value") || strings.HasPrefix(cause, "expected keyword") || strings.HasPrefix(cause, `expected "`) {
+		return "has no value, or a text without quotes"
+	}
+	return cause
+}
+
+var tomlQuoted = regexp.MustCompile(`(:| but got)? U\+[0-9A-F]+( '.')?|: strconv\..*`)
 
 // addTOMLTable adds the keys below path.
 func (p *parser) addTOMLTable(path string, table *tomlValue) {
@@ -183,12 +195,14 @@ func (p *parser) addTOMLTable(path string, table *tomlValue) {
 		case v.name == "":
 			p.fail(v.line, "a name is empty")
 		case v.kind == tomlScalar:
-			p.addScalar(v.line, path, v.name, v.text)
-		case !v.isTable() || isValueField(v.name):
+			p.addScalar(v.line, path, v.name, v.text, typeOf(v.decoded))
+		case !v.isTable() || !p.allowsNested(v.line, path, v.name):
 			p.addJSON(v.line, path, v.name, v.toJSON())
 		default:
 			if key := joinKey(path, v.name); p.checkKey(v.line, key) {
+				p.enter(v.name)
 				p.addTOMLTable(key, v)
+				p.leave()
 			}
 		}
 	}

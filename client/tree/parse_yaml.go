@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/fencekv/fencekv/internal/document"
 	"github.com/fencekv/fencekv/internal/textfile"
 	"github.com/fencekv/fencekv/internal/yamlfile"
 )
@@ -44,6 +45,7 @@ const (
 	boolTag  = "!!bool"
 	intTag   = "!!int"
 	floatTag = "!!float"
+	dateTag  = "!!timestamp"
 )
 
 // addMapping adds the keys below path. It reports whether the mapping has any names.
@@ -55,12 +57,15 @@ func (p *parser) addMapping(path string, mapping *yaml.Node) (hasNames bool) {
 		case !p.checkName(name) || !p.checkTag(n):
 		case name.Value == "":
 			p.fail(name.Line, "a name is empty")
-		case n.Kind == yaml.MappingNode && !isValueField(name.Value):
-			if key := joinKey(path, name.Value); p.checkKey(name.Line, key) && !p.addMapping(key, n) {
+		case n.Kind == yaml.MappingNode && p.allowsNested(name.Line, path, name.Value):
+			key := joinKey(path, name.Value)
+			p.enter(name.Value)
+			isEmpty := p.checkKey(name.Line, key) && !p.addMapping(key, n)
+			if p.leave(); isEmpty {
 				p.addJSON(name.Line, path, name.Value, map[string]any{})
 			}
 		case n.Kind == yaml.ScalarNode && n.Tag != nullTag:
-			p.addScalar(name.Line, path, name.Value, n.Value)
+			p.addScalar(name.Line, path, name.Value, n.Value, yamlType(n))
 		default:
 			if v, ok := p.yamlToJSON(n); ok {
 				p.addJSON(name.Line, path, name.Value, v)
@@ -93,12 +98,18 @@ func (p *parser) checkName(name *yaml.Node) bool {
 
 // checkTag reports whether n means what is written there. If it has a tag, checkTag adds an error.
 func (p *parser) checkTag(n *yaml.Node) bool {
-	if n.Style&yaml.TaggedStyle != 0 || n.Tag == "!" {
+	switch {
+	case n.Style&yaml.TaggedStyle == 0 && n.Tag != "!":
+		return true
+	case standardTag.MatchString(n.Tag):
 		p.fail(n.Line, "has the tag %s: write the value without it", n.Tag)
-		return false
+	default: // it may be a password
+		p.fail(n.Line, "has the tag sign ! before a value: write the value without a tag, or put it in quotes if the ! belongs to it")
 	}
-	return true
+	return false
 }
+
+var standardTag = regexp.MustCompile(`^!!(str|int|float|bool|null|binary|timestamp|seq|map|set|omap|pairs)$`)
 
 // yamlToJSON returns n as encoding/json would decode it. If n has no exact counterpart in JSON, it
 // adds an error and returns false.
@@ -134,14 +145,21 @@ func (p *parser) yamlToJSON(n *yaml.Node) (v any, ok bool) {
 		return nil, true
 	case isPlain && n.Tag == boolTag:
 		return strings.EqualFold(n.Value, "true"), true
+	case isPlain && n.Tag == dateTag:
+		return document.DateText(n.Value), true
 	case isPlain && jsonNumber.MatchString(n.Value):
 		return json.Number(n.Value), true
-	case isPlain && (n.Tag == intTag || n.Tag == floatTag || slices.Contains(reservedWords, strings.ToLower(n.Value))):
-		p.fail(n.Line, "%s in a list means different things to different programs: put it in quotes if it is text, or else write it as in JSON", n.Value)
+	case isPlain && (n.Tag == intTag || n.Tag == floatTag):
+		p.fail(n.Line, "the number at column %d %s", n.Column, unclearInList)
+		return nil, false
+	case isPlain && slices.Contains(reservedWords, strings.ToLower(n.Value)):
+		p.fail(n.Line, "%s %s", n.Value, unclearInList)
 		return nil, false
 	}
 	return n.Value, true
 }
+
+const unclearInList = "in a list means different things to different programs: put it in quotes if it is text, or else write it as in JSON"
 
 // jsonNumber matches the numbers of JSON.
 var jsonNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?$`)

@@ -14,6 +14,9 @@ type Reader struct {
 	// Document is the only document of a YAML file to read, or 0 for all. The first has the number 1,
 	// and empty ones don't count.
 	Document int
+	// Expand replaces ${NAME} and $NAME in a .env file by the value that an earlier line has set, except
+	// in single quotes and after a backslash. The environment is never used.
+	Expand bool
 	// Files says which keys the files of a directory give.
 	Files Files
 	// Large lifts the limits on the size of a file and on its number of keys, so that everything from
@@ -40,33 +43,45 @@ const (
 
 // Parse is like the function [Parse].
 func (r Reader) Parse(file string, f Format, text []byte) (Tree, error) {
+	t, _, err := r.ParseKinds(file, f, text)
+	return t, err
+}
+
+// ParseKinds is like Parse, and also returns the kinds of the keys.
+func (r Reader) ParseKinds(file string, f Format, text []byte) (Tree, Kinds, error) {
 	if r.Document < 0 {
-		return nil, fmt.Errorf("there is no document %d: the first one is 1", r.Document)
+		return nil, nil, fmt.Errorf("there is no document %d: the first one is 1", r.Document)
 	}
 	p := newParser()
-	p.document, p.progress = r.Document, r.Progress
+	p.document, p.progress, p.expand = r.Document, r.Progress, r.Expand
 	if r.Large {
 		p.limits = largeLimits(len(text))
 		p.limits.entries = cmp.Or(r.MaxEntries, p.limits.entries)
 	}
 	if !p.parseFile(file, f, text) {
-		return nil, ErrFormat
+		return nil, nil, ErrFormat
 	}
 	return p.result()
 }
 
 // Load is like the function [Load].
 func (r Reader) Load(path string) (Tree, error) {
+	t, _, err := r.LoadKinds(path)
+	return t, err
+}
+
+// LoadKinds is like Load, and also returns the kinds of the keys.
+func (r Reader) LoadKinds(path string) (Tree, Kinds, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if info.IsDir() {
 		return r.readDir(path)
 	}
 	f, err := FormatOf(path)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	limit := textfile.MaxData
 	if r.Large {
@@ -74,11 +89,11 @@ func (r Reader) Load(path string) (Tree, error) {
 	}
 	data, err := textfile.ReadBytes(path, limit)
 	if mistake, ok := errors.AsType[*textfile.Error](err); ok {
-		return nil, newError(mistake)
+		return nil, nil, newError(mistake)
 	} else if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return r.Parse(path, f, data)
+	return r.ParseKinds(path, f, data)
 }
 
 // limits keep the memory for a tree in proportion to what people write.

@@ -66,7 +66,7 @@ size = 1
 // If this fails, people must search for the mistake in a TOML file, or it is applied in spite of one.
 func TestTOMLMistakes(t *testing.T) {
 	for _, second := range []string{
-		"a = 2", "b =", `[""]` + "\nb = 1", `b."".c = 1`, `[b."$value"]`, `b."$value" = [1]`, `b."$type" = {c = 1}`, `"$value" = 1`, "b = [nan]",
+		"a = 2", "b =", `[""]` + "\nb = 1", `b."".c = 1`, `[b."$value"]`, `b."$value" = [1]`, `b = {"$type" = {c = 1}, "$value" = "x"}`, `"$value" = 1`, "b = [nan]",
 	} {
 		_, err := tree.Parse("f", tree.TOML, []byte("a = 1\n"+second+"\n"))
 		if mistake, ok := errors.AsType[*tree.Error](err); !ok || mistake.Line != 2 {

@@ -30,6 +30,8 @@
 //
 // TOML has no null, and an empty table has no keys. Only lists of strings are written as lists there.
 //
+// [Reader.ParseKinds] also tells the types and names of a file, and [WriteDocument] writes them back.
+//
 // A .env file has no levels. Two underscores stand for a slash:
 //
 //	app__db__host=10.0.0.1
@@ -113,8 +115,8 @@ const (
 	fieldType   = "$type"
 )
 
-// isValueField reports whether name is a field of a value object. Keys never contain such a name,
-// because their dollar signs are doubled.
+// isValueField reports whether name can be a field of a value object. Write doubles the dollar sign
+// of such a name in a key.
 func isValueField(name string) bool {
 	return name == fieldValue || name == fieldBase64 || name == fieldType
 }

@@ -331,7 +331,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		{tree.YAML, "- a\n", 1},
 		{tree.YAML, "a: 1\nb: c: 2\n", 2},
 		{tree.YAML, "a:\n  $base64: '***'\n", 2},
-		{tree.YAML, "a:\n  $type: text/plain\n", 2},
+		{tree.YAML, "a:\n  $type: [text/plain]\n  $value: x\n", 2},
 		{tree.YAML, "$value: x\n", 1},
 		{tree.JSON, "{\"a\": 1,\n\"a\": 2}", 2},
 		{tree.JSON, "{\"a\": 1,\n\"b\": {\"$value\": null}}", 2},

@@ -2,10 +2,10 @@ package tree
 
 import (
 	"encoding/base64"
-	"encoding/json"
-	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 // Write returns t as the content of a file. It fails if the format cannot hold t: .env has no
@@ -14,52 +14,44 @@ import (
 func Write(t Tree, f Format) ([]byte, error) { return write(t, f, false) }
 
 // WriteTyped is like Write, but values that are numbers or booleans of JSON have no quotes. Parse
-// reads the same tree from both.
+// reads the same tree from both. [WriteDocument] doesn't have to guess.
 func WriteTyped(t Tree, f Format) ([]byte, error) { return write(t, f, true) }
 
 func write(t Tree, f Format, typed bool) ([]byte, error) {
-	nested := func(encode func(Value) any) object {
-		return t.nested(func(v Value) any {
-			if typed && v.isLiteral() {
-				return literal(v.Data)
-			}
-			return encode(v)
-		})
-	}
+	encode := encodeValue
 	switch f {
-	case YAML:
-		return writeYAML(nested(encodeValue)), nil
-	case JSON:
-		return encodeJSON(nested(encodeValue), "  ")
-	case TOML:
-		return writeTOML(nested(encodeTOMLValue))
 	case Env:
 		return writeEnv(t)
 	case Properties:
 		return writeProperties(t)
+	case TOML:
+		encode = encodeTOMLValue
+	}
+	return f.writeObject(t.nested(func(v Value) any {
+		if typed && v.ContentType == "" && (document.Key{Data: v.Data}).Type() != document.String {
+			return literal(v.Data)
+		}
+		return encode(v)
+	}))
+}
+
+func (f Format) writeObject(top object) ([]byte, error) {
+	switch f {
+	case YAML:
+		return writeYAML(top), nil
+	case JSON:
+		return encodeJSON(top, "  ")
+	case TOML:
+		return writeTOML(top)
 	}
 	return nil, ErrFormat
 }
 
-// literal is a number or boolean that is written exactly as it is stored.
+// literal is a number, boolean or date that is written without quotes.
 type literal string
 
 func (l literal) MarshalJSON() ([]byte, error) { return []byte(l), nil }
 func (l literal) MarshalTOML() ([]byte, error) { return []byte(l), nil }
-
-// isLiteral reports whether v is a boolean, or a number that fits into 64 bits. Programs would round
-// a longer one, which is probably an ID.
-func (v Value) isLiteral() bool {
-	if v.ContentType != "" || !json.Valid(v.Data) {
-		return false
-	}
-	text := string(v.Data)
-	_, err := strconv.ParseInt(text, 10, 64)
-	if strings.ContainsAny(text, ".eE") {
-		_, err = strconv.ParseFloat(text, 64)
-	}
-	return err == nil || text == "true" || text == "false"
-}
 
 // maxLevels limits the levels of a file for the slashes of a key, and those inside a list. Each level
 // indents all lines below it, so a deep value of kilobytes would become gigabytes.

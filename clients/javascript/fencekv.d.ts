@@ -19,6 +19,12 @@ export class Client {
 
   /** Reads a key, or an earlier `revision` or `version`. A missing key throws "key_not_found". */
   get(key: string, options?: ReadOptions & { revision?: number; version?: number }): Promise<Value>;
+  /**
+   * Returns the keys under a prefix, which ends in a slash, as one typed document. `value` rounds
+   * numbers as JSON.parse does, and `text` has them exactly. To stay up to date, call this for
+   * each tree of `follow`.
+   */
+  document(prefix: string, options?: ReadOptions): Promise<{ value: any; text: string }>;
   /** Describes a key and its earlier versions. */
   meta(key: string, options?: ReadOptions): Promise<Entry>;
   /** Returns one page of keys. */
@@ -44,13 +50,23 @@ export class Client {
   put(key: string, value: string | Uint8Array, options?: PutOptions & Fence): Promise<Written>;
   /**
    * Writes a key that is deleted after `ttlMs`. Call it again to replace the value and restart the
-   * time. For all other writes the key is locked: they need the token in the answer.
+   * time. For a key that lives as long as your program, use `register`.
    */
   putWithTtl(
     key: string,
     value: string | Uint8Array,
     options: PutOptions & { ttlMs: number },
   ): Promise<Granted>;
+  /**
+   * Lists a key until you close the result, for example the address of a server. If `name` ends in
+   * a slash, the value or its hash completes it. This does not wait for the store, and never gives
+   * up. A lost key is back within two seconds of the store's return.
+   */
+  register(
+    name: string,
+    value: string | Uint8Array,
+    options?: RegisterOptions,
+  ): Promise<Registration>;
   delete(key: string, options?: KeyOptions & Fence): Promise<Written>;
   /** Applies all operations or none. `resource` is the scope of the request ID. */
   txn(
@@ -80,6 +96,11 @@ export class Client {
    * loop. It reconnects by itself, and throws only if that can't help, as for "compacted".
    */
   watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
+  /**
+   * Yields all keys under a prefix, and the newest ones again after each change. It continues
+   * through outages, restores and a new cluster, and throws only refusals.
+   */
+  follow(options?: FollowOptions): AsyncGenerator<Tree, void, undefined>;
 
   /**
    * Runs `work` under a lock, releases the lock, and returns the result. If the lock was lost
@@ -147,6 +168,15 @@ export interface Lock {
   txn(ops: readonly Op[], options?: WriteOptions): Promise<Committed>;
   /** Gives the lock back, and may be repeated. Throws a LockLostError if the lease had ended. */
   release(options?: Abortable): Promise<void>;
+}
+
+/** A key that stays listed. It is no lock and has no token. It keeps Node.js running. */
+export interface Registration {
+  readonly key: string;
+  /** Whether the store has confirmed the key within its TTL. */
+  readonly listed: boolean;
+  /** Removes the key, and waits up to 3 seconds for that. If it fails, the TTL ends the key. */
+  close(): Promise<void>;
 }
 
 /** A request has failed. */
@@ -296,6 +326,27 @@ export interface WatchOptions extends Abortable {
   onRetry?: (error: FencekvError) => void;
 }
 
+export interface FollowOptions extends Omit<WatchOptions, "after" | "storeId"> {
+  /**
+   * Keys that expire stay if an outage, a restore or a new cluster has removed them, with `missing`
+   * set, until they are back or 10 seconds have passed. This reads one key every 1.5 seconds.
+   */
+  keepLeased?: boolean;
+}
+
+export interface RegisterOptions {
+  /** How long the key stays if your program dies, from a second to a day. Default: 5,000. */
+  ttlMs?: number;
+  contentType?: string;
+  /**
+   * Is called when the store begins to refuse the key, or can't be reached for some seconds. The
+   * registration keeps trying. Default: console.warn.
+   */
+  onError?: (error: FencekvError) => void;
+  /** Closes the registration. */
+  signal?: AbortSignal;
+}
+
 export interface AcquireOptions extends Abortable {
   /** How long the lock stays held without a renewal, from a second to a day. */
   ttlMs: number;
@@ -398,6 +449,10 @@ export interface Version {
   revision: number;
   version: number;
   deleted?: boolean;
+  /** The key expires. Nodes before 0.4.0 don't say so. */
+  leased?: boolean;
+  /** This delete is an expiry, and not a release. */
+  expired?: boolean;
   contentType?: string;
   size: number;
   token?: number;
@@ -430,6 +485,12 @@ export interface WatchedKey extends Version, EncodedValue {
 
 export interface ListedKey extends WatchedKey {
   createRevision: number;
+}
+
+export interface Tree {
+  keys: (WatchedKey & { missing?: boolean })[];
+  storeRevision: number;
+  storeId?: string;
 }
 
 export interface List extends Read {

@@ -10,8 +10,10 @@
 import { encode, jsonOf, latin1, pathOf, post, randomId, storeIdOf } from "./lib/encoding.js";
 import { textOf } from "./lib/encoding.js";
 import { checkNoOptions, errorOf, invalid, LockLostError } from "./lib/errors.js";
+import { Follower } from "./lib/follow.js";
 import { cleanupSignal, Lock } from "./lib/lock.js";
 import { Nodes } from "./lib/nodes.js";
+import { registeredKey, Registration } from "./lib/register.js";
 import { process } from "./lib/retries.js";
 import { backoff, sleep, until } from "./lib/time.js";
 
@@ -56,6 +58,12 @@ export class Client {
       revision: Number(headers.get("ETag")?.match(/\d+/)),
       version: Number(headers.get("Fence-Version")),
     };
+  }
+
+  async document(prefix, { signal, ...query } = {}) {
+    const { bytes } = await this.#nodes.read({ path: pathOf("document", prefix), query, signal });
+    const text = new TextDecoder().decode(bytes);
+    return { value: JSON.parse(text), text };
   }
 
   async meta(key, options) {
@@ -109,9 +117,19 @@ export class Client {
   }
 
   async putWithTtl(key, value, { ttlMs, contentType, ifRevision, ...options } = {}) {
-    const lease = { holder: "put with a TTL", ttlMs, replace: true };
-    const put = { key, valueBase64: btoa(latin1(encode(value))), contentType, ifRevision };
-    return this.#write(post(pathOf("acquire", key), { ...lease, ...put }), options);
+    return this.#write(ttlRequest(key, encode(value), { ttlMs, contentType, ifRevision }), options);
+  }
+
+  async register(name, value, { ttlMs = 5000, contentType, onError, signal, ...unknown } = {}) {
+    checkNoOptions(unknown);
+    if (!(Number.isInteger(ttlMs) && ttlMs >= 1000 && ttlMs <= 86_400_000)) {
+      throw invalid(`ttlMs is ${ttlMs}.\nUse a whole number from 1000 to 86400000.`);
+    }
+    const bytes = encode(value);
+    const key = await registeredKey(name, bytes);
+    signal?.throwIfAborted();
+    const put = ttlRequest(key, bytes, { ttlMs, contentType });
+    return new Registration(this.#nodes, key, put, { ttlMs, onError, signal });
   }
 
   async delete(key, options) {
@@ -164,6 +182,11 @@ export class Client {
     }
   }
 
+  async *follow({ prefix, keepLeased, signal, onRetry, ...unknown } = {}) {
+    checkNoOptions(unknown);
+    yield* new Follower(this, { prefix, keepLeased, signal, onRetry }).trees();
+  }
+
   async withLock(resource, options, work) {
     if (typeof options === "function") return this.withLock(resource, {}, options);
     const lock = await this.lock(resource, options);
@@ -188,7 +211,8 @@ export class Client {
     if (!(graceMs >= 0 && graceMs <= ttlMs / 2)) {
       throw invalid(`graceMs is ${graceMs}.\nUse a number from 0 to half of ttlMs.`);
     }
-    const answer = await this.#acquire(resource, { ...options, ttlMs });
+    const confirms = options.key !== undefined || options.value !== undefined; // see Lock.start
+    const answer = await this.#acquire(resource, { ...options, ttlMs }, confirms);
     const lock = await Lock.start(this, this.#nodes, answer, graceMs, options.signal);
     if (options.slots) lock.slot = Number(lock.resource.slice(resource.length, -1));
     return lock;
@@ -291,7 +315,7 @@ export class Client {
     return jsonOf(await this.#nodes.write({ ...request, headers, requestId, requestBase, signal }));
   }
 
-  async #acquire(resource, { signal, waitMs = 0, value, ...fields }) {
+  async #acquire(resource, { signal, waitMs = 0, value, ...fields }, confirms = false) {
     if (!(Number.isFinite(waitMs) && waitMs >= 0)) {
       throw invalid(`waitMs is ${waitMs}.\nUse a number from 0 to 86400000.`);
     }
@@ -303,7 +327,8 @@ export class Client {
     const body = () =>
       JSON.stringify({ ...fields, waitMs: waitMs && Math.max(1, Math.floor(until(waitEnd))) });
     // Proxies take a long silence for a failure of the node.
-    const headers = { ...request.headers, Prefer: waitMs > 0 && "respond-async, wait=5" };
+    const prefer = `respond-async, wait=5${confirms ? ", confirm-grant" : ""}`;
+    const headers = { ...request.headers, Prefer: waitMs > 0 && prefer };
     for (let failures = 0; ; failures++) {
       try {
         return await this.#nodes.write({ ...request, headers, body, waitEnd, signal });
@@ -339,6 +364,11 @@ export class Client {
       return ["not_holder", "request_expired"].includes(error.code);
     }
   }
+}
+
+function ttlRequest(key, bytes, fields) {
+  const put = { holder: "put with a TTL", replace: true, key, valueBase64: btoa(latin1(bytes)) };
+  return post(pathOf("acquire", key), { ...put, ...fields });
 }
 
 function txnRequest(transaction) {

@@ -23,6 +23,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/postgres"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/publish"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/register"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/rollout"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/serve"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -73,7 +74,7 @@ store refuses the worker's late writes.`,
 			if err == nil {
 				err = cli.GuardProduction(a, cmd)
 			}
-			if err != nil && (cmd.Name() == "lock" || cmd.Name() == "exec") {
+			if err != nil && slices.Contains([]string{"lock", "exec", "register"}, cmd.Name()) {
 				return cli.ExitWith(a, proc.ExitFailed, err)
 			}
 			return err
@@ -100,7 +101,7 @@ store refuses the worker's late writes.`,
 		serve.Command(a), admin.ReadyCommand(a), demo.DevCommand(a), demo.Command(a), admin.BenchCommand(a),
 		keys.PutCommand(a), keys.GetCommand(a), keys.DeleteCommand(a), keys.EraseCommand(a), keys.ListCommand(a), keys.HistoryCommand(a), keys.WatchCommand(a),
 		config.DiffCommand(a), config.RollbackCommand(a), keys.TxnCommand(a), config.ImportCommand(a), config.ExportCommand(a), config.ApplyCommand(a), rollout.ExecCommand(a), rollout.RenderCommand(a),
-		rollout.Command(a),
+		rollout.Command(a), register.Command(a),
 		locks.AcquireCommand(a), locks.RenewCommand(a), locks.ReleaseCommand(a), locks.LockCommand(a), locks.LocksCommand(a), postgres.Command(a),
 		publish.PublishCommand(a), publish.FetchCommand(a), publish.GcCommand(a),
 		keys.RequestCommand(a), locks.DecisionsCommand(a), config.TerraformCommand(a),

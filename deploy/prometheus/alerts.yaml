@@ -239,6 +239,24 @@ groups:
           summary: "Cluster {{ $labels.cluster }} refused a worker that no longer had its lock."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLateWrites.md
 
+      - alert: FencekvChangeRefused
+        expr: max by (cluster, prefix) (fencekv_change_state{state="refused"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "In cluster {{ $labels.cluster }}, a consumer has refused the last change of {{ $labels.prefix }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvChangeRefused.md
+
+      - alert: FencekvConsumersBehind
+        expr: max by (cluster, prefix, state) (fencekv_consumers{state=~"lagging|dropped"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "In cluster {{ $labels.cluster }}, consumers of {{ $labels.prefix }} are {{ $labels.state }}."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvConsumersBehind.md
+
       - alert: FencekvRolloutStuck
         expr: max by (cluster) (fencekv_rollouts_stuck) > 0
         for: 2m

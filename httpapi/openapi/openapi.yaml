@@ -112,11 +112,12 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/List'}
-            application/vnd.fencekv.tree:
+            application/vnd.fencekv.tree: &compactTree
               schema:
                 type: string
                 format: binary
                 description: The compact form that the Go client asks for with `Accept`.
+            application/vnd.fencekv.tree2: *compactTree
         default: {$ref: '#/components/responses/ReadProblem'}
       x-codes: [compacted]
 
@@ -558,7 +559,10 @@ paths:
         - $ref: '#/components/parameters/ChangeReason'
         - name: Prefer
           in: header
-          description: With `respond-async, wait=5`, the status is 202 after 5 seconds of waiting.
+          description: >-
+            With `respond-async, wait=5`, the status is 202 after 5 seconds of waiting. With
+            `confirm-grant`, the key of a waiter is only written by its first renewal, see
+            `keyPending`.
           schema: {type: string}
       requestBody:
         required: true
@@ -1010,6 +1014,100 @@ paths:
               schema: {$ref: '#/components/schemas/Rollouts'}
         default: {$ref: '#/components/responses/ReadProblem'}
 
+  /v1/document/{resource}:
+    get:
+      operationId: getDocument
+      tags: [keys]
+      summary: Read a tree as one typed document
+      description: >-
+        Needs the right `read` on the prefix, which must end in a slash. Keys that expire are left
+        out. The status is 404 if there are no others.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - name: wait
+          in: query
+          description: With `If-None-Match`, wait this long for a change, such as `30s`. At most `10m`.
+          schema: {type: string}
+        - name: If-None-Match
+          in: header
+          description: The `ETag` that you have, or `"0"` for no document. It is not a revision.
+          schema: {type: string}
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: The document.
+          headers: *keyHeaders
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: {}}
+        '304':
+          description: The document has not changed.
+          headers: *keyHeaders
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [key_not_found, limit_exceeded]
+
+  /v1/abort/{resource}:
+    post:
+      operationId: abortRollout
+      tags: [keys]
+      summary: Undo a rollout that is running or stuck
+      description: >-
+        Needs the rights `read`, `write` and `rollout` on the resource. It also needs `admin` on the
+        pipeline's lock while that is held, and otherwise `lock`. It writes the old values back, and
+        revokes that lock.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/EndRollout'}
+      responses:
+        '200':
+          description: The old values are back.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Committed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes:
+        [stale_owner, token_retired, token_not_issued, token_not_yours, token_required, lock_held, compacted,
+         revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
+
+  /v1/accept/{resource}:
+    post:
+      operationId: acceptRollout
+      tags: [keys]
+      summary: Keep the change of a rollout that is running or stuck
+      description: >-
+        Needs the same rights as an abort. A running pipeline stops watching, and succeeds.
+      parameters:
+        - $ref: '#/components/parameters/Resource'
+        - $ref: '#/components/parameters/IdempotencyKey'
+        - $ref: '#/components/parameters/RequestId'
+        - $ref: '#/components/parameters/RequestBase'
+        - $ref: '#/components/parameters/ChangeReason'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/EndRollout'}
+      responses:
+        '200':
+          description: The rollout is done.
+          headers: *writeHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Committed'}
+        default: {$ref: '#/components/responses/WriteProblem'}
+      x-codes:
+        [stale_owner, token_retired, token_not_issued, token_not_yours, token_required, lock_held, compacted,
+         revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
+
   /v1/rollouts/{resource}:
     get:
       operationId: getRollout
@@ -1017,7 +1115,7 @@ paths:
       summary: Show which consumers run the keys under a prefix
       description: >-
         Needs the right `read` on the prefix, which must end in a slash. Reasons of refusals also need
-        it on their keys under `rollouts/`.
+        the right `rollout`, or `read` on their keys under `rollouts/`.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/Limit'
@@ -1105,7 +1203,7 @@ paths:
       requestBody:
         content:
           application/json:
-            schema: {type: object, additionalProperties: true}
+            schema: {type: object, additionalProperties: {}}
       responses:
         '200':
           description: The version was stored.
@@ -2056,6 +2154,9 @@ components:
         revision: {type: integer, format: int64}
         version: {type: integer, format: int64, description: How often the key was written.}
         deleted: {type: boolean, description: This version is a delete.}
+        leased: {type: boolean, description: 'The key expires, so it is not part of its tree.'}
+        expired: {type: boolean, description: This delete is an expiry. From cluster level 3 on.}
+        kind: {type: string, description: As in `TxnOp`.}
         contentType: {type: string}
         size: {type: integer, format: int64, description: In bytes.}
         token: {type: integer, format: int64, description: The token of the write.}
@@ -2137,6 +2238,9 @@ components:
       properties:
         prefix: {type: string, description: It ends in a slash.}
         since: {type: integer, format: int64, description: A revision at which you read the tree.}
+        ignoreLeased:
+          type: boolean
+          description: Leave out the keys that expire. It has no effect below cluster level 3.
 
     TxnOp:
       description: >-
@@ -2154,6 +2258,12 @@ components:
               description: The key must be at this revision. 0 means that it must not exist.
             ifExists: {type: boolean, description: Whether the key must exist.}
             contentType: {type: string}
+            kind:
+              type: string
+              description: >-
+                What the value is in the document of its tree: `string`, `number`, `boolean`, `date`
+                or `json`. `/1` after it says that the last slash of the key is part of a name, `/2`
+                the one before. It has no effect below cluster level 3.
 
     TxnResult:
       description: "`Refusals` with `dry-run`, otherwise `Committed`."
@@ -2373,6 +2483,12 @@ components:
               type: array
               items: {$ref: '#/components/schemas/Problem'}
               description: At most 100. If there are none, it would be applied.
+            kinds:
+              type: object
+              additionalProperties: {type: string}
+              description: >-
+                The kinds that schemas would choose, by key. A key that the transaction doesn't write
+                is older than its schema, and gets that kind with its next write.
 
     WatchEvent:
       description: One event of a watch.
@@ -2453,9 +2569,9 @@ components:
         replace:
           type: boolean
           description: >-
-            Takes the place of a lease that has `replace` too, unless somebody waits. The key must
-            be the resource. A retry succeeds even if the key is gone by then, with an empty `leaseId`.
-            This is `fencekv put --ttl`.
+            Writes a key with a TTL, as `fencekv put --ttl` does. The key must be the resource. From
+            cluster level 3 on it takes no lock, and the same value again only resets the time. A
+            retry succeeds even if the key is gone by then, with an empty `leaseId`.
         adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:
@@ -2482,6 +2598,11 @@ components:
               format: int64
               description: Tokens below this one are refused.
             continuity: {type: boolean, description: The lock was taken with `ifToken`.}
+            keyPending:
+              type: boolean
+              description: >-
+                The key is not written yet. Renew the lease at once, which writes it. Only for a
+                request with `Prefer: confirm-grant`.
 
     Renew:
       description: A request to extend a lease.
@@ -2867,6 +2988,47 @@ components:
           properties:
             rollouts: {type: array, items: {$ref: '#/components/schemas/Rollout'}}
             more: {type: integer, format: int64, description: How many are beyond the limit.}
+            trees:
+              type: array
+              items: {$ref: '#/components/schemas/FollowedTree'}
+              description: The prefixes with consumers or an unfinished rollout, the worst first.
+            moreTrees: {type: integer, format: int64, description: How many are beyond the limit.}
+
+    EndRollout:
+      type: object
+      required: [token]
+      properties:
+        token: {type: integer, format: int64, description: Of the rollout to end.}
+        holder: {type: string, description: Names the caller if there is no access control.}
+
+    FollowedTree:
+      type: object
+      description: How the consumers that name a prefix are doing.
+      required: [prefix, state, revision, counts]
+      properties:
+        prefix: {type: string}
+        state: {type: string, description: Of its newest change.}
+        revision: {type: integer, format: int64}
+        counts: {$ref: '#/components/schemas/ConsumerCounts'}
+        change: {$ref: '#/components/schemas/LatestChange'}
+        refusal: {$ref: '#/components/schemas/Consumer'}
+
+    LatestChange:
+      type: object
+      description: The newest change of a tree, whoever has made it.
+      required: [state, revision, at, rollout]
+      properties:
+        state:
+          type: string
+          description: >-
+            The state of the prefix. But it is `stuck` if a consumer lags, and `rolling` while a
+            rollout bakes.
+        revision: {type: integer, format: int64}
+        at: {type: string, format: date-time}
+        author: {type: string}
+        holder: {type: string}
+        reason: {type: string}
+        rollout: {type: boolean, description: The latest rollout has made it.}
 
     Rollout:
       type: object
@@ -2891,6 +3053,8 @@ components:
         reason: {type: string}
         failure: {type: string, description: Why it was rolled back.}
         at: {type: string, format: date-time}
+        endedBy: {type: string, description: Who has aborted or accepted it.}
+        recorded: {type: integer, format: int64, description: Revision at which the phase was recorded.}
 
     RolloutStatus:
       description: The consumers of a prefix.
@@ -2912,6 +3076,7 @@ components:
             revision: {type: integer, format: int64, description: Of the newest change.}
             counts: {$ref: '#/components/schemas/ConsumerCounts'}
             rollout: {$ref: '#/components/schemas/Rollout'}
+            change: {$ref: '#/components/schemas/LatestChange'}
 
     Consumer:
       description: A program that follows keys.
@@ -2921,6 +3086,9 @@ components:
           required: [at]
           properties:
             at: {type: string, format: date-time, description: Of its report.}
+            lagging:
+              type: boolean
+              description: It has tried for ten minutes, or waited that long while no other advanced.
 
     ConsumerReport:
       type: object
@@ -2937,12 +3105,18 @@ components:
           description: >-
             It reports `trying`, `healthy` or `refused`. It is `waiting` if its keys have changed
             since. If it dies during a rollout, it is `lost` with the new values, or `gone` without.
+            Otherwise it is `dropped` if its report has expired, or `lost` if it has exited with a
+            refusal and none is healthy.
         revision: {type: integer, format: int64, description: Of the keys that it reports on.}
         running:
           type: integer
           format: int64
           description: Of the last keys with which it was healthy, or 0.
         reason: {type: string, description: Of a refusal.}
+        startedMs:
+          type: integer
+          format: int64
+          description: When it began to report, in Unix milliseconds. Without it, it is never `dropped`.
 
     ConsumerCounts:
       type: object
@@ -2955,6 +3129,8 @@ components:
         refused: {type: integer, format: int64}
         lost: {type: integer, format: int64}
         gone: {type: integer, format: int64}
+        dropped: {type: integer, format: int64}
+        lagging: {type: integer, format: int64, description: Of those that are trying or waiting.}
 
     Timeline:
       description: A page of the history of a resource.
@@ -3188,7 +3364,8 @@ components:
           items: {type: string}
           description: >-
             Any of `read`, `write`, `lock` and `admin`. On the empty prefix also `backup`,
-            `restore`, `members`, `access` and `metrics`.
+            `restore`, `members`, `access` and `metrics`. From level 3 on, `rollout` on a tree is for
+            its reports and turns under `rollouts/`, and with `write` for its pipeline's record and lock.
 
     PrincipalLimits:
       description: What one principal can use up. 0 stands for the default.
@@ -3465,6 +3642,7 @@ components:
       required: [name, revision, clockMs, floor, limits]
       properties:
         floor: {type: integer, format: int64, description: Tokens below it are stale. 0 until the first restore.}
+        level: {type: integer, format: int64, description: The level of the cluster.}
         name: {type: string}
         revision: {type: integer, format: int64}
         clockMs: {type: integer, format: int64, description: The cluster's own clock.}

@@ -28,7 +28,7 @@ type Principal struct {
 // Grant gives rights on everything that its prefix covers.
 type Grant struct {
 	Prefix string   `json:"prefix"` // "" is everything, "app/" is the tree, "app/x" is one key
-	Rights []string `json:"rights"` // read, write, lock, admin; on "" also backup, restore, members, access, metrics
+	Rights []string `json:"rights"` // read, write, lock, admin, rollout; on "" also backup, restore, members, access, metrics
 }
 
 // PrincipalLimits bound what one principal can use up. 0 stands for the default.

@@ -109,7 +109,8 @@ type ShortStatus struct {
 	Revision uint64 `json:"revision"`
 	ClockMs  int64  `json:"clockMs"`
 	Limits   Limits `json:"limits"`
-	Floor    uint64 `json:"floor"` // 0 until the first restore
+	Floor    uint64 `json:"floor"`           // 0 until the first restore
+	Level    uint64 `json:"level,omitempty"` // of the cluster; nodes before 0.4.0 leave it out
 }
 
 // Backup describes the backups that a node makes on its own.

@@ -88,7 +88,10 @@ type ValueMeta struct {
 	Revision    uint64 `json:"revision"`
 	Version     uint64 `json:"version"`
 	Deleted     bool   `json:"deleted,omitempty"` // this version is a delete
+	Leased      bool   `json:"leased,omitempty"`  // the key expires, so it is not part of its tree
+	Expired     bool   `json:"expired,omitempty"` // this delete came by itself, and not by a release; from cluster level 3 on
 	ContentType string `json:"contentType,omitempty"`
+	Kind        string `json:"kind,omitempty"` // see TxnOp.Kind
 	Size        int    `json:"size"`
 	Token       uint64 `json:"token,omitempty"`
 	Holder      string `json:"holder,omitempty"` // of the lock with this token

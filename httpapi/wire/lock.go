@@ -49,8 +49,13 @@ type Granted struct {
 	Fence       string `json:"fence"`
 	MaxToken    uint64 `json:"maxToken"`
 	Continuity  bool   `json:"continuity,omitempty"`
+	KeyPending  bool   `json:"keyPending,omitempty"` // the first renewal writes the key, see PreferConfirm
 	Receipt
 }
+
+// PreferConfirm in the header Prefer of an acquire with a key says that the caller renews at once if
+// the response has KeyPending. The key then never appears for a caller that died while it waited.
+const PreferConfirm = "confirm-grant"
 
 // Renew extends a lease.
 type Renew struct {

@@ -4,6 +4,19 @@ package wire
 // which consumers run the keys under that prefix.
 const RouteRollouts = "/v1/rollouts"
 
+// RouteAbort and RouteAccept end the rollout of the prefix that follows them. The first undoes its change,
+// and the second keeps it. The body is an EndRollout, and the response is a Committed.
+const (
+	RouteAbort  = "/v1/abort/"
+	RouteAccept = "/v1/accept/"
+)
+
+// EndRollout names the rollout to end, so that a late request can't end the next one.
+type EndRollout struct {
+	Token  uint64 `json:"token"`            // as in Rollout
+	Holder string `json:"holder,omitempty"` // names the caller if there is no access control
+}
+
 // A consumer reports in the key RolloutPrefix + its last prefix + ConsumerInfix + a random ID.
 const (
 	RolloutPrefix = "rollouts/"
@@ -20,8 +33,9 @@ const (
 	ConsumerHealthy = "healthy"
 	ConsumerRefused = "refused"
 	ConsumerWaiting = "waiting" // it has not tried the newest keys yet
-	ConsumerLost    = "lost"    // during a rollout, it died with the new values
+	ConsumerLost    = "lost"    // it died with the new values, during a rollout or before any consumer was healthy
 	ConsumerGone    = "gone"    // during a rollout, it died without them
+	ConsumerDropped = "dropped" // its report has expired, and it may still run
 )
 
 // Phases of a rollout. A pipeline records the first four.
@@ -34,7 +48,8 @@ const (
 	PhaseSuperseded = "superseded" // the same, but the keys have changed since
 )
 
-// States of a prefix. The first one that applies counts.
+// States of a prefix. The first one that applies counts. A LatestChange has the same states, and is also stuck
+// if a consumer lags.
 const (
 	RolloutStuck     = "stuck"
 	RolloutRefused   = "refused" // a consumer has refused the keys, or was lost
@@ -51,12 +66,17 @@ type ConsumerReport struct {
 	Revision uint64   `json:"revision"`         // of the keys that State is about
 	Running  uint64   `json:"running"`          // of the last keys with which it was healthy; 0 if there are none
 	Reason   string   `json:"reason,omitempty"` // of a refusal
+
+	// StartedMs is when it began to report, in Unix milliseconds. Without that it is never dropped, because
+	// nobody could tell when it has been replaced.
+	StartedMs int64 `json:"startedMs,omitempty"`
 }
 
 // Consumer is a report, with the state that it means for one prefix.
 type Consumer struct {
 	ConsumerReport
-	At string `json:"at"` // of the report
+	At      string `json:"at"`                // of the report
+	Lagging bool   `json:"lagging,omitempty"` // it has been trying or waiting for too long
 }
 
 // ConsumerCounts says how many consumers are in each state.
@@ -67,6 +87,8 @@ type ConsumerCounts struct {
 	Refused int64 `json:"refused"`
 	Lost    int64 `json:"lost"`
 	Gone    int64 `json:"gone"`
+	Dropped int64 `json:"dropped,omitempty"`
+	Lagging int64 `json:"lagging,omitempty"` // of those that are trying or waiting
 }
 
 // Rollout is a change that a pipeline has written and watched.
@@ -82,6 +104,30 @@ type Rollout struct {
 	Reason   string `json:"reason,omitempty"`
 	Failure  string `json:"failure,omitempty"` // why it was rolled back
 	At       string `json:"at"`                // when the pipeline last recorded a phase
+
+	EndedBy  string `json:"endedBy,omitempty"`  // who has aborted or accepted it
+	Recorded uint64 `json:"recorded,omitempty"` // revision at which the phase was recorded
+}
+
+// LatestChange is the newest change of a tree, whoever has made it.
+type LatestChange struct {
+	State    string `json:"state"`
+	Revision uint64 `json:"revision"`
+	At       string `json:"at"`
+	Author   string `json:"author,omitempty"`
+	Holder   string `json:"holder,omitempty"` // of the lock under which it was made
+	Reason   string `json:"reason,omitempty"`
+	Rollout  bool   `json:"rollout"` // the latest rollout has made it
+}
+
+// FollowedTree sums up the consumers that name a prefix.
+type FollowedTree struct {
+	Prefix   string         `json:"prefix"`
+	State    string         `json:"state"` // of its LatestChange
+	Revision uint64         `json:"revision"`
+	Counts   ConsumerCounts `json:"counts"`
+	Change   *LatestChange  `json:"change,omitempty"`  // nil if the tree has no keys
+	Refusal  *Consumer      `json:"refusal,omitempty"` // the first that has refused or is lost
 }
 
 // RolloutStatus answers GET /v1/rollouts/{prefix}.
@@ -92,6 +138,7 @@ type RolloutStatus struct {
 	Revision  uint64         `json:"revision"` // of the newest change under the prefix
 	Counts    ConsumerCounts `json:"counts"`   // also of those beyond the limit
 	Rollout   *Rollout       `json:"rollout,omitempty"`
+	Change    *LatestChange  `json:"change,omitempty"` // nil if the tree has no keys
 	Read
 }
 
@@ -99,5 +146,8 @@ type RolloutStatus struct {
 type Rollouts struct {
 	Rollouts []Rollout `json:"rollouts"` // stuck ones first
 	More     int64     `json:"more"`     // how many are beyond the limit
+
+	Trees     []FollowedTree `json:"trees,omitempty"`     // the worst first
+	MoreTrees int64          `json:"moreTrees,omitempty"` // how many are beyond the limit
 	Read
 }

@@ -20,6 +20,10 @@ type Txn struct {
 type Unchanged struct {
 	Prefix string `json:"prefix"`
 	Since  uint64 `json:"since"`
+
+	// IgnoreLeased leaves out the keys that expire. It has no effect below cluster level 3, and nodes
+	// before 0.4.0 refuse it.
+	IgnoreLeased bool `json:"ignoreLeased,omitempty"`
 }
 
 // TxnOp is one operation. A transaction may have only one for each key. It can have one
@@ -31,6 +35,10 @@ type TxnOp struct {
 	IfExists    *bool   `json:"ifExists,omitempty"`   // whether the key must exist
 	ContentType string  `json:"contentType,omitempty"`
 	Value
+
+	// Kind says what the value is in the document of its tree, such as "number". It has no effect below
+	// cluster level 3, and nodes before 0.4.0 refuse it.
+	Kind string `json:"kind,omitempty"`
 }
 
 // Refusals answers a transaction with ?dry-run, which changes nothing. It has the problems that the
@@ -38,6 +46,9 @@ type TxnOp struct {
 type Refusals struct {
 	DryRun   bool      `json:"dryRun"`
 	Refusals []Problem `json:"refusals"`
+	// Kinds has the kinds that schemas would choose, by key. A key that the transaction doesn't write is older
+	// than its schema, and gets that kind with its next write.
+	Kinds map[string]string `json:"kinds,omitempty"`
 	Read
 }
 

@@ -62,7 +62,8 @@ func (c *Check) add(result Result, advice, format string, args ...any) {
 // node is what the doctor knows of one node.
 type node struct {
 	*survey.Node
-	ready bool
+	ready  bool
+	series series // nil if it has not sent its metrics
 }
 
 // facts are all that the checks see.
@@ -91,7 +92,9 @@ func Examine(ctx context.Context, surveyed []*survey.Node) *Report {
 		// The probe makes an idle cluster commit an entry. So the next status has a recent log write.
 		answer, err := n.Get(ctx, wire.RouteReady)
 		nodes[i].ready = err == nil && answer.Code == http.StatusOK
-		n.Refresh(ctx)
+		if n.Refresh(ctx); n.Status != nil {
+			nodes[i].series = readSeries(ctx, n)
+		}
 	})
 	return diagnose(nodes, time.Now())
 }
@@ -122,6 +125,8 @@ func diagnose(asked []node, now time.Time) *Report {
 		{"backups", hasState, checkBackups},
 		{"versions", hasFormed, checkVersions},
 		{"protection", hasState, checkProtection},
+		{"changes", hasState, checkChanges},
+		{"quotas", hasState, checkQuotas},
 		{"troubles", func(*wire.Status) bool { return true }, checkTroubles},
 	} {
 		f := &facts{nodes: nodes, strays: strays, now: now}

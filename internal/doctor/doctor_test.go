@@ -18,7 +18,7 @@ import (
 
 func healthy(now time.Time) (nodes []node) {
 	for _, name := range []string{"n1", "n2", "n3"} {
-		nodes = append(nodes, node{ready: true, Node: &survey.Node{Name: name, Address: "https://" + name, Member: &wire.Member{Voter: true}, Status: &wire.Status{
+		nodes = append(nodes, node{ready: true, series: series{}, Node: &survey.Node{Name: name, Address: "https://" + name, Member: &wire.Member{Voter: true}, Status: &wire.Status{
 			LeaderName: "n1", Build: "v1", AppliedIndex: 50, CommitIndex: 50, AccessControl: true,
 			FreeSpace: 1 << 30, StorageMark: 128 << 20, Settings: wire.Settings{MaxSize: 100},
 			LogWrites: wire.LogWrites{Count: 1, TypicalUs: 900}, WallClock: wire.WallClock{NowMs: now.UnixMilli()},
@@ -43,7 +43,7 @@ func TestChecks(t *testing.T) {
 		nodes  int // how many are changed
 		change func(*node)
 	}{
-		{"quorum", Pass, "12 pass", 0, nil},
+		{"quorum", Pass, "14 pass", 0, nil},
 		{"quorum", Warn, "Start n1", 1, silent(syscall.ECONNREFUSED)},
 		{"quorum", Warn, "Writes work", 2, silent(errors.New("\x1b[2J" + strings.Repeat("x", 200)))},
 		{"quorum", Fail, "--raft ports", 3, func(n *node) { n.ready = false }},
@@ -56,7 +56,7 @@ func TestChecks(t *testing.T) {
 		{"quorum", Warn, "not sent to n1", 1, func(n *node) { n.Status, n.Withheld = nil, true }},
 		{"quorum", Warn, "fewer than 3", 1, func(n *node) { n.Member.Voter = false }},
 		{"quorum", Fail, "another cluster", 1, func(n *node) { n.Member, n.Status.ClusterID = nil, "other" }},
-		{"quorum", Warn, "not checked n1 1 pass, 1 warn, 0 fail, 10 incomplete", 1, func(n *node) { n.Status = &wire.Status{Role: "forming"} }},
+		{"quorum", Warn, "not checked n1 1 pass, 1 warn, 0 fail, 12 incomplete", 1, func(n *node) { n.Status = &wire.Status{Role: "forming"} }},
 		{"disk-latency", Warn, "takes 60ms on n1", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 60_000 }},
 		{"disk-latency", Fail, "faster", 1, func(n *node) { n.Status.LogWrites.TypicalUs = 600_000 }},
 		{"disk-latency", Warn, "took 2s", 1, func(n *node) { n.Status.LogWrites.SlowestUs = 2e6 }},
@@ -100,6 +100,14 @@ func TestChecks(t *testing.T) {
 		{"versions", Warn, "v1 runs on n2, n3", 1, func(n *node) { n.Status.Build = "v2" }},
 		{"versions", Warn, "0.2.0 (devel) runs on n1", 1, func(n *node) { n.Status.Build = "(devel)" }},
 		{"versions", Pass, "Every node runs 0.3.0 (v0.0.0-1)", 3, func(n *node) { n.Status.Build, n.Status.Level, n.Status.KnownLevel = "v0.0.0-1", 2, 2 }},
+		{"changes", Warn, `refused the last change of "app/"`, 3, measures(`change_state{prefix="app/",state="refused"} 1`)},
+		{"changes", Warn, "its pipeline has ended", 3, measures(`change_state{prefix="app/",state="refused"} 0`, `change_state{prefix="app/",state="stuck"} 1`)},
+		{"changes", Warn, "that lag: 2", 3, measures(`change_state{prefix="app/",state="refused"} 0`, `consumers{prefix="app/",state="lagging"} 2`)},
+		{"changes", Warn, "stopped reporting: 1", 3, measures(`change_state{prefix="app/",state="refused"} 0`, `consumers{prefix="app/",state="dropped"} 1`)},
+		{"changes", Pass, "No change is refused", 3, measures(`followed_trees 1`, `change_state{prefix="app/",state="refused"} 0`)},
+		{"changes", Warn, "No node has sent its metrics", 3, func(n *node) { n.series = nil }},
+		{"quotas", Warn, `"app/" uses 100 % of its quota for keys`, 3, measures(`prefix_keys{prefix="app/"} 5`, `prefix_keys_limit{prefix="app/"} 5`)},
+		{"quotas", Pass, "No prefix", 3, measures(`prefix_keys{prefix="app/"} 4`, `prefix_keys_limit{prefix="app/"} 5`)},
 		{"troubles", Warn, "On n1, for 2s: refused. -> Raise it.", 1, func(n *node) {
 			n.Status.Troubles = []wire.Trouble{{Kind: "connections", Message: "refused", Advice: "Raise it.", AgeMs: 2000}}
 		}},
@@ -135,6 +143,13 @@ func TestChecks(t *testing.T) {
 	}
 }
 
+func measures(lines ...string) func(*node) {
+	const types = "# TYPE fencekv_change_state gauge\n# TYPE fencekv_consumers gauge\n# TYPE fencekv_prefix_keys gauge\n# TYPE fencekv_prefix_keys_limit gauge\n"
+	return func(n *node) {
+		n.series = parseSeries([]byte(types + "fencekv_" + strings.Join(lines, "\nfencekv_") + "\n"))
+	}
+}
+
 func expiring(e wire.Expiry) func(*node) {
 	e.Principal, e.Kind, e.State = "web", "secret", wire.ExpiryExpiring
 	return func(n *node) { n.Status.Expiring = []wire.Expiry{e} }
@@ -153,7 +168,7 @@ func TestStrayAddressIsNoNode(t *testing.T) {
 			}
 		}
 	}
-	says("Can't ask https://new", "11 pass, 1 warn")
+	says("Can't ask https://new", "13 pass, 1 warn")
 	for _, n := range nodes[:3] {
 		n.Status.Backup = nil
 	}

@@ -1,6 +1,6 @@
 // Package history reads the past of a tree of keys from a state: its changes, the difference between
 // two revisions, and the transaction that leads back to one of them. The state keeps values by key,
-// and this package joins them by revision.
+// and this package joins them by revision. Keys that expire are no part of a tree.
 package history
 
 import (
@@ -26,11 +26,9 @@ type Write struct {
 // CompleteFrom returns the moment from which on the state knows the whole tree at every revision. It is
 // zero if the state knows all of its past.
 func CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
-	from := s.Forgotten(prefix)
+	from := s.TreeForgotten(prefix)
 	for e := range s.Entries(prefix, "") {
-		if v := s.Oldest(e); v.Version > 1 {
-			from = from.Later(fsm.Moment{Revision: v.Revision, WallMs: v.WallMs})
-		}
+		from = from.Later(s.TreeKnownFrom(e))
 	}
 	return from
 }
@@ -41,7 +39,7 @@ func Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var next cursors
 		for e := range s.Entries(prefix, "") {
-			if v, _ := s.ValueAt(e, upTo); v != nil {
+			if v, _ := s.TreeValueAt(e, upTo); v != nil {
 				next = append(next, cursor{e, v})
 			}
 		}
@@ -50,7 +48,7 @@ func Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 			var writes []Write
 			for revision := next[0].value.Revision; len(next) > 0 && next[0].value.Revision == revision; {
 				at := &next[0]
-				before, known := s.ValueAt(at.entry, revision-1)
+				before, known := s.TreeValueAt(at.entry, revision-1)
 				writes = append(writes, Write{at.entry.Key, at.value, known && existing(before) == nil})
 				if before == nil {
 					heap.Pop(&next)

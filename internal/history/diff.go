@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -36,7 +37,7 @@ func (e *GoneError) add(key string) {
 
 // orNil returns e if anything is gone of the tree.
 func (e *GoneError) orNil(s *fsm.State, prefix string) error {
-	if e.Count == 0 && s.Forgotten(prefix).Revision <= e.Revision {
+	if e.Count == 0 && s.TreeForgotten(prefix).Revision <= e.Revision {
 		return nil
 	}
 	return e
@@ -48,8 +49,8 @@ func Diff(s *fsm.State, prefix, after string, from, to uint64, limit int) ([]Key
 	var changes []KeyChange
 	gone := &GoneError{Revision: min(from, to)}
 	for e := range s.Entries(prefix, after) {
-		old, oldKnown := s.ValueAt(e, from)
-		next, nextKnown := s.ValueAt(e, to)
+		old, oldKnown := s.TreeValueAt(e, from)
+		next, nextKnown := s.TreeValueAt(e, to)
 		change := KeyChange{e.Key, existing(old), existing(next)}
 		if !oldKnown || !nextKnown {
 			gone.add(e.Key)
@@ -60,9 +61,12 @@ func Diff(s *fsm.State, prefix, after string, from, to uint64, limit int) ([]Key
 	return changes, gone.orNil(s, prefix)
 }
 
+// noKind means the same as an empty kind. But a put with it doesn't keep the names of the value before.
+const noKind = "?"
+
 func (c KeyChange) differs() bool {
 	if c.Old == nil || c.New == nil || c.Old == c.New {
 		return c.Old != c.New
 	}
-	return c.Old.ContentType != c.New.ContentType || !bytes.Equal(c.Old.Data, c.New.Data)
+	return c.Old.ContentType != c.New.ContentType || cmp.Or(c.Old.Kind, noKind) != cmp.Or(c.New.Kind, noKind) || !bytes.Equal(c.Old.Data, c.New.Data)
 }

@@ -24,19 +24,17 @@ func IsRollback(v *fsm.Value) bool {
 	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && strings.HasPrefix(v.Reason, rollbackReason)
 }
 
-// LastChange returns the revision of the newest change of a tree that no lease has made, or 0.
+// LastChange returns the revision of the newest change of a tree, or 0.
 func LastChange(s *fsm.State, prefix string) uint64 {
 	last := uint64(0)
 	for e := range s.Entries(prefix, "") {
-		if e.Now.Revision > last && !e.Now.Leased {
-			last = e.Now.Revision
-		}
+		last = max(last, s.TreeChanged(e).Revision)
 	}
 	return last
 }
 
-// Rollback returns what has to change so that a tree is as it was at a revision, or a *GoneError. A value
-// that lives with a lease belongs to its holder. It is neither deleted nor brought back.
+// Rollback returns what has to change so that a tree is as it was at a revision, or a *GoneError. A leased
+// value is neither deleted nor brought back, but it gives way to the value that its key had then.
 func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 	var changes []KeyChange
 	gone := &GoneError{Revision: to}
@@ -44,26 +42,18 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 		if e.Now.Revision <= to {
 			continue
 		}
-		target, known := s.ValueAt(e, to)
-		// The key of a lease soon outruns its history. That is no loss, unless it has a value of its own now.
-		if !known && (!s.Oldest(e).Leased || !e.Now.Deleted && !e.Now.Leased) {
+		target, known := s.TreeValueAt(e, to)
+		now, _ := s.TreeValueAt(e, fsm.MaxNumber)
+		if !known {
 			gone.add(e.Key)
-			continue
-		}
-		if target = existing(target); target != nil && target.Leased {
-			target = nil
-		}
-		if target == nil && e.Now.Leased {
-			continue
-		}
-		if change := (KeyChange{e.Key, existing(e.Now), target}); change.differs() {
+		} else if change := (KeyChange{e.Key, existing(now), existing(target)}); change.differs() {
 			changes = append(changes, change)
 		}
 	}
 	return changes, gone.orNil(s, prefix)
 }
 
-// Empties reports whether the changes of a Rollback delete all keys of a tree, apart from those of leases.
+// Empties reports whether the changes of a Rollback delete all keys of a tree.
 func Empties(s *fsm.State, prefix string, changes []KeyChange) bool {
 	if len(changes) == 0 || slices.ContainsFunc(changes, func(c KeyChange) bool { return c.New != nil }) {
 		return false
@@ -85,7 +75,11 @@ func Ops(changes []KeyChange) (ops []fsm.Op, bytes int) {
 			ops = append(ops, &fsm.Delete{Key: c.Key})
 			continue
 		}
-		ops = append(ops, &fsm.Put{Key: c.Key, Value: c.New.Data, ContentType: c.New.ContentType})
+		put := &fsm.Put{Key: c.Key, Value: c.New.Data, ContentType: c.New.ContentType, ValueKind: c.New.Kind}
+		if put.ValueKind == "" && c.Old != nil && strings.Contains(c.Old.Kind, "/") {
+			put.ValueKind = noKind
+		}
+		ops = append(ops, put)
 		bytes += len(c.New.Data) + len(c.New.ContentType)
 	}
 	return ops, bytes

@@ -1,6 +1,6 @@
 // Package rollouts has the rule by which the state of a rollout follows from the store's contents.
 //
-// Consumers report in keys that end with their leases. A pipeline writes a record in the same
+// Consumers report in keys that expire. A pipeline writes a record in the same
 // transaction as its change. Nodes only read both, so all agree, and nothing has to be cleaned up
 // when a consumer or a pipeline dies.
 package rollouts
@@ -27,6 +27,11 @@ type Record struct {
 	Keys     int    `json:"keys"` // under the prefix after the change
 	Reason   string `json:"reason,omitempty"`
 	Failure  string `json:"failure,omitempty"`
+	EndedBy  string `json:"endedBy,omitempty"` // who has aborted or accepted the rollout
+	Author   string `json:"author,omitempty"`  // the pipeline's principal, if EndedBy has written the record
+
+	// Yields says that the pipeline stops when somebody else ends its rollout. That of 0.3.0 would undo it.
+	Yields bool `json:"yields,omitempty"`
 }
 
 // Encode returns the value to store.
@@ -49,12 +54,23 @@ func PipelineLock(prefix string, token uint64) string {
 // All yields the latest rollout of each prefix for which wanted is true.
 func All(s *fsm.State, wanted func(prefix string) bool) iter.Seq[*wire.Rollout] {
 	return func(yield func(*wire.Rollout) bool) {
-		for e := range s.Entries(wire.RolloutPrefix, "") {
-			prefix, isRecord := strings.CutSuffix(strings.TrimPrefix(e.Key, wire.RolloutPrefix), recordSuffix)
-			if !isRecord || !strings.HasSuffix(prefix, "/") || !wanted(prefix) {
+		for prefix := range recorded(s, "") {
+			if !wanted(prefix) {
 				continue
 			}
 			if r := latest(s, prefix); r != nil && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// recorded yields the prefixes that begin with under, and may have a record.
+func recorded(s *fsm.State, under string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for e := range s.Entries(wire.RolloutPrefix+under, "") {
+			prefix, isRecord := strings.CutSuffix(strings.TrimPrefix(e.Key, wire.RolloutPrefix), recordSuffix)
+			if isRecord && strings.HasSuffix(prefix, "/") && !yield(prefix) {
 				return
 			}
 		}
@@ -71,10 +87,10 @@ func CountStuck(s *fsm.State) (n int) {
 	return n
 }
 
-// IsUndo reports whether a rollback to a revision undoes a stuck rollout of the prefix.
+// IsUndo reports whether a rollback to a revision undoes an unfinished rollout of the prefix.
 func IsUndo(s *fsm.State, prefix string, to uint64) bool {
 	r := latest(s, prefix)
-	return r != nil && r.Phase == wire.PhaseStuck && r.Previous == to
+	return r != nil && IsUnfinished(r.Phase) && r.Previous == to
 }
 
 // RecordsUndo reports whether txn is the one with which a pipeline writes the old values back. Its record
@@ -91,43 +107,82 @@ func RecordsUndo(txn *fsm.Txn) bool {
 
 // latest returns the latest rollout of a prefix, or nil.
 func latest(s *fsm.State, prefix string) *wire.Rollout {
+	r, stored := Read(s, prefix)
+	if r == nil {
+		return nil
+	}
+	return &wire.Rollout{
+		Prefix: prefix, Phase: r.Phase, Holder: oneLine(r.Holder, maxName), Author: oneLine(r.Author, maxName), Token: r.Token,
+		Revision: r.Revision, Previous: r.Previous, Changes: r.Changes,
+		Reason: oneLine(r.Reason, maxReason), Failure: oneLine(r.Failure, maxReason), At: wire.FormatTime(stored.WallMs),
+		EndedBy: oneLine(r.EndedBy, maxName), Recorded: stored.Revision,
+	}
+}
+
+// Read returns the record of a prefix with the phase that it has now, and the value that holds it. Both are
+// nil if there is none.
+func Read(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 	var r Record
 	e := s.Entry(RecordKey(prefix))
 	if e == nil || e.Now.Deleted || json.Unmarshal(e.Now.Data, &r) != nil {
-		return nil
+		return nil, nil
 	}
 	r.Revision = cmp.Or(r.Revision, e.Now.Revision)
+	if r.EndedBy == "" {
+		r.Author = e.Now.Author
+	}
 	switch {
 	case r.Phase == wire.PhaseDone || r.Phase == wire.PhaseRolledBack:
 	case r.Phase != wire.PhaseRolling && r.Phase != wire.PhaseBaking:
-		return nil // somebody uses the key for something else
+		return nil, nil // somebody uses the key for something else
 	case r.isWatched(s, prefix):
 	case r.isSuperseded(s, prefix):
 		r.Phase = wire.PhaseSuperseded
 	default:
 		r.Phase = wire.PhaseStuck
 	}
-	return &wire.Rollout{
-		Prefix: prefix, Phase: r.Phase, Holder: oneLine(r.Holder, maxName), Author: e.Now.Author, Token: r.Token,
-		Revision: r.Revision, Previous: r.Previous, Changes: r.Changes,
-		Reason: oneLine(r.Reason, maxReason), Failure: oneLine(r.Failure, maxReason), At: wire.FormatTime(e.Now.WallMs),
-	}
+	return &r, e.Now
 }
+
+// IsUnderWay reports whether a phase is that of a rollout which its pipeline is watching.
+func IsUnderWay(phase string) bool { return phase == wire.PhaseRolling || phase == wire.PhaseBaking }
+
+// IsUnfinished reports whether a phase is that of a rollout which can be aborted or accepted.
+func IsUnfinished(phase string) bool { return IsUnderWay(phase) || phase == wire.PhaseStuck }
 
 // isWatched reports whether the pipeline is alive, and can still write the old values back.
 func (r *Record) isWatched(s *fsm.State, prefix string) bool {
-	if f := s.Fence(PipelineLock(prefix, r.Token)); f == nil || f.Lock == nil {
-		return false
-	}
+	f := s.Fence(PipelineLock(prefix, r.Token))
+	return f != nil && f.Lock != nil && r.HeldLock(s, prefix) != ""
+}
+
+// HeldLock returns the lock with the token of the rollout, which is prefix or one above it. It returns ""
+// unless that lock is held.
+func (r *Record) HeldLock(s *fsm.State, prefix string) string {
 	for i := range prefix {
 		if prefix[i] != '/' {
 			continue
 		}
-		if f := s.Fence(prefix[:i+1]); f != nil && f.Lock != nil {
-			return f.Lock.Token == r.Token
+		if f := s.Fence(prefix[:i+1]); f != nil && f.Lock != nil && f.Lock.Token == r.Token {
+			return f.Resource
 		}
 	}
-	return false
+	return ""
+}
+
+// Holding returns a rollout that is under way with a lock and its token, or nil.
+func Holding(s *fsm.State, lock string, token uint64) *wire.Rollout {
+	if !strings.HasSuffix(lock, "/") {
+		return nil
+	}
+	for prefix := range recorded(s, lock) {
+		if f := s.Fence(PipelineLock(prefix, token)); f != nil && f.Lock != nil {
+			if r := latest(s, prefix); r != nil && r.Token == token && IsUnderWay(r.Phase) {
+				return r
+			}
+		}
+	}
+	return nil
 }
 
 // isSuperseded reports whether the keys differ from those that the rollout wrote. It counts them to
@@ -135,7 +190,7 @@ func (r *Record) isWatched(s *fsm.State, prefix string) bool {
 func (r *Record) isSuperseded(s *fsm.State, prefix string) bool {
 	keys := 0
 	for e := range s.Entries(prefix, "") {
-		if e.Now.Deleted {
+		if e.Now.Deleted || e.Now.Leased {
 			continue
 		}
 		if keys++; e.Now.Revision > r.Revision {

@@ -2,9 +2,9 @@ package rollouts
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -12,51 +12,56 @@ import (
 
 // worstFirst is the order of the consumers in a status.
 var worstFirst = []string{
-	wire.ConsumerRefused, wire.ConsumerLost, wire.ConsumerTrying, wire.ConsumerWaiting, wire.ConsumerGone, wire.ConsumerHealthy,
+	wire.ConsumerRefused, wire.ConsumerLost, wire.ConsumerTrying, wire.ConsumerWaiting, wire.ConsumerGone, wire.ConsumerDropped, wire.ConsumerHealthy,
 }
+
+// MaxLag is how long a consumer may try the keys, or wait for them while no other one advances.
+const MaxLag = 10 * time.Minute
 
 // Status says which consumers run the keys under a prefix. It has the reasons of refusals only from
 // keys for which mayRead is true.
-//
-// It looks at all reports in the store, because a consumer of several prefixes reports under only one.
 func Status(s *fsm.State, prefix string, mayRead func(key string) bool) *wire.RolloutStatus {
-	status := &wire.RolloutStatus{Prefix: prefix, Consumers: []wire.Consumer{}, Rollout: latest(s, prefix)}
-	f := fleet{s: s, prefix: prefix, changes: map[string]*changes{}}
+	return statusOf(s, prefix, readReports(s), mayRead)
+}
+
+func statusOf(s *fsm.State, prefix string, reports []*report, mayRead func(key string) bool) *wire.RolloutStatus {
+	status := &wire.RolloutStatus{Prefix: prefix, Rollout: latest(s, prefix)}
+	f := fleet{s: s, prefix: prefix, changes: map[string]*changes{}, lagsBeforeMs: time.Now().Add(-MaxLag).UnixMilli()}
 	if r := status.Rollout; r != nil {
-		if r.Phase == wire.PhaseRolling || r.Phase == wire.PhaseBaking || r.Phase == wire.PhaseStuck {
+		if IsUnfinished(r.Phase) {
 			f.unfinished = r
 		}
 		if !mayRead(RecordKey(prefix)) {
 			r.Failure = ""
 		}
 	}
-	status.Revision = f.changesUnder(prefix).newest
-	for e := range s.Entries(wire.RolloutPrefix, "") {
-		c, found := f.consumer(e)
-		if !found {
-			continue
-		}
-		if !mayRead(e.Key) {
-			c.Reason = ""
-		}
-		status.Consumers = append(status.Consumers, c)
-	}
+	status.Revision, status.Consumers = f.changesUnder(prefix).newest, f.consumers(reports, mayRead)
 	slices.SortStableFunc(status.Consumers, func(a, b wire.Consumer) int {
 		return cmp.Or(slices.Index(worstFirst, a.State)-slices.Index(worstFirst, b.State), strings.Compare(a.Name, b.Name))
 	})
 	summarize(status)
+	if v := f.changesUnder(prefix).ofTree; v != nil {
+		status.Change = &wire.LatestChange{
+			State: changeState(status), Revision: v.Revision, At: wire.FormatTime(v.WallMs),
+			Author: v.Author, Holder: oneLine(v.Holder, maxName), Reason: oneLine(v.Reason, maxReason),
+			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision,
+		}
+	}
 	return status
 }
 
 // summarize counts the consumers, and sets the state of the prefix.
 func summarize(status *wire.RolloutStatus) {
-	n := map[string]int64{}
+	n, lagging := map[string]int64{}, int64(0)
 	for _, c := range status.Consumers {
-		n[c.State]++
+		if n[c.State]++; c.Lagging {
+			lagging++
+		}
 	}
 	c := wire.ConsumerCounts{
 		Healthy: n[wire.ConsumerHealthy], Trying: n[wire.ConsumerTrying], Waiting: n[wire.ConsumerWaiting],
 		Refused: n[wire.ConsumerRefused], Lost: n[wire.ConsumerLost], Gone: n[wire.ConsumerGone],
+		Dropped: n[wire.ConsumerDropped], Lagging: lagging,
 	}
 	status.Counts = c
 	switch {
@@ -73,68 +78,83 @@ func summarize(status *wire.RolloutStatus) {
 	}
 }
 
+// changeState returns the state of the newest change. That of the prefix can't say that consumers lag,
+// because clients take stuck to mean that there is a Rollout.
+func changeState(status *wire.RolloutStatus) string {
+	switch {
+	case status.State == wire.RolloutRolling && status.Counts.Lagging > 0:
+		return wire.RolloutStuck
+	case status.State != wire.RolloutRefused && status.Rollout != nil && IsUnderWay(status.Rollout.Phase):
+		return wire.RolloutRolling // it may still be undone
+	}
+	return status.State
+}
+
 // fleet finds the consumers of one prefix in one state of the store.
 type fleet struct {
-	s          *fsm.State
-	prefix     string
-	unfinished *wire.Rollout       // nil if there is none
-	changes    map[string]*changes // by prefix, because many consumers follow the same one
+	s            *fsm.State
+	prefix       string
+	unfinished   *wire.Rollout       // nil if there is none
+	changes      map[string]*changes // by prefix, because many consumers follow the same one
+	lagsBeforeMs int64               // MaxLag ago
 }
 
-// consumer returns what an entry says about a consumer of the prefix, and whether it says anything.
-func (f *fleet) consumer(e *fsm.Entry) (c wire.Consumer, found bool) {
-	end := strings.LastIndex(e.Key, wire.ConsumerInfix)
-	if end < 0 {
-		return c, false
-	}
-	home := e.Key[len(wire.RolloutPrefix):end]
-	report, died := e.Now, e.Now.Deleted
-	switch {
-	case !died && f.s.LeaseOfKey(e.Key) == nil:
-		return c, false // it would never end
-	case died && (f.unfinished == nil || e.Now.Revision < f.unfinished.Revision || e.Now.Reason == wire.ConsumerStopped):
-		return c, false
-	case died && (len(e.Earlier) == 0 || e.Earlier[0].Deleted):
-		// The store has not kept its last report. It may have had the new values.
-		c.Name, c.Prefixes = oneLine(e.Now.Holder, maxName), f.sharedPrefixes([]string{home}, home, "")
-		if c.State, c.At = wire.ConsumerLost, wire.FormatTime(e.Now.WallMs); f.gaveWay(e) {
-			c.State = wire.ConsumerWaiting
+// consumers returns what the reports mean for the prefix.
+func (f *fleet) consumers(reports []*report, mayRead func(key string) bool) []wire.Consumer {
+	all, works, advances := []wire.Consumer{}, false, false
+	var failed []wire.Consumer
+	for _, r := range reports {
+		c := wire.Consumer{ConsumerReport: r.ConsumerReport}
+		if c.Prefixes = f.sharedPrefixes(r.Prefixes); len(c.Prefixes) == 0 {
+			continue
 		}
-		return c, len(c.Prefixes) > 0
-	case died:
-		report = e.Earlier[0]
+		if c.State = f.stateOf(r, c.Prefixes); c.State == "" {
+			continue
+		}
+		c.At, c.Lagging = wire.FormatTime(r.now.WallMs), f.isLate(r, &c)
+		if !mayRead(r.key) {
+			c.Reason = ""
+		}
+		works = works || c.State == wire.ConsumerHealthy
+		advances = advances || f.isAdvance(r, c.State)
+		if c.State == wire.ConsumerLost && !f.hasEndedInRollout(r) {
+			failed = append(failed, c)
+		} else {
+			all = append(all, c)
+		}
 	}
-	if json.Unmarshal(report.Data, &c.ConsumerReport) != nil {
-		return c, false
+	for i := range all { // a large fleet takes its turns for hours
+		all[i].Lagging = all[i].Lagging && !(advances && all[i].State == wire.ConsumerWaiting)
 	}
-	if c.Prefixes = f.sharedPrefixes(c.Prefixes, home, report.Author); len(c.Prefixes) == 0 {
-		return c, false
+	if works { // then the keys are not the reason why others have failed
+		return all
 	}
-	c.Name, c.Reason, c.At = oneLine(c.Name, maxName), oneLine(c.Reason, maxReason), wire.FormatTime(e.Now.WallMs)
-	if c.State = f.stateOf(&c.ConsumerReport, died); died && f.gaveWay(e) {
-		c.State = wire.ConsumerWaiting
-	}
-	return c, c.State != ""
+	return append(all, failed...)
 }
 
-// gaveWay reports whether a lock above a deleted report has taken over. Its consumer may well be alive, and
-// reports again when that lock is released.
-func (f *fleet) gaveWay(e *fsm.Entry) bool {
-	enforced, by := f.s.Enforced(e.Key)
-	return f.s.Level() >= fsm.Level3 && enforced > e.Now.Token && by.Resource != e.Key
-}
-
-// stateOf returns what a report means for the prefix, or "" if it doesn't count.
-func (f *fleet) stateOf(r *wire.ConsumerReport, died bool) string {
-	behind := r.Revision > f.s.Revision() || // that is a revision of another store
-		slices.ContainsFunc(r.Prefixes, func(prefix string) bool { return f.changesUnder(prefix).since(r.Revision) })
+// stateOf returns what a report means for some of its prefixes, or "" if it doesn't count.
+func (f *fleet) stateOf(r *report, prefixes []string) string {
+	differs := func(revision uint64) bool {
+		return revision > f.s.Revision() || // that is a revision of another store
+			slices.ContainsFunc(prefixes, func(prefix string) bool { return f.changesUnder(prefix).since(revision) })
+	}
+	if r.hasEnded() && !r.isMissed() && !f.hasEndedInRollout(r) {
+		return ""
+	}
+	behind := differs(r.Revision)
 	// The rollout has changed none of its keys, so it is not to blame for the consumer's problems.
 	untouched := !behind && f.unfinished != nil && f.unfinished.Changes > 0 && r.Revision < f.unfinished.Revision
 	switch {
-	case died && (behind || untouched):
+	case f.hasEndedInRollout(r) && !r.unknown && (behind || untouched):
 		return wire.ConsumerGone
-	case died:
+	case f.hasEndedInRollout(r): // if its last report is unknown, it may have had the new values
 		return wire.ConsumerLost
+	case r.hasEnded() && r.now.Origin == fsm.OriginExpiry:
+		return wire.ConsumerDropped
+	case r.hasEnded() && r.State == wire.ConsumerRefused && !behind && f.unfinished == nil && differs(r.Running):
+		return wire.ConsumerLost // it has never worked with these keys
+	case r.hasEnded():
+		return ""
 	case behind:
 		return wire.ConsumerWaiting
 	case r.State == wire.ConsumerHealthy:
@@ -147,34 +167,40 @@ func (f *fleet) stateOf(r *wire.ConsumerReport, died bool) string {
 	return wire.ConsumerTrying
 }
 
+func (f *fleet) hasEndedInRollout(r *report) bool {
+	return r.hasEnded() && !r.hasStopped() && f.unfinished != nil && r.now.Revision >= f.unfinished.Revision
+}
+
+// isLate reports whether a consumer has been trying or waiting for longer than MaxLag.
+func (f *fleet) isLate(r *report, c *wire.Consumer) bool {
+	if r.now.WallMs >= f.lagsBeforeMs {
+		return false
+	}
+	return c.State == wire.ConsumerTrying || c.State == wire.ConsumerWaiting && slices.ContainsFunc(c.Prefixes, func(prefix string) bool {
+		first := f.changesUnder(prefix).firstAfter(r.Revision)
+		return first != 0 && first < f.lagsBeforeMs
+	})
+}
+
+// isAdvance reports whether a report shows that consumers still take their turns. If the keys have changed
+// lately, a healthy one doesn't, because it may only have followed that change.
+func (f *fleet) isAdvance(r *report, state string) bool {
+	newest := f.changesUnder(f.prefix).ofTree
+	return r.now.WallMs >= f.lagsBeforeMs &&
+		(state == wire.ConsumerTrying || state == wire.ConsumerHealthy && newest != nil && newest.WallMs < f.lagsBeforeMs)
+}
+
 // maxPrefixes is how many prefixes of a report count. Each can cost a walk over keys.
 const maxPrefixes = 64
 
 // sharedPrefixes returns those of a consumer's prefixes that can have keys in common with the fleet's.
-//
-// A refusal rolls a change back. So a report counts only for the prefix under which it is stored, and
-// for others that its author may read.
-func (f *fleet) sharedPrefixes(prefixes []string, home, author string) (shared []string) {
+func (f *fleet) sharedPrefixes(prefixes []string) (shared []string) {
 	for _, prefix := range prefixes {
-		if len(shared) == maxPrefixes || !strings.HasPrefix(prefix, f.prefix) && !strings.HasPrefix(f.prefix, prefix) {
-			continue
+		if len(shared) < maxPrefixes && (strings.HasPrefix(prefix, f.prefix) || strings.HasPrefix(f.prefix, prefix)) {
+			shared = append(shared, prefix)
 		}
-		if prefix != home && author != "" && f.s.AccessControl() {
-			need := fsm.PrefixNeed(fsm.RightRead, prefix)
-			if p := f.s.Principal(author); p == nil || p.GrantFor(need.Right, need.Key) == nil {
-				continue
-			}
-		}
-		shared = append(shared, prefix)
 	}
 	return shared
-}
-
-// changes says when the keys under a prefix last changed.
-type changes struct {
-	newest  uint64       // revision of the newest write or delete
-	written uint64       // revision of the newest key that exists
-	deleted []*fsm.Entry // after that
 }
 
 // changesUnder returns the changes of the keys that are under both prefix and the fleet's prefix.
@@ -182,33 +208,8 @@ func (f *fleet) changesUnder(prefix string) *changes {
 	if len(prefix) < len(f.prefix) {
 		prefix = f.prefix
 	}
-	if c := f.changes[prefix]; c != nil {
-		return c
+	if f.changes[prefix] == nil {
+		f.changes[prefix] = findChanges(f.s, prefix)
 	}
-	c := &changes{}
-	for e := range f.s.Entries(prefix, "") {
-		c.newest = max(c.newest, e.Now.Revision)
-		if !e.Now.Deleted {
-			c.written = max(c.written, e.Now.Revision)
-		} else if e.Now.Revision > c.written {
-			c.deleted = append(c.deleted, e)
-		}
-	}
-	c.deleted = slices.DeleteFunc(c.deleted, func(e *fsm.Entry) bool { return e.Now.Revision <= c.written })
-	f.changes[prefix] = c
-	return c
-}
-
-// since reports whether the keys differ from those at a revision. A key that was added and deleted again
-// makes no difference, and Follow may never show it.
-func (c *changes) since(revision uint64) bool {
-	if revision >= c.newest {
-		return false
-	}
-	return c.written > revision || slices.ContainsFunc(c.deleted, func(e *fsm.Entry) bool {
-		if v, kept := e.At(revision); kept {
-			return !v.Deleted
-		}
-		return e.CreateRevision <= revision
-	})
+	return f.changes[prefix]
 }

@@ -3,10 +3,8 @@ package textfile
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -147,50 +145,6 @@ func escapedUnit(text []byte) rune {
 	}
 	n, _ := strconv.ParseUint(string(text[2:6]), 16, 16) // 0 if they are no digits
 	return rune(n)
-}
-
-// CheckJSONSyntax returns the first mistake in standard JSON, with its line and cause.
-func CheckJSONSyntax(name string, text []byte) *Error {
-	if json.Valid(text) {
-		return nil
-	}
-	content := bytes.TrimRight(text, " \t\n")
-	if len(content) == 0 {
-		return &Error{File: name, Text: "is empty"}
-	}
-	// The zero byte is wrong everywhere, so a mistake there means that all before it is right.
-	syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(append(slices.Clip(content), 0), new(json.RawMessage)))
-	if !ok || int(syntax.Offset) > len(content) {
-		return &Error{File: name, Line: LineAt(content, len(content)), Text: "is cut off: the JSON ends before all its quotes and brackets are closed"}
-	}
-	at := max(int(syntax.Offset)-1, 0)
-	mistake := &Error{File: name, Line: LineAt(text, at), Text: syntax.Error()}
-	word := wordAt(text, at)
-	switch r, _ := utf8.DecodeRune(text[at:]); {
-	case r == '\n' && strings.Contains(mistake.Text, "in string"):
-		mistake.Text = `has a text without a closing quote. Write a line break as \n`
-	case r == '\t' && strings.Contains(mistake.Text, "in string"):
-		mistake.Text = `has a tab inside quotes. Write it as \t`
-	case r == '\'':
-		mistake.Text = "has a single quote, but JSON needs double quotes"
-	case r >= utf8.RuneSelf || r == 0:
-		mistake.Text = "has " + Describe(r) + ", which JSON does not allow here"
-	case strings.Contains(mistake.Text, "in string") || strings.Contains(mistake.Text, "escape"):
-	case r == '#':
-		mistake.Text = "has a #, but comments in JSON begin with //"
-	case slices.Contains([]string{"nan", "inf", "infinity"}, strings.ToLower(word)):
-		mistake.Text = "has " + word + ", but JSON has no such number. Write null, or put it in double quotes"
-	case word != "" && !json.Valid([]byte(word)) && !strings.Contains(mistake.Text, "after") && !strings.Contains(mistake.Text, "numeric"):
-		mistake.Text = "has " + Quote(word) + " without double quotes, which JSON allows only for numbers, true, false and null"
-	}
-	return mistake
-}
-
-// wordAt returns the ASCII letters around an offset.
-func wordAt(text []byte, at int) string {
-	isLetter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
-	start := len(bytes.TrimRightFunc(text[:at], isLetter))
-	return string(text[start : len(text)-len(bytes.TrimLeftFunc(text[at:], isLetter))])
 }
 
 // checkJSONNames finds the first name that an object has twice. The text is valid JSON.

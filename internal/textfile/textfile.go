@@ -1,6 +1,9 @@
 // Package textfile reads the text files that people give to fencekv. However an editor has saved a
 // file, the result is UTF-8 without a byte order mark, and its lines end in a line feed.
 //
+// A mistake has a place and a cause. It may quote a name, or a word of the format such as NaN, but never
+// a part of a value: no parser knows which values are secret. That holds for all users of Error.
+//
 // The Go client imports this package, so it uses no other module.
 package textfile
 
@@ -52,6 +55,15 @@ func ReadArg(path string, stdin io.Reader, limit int) (name string, text []byte,
 		text, err = decode(name, data)
 	}
 	return name, text, err
+}
+
+// ReadFrom is like Read for a stream with a name.
+func ReadFrom(name string, r io.Reader, limit int) ([]byte, error) {
+	data, err := readAll(name, r, limit)
+	if err != nil {
+		return nil, err
+	}
+	return decode(name, data)
 }
 
 // ReadArgBytes is like ReadArg, but returns the bytes as they are saved.

@@ -91,13 +91,23 @@ func ParseOne(name string, text []byte) (*yaml.Node, error) {
 	return documents[0], nil
 }
 
-// FromJSON returns text without its comments if it is JSON, which is YAML only without them.
+// FromJSON returns text as YAML with the same lines if it is JSON. YAML has other comments, no pairs of
+// escapes such as \ud83d\ude00, and needs an escape for some characters.
 func FromJSON(text []byte) []byte {
 	if plain, mistake := textfile.PlainJSON("", text, textfile.MaxEntries); mistake == nil && json.Valid(plain) {
-		return plain
+		return onlyInJSON.ReplaceAllFunc(plain, func(found []byte) []byte {
+			var character string
+			if len(found) == 2 && found[0] == '\\' || json.Unmarshal(fmt.Appendf(nil, `"%s"`, found), &character) != nil {
+				return found
+			}
+			return fmt.Appendf(nil, `\U%08x`, []rune(character)[0])
+		})
 	}
 	return text
 }
+
+// onlyInJSON matches what FromJSON must replace in a string, and an escaped backslash.
+var onlyInJSON = regexp.MustCompile(`\\\\|\\u[dD][89abAB]..\\u....|[\x{7f}-\x{9f}\x{2028}\x{2029}\x{fffe}\x{ffff}]`)
 
 // Follow returns the node that n stands for. That is n itself, unless it is an alias.
 func Follow(n *yaml.Node) *yaml.Node {
@@ -180,6 +190,12 @@ func explain(name string, text []byte, err error) *textfile.Error {
 		e.Line = located.ContextMark.Line // the parser notices a missing quote or colon only later
 	}
 	e.Line = min(e.Line, lastLine)
+	switch { // these messages quote what may be a password
+	case strings.HasPrefix(e.Text, "unknown anchor"):
+		e.Text = "has a value that begins with *, but names no anchor above it. If it is text, put it in quotes"
+	case strings.HasSuffix(e.Text, "in a YAML tag"):
+		e.Text = "has a value that begins with !, but is no tag. If it is text, put it in quotes"
+	}
 	if strings.Contains(e.Text, "mapping values are not allowed") || strings.Contains(e.Text, "expected key") {
 		if mistake := checkColonAbove(name, text, e.Line); mistake != nil {
 			return mistake

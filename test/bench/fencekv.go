@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/load"
 	"github.com/fencekv/fencekv/internal/local"
 )
@@ -142,6 +143,15 @@ func (s *fencekv) runHere(ctx context.Context, w work) (result, error) {
 		return result{}, err
 	}
 	defer c.Close()
+	if w.document {
+		return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
+			a, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteDocument + w.keyPrefix() + "/"})
+			if err == nil && int64(len(a.Body)) < w.keys*int64(w.size) {
+				err = fmt.Errorf("the document has only %d bytes", len(a.Body))
+			}
+			return err
+		})
+	}
 	if w.kind == treeRead {
 		return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
 			tree, err := c.Tree(ctx, w.keyPrefix()+"/")

@@ -8,6 +8,7 @@
 //	bench growth      what much of anything does to a write and a read
 //	bench endurance   what full rate for long leaves behind
 //	bench leases      what 100,000 live leases cost the writes
+//	bench registrations what 10,000 registrations cost the leader
 //	bench replicas    what watchers on replicas cost the leader
 //	bench restart     the memory of a large store, and its restart after kill -9
 //
@@ -42,7 +43,7 @@ type options struct {
 	keys     int64         // of the large state
 	watchers int           // on all replicas together
 	rows     []string      // of peers
-	callers  []int         // of peers and protection; nil for those of each row
+	callers  []int         // of peers, protection and registrations; nil for those of each row
 	partial  bool          // rows, peers or callers were chosen
 	quick    bool
 	pprof    bool // start the nodes with --pprof, which slows them down a little
@@ -60,14 +61,17 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "overload": overload, "growth": growth, "endurance": endurance,
-		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas,
+		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, overload, connections, growth, endurance, leases, replicas, restart?")
+		return errors.New("which of peers, protection, overload, connections, growth, endurance, leases, registrations, replicas, restart?")
 	}
 	o := options{rows: rowNames(), peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second}
 	if args[0] == "peers" {
 		o.callers, o.duration = nil, 10*time.Second // a busy node takes a snapshot in that time
+	}
+	if args[0] == "registrations" {
+		o.callers, o.duration = []int{1, 100, 1000}, 15*time.Second
 	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
@@ -81,7 +85,7 @@ func run(ctx context.Context, args []string) error {
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
-	f.Func("callers", "`list` of the numbers of callers for peers and protection, such as 1,64", o.setCallers)
+	f.Func("callers", "`list` of the numbers of callers for peers, protection and registrations, such as 1,64", o.setCallers)
 	f.IntVar(&o.watchers, "watchers", 40_000, "`number` of watchers on all replicas together")
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	if err := f.Parse(args[1:]); err != nil {

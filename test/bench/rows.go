@@ -35,6 +35,7 @@ var rows = []*row{
 	{"read", linearizable, work{kind: linearizable}, map[int]float64{1: 0, 16: 0, 64: 10, 256: 12}},
 	{"http", "linearizable read, `PlainHTTP`", work{kind: linearizable, route: route{http: true}}, map[int]float64{64: 1.2, 256: 1.2}},
 	{"tree", "read a tree of 10,000 keys", work{kind: treeRead, prefix: "tree", keys: 10_000}, map[int]float64{1: 2}},
+	{"document", "read 10,000 keys as a JSON document", work{kind: treeRead, prefix: "tree", keys: 10_000, document: true}, map[int]float64{1: 1}},
 	{"lock", acquireRelease, work{kind: acquireRelease}, map[int]float64{1: 0, 16: 0, 64: 4.5, 256: 4.5}},
 	{"handover", handover, work{kind: handover}, map[int]float64{16: 0.85, 256: 0.85}},
 	{"large", "read 64 KiB", work{kind: linearizable, prefix: "large", keys: 100, size: largeValue}, map[int]float64{16: 1.5}},

@@ -58,6 +58,7 @@ type work struct {
 	keys     int64
 	inOrder  bool // keys one after the other, so that count of them are written once each
 	size     int  // bytes of a value
+	document bool // read a tree as the text of its JSON document
 	route
 }
 

@@ -88,7 +88,7 @@ func (c *Cluster) Connect(cfg client.Config) *client.Client {
 	if cfg.Endpoints == nil {
 		cfg.Endpoints = c.Endpoints()
 	}
-	if cfg.Transport == nil {
+	if cfg.Transport == nil && cfg.Dial == nil {
 		cfg.Dial = c.Dial
 	}
 	made, err := client.New(cfg)

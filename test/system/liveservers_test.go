@@ -3,12 +3,12 @@
 package system
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -25,97 +25,246 @@ import (
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-var expiringKeys = flag.Int("expiring-keys", 2_000, "leases with keys that expire together")
+var (
+	expiringKeys = flag.Int("expiring-keys", 2_000, "leases with keys that expire together")
+	noQuorum     = flag.Duration("no-quorum", 7*time.Second, "how long the cluster of TestLiveServers has no quorum")
+)
 
-// If this fails, a load balancer that follows the page sends requests to dead servers, or none to
-// live ones.
+// If this fails, a site that follows the page loses requests because of its store or of a deploy, or sends
+// them to dead servers.
 func TestLiveServers(t *testing.T) {
 	t.Parallel()
-	needTools(t, "haproxy")
-	free, err := local.FreeAddresses(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, node := t.TempDir(), harness.Start(t, 1).Nodes[0]
-	page := strings.ReplaceAll(readPage(t, "how-to/live-servers"), "127.0.0.1:8000", free[0])
-	fromPage := func(pattern string) string { return regexp.MustCompile(pattern).FindStringSubmatch(page)[1] }
-	start := func(name, command string) *local.Process {
-		setup := fmt.Sprintf("cd '%s'; export FENCEKV_ADDR=%s PATH=$PWD:$PATH; exec ", dir, node.URL)
-		p := &local.Process{Binary: "bash", Args: []string{"-ec", setup + command}, Log: filepath.Join(dir, name+".log")}
-		if err := p.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			_ = p.Signal(syscall.SIGCONT)
-			if p.Signal(syscall.SIGTERM) == nil { // it stops its children
-				<-p.Ended()
-			}
-			if t.Failed() {
-				t.Logf("%s printed:\n%s", name, p.LogEnd())
-			}
-		})
-		return p
-	}
-	// The backends outlive their registration, so that only the list decides who gets requests.
-	register := func(name string) *local.Process {
-		backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, name) }))
-		t.Cleanup(backend.Close)
-		return start(name, strings.NewReplacer(
-			"10.0.0.7:8080", backend.Listener.Addr().String(), "./server", "tail -f /dev/null --pid=$$",
-		).Replace(fromPage(`(fencekv lock web/.*)`)))
-	}
-	serve := func(want ...string) {
-		t.Helper()
-		harness.Await(t, fmt.Sprintf("HAProxy uses exactly %v", want), func() bool { return slices.Equal(backendsOf(free[0]), want) })
-	}
-	if err := os.Symlink(os.Getenv(harness.BinaryVariable), filepath.Join(dir, "fencekv")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "haproxy.tmpl"), []byte(fromPage("(?s)```text\n(.*?)```")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	start("render", fromPage(`(fencekv render .*\n.*)`))
-	harness.Await(t, "render has made the file", func() bool {
-		_, err := os.Stat(filepath.Join(dir, "haproxy.cfg"))
-		_, reloading := os.Stat(filepath.Join(dir, ".haproxy.cfg.reload"))
-		return err == nil && reloading != nil
-	})
-	start("haproxy", fromPage("`(haproxy -W [^`]*)`"))
-	serve("none")
+	needTools(t, "haproxy", "curl")
+	s := startSite(t)
+	c := s.cluster
+	a, b := s.register("a"), s.register("b")
+	s.serves("a", "b")
+	stopRequests := s.sendRequests()
 
-	a := register("a")
-	serve("a")
-	b, c := register("b"), register("c")
-	serve("a", "b", "c")
-	a.Kill()
-	_ = b.Signal(syscall.SIGSTOP)
-	serve("c")
-	_ = b.Signal(syscall.SIGCONT)
-	harness.Await(t, "b has stopped its server", func() bool { return !b.Runs() })
-	register("d")
-	serve("c", "d")
-	if token := node.Entry(t, "web/0/address").Token; token == 0 || node.Entry(t, "web/0/address").Deleted {
-		t.Error("d has not got the lowest free slot")
+	s.enter("a frozen leader")
+	frozen := c.Leader()
+	frozen.Pause()
+	harness.Await(t, "another leader", func() bool {
+		return slices.ContainsFunc(c.Others(frozen), func(n *harness.Node) bool { return n.Role() == "leader" })
+	})
+	s.passTime(2 * time.Second)
+	frozen.Resume()
+
+	s.enter("no quorum")
+	down := c.Others(c.Leader())
+	for _, n := range down {
+		n.Kill()
 	}
-	_ = c.Signal(syscall.SIGTERM)
-	serve("d")
+	s.passTime(*noQuorum)
+	for _, n := range down {
+		n.Start()
+	}
+	c.AwaitReady()
+	s.areListed(a, b)
+
+	s.enter("a restore")
+	s.run("restore", `sh -c 'fencekv backup saved && fencekv restore saved --yes'`)
+	s.areListed(a, b)
+	s.serves("a", "b")
+
+	s.enter("a rolling restart")
+	newA := s.register("new-a")
+	a.stop()
+	s.serves("b", "new-a")
+	newB := s.register("new-b")
+	b.stop()
+	s.serves("new-a", "new-b")
+
+	s.enter("a pause of fencekv register")
+	_ = newB.Signal(syscall.SIGSTOP)
+	s.serves("new-a")
+	_ = newB.Signal(syscall.SIGCONT)
+	s.serves("new-a", "new-b")
+	stopRequests()
+
+	newA.Kill()
+	s.serves("new-b")
 }
 
-// backendsOf returns who answers some requests to a load balancer, in order. "none" stands for status 503.
-func backendsOf(address string) []string {
+// site is a cluster, a load balancer and servers, which run the commands of the page.
+type site struct {
+	*testing.T
+	cluster *harness.Cluster
+	dir     string
+	address string // of the load balancer
+	page    string
+
+	phase    atomic.Value // what the test does at the moment
+	answered atomic.Int64
+}
+
+func startSite(t *testing.T) *site {
+	s := &site{T: t, cluster: harness.Start(t, 3), dir: t.TempDir()}
+	s.address = s.freeAddress()
+	s.page = strings.ReplaceAll(readPage(t, "how-to/live-servers"), "127.0.0.1:8000", s.address)
+	if err := os.Symlink(os.Getenv(harness.BinaryVariable), filepath.Join(s.dir, "fencekv")); err != nil {
+		t.Fatal(err)
+	}
+	s.write("haproxy.tmpl", s.fromPage("(?s)```text\n(.*?)```"))
+	s.start("render", s.fromPage(`(fencekv render .*\n.*)`))
+	harness.Await(t, "render has made the file", func() bool {
+		_, err := os.Stat(filepath.Join(s.dir, "haproxy.cfg"))
+		_, reloading := os.Stat(filepath.Join(s.dir, ".haproxy.cfg.reload"))
+		return err == nil && reloading != nil
+	})
+	s.start("haproxy", s.fromPage("`(haproxy -W [^`]*)`"))
+	s.serves("none")
+	return s
+}
+
+func (s *site) fromPage(pattern string) string {
+	return regexp.MustCompile(pattern).FindStringSubmatch(s.page)[1]
+}
+
+func (s *site) freeAddress() string {
+	free, err := local.FreeAddresses(1)
+	if err != nil {
+		s.Fatal(err)
+	}
+	return free[0]
+}
+
+func (s *site) write(file, text string) {
+	if err := os.WriteFile(filepath.Join(s.dir, file), []byte(text), 0o600); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) start(name, command string) *local.Process {
+	setup := fmt.Sprintf("cd '%s'; export FENCEKV_ADDR=%s PATH=$PWD:$PATH; exec ", s.dir, strings.Join(endpoints(s.cluster), ","))
+	p := &local.Process{Binary: "bash", Args: []string{"-ec", setup + command}, Log: filepath.Join(s.dir, name+".log")}
+	if err := p.Start(); err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(func() {
+		_ = p.Signal(syscall.SIGCONT)
+		if p.Signal(syscall.SIGTERM) == nil { // it stops its children
+			<-p.Ended()
+		}
+		if s.Failed() {
+			s.Logf("%s printed:\n%s", name, p.LogEnd())
+		}
+	})
+	return p
+}
+
+func (s *site) run(name, command string) {
+	<-s.start(name, `sh -c '"$@" && touch done' sh `+command).Ended()
+	if err := os.Remove(filepath.Join(s.dir, "done")); err != nil {
+		s.Fatalf("%s has failed", command)
+	}
+}
+
+// liveServer is fencekv register with its server.
+type liveServer struct {
+	*local.Process
+	key string
+}
+
+// register starts a server that responds with its name, and drops its connections at SIGTERM.
+func (s *site) register(name string) liveServer {
+	address := s.freeAddress()
+	s.write(name+".cfg", fmt.Sprintf("frontend f\n mode http\n timeout client 1m\n bind %s\n"+
+		" http-request return status 200 content-type text/plain string %s\n", address, name))
+	command := strings.NewReplacer(
+		"10.0.0.7:8080", address, "localhost:8080", address,
+		"-- ./server", "--drain 4s -- haproxy -db -f "+name+".cfg", // a busy machine reloads slowly
+	).Replace(s.fromPage(`(fencekv register web/(?:.*\\\n)*.*)`))
+	server := liveServer{s.start(name, command), "web/" + address}
+	s.areListed(server)
+	return server
+}
+
+func (l liveServer) stop() {
+	_ = l.Signal(syscall.SIGTERM) // if it has ended, requests have failed
+	<-l.Ended()
+}
+
+func (s *site) areListed(servers ...liveServer) {
+	s.Helper()
+	for _, server := range servers {
+		harness.Await(s, server.key, func() bool {
+			a, err := s.cluster.Nodes[0].Try("GET", harness.KV(server.key), nil, nil)
+			return err == nil && a.Status == http.StatusOK
+		})
+	}
+}
+
+func (s *site) serves(want ...string) {
+	s.Helper()
+	harness.Await(s, fmt.Sprintf("HAProxy uses exactly %v", want), func() bool { return slices.Equal(backendsOf(s.address), want) })
+}
+
+// sendRequests fails the test at the first request that fails.
+func (s *site) sendRequests() (stop func()) {
+	ctx, cancel := context.WithCancel(s.Context())
+	var sending sync.WaitGroup
+	s.phase.Store("the start")
+	sending.Go(func() {
+		for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
+			if name, err := askSite(s.address); err != nil || name == "none" {
+				s.Errorf("during %s, a request got %q, %v", s.phase.Load(), name, err)
+				return
+			}
+			s.answered.Add(1)
+		}
+	})
+	stop = sync.OnceFunc(func() {
+		cancel()
+		sending.Wait()
+		s.Logf("%d requests were answered", s.answered.Load())
+	})
+	s.Cleanup(stop)
+	return stop
+}
+
+// enter begins a phase, once requests have passed in the last one.
+func (s *site) enter(phase string) {
+	s.passTime(0)
+	s.phase.Store(phase)
+}
+
+// passTime lets requests pass for d, and at least some.
+func (s *site) passTime(d time.Duration) {
+	end, enough := time.Now().Add(d), s.answered.Load()+10
+	for time.Now().Before(end) || s.answered.Load() < enough {
+		before := s.answered.Load()
+		harness.Await(s, "a response", func() bool { return s.Failed() || s.answered.Load() > before })
+		if s.Failed() {
+			s.FailNow()
+		}
+	}
+}
+
+// askSite returns who answers a request to a load balancer. "none" stands for an error status.
+func askSite(address string) (string, error) {
 	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: harness.Patience}
+	response, err := web.Get("http://" + address)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return "none", nil
+	}
+	name, err := io.ReadAll(response.Body)
+	return string(name), err
+}
+
+// backendsOf returns who answers some requests, in order.
+func backendsOf(address string) []string {
 	seen := map[string]bool{}
 	for range 6 {
-		response, err := web.Get("http://" + address)
+		name, err := askSite(address)
 		if err != nil {
 			return nil
 		}
-		name, _ := io.ReadAll(response.Body)
-		response.Body.Close()
-		if response.StatusCode == http.StatusServiceUnavailable {
-			name = []byte("none")
-		}
-		seen[string(name)] = true
+		seen[name] = true
 	}
 	return slices.Sorted(maps.Keys(seen))
 }

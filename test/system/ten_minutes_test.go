@@ -9,9 +9,6 @@ func TestTenMinutes(t *testing.T) {
 	for _, name := range []string{"workers", "configuration", "cluster"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if name == "workers" {
-				needTools(t, "python3")
-			}
 			followPage(t, "ten-minutes/"+name, "")
 		})
 	}

@@ -35,7 +35,7 @@ func TestWrappedCommands(t *testing.T) {
 		t.Run("flock/"+name, func(t *testing.T) { story(newShellStory(t, env, true)) })
 		t.Run("lock/"+name, func(t *testing.T) { story(newShellStory(t, env, false)) })
 	}
-	for group, stories := range map[string]map[string]func(*shellStory){"lock": beyondFlock, "rollout": rolloutStories, "publish": publishStories} {
+	for group, stories := range map[string]map[string]func(*shellStory){"lock": beyondFlock, "rollout": rolloutStories, "publish": publishStories, "register": registerStories} {
 		for name, story := range stories {
 			t.Run(group+"/"+name, func(t *testing.T) { story(newShellStory(t, env, false)) })
 		}

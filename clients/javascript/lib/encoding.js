@@ -62,9 +62,16 @@ export function textOf(bytes) {
   }
 }
 
-// Node.js 18 has no global crypto, and pages without TLS have no crypto.randomUUID.
+// Node.js 18 has no global crypto.
+export async function webCrypto() {
+  return globalThis.crypto ?? (await import("node:crypto")).webcrypto;
+}
+
+// Pages without TLS have no crypto.randomUUID.
 export async function randomId() {
-  const crypto = globalThis.crypto ?? (await import("node:crypto")).webcrypto;
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return hexOf((await webCrypto()).getRandomValues(new Uint8Array(16)));
+}
+
+export function hexOf(bytes) {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

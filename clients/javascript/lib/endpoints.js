@@ -41,7 +41,7 @@ export class Endpoints {
     }
     if (this.#resolves && hasName(endpoint.url)) {
       const done = new AbortController();
-      this.#addAddresses(endpoint.url).then(() => done.abort());
+      this.lookUp(endpoint).then(() => done.abort());
       await sleep(lookupMs, done.signal);
     }
     if (this.current !== endpoint) return;
@@ -79,7 +79,8 @@ export class Endpoints {
 
   // fetch would choose the first address that accepts a connection, even if the node there hangs.
   // So after a failure each address becomes an endpoint, that first one last.
-  async #addAddresses(url) {
+  async lookUp({ url }) {
+    if (!this.#resolves || !hasName(url)) return;
     const named = this.#all.find((endpoint) => endpoint.url === url && !endpoint.address);
     const found = await (named.lookup ??= addressesOf(url).finally(() => delete named.lookup));
     named.unresolved = false;

@@ -1,10 +1,12 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { jsonOf, pathOf, post, randomId } from "./encoding.js";
 import { errorOf, LockLostError } from "./errors.js";
-import { onAbort } from "./time.js";
+import { onAbort, within } from "./time.js";
 
 const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
 const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
+const MIN_SURVIVING_TTL_MS = 5000; // such a lease must outlast an election
+const ELECTION_MS = 2500; // even with a second vote
 
 // A lease is counted from when the last answered request was sent. The store counts from when it
 // decided, which is later. So nobody else gets the lock while remainingMs is above zero.
@@ -36,14 +38,18 @@ export class Lock {
 
   static async start(client, nodes, answer, graceMs, signal) {
     const lock = new Lock(client, nodes, answer, graceMs);
+    const limit = within(lock.#lease.ttlMs, signal);
     try {
       // After a wait, the lock was granted an unknown time after the acquire was sent.
-      if (lock.#untilRenewal() <= 0) await lock.#renew(signal);
+      // A renewal also writes a pending key, because it shows that the waiter is still alive.
+      if (lock.#lease.keyPending || lock.#untilRenewal() <= 0) await lock.#renew(limit.signal);
       signal?.throwIfAborted();
     } catch (error) {
       await lock.release({ signal: cleanupSignal() }).catch(() => {});
       signal?.throwIfAborted();
-      throw lock.#lostError("it could not be renewed after the wait", error);
+      throw lock.#lostError("it could not be renewed after the wait", lock.#renewalError ?? error);
+    } finally {
+      limit.abort();
     }
     lock.#keepAlive(signal);
     return lock;
@@ -128,18 +134,12 @@ export class Lock {
   // A renewal has no request ID, so its answer can't be the replay of an earlier one.
   async #renew(signal) {
     const { leaseId, ttlMs } = this.#lease;
-    const answer = await this.#nodes.send({
-      ...post(pathOf("renew", this.resource), { leaseId }),
-      signal,
-      deadline: performance.now() + ttlMs,
-      attemptMs: Math.max(ttlMs / 6, 250),
-      maxPauseMs: Math.min(ttlMs / 20, 1000),
-      probes: false, // a renewal does no harm anywhere
-      shouldRetry: (error) => {
-        this.#renewalError = error;
-        return !endsLease(error);
-      },
-    });
+    const request = { ...post(pathOf("renew", this.resource), { leaseId }), signal };
+    const isFinal = (error) => {
+      this.#renewalError = error;
+      return endsLease(error);
+    };
+    const answer = await this.#nodes.hedge(request, { ttlMs, isFinal, harmless: true });
     if (!this.signal.aborted) this.#countFrom(answer);
   }
 
@@ -150,7 +150,10 @@ export class Lock {
   }
 
   #untilRenewal() {
-    return this.remainingMs - (this.#lease.ttlMs * 2) / 3;
+    const { ttlMs } = this.#lease;
+    // A long grace must leave time for an election.
+    const latestMs = ttlMs < MIN_SURVIVING_TTL_MS ? ttlMs : ttlMs - this.#graceMs - ELECTION_MS;
+    return this.remainingMs - (ttlMs - Math.min(ttlMs / 3, Math.max(ttlMs / 6, latestMs)));
   }
 
   #endIfExpired() {

@@ -5,6 +5,7 @@ import { jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.j
 import { Endpoints } from "./endpoints.js";
 import { checkNoOptions, errorOf, failureOf, hintsOf, invalid, otherStoreError } from "./errors.js";
 import { problemError, replacedError, strangerError, watchEndError } from "./errors.js";
+import { hedge } from "./hedge.js";
 import { DirectHttp, Exchange, linesOf } from "./http.js";
 import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
 import { mayHaveApplied, RESENDS_SILENTLY } from "./retries.js";
@@ -87,7 +88,7 @@ export class Nodes {
   // - newId: nobody else knows its ID
   // - reads: it changes nothing, so its outcome is never in doubt
   async send(request) {
-    const { signal, waitEnd = 0, once, probes = !once, maxPauseMs = Infinity } = request;
+    const { signal, waitEnd = 0, once } = request;
     const { deadline = performance.now() + this.#timeoutMs } = request;
     const { attemptMs = Math.max(this.#timeoutMs / 3, 1000) } = request;
     let state = { ...FIRST_ATTEMPT, inDoubt: request.inDoubt ?? false };
@@ -95,7 +96,7 @@ export class Nodes {
       const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(state.tried);
       let next;
       try {
-        if (probes) await this.#probe(endpoint, spare, request, attemptMs, deadline);
+        if (!once) await this.#probe(endpoint, spare, request, attemptMs, deadline);
         const waitMs = until(waitEnd);
         const limitMs = waitMs ? Math.min(attemptMs + waitMs, MAX_PART_MS) : attemptMs;
         const answer = await this.#attempt(endpoint, request, Math.min(limitMs, until(deadline)));
@@ -121,10 +122,10 @@ export class Nodes {
       // An attempt without time for an answer would only put the outcome in doubt. So the last
       // pause is shortened, unless the node has asked for it.
       const spareMs = until(deadline) - Math.min(attemptMs, this.#timeoutMs) / 3;
-      if (spareMs <= Math.min(pauseMs, maxPauseMs, hintsOf(error).retryAfterMs)) {
+      if (spareMs <= Math.min(pauseMs, hintsOf(error).retryAfterMs)) {
         throw finalError(request, state.report ?? state.fault ?? error, state.inDoubt);
       }
-      await sleep(Math.min(pauseMs, maxPauseMs, spareMs), signal);
+      await sleep(Math.min(pauseMs, spareMs), signal);
     }
     if (!state.inDoubt && !state.queued) throw signal.reason;
     const detail = "The request was aborted after it was sent.\nResend or seal it.";
@@ -132,10 +133,30 @@ export class Nodes {
     throw finalError(request, error, true);
   }
 
+  // Sends a request that keeps something alive for ttlMs, see hedge. One that is harmless may even
+  // reach another cluster.
+  hedge(request, { ttlMs, isFinal, harmless = false }) {
+    const { signal } = request;
+    const attemptMs = Math.max(this.#timeoutMs / 3, ttlMs / 6, 1000);
+    const attempt = async (endpoint) => {
+      try {
+        if (!harmless) await this.#probe(endpoint, undefined, request, attemptMs, Infinity);
+        return await this.#attempt(endpoint, request, attemptMs);
+      } catch (/** @type {any} */ error) {
+        const lasting = this.#isLasting(error);
+        if (!signal.aborted && (lasting || !isFinal(error))) {
+          await this.#endpoints.leave(endpoint, !error.status || lasting, ttlMs / 24);
+        }
+        throw error;
+      }
+    };
+    return hedge(this.#endpoints, attempt, { ttlMs, isFinal, signal });
+  }
+
   // Leaves the endpoint unless the store has decided, and returns the decision on what follows.
   async #afterFailure(state, request, endpoint, error, lookupMs) {
-    const { signal, shouldRetry = isPassing } = request;
-    const [passing, lasting] = [!signal?.aborted && shouldRetry(error), this.#isLasting(error)];
+    const { signal } = request;
+    const [passing, lasting] = [!signal?.aborted && isPassing(error), this.#isLasting(error)];
     if (!signal?.aborted && (passing || lasting)) {
       await this.#endpoints.leave(endpoint, !error.status || lasting, lookupMs);
     }

@@ -38,12 +38,21 @@ class Locks(Story):
                 self.assertRaises(fencekv.LockHeldError, self.kv.lock, prefix, slots=2)
             self.assertRaises(fencekv.NotFoundError, self.kv.get, prefix + "1/owner")
 
+    def test_waiter_confirms_its_key(self) -> None:
+        """Go: TestVanishedStandbyIsNeverPublished."""
+        with self.other.lock(self.key, ttl=900):
+            locking = in_thread(self.kv.lock, self.key, ttl=900, wait=PATIENCE, value="B")
+            wait_for(self.waiting)
+        with locking.result():
+            self.assertEqual(self.other.get(self.key).text, "B")
+            self.assertIn("confirm-grant", self.requests(ACQUIRE)[0]["header"]["Prefer"])
+            self.assertTrue(self.requests(RENEW))
+
     def test_put_with_ttl(self) -> None:
         written = self.kv.put_with_ttl(self.key, "A", 3600, if_revision=0)
         self.assertEqual(self.kv.get(self.key).revision, written.revision)
         self.kv.put_with_ttl(self.key, "B", 1)
-        with self.kv.lock(self.key, wait=PATIENCE):
-            self.assertRaises(fencekv.NotFoundError, self.kv.get, self.key)
+        wait_for(lambda: self.key not in self.kv.tree(self.key))
 
     def test_late_worker(self):
         """Go: TestLateWorker, here with a real SIGSTOP."""

@@ -160,7 +160,7 @@ func parsePrincipal(p *wire.Principal) (fsm.Principal, error) {
 	for _, g := range p.Grants {
 		rights := fsm.ParseRight(strings.Join(g.Rights, ","))
 		if rights == 0 {
-			return principal, problem.Invalid("rights", "of %s must be some of read, write, lock, admin, backup, restore, members, access and metrics", problem.Truncate(p.Name))
+			return principal, problem.Invalid("rights", "of %s must be some of read, write, lock, admin, rollout, backup, restore, members, access and metrics", problem.Truncate(p.Name))
 		}
 		principal.Grants = append(principal.Grants, fsm.Grant{Prefix: g.Prefix, Rights: rights})
 	}

@@ -64,7 +64,9 @@ func (h *Health) GetStatus(w http.ResponseWriter, c *call.Call) error {
 	state, _ := h.Node.Stale()
 	if !h.Access.MayDiagnose(c, fsm.AccessOf(state)) {
 		floor, _ := state.Floor()
-		call.SendOK(w, &wire.ShortStatus{Name: h.Name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state)})
+		call.SendOK(w, &wire.ShortStatus{
+			Name: h.Name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state), Level: state.Level(),
+		})
 		return nil
 	}
 	call.SendOK(w, h.fullStatus(state))

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
 // Sender turns decisions and errors into answers.
@@ -158,7 +159,7 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 		return problem.OfRefusal(d)
 	default:
 		header[wire.HeaderOutcome] = call.Outcomes[wire.Refused]
-		return problem.OfRefusal(d)
+		return a.withRollout(c, d, problem.OfRefusal(d))
 	}
 	a.Audit.AddDecision(c, d)
 	header[wire.HeaderReplayed] = call.Booleans[replayed]
@@ -181,6 +182,18 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 	return nil
 }
 
+// withRollout adds to a refusal that the lock belongs to a rollout, if the caller may read its prefix.
+func (a *Sender) withRollout(c *call.Call, d *fsm.Decision, p *problem.Problem) *problem.Problem {
+	if d.Code != fsm.LockHeld {
+		return p
+	}
+	state, _ := a.node.Stale()
+	if r := rollouts.Holding(state, cmp.Or(d.Key, d.Resource), d.Token); r != nil && state.Allows(c.Who, fsm.RightRead, r.Prefix) {
+		p.Detail = problem.RolloutReason(r, cmp.Or(d.Key, d.Resource))
+	}
+	return p
+}
+
 // decisionBody returns the body of the answer to an operation that was applied.
 func (a *Sender) decisionBody(c *call.Call, d *fsm.Decision) any {
 	receipt := wire.Receipt{
@@ -199,7 +212,7 @@ func (a *Sender) decisionBody(c *call.Call, d *fsm.Decision) any {
 		return &wire.Granted{
 			Resource: d.Resource, Holder: d.Holder, Token: d.Token, LeaseID: d.LeaseID,
 			TTLMs: d.TTLMs, RemainingMs: d.RemainingMs, Fence: d.Mode.String(),
-			MaxToken: d.MaxToken, Continuity: d.Continuity, Receipt: receipt,
+			MaxToken: d.MaxToken, Continuity: d.Continuity, KeyPending: c.KeyPending, Receipt: receipt,
 		}
 	case fsm.KindRenew:
 		return &wire.Renewed{

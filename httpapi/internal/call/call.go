@@ -34,6 +34,7 @@ type Call struct {
 
 	AnswerHeaders headerValues
 	Warning       string // for the body of the response to a write
+	KeyPending    bool   // for the body of the response to an acquire
 
 	Ticket      admit.Ticket  // what is counted for the call until release
 	BodyTimeout time.Duration // Config.BodyTimeout

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 // maxJSONDepth is more than any body of the API needs.
@@ -131,6 +132,11 @@ func TxnOp(o *wire.TxnOp, path string) (fsm.Op, error) {
 	if (o.Op == wire.OpDelete || o.Op == wire.OpCheck) && (o.Value != wire.Value{} || o.ContentType != "") {
 		return nil, problem.Invalid(path+"value", "and contentType are only for put")
 	}
+	if _, err := document.ParseKind(o.Kind); err != nil {
+		return nil, problem.Invalid(path+"kind", "%v", err)
+	} else if o.Kind != "" && o.Op != wire.OpPut {
+		return nil, problem.Invalid(path+"kind", "is only for put")
+	}
 	switch o.Op {
 	case wire.OpPut:
 		data, err := o.Bytes()
@@ -140,7 +146,7 @@ func TxnOp(o *wire.TxnOp, path string) (fsm.Op, error) {
 		if o.ContentType != "" && fsm.ContentTypeProblem(o.ContentType) != "" {
 			return nil, problem.Invalid(path+"contentType", "must be visible ASCII of at most %d bytes", fsm.MaxContentTypeBytes)
 		}
-		return &fsm.Put{Key: o.Key, Value: data, ContentType: o.ContentType, If: condition}, nil
+		return &fsm.Put{Key: o.Key, Value: data, ContentType: o.ContentType, ValueKind: o.Kind, If: condition}, nil
 	case wire.OpDelete:
 		return &fsm.Delete{Key: o.Key, If: condition}, nil
 	case wire.OpCheck:

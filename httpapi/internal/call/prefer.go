@@ -33,6 +33,12 @@ func (c *Call) PreferredHeartbeat() time.Duration {
 	return 0
 }
 
+// ConfirmsGrant reports whether the caller of an acquire has promised to renew its lease at once, if its key is pending.
+func (c *Call) ConfirmsGrant() bool {
+	_, confirms := c.preference(wire.PreferConfirm)
+	return confirms
+}
+
 // preference reports whether the header Prefer (RFC 7240) has a name, and returns its value as seconds.
 // Preferences are hints, so a value that makes no sense is no error, and means usualSilence.
 func (c *Call) preference(wanted string) (d time.Duration, given bool) {

@@ -225,7 +225,9 @@ func entryOf(state *fsm.State, e *fsm.Entry, maxToken uint64, by *fsm.Enforcemen
 
 // describeLease adds the lease with which the key of e ends, if there is one.
 func describeLease(state *fsm.State, e *wire.Entry) *wire.Entry {
-	if f := state.LeaseOfKey(e.Key); f != nil {
+	if l := state.Lifetime(e.Key); l != nil {
+		e.Lock, e.RemainingMs = l.Key, view.RemainingMs(state, l.DeadlineMs)
+	} else if f := state.LeaseOfKey(e.Key); f != nil && e.Leased {
 		e.Lock, e.RemainingMs = f.Resource, view.RemainingMs(state, f.Lock.DeadlineMs)
 	}
 	return e

@@ -18,9 +18,27 @@ import (
 // maxKeyWait limits a long poll.
 const maxKeyWait = 10 * time.Minute
 
+// poll is a read that waits for something that the caller doesn't have.
+type poll struct {
+	prefix   string
+	wait     time.Duration
+	concerns func(fsm.Change) bool // a change under prefix may be news
+	isKnown  func(*fsm.State) bool // the caller has what the state would give it
+	send     func(*fsm.State, wire.Read) error
+}
+
 // waitForKey answers a GET of a key as soon as the key is at another revision than the one
 // that the caller has, or when the wait is over.
 func (s *Watches) waitForKey(w http.ResponseWriter, c *call.Call, q keyQuery) error {
+	return s.longPoll(w, c, poll{
+		prefix: q.key, wait: q.wait,
+		concerns: func(change fsm.Change) bool { return change.Key == q.key },
+		isKnown:  func(state *fsm.State) bool { return q.known.has(q.currentRevision(state)) },
+		send:     func(state *fsm.State, read wire.Read) error { return sendKey(w, c, q, state, read) },
+	})
+}
+
+func (s *Watches) longPoll(w http.ResponseWriter, c *call.Call, q poll) error {
 	if err := s.start(c); err != nil {
 		return err
 	}
@@ -39,10 +57,10 @@ func (s *Watches) waitForKey(w http.ResponseWriter, c *call.Call, q keyQuery) er
 		if err != nil {
 			return err
 		}
-		if over || !q.known.has(q.currentRevision(state)) {
-			return sendKey(w, c, q, state, read)
+		if over || !q.isKnown(state) {
+			return q.send(state, read)
 		}
-		over = !s.waitForChange(ctx, c, q.key, state.Revision(), expired)
+		over = !s.waitForChange(ctx, c, q, state.Revision(), expired)
 	}
 }
 
@@ -57,17 +75,15 @@ func (q keyQuery) currentRevision(state *fsm.State) uint64 {
 	return 0
 }
 
-// waitForChange waits until a key may have changed after a revision, or the caller may not read it
+// waitForChange waits until there may be news for q after a revision, or the caller may not read
 // any more. At an outdated node, any key may have changed. It returns false if the wait is over.
-func (s *Watches) waitForChange(ctx context.Context, c *call.Call, key string, after uint64, expired <-chan time.Time) bool {
-	watcher, err := s.Node.Watch(ctx, key, after)
+func (s *Watches) waitForChange(ctx context.Context, c *call.Call, q poll, after uint64, expired <-chan time.Time) bool {
+	watcher, err := s.Node.Watch(ctx, q.prefix, after)
 	if err != nil {
 		return true // there was a restore, or too many changes
 	}
 	defer watcher.Close()
-	hasKey := func(e *watch.Event) bool {
-		return slices.ContainsFunc(e.Changes, func(c fsm.Change) bool { return c.Key == key })
-	}
+	isNews := func(e *watch.Event) bool { return slices.ContainsFunc(e.Changes, q.concerns) }
 	ageCheck := time.NewTimer(s.untilAgeCheck())
 	defer ageCheck.Stop()
 	if acceptsStale(c) {
@@ -85,7 +101,7 @@ func (s *Watches) waitForChange(ctx context.Context, c *call.Call, key string, a
 			}
 			ageCheck.Reset(s.untilAgeCheck())
 		case <-watcher.Ready():
-			if events, _, err := watcher.NewEvents(); err != nil || slices.ContainsFunc(events, hasKey) {
+			if events, _, err := watcher.NewEvents(); err != nil || slices.ContainsFunc(events, isNews) {
 				return true
 			}
 		case <-s.Draining.Done():

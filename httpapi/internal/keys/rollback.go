@@ -41,7 +41,8 @@ func (h *Handlers) Rollback(w http.ResponseWriter, c *call.Call) error {
 	if since > state.Revision() {
 		since = neverUnchanged // the store may reach that revision before it decides
 	}
-	txn := &fsm.Txn{Resource: prefix, Tokens: body.Tokens, Unchanged: []fsm.Unchanged{{Prefix: prefix, Since: since}}}
+	unchanged := fsm.Unchanged{Prefix: prefix, Since: since, IgnoreLeased: state.Level() >= fsm.Level3}
+	txn := &fsm.Txn{Resource: prefix, Tokens: body.Tokens, Unchanged: []fsm.Unchanged{unchanged}}
 	if err := fsm.Validate(&fsm.Command{Request: request, Op: txn}); err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ const neverUnchanged = fsm.MaxNumber
 // or may be one, a token is refused, or the tree has changed. Only the log may say so, and the old values
 // need not be there any more.
 func isDecided(state *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
-	if state.Record(txn.Resource, r.ID) != nil || r.HasBase && r.Base < state.Horizon() {
+	if isResend(state, r, txn.Resource) {
 		return true
 	}
 	for range state.Refusals(r, txn) {
@@ -141,4 +142,9 @@ func checkEmptying(state *fsm.State, prefix string, to uint64, changes []history
 	return &problem.Problem{Code: wire.CodeInvalidRequest, Field: "to", Facts: wire.Facts{Resource: prefix}, Detail: fmt.Sprintf(
 		"%q had no keys at revision %d, so this would delete them all. Nothing was changed. "+
 			"Use a revision that its history lists, or fencekv delete --prefix", prefix, to)}
+}
+
+// isResend reports whether the store knows a request, or may have forgotten it.
+func isResend(state *fsm.State, r fsm.Request, resource string) bool {
+	return state.Record(resource, r.ID) != nil || r.HasBase && r.Base < state.Horizon()
 }

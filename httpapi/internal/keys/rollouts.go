@@ -37,7 +37,7 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
-// ListRollouts returns the latest rollout of each prefix that the caller may read.
+// ListRollouts returns the latest rollout of each prefix that the caller may read, and how its consumers are doing.
 func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 	state, read, limit, err := h.readRollouts(w, c)
 	if err != nil {
@@ -61,7 +61,13 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 			return err
 		}
 	}
-	list.Send(w, &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read})
+	page := &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read}
+	trees := rollouts.Trees(state, mayRead)
+	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))
+	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page.Trees))); err != nil {
+		return err
+	}
+	list.Send(w, page)
 	return nil
 }
 

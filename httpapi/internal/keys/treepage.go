@@ -12,26 +12,27 @@ import (
 // This file has the compact form of a list, which the Go client asks for to read a tree. JSON and its short
 // pages take ten times as long, see the row tree of make bench-peers.
 
-var typeTree = []string{link.TypeTree}
-
 // wantsTree reports whether the caller asks for the compact form, and that has room for the whole response.
 func wantsTree(c *call.Call) bool {
 	accept, _ := call.HeaderValue(c.Header, "Accept")
-	return accept == link.TypeTree && !c.Query.Has("mentions") && !c.Query.Has("shallow") && !c.Query.Has("consistency")
+	return (accept == link.TypeTree || accept == link.TypeTree2) && !c.Query.Has("mentions") && !c.Query.Has("shallow") && !c.Query.Has("consistency")
 }
 
 // sendTree answers with keys in the compact form. It ends the page early if their names make it too long.
 // It calls keepState if there is a next page.
 func sendTree(w http.ResponseWriter, c *call.Call, page *wire.List, keys []keyAt, keepState func()) error {
 	head := link.TreePage{Revision: page.StoreRevision, Next: page.Next}
-	size := 0
+	accept, _ := call.HeaderValue(c.Header, "Accept")
+	size, withTraits := 0, accept == link.TypeTree2
 	for _, k := range keys {
 		if size > maxListBytes {
 			head.Next = keys[head.Keys-1].entry.Key
 			break
 		}
 		key := k.treeKey()
-		size += key.Size()
+		if size += key.Size(); withTraits {
+			size += k.traits().Size()
+		}
 		head.Keys++
 	}
 	// The page is never in memory as a whole, but it keeps its values there.
@@ -43,12 +44,15 @@ func sendTree(w http.ResponseWriter, c *call.Call, page *wire.List, keys []keyAt
 	}
 	c.Ticket.EndBuilding()
 	piece := head.Append(make([]byte, 0, min(size, 2*call.PieceSize)))
-	w.Header()["Content-Type"], w.Header()["Content-Length"] = typeTree, []string{strconv.Itoa(len(piece) + size)}
+	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{accept}, []string{strconv.Itoa(len(piece) + size)}
 	w.WriteHeader(http.StatusOK)
 	call.SendParts(w, func(yield func([]byte) bool) {
 		for _, k := range keys[:head.Keys] {
 			key := k.treeKey()
-			if piece = key.Append(piece); len(piece) >= call.PieceSize {
+			if piece = key.Append(piece); withTraits {
+				piece = k.traits().Append(piece)
+			}
+			if len(piece) >= call.PieceSize {
 				whole := len(piece) - len(piece)%call.PieceSize
 				if !yield(piece[:whole]) {
 					return
@@ -64,4 +68,8 @@ func sendTree(w http.ResponseWriter, c *call.Call, page *wire.List, keys []keyAt
 func (k keyAt) treeKey() link.TreeKey {
 	v := k.value
 	return link.TreeKey{Key: k.entry.Key, ContentType: v.ContentType, Revision: v.Revision, Version: v.Version, Value: v.Data}
+}
+
+func (k keyAt) traits() link.TreeTraits {
+	return link.TreeTraits{Kind: k.value.Kind, Leased: k.value.Leased}
 }

@@ -3,8 +3,10 @@ package keys
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
@@ -38,13 +40,18 @@ func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
 		return problem.Invalid("ops", "must be 1 to %d operations", fsm.MaxTxnOps)
 	}
 	txn := &fsm.Txn{Resource: body.Resource, Tokens: body.Tokens}
+	hasLevel3 := sync.OnceValue(h.hasLevel3)
 	for _, u := range body.Unchanged {
+		u.IgnoreLeased = u.IgnoreLeased && hasLevel3()
 		txn.Unchanged = append(txn.Unchanged, fsm.Unchanged(u))
 	}
 	for i := range body.Ops {
 		op, err := call.TxnOp(&body.Ops[i], fmt.Sprintf("ops[%d].", i))
 		if err != nil {
 			return err
+		}
+		if put, ok := op.(*fsm.Put); ok && put.ValueKind != "" && !hasLevel3() {
+			put.ValueKind = ""
 		}
 		txn.Ops = append(txn.Ops, op)
 	}
@@ -54,11 +61,13 @@ func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
 	if dryRun {
 		return h.checkTxn(w, c, txn, undo)
 	}
-	if rollouts.RecordsUndo(txn) {
-		state, _ := h.States.Stale() // a level never falls
-		txn.Rollback = state.Level() >= fsm.Level3
-	}
+	txn.Rollback = rollouts.RecordsUndo(txn) && hasLevel3()
 	return h.Submitter.Submit(w, c, txn)
+}
+
+func (h *Handlers) hasLevel3() bool {
+	state, _ := h.States.Stale() // a level never falls
+	return state.Level() >= fsm.Level3
 }
 
 // checkTxn answers with every reason for which txn would be refused now. With undo, there must also be
@@ -75,17 +84,36 @@ func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, u
 	if err != nil {
 		return err
 	}
+	asked := kindsOf(txn)
 	refusals, err := h.txnRefusals(w, c, state, request, txn)
 	if err != nil {
 		return err
+	}
+	kinds := kindsOf(txn)
+	maps.DeleteFunc(kinds, func(key, kind string) bool { return kind == asked[key] })
+	for key, kind := range h.Schemas.OlderKinds(c.Context(), state, txn) {
+		if state.Allows(c.Who, fsm.RightRead, key) {
+			kinds[key] = kind
+		}
 	}
 	if undo && len(refusals) == 0 {
 		if refusal := state.RefusesUndo(request, txn); refusal != nil {
 			refusals = append(refusals, *h.Answers.ProblemBody(problem.OfRefusal(refusal)))
 		}
 	}
-	call.SendOK(w, &wire.Refusals{DryRun: true, Refusals: refusals, Read: read})
+	call.SendOK(w, &wire.Refusals{DryRun: true, Refusals: refusals, Kinds: kinds, Read: read})
 	return nil
+}
+
+// kindsOf returns the kinds of the puts of txn. Checking it against its schemas changes them.
+func kindsOf(txn *fsm.Txn) map[string]string {
+	kinds := map[string]string{}
+	for key, put := range fsm.Writes(txn) {
+		if put != nil && put.ValueKind != "" {
+			kinds[key] = put.ValueKind
+		}
+	}
+	return kinds
 }
 
 // txnRefusals returns why state would refuse txn, for the response to a dry run. The token comes first.

@@ -108,7 +108,9 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 			ConstLabels: prometheus.Labels{"port": port},
 		}, func() float64 { return float64(ends().Unix()) }))
 	}
-	m.Scrape = promhttp.HandlerFor(m.Registry, promhttp.HandlerOpts{DisableCompression: true})
+	costly := prometheus.NewRegistry() // Summarize leaves it out
+	costly.MustRegister(treeCollector{cfg.Node})
+	m.Scrape = promhttp.HandlerFor(prometheus.Gatherers{m.Registry, costly}, promhttp.HandlerOpts{DisableCompression: true})
 	return m
 }
 
@@ -177,6 +179,7 @@ func gauges() []gauge {
 		newGauge("floor", "Tokens below this one are stale everywhere.", func(s sample) float64 { floor, _ := s.state.Floor(); return float64(floor) }),
 		newGauge("epoch", "Current epoch. It rises with each restore.", func(s sample) float64 { return float64(s.state.Epoch()) }),
 		newGauge("keys", "Keys that exist.", func(s sample) float64 { return float64(s.counts.Keys) }),
+		newGauge("ttl_keys", "Keys with a TTL, such as registered servers.", func(s sample) float64 { return float64(s.counts.Lifetimes) }),
 		newGauge("tombstones", "Deleted keys that are still known.", func(s sample) float64 { return float64(s.counts.Tombstones) }),
 		newGauge("fences", "Resources whose tokens are known.", func(s sample) float64 { return float64(s.counts.Fences) }),
 		newGauge("locks", "Locks held. Each has one lease.", func(s sample) float64 { return float64(s.counts.Locks) }),

@@ -104,6 +104,18 @@ func refusalReason(d *fsm.Decision) string {
 	return ""
 }
 
+// RolloutReason says that a rollout holds a lock, whose it is, and why.
+func RolloutReason(r *wire.Rollout, lock string) string {
+	text := fmt.Sprintf("%s holds the lock %q for a rollout of %q", holderName(r.Holder), lock, r.Prefix)
+	if r.Author != "" {
+		text += " by " + r.Author
+	}
+	if r.Reason != "" {
+		text += fmt.Sprintf(" (%q)", r.Reason)
+	}
+	return text + fmt.Sprintf(", which is %s. Wait for it, or end it with fencekv rollout abort or accept", r.Phase)
+}
+
 // staleReason says what made the token of d stale.
 func staleReason(d *fsm.Decision) string {
 	e := d.EnforcedBy
@@ -139,7 +151,10 @@ func notIssuedReason(d *fsm.Decision, subject string) string {
 // ForbiddenReason names the smallest grant that the caller lacks.
 func ForbiddenReason(need fsm.Need) string {
 	grant := need.Grant()
-	rights := strings.ReplaceAll(grant.Rights.String(), ",", " or ")
+	rights := strings.Join(grant.Rights.Names(), " or ")
+	if onTree, found := need.RolloutGrant(); found {
+		grant, rights = onTree, strings.Join(onTree.Rights.Names(), " and the right ")
+	}
 	if grant.Prefix == "" {
 		return fmt.Sprintf("this needs the right %s on the whole store. Ask an administrator for it", rights)
 	}

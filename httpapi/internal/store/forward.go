@@ -140,6 +140,8 @@ func (f *Forwarder) rewrite(p *httputil.ProxyRequest) {
 	}
 	if prefer := p.In.Header[wire.HeaderPrefer]; prefer != nil && !call.IsOnLink(p.In) && request.call.Is(call.WaitsForLock) { // this node sends the heartbeats of other requests
 		header[wire.HeaderPrefer] = prefer
+	} else if request.call.ConfirmsGrant() {
+		header.Set(wire.HeaderPrefer, wire.PreferConfirm)
 	}
 	if f.answers.Proxies.MayHaveCarried(p.In) {
 		header.Set(answer.HeaderVia, "1.1 proxy")

@@ -129,11 +129,37 @@ func (h *Submitter) submitWaiting(w http.ResponseWriter, c *call.Call, acquire *
 			h.sendStillWaiting(w, &waiting, wait-time.Since(start))
 			return nil
 		}
+		if err == nil && decision.Code == fsm.Granted {
+			err = h.confirmGrant(c, acquire, &decision)
+		}
 	}
 	if err != nil {
 		return problem.WithOutcome(err)
 	}
 	return h.answers.SendDecision(w, c, &decision)
+}
+
+// confirmGrant has the key of an acquire written that has waited, unless its caller will do that. The store
+// takes a resend as the sign that the caller is alive, and its connection is the best sign that this node has.
+func (h *Submitter) confirmGrant(c *call.Call, acquire *fsm.Command, d *fsm.Decision) error {
+	if acquire.Op.(*fsm.Acquire).Put == nil {
+		return nil
+	}
+	state, _ := h.node.Stale()
+	if state.Level() < fsm.Level3 {
+		return nil
+	}
+	if c.KeyPending = c.ConfirmsGrant(); c.KeyPending {
+		return nil
+	}
+	confirmed, err := h.node.Propose(c.Context(), call.ProposeTimeout, acquire)
+	if err != nil { // the lock is granted, whatever became of this copy
+		return &problem.Problem{Code: wire.CodeOutcomeUnknown, Unknown: true}
+	}
+	if *d = confirmed; d.Code == fsm.Granted {
+		d.Outcome = fsm.OutcomeApplied
+	}
+	return nil
 }
 
 // drainGrace lets an acquire that needn't wait get its response from a node that stops.

@@ -74,8 +74,8 @@ func Restoration(r *fsm.Restoration) *wire.Restoration {
 // Meta describes a value without its bytes.
 func Meta(v *fsm.Value) wire.ValueMeta {
 	return wire.ValueMeta{
-		Revision: v.Revision, Version: v.Version, Deleted: v.Deleted,
-		ContentType: v.ContentType, Size: len(v.Data),
+		Revision: v.Revision, Version: v.Version, Deleted: v.Deleted, Leased: v.Leased, Expired: v.Origin == fsm.OriginExpiry,
+		ContentType: v.ContentType, Kind: v.Kind, Size: len(v.Data),
 		Token: v.Token, Holder: v.Holder, RequestID: v.RequestID,
 		Author: AuthorName(v.Author), Reason: v.Reason, At: wire.FormatTime(v.WallMs),
 	}

@@ -12,6 +12,9 @@ import (
 // over plain HTTP. A node may respond with JSON instead, and older ones always do.
 const TypeTree = "application/vnd.fencekv.tree"
 
+// TypeTree2 is like TypeTree, but each key is followed by its [TreeTraits]. Nodes before 0.4.0 respond with JSON.
+const TypeTree2 = TypeTree + "2"
+
 const (
 	// MaxTreeKeys limits the keys of a TreePage.
 	MaxTreeKeys = 16_384
@@ -53,6 +56,24 @@ func (k *TreeKey) Size() int {
 	return size
 }
 
+// TreeTraits is what a page of TypeTree2 adds to a key.
+type TreeTraits struct {
+	Kind   string
+	Leased bool
+}
+
+// Append appends t.
+func (t TreeTraits) Append(to []byte) []byte {
+	var flags uint64
+	if t.Leased {
+		flags = 1
+	}
+	return appendNumbers(appendTexts(to, t.Kind), flags)
+}
+
+// Size returns how many bytes Append appends.
+func (t TreeTraits) Size() int { return (bits.Len(uint(len(t.Kind))|1)+6)/7 + len(t.Kind) + 1 }
+
 // TreeReader reads a page while it arrives. After an error its results mean nothing, so check End.
 type TreeReader struct {
 	in  *bufio.Reader
@@ -76,6 +97,11 @@ func (r *TreeReader) Key() TreeKey {
 		_, r.err = io.ReadFull(r.in, k.Value)
 	}
 	return k
+}
+
+// Traits reads the traits of the key before. It ignores flags that it doesn't know.
+func (r *TreeReader) Traits() TreeTraits {
+	return TreeTraits{Kind: r.text(), Leased: r.number(math.MaxUint64)&1 != 0}
 }
 
 // End returns an error unless everything that was read was complete, and the body ends here.

@@ -81,6 +81,11 @@ const calls = {
   resend: (kv, _, { requestId, requestBase }) => kv.put("k", "", { requestId, requestBase }),
   txn: (kv) => kv.txn({ resource: "k", ops: [{ op: "delete", key: "other" }] }),
   lock: (kv, { waitMs }) => kv.lock("k", { ttlMs: 3_600_000, waitMs, holder: "adapter" }),
+  async hold(kv, { graceMs }) {
+    const lock = await kv.lock("k", { ttlMs: 6000, graceMs, holder: "adapter" });
+    await new Promise((resolve) => setTimeout(resolve, 5900));
+    if (lock.signal.aborted) throw Object.assign(new Error(), { outcome: "lost" });
+  },
 };
 
 for (let order, kv, last; (order = hear()); ) {

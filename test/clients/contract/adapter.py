@@ -1,12 +1,15 @@
 """Connects the Python client to the cases, with fake sockets and a fake clock. See doc.go."""
 
+import _thread
 import io
 import json
+import queue
 import socket
 import ssl
 import sys
 import threading
 import time
+from collections.abc import Callable
 from http.client import parse_headers
 
 import fencekv
@@ -14,9 +17,50 @@ import fencekv
 now = 0.0
 
 
-def sleep(seconds):
-    global now
-    now += seconds
+class Turn:
+    """A thread that waits until its time has come or ready is true. Only one runs at a time."""
+
+    waiting: "list[Turn]" = []
+
+    def __init__(self, seconds: float, ready: Callable[[], object] = bool) -> None:
+        self.at, self.ready, self.go = now + seconds, ready, threading.Event()
+        Turn.waiting.append(self)
+
+    @staticmethod
+    def give() -> None:
+        global now
+        turn = min(Turn.waiting, key=lambda turn: -1 if turn.ready() else turn.at)
+        Turn.waiting.remove(turn)
+        now = now if turn.ready() else turn.at
+        turn.go.set()
+
+
+def sleep(seconds: float, ready: Callable[[], object] = bool) -> None:
+    turn = Turn(seconds and max(seconds, 1e-6), ready)  # less could get lost in rounding
+    Turn.give()
+    turn.go.wait()
+
+
+def start_thread(thread: threading.Thread) -> None:
+    def run(turn: Turn) -> None:
+        turn.go.wait()
+        try:
+            thread.run()
+        finally:
+            Turn.give()
+
+    _thread.start_new_thread(run, (Turn(0),))
+
+
+class Queue(list[object]):
+    def put(self, item: object) -> None:
+        self.append(item)
+
+    def get(self, timeout: float) -> object:
+        sleep(timeout, self.__len__)
+        if not self:
+            raise queue.Empty
+        return self.pop(0)
 
 
 def tell(**event):
@@ -79,6 +123,7 @@ def call(kv, order, last):
         "resend": lambda: kv.put("k", "", request=last),
         "txn": lambda: kv.txn("k", [fencekv.Delete("other")]),
         "lock": lambda: kv.lock("k", ttl=3600, wait=order["waitMs"] / 1000),
+        "hold": lambda: kv.lock("k", ttl=6, grace=order["graceMs"] / 1000).sleep(5.9),
     }
     calls[order["call"]]()
 
@@ -86,16 +131,19 @@ def call(kv, order, last):
 def main():
     time.monotonic = time.time = lambda: now
     time.sleep, socket.create_connection = sleep, Socket
-    threading.Thread.start = lambda _: None  # renewals would advance the clock
+    threading.Thread.start, queue.SimpleQueue = start_thread, Queue
     kv = last = None
     while line := sys.stdin.readline():
         order = json.loads(line)
         if order["endpoints"]:
             kv = fencekv.Client(order["endpoints"], auth_token="", login_token_file="")
+            Turn.waiting.clear()  # the threads of earlier cases never run again
         sleep(order["idleMs"] / 1000)
         try:
             call(kv, order, last)
             tell(outcome="applied")
+        except fencekv.LeaseLostError as error:
+            tell(outcome="lost", message=str(error))
         except fencekv.UnknownOutcomeError as error:
             last = error.request
             tell(outcome="unknown", requestId=last.id, message=str(error))

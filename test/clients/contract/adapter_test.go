@@ -1,12 +1,14 @@
 package contract
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptrace"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -21,6 +23,7 @@ type goAdapter struct {
 	client  *client.Client
 	network func(event) reply
 	unknown *client.UnknownError // of the last call
+	mu      sync.Mutex           // guards the calls of network
 }
 
 func newGoAdapter(t *testing.T) adapter { return (&goAdapter{t: t, start: time.Now()}).run }
@@ -35,9 +38,15 @@ func (a *goAdapter) run(o order, network func(event) reply) event {
 	}
 	<-time.After(duration(o.IdleMs))
 	err := a.call(o)
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	verdict := event{AtMs: a.now(), Outcome: "applied", Code: string(client.CodeOf(err))}
 	if err != nil {
 		verdict.Message = err.Error()
+	}
+	if _, lost := errors.AsType[*client.LeaseLostError](err); lost {
+		verdict.Outcome = "lost"
+		return verdict
 	}
 	problem, refused := errors.AsType[*client.Problem](err)
 	if a.unknown, _ = errors.AsType[*client.UnknownError](err); a.unknown != nil {
@@ -62,16 +71,36 @@ func (a *goAdapter) call(o order) (err error) {
 		_, err = a.client.Txn(ctx, "k", []client.Op{client.DeleteOp("other", client.Exists())})
 	case "lock":
 		_, err = a.client.Lock(ctx, "k", client.LockOptions{TTL: time.Hour, Wait: duration(o.WaitMs)})
+	case "hold":
+		err = a.hold(ctx, duration(o.GraceMs))
 	default:
 		a.t.Fatalf("there is no call %s", o.Call)
 	}
 	return err
 }
 
+func (a *goAdapter) hold(ctx context.Context, grace time.Duration) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	lease, err := a.client.Lock(ctx, "k", client.LockOptions{TTL: duration(holdTTLMs), Grace: grace})
+	if err != nil {
+		return err
+	}
+	<-time.After(duration(holdMs))
+	return context.Cause(lease.Context())
+}
+
+// ask lets one try at a time talk to the network.
+func (a *goAdapter) ask(e event) reply {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.network(e)
+}
+
 func (a *goAdapter) RoundTrip(r *http.Request) (*http.Response, error) {
 	trace := httptrace.ContextClientTrace(r.Context())
 	trace.GetConn(r.URL.Host)
-	switch a.network(event{AtMs: a.now(), Connect: "http://" + r.URL.Host}).Fault {
+	switch a.ask(event{AtMs: a.now(), Connect: "http://" + r.URL.Host}).Fault {
 	case "down":
 		return nil, errors.New("connection refused")
 	case "untrusted":
@@ -86,7 +115,7 @@ func (a *goAdapter) RoundTrip(r *http.Request) (*http.Response, error) {
 	for name := range r.Header {
 		request.Headers[name] = r.Header.Get(name)
 	}
-	got := a.network(request)
+	got := a.ask(request)
 	select {
 	case <-time.After(duration(got.AfterMs)):
 	case <-r.Context().Done():

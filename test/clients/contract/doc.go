@@ -7,11 +7,11 @@
 //
 // The test begins with a call, always of the key "k" and with the default timeout:
 //
-//	{"call":"put", "endpoints":[…], "idleMs":0, "requestId":"", "waitMs":0}
+//	{"call":"put", "endpoints":[…], "idleMs":0, "requestId":"", "waitMs":0, "graceMs":600}
 //
-// It is get, put, txn, lock (with a TTL of one hour) or resend, which repeats the last put after an
-// unknown outcome. Endpoints ask for a new client. The adapter advances its clock by idleMs, and makes
-// the call. Each of its lines has the time of that clock in "atMs":
+// It is get, put, txn, lock (with a TTL of one hour), hold (see cases.txt) or resend, which repeats the
+// last put after an unknown outcome. Endpoints ask for a new client. The adapter advances its clock by
+// idleMs, and makes the call. Each of its lines has the time of that clock in "atMs":
 //
 //	adapter                                       test
 //	{"connect":URL}                               {} or {"fault":"down"} or {"fault":"untrusted"}
@@ -20,6 +20,6 @@
 //
 // Each request needs a new connection. Its response comes after afterMs, unless the client gives up
 // before. With the fault "cut" the connection breaks instead, and with "half" it breaks after the body,
-// which is incomplete. The outcome is applied, not_applied or unknown. The code is that of a refusal, and
-// the request ID that of an unknown outcome.
+// which is incomplete. The outcome is applied, not_applied, unknown or lost. The code is that of a refusal,
+// and the request ID that of an unknown outcome.
 package contract

@@ -21,6 +21,7 @@ type order struct {
 	IdleMs    float64  `json:"idleMs"`
 	RequestID string   `json:"requestId"`
 	WaitMs    float64  `json:"waitMs"`
+	GraceMs   float64  `json:"graceMs"`
 }
 
 // event is a connection, a request or a verdict.
@@ -46,13 +47,15 @@ type adapter func(o order, network func(event) reply) event
 const (
 	timeoutMs      = 10_000
 	longestPauseMs = 3000 // with its jitter
+	holdTTLMs      = 6000
+	holdMs         = 5900
 	roundingMs     = 2
 	endpointPrefix = "http://127.0.0.1:" // and the number of the node. Nothing connects there
 )
 
 var requestLines = map[string]string{
 	"get": "GET /v1/kv/k", "put": "PUT /v1/kv/k", "txn": "POST /v1/txn",
-	"acquire": "POST /v1/acquire/k", "release": "POST /v1/release/k", "seal": "POST /v1/seal/k",
+	"acquire": "POST /v1/acquire/k", "release": "POST /v1/release/k", "seal": "POST /v1/seal/k", "renew": "POST /v1/renew/k",
 }
 
 // judge plays the network of one case, and reports where the client leaves it.
@@ -74,7 +77,7 @@ func runCase(t *testing.T, c testCase, client adapter) {
 	}
 	for _, next := range c.calls {
 		j.call, j.done, j.began = next, 0, math.NaN()
-		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait")}
+		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10)}
 		if verdict := client(o, j.respond); !t.Failed() {
 			j.checkVerdict(verdict)
 		}
@@ -95,7 +98,7 @@ func (j *judge) respond(e event) reply {
 	case e.Connect != "" && (want.request != "-" || isOver || j.t.Failed()):
 		return reply{}
 	case to.Path == wire.RouteStatus || to.Path == "/v1/access/whoami":
-		return play(try{response: "ok"}, e.AtMs)
+		return play(try{response: "ok"}, e.AtMs, 0)
 	case j.t.Failed():
 	case isOver || j.done > 100:
 		j.t.Errorf("got a needless try after %.0f ms: %s %s", e.AtMs-j.end, e.Method, e.URL)
@@ -108,20 +111,27 @@ func (j *judge) respond(e event) reply {
 		}
 	}
 	if j.t.Failed() { // end the call
-		return play(try{response: string(wire.CodeRequestMismatch)}, e.AtMs)
+		return play(try{response: string(wire.CodeRequestMismatch)}, e.AtMs, 0)
 	}
 	j.done, j.end = j.done+1, e.AtMs+want.options.number("takes")
-	return play(want, j.end)
+	if j.kind == "hold" {
+		return play(want, j.end, holdTTLMs)
+	}
+	return play(want, j.end, 3_600_000)
 }
 
 func (j *judge) checkTiming(want try, e event, node string) {
 	text, jitters := strings.CutPrefix(want.pause, "~")
+	got := e.AtMs - j.end
+	if after, absolute := strings.CutPrefix(text, "@"); absolute {
+		text, got = after, e.AtMs-j.began
+	}
 	pause, err := strconv.ParseFloat(text, 64)
 	leeway := float64(roundingMs)
 	if jitters {
 		leeway += pause / 2
 	}
-	if got := e.AtMs - j.end; err != nil || math.Abs(got-pause) > leeway || node != want.node {
+	if text != "*" && (err != nil || math.Abs(got-pause) > leeway) || node != want.node {
 		j.t.Errorf("try %d went to %s after %.0f ms, want: %s", j.done+1, node, got, want.line)
 	}
 }
@@ -134,7 +144,7 @@ func (j *judge) checkRequest(want try, e event, to *url.URL) {
 		fail("is %s", got)
 		return
 	}
-	if want.request == "get" || want.request == "release" {
+	if want.request == "get" || want.request == "release" || want.request == "renew" {
 		return
 	}
 	id, base := cmp.Or(e.Headers[wire.HeaderRequestID], to.Query().Get("id")), e.Headers[wire.HeaderRequestBase]
@@ -165,7 +175,7 @@ func (j *judge) checkVerdict(v event) {
 		j.t.Errorf("the call ended, want: %s", j.tries[j.done].line)
 	case j.repeats && (took < timeoutMs-longestPauseMs || took > timeoutMs+roundingMs):
 		j.t.Errorf("the call ended after %.0f ms, want up to %d", took, timeoutMs)
-	case !j.repeats && differ(v.AtMs, j.end):
+	case !j.repeats && j.kind != "hold" && differ(v.AtMs, j.end):
 		j.t.Errorf("the call ended %.0f ms after its last try", v.AtMs-j.end)
 	}
 	if !slices.Contains(j.outcomes, v.Outcome) || j.code != "" && v.Code != j.code {

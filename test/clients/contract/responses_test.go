@@ -16,8 +16,8 @@ const noEffect = "It had no effect."
 // revisionAt returns the revision of the store, which counts milliseconds. So a base shows its age.
 func revisionAt(ms float64) int { return 1000 + int(ms) }
 
-// play returns the response of a try that ends at the time atMs.
-func play(t try, atMs float64) reply {
+// play returns the response of a try that ends at the time atMs. A lease in it lasts for ttlMs.
+func play(t try, atMs float64, ttlMs int) reply {
 	r := reply{AfterMs: t.options.number("takes"), Headers: map[string]string{}}
 	switch status, err := strconv.Atoi(t.response); {
 	case err == nil:
@@ -27,12 +27,12 @@ func play(t try, atMs float64) reply {
 	case t.response == "silence":
 		r.AfterMs, r.Fault = 1e9, "cut"
 	default:
-		r.playNode(t, revisionAt(atMs))
+		r.playNode(t, revisionAt(atMs), ttlMs)
 	}
 	return r
 }
 
-func (r *reply) playNode(t try, revision int) {
+func (r *reply) playNode(t try, revision, ttlMs int) {
 	r.Status = http.StatusOK
 	r.Headers = map[string]string{
 		"Content-Type": wire.TypeJSON, wire.HeaderNode: "n", wire.HeaderStore: "ours", wire.HeaderOutcome: string(wire.Applied),
@@ -43,7 +43,7 @@ func (r *reply) playNode(t try, revision int) {
 	case "ok", "half", "damaged": // fits every request
 		body = map[string]any{
 			"revision": revision, "replayed": false,
-			"resource": "k", "token": 1, "leaseId": "lease", "ttlMs": 3_600_000, "remainingMs": 3_600_000,
+			"resource": "k", "token": 1, "leaseId": "lease", "ttlMs": ttlMs, "remainingMs": ttlMs,
 		}
 	case wire.RequestWaiting:
 		r.Status, r.Headers[wire.HeaderOutcome], body = http.StatusAccepted, string(wire.Unknown), wire.Fate{State: t.response}

@@ -37,6 +37,19 @@ export default {
     assert.deepEqual((await kv.list({ prefix })).keys, []);
   },
 
+  async "a waiter confirms its key, unless nobody renews its lease"() {
+    const { kv, gate, key } = await setUp();
+    const [held, options] = [await other.acquire(key, LONG), { ...LONG, waitMs: 30_000 }];
+    const work = kv.withLock(key, { ...options, value: "B" }, () => other.get(key));
+    await queued(key, 1);
+    await other.release(held);
+    assert.equal((await work).text, "B");
+    assert.match((await gate.requests(ACQUIRE))[0].header.Prefer, /confirm-grant/);
+    await gate.arrived(RENEW);
+    await kv.acquire(key, { ...options, value: "C" });
+    assert.doesNotMatch((await gate.requests(ACQUIRE)).at(-1).header.Prefer, /confirm-grant/);
+  },
+
   async "a value with a TTL can be replaced, and ends"() {
     const { kv, key } = await setUp();
     await kv.putWithTtl(key, "A", { ...LONG, ifRevision: 0, contentType: "text/plain" });

@@ -8,6 +8,7 @@ import { gates } from "./driver.js";
 import endpoints from "./endpoints.js";
 import history from "./history.js";
 import locks from "./locks.js";
+import register from "./register.js";
 import requests from "./requests.js";
 import stores from "./stores.js";
 import watches from "./watches.js";
@@ -18,7 +19,7 @@ Reflect.deleteProperty(AbortSignal, "any");
 
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
-  ...cluster, ...endpoints, ...requests, ...stores, ...history, ...watches, ...locks,
+  ...cluster, ...endpoints, ...requests, ...stores, ...history, ...watches, ...register, ...locks,
 });
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 180_000 }, story)));

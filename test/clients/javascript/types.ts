@@ -14,9 +14,10 @@ export type Describes<Declared, Sent> = keyof Declared extends keyof Sent
     : false
   : false;
 
-type Exports = None<Differences<typeof declared, Omit<typeof actual, "Lock">>>;
+type Exports = None<Differences<typeof declared, Omit<typeof actual, "Lock" | "Registration">>>;
 type Client = None<Differences<declared.Client, actual.Client>>;
 type Lock = None<Differences<declared.Lock, actual.Lock>>;
+type Registration = None<Differences<declared.Registration, actual.Registration>>;
 type Failure = None<Differences<declared.FencekvError, actual.FencekvError>>;
 
 const kv = new declared.Client("http://localhost");

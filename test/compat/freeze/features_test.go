@@ -39,13 +39,16 @@ type features struct {
 	login       wire.Secret
 }
 
-// forgetKey deletes a key, and lets the time pass for which the store remembers it.
+// forgetKey deletes a key and lets another expire. Then the time passes for which the store remembers them.
 func (s *story) forgetKey() {
 	s.put("forgotten/key", "long ago", nil)
 	s.forgotten = s.n.Status(s.t).Revision
 	s.send("DELETE", harness.KV("forgotten/key"), nil, nil)
+	s.acquire("expired/key", wire.Acquire{TTLMs: 1_000, Value: new("soon gone"), Replace: true})
 	s.n.Stop()
 	s.withLog(func(l *storedLog) {
+		l.stamp.ClockMs += 1_000
+		l.addCommand(&fsm.Command{Op: &fsm.Tick{}})
 		l.stamp.ClockMs += fsm.DeletedKeptMs
 		l.addCommand(&fsm.Command{Op: &fsm.Tick{}})
 	})

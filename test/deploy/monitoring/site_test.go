@@ -72,6 +72,7 @@ func (s *site) startPrometheus(t *testing.T, targets string) {
 // work uses the cluster as well-behaved clients do. That includes a harmless refusal.
 func (s *site) work(t *testing.T) {
 	s.run(t, "policy", "set", "app/", "--max-bytes", "1MB", "--max-keys", "1000")
+	s.run(t, "put", "rollouts/web/@consumers/1", `{"prefixes":["web/"],"state":"healthy"}`, "--ttl", "1h")
 	s.run(t, "lock", "app/", "--", "true")
 	s.run(t, "put", "app/key", "value")
 	s.run(t, "get", "app/key")

@@ -8,7 +8,7 @@ A call that fails raises RefusedError or UnavailableError if it was not applied,
 UnknownOutcomeError if it may have been. All times are in seconds. For asyncio, use AsyncClient.
 """
 
-from ._async import AsyncClient, AsyncLease, AsyncLock, AsyncWatch
+from ._async import AsyncClient, AsyncLease, AsyncLock, AsyncRegistration, AsyncWatch
 from ._client import Client
 from ._errors import (
     AccessError,
@@ -30,6 +30,7 @@ from ._errors import (
 )
 from ._history import Change, Difference, History, Policy
 from ._lease import Lease
+from ._register import Registration
 from ._types import Check, Delete, Entry, Event, Fate, Put, Receipt, Request, Tree
 from ._watch import Watch
 
@@ -40,6 +41,7 @@ __all__ = [
     "AsyncClient",
     "AsyncLease",
     "AsyncLock",
+    "AsyncRegistration",
     "AsyncWatch",
     "Change",
     "Check",
@@ -62,6 +64,7 @@ __all__ = [
     "Put",
     "Receipt",
     "RefusedError",
+    "Registration",
     "Request",
     "RequestError",
     "RevisionMismatchError",

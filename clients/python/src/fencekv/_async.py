@@ -8,7 +8,7 @@ import math
 import os
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
@@ -19,7 +19,8 @@ from ._client import Client
 from ._errors import Error
 from ._jobs import Job, in_new_thread
 from ._lease import Lease
-from ._types import Event
+from ._register import Registration
+from ._types import Event, Tree
 from ._watch import Watch
 
 if TYPE_CHECKING:  # Python 3.9 lacks these
@@ -175,6 +176,32 @@ class AsyncLock:
             self._leave.wait()
 
 
+class AsyncRegistration:
+    """A Registration for asyncio. A thread keeps it, so a busy event loop doesn't lose the key."""
+
+    def __init__(self, registration: Registration) -> None:
+        self._blocking = registration
+        self.key = registration.key
+
+    @property
+    def listed(self) -> bool:
+        """Whether the store has confirmed the key within its ttl. This sends no request."""
+        return self._blocking.listed
+
+    async def close(self) -> None:
+        """Remove the key, like Registration.close. A cancellation doesn't prevent that."""
+        await Job[None]().start(self._blocking.close, in_new_thread).finish()
+
+    async def __aenter__(self) -> AsyncRegistration:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def __repr__(self) -> str:
+        return repr(self._blocking)
+
+
 class AsyncWatch:
     """A Watch for asyncio. If the wait for an event is cancelled, the next wait gets that event.
 
@@ -266,6 +293,7 @@ class AsyncClient:
     lock = _deferred(Client.lock, AsyncLock)
     watch = _deferred(Client.watch, AsyncWatch)
     get = _awaitable(Client.get)
+    document = _awaitable(Client.document)
     tree = _awaitable(Client.tree)
     put = _awaitable(Client.put)
     put_with_ttl = _awaitable(Client.put_with_ttl)
@@ -280,8 +308,36 @@ class AsyncClient:
     fate = _awaitable(Client.fate)
     seal = _awaitable(Client.seal)
 
+    def register(
+        self,
+        name: str,
+        value: bytes | str,
+        *,
+        ttl: float = 5,
+        content_type: str | None = None,
+        on_error: Callable[[Error], object] | None = None,
+    ) -> AsyncRegistration:
+        """Like Client.register, but on_error runs in the event loop. Use it with async with."""
+        report = on_error and partial(asyncio.get_running_loop().call_soon_threadsafe, on_error)
+        return AsyncRegistration(
+            self._blocking.register(
+                name, value, ttl=ttl, content_type=content_type, on_error=report
+            )
+        )
+
+    async def follow(self, prefix: str, *, keep_leased: bool = False) -> AsyncGenerator[Tree, None]:
+        """Like Client.follow, for async for. A cancellation ends it."""
+        scope, trees = Scope(), self._blocking.follow(prefix, keep_leased=keep_leased)
+        try:
+            while True:
+                job = Job[Any]().start(partial(scope.run, trees.__next__), in_new_thread)
+                yield await job.result()
+        finally:
+            scope.cancel()
+            job.future.add_done_callback(lambda _: trees.close())
+
     async def close(self) -> None:
-        """Close the idle connections. This doesn't end leases or watches."""
+        """Close the idle connections. This doesn't end leases, registrations or watches."""
         self._blocking.close()
 
     async def __aenter__(self) -> AsyncClient:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 import secrets
 import time
@@ -31,6 +32,12 @@ class Caller:
     def run(self, call: Call, first: Endpoint | None = None) -> Answer:
         """Make a call. If it is a write without a request, set call.request to a new one."""
         return self._repeat(call, time.monotonic() + self._timeout + call.wait(), first)
+
+    def send_once(self, call: Call, endpoint: Endpoint, harmless: bool = False) -> Answer:
+        """Make one try, or raise Failure. A harmless call may even reach another cluster."""
+        if not harmless:
+            self._probe(call, endpoint, State(), math.inf)
+        return self.nodes.send(call, endpoint, time.monotonic() + self.try_timeout)
 
     def seal(self, scope: str, request: Request) -> Fate:
         return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))

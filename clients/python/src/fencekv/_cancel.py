@@ -56,6 +56,12 @@ def sleep(seconds: float) -> None:
         time.sleep(seconds)
 
 
+def check() -> None:
+    """Raise Cancelled if the call is cancelled."""
+    if scope := _current():
+        scope._check()
+
+
 @contextmanager
 def breaking(sock: socket.socket) -> Iterator[None]:
     """Break the socket and raise Cancelled, if the call is cancelled before the block ends."""

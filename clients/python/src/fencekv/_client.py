@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Literal
 
 from ._caller import Caller, parse_fate
-from ._errors import CompactedError
+from ._errors import CompactedError, Error
+from ._follow import Follower
 from ._history import Difference, History, Policy, parse_difference, parse_history, parse_policy
 from ._lease import Lease, acquire
 from ._nodes import Call, Credential, Login, Nodes, without_none
+from ._register import Registration, registered_key
 from ._transport import Certificates, Endpoint, File, Pool
 from ._types import Entry, Fate, Receipt, Request, Tree, parse_entry
 from ._watch import Watch
-from ._writer import Writer, encode_key
+from ._writer import Writer, encode_key, to_bytes
 
 _DAY = 86400
 _TREE_TRIES = 5
@@ -143,14 +147,35 @@ class Client(Writer):
     ) -> Receipt:
         """Write a key that is deleted after ttl seconds. The options are those of put.
 
-        Call it again to replace the value and restart the time. For all other writes the key is
-        locked. Raises LockHeldError while somebody holds a lock that covers it, or waits for one.
+        Call it again to replace the value and restart the time. For a key that lives as long as
+        your program, use register.
         """
-        _check_seconds("ttl", ttl, 1, _DAY)
-        lease = {"holder": "put with a TTL", "ttlMs": round(ttl * 1000), "replace": True}
-        put = {"ifRevision": if_revision, **encode_key(key, value, content_type)}
-        body = without_none({**lease, **put})
-        return self._write(Call("POST", "/v1/acquire/" + key, body=body, request=request), reason)
+        call = _put_with_ttl(key, value, ttl, content_type, if_revision)
+        return self._write(replace(call, request=request), reason)
+
+    def register(
+        self,
+        name: str,
+        value: bytes | str,
+        *,
+        ttl: float = 5,
+        content_type: str | None = None,
+        on_error: Callable[[Error], object] | None = None,
+    ) -> Registration:
+        """List a key until you close the result, for example the address of a server.
+
+        This returns at once, also if the store is down, and never gives up. A lost key is back
+        within two seconds of the store's return.
+
+        Args:
+            name: The key. If it ends in a slash, the value or its hash completes it.
+            ttl: The seconds that the key stays if your program dies.
+            on_error: Is called in another thread when the store begins to refuse the key, or can't
+                be reached for some seconds. By default that is logged as a warning.
+        """
+        key = registered_key(name, to_bytes(value))
+        put = _put_with_ttl(key, value, ttl, content_type)
+        return Registration(self._caller, key, put, ttl, on_error)
 
     def get(self, key: str, *, revision: int | None = None, stale: bool = False) -> Entry:
         """Read a key, or raise NotFoundError.
@@ -170,6 +195,19 @@ class Client(Writer):
             version=int(answer.headers["Fence-Version"]),
             token=int(answer.headers.get("Fence-Token", 0)),
         )
+
+    def document(
+        self, prefix: str, *, stale: bool = False, parse_float: Callable[[str], Any] = float
+    ) -> dict[str, Any]:
+        """Read the keys under prefix as one typed document, or raise NotFoundError.
+
+        The prefix ends in a slash. To stay up to date, call this for each tree of follow.
+        With parse_float=decimal.Decimal, no number is rounded.
+        """
+        query = {"consistency": "stale" if stale else None}
+        answer = self._caller.run(Call("GET", "/v1/document/" + prefix, query))
+        document: dict[str, Any] = json.loads(answer.body, parse_float=parse_float)
+        return document
 
     def tree(self, prefix: str, *, revision: int | None = None) -> Tree:
         """Read all keys that begin with prefix, as they are at one moment or were at a revision."""
@@ -257,6 +295,18 @@ class Client(Writer):
             store_id = self._caller.nodes.latest_store()
         return Watch(self._caller, prefix, after, store_id or "")
 
+    def follow(self, prefix: str, *, keep_leased: bool = False) -> Generator[Tree, None, None]:
+        """Yield the keys that begin with prefix, and the newest ones again after each change.
+
+        This continues through outages, restores and a new cluster, and raises only refusals.
+
+        Args:
+            keep_leased: Keys that expire stay in the tree if such a break has removed them, with
+                Entry.missing set, until they are back or 10 s have passed. To notice an outage,
+                this reads one key every 1.5 s.
+        """
+        return Follower(self._caller, prefix, self.tree, keep_leased).trees()
+
     def fate(self, scope: str, request: Request) -> Fate:
         """Look up what became of a request. Its scope is its key, or that of its transaction.
 
@@ -273,7 +323,7 @@ class Client(Writer):
         return self._caller.seal(scope, request)
 
     def close(self) -> None:
-        """Close the idle connections. This doesn't end leases or watches."""
+        """Close the idle connections. This doesn't end leases, registrations or watches."""
         self._pool.close()
 
     def __enter__(self) -> Client:
@@ -295,6 +345,19 @@ class Client(Writer):
             if not page.get("next"):
                 return Tree(entries, page["storeRevision"], store_id)
             query.update(after=page["next"], revision=page["storeRevision"])
+
+
+def _put_with_ttl(
+    key: str,
+    value: bytes | str,
+    ttl: float,
+    content_type: str | None,
+    if_revision: int | None = None,
+) -> Call:
+    _check_seconds("ttl", ttl, 1, _DAY)
+    lease = {"holder": "put with a TTL", "ttlMs": round(ttl * 1000), "replace": True}
+    put = {"ifRevision": if_revision, **encode_key(key, value, content_type)}
+    return Call("POST", "/v1/acquire/" + key, body=without_none({**lease, **put}))
 
 
 def _setting(argument: object, variable: str) -> Any:

@@ -7,9 +7,10 @@ import math
 import os
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import NoReturn
 
 from . import _cancel
@@ -23,13 +24,16 @@ from ._errors import (
     UnavailableError,
     UnknownOutcomeError,
 )
+from ._hedge import TICK, Hedge
 from ._nodes import Answer, Call, Failure
+from ._transport import Endpoint
 from ._types import Receipt
 from ._writer import Writer
 
 _log = logging.getLogger("fencekv")
 
-_TICK = 0.25  # the longest sleep, because timers don't count the time of a suspend
+_MIN_SURVIVING_TTL = 5  # such a lease must outlast an election
+_ELECTION_TIME = 2.5  # even with a second vote
 _UNDO_TIMEOUT = 2  # for each call that gives back a lock that nobody will use
 
 
@@ -54,15 +58,16 @@ class Lease(Writer):
         self._id: str = granted["leaseId"]
         self._ttl: float = granted["ttlMs"] / 1000
         self._grace = grace
+        self._key_pending: bool = granted.get("keyPending", False)
         self._pid = os.getpid()
-        self._release = _release_call(answer)
+        self._release = release_call(answer)
         self._released = False
         self._lost = ""  # why; once it is set, it stays set
 
         # Only renewals change these. The term is when the last answered request was sent, and how
         # long the lease lasted from then on. The store counts from its decision, which is later.
         self._term = answer.sent, float(granted["remainingMs"] / 1000)
-        self._last_failure = ""
+        self._renewal: Hedge | None = None  # that has not succeeded yet
 
     @property
     def deadline(self) -> float:
@@ -80,7 +85,7 @@ class Lease(Writer):
         # Read the clocks here, because the renewing thread may hang or not have had its turn.
         if not self._lost and not self._released and self._time_left() <= self._grace:
             self._lost = self._lost or "no renewal was answered in time; " + (
-                self._last_failure or "the process may have been paused, or the clock set forward"
+                self._last_failure() or "the process may have been paused, or the clock set forward"
             )
         return not self._lost and not self._released
 
@@ -93,7 +98,7 @@ class Lease(Writer):
         """Sleep like time.sleep, but raise LeaseLostError when the lease is no longer held."""
         end = time.monotonic() + seconds
         while self.held and (left := end - time.monotonic()) > 0:
-            time.sleep(max(0, min(left, _TICK, self._time_left() - self._grace)))
+            time.sleep(max(0, min(left, TICK, self._time_left() - self._grace)))
         self.check()
 
     def touch(self) -> Receipt:
@@ -143,56 +148,59 @@ class Lease(Writer):
     def _start(self) -> None:
         # After a wait, the lock was granted long after the acquire was sent. By our count the
         # lease may be over already, so a renewal has to give it a known end.
-        end, pauses = time.monotonic() + self._ttl, self._backoff()
-        while self._time_to_renewal() <= 0:
-            if answer := self._renew():
-                self._extend(answer)
-                break
-            if self._lost or time.monotonic() > end:
-                raise LeaseLostError(self.resource, self.token, self._lost or self._last_failure)
-            time.sleep(next(pauses))
+        # It also writes a pending key, because it shows that we have not died while we waited.
+        if self._key_pending or self._time_to_renewal() <= 0:
+            end = time.monotonic() + self._ttl
+            if not self._renew(lambda: time.monotonic() <= end):
+                why = self._lost or self._last_failure()
+                raise LeaseLostError(self.resource, self.token, why)
         threading.Thread(target=self._keep_renewing, name=repr(self), daemon=True).start()
 
     def _keep_renewing(self) -> None:
-        pauses = self._backoff()
         while self.held:
             if (wait := self._time_to_renewal()) > 0:
-                time.sleep(min(wait, _TICK))
-            elif (answer := self._renew()) and self.held:
-                self._extend(answer)
-                pauses = self._backoff()
+                time.sleep(min(wait, TICK))
             else:
-                time.sleep(next(pauses))
+                self._renew(lambda: self.held)
 
-    def _renew(self) -> Answer | None:
-        # Each try is a new request, because a replayed answer would name the old end.
-        body = {"leaseId": self._id}
-        call = Call("POST", "/v1/renew/" + self.resource, body=body, request=new_request())
-        nodes, timeout = self._caller.nodes, min(max(self._ttl / 6, 0.25), self._caller.try_timeout)
-        endpoint = nodes.current
+    def _renew(self, is_wanted: Callable[[], bool]) -> bool:
+        send = partial(send_renewal, self._caller, self.resource, self._id)
+        self._renewal = Hedge(self._caller.nodes, self._ttl, send, _ends_lease, is_wanted)
         try:
-            return nodes.send(call, endpoint, time.monotonic() + timeout)
+            answer = self._renewal.run()
         except Failure as failure:
-            if not isinstance(failure.refusal, (NotHolderError, AccessError)):
-                self._last_failure = str(failure)
-                nodes.switch_from(endpoint)
-            elif not self._released:
+            if not self._released:
                 self._lost = self._lost or str(failure)
                 self._term = self._term[0], 0
-            return None
+            return False
+        if not answer or not is_wanted():
+            return False
+        self._term, self._renewal = (answer.sent, answer.json()["remainingMs"] / 1000), None
+        return True
 
-    def _extend(self, answer: Answer) -> None:
-        self._term, self._last_failure = (answer.sent, answer.json()["remainingMs"] / 1000), ""
+    def _last_failure(self) -> str:
+        renewal = self._renewal
+        return str(renewal.last or "the nodes are silent") if renewal else ""
 
     def _time_left(self) -> float:
         sent, length = self._term
         return (0 if self._released else length) - sent.elapsed()
 
     def _time_to_renewal(self) -> float:
-        return self._time_left() - self._ttl * 2 / 3
+        after = self._ttl / 3
+        if self._ttl >= _MIN_SURVIVING_TTL:  # a long grace must leave time for an election
+            after = min(after, max(self._ttl / 6, self._ttl - self._grace - _ELECTION_TIME))
+        return self._time_left() - (self._ttl - after)
 
-    def _backoff(self) -> Iterator[float]:
-        return backoff(min(self._ttl / 50, 0.1), min(self._ttl / 20, 1))
+
+def send_renewal(caller: Caller, resource: str, lease_id: str, endpoint: Endpoint) -> Answer:
+    """Make one try. Each is a new request, because a replayed answer would name the old end."""
+    call = Call("POST", "/v1/renew/" + resource, body={"leaseId": lease_id}, request=new_request())
+    return caller.send_once(call, endpoint, harmless=True)
+
+
+def _ends_lease(failure: Failure) -> bool:
+    return isinstance(failure.refusal, (NotHolderError, AccessError))
 
 
 def acquire(caller: Caller, resource: str, call: Call, grace: float) -> Lease:
@@ -242,13 +250,13 @@ def _undo(caller: Caller, resource: str, call: Call) -> bool:
         if state == "applied":
             with suppress(NotHolderError):
                 granted = caller.run(replace(call, wait_until=None))  # replays the lease ID
-                caller.run(_release_call(granted))
+                caller.run(release_call(granted))
     except Error as error:
         return is_forgotten(error)
     return state != "unknown"
 
 
-def _release_call(answer: Answer) -> Call:
+def release_call(answer: Answer) -> Call:
     # A release needs no base, because a lease can end only once.
     granted = answer.json()
     body = {"leaseId": granted["leaseId"]}

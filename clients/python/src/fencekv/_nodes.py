@@ -77,6 +77,8 @@ class Call:
                 headers["Request-Id"] = _format_id(self.request.id)
         if self.wait_until is not None:  # proxies take a long silence for a failure of the node
             headers["Prefer"] = "respond-async, wait=5"
+            if isinstance(body, dict) and body.keys() & {"key", "valueBase64"}:
+                headers["Prefer"] += ", confirm-grant"  # see Lease._start
         if secret:
             headers["Authorization"] = "Bearer " + secret
         if isinstance(body, dict):
@@ -227,6 +229,10 @@ class Nodes:
         if self.current == failed:
             self.current = following
         return following
+
+    def reconnect(self, endpoint: Endpoint) -> None:
+        """Make the next try at endpoint use a new connection."""
+        self._pool.drop(endpoint)
 
     def probe(self, endpoint: Endpoint, deadline: float) -> None:
         """Raise Failure unless a node of the client's store answers at endpoint."""

@@ -20,6 +20,9 @@ class Entry:
     version: int  # how often the key was written
     token: int  # the fencing token of the write, or 0
     deleted: bool = False  # only in the events of a watch
+    leased: bool = False  # the key expires; not set by get, or by nodes before 0.4.0
+    expired: bool = False  # this delete is an expiry, and not a release
+    missing: bool = False  # only with keep_leased: the store lacks the key at the moment
 
     @property
     def text(self) -> str:
@@ -41,6 +44,8 @@ def parse_entry(item: dict[str, Any]) -> Entry:
         version=item["version"],
         token=item.get("token", 0),
         deleted=item.get("deleted", False),
+        leased=item.get("leased", False),
+        expired=item.get("expired", False),
     )
 
 

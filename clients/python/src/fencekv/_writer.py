@@ -37,7 +37,7 @@ class Writer:
             request: Makes this call a resend of an earlier one. By default it is a new request.
         """
         headers = {**self._conditions(token, if_revision), "Content-Type": content_type}
-        call = Call("PUT", "/v1/kv/" + key, headers=headers, body=_to_bytes(value), request=request)
+        call = Call("PUT", "/v1/kv/" + key, headers=headers, body=to_bytes(value), request=request)
         return self._write(call, reason)
 
     def delete(
@@ -118,7 +118,7 @@ class Writer:
 def _encode_op(op: Put | Delete | Check) -> dict[str, Any]:
     fields = {"op": "check", "key": op.key, "ifRevision": op.if_revision}
     if isinstance(op, Put):
-        value = base64.b64encode(_to_bytes(op.value)).decode()
+        value = base64.b64encode(to_bytes(op.value)).decode()
         fields.update(op="put", valueBase64=value, contentType=op.content_type)
     elif isinstance(op, Delete):
         fields.update(op="delete")
@@ -129,11 +129,11 @@ def encode_key(
     key: str | None, value: bytes | str | None, content_type: str | None
 ) -> dict[str, Any]:
     """Return the fields of an acquire for the key that ends with its lease. Some may be None."""
-    encoded = None if value is None else base64.b64encode(_to_bytes(value)).decode()
+    encoded = None if value is None else base64.b64encode(to_bytes(value)).decode()
     return {"key": key, "valueBase64": encoded, "contentType": content_type}
 
 
-def _to_bytes(value: bytes | str) -> bytes:
+def to_bytes(value: bytes | str) -> bytes:
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, (bytes, bytearray, memoryview)):

@@ -63,7 +63,8 @@ give it rights on a prefix. Its secrets or certificates prove who it is.
   ''          the whole store
 
 On any prefix, there are the rights read, write, lock and admin. On '', there
-are also backup, restore, members, access and metrics.
+are also backup, restore, members, access and metrics. The right rollout on a
+tree lets its consumers report and take turns, and its writers apply --rollout.
 
 Most of these commands need the right access. On the machine of a node, you can
 use --data instead.`,
@@ -153,8 +154,8 @@ func accessSheet(now *accessNow) term.Sheet {
 
 // shortRights returns the rights of a grant as people type them for accessGrantCommand.
 func shortRights(g wire.Grant) string {
-	if rights := rightsOf(g); rights != 0 && rights == rightsFor(g.Prefix) {
-		return "all"
+	if rights := rightsOf(g); rights&^fsm.RightRollout == allRightsOn(g.Prefix) {
+		return "all" + term.Mark(rights&fsm.RightRollout != 0, ",rollout")
 	}
 	return strings.Join(g.Rights, ",")
 }
@@ -347,7 +348,11 @@ func principalOf(p *wire.Principal) *fsm.Principal {
 }
 
 // rightsFor returns the rights that there are on a prefix. Some are only about the whole store.
-func rightsFor(prefix string) fsm.Right {
+func rightsFor(prefix string) fsm.Right { return allRightsOn(prefix) | fsm.RightRollout }
+
+// allRightsOn returns what "all" stands for. It leaves out rollout, so that a file of grants that is older
+// than that right gives nobody more, and works below level 3.
+func allRightsOn(prefix string) fsm.Right {
 	if prefix == "" {
 		return fsm.AllRights
 	}

@@ -53,13 +53,16 @@ if the key is fenced.`,
 
 func parseNeed(right string, key []string) (need fsm.Need, err error) {
 	if need.Right = fsm.ParseRight(right); need.Right == 0 || strings.Contains(right, ",") {
-		return need, fmt.Errorf("%q is no right\nUse one of %s", right, fsm.AllRights)
+		return need, fmt.Errorf("%q is no right\nUse one of %s", right, rightsFor(""))
 	}
 	if len(key) == 0 || key[0] == "" || need.Right&rightsFor(key[0]) == 0 { // some rights are about the whole store
 		return need, nil
 	}
 	if problem := fsm.ResourceProblem(key[0]); problem != "" {
 		return need, fmt.Errorf("the key %q %s", key[0], problem)
+	}
+	if need.Right == fsm.RightRollout && !strings.HasSuffix(key[0], "/") {
+		return need, fmt.Errorf("the right rollout is about a tree\nAsk about a prefix that ends in a slash, not %q", key[0])
 	}
 	need.Key = key[0]
 	return need, nil
@@ -81,10 +84,17 @@ func decide(ctx context.Context, c *cli.Caller, p *wire.Principal, need fsm.Need
 	grants := principalOf(p)
 	lacks := func(right fsm.Right) bool { return grants.GrantFor(right, need.Key) == nil }
 	no := func(right fsm.Right, why string) verdict {
-		least := fsm.Need{Right: right, Key: need.Key}.Grant()
+		lacking := fsm.Need{Right: right, Key: need.Key}
+		least, onTree := lacking.RolloutGrant()
+		if !onTree {
+			least = lacking.Grant()
+		}
 		return verdict{Reason: fmt.Sprintf("%s. It takes %s on %s", why, least.Rights, place(least.Prefix))}
 	}
 	g := grants.GrantFor(need.Right, need.Key)
+	if g == nil && need.Right == fsm.RightRollout {
+		g = grantUnderRollouts(grants, need.Key)
+	}
 	if g == nil {
 		return no(need.Right, p.Name+" has no grant for that")
 	}
@@ -116,6 +126,15 @@ func decide(ctx context.Context, c *cli.Caller, p *wire.Principal, need fsm.Need
 		yes.Note += term.Mark(lacks(fsm.RightLock), ". Fenced keys take lock, too")
 	}
 	return yes
+}
+
+// grantUnderRollouts returns a grant that does what the right rollout on a tree does, or nil.
+func grantUnderRollouts(p *fsm.Principal, tree string) *fsm.Grant {
+	prefix := wire.RolloutPrefix + tree
+	if p.GrantFor(fsm.RightRead, prefix) == nil || p.GrantFor(fsm.RightLock, prefix) == nil {
+		return nil
+	}
+	return p.GrantFor(fsm.RightWrite, prefix)
 }
 
 // isFenced reports whether a write to a key, or to any key under a prefix, is known to need a token.

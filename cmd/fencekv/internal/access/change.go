@@ -60,11 +60,12 @@ func accessGrantCommand(a *accessApp) *cobra.Command {
 		Short: "Give rights on a prefix to a principal, which may be new",
 		Long: `Give rights on a prefix to a principal, which may be new. It keeps the rights
 that it has. RIGHTS are separated by commas; "all" stands for all that there are
-on the prefix. A principal that was revoked is enabled again.
+on the prefix, except rollout. A principal that was revoked is enabled again.
 
 A prefix that ends in a slash covers everything under it. Any other covers only
 the key or lock with that name.`,
 		Example: `  fencekv access grant bill app/bill/ read,write,lock
+  fencekv access grant web app/web/ read,rollout
   fencekv access grant backup '' backup`,
 		Args:              cobra.ExactArgs(3),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -131,11 +132,14 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 		Args:              cobra.RangeArgs(2, 3),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, prefix, rights := args[0], args[1], fsm.AllRights
+			name, prefix, rights := args[0], args[1], rightsFor("")
 			if len(args) == 3 {
 				var err error
 				if rights, err = parseRights(args[2], prefix); err != nil {
 					return err
+				}
+				if args[2] == "all" {
+					rights |= fsm.RightRollout
 				}
 			}
 			var p wire.Principal
@@ -160,7 +164,7 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 			}
 			text := fmt.Sprintf("%s has lost %s on %s\n", name, taken, place(prefix))
 			if g := principalOf(&p).GrantFor(taken, prefix); g != nil {
-				text += fmt.Sprintf("But it still has %s there, by its grant on %s\n", g.Rights&taken, place(g.Prefix))
+				text += fmt.Sprintf("But it still has %s there, by its grant on %s\n", cmp.Or(g.Rights&taken, fsm.RightRollout), place(g.Prefix))
 			}
 			return a.say(p, text)
 		},
@@ -232,16 +236,17 @@ there are no certificates, because they would count again after a new grant.`,
 	return cmd
 }
 
-// parseRights parses rights on a prefix. "all" stands for all that there are on it.
+// parseRights parses rights on a prefix. One of them may be "all", see allRightsOn.
 func parseRights(text, prefix string) (fsm.Right, error) {
 	if key := strings.TrimLeft(prefix, "/"); key != prefix {
 		return 0, fmt.Errorf("keys don't begin with a slash\nWrite %s instead of %s", shownPrefix(key), term.Printable(prefix))
 	}
 	possible := rightsFor(prefix)
-	if text == "all" {
-		return possible, nil
+	names := strings.Split(text, ",")
+	if i := slices.Index(names, "all"); i >= 0 {
+		names[i] = allRightsOn(prefix).String()
 	}
-	rights := fsm.ParseRight(text)
+	rights := fsm.ParseRight(strings.Join(names, ","))
 	if rights == 0 {
 		return 0, fmt.Errorf("rights %q: use all, or some of %s, with commas between", text, possible)
 	}

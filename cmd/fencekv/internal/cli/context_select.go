@@ -50,7 +50,7 @@ var impacts = map[impact][]string{
 	},
 	impactWrite: {
 		"put", "delete", "txn", "rollback", "apply", "import", "acquire", "renew", "release", "lock", "exec", "render", "demo", "bench",
-		"terraform rollback", "publish", "gc", "policy set", "policy remove", "rollout accept",
+		"register", "terraform rollback", "publish", "gc", "policy set", "policy remove", "rollout accept", "rollout abort",
 		"locks touch", "locks report", "locks require", "request seal", "members join", "members promote", "members transfer",
 		"access apply", "access grant", "access ungrant", "access revoke", "access secret", "access join-secret",
 		"access issuer set", "access issuer map", "access issuer unmap", "access issuer remove",

@@ -28,7 +28,12 @@ directory with one file for each key. See what would change with fencekv diff.
 
 Keys that are not in the file stay, unless you give --prune. With --prune, apply
 shows the plan and asks first. A script must pass --yes. An empty file is
-refused, because it would delete everything.
+refused, because it would delete everything. Keys that expire are no part of
+the tree: they stay, unless the file names them.
+
+The store keeps the types and names of YAML, JSON and TOML. For values that it
+has without them, --record-kinds adds them. A null or an empty section is
+deleted when the file fills it.
 
 All changes are one transaction, so readers see all of them or none. It can
 have 4,000 changes and 4 MiB. --in-parts allows more, in several transactions,
@@ -86,6 +91,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 		if err := cmp.Or(p.Show(cmd.Context(), a, f), p.Refused); err != nil {
 			return err
 		}
+		p.NoteLocks(cmd.Context(), a, f)
 		return r.verify(cmd.Context(), a, c, p, f)
 	}
 	asks := f.Prune && !a.Flags.Yes
@@ -93,6 +99,9 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 		if err := p.Show(cmd.Context(), a, f); err != nil {
 			return err
 		}
+	}
+	p.NoteLocks(cmd.Context(), a, f)
+	if asks {
 		if err := cli.Confirm(cmd.Context(), a, "", "Apply this plan, which deletes "+term.CountOf(p.Count(tree.Delete), "key")+"?"); err != nil {
 			return err
 		}
@@ -102,7 +111,11 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
-		if !asks {
+		if asks {
+			if err := p.RefreshLeased(ctx, a); err != nil {
+				return err
+			}
+		} else {
 			if p, err = p.Refresh(ctx, f); err != nil {
 				return err
 			}

@@ -122,8 +122,12 @@ func diffFile(a *cli.App, cmd *cobra.Command, c *cli.Caller, path, prefix string
 	if f.out == "-" {
 		reviewer.Stdout = a.Stderr
 	}
-	if err := cmp.Or(p.Show(ctx, &reviewer, &f.Flags), p.Refused); err != nil || !saves {
-		return p.Changes, err
+	if err := p.Show(ctx, &reviewer, &f.Flags); err != nil {
+		return nil, err
+	}
+	p.NoteLocks(ctx, a, &f.Flags)
+	if p.Refused != nil || !saves {
+		return p.Changes, p.Refused
 	}
 	return p.Changes, p.Save(ctx, a, f.out, os.FileMode(f.mode), &f.Flags)
 }
@@ -146,6 +150,8 @@ func diffSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *pl
 	if err != nil {
 		return nil, err
 	}
+	p.NoteOverwritten(a)
+	p.NoteLocks(ctx, a, f)
 	if applied := p.Applied(); applied != "" {
 		cli.Notef(a, "%s\n", applied)
 	}
@@ -178,7 +184,7 @@ func diffVersions(ctx context.Context, a *cli.App, c *client.Client, args []stri
 	if len(args) == 1 {
 		args = []string{args[0], first}
 	}
-	sides := [2]tree.Tree{{}, {}}
+	sides := [2]*trees.Tree{{}, {}}
 	for i, arg := range args {
 		key, name := cli.CutVersion(arg)
 		h, err := c.History(ctx, key)
@@ -197,9 +203,9 @@ func diffVersions(ctx context.Context, a *cli.App, c *client.Client, args []stri
 			return nil, err
 		}
 		position := term.Mark(key != first, key+"@") + cli.VersionName(v.Version) + cli.AtRevision(revisions, v.Revision)
-		sides[i][first] = tree.Value{Data: e.Value, ContentType: v.ContentType, Position: position}
+		sides[i].Values = tree.Tree{first: {Data: e.Value, ContentType: v.ContentType, Position: position}}
+		sides[i].Kinds = tree.Kinds{first: v.Kind}
 	}
 	second, _ := cli.CutVersion(args[1])
-	changes := tree.Compare(sides[0], sides[1], true)
-	return changes, plans.ShowVersions(ctx, a, c, changes, first, second)
+	return plans.ShowVersions(ctx, a, c, sides[0], sides[1], first, second)
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -31,11 +32,13 @@ of one revision. The name of FILE or --format says which. Without FILE they go
 to standard output. Only the owner can read a new file, unless --mode says
 otherwise.
 
-apply reads the file back exactly. JSON lists are written as lists, binary
-values as base64, and other content types beside their values. A .env or
-.properties file can hold none of these, and a null becomes empty there. A .env
-file is written for sh, and export warns of each value that python-dotenv or
-Node.js may read differently.`,
+apply reads the same bytes back, and with --typed the same types and names. JSON
+lists are written as lists, binary values as base64, and other content types
+beside their values. A .env or .properties file can hold none of these, and a
+null becomes empty there. A .env file is written for sh, and export warns of
+each value that python-dotenv or Node.js may read differently. All other values
+are text, unless you pass --typed. That gives the types and names that were
+applied, and guesses only for keys without a recorded type.`,
 		Example:           "  fencekv export app/web/ web.yaml",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
@@ -75,6 +78,11 @@ Node.js may read differently.`,
 			if err != nil {
 				return err
 			}
+			if len(t.Leased) > 0 && !backup.IsGiven() { // a backup has them only for their past
+				maps.Copy(t.Values, t.Leased)
+				cli.Notef(a, "warning: the export has %s with a TTL or a lease, such as %s. apply would keep such keys for ever\n",
+					term.CountOf(len(t.Leased), "key"), term.Printable(args[0]+t.Leased.Keys()[0]))
+			}
 			if len(t.Values) == 0 && revision != 0 {
 				return noKeysAt(args[0], revision)
 			} else if len(t.Values) == 0 {
@@ -82,7 +90,7 @@ Node.js may read differently.`,
 			}
 			write := tree.Write
 			if typed {
-				write = tree.WriteTyped
+				write = func(values tree.Tree, f tree.Format) ([]byte, error) { return tree.WriteDocument(values, t.Kinds, f) }
 			}
 			defer a.Progress.Show("writing " + term.CountOf(len(t.Values), "key"))()
 			text, err := cli.Interruptible(ctx, func() ([]byte, error) { return write(t.Values, f) })
@@ -106,7 +114,7 @@ Node.js may read differently.`,
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
-	cmd.Flags().BoolVar(&typed, "typed", false, "write numbers and booleans without quotes")
+	cmd.Flags().BoolVar(&typed, "typed", false, "write the document that programs get, with its types and names")
 	mode.Define(cmd)
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "write the keys as they were at this `revision`, from fencekv history")
 	backup.Define(cmd, "revision")

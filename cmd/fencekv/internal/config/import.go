@@ -73,6 +73,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 	if err != nil {
 		return err
 	}
+	p.NoteLocks(ctx, a, f)
 	if f.Dry || len(p.Changes) == 0 {
 		return p.Show(ctx, a, f)
 	}
@@ -86,7 +87,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
 		defer hide()
 		for _, part := range p.Split(client.MaxBatch) {
-			results, err := c.Batch(ctx, plans.OpsOf(p.Have, part), client.Fence(token), client.Reason(f.Reason))
+			results, err := c.Batch(ctx, p.Ops(part), client.Fence(token), client.Reason(f.Reason))
 			if err == nil {
 				err = run.count(part, results)
 			}
@@ -137,6 +138,7 @@ func (r *importRun) report() (err error) {
 	for _, note := range r.plan.Want.Notes {
 		cli.Notef(r.app, "%s\n", note)
 	}
+	r.plan.NoteOverwritten(r.app)
 	if r.app.Flags.Output == cli.AsJSON {
 		err = r.app.ShowAs(r, nil)
 	} else {

@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 func RollbackCommand(a *cli.App) *cobra.Command {
@@ -86,21 +87,30 @@ value is no longer kept, or if the tree changes meanwhile.`,
 			if err != nil {
 				return cli.AsRefusal(err)
 			}
-			// Use the content type of the write. A read returns a default if there was none.
-			own := []client.WriteOption{client.ContentType(to.ContentType)}
-			if !cmd.Flags().Changed("if-revision") {
-				current := h.Revision
-				if h.Deleted {
-					current = 0
-				}
-				own = append(own, client.If(client.AtRevision(current)))
+			expected := h.Revision
+			if cmd.Flags().Changed("if-revision") {
+				expected, _ = cmd.Flags().GetUint64("if-revision")
+			} else if h.Deleted {
+				expected = 0
 			}
 			f.Reason = strings.TrimSuffix(fmt.Sprintf("rollback to v%d: %s", to.Version, f.Reason), ": ")
 			f.Summary = func(w wire.Written) term.Sheet {
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}
 			return a.Write(cmd, key, "@-", &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-				return c.Put(ctx, key, e.Value, append(options, own...)...)
+				// Use the content type of the write. A read returns a default if there was none.
+				if !needsKind(e.Value, to, h.Kind) {
+					return c.Put(ctx, key, e.Value, append(options, client.ContentType(to.ContentType), client.If(client.AtRevision(expected)))...)
+				}
+				if cmd.Flags().Changed("sequence") {
+					return nil, errors.New("this version has a type or name that --sequence can't write\nLeave the flag out. Nothing was changed")
+				}
+				op := client.PutOp(key, e.Value, client.AtRevision(expected)).WithContentType(to.ContentType).WithKind(trees.KindToRestore(to.Kind, h.Kind))
+				done, err := c.Txn(ctx, key, []client.Op{op}, append(options, client.If(client.Condition{}))...)
+				if err != nil {
+					return nil, err
+				}
+				return &client.Written{Key: key, Version: done.Versions[0], Created: h.Deleted, Warning: done.Warning, Receipt: done.Receipt}, nil
 			})
 		},
 	}
@@ -108,6 +118,16 @@ value is no longer kept, or if the tree changes meanwhile.`,
 	treeFlags.DefineFull(cmd)
 	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
 	return cmd
+}
+
+// needsKind reports whether a put of an earlier value would give another document than that value did. Only a
+// transaction can write a kind.
+func needsKind(value []byte, earlier wire.ValueMeta, currentKind string) bool {
+	was, _ := document.ParseKind(earlier.Kind)
+	current, _ := document.ParseKind(currentKind)
+	guessed := document.Key{Data: value, ContentType: earlier.ContentType}
+	stored := document.Key{Data: value, ContentType: earlier.ContentType, Kind: earlier.Kind}
+	return was.Marks != 0 || !slices.Equal(was.Joined, current.Joined) || stored.Type() != guessed.Type() || stored.KeepsPlace() != guessed.KeepsPlace()
 }
 
 // rewindHistory sets e back to what the first try of a request saw, so that a repeat sends the same

@@ -81,6 +81,9 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if len(plan.Refusals) > 0 {
 		return &plan.Refusals[0]
 	}
+	if len(plan.Keys) > 0 && r.app.Flags.Output != cli.AsJSON {
+		trees.NoteLocks(ctx, r.app, r.caller.Client, r.prefix)
+	}
 	if r.flags.Dry || len(plan.Keys) == 0 {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -24,7 +27,8 @@ import (
 
 const rolloutHelp = `With --rollout, apply keeps the lock until all consumers work with the change,
 see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
-old values back with the same token and exits with 9.`
+old values back with the same token and exits with 9. It also exits with 9 after
+fencekv rollout abort.`
 
 // rolloutFlags are the flags of apply --rollout.
 type rolloutFlags struct {
@@ -113,14 +117,20 @@ type pipeline struct {
 	prefix string
 
 	changes []tree.Change
+	kinds   tree.Kinds   // that the changes write
 	before  *client.Tree // read under the lock, so the undo doesn't depend on the store's history
+	guard   trees.Guard
 	record  rollouts.Record
+	secrets *masking.Mask // nil until mask is called
+
+	recorded bool          // the store has had the record
+	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
 }
 
 // run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
 func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan *plans.Plan, token uint64, f *plans.Flags) error {
-	p := &pipeline{rolloutFlags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes}
-	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason}
+	p := &pipeline{rolloutFlags: r, app: a, client: c, prefix: plan.Have.Prefix, changes: plan.Changes, kinds: plan.Want.Kinds}
+	p.record = rollouts.Record{Phase: wire.PhaseRolling, Holder: cli.DefaultHolder(a), Token: token, Changes: int64(len(p.changes)), Reason: f.Reason, Yields: true}
 	if err := p.prepare(ctx, plan); err != nil {
 		return err
 	}
@@ -137,11 +147,17 @@ func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan 
 	if err != nil {
 		return err
 	}
+	p.recorded = true
 	s, err := p.watch(alive.Context())
-	if err != nil {
-		return p.undo(ctx, err)
+	if err == nil {
+		err = p.finish(ctx, s)
+	} else if !p.noticeEnd(ctx) {
+		err = p.undo(ctx, err)
 	}
-	return p.finish(ctx, s)
+	if p.ended != nil {
+		return p.yield()
+	}
+	return err
 }
 
 // recordSize is more than the key and the value of a record need in a transaction.
@@ -157,6 +173,10 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	if p.before, err = p.client.Tree(ctx, p.prefix); err != nil {
+		return err
+	}
+	maps.DeleteFunc(p.before.Keys, func(_ string, k client.TreeKey) bool { return k.Leased })
+	if p.guard, err = trees.NewGuard(ctx, p.client.Client, p.prefix); err != nil {
 		return err
 	}
 	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
@@ -181,7 +201,7 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 		forward += len(key) + len(c.Want.ContentType) + len(c.Want.Data)
 		back += len(key) + len(old.ContentType) + len(old.Value)
 		if existed {
-			puts = append(puts, client.PutOp(key, old.Value, client.Condition{}).WithContentType(old.ContentType))
+			puts = append(puts, p.restoreOp(c.Key, client.Condition{}))
 		}
 	}
 	const advice = "Leave out --rollout, or split the change. Nothing was changed"
@@ -203,7 +223,7 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
 	failed := *p
 	failed.record.Failure = strings.Repeat("x", maxFailure)
-	ops := append(plans.OpsOf(plan.Have, p.changes), failed.recordOp())
+	ops := append(plan.Ops(p.changes), failed.recordOp())
 	refusals, err := p.client.CheckUndo(ctx, p.prefix, ops, client.Fence(p.record.Token), client.Reason(p.record.Reason))
 	if err == nil && len(refusals) > 0 && lacksSpace(&refusals[0]) {
 		err = fmt.Errorf("--rollout would have no space to undo this change: %s\nNothing was changed", refusals[0].Detail)
@@ -217,8 +237,16 @@ func lacksSpace(err error) bool {
 	return ok && (refusal.Limit == fsm.LimitSize || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys)
 }
 
-func (p *pipeline) recordOp() client.Op {
-	return client.PutOp(rollouts.RecordKey(p.prefix), p.record.Encode(), client.Condition{}).WithContentType(wire.TypeJSON)
+// restoreOp writes the old value of a key again.
+func (p *pipeline) restoreOp(name string, c client.Condition) client.Op {
+	old := p.before.Keys[p.prefix+name]
+	return client.PutOp(p.prefix+name, old.Value, c).WithContentType(old.ContentType).WithKind(trees.KindToRestore(old.Kind, p.kinds[name]))
+}
+
+func (p *pipeline) recordOp() client.Op { return p.recordOpIf(client.Condition{}) }
+
+func (p *pipeline) recordOpIf(c client.Condition) client.Op {
+	return client.PutOp(rollouts.RecordKey(p.prefix), p.record.Encode(), c).WithContentType(wire.TypeJSON)
 }
 
 // writeRecord stores only the record. That is outside the prefix, so a check makes it depend on the token.
@@ -229,22 +257,39 @@ func (p *pipeline) writeRecord(ctx context.Context) (uint64, error) {
 // write stores the record together with ops, and returns the revision. It continues after ctx has
 // ended, because only the store knows whether the token is still valid.
 func (p *pipeline) write(ctx context.Context, ops []client.Op, options ...client.WriteOption) (uint64, error) {
-	done, err := p.client.Txn(context.WithoutCancel(ctx), p.prefix, append(ops, p.recordOp()), append(options, client.Fence(p.record.Token))...)
-	if err != nil {
-		return 0, err
+	ctx, options = context.WithoutCancel(ctx), append(options, client.Fence(p.record.Token))
+	for {
+		unended, err := p.ifUnended(ctx)
+		if err != nil {
+			return 0, err
+		}
+		done, err := p.client.Txn(ctx, p.prefix, append(slices.Clip(ops), p.recordOpIf(unended)), options...)
+		if err == nil {
+			return done.Revision, nil
+		}
+		if _, unknown := errors.AsType[*client.UnknownError](err); !unknown && p.noticeEnd(ctx) {
+			return 0, errEnded
+		}
+		if !isRecordMismatch(err, p.prefix) { // otherwise an earlier write of this pipeline has arrived late
+			return 0, err
+		}
 	}
-	return done.Revision, nil
 }
 
 // finish records that the rollout has succeeded.
 func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 	p.record.Phase = wire.PhaseDone
-	if _, err := p.writeRecord(ctx); err != nil {
+	if _, err := p.writeRecord(ctx); errors.Is(err, errEnded) {
+		return err
+	} else if err != nil {
 		cli.Notef(p.app, "fencekv: the consumers work with the change, but the rollout could not be marked as done\n")
 		return err
 	}
 	if s.Counts.Gone > 0 {
 		cli.Notef(p.app, "fencekv: %s stopped reporting without trying the change%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), namesOf(s, wire.ConsumerGone))
+	}
+	if s.Counts.Dropped > 0 {
+		cli.Notef(p.app, "fencekv: %s had stopped reporting, and may run with old values%s\n", term.CountOf(int(s.Counts.Dropped), "consumer"), namesOf(s, wire.ConsumerDropped))
 	}
 	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 	return nil
@@ -266,8 +311,8 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		if c.Kind == tree.Delete {
 			unchanged = client.Absent()
 		}
-		if old, existed := p.before.Keys[key]; existed {
-			ops = append(ops, client.PutOp(key, old.Value, unchanged).WithContentType(old.ContentType))
+		if _, existed := p.before.Keys[key]; existed {
+			ops = append(ops, p.restoreOp(c.Key, unchanged))
 		} else {
 			ops = append(ops, client.DeleteOp(key, unchanged))
 		}
@@ -289,7 +334,7 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 // whole tree, for its size or the cluster's level, the conditions of ops have to do.
 func (p *pipeline) writeBack(ctx context.Context, ops []client.Op) error {
 	reason := client.Reason(history.RollbackReason(p.record.Previous, "the rollout failed"))
-	_, err := p.write(ctx, ops, reason, client.IfUnchanged(p.prefix, p.record.Revision))
+	_, err := p.write(ctx, ops, reason, p.guard.Since(p.record.Revision))
 	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
 		return err
 	}
@@ -311,6 +356,7 @@ func (p *pipeline) printFailure(what string, err error) {
 func (p *pipeline) explainFailedUndo(err error) {
 	_, unknown := errors.AsType[*client.UnknownError](err)
 	switch code := client.CodeOf(err); {
+	case errors.Is(err, errEnded):
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
 		cli.Notef(p.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(p.prefix))
 	case unknown:

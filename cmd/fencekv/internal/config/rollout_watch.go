@@ -11,6 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -60,6 +61,8 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 // isRolledOut reports whether all consumers work with the change. It returns an error if one does not.
 func (p *pipeline) isRolledOut(s *wire.RolloutStatus) (bool, error) {
 	switch {
+	case p.isEnded(s):
+		return false, errEnded
 	case !trees.IsUnderWay(s.Rollout) || s.Rollout.Token != p.record.Token:
 		return false, errLockLost
 	case s.State == wire.RolloutRefused:
@@ -95,6 +98,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 			return nil, whyEnded(ctx)
 		}
 		if err == nil {
+			p.hideSecrets(ctx, &s)
 			if done, err := reached(&s); done || err != nil {
 				return &s, err
 			}
@@ -124,7 +128,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 func (p *pipeline) runCheck(ctx context.Context) error {
 	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was ended after %s", checkTimeout))
 	defer cancel()
-	var output proc.Tail
+	var output masking.Output
 	c := proc.Shell(p.check)
 	c.Env, c.Stdout, c.Stderr, c.Background = cli.WithoutCredential(p.app.Environ), &output, &output, true
 	err := proc.Run(limited, c)
@@ -134,10 +138,35 @@ func (p *pipeline) runCheck(ctx context.Context) error {
 	case err == nil:
 		return nil
 	}
-	for line := range strings.Lines(string(output)) {
+	for line := range strings.Lines(output.End(p.mask(ctx))) {
 		fmt.Fprintln(p.app.Stderr, "--check:", term.Printable(strings.TrimSpace(line)))
 	}
 	return fmt.Errorf("--check: %w", err)
+}
+
+// hideSecrets masks the reasons of consumers again, because those may not know the earlier values.
+func (p *pipeline) hideSecrets(ctx context.Context, s *wire.RolloutStatus) {
+	for i, c := range s.Consumers {
+		if c.Reason != "" {
+			s.Consumers[i].Reason = p.mask(ctx).Hide(c.Reason)
+		}
+	}
+}
+
+// mask hides the secrets from before and after the change.
+func (p *pipeline) mask(ctx context.Context) *masking.Mask {
+	if p.secrets != nil {
+		return p.secrets
+	}
+	written := &client.Tree{Keys: map[string]client.TreeKey{}}
+	for _, c := range p.changes {
+		written.Keys[p.prefix+c.Key] = client.TreeKey{Value: c.Want.Data}
+	}
+	values := masking.New(p.client.Client)
+	values.Add(p.before)
+	values.Add(written)
+	p.secrets = values.Mask(context.WithoutCancel(ctx))
+	return p.secrets
 }
 
 // pause waits for d. It returns an error if ctx ends first.

@@ -24,13 +24,16 @@ type treeCache struct {
 type cachedValue struct {
 	wire.Value
 	ContentType string `json:"contentType,omitempty"`
+	Kind        string `json:"kind,omitempty"`
+	Leased      bool   `json:"leased,omitempty"`
+	Missing     bool   `json:"missing,omitempty"`
 }
 
 // saveCache saves a tree. Only the user of this process can read the file.
 func saveCache(path string, prefixes Layers, t *client.Tree) error {
 	c := treeCache{strings.Join(prefixes, "\n"), t.StoreID, t.Revision, time.Now().UTC(), map[string]cachedValue{}}
 	for key, k := range t.Keys {
-		c.Keys[key] = cachedValue{wire.MakeValue(k.Value), k.ContentType}
+		c.Keys[key] = cachedValue{wire.MakeValue(k.Value), k.ContentType, k.Kind, k.Leased, k.Missing}
 	}
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -39,8 +42,22 @@ func saveCache(path string, prefixes Layers, t *client.Tree) error {
 	return safefile.ReplaceAll(safefile.Content{Path: path, Mode: 0o600, Bytes: text})
 }
 
-// LoadCache returns the saved tree, and when it was saved.
+// LoadCache returns the saved tree to use instead of the store's, and when it was saved. Its keys that
+// expire count as missing, so they get time to return when the store does.
 func LoadCache(path string, prefixes Layers) (*client.Tree, string, error) {
+	t, at, err := readCache(path, prefixes)
+	if err != nil {
+		return nil, "", err
+	}
+	for key, k := range t.Keys {
+		k.Missing = k.Leased
+		t.Keys[key] = k
+	}
+	return t, at, nil
+}
+
+// readCache returns the tree as it was saved, and when that was.
+func readCache(path string, prefixes Layers) (*client.Tree, string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, "", err
@@ -58,7 +75,7 @@ func LoadCache(path string, prefixes Layers) (*client.Tree, string, error) {
 		if err != nil {
 			return nil, "", fmt.Errorf("%s: value of %s %w", path, key, err)
 		}
-		t.Keys[key] = client.TreeKey{Value: value, ContentType: v.ContentType}
+		t.Keys[key] = client.TreeKey{Value: value, ContentType: v.ContentType, Kind: v.Kind, Leased: v.Leased, Missing: v.Missing}
 	}
 	return t, c.At.Format(time.RFC3339), nil
 }

@@ -65,23 +65,14 @@ func (f *ConsumerFlags) Complete() (err error) {
 // First calls use with the values to start with. They come from the store, or from the cache if
 // they can't be read. Values that use refuses don't replace good ones in the cache.
 func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, use func(*client.Tree) error) error {
-	start := func(t *client.Tree) error {
-		if err := f.checkKeys(t); err != nil {
-			return fmt.Errorf("%w\nCheck --prefix. If it may have no keys, pass --allow-empty", err)
-		}
-		return use(t)
-	}
-	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
-	t, err := f.Prefix.Read(counted, c.Client)
-	done()
+	t, saved, err := f.read(ctx, a, c)
 	if err == nil {
-		if err := start(t); err != nil {
+		if err := f.start(t, saved, use); err != nil {
 			return err
 		}
 		f.Keep(a, t)
 		return nil
 	}
-	err = cli.AsRefusal(err)
 	if f.Cache == "" || ctx.Err() != nil {
 		return err
 	}
@@ -90,15 +81,48 @@ func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, us
 		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
 	}
 	cli.Notef(a, "fencekv: using the values of revision %d, saved at %s, because the current ones can't be read: %v\n", t.Revision, at, err)
-	return start(t)
+	return f.start(t, nil, use)
 }
 
-// checkKeys returns an error if a prefix has no keys in t, unless that is allowed.
-func (f *ConsumerFlags) checkKeys(t *client.Tree) error {
+// FirstFromStore is First for a consumer that decides itself when to save values, and when to use saved ones.
+func (f *ConsumerFlags) FirstFromStore(ctx context.Context, a *cli.App, c *cli.Caller, use func(*client.Tree) error) error {
+	t, saved, err := f.read(ctx, a, c)
+	if err != nil {
+		return err
+	}
+	return f.start(t, saved, use)
+}
+
+// read returns the current keys, and those of the cache if there are any.
+func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t, saved *client.Tree, err error) {
+	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
+	t, err = f.Prefix.Read(counted, c.Client)
+	done()
+	if err == nil && f.Cache != "" {
+		saved, _, _ = readCache(f.Cache, f.Prefix) // the store's keys are enough to start
+	}
+	if saved != nil && countMissing(withLeased(t, saved)) > 0 {
+		t, err = f.resume(ctx, a, c, saved)
+	}
+	if err != nil {
+		return nil, nil, cli.AsRefusal(err)
+	}
+	return t, saved, nil
+}
+
+func (f *ConsumerFlags) start(t, saved *client.Tree, use func(*client.Tree) error) error {
+	if err := f.checkKeys(t, saved); err != nil {
+		return fmt.Errorf("%w\nCheck --prefix. If it may have no keys, pass --allow-empty", err)
+	}
+	return use(t)
+}
+
+// checkKeys returns an error if a prefix has no keys in t, unless that is allowed. See Layers.checkKeys.
+func (f *ConsumerFlags) checkKeys(t, last *client.Tree) error {
 	if f.AllowEmpty {
 		return nil
 	}
-	return f.Prefix.checkKeys(t)
+	return f.Prefix.checkKeys(t, last)
 }
 
 // Keep saves a tree in the cache. If that fails, it only prints a warning, because a full disk
@@ -119,12 +143,13 @@ func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, s
 	go func() {
 		defer close(versions)
 		var since time.Time // of the last contact; zero while there is contact
-		for t, err := range f.Prefix.follow(ctx, c.Client) {
+		last := start
+		for t, err := range f.Prefix.follow(ctx, c.Client, start) {
 			if ctx.Err() != nil {
 				return
 			}
 			if err == nil {
-				err = f.checkKeys(t)
+				err = f.checkKeys(t, last)
 			}
 			if cutOff, ok := errors.AsType[*client.CutOffError](err); ok {
 				since = cutOff.Since
@@ -144,6 +169,10 @@ func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, s
 			if err != nil {
 				continue
 			}
+			if countMissing(last) == 0 {
+				noteMissing(a, t)
+			}
+			last = t
 			select {
 			case versions <- t:
 			case <-ctx.Done():

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 // Layers are the prefixes that a consumer reads. A key under a later one overrides the key with the
@@ -36,27 +39,43 @@ func (l Layers) Values(t *client.Tree) tree.Tree {
 	return values
 }
 
+// Keys is like Values, for package document. Without leased, it leaves out the keys that expire.
+func (l Layers) Keys(t *client.Tree, leased bool) map[string]document.Key {
+	keys := make(map[string]document.Key, len(t.Keys))
+	for _, prefix := range l {
+		for key, k := range t.Keys {
+			if name, inside := strings.CutPrefix(key, prefix); inside && (leased || !k.Leased) {
+				keys[name] = document.Key{Name: name, Data: k.Value, ContentType: k.ContentType, Kind: k.Kind}
+			}
+		}
+	}
+	return keys
+}
+
 // ValueOf returns the value of a key.
 func ValueOf(k client.TreeKey) tree.Value {
 	return tree.Value{Data: k.Value, ContentType: k.ContentType}
 }
 
-// checkKeys returns an error for the first prefix that has no keys in t.
-func (l Layers) checkKeys(t *client.Tree) error {
-	hasKeys := func(prefix string) bool {
-		for key := range t.Keys {
-			if strings.HasPrefix(key, prefix) {
-				return true
-			}
-		}
-		return false
-	}
+// checkKeys returns an error for the first prefix that has no keys in t. Missing keys don't count if last
+// has configuration there, because they would hide that it is gone. last may be nil.
+func (l Layers) checkKeys(t, last *client.Tree) error {
 	for _, prefix := range l {
-		if !hasKeys(prefix) {
+		configured := last != nil && hasKey(last, prefix, func(k client.TreeKey) bool { return !k.Leased })
+		if !hasKey(t, prefix, func(k client.TreeKey) bool { return !k.Missing || !configured }) {
 			return &client.NoKeysError{Prefix: prefix}
 		}
 	}
 	return nil
+}
+
+func hasKey(t *client.Tree, prefix string, matches func(client.TreeKey) bool) bool {
+	for key, k := range t.Keys {
+		if strings.HasPrefix(key, prefix) && matches(k) {
+			return true
+		}
+	}
+	return false
 }
 
 // readTries is how often Read starts again because the store has dropped the revision that it reads.
@@ -92,17 +111,18 @@ func (l Layers) addTo(ctx context.Context, c *client.Client, t *client.Tree) err
 			if err != nil {
 				return fmt.Errorf("read value of %s: %w", k.Key, err)
 			}
-			t.Keys[k.Key] = client.TreeKey{Value: value, ContentType: k.ContentType, Revision: k.Revision, Version: k.Version}
+			t.Keys[k.Key] = client.TreeKey{Value: value, ContentType: k.ContentType, Kind: k.Kind, Revision: k.Revision, Version: k.Version, Leased: k.Leased}
 		}
 	}
 	return nil
 }
 
 // follow is like client.Follow for all prefixes. Their watches can overtake each other, which would
-// show half of a transaction. So a change only tells follow to read all prefixes again.
-func (l Layers) follow(ctx context.Context, c *client.Client) iter.Seq2[*client.Tree, error] {
+// show half of a transaction. So a change only tells follow to read all prefixes again. The
+// consumer has used the keys in last so far.
+func (l Layers) follow(ctx context.Context, c *client.Client, last *client.Tree) iter.Seq2[*client.Tree, error] {
 	if len(l) == 1 {
-		return c.Follow(ctx, l[0], client.AllowEmpty())
+		return c.Follow(ctx, l[0], client.AllowEmpty(), client.KeepLeased(last))
 	}
 	return func(yield func(*client.Tree, error) bool) {
 		var watches sync.WaitGroup
@@ -110,8 +130,10 @@ func (l Layers) follow(ctx context.Context, c *client.Client) iter.Seq2[*client.
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		changed, problems := make(chan struct{}, 1), make(chan error)
-		for _, prefix := range l {
-			watches.Go(func() { l.watch(ctx, c, prefix, changed, problems) })
+		followed := make([]atomic.Pointer[client.Tree], len(l))
+		for i, prefix := range l {
+			trees := c.Follow(ctx, prefix, client.AllowEmpty(), client.KeepLeased(last))
+			watches.Go(func() { l.watch(ctx, prefix, trees, &followed[i], changed, problems) })
 		}
 		var retry <-chan time.Time
 		var failingSince time.Time
@@ -127,9 +149,13 @@ func (l Layers) follow(ctx context.Context, c *client.Client) iter.Seq2[*client.
 			case <-changed:
 			case <-retry:
 			}
+			if slices.Contains(loadAll(followed), nil) {
+				continue // until all watches have begun
+			}
 			began := time.Now()
 			t, err := l.Read(ctx, c)
 			if err == nil {
+				t = withLeased(t, loadAll(followed)...)
 				retry, failingSince = nil, time.Time{}
 			} else {
 				if failingSince.IsZero() {
@@ -145,12 +171,23 @@ func (l Layers) follow(ctx context.Context, c *client.Client) iter.Seq2[*client.
 	}
 }
 
-// watch reports the changes and problems of one prefix, until ctx ends.
-func (l Layers) watch(ctx context.Context, c *client.Client, prefix string, changed chan<- struct{}, problems chan<- error) {
-	for _, err := range c.Follow(ctx, prefix, client.AllowEmpty()) {
+func loadAll(pointers []atomic.Pointer[client.Tree]) []*client.Tree {
+	trees := make([]*client.Tree, len(pointers))
+	for i := range pointers {
+		trees[i] = pointers[i].Load()
+	}
+	return trees
+}
+
+// watch reports the changes and problems of one prefix, until ctx ends. It stores each tree in latest.
+func (l Layers) watch(ctx context.Context, prefix string, trees iter.Seq2[*client.Tree, error], latest *atomic.Pointer[client.Tree],
+	changed chan<- struct{}, problems chan<- error,
+) {
+	for t, err := range trees {
 		_, replaced := errors.AsType[*client.ReplacedError](err)
 		switch {
 		case err == nil:
+			latest.Store(t)
 			select {
 			case changed <- struct{}{}:
 			default: // a read is due already

@@ -1,6 +1,10 @@
 package follow
 
-import "github.com/fencekv/fencekv/client"
+import (
+	"maps"
+
+	"github.com/fencekv/fencekv/client"
+)
 
 // Order decides which tree is the newest. A consumer gets trees from two sources that can overtake
 // each other: from Follow, and at the start of each turn.
@@ -10,32 +14,39 @@ import "github.com/fencekv/fencekv/client"
 type Order struct {
 	flags    *ConsumerFlags
 	followed *client.Tree // the latest from Follow, or the one that the consumer started with
-	revision uint64       // of the newest tree of that store
+	read     *client.Tree // from the start of a turn, while that is newer; otherwise nil
 }
 
 func (f *ConsumerFlags) NewTreeOrder(start *client.Tree) *Order {
-	return &Order{flags: f, followed: start, revision: start.Revision}
+	return &Order{flags: f, followed: start}
 }
 
 // IsReplaced reports whether the next tree from Follow comes from another store.
 func (o *Order) IsReplaced(t *client.Tree) bool { return fromAnotherStore(t, o.followed) }
 
-// AcceptFollowed is accept for the next tree from Follow.
-func (o *Order) AcceptFollowed(t *client.Tree) bool {
-	if o.IsReplaced(t) {
-		o.revision = 0
-	}
+// AcceptFollowed takes the next tree from Follow. It returns the newest keys, or nil if t adds nothing.
+func (o *Order) AcceptFollowed(t *client.Tree) *client.Tree {
+	earlier := o.followed
 	o.followed = t
-	return o.Accept(t)
+	if o.read == nil || fromAnotherStore(t, earlier) || t.Revision >= o.read.Revision {
+		o.read = nil
+		return t
+	}
+	next := withLeased(o.read, t)
+	if maps.EqualFunc(next.Keys, withLeased(o.read, earlier).Keys, func(a, b client.TreeKey) bool { return a.Revision == b.Revision }) {
+		return nil
+	}
+	return next
 }
 
-// Accept reports whether t is the newest tree from now on.
-func (o *Order) Accept(t *client.Tree) bool {
-	if fromAnotherStore(t, o.followed) || t.Revision < o.revision || o.flags.checkKeys(t) != nil {
-		return false
+// AcceptRead takes the tree from the start of a turn. It returns the newest keys, or nil if t is not to
+// be used.
+func (o *Order) AcceptRead(t *client.Tree) *client.Tree {
+	if fromAnotherStore(t, o.followed) || o.read != nil && t.Revision < o.read.Revision || o.flags.checkKeys(t, nil) != nil {
+		return nil
 	}
-	o.revision = t.Revision
-	return true
+	o.read = t
+	return withLeased(t, o.followed)
 }
 
 // fromAnotherStore reports whether t, which was read after earlier, can't come from the same store.

@@ -78,9 +78,12 @@ func deletePrefix(a *cli.App, cmd *cobra.Command, prefix string, f *cli.WriteFla
 	}
 	return a.WithToken(cmd.Context(), c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
 		if a.Flags.Yes { // nobody has agreed to a list, and the previous holder may have changed keys
-			if p, err = plans.PlanDeletion(ctx, a, c, prefix, flags); err != nil {
-				return err
-			}
+			p, err = plans.PlanDeletion(ctx, a, c, prefix, flags)
+		} else {
+			err = p.DropExpired(ctx, a, c, flags)
+		}
+		if err != nil {
+			return err
 		}
 		revision, err := p.Commit(ctx, a, c.Client, token, flags)
 		if err != nil {

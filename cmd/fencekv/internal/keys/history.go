@@ -76,7 +76,7 @@ func showEntry(a *cli.App, cmd *cobra.Command, key string, options []client.Read
 }
 
 func entrySheet(e wire.Entry) term.Sheet {
-	return term.Sheet{Rows: [][]string{
+	s := term.Sheet{Rows: [][]string{
 		{"key", e.Key},
 		{"revision", term.Number(e.Revision)},
 		{"create revision", term.Number(e.CreateRevision)},
@@ -95,6 +95,10 @@ func entrySheet(e wire.Entry) term.Sheet {
 		{"kept", fmt.Sprintf("%d earlier", len(e.History))},
 		{"read at", fmt.Sprintf("revision %d by %s", e.StoreRevision, e.Node)},
 	}}
+	if e.Leased && !e.Deleted {
+		s.Rows = append(s.Rows, []string{"expires", "yes, unless it is renewed"})
+	}
+	return s
 }
 
 func historySheet(e wire.Entry, revisions bool) term.Sheet {

@@ -40,7 +40,13 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 			return err
 		}
 		if len(ever.Changes) == 0 {
-			return &client.NoKeysError{Prefix: prefix}
+			page, err := c.List(ctx, prefix, append(cli.ReadOptions(f.stale), client.Limit(1))...)
+			if err != nil || len(page.Keys) == 0 {
+				return &client.NoKeysError{Prefix: prefix}
+			}
+			if a.Flags.Output != cli.AsJSON {
+				cli.Notef(a, "Keys that expire are no part of a tree's history.\n")
+			}
 		}
 	}
 	if err := a.ShowResult(found, func() term.Sheet { return f.view.Sheet(prefix, found.Changes) }); err != nil || a.Flags.Output == cli.AsJSON {

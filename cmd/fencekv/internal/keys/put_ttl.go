@@ -22,7 +22,7 @@ func defineTTL(cmd *cobra.Command) *time.Duration {
 	return ttl
 }
 
-// putWithTTL writes a key under a new lease that nobody renews. So the token of a
+// putWithTTL writes a key that expires. That gets a token of its own, so the token of a
 // surrounding fencekv lock is not sent.
 func putWithTTL(a *cli.App, cmd *cobra.Command, key string, value []byte, contentType string, ifAbsent bool, ttl time.Duration, f *cli.WriteFlags) error {
 	if cmd.Flags().Changed("fence-token") && a.Flags.Token != 0 {

@@ -92,7 +92,7 @@ such command.`,
 		Example: `  fencekv lock jobs/report -- ./report.sh
   fencekv lock jobs/report -- fencekv put jobs/report done
   fencekv lock reports/daily --postgres -- psql -f report.sql
-  fencekv lock web/ --slots 8 --lease-key addr --value 10.0.0.7 -- ./server`,
+  fencekv lock shards/ --slots 8 --lease-key owner --value node7 -- ./worker`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := checkPostgresArguments(cmd, args); err != nil {
 				return cli.ExitWith(a, proc.ExitFailed, err)

@@ -3,6 +3,7 @@ package plans
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/fencekv/fencekv/client"
@@ -29,16 +30,19 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 	checked, done := c.Progress.ShowCount("checking the changes", len(changes))
 	defer done()
 	var found treefile.Mistakes
+	chosen := map[string]string{}
 	locator := p.Want.Locator(path, t.Prefix)
 	for _, part := range p.Split(fsm.MaxTxnOps) {
-		refusals, err := c.CheckTxn(ctx, t.Prefix, OpsOf(t, part), client.Reason(f.Reason))
+		refusals, kinds, err := c.CheckKinds(ctx, t.Prefix, p.Ops(part), client.Reason(f.Reason))
 		if err != nil {
 			return cli.AsRefusal(err)
 		}
 		found = append(found, locator.Locate(part, len(part) < len(changes), refusals)...)
+		maps.Copy(chosen, kinds)
 		checked.Add(int64(len(part)))
 	}
 	if found == nil {
+		p.noteChosenKinds(chosen)
 		return nil
 	}
 	return found
@@ -70,15 +74,16 @@ func deletesAll(t *trees.Tree, changes []tree.Change) bool {
 	return !kept && len(changes) > 0 && len(changes) == len(t.Values)
 }
 
-// OpsOf returns the operations for changes. They fail if a key has changed since t was read.
-func OpsOf(t *trees.Tree, changes []tree.Change) []client.Op {
+// Ops returns the operations for some of the changes. They fail if a key has changed since it was read.
+func (p *Plan) Ops(changes []tree.Change) []client.Op {
+	t := p.Have
 	ops := make([]client.Op, 0, len(changes))
 	for _, change := range changes {
 		key, condition := t.Prefix+change.Key, client.AtRevision(t.Revisions[change.Key])
 		if change.Kind == tree.Delete {
 			ops = append(ops, client.DeleteOp(key, condition))
 		} else {
-			ops = append(ops, client.PutOp(key, change.Want.Data, condition).WithContentType(change.Want.ContentType))
+			ops = append(ops, client.PutOp(key, change.Want.Data, condition).WithContentType(change.Want.ContentType).WithKind(p.Want.Kinds[change.Key]))
 		}
 	}
 	return ops

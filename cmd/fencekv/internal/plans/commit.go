@@ -28,7 +28,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("stopped after %d of %d changes: %w\nThe others were not applied. Run the command again for the rest", applied, len(p.Changes), context.Cause(ctx))
 		}
-		ops := OpsOf(p.Have, changes)
+		ops := p.Ops(changes)
 		if applied+len(changes) == len(p.Changes) {
 			ops = append(ops, extra...)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 // Comparison has the differences between two stored trees.
@@ -19,26 +20,28 @@ type Comparison struct {
 	Changes []tree.Change
 	Summary string // the last line
 	mask    mask
+	kinds   kindPair
 }
 
 // Compare returns the changes that lead from one tree to another.
 func Compare(ctx context.Context, c *client.Client, from, to *trees.Tree) (*Comparison, error) {
-	changes := tree.Compare(from.Values, to.Values, true)
+	kinds := kindPair{from.Kinds, to.Kinds}
+	changes := kinds.compare(from.Values, to.Values)
 	if from.Prefix == to.Prefix {
-		return newComparison(ctx, c, from.Prefix, changes)
+		return newComparison(ctx, c, from.Prefix, changes, kinds)
 	}
 	for i, change := range changes { // versions of different keys say nothing
 		changes[i].Have.Position = term.Mark(change.Kind != tree.Add, from.Prefix)
 		changes[i].Want.Position = term.Mark(change.Kind != tree.Delete, to.Prefix)
 	}
 	m, err := readMask(ctx, c, changes, from.Prefix, to.Prefix)
-	return &Comparison{Changes: changes, mask: m, Summary: fmt.Sprintf("%d different, %d only in %s, %d only in %s",
+	return &Comparison{Changes: changes, mask: m, kinds: kinds, Summary: fmt.Sprintf("%d different, %d only in %s, %d only in %s",
 		countKind(changes, tree.Update), countKind(changes, tree.Delete), from.Prefix, countKind(changes, tree.Add), to.Prefix)}, err
 }
 
-// CompareKeys is Compare for the keys of a diff with values.
+// CompareKeys is Compare for the keys of a diff with values. Each that the store lists is a change.
 func CompareKeys(ctx context.Context, c *client.Client, prefix string, keys []wire.KeyDiff) (*Comparison, error) {
-	sides := [2]tree.Tree{{}, {}}
+	sides, kinds := [2]tree.Tree{{}, {}}, [2]tree.Kinds{{}, {}}
 	for _, k := range keys {
 		for i, v := range []*wire.KeyVersion{k.Old, k.New} {
 			if v == nil {
@@ -48,15 +51,18 @@ func CompareKeys(ctx context.Context, c *client.Client, prefix string, keys []wi
 			if err != nil {
 				return nil, fmt.Errorf("read value of %s: %w", term.Printable(k.Key), err)
 			}
-			sides[i][strings.TrimPrefix(k.Key, prefix)] = tree.Value{Data: data, ContentType: v.ContentType, Position: cli.VersionName(v.Version)}
+			name := strings.TrimPrefix(k.Key, prefix)
+			sides[i][name], kinds[i][name] = tree.Value{Data: data, ContentType: v.ContentType, Position: cli.VersionName(v.Version)}, v.Kind
 		}
 	}
-	return newComparison(ctx, c, prefix, tree.Compare(sides[0], sides[1], true))
+	pair := kindPair{kinds[0], kinds[1]}
+	changes := pair.compareBy(sides[0], sides[1], func(a, b document.Kind) bool { return a.String() != b.String() })
+	return newComparison(ctx, c, prefix, changes, pair)
 }
 
-func newComparison(ctx context.Context, c *client.Client, prefix string, changes []tree.Change) (*Comparison, error) {
+func newComparison(ctx context.Context, c *client.Client, prefix string, changes []tree.Change, kinds kindPair) (*Comparison, error) {
 	m, err := readMask(ctx, c, changes, prefix)
-	return &Comparison{Prefix: prefix, Changes: changes, mask: m, Summary: fmt.Sprintf("%d added, %d updated, %d deleted",
+	return &Comparison{Prefix: prefix, Changes: changes, mask: m, kinds: kinds, Summary: fmt.Sprintf("%d added, %d updated, %d deleted",
 		countKind(changes, tree.Add), countKind(changes, tree.Update), countKind(changes, tree.Delete))}, err
 }
 
@@ -73,18 +79,20 @@ func (c *Comparison) Show(ctx context.Context, a *cli.App, f *Flags) error {
 	return err
 }
 
-// ShowVersions prints the change between two versions, which may be of two keys.
-func ShowVersions(ctx context.Context, a *cli.App, c *client.Client, changes []tree.Change, keys ...string) error {
+// ShowVersions prints and returns the change between two versions, which may be of two keys. Both trees have
+// theirs under the name of the first key, unless it is a delete.
+func ShowVersions(ctx context.Context, a *cli.App, c *client.Client, from, to *trees.Tree, keys ...string) ([]tree.Change, error) {
 	writeOnly, err := c.WriteOnly(ctx, keys)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	shown := &Comparison{Changes: changes, mask: mask{keys[0]: len(writeOnly) > 0}}
+	shown := &Comparison{mask: mask{keys[0]: len(writeOnly) > 0}, kinds: kindPair{from.Kinds, to.Kinds}}
+	shown.Changes = shown.kinds.compare(from.Values, to.Values)
 	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
-	for _, change := range changes {
-		d.Change(change.Key, shown.mask.hide(change))
+	for _, change := range shown.Changes {
+		shown.writeChange(d, change)
 	}
-	return shown.print(a, d)
+	return shown.Changes, shown.print(a, d)
 }
 
 func countKind(changes []tree.Change, kind tree.Kind) (n int) {

@@ -12,25 +12,28 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// PlanDeletion returns the plan that deletes all keys under prefix, or the reason why the store would
-// refuse it. The plan has no values, because they may not fit into the memory.
+// PlanDeletion returns the plan that deletes all keys under prefix, also those that expire, or the reason
+// why the store would refuse it. The plan has no values, because they may not fit into the memory.
 func PlanDeletion(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, f *Flags) (*Plan, error) {
 	ctx, hide := trees.ShowKeysRead(ctx, a, "listing "+prefix)
 	defer hide()
-	p := &Plan{Have: &trees.Tree{Prefix: prefix, Revisions: map[string]uint64{}}, byFolder: true}
+	p := &Plan{Have: &trees.Tree{Prefix: prefix, Leased: tree.Tree{}, Revisions: map[string]uint64{}}, byFolder: true}
 	for k, err := range c.All(ctx, prefix, client.Limit(wire.MaxPage)) {
 		if err != nil {
 			return nil, cli.AsRefusal(err)
 		}
 		key := strings.TrimPrefix(k.Key, prefix)
 		p.Have.Revisions[key] = k.Revision
+		if k.Leased {
+			p.Have.Leased[key] = tree.Value{}
+		}
 		p.Changes = append(p.Changes, tree.Change{Key: key, Kind: tree.Delete})
 	}
 	if len(p.Changes) == 0 {
 		return nil, &client.NoKeysError{Prefix: prefix}
 	}
 	for _, part := range p.Split(fsm.MaxTxnOps) {
-		refusals, err := c.CheckTxn(ctx, prefix, OpsOf(p.Have, part), client.Reason(f.Reason))
+		refusals, err := c.CheckTxn(ctx, prefix, p.Ops(part), client.Reason(f.Reason))
 		if err != nil {
 			return nil, cli.AsRefusal(err)
 		}

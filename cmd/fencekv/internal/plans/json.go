@@ -23,13 +23,14 @@ type shownChange struct {
 type shownValue struct {
 	wire.Value
 	ContentType string `json:"contentType,omitempty"`
+	Kind        string `json:"kind,omitempty"` // only if the text of the plan shows it
 }
 
 func showValue(v tree.Value, hidden bool) *shownValue {
 	if hidden {
 		return &shownValue{ContentType: v.ContentType}
 	}
-	return &shownValue{wire.MakeValue(v.Data), v.ContentType}
+	return &shownValue{Value: wire.MakeValue(v.Data), ContentType: v.ContentType}
 }
 
 // ShowChanges prints text, or the changes with -o json.
@@ -50,6 +51,9 @@ func (c *Comparison) print(a *cli.App, text *term.DiffText) error {
 		}
 		if change.Kind != tree.Delete {
 			s.Want = showValue(change.Want, s.WriteOnly)
+		}
+		if c.kinds.matter(change) {
+			s.Have.Kind, s.Want.Kind = c.kinds.have[change.Key], c.kinds.want[change.Key]
 		}
 		shown = append(shown, s)
 	}

@@ -43,7 +43,7 @@ type Plan struct {
 	Refused error // why the store would refuse the changes; only review sets it
 
 	client *client.Client
-	source treefile.Tree // Want without the notes of this plan
+	source treefile.Tree // Want without the notes and kinds of this plan
 	mask   mask          // nil until it is read
 	saved  *Saved        // nil unless the plan comes from diff --out
 	done   progress      // of the saved plan; Changes has the rest
@@ -68,11 +68,18 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 	if err != nil {
 		return nil, err
 	}
-	return cli.Interruptible(ctx, func() (*Plan, error) {
+	p, err := cli.Interruptible(ctx, func() (*Plan, error) {
 		p := &Plan{Have: have, Want: w, client: c, source: w}
-		p.Changes, p.Want.Notes = w.Compare(have, prune)
+		p.Changes, p.Want.Kinds, p.Want.Notes = w.Compare(have, prune)
 		return p, nil
 	})
+	if err != nil {
+		return nil, err
+	}
+	if err := p.fitKinds(ctx, c); err != nil {
+		return nil, err
+	}
+	return p, p.dropSettled(ctx, c)
 }
 
 // Review returns the plan for w, and asks the store whether it would accept it. If w has mistakes,

@@ -15,19 +15,20 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// Saved is a plan from a file. It applies only while nothing under its prefix has changed, except by the
+// Saved is a plan from a file. It applies only while the tree under its prefix is unchanged, except by the
 // plan itself. The log decides that for each transaction. The checks here explain a refusal, and avoid
 // taking the lock for one.
 //
 // The request IDs of its transactions begin with its checksum. So the tree's history tells how much
 // of the plan was applied, long after the store has forgotten the requests.
 type Saved struct {
-	name string
-	file planFile
+	name  string
+	file  planFile
+	guard trees.Guard // set by Review
 }
 
 // MakingFlags are the flags that say how a plan is made. A saved plan has no use for them.
-var MakingFlags = []string{"format", "document", "files", "keep-newline", "from", "in-parts", "prune"}
+var MakingFlags = []string{"format", "document", "expand", "files", "keep-newline", "from", "in-parts", "prune", "record-kinds"}
 
 const makeNewPlan = "Nothing was applied. Make a new plan with fencekv diff --out PLAN."
 
@@ -36,7 +37,7 @@ func (s *Saved) Prefix() string { return s.file.Prefix }
 
 // Show prints the plan as it was saved. It needs no cluster.
 func (s *Saved) Show(ctx context.Context, a *cli.App, f *Flags) error {
-	p := &Plan{Have: &trees.Tree{Prefix: s.file.Prefix, Revision: s.file.Revision}, Want: treefile.Tree{Notes: s.notes()}, mask: s.mask(), saved: s}
+	p := &Plan{Have: &trees.Tree{Prefix: s.file.Prefix, Revision: s.file.Revision, Kinds: s.kinds().have}, Want: s.want(), mask: s.mask(), saved: s}
 	for _, c := range s.file.Changes {
 		p.Changes = append(p.Changes, tree.Change{Key: c.Key, Kind: c.Kind, Have: c.Have.value(), Want: c.Want.value()})
 	}
@@ -44,7 +45,10 @@ func (s *Saved) Show(ctx context.Context, a *cli.App, f *Flags) error {
 }
 
 // Review is like Plan, and also asks the store whether it would accept the changes.
-func (s *Saved) Review(ctx context.Context, c *cli.Caller, f *Flags) (*Plan, error) {
+func (s *Saved) Review(ctx context.Context, c *cli.Caller, f *Flags) (_ *Plan, err error) {
+	if s.guard, err = trees.NewGuard(ctx, c.Client, s.file.Prefix); err != nil {
+		return nil, err
+	}
 	p, err := s.plan(ctx, c.Client)
 	if err != nil {
 		return nil, err
@@ -64,9 +68,12 @@ func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Have: have, Want: treefile.Tree{Notes: s.notes()}, client: c, saved: s, done: done}
+	p := &Plan{Have: have, Want: s.want(), client: c, saved: s, done: done}
 	for _, saved := range s.file.Changes[done.changes:] {
 		p.Changes = append(p.Changes, tree.Change{Key: saved.Key, Kind: saved.Kind, Have: have.Values[saved.Key], Want: saved.Want.value()})
+	}
+	if err := p.checkTargets(); err != nil {
+		return nil, err
 	}
 	return p, nil
 }
@@ -101,7 +108,7 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 		if !since.Complete {
 			done.changes = s.countApplied(have, since.Changes)
 		}
-		if unchanged, err := isUnchanged(ctx, c, prefix, done.revision); unchanged || err != nil {
+		if unchanged, err := isUnchanged(ctx, c, prefix, s.guard.Since(done.revision)); unchanged || err != nil {
 			return done, err
 		}
 		if since, err = trees.ReadChanges(ctx, c, prefix, 0, client.AfterRevision(done.revision)); err != nil {
@@ -110,6 +117,9 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 		others = since.Changes // they have just arrived
 	}
 	outdated := trees.Outdated(prefix, others, makeNewPlan)
+	if len(others) == 0 && !s.guard.IgnoresLeased {
+		outdated.Advice += "\nKeys that expire also count as changes, until the upgrade of the cluster to 0.4.0 is finalized."
+	}
 	if done.changes > 0 {
 		outdated.Wrong = fmt.Sprintf("%s was applied at revision %d, but %s has changed since", s.appliedPart(done), done.revision, prefix)
 		outdated.Advice = "Nothing was applied now. Make a new plan with fencekv diff --out PLAN."
@@ -144,7 +154,7 @@ func (s *Saved) id() string { return "plan-" + s.file.Sum[:24] + "-" }
 // because a refusal or a seal uses one up.
 func (s *Saved) options(done progress, token uint64) []client.WriteOption {
 	return []client.WriteOption{
-		client.IfUnchanged(s.file.Prefix, done.revision), client.RequestID(fmt.Sprintf("%s%d-%d", s.id(), done.changes, token)),
+		s.guard.Since(done.revision), client.RequestID(fmt.Sprintf("%s%d-%d", s.id(), done.changes, token)),
 	}
 }
 
@@ -158,6 +168,17 @@ func (s *Saved) mask() mask {
 	return m
 }
 
+func (s *Saved) want() treefile.Tree { return treefile.Tree{Kinds: s.kinds().want, Notes: s.notes()} }
+
+func (s *Saved) kinds() kindPair {
+	k := kindPair{tree.Kinds{}, tree.Kinds{}}
+	for _, c := range s.file.Changes {
+		_, k.have[c.Key] = c.Have.origin()
+		_, k.want[c.Key] = c.Want.origin()
+	}
+	return k
+}
+
 func (s *Saved) notes() []string {
 	notes := slices.Clone(s.file.Notes)
 	for i, note := range notes {
@@ -166,9 +187,9 @@ func (s *Saved) notes() []string {
 	return notes
 }
 
-// isUnchanged asks the store whether it would accept the condition client.IfUnchanged.
-func isUnchanged(ctx context.Context, c *client.Client, prefix string, since uint64) (bool, error) {
-	refusals, err := c.CheckTxn(ctx, prefix, nil, client.IfUnchanged(prefix, since))
+// isUnchanged asks the store whether it would accept the condition of a trees.Guard.
+func isUnchanged(ctx context.Context, c *client.Client, prefix string, condition client.WriteOption) (bool, error) {
+	refusals, err := c.CheckTxn(ctx, prefix, nil, condition)
 	if err == nil && len(refusals) > 0 && !isConflict(refusals[0].Code) {
 		err = &refusals[0]
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -27,13 +26,13 @@ const planFormat = 1
 // planFile is a saved plan as JSON. It has no time and no random part, so the same changes to the same
 // revision give the same file.
 type planFile struct {
-	Format   int           `json:"fencekvPlan"`
-	Store    string        `json:"store"`
-	Prefix   string        `json:"prefix"`
-	Revision uint64        `json:"revision"` // at which the tree was read
-	InParts  bool          `json:"inParts,omitempty"`
-	Changes  []savedChange `json:"changes"`
-	Notes    []string      `json:"notes,omitempty"`
+	Format   int                   `json:"fencekvPlan"`
+	Store    string                `json:"store"`
+	Prefix   string                `json:"prefix"`
+	Revision uint64                `json:"revision"` // at which the tree was read
+	InParts  bool                  `json:"inParts,omitempty"`
+	Changes  planList[savedChange] `json:"changes"`
+	Notes    planList[string]      `json:"notes,omitempty"`
 	// Sum finds damage and edits by hand. It is no signature. It covers the fields and not the bytes,
 	// because version control and CI systems change line ends and spacing. See checksum.
 	Sum string `json:"sha256"`
@@ -50,17 +49,33 @@ type savedChange struct {
 type savedValue struct {
 	wire.Value
 	ContentType string `json:"contentType,omitempty"`
-	Position    string `json:"from,omitempty"`
+	From        string `json:"from,omitempty"` // the position, and then kindMark and the kind if it has one
 }
 
-func saveValue(v tree.Value) savedValue {
-	return savedValue{wire.MakeValue(v.Data), v.ContentType, strings.ToValidUTF8(v.Position, "?")}
+// kindMark precedes the kind of a value. The kind has no field, because 0.3.0 refuses a plan with a field
+// that it doesn't know. It applies such a plan without the kinds.
+const kindMark = " //kind="
+
+func saveValue(v tree.Value, kind string) savedValue {
+	from := strings.ToValidUTF8(v.Position, "?")
+	if kind != "" || strings.Contains(from, kindMark) {
+		from += kindMark + kind
+	}
+	return savedValue{wire.MakeValue(v.Data), v.ContentType, from}
+}
+
+func (v savedValue) origin() (position, kind string) {
+	if at := strings.LastIndex(v.From, kindMark); at >= 0 {
+		return v.From[:at], v.From[at+len(kindMark):]
+	}
+	return v.From, ""
 }
 
 // value returns v without data if it has none.
 func (v savedValue) value() tree.Value {
 	data, _ := v.Bytes()
-	return tree.Value{Data: data, ContentType: v.ContentType, Position: v.Position}
+	position, _ := v.origin()
+	return tree.Value{Data: data, ContentType: v.ContentType, Position: position}
 }
 
 // CheckPlanPath returns an error if saving a plan at path would destroy another kind of file, such as the
@@ -127,7 +142,10 @@ func (p *Plan) checkGuard(ctx context.Context) error {
 	if _, err := trees.ReadChanges(ctx, p.client, p.Have.Prefix, 1, client.AfterRevision(p.Have.Revision)); err != nil {
 		return err
 	}
-	_, err := isUnchanged(ctx, p.client, p.Have.Prefix, p.Have.Revision)
+	guard, err := trees.NewGuard(ctx, p.client, p.Have.Prefix)
+	if err == nil {
+		_, err = isUnchanged(ctx, p.client, p.Have.Prefix, guard.Since(p.Have.Revision))
+	}
 	return err
 }
 
@@ -137,10 +155,10 @@ func (p *Plan) file(m mask, inParts bool) (f planFile, secrets int) {
 	for _, c := range p.Changes {
 		saved := savedChange{Key: c.Key, Kind: c.Kind, WriteOnly: m[c.Key]}
 		if c.Kind != tree.Add {
-			saved.Have = saveValue(c.Have)
+			saved.Have = saveValue(c.Have, p.Have.Kinds[c.Key])
 		}
 		if c.Kind != tree.Delete {
-			saved.Want = saveValue(c.Want)
+			saved.Want = saveValue(c.Want, p.Want.Kinds[c.Key])
 		}
 		if saved.WriteOnly {
 			saved.Have.Value = wire.Value{}
@@ -166,7 +184,7 @@ func LoadSaved(ctx context.Context, a *cli.App, path string) (*Saved, error) {
 		return nil, ErrNoPlan
 	}
 	return cli.Interruptible(ctx, func() (*Saved, error) {
-		name, text, err := textfile.ReadArg(path, a.Stdin, (&treefile.Flags{InParts: true}).MaxBytes())
+		name, text, err := readPlan(path, a.Stdin)
 		switch {
 		case err != nil:
 			return nil, err
@@ -187,12 +205,11 @@ func parsePlan(name string, text []byte) (*Saved, error) {
 	if f.Format > planFormat {
 		return nil, fmt.Errorf("%s is a plan of a newer fencekv\nApply it with the build that saved it. Nothing was changed", name)
 	}
-	wrong := func(c savedChange) bool {
-		_, err := c.Want.Bytes()
-		return c.Kind != tree.Delete && (err != nil || c.Kind != tree.Add && c.Kind != tree.Update)
+	if errors.Is(err, errLongPlan) {
+		return nil, fmt.Errorf("the plan in %s %w\nSplit the change. Nothing was changed", name, err)
 	}
 	if err != nil || len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 || f.Sum != f.checksum() ||
-		trees.ParsePrefix(f.Prefix) != nil || slices.ContainsFunc(f.Changes, wrong) {
+		trees.ParsePrefix(f.Prefix) != nil {
 		return nil, fmt.Errorf("the plan in %s is damaged, or was edited\nMake a new one with fencekv diff --out PLAN. Nothing was changed", name)
 	}
 	return &Saved{name: name, file: f}, nil

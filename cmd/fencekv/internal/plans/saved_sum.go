@@ -48,7 +48,7 @@ func (v savedValue) sumObject() (o sumObject) {
 		o.add("valueBase64", `"`+base64.StdEncoding.EncodeToString(*v.ValueBase64)+`"`)
 	}
 	o.addIf(v.ContentType != "", "contentType", sumText(v.ContentType))
-	o.addIf(v.Position != "", "from", sumText(v.Position))
+	o.addIf(v.From != "", "from", sumText(v.From))
 	return o
 }
 

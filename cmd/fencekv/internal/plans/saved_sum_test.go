@@ -8,7 +8,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// fullPlan returns a plan that sets every field, and has every kind of character.
+// fullPlan returns a plan that sets every field of 0.3.0, and has every kind of character.
 func fullPlan() planFile {
 	value := func(text string) savedValue {
 		return savedValue{wire.Value{Value: &text, ValueBase64: &[]byte{0xfb, 0xff}}, "text/plain", "web.yaml:3"}

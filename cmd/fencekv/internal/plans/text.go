@@ -45,7 +45,7 @@ func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
 }
 
 func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
-	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m}
+	shown := &Comparison{Prefix: p.Have.Prefix, Changes: p.Changes, mask: m, kinds: kindPair{p.Have.Kinds, p.Want.Kinds}}
 	if f.Revisions && p.Have.Revisions != nil {
 		shown.Changes = slices.Clone(p.Changes)
 		for i, c := range p.Changes {
@@ -75,6 +75,7 @@ func (p *Plan) show(a *cli.App, m mask, f *Flags) error {
 	for _, note := range p.Want.Notes { // last, so that a long plan doesn't hide them
 		cli.Notef(a, "%s\n", note)
 	}
+	p.NoteOverwritten(a)
 	return err
 }
 
@@ -86,13 +87,22 @@ func (p *Plan) Applied() string {
 	return fmt.Sprintf("%s was already applied at revision %d", p.saved.appliedPart(p.done), p.done.revision)
 }
 
+func (c *Comparison) writeChange(d *term.DiffText, change tree.Change) {
+	if change.Kind == tree.Update && change.Have.Equal(change.Want) {
+		d.Change(c.Prefix+change.Key, change) // only its heading, so there is nothing to hide
+	} else {
+		d.Change(c.Prefix+change.Key, c.mask.hide(change))
+	}
+	c.kinds.write(d, change)
+}
+
 func (c *Comparison) write(d *term.DiffText, shorten bool) {
 	seen := map[tree.Kind]int{}
 	for _, change := range c.Changes {
 		if seen[change.Kind]++; shorten && seen[change.Kind] > shownOfKind {
 			continue
 		}
-		d.Change(c.Prefix+change.Key, c.mask.hide(change))
+		c.writeChange(d, change)
 		d.WriteByte('\n')
 	}
 	for _, kind := range []tree.Kind{tree.Add, tree.Update, tree.Delete} {

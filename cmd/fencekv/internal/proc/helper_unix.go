@@ -120,6 +120,22 @@ func killStrays(keeper *helper, ownGroup int) bool {
 	return false
 }
 
+// readNow reads what a pipe has, without waiting for more.
+func readNow(pipe *os.File, into []byte) (n int, err error) {
+	raw, err := pipe.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	err = raw.Read(func(fd uintptr) bool {
+		n, _ = syscall.Read(int(fd), into) // -1 if it is empty
+		return true
+	})
+	if n == 0 && err == nil {
+		return 0, io.EOF
+	}
+	return max(n, 0), err
+}
+
 // hasTerminal reports whether this process has a controlling terminal, wherever its streams lead.
 func hasTerminal() bool {
 	fd, err := syscall.Open("/dev/tty", syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)

@@ -24,6 +24,8 @@ func RunHelper() {}
 // ReapOrphans does nothing, because Windows has no zombies.
 func ReapOrphans() {}
 
+func readNow(*os.File, []byte) (int, error) { return 0, io.EOF }
+
 func startHelper(string, bool, io.Reader, io.Writer, io.Writer) (*helper, error) {
 	return nil, Supported()
 }

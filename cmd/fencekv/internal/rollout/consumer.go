@@ -93,9 +93,7 @@ func (c *consumer) wait(t target) bool {
 		on(c.settle.Timer.C, func(time.Time) { c.settle.Done() }),
 		on(c.turns.granted, func(next *turn) {
 			c.turns.lease = next.lease
-			if !c.order.Accept(next.tree) {
-				next.tree = nil
-			}
+			next.tree = c.order.AcceptRead(next.tree)
 			t.beginTurn(next)
 		}),
 	)
@@ -109,10 +107,10 @@ func (c *consumer) wait(t target) bool {
 func (c *consumer) passOn(tree *client.Tree, t target) bool {
 	replaced := c.order.IsReplaced(tree)
 	newest := c.order.AcceptFollowed(tree)
-	if newest {
-		t.learn(tree, replaced)
+	if newest != nil {
+		t.learn(newest, replaced)
 	}
-	return newest
+	return newest != nil
 }
 
 // event is one case of a select statement, which Go can't put together from parts.

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 
@@ -158,9 +159,10 @@ func (c *execConfig) completeSignal(cmd *cobra.Command) error {
 
 // executor runs a command with keys in its environment.
 type executor struct {
-	app  *cli.App
-	cfg  *execConfig
-	path string
+	app     *cli.App
+	cfg     *execConfig
+	path    string
+	secrets *masking.Values
 }
 
 var errInterrupted = errors.New("interrupted before the command started")
@@ -176,7 +178,7 @@ func runExec(ctx context.Context, a *cli.App, cfg *execConfig) (int, error) {
 	if err != nil {
 		return proc.CannotRun(err), err
 	}
-	x := &executor{app: a, cfg: cfg, path: path}
+	x := &executor{app: a, cfg: cfg, path: path, secrets: masking.New(c.Client)}
 	if cfg.Watch {
 		return x.rollOut(ctx, c)
 	}

@@ -1,12 +1,12 @@
 package rollout
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 
@@ -50,14 +50,14 @@ func (x *executor) awaitHealth(ctx context.Context, env []string) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, x.cfg.checkTimeout)
 	defer cancel()
-	failure := errors.New("it did not end")
+	failure, said := errors.New("it did not end"), &masking.Output{}
 	for limited.Err() == nil {
-		err := runCheck(limited, x.cfg.check, env)
+		output, err := runCheck(limited, x.cfg.check, env)
 		if err == nil {
 			return nil
 		}
 		if limited.Err() == nil { // otherwise it was killed, which says nothing
-			failure = err
+			failure, said = err, output
 		}
 		select {
 		case <-time.After(time.Second):
@@ -67,17 +67,16 @@ func (x *executor) awaitHealth(ctx context.Context, env []string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	if end := said.End(x.secrets.Mask(ctx)); end != "" {
+		failure = fmt.Errorf("%w: %s", failure, end)
+	}
 	return fmt.Errorf("--check did not succeed within %s: %w", x.cfg.checkTimeout, failure)
 }
 
-// runCheck runs a command with sh. The error has the end of what the command printed.
-func runCheck(ctx context.Context, command string, env []string) error {
-	var output proc.Tail
+// runCheck runs a command with sh.
+func runCheck(ctx context.Context, command string, env []string) (*masking.Output, error) {
+	output := &masking.Output{}
 	c := proc.Shell(command)
-	c.Env, c.Stdout, c.Stderr, c.Background = env, &output, &output, true
-	err := proc.Run(ctx, c)
-	if said := bytes.TrimSpace(output); err != nil && len(said) > 0 {
-		return fmt.Errorf("%w: %s", err, said)
-	}
-	return err
+	c.Env, c.Stdout, c.Stderr, c.Background = env, output, output, true
+	return output, proc.Run(ctx, c)
 }

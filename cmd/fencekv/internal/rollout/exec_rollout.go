@@ -89,9 +89,8 @@ func (x *executor) rollOut(ctx context.Context, c *cli.Caller) (int, error) {
 // readFirst decides with which values to start. They come from the store, or from the cache if
 // those of the store can't be read or used.
 func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
-	store := r.cfg.ConsumerFlags
-	store.Cache = "" // values are saved when they have worked
-	err := store.First(ctx, r.app, c, func(t *client.Tree) (err error) {
+	// Values are saved when they have worked.
+	err := r.cfg.FirstFromStore(ctx, r.app, c, func(t *client.Tree) (err error) {
 		r.seen = t
 		if r.newest, err = r.configure(t); err != nil {
 			r.problem = err.Error()
@@ -118,6 +117,7 @@ func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
 }
 
 func (r *rollout) configure(t *client.Tree) (*configuration, error) {
+	r.secrets.Add(t)
 	env, keys, err := r.environment(t)
 	if err != nil {
 		return nil, err
@@ -306,6 +306,10 @@ func (r *rollout) restart(c *configuration) (err error) {
 			// When the turn is lost, another instance may restart. This one must serve by then.
 			trial = r.turns.lease.Context()
 		}
+		if r.worked != nil { // however many values were refused since
+			r.secrets.Add(r.worked.tree)
+		}
+		r.secrets.Add(c.tree)
 		r.health = r.checkHealth(trial, c.env)
 	}
 	return err

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 )
@@ -28,6 +30,7 @@ type renderConfig struct {
 	mode  safefile.Mode
 
 	keepNewline bool
+	limits      templateLimits
 
 	checkTimeout, execTimeout time.Duration // 0 for no limit
 }
@@ -42,7 +45,7 @@ type renderedFile struct {
 const toStdout = "-"
 
 func RenderCommand(a *cli.App) *cobra.Command {
-	var cfg renderConfig
+	cfg := renderConfig{limits: usualLimits()}
 	cmd := &cobra.Command{
 		Use:   "render --prefix PREFIX/ TEMPLATE:FILE... [--watch]",
 		Short: "Make files of templates with the keys under a prefix",
@@ -54,7 +57,7 @@ one revision. The FILE - is standard output. In a template:
   {{keyJSON "timeout"}}              the value as JSON, such as 30 or null
   {{range tree "servers"}}…{{end}}   .Key and .Value under PREFIX/servers/
   {{(key "limits" | parseJSON).rps}} a field of a value that is JSON
-  {{tree "db" | explode | toYAML}}   keys as YAML; or toJSON
+  {{document "db" | toYAML}}         keys with their types as YAML; or toJSON
   {{env "REGION" | quote}}           a variable, in quotes; or shellQuote
 
 The manual's page templates.md lists all functions.
@@ -81,7 +84,7 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cfg.complete(a, args); err != nil {
+			if err := cfg.complete(cmd.Context(), a, args); err != nil {
 				return err
 			}
 			c, err := a.Caller()
@@ -89,7 +92,7 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 				return err
 			}
 			proc.ReapOrphans()
-			r := &renderer{app: a, cfg: &cfg}
+			r := &renderer{app: a, cfg: &cfg, secrets: masking.New(c.Client)}
 			if cfg.Watch {
 				return r.watch(cmd.Context(), c)
 			}
@@ -103,25 +106,29 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 	cmd.Flags().StringVar(&cfg.exec, "exec", "", "`command` to run after a file was replaced")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "end --check after this time; 0 for no limit")
 	cmd.Flags().DurationVar(&cfg.execTimeout, "exec-timeout", 5*time.Minute, "end --exec after this time; 0 for no limit")
+	cmd.Flags().DurationVar(&cfg.limits.timeout, "template-timeout", cfg.limits.timeout, "give a template up after this time; 0 for no limit")
 	return cmd
 }
 
-func (c *renderConfig) complete(a *cli.App, args []string) error {
+func (c *renderConfig) complete(ctx context.Context, a *cli.App, args []string) error {
 	if err := c.ConsumerFlags.Complete(); err != nil {
 		return err
 	}
 	if c.checkTimeout < 0 || c.execTimeout < 0 {
 		return errors.New("--check-timeout and --exec-timeout must not be negative")
 	}
+	if c.limits.timeout < 0 {
+		return errors.New("--template-timeout must not be negative")
+	}
 	if err := proc.Supported(); err != nil && c.check+c.exec != "" {
 		return err
 	}
 	c.pairs = args
-	return c.readTemplates(a)
+	return c.readTemplates(ctx, a)
 }
 
 // readTemplates sets c.files. After an error they stay as they were.
-func (c *renderConfig) readTemplates(a *cli.App) error {
+func (c *renderConfig) readTemplates(ctx context.Context, a *cli.App) error {
 	var files []renderedFile
 	for i, arg := range c.pairs {
 		path, out := splitPair(arg, runtime.GOOS)
@@ -135,7 +142,7 @@ func (c *renderConfig) readTemplates(a *cli.App) error {
 		if out == toStdout && (c.check != "" || c.exec != "") {
 			return errors.New("--check and --exec need files, but the output - is none\nName a file, or leave the flag out")
 		}
-		t, err := loadTemplate(a, path, c.keepNewline)
+		t, err := loadTemplate(ctx, a, path, c.keepNewline, c.limits)
 		if err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
@@ -21,8 +22,9 @@ import (
 
 // renderer replaces the files of `fencekv render` when their contents change, and then runs --exec.
 type renderer struct {
-	app *cli.App
-	cfg *renderConfig
+	app     *cli.App
+	cfg     *renderConfig
+	secrets *masking.Values
 
 	turn     proc.Lease // under which --exec runs; nil if it needs none
 	turnLost bool       // --exec was ended with its turn, and must wait for the next one
@@ -40,6 +42,7 @@ const scriptGrace = time.Second
 // fileChange is the new content of a file.
 type fileChange struct {
 	out      string
+	before   []byte
 	content  []byte
 	revision uint64
 	create   bool // there is no such file yet
@@ -48,10 +51,14 @@ type fileChange struct {
 // compare returns the files that change with the values of a tree. If a template or a check fails,
 // it returns none.
 func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileChange, err error) {
+	r.secrets.Add(t)
 	keys := newTemplateKeys(t, r.cfg.Prefix)
 	var printed [][]byte
 	for _, f := range r.cfg.files {
-		content, err := executeTemplate(ctx, f.template, keys)
+		content, err := executeTemplate(ctx, f.template, keys, r.cfg.limits)
+		if err != nil && ctx.Err() == nil {
+			err = r.secrets.Mask(ctx).HideError(err) // it may name a key that is made of a value
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -67,10 +74,10 @@ func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileC
 		case err != nil && !missing:
 			return nil, err
 		}
-		if err := r.check(ctx, f.out, content); err != nil {
+		if err := r.check(ctx, f.out, before, content); err != nil {
 			return nil, err
 		}
-		changes = append(changes, fileChange{f.out, content, t.Revision, missing})
+		changes = append(changes, fileChange{f.out, before, content, t.Revision, missing})
 	}
 	for _, warning := range slices.Sorted(maps.Keys(keys.nulls.warnings)) {
 		if !r.warned[warning] {
@@ -85,7 +92,7 @@ func (r *renderer) compare(ctx context.Context, t *client.Tree) (changes []fileC
 }
 
 // check runs --check on the new content of out.
-func (r *renderer) check(ctx context.Context, out string, content []byte) (err error) {
+func (r *renderer) check(ctx context.Context, out string, before, content []byte) (err error) {
 	if r.cfg.check == "" {
 		return nil
 	}
@@ -100,13 +107,15 @@ func (r *renderer) check(ctx context.Context, out string, content []byte) (err e
 	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	var said proc.Tail
+	mask := r.secrets.Mask(ctx)
+	mask.AddOldFile(before, content)
+	var stderr masking.Output
 	check := proc.Shell(r.cfg.check, file.Name())
 	if r.reporter != nil {
-		check.Stderr = io.MultiWriter(&said, term.HandOver(r.app.Stderr))
+		check.Stderr = &stderr
 	}
-	if err := r.run(ctx, check, "--check-timeout", r.cfg.checkTimeout); err != nil {
-		return &checkError{fmt.Errorf("%s was not changed: --check: %w", out, err), bytes.TrimSpace(said)}
+	if err := r.run(ctx, check, mask, "--check-timeout", r.cfg.checkTimeout); err != nil {
+		return &checkError{fmt.Errorf("%s was not changed: --check: %w", out, err), stderr.End(mask)}
 	}
 	return nil
 }
@@ -114,23 +123,58 @@ func (r *renderer) check(ctx context.Context, out string, content []byte) (err e
 // checkError is a failure of --check. The log has its output already, so only a report repeats it.
 type checkError struct {
 	error
-	said []byte
+	said string
 }
 
 func (e *checkError) Unwrap() error { return e.error }
 
-// run runs --check or --exec, for at most the time that a flag allows.
-func (r *renderer) run(ctx context.Context, c proc.Command, flag string, limit time.Duration) error {
+// run runs --check or --exec, for at most the time that a flag allows. Its output is shown without the secrets
+// of mask. If c has a Stderr, that gets a copy.
+func (r *renderer) run(ctx context.Context, c proc.Command, mask *masking.Mask, flag string, limit time.Duration) error {
 	if limit > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("it was ended after %s %s", flag, limit))
 		defer cancel()
 	}
-	if c.Stdout = term.HandOver(r.app.Stdout); c.Stderr == nil {
-		c.Stderr = term.HandOver(r.app.Stderr)
+	for _, output := range []struct {
+		of *io.Writer
+		to io.Writer
+	}{{&c.Stdout, term.HandOver(r.app.Stdout)}, {&c.Stderr, term.HandOver(r.app.Stderr)}} {
+		to, end, err := r.maskOutput(output.to, *output.of, mask)
+		if err != nil {
+			return err
+		}
+		defer end()
+		*output.of = to
 	}
 	c.Env, c.Grace = cli.WithoutCredential(childEnvironment(r.app)), scriptGrace
 	return proc.Run(ctx, c)
+}
+
+// maskOutput returns the output for a script that leads to shown, and to kept unless that is nil. Call end after
+// the script has exited.
+func (r *renderer) maskOutput(shown, kept io.Writer, mask *masking.Mask) (_ io.Writer, end func(), _ error) {
+	if mask.IsEmpty() && kept == nil {
+		return shown, func() {}, nil
+	}
+	lines := &masking.Lines{Mask: mask, To: shown}
+	var filter io.Writer = lines
+	if mask.IsEmpty() {
+		filter = shown
+	}
+	if kept != nil {
+		filter = io.MultiWriter(kept, filter)
+	}
+	f, err := proc.NewFiltered(filter)
+	if err != nil {
+		return nil, nil, err
+	}
+	return f.File, func() {
+		err := f.Close(shown)
+		if lines.Flush(); err != nil {
+			cli.Notef(r.app, "fencekv: the background processes of the script have lost their output: %v\n", err)
+		}
+	}, nil
 }
 
 // install replaces files and runs --exec. It also runs --exec if that is still due for a file that
@@ -149,9 +193,13 @@ func (r *renderer) install(ctx context.Context, changes []fileChange) error {
 	if len(due) == 0 {
 		return nil
 	}
+	mask := r.secrets.Mask(ctx)
+	for _, c := range changes {
+		mask.AddOldFile(c.before, c.content)
+	}
 	reload := proc.Shell(r.cfg.exec)
 	reload.Lease = r.turn
-	err := r.run(ctx, reload, "--exec-timeout", r.cfg.execTimeout)
+	err := r.run(ctx, reload, mask, "--exec-timeout", r.cfg.execTimeout)
 	r.turnLost = errors.Is(err, proc.ErrLeaseLost)
 	if err != nil {
 		return fmt.Errorf("--exec: %w", err)

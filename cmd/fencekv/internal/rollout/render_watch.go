@@ -127,7 +127,7 @@ func (w *watchedFiles) idle() []event {
 
 // reread reads the templates again. If one of them is wrong, all stay as they were.
 func (w *watchedFiles) reread(os.Signal) {
-	if err := w.cfg.readTemplates(w.app); err != nil {
+	if err := w.cfg.readTemplates(context.Background(), w.app); err != nil {
 		cli.Notef(w.app, "fencekv: SIGHUP: the old templates stay in use: %v\n", err)
 		return
 	}

@@ -66,7 +66,27 @@ func TestFollowReports(t *testing.T) {
 			}
 			break
 		}
-		awaitConsumer(t, c, "")
+		awaitConsumer(t, c, wire.ConsumerLost)
+	})
+}
+
+// If this fails, a program that says "password changed from X" gets the one in use into the store.
+func TestReportHidesEarlierValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 1).Client()
+		r := c.NewReporter(client.ReporterOptions{Prefixes: []string{"app/"}, Name: "web"})
+		defer r.Close()
+		version := func(n uint64) *client.Tree {
+			return &client.Tree{Revision: n, Keys: map[string]client.TreeKey{"app/pass": {Value: fmt.Appendf(nil, "word%dx", n)}}}
+		}
+		r.Healthy(version(1))
+		for n := range uint64(20) {
+			r.Trying(version(2 + n))
+		}
+		r.Refused(version(22), errors.New("word1x, word21x or word22x?"))
+		if got := awaitConsumer(t, c, wire.ConsumerRefused).Reason; got != "<app/pass>, <app/pass> or <app/pass>?" {
+			t.Errorf("the reason is %q", got)
+		}
 	})
 }
 

@@ -1,11 +1,10 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,21 +13,22 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
 func Command(a *cli.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "rollout", Short: "Show who runs which configuration, and end a stuck rollout", Args: cobra.NoArgs}
-	cmd.AddCommand(statusCommand(a), acceptCommand(a))
+	cmd := &cobra.Command{Use: "rollout", Short: "Show who runs which configuration, and abort or accept a rollout", Args: cobra.NoArgs}
+	cmd.AddCommand(statusCommand(a), abortCommand(a), acceptCommand(a))
 	return cmd
 }
 
 func statusCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var watch bool
+	cmd := &cobra.Command{
 		Use:   "status [PREFIX/]",
 		Short: "Show which consumers run the keys under a prefix",
-		Long: `Show which consumers run the keys under a prefix, and how the latest
-apply --rollout went. Without PREFIX/, list the latest rollout of each prefix.
+		Long: `Show which consumers run the keys under a prefix, who has made their
+newest change, and how the latest apply --rollout went. Without PREFIX/, list
+all followed prefixes and the latest rollout of each.
 
 Consumers are exec --watch, render --watch, and Go programs that report:
 
@@ -36,12 +36,14 @@ Consumers are exec --watch, render --watch, and Go programs that report:
   waiting  it has not tried them yet
   trying   it has them, but is not healthy yet
   refused  it does not work with them
-  lost     during a rollout, it died with the new values
+  lost     it died with the new values
   gone     during a rollout, it died without them
+  dropped  it has stopped reporting, and may still run
 
 RUNNING is the last revision with which a consumer was healthy.
 
-The exit code is 9 if a consumer has refused or is lost, or a rollout is stuck.`,
+The exit code is 9 if a consumer has refused or is lost, or a change is stuck.
+With --watch, it is also 9 if the rollout is undone.`,
 		Example:           "  fencekv rollout status app/web/",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
@@ -50,59 +52,102 @@ The exit code is 9 if a consumer has refused or is lost, or a rollout is stuck.`
 			if err != nil {
 				return err
 			}
-			if len(args) == 0 {
+			switch {
+			case len(args) == 0 && watch:
+				return errors.New("--watch needs a PREFIX/")
+			case len(args) == 0:
 				return listRollouts(cmd.Context(), a, c)
+			}
+			if err := trees.ParsePrefix(args[0]); err != nil {
+				return err
+			}
+			if watch {
+				return watchStatus(cmd.Context(), a, c, args[0])
 			}
 			return showStatus(cmd.Context(), a, c, args[0])
 		},
 	}
+	cmd.Flags().BoolVar(&watch, "watch", false, "print the progress until the change is healthy, refused, stuck or undone")
+	return cmd
 }
 
 func showStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
-	if err := trees.ParsePrefix(prefix); err != nil {
-		return err
-	}
 	s, err := trees.ReadRollout(ctx, c, prefix, wire.MaxPage)
 	if err != nil {
 		return err
 	}
-	if err := a.ShowResult(s, func() term.Sheet { return summarySheet(&s) }); err != nil {
+	return printStatus(a, &s)
+}
+
+// printStatus returns an error with advice if the change needs attention.
+func printStatus(a *cli.App, s *wire.RolloutStatus) error {
+	if err := a.ShowResult(s, func() term.Sheet { return summarySheet(s) }); err != nil {
 		return err
 	}
 	if a.Flags.Output != cli.AsJSON && len(s.Consumers) > 0 {
 		fmt.Fprintln(a.Stdout)
-		if err := consumersSheet(&s).Print(a.Stdout); err != nil {
+		if err := consumersSheet(s).Print(a.Stdout); err != nil {
 			return err
 		}
 	}
-	switch s.State {
-	case wire.RolloutStuck:
-		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuck(prefix, s.Rollout.Previous))
-	case wire.RolloutRefused:
-		advice := trees.AdviseUndo(prefix, 0)
-		if trees.IsUnderWay(s.Rollout) {
-			advice = "The pipeline is about to undo its change"
-		}
-		err = errors.New("not all consumers work with the current keys\n" + advice)
+	var err error
+	switch state := changeState(s); {
+	case s.State == wire.RolloutStuck:
+		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuck(s.Prefix, s.Rollout.Previous))
+	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout):
+		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
+	case state == wire.RolloutRefused:
+		err = fmt.Errorf("not all consumers work with the current keys\n%s\n%s", trees.AdviseUndo(s.Prefix, 0), adviseRollback(s.Prefix))
+	case state == wire.RolloutStuck:
+		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
+			term.CountOf(int(s.Counts.Lagging), "consumer"))
 	default:
 		return nil
 	}
 	return cli.ExitWith(a, wire.ExitRollout, err)
 }
 
-func summarySheet(s *wire.RolloutStatus) term.Sheet {
-	state := s.State + ": " + trees.DescribeCounts(s.Counts)
-	if s.State == wire.RolloutUnwatched {
-		state = s.State + ": no consumer reports"
+func adviseRollback(prefix string) string {
+	return "To undo the last change: fencekv rollback " + cli.ShellWord(prefix)
+}
+
+// changeState returns the state of the newest change. Nodes before 0.4.0 have only that of the prefix.
+func changeState(s *wire.RolloutStatus) string {
+	if s.Change == nil {
+		return s.State
 	}
-	rows := [][]string{{"state", state}, {"revision", term.Number(s.Revision)}}
+	return s.Change.State
+}
+
+func summarySheet(s *wire.RolloutStatus) term.Sheet {
+	state := s.State
+	if changeState(s) == wire.RolloutStuck {
+		state = wire.RolloutStuck
+	}
+	rows := [][]string{{"state", state + ": " + describeConsumers(s)}, {"revision", term.Number(s.Revision)}}
+	if c := s.Change; c != nil && !c.Rollout {
+		rows = append(rows, []string{"last change", describeChange(c)})
+	}
 	if r := s.Rollout; r != nil {
 		rows = append(rows,
 			[]string{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", r.Phase, r.Revision, pipelineName(r), r.At)},
-			[]string{"reason", r.Reason}, []string{"failure", r.Failure})
+			[]string{"reason", r.Reason}, []string{"failure", r.Failure}, []string{"ended by", r.EndedBy})
 	}
 	return term.Sheet{Rows: rows}
 }
+
+func describeConsumers(s *wire.RolloutStatus) string {
+	if s.State == wire.RolloutUnwatched && s.Counts.Dropped == 0 {
+		return "no consumer reports"
+	}
+	return trees.DescribeCounts(s.Counts)
+}
+
+func describeChange(c *wire.LatestChange) string {
+	return fmt.Sprintf("revision %d%s, %s%s", c.Revision, term.Mark(authorOf(c) != "", " by "+authorOf(c)), c.At, term.Mark(c.Reason != "", ": "+c.Reason))
+}
+
+func authorOf(c *wire.LatestChange) string { return cmp.Or(c.Author, c.Holder) }
 
 func pipelineName(r *wire.Rollout) string {
 	return r.Holder + term.Mark(r.Author != "", " ("+r.Author+")")
@@ -112,9 +157,9 @@ func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 	sheet := term.Sheet{Head: []string{"consumer", "state", "running", "reason"}}
 	for _, c := range s.Consumers {
 		running := min(c.Running, s.Revision) // later revisions have the same keys
-		sheet.Rows = append(sheet.Rows, []string{c.Name, c.State, term.Number(running), term.Mark(c.State != wire.ConsumerWaiting, c.Reason)})
+		sheet.Rows = append(sheet.Rows, []string{c.Name, c.State + term.Mark(c.Lagging, ", lagging"), term.Number(running), term.Mark(c.State != wire.ConsumerWaiting, c.Reason)})
 	}
-	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone) - len(s.Consumers); more > 0 {
+	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone+s.Counts.Dropped) - len(s.Consumers); more > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", more)})
 	}
 	return sheet
@@ -135,75 +180,30 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	if err := a.ShowResult(all, func() term.Sheet { return sheet }); err != nil {
 		return err
 	}
+	if a.Flags.Output != cli.AsJSON && len(all.Trees) > 0 {
+		fmt.Fprintln(a.Stdout)
+		if err := treesSheet(all).Print(a.Stdout); err != nil {
+			return err
+		}
+	}
+	const advice = "Add its prefix to this command to see what to do"
 	if len(all.Rollouts) > 0 && all.Rollouts[0].Phase == wire.PhaseStuck {
-		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\nAdd its prefix to this command to see what to do"))
+		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+advice))
+	}
+	if len(all.Trees) > 0 && (all.Trees[0].State == wire.RolloutRefused || all.Trees[0].State == wire.RolloutStuck) {
+		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", all.Trees[0].Prefix, all.Trees[0].State, advice))
 	}
 	return nil
 }
 
-// acceptWait is how long accept waits for the lock. That of a dead pipeline may last a little longer.
-const acceptWait = client.DefaultTTL + 5*time.Second
-
-func acceptCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:   "accept PREFIX/",
-		Short: "Keep the change of a stuck rollout",
-		Long: `Keep the change of a stuck rollout, and mark the rollout as done. No key under
-the prefix changes. accept takes the lock of the prefix, so a pipeline that was
-only paused can no longer undo the change.`,
-		Example:           "  fencekv rollout accept app/web/",
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			prefix := args[0]
-			if err := errors.Join(trees.ParsePrefix(prefix), a.CheckLock(prefix)); err != nil {
-				return err
-			}
-			c, err := a.Caller()
-			if err != nil {
-				return err
-			}
-			if _, err := stuckRollout(cmd.Context(), c, prefix); err != nil { // before the lock makes others wait
-				return err
-			}
-			return a.WithToken(cmd.Context(), c, prefix, acceptWait, func(ctx context.Context, _ uint64) error {
-				return accept(ctx, a, c, prefix)
-			})
-		},
+func treesSheet(all *wire.Rollouts) term.Sheet {
+	sheet := term.Sheet{Head: []string{"followed", "last change", "by", "at", "consumers"}, Optional: []string{"at"}}
+	for _, t := range all.Trees {
+		change := cmp.Or(t.Change, &wire.LatestChange{})
+		sheet.Rows = append(sheet.Rows, []string{t.Prefix, t.State, authorOf(change), change.At, trees.DescribeCounts(t.Counts)})
 	}
-}
-
-// stuckRollout returns the status of a prefix, or an error unless its rollout is stuck.
-func stuckRollout(ctx context.Context, c *cli.Caller, prefix string) (wire.RolloutStatus, error) {
-	s, err := trees.ReadRollout(ctx, c, prefix, 1)
-	if err == nil && s.State != wire.RolloutStuck {
-		err = fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
+	if all.MoreTrees > 0 {
+		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", all.MoreTrees)})
 	}
-	return s, err
-}
-
-// accept marks a stuck rollout as done. The caller has the lock of the prefix.
-func accept(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
-	key := rollouts.RecordKey(prefix)
-	stored, err := c.Get(ctx, key)
-	if err != nil {
-		return cli.AsRefusal(err)
-	}
-	s, err := stuckRollout(ctx, c, prefix) // after the read, so that the condition covers it
-	if err != nil {
-		return err
-	}
-	var record rollouts.Record
-	if err := json.Unmarshal(stored.Value, &record); err != nil {
-		return fmt.Errorf("read %s: %w", key, err)
-	}
-	record.Phase, record.Revision = wire.PhaseDone, s.Rollout.Revision
-	_, err = c.Put(ctx, key, record.Encode(), client.If(client.AtRevision(stored.Revision)), client.ContentType(wire.TypeJSON), client.Reason("accepted"))
-	if err != nil {
-		return err
-	}
-	s.Rollout.Phase = wire.PhaseDone
-	return a.ShowResult(s.Rollout, func() term.Sheet {
-		return term.Sheet{Rows: [][]string{{"accepted", fmt.Sprintf("revision %d of %s", record.Revision, prefix)}}}
-	})
+	return sheet
 }

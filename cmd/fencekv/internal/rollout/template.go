@@ -3,7 +3,9 @@ package rollout
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"text/template"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
@@ -14,7 +16,7 @@ import (
 const maxRendered = 256 << 20
 
 // loadTemplate reads the template in a file, or in standard input if path is -.
-func loadTemplate(a *cli.App, path string, keepNewline bool) (*template.Template, error) {
+func loadTemplate(ctx context.Context, a *cli.App, path string, keepNewline bool, limits templateLimits) (*template.Template, error) {
 	name, data, err := textfile.ReadArgBytes(path, a.Stdin, textfile.MaxSettings)
 	if err != nil {
 		return nil, err
@@ -23,25 +25,56 @@ func loadTemplate(a *cli.App, path string, keepNewline bool) (*template.Template
 	if err != nil {
 		return nil, err
 	}
-	t, err := template.New(name).Option("missingkey=error").
-		Funcs(textFunctions()).Funcs(dataFunctions()).Funcs(envFunctions(a)).Funcs(new(templateKeys).functions()).
-		Parse(string(text))
-	if err != nil {
+	if err := checkNesting(name, text); err != nil {
 		return nil, err
 	}
-	for _, defined := range t.Templates() {
-		watchNulls(name, defined.Root)
-	}
-	return t, nil
+	return within(ctx, limits, name, func(context.Context) (*template.Template, error) {
+		t, err := template.New(name).Option("missingkey=error").
+			Funcs(textFunctions()).Funcs(dataFunctions()).Funcs(envFunctions(a)).Funcs(new(templateKeys).functions()).
+			Parse(string(text))
+		if err != nil {
+			return nil, err
+		}
+		for _, defined := range t.Templates() {
+			watchNulls(name, defined.Root)
+			guardSteps(defined.Root, 0)
+		}
+		return t, nil
+	})
 }
 
 // executeTemplate returns the output of a template with these keys.
-func executeTemplate(ctx context.Context, t *template.Template, keys *templateKeys) ([]byte, error) {
-	return cli.Interruptible(ctx, func() ([]byte, error) {
-		out := &templateOutput{name: t.Name()}
-		err := t.Funcs(keys.functions()).Execute(out, nil)
-		return out.text.Bytes(), err
+func executeTemplate(ctx context.Context, t *template.Template, keys *templateKeys, limits templateLimits) ([]byte, error) {
+	return within(ctx, limits, t.Name(), func(ctx context.Context) ([]byte, error) {
+		own, err := t.Clone() // a run that was given up may not have ended yet
+		if err != nil {
+			return nil, err
+		}
+		guard, out := &runGuard{ctx: ctx}, &templateOutput{name: t.Name()}
+		own.Funcs(guard.guarded(textFunctions(), true)).Funcs(guard.guarded(dataFunctions(), true)).
+			Funcs(guard.guarded(keys.functions(), false)).Funcs(keys.nulls.functions()).Funcs(template.FuncMap{"step": guard.step})
+		keys.nulls.last = ""
+		if err := own.Execute(out, nil); err != nil {
+			return nil, withoutValue(err, keys.nulls.last)
+		}
+		return out.text.Bytes(), nil
 	})
+}
+
+// quotedValue matches those messages of the template package that end in a value.
+var quotedValue = regexp.MustCompile(`(?s)(>: (?:error calling \w+: )?(?:range can't iterate over|if/with can't use|can't use|non-comparable types?|index out of range|invalid slice index))[: ].*`)
+
+// withoutValue removes the value from an error, because it may be made of a secret. Our own functions
+// quote none. The key that was read last helps to find it.
+func withoutValue(err error, lastKey string) error {
+	if _, ok := errors.AsType[template.ExecError](err); !ok {
+		return err
+	}
+	text := quotedValue.ReplaceAllString(err.Error(), "$1 (the value is not shown)")
+	if lastKey != "" {
+		text += "\nThe last key that the template read is " + textfile.Quote(lastKey)
+	}
+	return errors.New(text)
 }
 
 // templateOutput collects at most maxRendered bytes.

@@ -1,15 +1,18 @@
 package rollout
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"text/template"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/document"
 )
 
 // templateKeys are the keys as templates see them, without their prefixes.
@@ -18,19 +21,26 @@ type templateKeys struct {
 	values   tree.Tree
 	sorted   []string // lets ls find its keys without looking at all others, see BenchmarkRender
 	nulls    nullWatch
+
+	// These are made only for templates that need them.
+	withKinds, configured func() map[string]document.Key // the second lacks the keys that expire
 }
 
 func newTemplateKeys(t *client.Tree, prefixes follow.Layers) *templateKeys {
 	values := prefixes.Values(t)
-	return &templateKeys{prefixes, values, values.Keys(), nullWatch{inVariable: map[string]string{}, warnings: map[string]bool{}}}
+	return &templateKeys{
+		prefixes, values, values.Keys(),
+		nullWatch{inVariable: map[string]string{}, warnings: map[string]bool{}},
+		sync.OnceValue(func() map[string]document.Key { return prefixes.Keys(t, true) }),
+		sync.OnceValue(func() map[string]document.Key { return prefixes.Keys(t, false) }),
+	}
 }
 
 func (k *templateKeys) functions() template.FuncMap {
 	return template.FuncMap{
 		"key": k.key, "keyExists": k.exists, "keyOr": k.keyOr, "keyOrDefault": k.keyOrDefault, "keyJSON": k.keyJSON,
 		"ls": k.list, "tree": k.list, "safeLs": k.listSome, "safeTree": k.listSome,
-		"explode": explode, "byKey": byKey,
-		"beginAction": k.nulls.beginAction, "printAction": k.nulls.printAction, "setAction": k.nulls.setAction,
+		"document": k.document, "explode": explode, "byKey": byKey,
 	}
 }
 
@@ -38,12 +48,16 @@ func (k *templateKeys) value(name string) (tree.Value, error) {
 	if !k.exists(name) {
 		return tree.Value{}, fmt.Errorf("there is no key %s", k.fullNames(name))
 	}
+	k.nulls.last = name
 	return k.values[name], nil
 }
 
 func (k *templateKeys) key(name string) (string, error) {
 	v, err := k.value(name)
-	return k.nulls.text(name, v), err
+	if err != nil {
+		return "", err
+	}
+	return k.nulls.text(name, v), nil
 }
 
 func (k *templateKeys) exists(name string) bool {
@@ -60,6 +74,9 @@ func (k *templateKeys) keyOr(name, other string) string {
 
 // keyOrDefault also replaces an empty value, as in consul-template.
 func (k *templateKeys) keyOrDefault(name string, other any) any {
+	if k.exists(name) {
+		k.nulls.last = name
+	}
 	return orDefault(other, k.values[name].Text())
 }
 
@@ -105,36 +122,49 @@ func (k *templateKeys) fullNames(name string) string {
 	return strings.Join(k.prefixes, name+" or ") + name
 }
 
-// explode returns keys as nested objects, with a level for each slash. JSON values are decoded.
-func explode(keys []listed) (map[string]any, error) {
-	top, hasValue := map[string]any{}, map[string]bool{}
-	for _, k := range keys {
-		hasValue[k.Key] = true
+// document returns the typed document of all keys, or the part of it under a name. Keys that expire are no
+// part of it.
+func (k *templateKeys) document(under ...string) (any, error) {
+	if len(under) > 1 {
+		return nil, errors.New("takes at most one name")
 	}
-	for _, k := range keys {
-		level, rest := top, k.Key
-		for {
-			name, below, nested := strings.Cut(rest, "/")
-			if !nested {
-				break
-			}
-			if above := k.Key[:len(k.Key)-len(below)-1]; hasValue[above] {
-				return nil, fmt.Errorf("%s has a value and also the key %s below it, and an object can't hold both", above, k.Key)
-			}
-			if level[name] == nil {
-				level[name] = map[string]any{}
-			}
-			level, rest = level[name].(map[string]any), below // only keys with a value are something else
+	name := strings.TrimSuffix(strings.Join(under, ""), "/")
+	var keys []document.Key
+	for _, l := range k.list(name) {
+		if key, there := k.configured()[l.Path]; there {
+			key.Name = l.Key
+			keys = append(keys, key)
 		}
-		level[rest] = k.Value()
-		if k.of.values[k.Path].ContentType == wire.TypeJSON {
+	}
+	if key, there := k.configured()[name]; there && (keys == nil || !key.KeepsPlace()) {
+		k.nulls.last = name
+		return key.WithDates(), nil
+	}
+	return document.Arrange(keys).Map((*document.Key).WithDates), nil
+}
+
+// explode returns keys as nested objects, with the names of their document. JSON values are decoded, and all
+// others are strings.
+func explode(list []listed) (map[string]any, error) {
+	keys, values := make([]document.Key, len(list)), make(map[string]any, len(list))
+	for i, l := range list {
+		keys[i] = l.of.withKinds()[l.Path]
+		keys[i].Name = l.Key
+	}
+	top, above, below := document.Nest(keys)
+	if above != nil {
+		return nil, fmt.Errorf("%s has a value and also the key %s below it, and an object can't hold both", above.Name, below.Name)
+	}
+	for i, l := range list {
+		values[l.Key] = l.Value()
+		if keys[i].ContentType == wire.TypeJSON {
 			var err error
-			if level[rest], err = parseJSON(k.Value()); err != nil {
-				return nil, fmt.Errorf("%s: %w", k.Path, err)
+			if values[l.Key], err = parseJSON(l.Value()); err != nil {
+				return nil, fmt.Errorf("%s: %w", l.Path, err)
 			}
 		}
 	}
-	return top, nil
+	return top.Map(func(k *document.Key) any { return values[k.Name] }), nil
 }
 
 // byKey groups keys by their first part, which it removes.

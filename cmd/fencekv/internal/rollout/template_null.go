@@ -1,9 +1,9 @@
 package rollout
 
 import (
-	"encoding/json"
 	"fmt"
 	"strconv"
+	"text/template"
 	"text/template/parse"
 	"unicode/utf8"
 
@@ -31,9 +31,7 @@ func watchNulls(file string, list *parse.ListNode) {
 		return
 	}
 	for _, node := range list.Nodes {
-		var branch *parse.BranchNode
-		switch n := node.(type) {
-		case *parse.ActionNode:
+		if n, ok := node.(*parse.ActionNode); ok {
 			if declared := n.Pipe.Decl; len(declared) == 0 {
 				n.Pipe = watchedPipeline("printAction", fmt.Sprintf("%s:%d", file, n.Line), n.Pipe)
 			} else {
@@ -41,14 +39,8 @@ func watchNulls(file string, list *parse.ListNode) {
 				inner.Decl = nil
 				n.Pipe.Cmds = watchedPipeline("setAction", declared[0].Ident[0], &inner).Cmds
 			}
-		case *parse.IfNode:
-			branch = &n.BranchNode
-		case *parse.RangeNode:
-			branch = &n.BranchNode
-		case *parse.WithNode:
-			branch = &n.BranchNode
 		}
-		if branch != nil {
+		if branch := branchOf(node); branch != nil {
 			watchNulls(file, branch.List)
 			watchNulls(file, branch.ElseList)
 		}
@@ -56,10 +48,6 @@ func watchNulls(file string, list *parse.ListNode) {
 }
 
 func watchedPipeline(function, subject string, p *parse.PipeNode) *parse.PipeNode {
-	call := func(name string, args ...parse.Node) *parse.PipeNode {
-		args = append([]parse.Node{parse.NewIdentifier(name).SetPos(p.Pos)}, args...)
-		return &parse.PipeNode{NodeType: parse.NodePipe, Pos: p.Pos, Cmds: []*parse.CommandNode{{NodeType: parse.NodeCommand, Pos: p.Pos, Args: args}}}
-	}
 	text := func(s string) parse.Node {
 		return &parse.StringNode{NodeType: parse.NodeString, Pos: p.Pos, Quoted: strconv.Quote(s), Text: s}
 	}
@@ -67,7 +55,26 @@ func watchedPipeline(function, subject string, p *parse.PipeNode) *parse.PipeNod
 	if v, ok := p.Cmds[0].Args[0].(*parse.VariableNode); ok && len(v.Ident) == 1 {
 		variable = v.Ident[0]
 	}
-	return call(function, call("beginAction", text(variable)), text(subject), p)
+	return callPipeline(p.Pos, function, callPipeline(p.Pos, "beginAction", text(variable)), text(subject), p)
+}
+
+// callPipeline returns the call of a function.
+func callPipeline(pos parse.Pos, name string, args ...parse.Node) *parse.PipeNode {
+	args = append([]parse.Node{parse.NewIdentifier(name).SetPos(pos)}, args...)
+	return &parse.PipeNode{NodeType: parse.NodePipe, Pos: pos, Cmds: []*parse.CommandNode{{NodeType: parse.NodeCommand, Pos: pos, Args: args}}}
+}
+
+// branchOf returns the lists of an if, range or with, or nil for another node.
+func branchOf(node parse.Node) *parse.BranchNode {
+	switch n := node.(type) {
+	case *parse.IfNode:
+		return &n.BranchNode
+	case *parse.RangeNode:
+		return &n.BranchNode
+	case *parse.WithNode:
+		return &n.BranchNode
+	}
+	return nil
 }
 
 // nullWatch collects the warnings of one run of the templates.
@@ -75,11 +82,17 @@ type nullWatch struct {
 	read       string            // the newest key that the current action has read and that is null
 	inVariable map[string]string // the null key that each variable was last set from
 	warnings   map[string]bool   // an action in a loop warns once for each key
+	last       string            // the newest key that was read, null or not
+}
+
+func (w *nullWatch) functions() template.FuncMap {
+	return template.FuncMap{"beginAction": w.beginAction, "printAction": w.printAction, "setAction": w.setAction}
 }
 
 // text returns a value for a template, and notes if it is null.
 func (w *nullWatch) text(name string, v tree.Value) string {
 	text := programText(v)
+	w.last = name
 	if text == "" && len(v.Data) > 0 {
 		w.read = name
 	}
@@ -126,11 +139,7 @@ func (k *templateKeys) keyJSON(name string) (string, error) {
 		}
 		return toJSON(data, "")
 	}
-	document, err := tree.WriteTyped(tree.Tree{"Value": {Data: v.Data}}, tree.JSON)
-	if err != nil {
-		return "", err
-	}
-	var typed struct{ Value json.RawMessage }
-	err = json.Unmarshal(document, &typed)
-	return string(typed.Value), err
+	key := k.withKinds()[name]
+	key.ContentType = ""
+	return toJSON(key.Plain(), "")
 }

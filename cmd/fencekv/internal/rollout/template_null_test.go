@@ -27,10 +27,10 @@ func TestNullWarnings(t *testing.T) {
 		`{{tree "db" | explode | toJSON}}{{$e := ""}}{{$e}}`:     "",
 		`{{(key "limits" | json).none | default ""}}`:            "",
 	} {
-		tmpl, err := loadTemplate(&cli.App{Stdin: strings.NewReader(text)}, "-", false)
+		tmpl, err := loadTemplate(t.Context(), &cli.App{Stdin: strings.NewReader(text)}, "-", false, usualLimits())
 		keys := newTemplateKeys(sampleKeys(), follow.Layers{"p/"})
 		if err == nil {
-			_, err = executeTemplate(t.Context(), tmpl, keys)
+			_, err = executeTemplate(t.Context(), tmpl, keys, usualLimits())
 		}
 		got := slices.Collect(maps.Keys(keys.nulls.warnings))
 		if err != nil || len(got) != min(len(want), 1) || want != "" && !strings.Contains(got[0], want) {

@@ -17,11 +17,11 @@ import (
 
 func renderText(ctx context.Context, text string, keys *client.Tree) (string, error) {
 	a := &cli.App{Stdin: strings.NewReader(text), Environ: []string{"ZONE=west", cli.EnvAuthToken + "=secret"}}
-	parsed, err := loadTemplate(a, "-", false)
+	parsed, err := loadTemplate(ctx, a, "-", false, usualLimits())
 	if err != nil {
 		return "", err
 	}
-	out, err := executeTemplate(ctx, parsed, newTemplateKeys(keys, follow.Layers{"p/"}))
+	out, err := executeTemplate(ctx, parsed, newTemplateKeys(keys, follow.Layers{"p/"}), usualLimits())
 	return string(out), err
 }
 
@@ -83,7 +83,7 @@ func TestTemplateFunctionsUseAllOrFail(t *testing.T) {
 		`{{json "192.168.0.7"}}`:          "not JSON",
 		`{{parseJSON "{} {}"}}`:           "not JSON",
 		`{{json "[1]]"}}`:                 "not JSON",
-		"{{json `[{\"a\":1,\"a\":2}]`}}":  `the name "a" twice`,
+		"{{json `[{\"a\":1,\"a\":2}]`}}":  "a name twice",
 		`{{json "\"\xff\""}}`:             "binary",
 		"{{json `\"\\ud800\"`}}":          "half a character",
 		`{{key "binary" | toUpper}}`:      "binary",
@@ -132,7 +132,7 @@ func FuzzTemplateJSON(f *testing.F) {
 // If this fails, Ctrl-C does not stop a template that takes long.
 func TestTemplateIsInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	parsed, err := loadTemplate(&cli.App{Stdin: strings.NewReader(`{{env "X"}}`)}, "-", false)
+	parsed, err := loadTemplate(ctx, &cli.App{Stdin: strings.NewReader(`{{env "X"}}`)}, "-", false, usualLimits())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestTemplateIsInterrupted(t *testing.T) {
 		<-t.Context().Done()
 		return ""
 	}})
-	if _, err := executeTemplate(ctx, parsed, &templateKeys{}); !errors.Is(err, context.Canceled) {
+	if _, err := executeTemplate(ctx, parsed, &templateKeys{}, usualLimits()); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want an interruption", err)
 	}
 }

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -9,11 +10,15 @@ import (
 	"math/big"
 	"reflect"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
 	"text/template"
 	"unicode/utf8"
+
+	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // textFunctions returns the functions for text, with the names and arguments of consul-template. The
@@ -37,7 +42,7 @@ func textFunctions() template.FuncMap {
 		"trimSuffix": func(suffix string, v any) string { return strings.TrimSuffix(textOf(v), suffix) },
 		"hasPrefix":  func(prefix string, v any) bool { return strings.HasPrefix(textOf(v), prefix) },
 		"hasSuffix":  func(suffix string, v any) bool { return strings.HasSuffix(textOf(v), suffix) },
-		"replaceAll": func(old, with string, v any) string { return strings.ReplaceAll(textOf(v), old, with) },
+		"replaceAll": replaceAll,
 		"regexMatch": patterns.match, "regexReplaceAll": patterns.replaceAll,
 		"split": split, "join": join, "indent": indent,
 		"contains": contains,
@@ -74,13 +79,16 @@ func emptyNulls(args []any) []any {
 	return args
 }
 
-func printf(format string, args ...any) string {
+func printf(format string, args ...any) (string, error) {
+	if err := checkFormat(format, args); err != nil {
+		return "", err
+	}
 	for i, arg := range emptyNulls(args) {
 		if n, ok := arg.(json.Number); ok {
 			args[i] = formattedNumber(n)
 		}
 	}
-	return fmt.Sprintf(format, args...)
+	return fmt.Sprintf(format, args...), nil
 }
 
 // formattedNumber is a number from JSON. It keeps its spelling, except with the verbs for numbers.
@@ -125,22 +133,38 @@ func shellQuote(v any) (string, error) {
 }
 
 // split ignores space around the text. An empty text has no parts.
-func split(separator string, v any) []string {
-	if text := strings.TrimSpace(textOf(v)); text != "" {
-		return strings.Split(text, separator)
+func split(separator string, v any) ([]string, error) {
+	switch text := strings.TrimSpace(textOf(v)); {
+	case text == "":
+		return []string{}, nil
+	case strings.Count(text, separator) > textfile.MaxEntries:
+		return nil, errTooLarge
+	default:
+		return strings.Split(text, separator), nil
 	}
-	return []string{}
+}
+
+func replaceAll(old, with string, v any) (string, error) {
+	text := textOf(v)
+	if err := checkGrowth(len(text), strings.Count(text, old), len(with)-len(old)); err != nil {
+		return "", err
+	}
+	return strings.ReplaceAll(text, old, with), nil
 }
 
 func join(separator string, list any) (string, error) {
 	items, err := itemsOf(list)
-	return strings.Join(items, separator), err
+	if err := cmp.Or(err, checkGrowth(sizeOf(items), len(items), len(separator))); err != nil {
+		return "", err
+	}
+	return strings.Join(items, separator), nil
 }
 
 // contains reports whether a list has an item, or a text has a part.
 func contains(part, whole any) (bool, error) {
-	if text, isText := whole.(string); isText {
-		return strings.Contains(text, textOf(part)), nil
+	switch whole.(type) {
+	case string, document.DateText:
+		return strings.Contains(textOf(whole), textOf(part)), nil
 	}
 	items, err := itemsOf(whole)
 	return slices.Contains(items, textOf(part)), err
@@ -177,7 +201,9 @@ func indent(spaces int, v any) (string, error) {
 		if line != "\n" {
 			b.WriteString(margin)
 		}
-		b.WriteString(line)
+		if b.WriteString(line); b.Len() > maxText {
+			return "", errTooLarge
+		}
 	}
 	return b.String(), nil
 }
@@ -193,6 +219,9 @@ func (c patternCache) compile(pattern string) (re *regexp.Regexp, err error) {
 		clear(c)
 	}
 	c[pattern], err = regexp.Compile(pattern)
+	if mistake, ok := errors.AsType[*syntax.Error](err); ok { // it quotes the pattern, which may come from a key
+		err = fmt.Errorf("the pattern is not valid: %s", mistake.Code)
+	}
 	return c[pattern], err
 }
 
@@ -206,5 +235,17 @@ func (c patternCache) replaceAll(pattern, with string, v any) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return re.ReplaceAllString(textOf(v), with), nil
+	text := textOf(v)
+	groups := strings.Count(with, "$") // each stands for at most the whole match
+	if (int64(len(text))+1)*int64(1+len(with)) > maxText {
+		size := len(text)
+		re.ReplaceAllStringFunc(text, func(match string) string {
+			size = int(min(int64(size)+int64(len(with))+int64(groups-1)*int64(len(match)), 2*maxText))
+			return ""
+		})
+		if size > maxText {
+			return "", errTooLarge
+		}
+	}
+	return re.ReplaceAllString(text, with), nil
 }

@@ -66,7 +66,7 @@ func importTree(path string, format tree.Format, text []byte, prefix string, f *
 	if from != "" && !strings.HasSuffix(from, "/") {
 		return t, fmt.Errorf("--from %q must end in a slash", from)
 	}
-	entries, err := parseExport(path, format, text, f.maxEntries())
+	entries, err := parseExport(path, format, text, f.MaxEntries())
 	if err != nil {
 		return t, err
 	}

@@ -1,7 +1,9 @@
 package treefile
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -35,6 +37,8 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 		return t, fmt.Errorf("--files %q must be values, sections or merged", f.files)
 	case f.keepNewline && files != tree.Values:
 		return t, fmt.Errorf("--keep-newline does not go with --files %s", f.files)
+	case f.expand && files == tree.Values:
+		return t, errors.New("--expand needs --files sections or --files merged, because other files are not parsed")
 	case f.keepNewline:
 		files = tree.ExactValues
 	}
@@ -44,26 +48,21 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 	if files == tree.Values || files == tree.ExactValues {
 		t.dir = path
 	}
-	t.Tree, err = tree.Reader{Files: files, Progress: progress}.Load(path)
+	t.Tree, t.Kinds, err = tree.Reader{Files: files, Expand: f.expand, Progress: progress}.LoadKinds(path)
 	if err := findPlan(t.Tree); err != nil {
 		return Tree{}, err
 	}
 	if f.files != "" {
-		t.typed = typedKeys(t.Tree)
+		t.findOtherMeanings(f, readAgain)
 	}
 	return t, err
 }
 
-// typedKeys returns the keys that were parsed from a format with content types.
-func typedKeys(t tree.Tree) (typed []string) {
-	for key, v := range t {
-		if file, line := splitPosition(v.Position); line > 0 {
-			if format, _ := tree.FormatOf(file); hasTypes(format) {
-				typed = append(typed, key)
-			}
-		}
-	}
-	return typed
+// readAgain returns a file of a directory. It is empty if that fails.
+func readAgain(file string) (tree.Format, []byte) {
+	format, _ := tree.FormatOf(file)
+	text, _ := textfile.Read(file, textfile.MaxData)
+	return format, text
 }
 
 func hasTypes(f tree.Format) bool { return f == tree.YAML || f == tree.JSON || f == tree.TOML }
@@ -85,20 +84,31 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	}
 	format := cmp.Or(tree.Format(f.format), named)
 	if format != tree.TOML { // a table begins like a list of Consul
-		format = cmp.Or(detectExport(text, f.maxEntries()), format)
+		format = cmp.Or(detectExport(text, f.MaxEntries()), format)
 	}
 	switch {
 	case format == "":
 		return t, fmt.Errorf("%w\nGive the file such an ending, or use --format", unknown)
-	case f.document != 0 && format != tree.YAML:
-		return t, errors.New("--document is only for YAML")
+	case f.document != 0 && format != tree.YAML && format != tree.Properties:
+		return t, errors.New("--document is only for YAML and properties")
+	case f.expand && format != tree.Env:
+		return t, errors.New("--expand is only for .env files")
 	case format == formatConsul || format == formatEtcd:
 		return importTree(name, format, text, prefix, f)
+	case f.document > 0 && format == tree.Properties:
+		if text, err = onlyDocument(name, format, text, f.document); err != nil {
+			return t, err
+		}
+	case f.document <= 1 && format == tree.YAML && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) && json.Valid(text):
+		format = tree.JSON // the parser of YAML refuses some of it, such as "\ud83d\ude00"
 	}
-	t.untyped = !hasTypes(format)
-	reader := tree.Reader{Document: f.document, Large: f.InParts, MaxEntries: f.maxEntries(), Progress: progress}
-	if t.Tree, err = reader.Parse(name, format, text); errors.Is(err, tree.ErrFormat) {
+	t.format, t.untyped = format, !hasTypes(format)
+	reader := tree.Reader{Document: f.document, Expand: f.expand, Large: f.InParts, MaxEntries: f.MaxEntries(), Progress: progress}
+	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
+	}
+	if f.document == 0 || format != tree.YAML {
+		t.findOtherMeanings(f, func(string) (tree.Format, []byte) { return format, text })
 	}
 	return t, err
 }
@@ -115,8 +125,8 @@ func (f *Flags) MaxBytes() int {
 	return textfile.Unlimited
 }
 
-// maxEntries returns the largest number of names and list items in a file. Each takes about a kilobyte.
-func (f *Flags) maxEntries() int {
+// MaxEntries returns the largest number of names and list items in a file. Each takes about a kilobyte.
+func (f *Flags) MaxEntries() int {
 	if !f.InParts {
 		return textfile.MaxEntries
 	}

@@ -16,7 +16,6 @@ import (
 // lookalikes returns a warning for each new key that looks like another key, in the store or in the
 // file, or that has an invisible character. A reviewer can't see that in the plan.
 func lookalikes(have *trees.Tree, changes []tree.Change) (warnings []string) {
-	const most = 20
 	if len(changes) == 0 {
 		return nil
 	}
@@ -41,6 +40,12 @@ func lookalikes(have *trees.Tree, changes []tree.Change) (warnings []string) {
 		}
 		byLook[look] = c.Key
 	}
+	return firstWarnings(warnings)
+}
+
+// firstWarnings shortens a list of warnings of one kind.
+func firstWarnings(warnings []string) []string {
+	const most = 20
 	if len(warnings) > most {
 		warnings = append(warnings[:most], fmt.Sprintf("and %d more such warnings", len(warnings)-most))
 	}

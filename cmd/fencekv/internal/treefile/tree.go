@@ -3,7 +3,9 @@
 package treefile
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,16 +16,22 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/textfile"
 )
 
 // Tree has the keys that the user wants.
 type Tree struct {
 	tree.Tree
-	name     string   // of its file or directory
-	untyped  bool     // it comes from a format without content types
-	typed    []string // those keys of an untyped directory whose files have content types
-	Mistakes Mistakes // the keys that they concern are not in Tree
+	Kinds       tree.Kinds
+	RecordKinds bool // each kind that the store lacks is a change
+
+	format   tree.Format // empty for a directory or an export
+	name     string      // of its file or directory
+	untyped  bool        // it comes from a format without content types
+	Mistakes Mistakes    // the keys that they concern are not in Tree
+
+	meanings []otherMeaning
 
 	// These are for a directory in which each file is a value.
 	dir   string
@@ -39,15 +47,18 @@ type Tree struct {
 type Flags struct {
 	format      string
 	document    int
+	expand      bool
 	files       string
 	keepNewline bool
 	from        string
+	recordKinds bool
 	InParts     bool
 }
 
 func (f *Flags) DefineFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, properties, consul or etcd (default: from FILE)")
-	cmd.Flags().IntVar(&f.document, "document", 0, "read only the YAML document with this `number` (default: all)")
+	cmd.Flags().IntVar(&f.document, "document", 0, "in YAML or properties, read only the document with this `number` (default: all)")
+	cmd.Flags().BoolVar(&f.expand, "expand", false, "in a .env file, replace ${NAME} by the value that an earlier line sets")
 	cmd.Flags().StringVar(&f.files, "files", "", "`how` to read the files in DIR: as values (default), as sections named after them, or merged")
 	cmd.Flags().BoolVar(&f.keepNewline, "keep-newline", false, "in DIR, a value is its file byte for byte, with the newline at its end")
 }
@@ -56,6 +67,7 @@ func (f *Flags) DefineFormat(cmd *cobra.Command) {
 func (f *Flags) Define(cmd *cobra.Command) {
 	f.DefineFormat(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
+	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "also store the types and names of values that stay the same")
 	cmd.Flags().BoolVar(&f.InParts, "in-parts", false, "allow several transactions, for more than 4,000 changes or 4 MiB")
 }
 
@@ -71,6 +83,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 		defer a.Progress.Show("reading " + path)()
 	}
 	t, err = loadPath(a, path, prefix, f)
+	t.RecordKinds = f.recordKinds
 	if t.name = path; path == "-" {
 		t.name = textfile.Stdin
 	}
@@ -80,6 +93,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
 		return t, err
 	}
+	t.explainProfiles()
 	if !t.imported && f.from != "" {
 		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
@@ -101,24 +115,49 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	return t, nil
 }
 
-// Compare returns the changes that turn the stored keys into those of w, and all notes for their review.
-func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, notes []string) {
-	want := w.Tree
-	if w.untyped {
-		want = want.FillContentTypes(have.Values)
-		for _, key := range w.typed {
-			if v, kept := w.Tree[key]; kept {
-				want[key] = v
-			}
-		}
+// Compare returns the changes that turn the stored keys into those of w, the kinds to write with them, and all
+// notes for their review.
+func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kinds, notes []string) {
+	want := w.withContentTypes(have.Values)
+	changes := tree.Compare(have.Values, want, prune)
+	if !prune {
+		changes = append(changes, w.filledPlaces(have, changes)...)
 	}
-	changes := slices.DeleteFunc(tree.Compare(have.Values, want, prune), func(c tree.Change) bool {
-		return c.Kind == tree.Delete && w.leftOut[c.Key]
-	})
+	changes = slices.DeleteFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete && w.leftOut[c.Key] })
 	changes, warnings := w.keepEarlier(have, changes)
-	notes = slices.Concat(w.Notes, warnings, lookalikes(have, changes))
+	kinds, updates, ofKinds := w.compareKinds(have, want)
+	changes = append(changes, updates...)
+	trees.SortChanges(changes)
+	notes = slices.Concat(w.Notes, warnings, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))
 	if len(w.Tree) == 0 && len(changes) == 0 { // often the program that should have written it has failed
 		notes = append(notes, w.name+": warning: contains no keys")
 	}
-	return changes, notes
+	return changes, kinds, notes
+}
+
+// withContentTypes gives the stored content types to the values whose formats have none. But a new value is
+// not JSON just because the old one was. Only a whole file or a value of another store can stay so.
+func (w Tree) withContentTypes(have tree.Tree) tree.Tree {
+	if !w.untyped {
+		return w.Tree
+	}
+	want := w.FillContentTypes(have)
+	for key, v := range w.Tree {
+		filled, before := want[key], have[key]
+		if filled.Equal(v) {
+			continue
+		}
+		format := w.formatOf(v)
+		replacesJSON := filled.ContentType == wire.TypeJSON && !bytes.Equal(filled.Data, before.Data)
+		if hasTypes(format) || replacesJSON && (format != "" || !staysJSON(before, v)) {
+			want[key] = v
+		}
+	}
+	return want
+}
+
+// staysJSON reports whether v is meant as JSON. A number in place of a null is not.
+func staysJSON(before, v tree.Value) bool {
+	isNested := bytes.ContainsAny(v.Data, "[{")
+	return json.Valid(v.Data) && (isNested || !trees.KeyOf("", before, "").KeepsPlace())
 }

@@ -102,7 +102,7 @@ func (b Backup) List(ctx context.Context, a *cli.App, s Selection) (wire.List, e
 func listedKey(e *fsm.Entry, withValue bool) wire.ListedKey {
 	v := e.Now
 	k := wire.ListedKey{Key: strings.Clone(e.Key), CreateRevision: e.CreateRevision, ValueMeta: wire.ValueMeta{
-		Revision: v.Revision, Version: v.Version, ContentType: v.ContentType, Size: len(v.Data), Token: v.Token, Holder: v.Holder,
+		Revision: v.Revision, Version: v.Version, Leased: v.Leased, ContentType: v.ContentType, Kind: v.Kind, Size: len(v.Data), Token: v.Token, Holder: v.Holder,
 		RequestID: strings.Clone(v.RequestID), Author: v.Author, Reason: v.Reason, At: wire.FormatTime(v.WallMs),
 	}}
 	if withValue {
@@ -117,13 +117,13 @@ func (b Backup) Read(ctx context.Context, a *cli.App, prefix string) (*Tree, err
 	if err != nil {
 		return nil, err
 	}
-	t := &Tree{Prefix: prefix, Values: make(tree.Tree, len(list.Keys)), Revision: list.StoreRevision}
+	t := &Tree{Prefix: prefix, Values: make(tree.Tree, len(list.Keys)), Leased: tree.Tree{}, Kinds: tree.Kinds{}, Revision: list.StoreRevision}
 	for _, k := range list.Keys {
 		data, err := k.Bytes()
 		if err != nil {
 			return nil, err
 		}
-		t.Values[strings.TrimPrefix(k.Key, prefix)] = tree.Value{Data: data, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}
+		t.add(strings.TrimPrefix(k.Key, prefix), tree.Value{Data: data, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
 	}
 	return t, nil
 }

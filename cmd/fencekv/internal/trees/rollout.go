@@ -8,6 +8,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
 // ReadRollout asks which consumers run the keys under a prefix. The response lists the worst ones, up
@@ -24,7 +25,7 @@ func ReadRollout(ctx context.Context, c *cli.Caller, prefix string, limit int) (
 
 // IsUnderWay reports whether there is a rollout that its pipeline is watching.
 func IsUnderWay(r *wire.Rollout) bool {
-	return r != nil && (r.Phase == wire.PhaseRolling || r.Phase == wire.PhaseBaking)
+	return r != nil && rollouts.IsUnderWay(r.Phase)
 }
 
 // CountConsumers returns how many consumers are alive.
@@ -34,7 +35,7 @@ func CountConsumers(n wire.ConsumerCounts) int {
 
 // DescribeCounts returns a text such as "1 of 3 consumers healthy, 1 trying, 1 waiting".
 func DescribeCounts(n wire.ConsumerCounts) string {
-	text := fmt.Sprintf("%d of %s healthy", n.Healthy, term.CountOf(CountConsumers(n)+int(n.Lost), "consumer"))
+	text := fmt.Sprintf("%d of %s healthy", n.Healthy, term.CountOf(CountConsumers(n)+int(n.Lost+n.Gone+n.Dropped), "consumer"))
 	add := func(count int64, state string) {
 		if count > 0 {
 			text += fmt.Sprintf(", %d %s", count, state)
@@ -44,6 +45,8 @@ func DescribeCounts(n wire.ConsumerCounts) string {
 	add(n.Lost, wire.ConsumerLost)
 	add(n.Trying, wire.ConsumerTrying)
 	add(n.Waiting, wire.ConsumerWaiting)
+	add(n.Gone, wire.ConsumerGone)
+	add(n.Dropped, wire.ConsumerDropped)
 	return text
 }
 

@@ -13,11 +13,13 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// Tree has the keys under a prefix that are in the store.
+// Tree has the keys under a prefix that are in the store. Keys that expire are no part of it.
 type Tree struct {
 	Prefix    string
 	Values    tree.Tree
-	Revisions map[string]uint64 // by key, without the prefix
+	Leased    tree.Tree         // the keys that expire
+	Kinds     tree.Kinds        // of those keys that have one
+	Revisions map[string]uint64 // of all keys, without the prefix
 	Revision  uint64            // of the store when it was read
 	Store     string            // its ID
 }
@@ -38,13 +40,24 @@ func ReadAt(ctx context.Context, c *client.Client, prefix string, revision uint6
 	if err != nil {
 		return nil, cli.AsRefusal(err)
 	}
-	t := &Tree{prefix, make(tree.Tree, len(read.Keys)), make(map[string]uint64, len(read.Keys)), read.Revision, read.StoreID}
+	t := &Tree{prefix, make(tree.Tree, len(read.Keys)), tree.Tree{}, tree.Kinds{}, make(map[string]uint64, len(read.Keys)), read.Revision, read.StoreID}
 	for key, k := range read.Keys {
 		key = strings.TrimPrefix(key, prefix)
-		t.Values[key] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}
+		t.add(key, tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
 		t.Revisions[key] = k.Revision
 	}
 	return t, nil
+}
+
+func (t *Tree) add(key string, v tree.Value, kind string, leased bool) {
+	if kind != "" {
+		t.Kinds[key] = kind
+	}
+	if leased {
+		t.Leased[key] = v
+	} else {
+		t.Values[key] = v
+	}
 }
 
 // IsCurrent reports whether it is certain that no key under the prefix has changed since t was read.

@@ -74,7 +74,7 @@ export class KeyDetail {
     render(this.element, backLink(), h("div", { class: "card" }, emptyState(title, text)));
   }
 
-  #heading({ key, deleted, maxToken, lock, remainingMs = 0 }) {
+  #heading({ key, deleted, leased, maxToken, lock, remainingMs = 0 }) {
     const { rights } = this.#context;
     const link = (page, text, resource = key) => h("a", { href: href(page, { resource }) }, text);
     const button = (text, open) =>
@@ -82,7 +82,8 @@ export class KeyDetail {
     return h("header", { class: "row spread" },
       h("div", { class: "row" }, h("h2", breadcrumbs(key, rights)),
         deleted && badge("Deleted", "danger"),
-        lock && badge(`Ends with its lease in ${duration(remainingMs)}`, "warn")),
+        lock && badge(`Ends with its lease in ${duration(remainingMs)}`, "warn"),
+        !lock && leased && !deleted && badge("Expires unless renewed", "warn")),
       h("div", { class: "row spread" },
         link("timeline", "Timeline"),
         maxToken && link("locks", "Lock", lock),

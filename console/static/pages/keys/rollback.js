@@ -1,6 +1,5 @@
 // Shows what the rollback of a key or a tree would change, and asks for the reason.
 
-import { LEASE_ENDED } from "../../lib/decisions.js";
 import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
@@ -30,7 +29,7 @@ export function offerRollback(context, seen, version) {
         h("p", `This writes the value of v${target.version} to `, h("code", key),
           ` as a new version, if the key is still at v${seen.version}.`,
           fenced && " The key is fenced, so the console takes its lock for the write."),
-        (seen.lock || seen.reason === LEASE_ENDED) && h("p", { class: "notice warn" },
+        (seen.lock || seen.leased) && h("p", { class: "notice warn" },
           "The value will not end with a lease. It stays until somebody deletes it."),
         h("div", { class: "card key-value" }, diffView(current, target, masked.has(key))),
       ],

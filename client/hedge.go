@@ -1,0 +1,77 @@
+package client
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+// This file has the rule for a renewal that gets no prompt response. Its node may be frozen, or forward to
+// a frozen leader, or just be slow. So the try stays under way, and the client sends copies:
+//
+//  1. After each hedgeAfter, one more node gets a copy.
+//  2. A node whose copy has failed gets the next one after a short pause.
+//  3. A node that stays silent for repeatAfter gets another one, over a new connection.
+//
+// The first copy that the store decides on counts, and later calls go to its node. test/clients/contract
+// holds every client to this.
+
+func (l *Lease) hedgeAfter() time.Duration {
+	return min(max(l.ttl/20, 100*time.Millisecond), time.Second)
+}
+
+func (l *Lease) repeatAfter() time.Duration { return max(l.ttl/6, 250*time.Millisecond) }
+
+// hedge waits for first, a renewal that went to node at sent, and sends copies meanwhile. It returns when the
+// store has decided on one, or when all have failed. The others continue, and so find out which nodes are faulty.
+func (l *Lease) hedge(ctx context.Context, node target, sent time.Time, first func() error) error {
+	type ending struct {
+		node target
+		err  error
+	}
+	ended, over := make(chan ending), make(chan struct{})
+	defer close(over)
+	open := 0
+	due := map[target]time.Time{} // when the nodes that have had a copy get the next one
+	start := func(node target, sent time.Time, try func() error) {
+		open++
+		due[node] = sent.Add(l.repeatAfter())
+		go func() {
+			select {
+			case ended <- ending{node, try()}:
+			case <-over:
+			}
+		}()
+	}
+	start(node, sent, first)
+	widenAt, pause := sent.Add(l.hedgeAfter()), l.newBackoff()
+	for {
+		tried := slices.Collect(maps.Keys(due))
+		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
+		at := due[next]
+		if fresh, _ := l.client.endpoints.next("", tried); due[fresh].IsZero() && !at.Before(widenAt) {
+			next, at = fresh, widenAt
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case e := <-ended:
+			if e.err == nil && e.node != node {
+				l.client.endpoints.overtake(node, e.node)
+			}
+			if open--; e.err == nil || leaseEnded(e.err) || open == 0 {
+				return e.err
+			}
+			due[e.node] = time.Now().Add(pause.NextBackOff())
+		case now := <-time.After(time.Until(at)):
+			if due[next].IsZero() {
+				widenAt = now.Add(l.hedgeAfter())
+			}
+			start(next, now, func() error {
+				l.client.links.replaceIfSilent(ctx, next)
+				return l.renewAtNode(ctx, next)
+			})
+		}
+	}
+}

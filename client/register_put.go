@@ -1,0 +1,158 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// run puts the key until it is listed with the newest value, or the registration is closed.
+func (r *Registration) run() {
+	retries := newPutRetries(r.pace)
+	for r.hasWork() {
+		value, err := r.putInTurn(retries.patience)
+		if err == nil {
+			retries = newPutRetries(r.pace)
+			continue
+		}
+		if retries.isNews(err) && r.onError != nil && r.open.Err() == nil {
+			r.onError(err)
+		}
+		paused, cancel := context.WithTimeout(r.open, retries.pauseAfter(err))
+		_ = r.await(paused, func() bool { return r.value != value && !refusesEveryValue(err) }) // or the pause is over
+		cancel()
+	}
+}
+
+// hasWork reports whether run must continue. If not, the next edit may start it again.
+func (r *Registration) hasWork() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.running = r.needsPut()
+	return r.running
+}
+
+// putInTurn waits for a turn, puts the newest value and notes the result.
+func (r *Registration) putInTurn(patience time.Duration) (value *[]byte, err error) {
+	select {
+	case r.client.putting <- struct{}{}:
+		defer func() { <-r.client.putting }()
+	case <-r.open.Done():
+	}
+	r.edit(func() {
+		if err = context.Cause(r.open); err == nil {
+			value, r.stored, r.putting = r.value, nil, true
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	request := r.request
+	request.SetValue(*value)
+	lease, err := r.put(request, patience)
+	r.edit(func() {
+		r.putting, r.err = false, err
+		if unknown, ok := errors.AsType[*UnknownError](err); ok {
+			r.doubt = &doubtfulPut{request, unknown}
+		}
+		if lease == nil {
+			return
+		}
+		if r.lease != nil {
+			r.lease.cancel(ErrReleased) // the put has taken its place
+		}
+		r.lease, r.stored, r.doubt = lease, value, nil
+		context.AfterFunc(lease.ctx, func() { r.edit(func() {}) })
+	})
+	return value, err
+}
+
+// put makes one short call, because the pauses within a long one would miss the return of the store. Close
+// doesn't interrupt it, or nobody would know the lease. It returns a lease if there is one to release.
+func (r *Registration) put(request wire.Acquire, patience time.Duration) (*Lease, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	granted, a, err := r.client.acquire(ctx, r.key, request, "", nil)
+	if err != nil {
+		return nil, err
+	}
+	if granted.LeaseID == "" {
+		return nil, errors.New("client: the key has ended before the store's answer arrived")
+	}
+	l := newLease(r.open, r.client, granted, a.Sent, LockOptions{TTL: r.pace.horizon})
+	l.horizon, l.remaining = r.pace.horizon, min(l.remaining, r.pace.horizon)
+	if err = l.start(ctx); err != nil {
+		l.cancel(err)
+	}
+	return l, err
+}
+
+// putRetries follows a series of puts that fail.
+type putRetries struct {
+	fault, obstacle, refusal *backoff.ExponentialBackOff
+
+	// patience limits the next put. It doubles after one that got no response, because the line or the store
+	// may just be slow. After the longest it starts over, because the store may also be out of reach.
+	patience, least, most time.Duration
+
+	quietUntil time.Time // faults that pass before then are not worth a word
+	reported   Code      // the last refusal
+	lasted     bool      // a fault was reported, and no refusal since
+}
+
+func newPutRetries(p pace) *putRetries {
+	least := max(p.horizon/5, time.Second)
+	return &putRetries{
+		patience: least, least: least, most: max(p.horizon, 4*time.Second),
+		fault: newFaultBackoff(), obstacle: newBackoff(250*time.Millisecond, time.Second), refusal: newBackoff(p.minRefused, p.maxRefused),
+		quietUntil: time.Now().Add(p.horizon),
+	}
+}
+
+func newFaultBackoff() *backoff.ExponentialBackOff {
+	return newBackoff(50*time.Millisecond, 300*time.Millisecond)
+}
+
+func (p *putRetries) pauseAfter(err error) time.Duration {
+	if p.patience *= 2; !errors.Is(err, context.DeadlineExceeded) || CodeOf(err) != "" || p.patience > p.most {
+		p.patience = p.least
+	}
+	switch code := CodeOf(err); {
+	case code == wire.CodeLockHeld, code == wire.CodeTooManyRequests, code == wire.CodeOverloaded:
+		return p.obstacle.NextBackOff()
+	case code == wire.CodeUnauthenticated: // a credential is often replaced soon, but each try counts as a guess
+		return min(p.refusal.NextBackOff(), 10*time.Second)
+	case isRefusal(err):
+		return p.refusal.NextBackOff()
+	}
+	return p.fault.NextBackOff()
+}
+
+// isNews reports whether the program should hear of err.
+func (p *putRetries) isNews(err error) (news bool) {
+	if isRefusal(err) {
+		news, p.reported, p.lasted = CodeOf(err) != p.reported, CodeOf(err), false
+	} else if !p.lasted && time.Now().After(p.quietUntil) {
+		news, p.lasted = true, true
+	}
+	return news
+}
+
+// isRefusal reports whether a new request would fail as well, until somebody changes something.
+func isRefusal(err error) bool {
+	switch CodeOf(err) {
+	case "", wire.CodeNotHolder, wire.CodeRequestExpired, wire.CodeRequestSealed: // these are only about one request
+		return false
+	}
+	return !rulesOf(err).Has(wire.TryLater | wire.TryElsewhere)
+}
+
+// refusesEveryValue reports whether err is about the caller or the cluster's level.
+func refusesEveryValue(err error) bool {
+	code := CodeOf(err)
+	return code == wire.CodeUnauthenticated || code == wire.CodeForbidden || code == wire.CodeClusterConflict
+}

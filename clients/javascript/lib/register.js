@@ -1,0 +1,143 @@
+// A key that stays listed for as long as the program runs.
+
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { hexOf, jsonOf, latin1, pathOf, post, randomId, webCrypto } from "./encoding.js";
+import { errorOf, invalid } from "./errors.js";
+import { ENDPOINT_CODES, isPassing } from "./retries.js";
+import { onAbort, sleep, Stopwatch } from "./time.js";
+
+const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries
+const CLOSE_PATIENCE_MS = 3000; // enough for an election
+const ONE_REQUEST_CODES = ["not_holder", "request_expired", "request_sealed"];
+// A lock ends soon, and a secret is often replaced soon.
+const REFUSAL_PAUSES_MS = { lock_held: 1000, unauthenticated: 10_000 };
+
+export class Registration {
+  #nodes;
+  #put;
+  #horizonMs;
+  #onError;
+  #closed = new AbortController();
+  #givenUp = new AbortController(); // some time after close
+  #done;
+  #leaseId; // of the last put, unless that lease is known to be over
+  #sent = new Stopwatch(); // started with the last answered request
+  #lastsMs = 0; // from then on
+  #reported; // the code of the last trouble since a success
+
+  constructor(nodes, key, put, { ttlMs, onError, signal }) {
+    this.key = key;
+    this.#nodes = nodes;
+    this.#put = put;
+    this.#horizonMs = Math.min(ttlMs, HORIZON_MS);
+    this.#onError = onError ??
+      ((error) => console.warn(`fencekv: "${key}" may not be listed: ${error.message}`));
+    const unlisten = onAbort(signal, () => this.close());
+    this.#done = this.#run().finally(unlisten);
+  }
+
+  get listed() {
+    return !this.#closed.signal.aborted && this.#sent.elapsedMs < this.#lastsMs;
+  }
+
+  async close() {
+    this.#closed.abort();
+    const timer = setTimeout(() => this.#givenUp.abort(), CLOSE_PATIENCE_MS);
+    await this.#done;
+    clearTimeout(timer);
+    this.#givenUp.abort(); // ends the copies that are still under way
+  }
+
+  async #run() {
+    const { signal } = this.#closed;
+    for (let refusals = 0; !signal.aborted; ) {
+      let pauseMs = 100;
+      try {
+        if (await this.#putKey()) {
+          refusals = 0;
+          await this.#keepRenewing();
+          continue;
+        }
+      } catch (/** @type {any} */ error) {
+        if (!ONE_REQUEST_CODES.includes(error.code)) {
+          this.#report(error);
+          pauseMs = Math.min(2000 * 1.6 ** refusals++, REFUSAL_PAUSES_MS[error.code] ?? 30_000);
+        }
+      }
+      await sleep(pauseMs * (0.5 + Math.random()), signal);
+    }
+    if (!this.#leaseId) return;
+    // If this fails, the key ends with its TTL.
+    await this.#send(this.#leaseRequest("release"), this.#givenUp, true).catch(() => {});
+  }
+
+  // All copies are one request, so a late one doesn't bring the key back. The put continues after
+  // close, because only its answer names the lease to release.
+  async #putKey() {
+    const answer = await this.#send({ ...this.#put, requestId: await randomId() }, this.#givenUp);
+    const { leaseId } = jsonOf(answer);
+    if (!leaseId) return false; // the key has ended since a first copy
+    this.#leaseId = leaseId;
+    this.#confirm(answer);
+    return true;
+  }
+
+  // Returns when the key needs a new put, or after close.
+  async #keepRenewing() {
+    try {
+      for (;;) {
+        await sleep(Math.max(0, this.#horizonMs / 3 - this.#sent.elapsedMs), this.#closed.signal);
+        this.#confirm(await this.#send(this.#leaseRequest("renew"), this.#closed, true));
+      }
+    } catch (/** @type {any} */ error) {
+      if (error.code === "not_holder") [this.#leaseId, this.#lastsMs] = [undefined, 0];
+    }
+  }
+
+  #leaseRequest(route) {
+    return post(pathOf(route, this.key), { leaseId: this.#leaseId });
+  }
+
+  #confirm(answer) {
+    this.#sent = answer.sent;
+    this.#lastsMs = jsonOf(answer).remainingMs;
+    this.#reported = undefined;
+  }
+
+  async #send(request, { signal }, harmless = false) {
+    const detail = "The nodes are silent.\nCheck the network.";
+    let last = errorOf({ code: "unreachable", title: "No answer", detail });
+    const isFinal = (error) => {
+      last = error;
+      return !isPassing(error) && !ENDPOINT_CODES.includes(error.code);
+    };
+    const options = { ttlMs: this.#horizonMs, isFinal, harmless };
+    const outage = setTimeout(() => this.#reported || this.#report(last), HORIZON_MS);
+    try {
+      return await this.#nodes.hedge({ ...request, signal }, options);
+    } finally {
+      clearTimeout(outage);
+    }
+  }
+
+  async #report(error) {
+    if (error.code === this.#reported || this.#closed.signal.aborted) return;
+    this.#reported = error.code;
+    try {
+      await this.#onError(error);
+    } catch (thrown) {
+      console.error(`fencekv: onError of "${this.key}" has failed:`, thrown);
+    }
+  }
+}
+
+// Returns the same key as every other client, so that a server keeps it in another language.
+export async function registeredKey(name, bytes) {
+  pathOf("acquire", name); // throws unless it is valid
+  if (!name.endsWith("/")) return name;
+  const text = latin1(bytes);
+  if (/^(?!\.\.?$)[\w.:[\]-]{1,128}$/.test(text)) return name + text;
+  const { subtle } = await webCrypto();
+  if (!subtle) throw invalid("A page without TLS can't hash the value.\nPass the whole key.");
+  return name + hexOf(new Uint8Array(await subtle.digest("SHA-256", bytes), 0, 8));
+}

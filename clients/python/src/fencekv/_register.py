@@ -1,0 +1,192 @@
+"""A key that stays listed for as long as the program runs."""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import math
+import os
+import queue
+import re
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from ._caller import Caller, backoff, final_error, jitter, new_request
+from ._errors import Error, UnavailableError
+from ._hedge import TICK, Hedge
+from ._lease import release_call, send_renewal
+from ._nodes import Answer, Call, Failure, Moment
+from ._transport import Endpoint
+
+_log = logging.getLogger("fencekv")
+
+_HORIZON = 4.5  # a longer ttl doesn't slow down renewals and retries, so a lost key is back soon
+_CLOSE_PATIENCE = 3  # enough for an election
+_ABOUT_ONE_REQUEST = {"not_holder", "request_expired", "request_sealed"}
+
+
+class Registration:
+    """Keeps a key in the store until close, or the end of a with block. A thread does the work.
+
+    It is no lock and has no token, so your program keeps working whatever happens to the store.
+
+    Attributes:
+        key: The key that is listed.
+    """
+
+    def __init__(
+        self,
+        caller: Caller,
+        key: str,
+        put: Call,
+        ttl: float,
+        on_error: Callable[[Error], object] | None,
+    ) -> None:
+        put.encode("")  # a mistake must reach the caller, and not the thread
+        self.key = key
+        self._caller = caller
+        self._put = put
+        self._horizon = min(ttl, _HORIZON)
+        self._on_error = on_error
+        self._pid = os.getpid()
+        self._give_up_at = math.inf  # set by close
+        self._wake: queue.SimpleQueue[None] = queue.SimpleQueue()  # safe in a signal handler
+
+        # Only the thread changes these.
+        self._granted: Answer | None = None  # of the last put, unless its lease is known to be over
+        self._term = Moment.now(), 0.0  # as in Lease
+        self._reported = ""  # the last trouble since a success
+        self._thread = threading.Thread(target=self._run, name=repr(self), daemon=True)
+        self._thread.start()
+
+    @property
+    def listed(self) -> bool:
+        """Whether the store has confirmed the key within its ttl. This sends no request."""
+        sent, length = self._term
+        return self._is_open() and sent.elapsed() < length
+
+    def close(self) -> None:
+        """Remove the key, and wait up to 3 s for that. If it fails, the key ends with its ttl."""
+        if os.getpid() != self._pid:  # a forked child must not remove its parent's key
+            return
+        self._give_up_at = min(self._give_up_at, time.monotonic() + _CLOSE_PATIENCE)
+        self._wake.put(None)
+        if threading.current_thread() is not self._thread:
+            self._thread.join(max(self._give_up_at - time.monotonic(), 0))
+
+    def __enter__(self) -> Registration:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<Registration of {self.key!r}>"
+
+    def _run(self) -> None:
+        pauses = backoff(2, 30)
+        while self._is_open():
+            try:
+                if self._put_key():
+                    pauses = backoff(2, 30)
+                    self._keep_renewing()
+                    continue
+                pause = 0.1 * jitter()
+            except Failure as failure:
+                pause = self._after_refusal(failure, next(pauses))
+            self._sleep(Moment.now(), pause)
+        if self._granted:
+            release = partial(self._caller.send_once, release_call(self._granted), harmless=True)
+            with suppress(Failure):
+                self._send(release, self._has_time)
+
+    def _put_key(self) -> bool:
+        # All copies are one request, so a late one doesn't bring the key back. The put continues
+        # after close, because only its answer names the lease to release.
+        put = replace(self._put, request=new_request())
+        answer = self._send(partial(self._caller.send_once, put), self._has_time)
+        if not answer or not answer.json().get("leaseId"):  # the key has ended since a first copy
+            return False
+        self._granted = answer
+        self._confirm(answer)
+        return True
+
+    def _keep_renewing(self) -> None:
+        """Return when the key needs a new put, or after close."""
+        assert self._granted
+        renew = partial(send_renewal, self._caller, self.key, self._granted.json()["leaseId"])
+        try:
+            self._sleep(self._term[0], self._horizon / 3)
+            while answer := self._send(renew, self._is_open):
+                self._confirm(answer)
+                self._sleep(answer.sent, self._horizon / 3)
+        except Failure as failure:
+            if failure.code == "not_holder":
+                self._granted, self._term = None, (self._term[0], 0)
+
+    def _confirm(self, answer: Answer) -> None:
+        self._term, self._reported = (answer.sent, answer.json()["remainingMs"] / 1000), ""
+
+    def _send(
+        self, send: Callable[[Endpoint], Answer], is_wanted: Callable[[], bool]
+    ) -> Answer | None:
+        began = time.monotonic()
+
+        def watch_outage() -> bool:
+            if time.monotonic() - began > _HORIZON and not self._reported:
+                self._report("outage", UnavailableError(str(hedge.last or "the nodes are silent")))
+            return is_wanted()
+
+        hedge = Hedge(self._caller.nodes, self._horizon, send, _is_refusal, watch_outage)
+        return hedge.run()
+
+    def _after_refusal(self, failure: Failure, long_pause: float) -> float:
+        """Report a refused put, and return the pause before the next."""
+        if failure.code in _ABOUT_ONE_REQUEST:
+            return 0.1 * jitter()
+        self._report(failure.code, final_error(failure))
+        # A lock ends soon, and a credential is often replaced soon.
+        most = {"lock_held": 1, "unauthenticated": 10}.get(failure.code, math.inf)
+        return min(long_pause, most * jitter())
+
+    def _report(self, trouble: str, error: Error) -> None:
+        if trouble == self._reported or not self._is_open():
+            return
+        self._reported = trouble
+        try:
+            if self._on_error:
+                self._on_error(error)
+            else:
+                _log.warning("%r may not be listed, and is retried: %s", self.key, error)
+        except Exception:
+            _log.exception("on_error of %r has failed", self)
+
+    def _sleep(self, since: Moment, seconds: float) -> None:
+        while self._is_open() and (left := seconds - since.elapsed()) > 0:
+            with suppress(queue.Empty):
+                self._wake.get(timeout=min(left, TICK))
+
+    def _is_open(self) -> bool:
+        return self._give_up_at == math.inf
+
+    def _has_time(self) -> bool:
+        return time.monotonic() < self._give_up_at
+
+
+def registered_key(name: str, value: bytes) -> str:
+    """Return the same key as every other client, so a server keeps it in another language."""
+    if not name:
+        raise ValueError("the name is empty\nPass a key, or a prefix that ends in a slash.")
+    if not name.endswith("/"):
+        return name
+    if re.fullmatch(rb"[A-Za-z0-9.:_\[\]-]{1,128}", value) and value not in (b".", b".."):
+        return name + value.decode()
+    return name + hashlib.sha256(value).hexdigest()[:16]
+
+
+def _is_refusal(failure: Failure) -> bool:
+    return bool(failure.refusal) and (not failure.lasting or failure.code == "unauthenticated")

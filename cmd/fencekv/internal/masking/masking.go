@@ -1,0 +1,187 @@
+// Package masking keeps the values that a schema marks as writeOnly out of what a command prints about
+// scripts and templates.
+package masking
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/internal/redact"
+)
+
+// patience is how long a message waits for the store to say which keys are secret.
+const patience = 2 * time.Second
+
+// Values has the current and earlier values that a command has seen. Several goroutines may use it.
+type Values struct {
+	client *client.Client
+
+	mu     sync.Mutex // guards the fields below
+	seen   redact.Seen
+	marked map[string]bool // a key stays secret even if its schema goes
+}
+
+// New returns Values that ask c which keys are secret.
+func New(c *client.Client) *Values { return &Values{client: c, marked: map[string]bool{}} }
+
+// Add notes the values of a tree, which may be nil.
+func (v *Values) Add(t *client.Tree) {
+	if t == nil {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.seen.Add(func(yield func(string, []byte) bool) {
+		for name, k := range t.Keys {
+			if !yield(name, k.Value) {
+				return
+			}
+		}
+	})
+}
+
+// Mask asks the store which of the values are secret. If that gives no answer, all of them may be.
+func (v *Values) Mask(ctx context.Context) *Mask {
+	v.mu.Lock()
+	keys := v.seen.Keys()
+	v.mu.Unlock()
+	found, err := v.ask(ctx, keys)
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	maps.Copy(v.marked, found)
+	m := &Mask{unsure: err != nil}
+	for name, data := range v.seen.Values(keys) {
+		if v.marked[name] {
+			m.secret = append(m.secret, value{name, data})
+		} else {
+			m.others = append(m.others, value{name, data})
+		}
+	}
+	return m
+}
+
+func (v *Values) ask(ctx context.Context, keys []string) (map[string]bool, error) {
+	all := map[string]bool{}
+	for part := range slices.Chunk(keys, 4_000) { // so that the patience is for one call
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		found, err := v.client.WriteOnly(ctx, part)
+		if cancel(); err != nil {
+			return all, err
+		}
+		maps.Copy(all, found)
+	}
+	return all, nil
+}
+
+// Mask hides the secrets of one moment.
+type Mask struct {
+	secret, others values
+	unsure         bool // the others may be secret, too
+}
+
+type value struct {
+	name string
+	data []byte
+}
+
+type values []value
+
+func (list values) all() iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for _, v := range list {
+			if !yield(v.name, v.data) {
+				return
+			}
+		}
+	}
+}
+
+// IsEmpty reports whether there is nothing to hide.
+func (m *Mask) IsEmpty() bool { return len(m.secret) == 0 && !m.unsure }
+
+// AddOldFile hides the words of a file that neither its next content nor a known value explains. An
+// earlier process may have written it, with secrets that nobody knows any more.
+func (m *Mask) AddOldFile(old, next []byte) {
+	if m.IsEmpty() {
+		return
+	}
+	explained := map[string]bool{}
+	for _, v := range slices.Concat(m.secret, m.others, values{{data: next}}) {
+		for word := range redact.Words(string(v.data)) {
+			explained[word] = true
+		}
+	}
+	for word := range redact.Words(string(old)) {
+		if !explained[word] {
+			explained[word] = true
+			m.secret = append(m.secret, value{"old text", []byte(word)})
+		}
+	}
+}
+
+// Hide replaces the secrets in text by the names of their keys.
+func (m *Mask) Hide(text string) string {
+	text = redact.Hide(text, m.secret.all(), redact.Certain)
+	if m.unsure {
+		text = redact.Hide(text, m.others.all(), redact.Possible)
+	}
+	return text
+}
+
+// HideError is like Hide for the text of an error.
+func (m *Mask) HideError(err error) error { return &hiddenError{m.Hide(err.Error()), err} }
+
+type hiddenError struct {
+	text  string
+	cause error
+}
+
+func (e *hiddenError) Error() string { return e.text }
+func (e *hiddenError) Unwrap() error { return e.cause }
+
+// Limits for the output of a command, in bytes.
+const (
+	maxOutput = 256 << 10
+	maxEnd    = 4 << 10
+)
+
+// Output is a writer that keeps the end of a command's output, until its secrets are hidden.
+type Output struct {
+	mu   sync.Mutex // a process that the command has left behind may still write
+	text []byte
+	cut  bool
+}
+
+// Write implements io.Writer.
+func (o *Output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.text = append(o.text, p...); len(o.text) > maxOutput {
+		o.text, o.cut = o.text[len(o.text)-maxOutput:], true
+	}
+	return len(p), nil
+}
+
+// Text returns the output without the secrets of m.
+func (o *Output) Text(m *Mask) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.cut {
+		return m.Hide(string(o.text))
+	}
+	_, whole, _ := strings.Cut(string(o.text), "\n") // nothing would recognize half of a secret
+	return "...\n" + m.Hide(whole)
+}
+
+// End returns as much of Text as fits into an error.
+func (o *Output) End(m *Mask) string {
+	text := o.Text(m)
+	return strings.TrimSpace(text[max(0, len(text)-maxEnd):])
+}

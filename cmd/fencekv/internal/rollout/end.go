@@ -1,0 +1,163 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
+)
+
+func abortCommand(a *cli.App) *cobra.Command {
+	var reason string
+	cmd := &cobra.Command{
+		Use:   "abort PREFIX/",
+		Short: "Stop a running or stuck rollout, and undo its change",
+		Long: `Stop a running or stuck rollout, and write the old values back in one
+transaction. The pipeline loses its lock, so its late writes are refused. It
+says who has aborted the rollout, and exits with 9.
+
+This needs the rights read,write,lock,admin,rollout on the prefix.`,
+		Example:           "  fencekv rollout abort app/web/ --reason 'errors at the checkout'",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := trees.ParsePrefix(args[0]); err != nil {
+				return err
+			}
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			return abort(cmd.Context(), a, c, args[0], reason)
+		},
+	}
+	cmd.Flags().StringVar(&reason, "reason", "", "`text` for the pipeline and the history")
+	return cmd
+}
+
+func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string) error {
+	s, err := trees.ReadRollout(ctx, c, prefix, 1)
+	if err != nil {
+		return err
+	}
+	r := s.Rollout
+	if r == nil || !rollouts.IsUnfinished(r.Phase) {
+		return fmt.Errorf("%s has no running or stuck rollout. Nothing was changed\n%s", prefix, adviseRollback(prefix))
+	}
+	_, err = cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
+		return c.AbortRollout(ctx, prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)}, client.Reason(reason))
+	})
+	if client.CodeOf(err) == wire.CodeCompacted && trees.IsUnderWay(r) {
+		cli.Notef(a, "The pipeline still has the old values, and writes them back at SIGTERM. It runs as %s\n", term.Printable(r.Holder))
+	}
+	if err != nil {
+		return err
+	}
+	if r.Previous == 0 {
+		cli.Notef(a, "That run had changed no keys, so nothing was written back.\n%s\n", trees.AdviseUndo(prefix, 0))
+	} else {
+		cli.Notef(a, "The old values are back. To follow the consumers: fencekv rollout status %s --watch\n", cli.ShellWord(prefix))
+	}
+	r.Phase = wire.PhaseRolledBack
+	return showEnded(a, "aborted", r)
+}
+
+func showEnded(a *cli.App, verb string, r *wire.Rollout) error {
+	return a.ShowResult(r, func() term.Sheet {
+		return term.Sheet{Rows: [][]string{{verb, fmt.Sprintf("revision %d of %s", r.Revision, r.Prefix)}}}
+	})
+}
+
+// acceptWait is how long accept waits for the lock. That of a dead pipeline may last a little longer.
+const acceptWait = client.DefaultTTL + 5*time.Second
+
+func acceptCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "accept PREFIX/",
+		Short: "Keep the change of a running or stuck rollout",
+		Long: `Keep the change of a rollout, and mark the rollout as done. No key under the
+prefix changes. A running pipeline ends its --bake early and succeeds. That
+needs the same rights as abort.
+
+For a stuck rollout, accept takes the lock of the prefix, so a pipeline that was
+only paused can no longer undo the change.`,
+		Example:           "  fencekv rollout accept app/web/",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			prefix := args[0]
+			if err := errors.Join(trees.ParsePrefix(prefix), a.CheckLock(prefix)); err != nil {
+				return err
+			}
+			c, err := a.Caller()
+			if err != nil {
+				return err
+			}
+			s, err := stuckRollout(cmd.Context(), c, prefix) // before the lock makes others wait
+			if trees.IsUnderWay(s.Rollout) {
+				return acceptRunning(cmd.Context(), a, c, s.Rollout)
+			}
+			if err != nil {
+				return err
+			}
+			return a.WithToken(cmd.Context(), c, prefix, acceptWait, func(ctx context.Context, _ uint64) error {
+				return acceptStuck(ctx, a, c, prefix)
+			})
+		},
+	}
+}
+
+func acceptRunning(ctx context.Context, a *cli.App, c *cli.Caller, r *wire.Rollout) error {
+	_, err := cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
+		return c.AcceptRollout(ctx, r.Prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)})
+	})
+	if err != nil {
+		return err
+	}
+	r.Phase = wire.PhaseDone
+	return showEnded(a, "accepted", r)
+}
+
+// stuckRollout returns the status of a prefix, or an error unless its rollout is stuck.
+func stuckRollout(ctx context.Context, c *cli.Caller, prefix string) (wire.RolloutStatus, error) {
+	s, err := trees.ReadRollout(ctx, c, prefix, 1)
+	if err == nil && s.State != wire.RolloutStuck {
+		err = fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
+	}
+	return s, err
+}
+
+// acceptStuck marks a stuck rollout as done. The caller has the lock of the prefix. Unlike the route, this
+// needs no right to write the tree, and works with the nodes of 0.3.0.
+func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
+	key := rollouts.RecordKey(prefix)
+	stored, err := c.Get(ctx, key)
+	if err != nil {
+		return cli.AsRefusal(err)
+	}
+	s, err := stuckRollout(ctx, c, prefix) // after the read, so that the condition covers it
+	if err != nil {
+		return err
+	}
+	var record rollouts.Record
+	if err := json.Unmarshal(stored.Value, &record); err != nil {
+		return fmt.Errorf("read %s: %w", key, err)
+	}
+	record.Phase, record.Revision = wire.PhaseDone, s.Rollout.Revision
+	_, err = c.Put(ctx, key, record.Encode(), client.If(client.AtRevision(stored.Revision)), client.ContentType(wire.TypeJSON), client.Reason("accepted"))
+	if err != nil {
+		return err
+	}
+	s.Rollout.Phase = wire.PhaseDone
+	return showEnded(a, "accepted", s.Rollout)
+}

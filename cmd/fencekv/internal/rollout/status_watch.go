@@ -1,0 +1,59 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+const watchInterval = time.Second
+
+// watchStatus prints a line for each step of a change, and its status once that has settled. After the first
+// response, it outlasts any outage.
+func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
+	var followed uint64 // token of the rollout that was seen under way
+	for last := ""; ; {
+		s, err := trees.ReadRollout(ctx, c, prefix, wire.MaxPage)
+		line := cli.WaitingForCluster
+		if err != nil && (last == "" || ctx.Err() != nil || isLasting(err)) {
+			return err
+		}
+		switch {
+		case err != nil:
+		case trees.IsUnderWay(s.Rollout):
+			followed, line = s.Rollout.Token, s.Rollout.Phase+": "+describeConsumers(&s)
+		case changeState(&s) == wire.RolloutRolling:
+			line = term.Mark(wasUndone(&s, followed), "rolled back, ") + s.State + ": " + describeConsumers(&s)
+		default:
+			if err := printStatus(a, &s); err != nil || !wasUndone(&s, followed) {
+				return err
+			}
+			return cli.ExitWith(a, wire.ExitRollout, errors.New("the rollout was undone"))
+		}
+		if line != last {
+			last = line
+			fmt.Fprintln(a.Stderr, line)
+		}
+		select {
+		case <-time.After(watchInterval):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func wasUndone(s *wire.RolloutStatus, token uint64) bool {
+	return s.Rollout != nil && s.Rollout.Token == token && s.Rollout.Phase == wire.PhaseRolledBack
+}
+
+func isLasting(err error) bool {
+	refusal, ok := errors.AsType[*wire.Problem](err)
+	return ok && refusal.Status < http.StatusTooManyRequests
+}

@@ -1,0 +1,156 @@
+package treefile
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/textfile"
+)
+
+// compareKinds returns the kinds to write, and the updates of keys that keep their bytes. With --record-kinds
+// that is each of them, because only the store knows what a schema makes of it. Otherwise such a key is no change
+// in these cases:
+//
+//  1. The store knows no type, as for keys of releases before 0.4.0, or a schema has chosen it.
+//  2. The file gives no type.
+//  3. The file has only text, which is what export writes by default. Then there is a note.
+func (w Tree) compareKinds(have *trees.Tree, want tree.Tree) (kinds tree.Kinds, updates []tree.Change, notes []string) {
+	kinds, onlyText := tree.Kinds{}, !w.RecordKinds && w.hasOnlyText()
+	var kept []string
+	for key, v := range want {
+		stored, wanted := kindOf(have.Kinds[key]), kindOf(w.Kinds[key])
+		if onlyText && wanted.Joined == nil && wanted.Type != document.Unknown {
+			wanted.Joined = stored.Joined // export has made levels of them
+		}
+		if len(wanted.String()) > fsm.MaxKindBytes {
+			wanted.Joined = nil
+		}
+		if wanted.String() != "" {
+			kinds[key] = wanted.String()
+		}
+		before, exists := have.Values[key]
+		switch {
+		case !exists || !before.Equal(v):
+		case w.RecordKinds:
+			kinds[key] = cmp.Or(kinds[key], have.Kinds[key])
+			updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})
+		case kinds[key] == "" || kinds[key] == have.Kinds[key]:
+		case stored.Type == document.Unknown || stored.Settled || wanted.Type == document.Unknown:
+		case w.hasSameNames(key, stored, wanted) && w.hasSameType(v, stored, wanted):
+		case onlyText:
+			kept = append(kept, key)
+		default:
+			updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})
+		}
+	}
+	if kept != nil {
+		notes = append(notes, fmt.Sprintf("%s: has only text, so the stored type stays for %s, such as %s. To store text, add --record-kinds",
+			w.name, term.CountOf(len(kept), "key"), textfile.Quote(have.Prefix+slices.Min(kept))))
+	}
+	return kinds, updates, notes
+}
+
+// WarnOfOlderKeys returns a warning if programs get keys of w otherwise than their schema reads them. ofSchema has
+// the kinds that it reads them with, by their full names.
+func (w Tree) WarnOfOlderKeys(have *trees.Tree, ofSchema map[string]string) []string {
+	var older []string
+	for key := range w.Tree {
+		kind, found := ofSchema[have.Prefix+key]
+		if !found {
+			continue
+		}
+		stored, checked := trees.KeyOf(key, have.Values[key], have.Kinds[key]), trees.KeyOf(key, have.Values[key], kind)
+		if !reflect.DeepEqual(stored.Plain(), checked.Plain()) || !w.hasSameNames(key, kindOf(stored.Kind), kindOf(kind)) {
+			older = append(older, key)
+		}
+	}
+	if older == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: warning: programs get another type or name than the schema checks for %s, such as %s. To store what it checks, add --record-kinds",
+		w.name, term.CountOf(len(older), "key"), textfile.Quote(have.Prefix+slices.Min(older)))}
+}
+
+// kindOf returns the zero Kind for a text that it doesn't know.
+func kindOf(text string) document.Kind {
+	kind, _ := document.ParseKind(text)
+	return kind
+}
+
+// hasOnlyText reports whether there is no number, boolean or date outside of lists.
+func (w Tree) hasOnlyText() bool {
+	for _, kind := range w.Kinds {
+		if t := kindOf(kind).Type; t == document.Number || t == document.Boolean || t == document.Date {
+			return false
+		}
+	}
+	return true
+}
+
+// hasSameNames reports whether two kinds give a key the same place. A slash after a value is part of a name
+// in any case.
+func (w Tree) hasSameNames(key string, a, b document.Kind) bool {
+	for slash := 1; strings.Contains(key, "/"); slash++ {
+		key = key[:strings.LastIndexByte(key, '/')]
+		above, isValue := w.Tree[key]
+		if slices.Contains(a.Joined, slash) != slices.Contains(b.Joined, slash) && (!isValue || trees.KeyOf(key, above, w.Kinds[key]).KeepsPlace()) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasSameType reports whether wanted is the stored type, or as close to it as the format of v gets. JSON has
+// no dates, for example.
+func (w Tree) hasSameType(v tree.Value, stored, wanted document.Kind) bool {
+	stored.Joined, wanted.Joined = nil, nil
+	if stored.String() == wanted.String() {
+		return true
+	}
+	format := w.formatOf(v)
+	text, err := tree.WriteDocument(tree.Tree{"v": v}, tree.Kinds{"v": stored.String()}, format)
+	if err != nil {
+		return false
+	}
+	again, kinds, err := tree.Reader{Large: true}.ParseKinds("", format, text)
+	return err == nil && again["v"].Equal(v) && kinds["v"] == wanted.String()
+}
+
+// formatOf returns the format that v was parsed from, or "" if it is a whole file or comes from another store.
+func (w Tree) formatOf(v tree.Value) tree.Format {
+	if file, line := splitPosition(v.Position); w.format == "" && w.dir == "" && !w.imported && line > 0 {
+		format, _ := tree.FormatOf(file)
+		return format
+	}
+	return w.format
+}
+
+// filledPlaces returns the deletes of the nulls and empty objects under which changes add keys.
+func (w Tree) filledPlaces(have *trees.Tree, changes []tree.Change) (deletes []tree.Change) {
+	filled := map[string]bool{}
+	for _, c := range changes {
+		if c.Kind != tree.Add {
+			continue
+		}
+		names := kindOf(w.Kinds[c.Key]).Names(c.Key)
+		for n := 1; n < len(names); n++ {
+			key := strings.Join(names[:n], "/")
+			v, stored := have.Values[key]
+			if _, wanted := w.Tree[key]; stored && !wanted && trees.KeyOf(key, v, have.Kinds[key]).KeepsPlace() {
+				filled[key] = true
+			}
+		}
+	}
+	for key := range filled {
+		deletes = append(deletes, tree.Change{Key: key, Kind: tree.Delete, Have: have.Values[key]})
+	}
+	return deletes
+}

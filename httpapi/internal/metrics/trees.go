@@ -1,0 +1,46 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
+)
+
+// maxTrees limits the trees that have series. Those that need attention come first.
+const maxTrees = 100
+
+var (
+	followedTrees = prometheus.NewDesc("fencekv_followed_trees", "Prefixes with consumers or an unfinished rollout. Only the worst 100 have series.", nil, nil)
+	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
+	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
+)
+
+// treeCollector says how the consumers of each prefix are doing. It walks over all their keys.
+type treeCollector struct{ node Node }
+
+// Describe implements prometheus.Collector.
+func (treeCollector) Describe(to chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{followedTrees, changeState, consumers} {
+		to <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c treeCollector) Collect(to chan<- prometheus.Metric) {
+	s, _ := c.node.Stale()
+	trees := rollouts.Trees(s, func(string) bool { return true })
+	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
+	for _, t := range trees[:min(len(trees), maxTrees)] {
+		for _, state := range []string{wire.RolloutRolling, wire.RolloutHealthy, wire.RolloutRefused, wire.RolloutStuck} {
+			to <- prometheus.MustNewConstMetric(changeState, prometheus.GaugeValue, map[bool]float64{true: 1}[t.State == state], t.Prefix, state)
+		}
+		for state, n := range map[string]int64{
+			wire.ConsumerHealthy: t.Counts.Healthy, wire.ConsumerTrying: t.Counts.Trying, wire.ConsumerWaiting: t.Counts.Waiting,
+			wire.ConsumerRefused: t.Counts.Refused, wire.ConsumerLost: t.Counts.Lost, wire.ConsumerGone: t.Counts.Gone,
+			wire.ConsumerDropped: t.Counts.Dropped, "lagging": t.Counts.Lagging,
+		} {
+			to <- prometheus.MustNewConstMetric(consumers, prometheus.GaugeValue, float64(n), t.Prefix, state)
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// checkChanges only warns, because the cluster itself is not at risk.
+func checkChanges(c *Check, f *facts) string {
+	const advice = "Run `fencekv rollout status PREFIX/`. It names the change and the consumers, and says how to undo it."
+	s := newestSeries(c, f)
+	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
+	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
+	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
+		switch {
+		case refused[prefix] > 0:
+			c.add(Warn, advice, "A consumer has refused the last change of %q.", prefix)
+		case lagging[prefix] > 0:
+			c.add(Warn, advice, "The last change of %q is stuck. Consumers that lag: %d.", prefix, lagging[prefix])
+		case stuck[prefix] > 0:
+			c.add(Warn, advice, "The rollout of %q is stuck, because its pipeline has ended.", prefix)
+		}
+		if dropped[prefix] > 0 {
+			c.add(Warn, "Check the credential and the network of each one that `fencekv rollout status PREFIX/` shows as dropped.",
+				"Consumers of %q that have stopped reporting: %d.", prefix, dropped[prefix])
+		}
+	}
+	if s["fencekv_followed_trees"] == nil {
+		return "These builds don't report on changes."
+	}
+	return "No change is refused or stuck, and no consumer has dropped out."
+}
+
+func checkQuotas(c *Check, f *facts) string {
+	s := newestSeries(c, f)
+	for _, quota := range []struct{ metric, name string }{{"prefix_bytes", "bytes"}, {"prefix_keys", "keys"}, {"prefix_lock_bytes", "locks"}} {
+		used, limits := s.byPrefix(quota.metric, ""), s.byPrefix(quota.metric+"_limit", "")
+		for _, prefix := range slices.Sorted(maps.Keys(limits)) {
+			if limit := limits[prefix]; limit > 0 && float64(used[prefix]) > 0.8*float64(limit) {
+				c.add(Warn, "Run `fencekv policy ls`. Delete keys, shorten the retention, or raise the quota.",
+					"%q uses %d %% of its quota for %s.", prefix, used[prefix]*100/limit, quota.name)
+			}
+		}
+	}
+	return "No prefix uses more than 80 % of a quota."
+}

@@ -1,0 +1,69 @@
+// Package document has the one mapping from the keys of a tree to the document that they stand for. Tree
+// schemas, exports, templates, the route of documents and the Go clients all use it.
+//
+//  1. Each slash of a key begins a level, unless the kind of the key says that it is part of a name.
+//  2. A null or an empty object only keeps the place of a section, and gives way to keys under it.
+//  3. Any other value stays, and the keys under it keep their slash: "db" and "db/host".
+//  4. Key.Value says what a value is.
+package document
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// Node is a section of a document, or a value.
+type Node struct {
+	Key    *Key             // nil for a section
+	Fields map[string]*Node // nil for a value
+
+	names []string // of Fields
+}
+
+// Arrange returns the top section of the document of keys, which may come in any order. It points into keys.
+func Arrange(keys []Key) *Node {
+	top := &Node{Fields: map[string]*Node{}}
+	order := make([]*Key, len(keys))
+	for i := range keys {
+		order[i] = &keys[i]
+	}
+	slices.SortFunc(order, func(a, b *Key) int { return strings.Compare(a.Name, b.Name) }) // a value precedes the keys under it
+	values := make([]Node, len(order))
+	var names []string
+	for i, k := range order {
+		values[i].Key, names = k, k.kind().appendNames(names[:0], k.Name)
+		top.add(names, &values[i])
+	}
+	return top
+}
+
+func (n *Node) add(names []string, value *Node) {
+	name := names[0]
+	for _, next := range names[1:] {
+		child := n.Fields[name]
+		if child == nil || child.Key != nil && child.Key.KeepsPlace() {
+			child = &Node{Fields: map[string]*Node{}}
+			n.set(name, child)
+		}
+		if child.Key != nil {
+			name += "/" + next
+		} else {
+			n, name = child, next
+		}
+	}
+	n.set(name, value)
+}
+
+func (n *Node) set(name string, field *Node) {
+	if n.Fields[name] = field; len(n.Fields) > len(n.names) {
+		n.names = append(n.names, name)
+	}
+}
+
+// KeepsPlace reports whether k gives way to keys under it. The text {} or null does too, unless it is known to
+// be a string.
+func (k Key) KeepsPlace() bool {
+	text := string(bytes.Join(bytes.Fields(k.Data[:min(len(k.Data), 64)]), nil))
+	return len(k.Data) <= 64 && (text == "{}" || text == "null") && (k.Type() == JSON || k.kind().Type == Unknown)
+}

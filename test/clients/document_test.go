@@ -1,0 +1,88 @@
+//go:build linux
+
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	gocmp "github.com/google/go-cmp/cmp"
+
+	"github.com/fencekv/fencekv/test/documents"
+	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/seed"
+)
+
+// These programs get a node and prefixes, and print the document of each prefix as a line of JSON.
+const (
+	pythonReader = `
+import decimal, json, sys, fencekv
+def text(v):
+    if isinstance(v, dict):
+        return "{%s}" % ",".join(json.dumps(name) + ":" + text(field) for name, field in v.items())
+    if isinstance(v, list):
+        return "[%s]" % ",".join(map(text, v))
+    return str(v) if isinstance(v, decimal.Decimal) else json.dumps(v)
+with fencekv.Client([sys.argv[1]]) as kv:
+    for prefix in sys.argv[2:]:
+        print(text(kv.document(prefix, parse_float=decimal.Decimal)))`
+
+	javaScriptReader = `
+import assert from "node:assert/strict";
+import { Client } from "../../clients/javascript/fencekv.js";
+const kv = new Client(process.argv[1]);
+for (const prefix of process.argv.slice(2)) {
+  const { value, text } = await kv.document(prefix);
+  assert.deepEqual(value, JSON.parse(text));
+  process.stdout.write(text);
+}`
+)
+
+// If this fails, a program in Python or JavaScript gets other names, values or types than the file had.
+func TestClientsGetTheDocument(t *testing.T) {
+	args := []string{harness.Start(t, 1).Nodes[0].Endpoint()}
+	var want []any
+	for _, format := range documents.Formats() {
+		for round := range uint64(3) {
+			text, prefix := documents.Random(t, rand.New(rand.NewPCG(seed.Get(), round)), format), fmt.Sprint(format, round, "/")
+			file := filepath.Join(t.TempDir(), "file."+format)
+			if err := os.WriteFile(file, text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if output, err := harness.Command("apply", file, prefix, "--addr", args[0]); err != nil {
+				t.Fatalf("%v\n%s", err, output)
+			}
+			args, want = append(args, prefix), append(want, documents.AsJSON(t, documents.Decode(t, format, text)))
+		}
+	}
+	for language, command := range map[string][]string{
+		"Python":     {*python, "-B", "-c", pythonReader},
+		"JavaScript": {cmp.Or(os.Getenv("NODE"), "node"), "--input-type=module", "-e", javaScriptReader},
+	} {
+		t.Run(language, func(t *testing.T) {
+			if _, err := exec.LookPath(command[0]); err != nil {
+				t.Skip("needs Python and Node.js: apt-get install python3 nodejs")
+			}
+			var stderr strings.Builder
+			program := exec.CommandContext(t.Context(), command[0], append(command[1:], args...)...)
+			program.Env, program.Stderr = append(program.Environ(), "PYTHONPATH=../../clients/python/src"), &stderr
+			output, err := program.Output()
+			if err != nil {
+				t.Fatalf("%v\n%s", err, &stderr)
+			}
+			var got []any
+			for line := range strings.Lines(string(output)) {
+				got = append(got, documents.AsJSON(t, documents.Decode(t, "json", []byte(line))))
+			}
+			if diff := gocmp.Diff(want, got); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
