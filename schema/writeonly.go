@@ -3,7 +3,6 @@ package schema
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -55,7 +54,8 @@ func (c *Checker) WriteOnly(ctx context.Context, state *fsm.State, keys []string
 	return found, nil
 }
 
-// hides reports whether the value at a path below at is writeOnly. It reads the path like document.settleNames.
+// hides reports whether the value at a path below at is writeOnly. The kind of a key that is yet to be
+// written is not known, so it tries all names that document.settleNames could find in the path.
 func hides(at place, path string, work *budget) bool {
 	if path == "" {
 		return at.expand(true, work).isWriteOnly()
@@ -63,14 +63,21 @@ func hides(at place, path string, work *budget) bool {
 	if at = at.expand(false, work); at.isWriteOnly() {
 		return true
 	}
-	name, rest, more := strings.Cut(path, "/")
-	if more && at.field(path, work).expand(false, work).isWriteOnly() { // its kind may say that the rest is one name
-		return true
+	for end := range len(path) {
+		if path[end] != '/' {
+			continue
+		}
+		name, rest := path[:end], path[end+1:]
+		field := at.field(name, work)
+		if len(field) == 0 || at.continuesName(name, field, work) {
+			continue
+		}
+		if hides(field, rest, work) {
+			return true
+		}
+		if field.describes(rest, work) && !at.names(path) { // no kind can make this name longer
+			return false
+		}
 	}
-	for more && at.continuesName(name, at.field(name, work), work) {
-		var next string
-		next, rest, more = strings.Cut(rest, "/")
-		name += "/" + next
-	}
-	return hides(at.field(name, work), rest, work)
+	return hides(at.field(path, work), "", work)
 }
