@@ -49,11 +49,14 @@ func settled(k doc.Key, as doc.Type, joined []int) (string, bool) {
 func (d *document) settle(o *outline) {
 	slices.SortFunc(d.keys, func(a, b doc.Key) int { return strings.Compare(a.Name, b.Name) })
 	top := place{o}.expand(false, d.work)
-	steps, values := map[string]step{}, map[string]bool{}
+	steps, values, sections := map[string]step{}, map[string]bool{}, doc.SectionsOf(d.keys)
 	for i := range d.keys {
-		k := &d.keys[i]
-		names, at := d.settleNames(*k, top, steps, values)
-		if kind, changed := settled(*k, d.settleType(*k, at), doc.Joined(names)); changed {
+		k, adopted := &d.keys[i], sections.Adopt(d.keys[i])
+		names, at := d.settleNames(adopted, top, steps, values)
+		as := d.settleType(*k, at)
+		// Readers find such a key in the section that has adopted it, so it must be checked there.
+		follows := adopted.Kind != k.Kind && as == k.Type() && !d.change.has(d.prefix+k.Name)
+		if kind, changed := settled(adopted, as, doc.Joined(names)); changed && !follows {
 			if k.Kind = kind; d.records && d.change.puts[d.prefix+k.Name] != nil {
 				d.change.puts[d.prefix+k.Name].ValueKind = kind
 			}

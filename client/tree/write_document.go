@@ -82,7 +82,7 @@ func (f Format) encodeKey(k document.Key) any {
 		return encodeBytes(v)
 	}
 	text := string(k.Data)
-	if k.Type() == document.JSON { // a schema has read the text as JSON
+	if k.Type() == document.JSON && staysOneValue(k.Value()) { // a schema has read the text as JSON
 		if f != TOML {
 			return k.Value()
 		}
@@ -105,6 +105,14 @@ func (f Format) encodeKey(k document.Key) any {
 		}
 	}
 	return text
+}
+
+// staysOneValue reports whether decoded JSON in a file gives one key with such JSON again. An object would give a
+// key for each field, and a string would lose its quotes.
+func staysOneValue(decoded any) bool {
+	fields, _ := decoded.(map[string]any)
+	_, isString := decoded.(string)
+	return len(fields) == 0 && !isString
 }
 
 // withMarks returns a list with the dates and floats that its JSON has lost, as far as f has them.

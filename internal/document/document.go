@@ -1,7 +1,8 @@
 // Package document has the one mapping from the keys of a tree to the document that they stand for. Tree
 // schemas, exports, templates, the route of documents and the Go clients all use it.
 //
-//  1. Each slash of a key begins a level, unless the kind of the key says that it is part of a name.
+//  1. Each slash of a key begins a level, unless the kind of the key says that it is part of a name. A key
+//     without a kind follows the section that it is in, see Sections.
 //  2. A null or an empty object only keeps the place of a section, and gives way to keys under it.
 //  3. Any other value stays, and the keys under it keep their slash: "db" and "db/host".
 //  4. Key.Value says what a value is.
@@ -29,10 +30,10 @@ func Arrange(keys []Key) *Node {
 		order[i] = &keys[i]
 	}
 	slices.SortFunc(order, func(a, b *Key) int { return strings.Compare(a.Name, b.Name) }) // a value precedes the keys under it
-	values := make([]Node, len(order))
+	values, sections := make([]Node, len(order)), SectionsOf(keys)
 	var names []string
 	for i, k := range order {
-		values[i].Key, names = k, k.kind().appendNames(names[:0], k.Name)
+		values[i].Key, names = k, sections.Adopt(*k).kind().appendNames(names[:0], k.Name)
 		top.add(names, &values[i])
 	}
 	return top

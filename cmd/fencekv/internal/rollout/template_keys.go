@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -138,9 +139,24 @@ func (k *templateKeys) document(under ...string) (any, error) {
 	}
 	if key, there := k.configured()[name]; there && (keys == nil || !key.KeepsPlace()) {
 		k.nulls.last = name
-		return key.WithDates(), nil
+		return typedValue(&key), nil
 	}
-	return document.Arrange(keys).Map((*document.Key).WithDates), nil
+	return document.Arrange(keys).Map(typedValue), nil
+}
+
+// wholeNumber is an integer of a document. Templates would take a json.Number for text: 0 would be true, and 10
+// less than 9.
+type wholeNumber int64
+
+// typedValue returns a key as the function document does.
+func typedValue(k *document.Key) any {
+	return document.MapUnclear(k.WithDates(), func(part any, _ uint64) any {
+		number, _ := part.(json.Number)
+		if whole, err := number.Int64(); err == nil && number != "-0" {
+			return wholeNumber(whole)
+		}
+		return part
+	})
 }
 
 // explode returns keys as nested objects, with the names of their document. JSON values are decoded, and all

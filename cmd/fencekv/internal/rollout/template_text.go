@@ -84,8 +84,9 @@ func printf(format string, args ...any) (string, error) {
 		return "", err
 	}
 	for i, arg := range emptyNulls(args) {
-		if n, ok := arg.(json.Number); ok {
-			args[i] = formattedNumber(n)
+		switch arg.(type) {
+		case json.Number, wholeNumber:
+			args[i] = formattedNumber(textOf(arg))
 		}
 	}
 	return fmt.Sprintf(format, args...), nil
