@@ -20,11 +20,18 @@ export class Client {
   /** Reads a key, or an earlier `revision` or `version`. A missing key throws "key_not_found". */
   get(key: string, options?: ReadOptions & { revision?: number; version?: number }): Promise<Value>;
   /**
-   * Returns the keys under a prefix, which ends in a slash, as one typed document. `value` rounds
-   * numbers as JSON.parse does, and `text` has them exactly. To stay up to date, call this for
-   * each tree of `follow`.
+   * Returns the keys under a prefix, which ends in a slash, as one typed document. In `value`, a
+   * whole number beyond Number.MAX_SAFE_INTEGER is a bigint. `text` has all digits of fractions.
    */
   document(prefix: string, options?: ReadOptions): Promise<{ value: any; text: string }>;
+  /**
+   * Yields the document, and the newest one again whenever it differs. It outlasts outages like
+   * `follow`. An empty tree throws "key_not_found" at the start, and later only calls `onRetry`.
+   */
+  followDocument(
+    prefix: string,
+    options?: Pick<WatchOptions, "signal" | "onRetry">,
+  ): AsyncGenerator<{ value: any; text: string }, void, undefined>;
   /** Describes a key and its earlier versions. */
   meta(key: string, options?: ReadOptions): Promise<Entry>;
   /** Returns one page of keys. */

@@ -7,6 +7,7 @@
 //
 // fencekv.d.ts describes every method. This file turns them into requests, and lib/ does the rest.
 
+import { documentsOf, parseDocument } from "./lib/document.js";
 import { encode, jsonOf, latin1, pathOf, post, randomId, storeIdOf } from "./lib/encoding.js";
 import { textOf } from "./lib/encoding.js";
 import { checkNoOptions, errorOf, invalid, LockLostError } from "./lib/errors.js";
@@ -63,7 +64,12 @@ export class Client {
   async document(prefix, { signal, ...query } = {}) {
     const { bytes } = await this.#nodes.read({ path: pathOf("document", prefix), query, signal });
     const text = new TextDecoder().decode(bytes);
-    return { value: JSON.parse(text), text };
+    return { value: parseDocument(text), text };
+  }
+
+  async *followDocument(prefix, { signal, onRetry, ...unknown } = {}) {
+    checkNoOptions(unknown);
+    yield* documentsOf(this, prefix, { signal, onRetry });
   }
 
   async meta(key, options) {

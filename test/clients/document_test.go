@@ -39,7 +39,8 @@ import { Client } from "../../clients/javascript/fencekv.js";
 const kv = new Client(process.argv[1]);
 for (const prefix of process.argv.slice(2)) {
   const { value, text } = await kv.document(prefix);
-  assert.deepEqual(value, JSON.parse(text));
+  const rounded = JSON.stringify(value, (_, v) => (typeof v === "bigint" ? Number(v) : v));
+  assert.deepEqual(JSON.parse(rounded), JSON.parse(text));
   process.stdout.write(text);
 }`
 )
@@ -84,5 +85,30 @@ func TestClientsGetTheDocument(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+// If this fails, a typed export is the same document only to the TOML library that fencekv itself uses.
+func TestPythonReadsTheSameTOML(t *testing.T) {
+	if exec.CommandContext(t.Context(), *python, "-c", "import tomllib").Run() != nil {
+		t.Skip("needs Python 3.11: apt-get install python3")
+	}
+	node, dir := harness.Start(t, 1).Nodes[0].Endpoint(), t.TempDir()
+	file, export := filepath.Join(dir, "file.toml"), filepath.Join(dir, "export.toml")
+	for round := range uint64(3) {
+		if err := os.WriteFile(file, documents.Random(t, rand.New(rand.NewPCG(seed.Get(), round)), "toml"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		prefix := fmt.Sprint(round, "/")
+		for _, args := range [][]string{{"apply", file, prefix}, {"export", prefix, export, "--typed"}} {
+			if output, err := harness.Command(append(args, "--addr", node)...); err != nil {
+				t.Fatalf("%v\n%s", err, output)
+			}
+		}
+		output, err := exec.CommandContext(t.Context(), *python, "-X", "utf8", "../documents/print_toml.py", file, export).CombinedOutput()
+		want, got, _ := strings.Cut(strings.TrimSpace(string(output)), "\n")
+		if diff := gocmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("%v (-want +got):\n%s", err, diff)
+		}
 	}
 }

@@ -27,10 +27,12 @@ export class Follower {
   }
 
   async *trees() {
-    for (let list; (list = await this.#listPatiently()); ) {
+    const { prefix, signal } = this.#options;
+    const read = () => this.#client.listAll({ prefix, values: true, signal });
+    for (let list; (list = await patiently(read, this.#options)); ) {
       this.#beginWith(list);
       const stream = new AbortController();
-      const unlisten = onAbort(this.#options.signal, () => stream.abort());
+      const unlisten = onAbort(signal, () => stream.abort());
       try {
         yield* this.#untilBreak(list.storeId, stream);
       } finally {
@@ -38,21 +40,6 @@ export class Follower {
         unlisten();
       }
     }
-  }
-
-  // Returns nothing after the signal has aborted.
-  async #listPatiently() {
-    const { prefix, signal, onRetry } = this.#options;
-    for (let failures = 0; !signal?.aborted; await sleep(backoff(failures++), signal)) {
-      try {
-        return await this.#client.listAll({ prefix, values: true, signal });
-      } catch (/** @type {any} */ error) {
-        if (signal?.aborted) break;
-        if (!error.temporary && error.code !== "compacted") throw error;
-        onRetry?.(error);
-      }
-    }
-    return undefined;
   }
 
   #beginWith({ keys, storeRevision }) {
@@ -133,4 +120,18 @@ export class Follower {
   #lostContact() {
     return this.#options.keepLeased && this.#heard.elapsedMs > MAX_PROBE_GAP_MS;
   }
+}
+
+// Returns the result of read, however long the cluster is down, or nothing after the signal aborts.
+export async function patiently(read, { signal, onRetry }) {
+  for (let failures = 0; !signal?.aborted; await sleep(backoff(failures++), signal)) {
+    try {
+      return await read();
+    } catch (/** @type {any} */ error) {
+      if (signal?.aborted) break;
+      if (!error.temporary && error.code !== "compacted") throw error;
+      onRetry?.(error);
+    }
+  }
+  return undefined;
 }

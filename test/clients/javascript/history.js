@@ -4,13 +4,6 @@ import assert from "node:assert/strict";
 import { fails, setUp } from "./driver.js";
 
 export default {
-  async "a tree is read as one document"() {
-    const { kv, key } = await setUp();
-    await kv.put(`${key}/db/port`, "5432");
-    const want = { value: { db: { port: 5432 } }, text: '{"db":{"port":5432}}\n' };
-    assert.deepEqual(await kv.document(`${key}/`), want);
-  },
-
   async "history is kept, compared and erased"() {
     const { kv, key } = await setUp({ timeoutMs: 45_000 });
     const prefix = `${key}/`;

@@ -4,6 +4,7 @@ import { exit } from "node:process";
 import { test } from "node:test";
 import { setTimeout } from "node:timers";
 import cluster from "./cluster.js";
+import documents from "./document.js";
 import { gates } from "./driver.js";
 import endpoints from "./endpoints.js";
 import history from "./history.js";
@@ -19,7 +20,8 @@ Reflect.deleteProperty(AbortSignal, "any");
 
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
-  ...cluster, ...endpoints, ...requests, ...stores, ...history, ...watches, ...register, ...locks,
+  ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
+  ...register, ...locks,
 });
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 180_000 }, story)));

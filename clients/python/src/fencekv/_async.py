@@ -8,7 +8,7 @@ import math
 import os
 import threading
 import time
-from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
@@ -77,6 +77,18 @@ def _deferred(
     call.__name__ = method.__name__
     call.__doc__ = f"Like {method.__qualname__}. Use the result in an async with statement."
     return call
+
+
+async def _iterate(endless: Generator[_T, None, None]) -> AsyncGenerator[_T, None]:
+    """Yield the items of a blocking generator, and close it at the end."""
+    scope = Scope()
+    try:
+        while True:
+            job = Job[Any]().start(partial(scope.run, endless.__next__), in_new_thread)
+            yield await job.result()
+    finally:
+        scope.cancel()
+        job.future.add_done_callback(lambda _: endless.close())
 
 
 class AsyncLease:
@@ -325,16 +337,15 @@ class AsyncClient:
             )
         )
 
-    async def follow(self, prefix: str, *, keep_leased: bool = False) -> AsyncGenerator[Tree, None]:
+    def follow(self, prefix: str, *, keep_leased: bool = False) -> AsyncGenerator[Tree, None]:
         """Like Client.follow, for async for. A cancellation ends it."""
-        scope, trees = Scope(), self._blocking.follow(prefix, keep_leased=keep_leased)
-        try:
-            while True:
-                job = Job[Any]().start(partial(scope.run, trees.__next__), in_new_thread)
-                yield await job.result()
-        finally:
-            scope.cancel()
-            job.future.add_done_callback(lambda _: trees.close())
+        return _iterate(self._blocking.follow(prefix, keep_leased=keep_leased))
+
+    def follow_document(
+        self, prefix: str, *, parse_float: Callable[[str], Any] = float
+    ) -> AsyncGenerator[dict[str, Any], None]:
+        """Like Client.follow_document, for async for. A cancellation ends it."""
+        return _iterate(self._blocking.follow_document(prefix, parse_float=parse_float))
 
     async def close(self) -> None:
         """Close the idle connections. This doesn't end leases, registrations or watches."""

@@ -7,7 +7,7 @@ import os
 import socket
 import time
 from collections.abc import Callable, Generator, Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Any, Literal
 
@@ -201,13 +201,28 @@ class Client(Writer):
     ) -> dict[str, Any]:
         """Read the keys under prefix as one typed document, or raise NotFoundError.
 
-        The prefix ends in a slash. To stay up to date, call this for each tree of follow.
-        With parse_float=decimal.Decimal, no number is rounded.
+        The prefix ends in a slash. With parse_float=decimal.Decimal, no number is rounded.
         """
-        query = {"consistency": "stale" if stale else None}
-        answer = self._caller.run(Call("GET", "/v1/document/" + prefix, query))
-        document: dict[str, Any] = json.loads(answer.body, parse_float=parse_float)
+        text = self._read_document(prefix, stale)
+        document: dict[str, Any] = json.loads(text, parse_float=parse_float)
         return document
+
+    def follow_document(
+        self, prefix: str, *, parse_float: Callable[[str], Any] = float
+    ) -> Generator[dict[str, Any], None, None]:
+        """Yield the document of prefix, and the newest one again whenever it differs.
+
+        This outlasts outages like follow. An empty tree raises NotFoundError at the start, and is
+        only logged later.
+        """
+        follower = Follower(self._caller, prefix, self.tree, keep_leased=False)
+        with closing(follower.documents(self._read_document)) as texts:
+            for text in texts:
+                yield json.loads(text, parse_float=parse_float)
+
+    def _read_document(self, prefix: str, stale: bool = False) -> bytes:
+        query = {"consistency": "stale" if stale else None}
+        return self._caller.run(Call("GET", "/v1/document/" + prefix, query)).body
 
     def tree(self, prefix: str, *, revision: int | None = None) -> Tree:
         """Read all keys that begin with prefix, as they are at one moment or were at a revision."""

@@ -8,12 +8,13 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Generator
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
+from typing import TypeVar
 
 from . import _cancel
 from ._caller import Caller, backoff
-from ._errors import CompactedError, Error, UnavailableError
+from ._errors import CompactedError, Error, NotFoundError, UnavailableError
 from ._hedge import TICK
 from ._jobs import in_new_thread
 from ._nodes import Call, Moment
@@ -21,6 +22,7 @@ from ._types import Entry, Event, Tree
 from ._watch import Watch
 
 _log = logging.getLogger("fencekv")
+_T = TypeVar("_T")
 
 # client/follow_leased.go gives the reasons for these.
 _GRACE = 10  # how long keys may be missing after a break
@@ -45,23 +47,32 @@ class Follower:
     def trees(self) -> Generator[Tree, None, None]:
         shown = None
         while True:
-            tree = self._read_patiently()
+            tree = _read_patiently(self._read, self._prefix)
             self._begin_with(tree)
             for revision in self._apply_changes(tree):
                 if self._keys != shown:
                     shown = dict(sorted(self._keys.items()))
                     yield Tree(shown, revision, tree.store_id)
 
-    def _read_patiently(self) -> Tree:
-        pauses, warned = backoff(0.1, 2), False
-        while True:
-            try:
-                return self._read(self._prefix)
-            except (UnavailableError, CompactedError) as error:
-                if not warned:
-                    _log.warning("the follow of %r is cut off and retries: %s", self._prefix, error)
-                warned = True
-                _cancel.sleep(next(pauses))
+    def documents(self, read: Callable[[str], bytes]) -> Generator[bytes, None, None]:
+        """Yield each new document. The node builds it, so this client needs no rules for that."""
+        known, shown = None, None
+        with closing(self.trees()) as trees:
+            for tree in trees:
+                configured = [entry for entry in tree.values() if not entry.leased]
+                if configured == known:
+                    continue
+                known = configured
+                try:
+                    text = _read_patiently(read, self._prefix)
+                except NotFoundError:
+                    if shown is None:
+                        raise
+                    _log.warning("%r has no configuration now, so the last one stays", self._prefix)
+                    continue
+                if text != shown:
+                    shown = text
+                    yield text
 
     def _begin_with(self, tree: Tree) -> None:
         leased = {key: e for key, e in self._keys.items() if e.leased and self._keep_leased}
@@ -134,6 +145,18 @@ class _Probe:
 
     def __exit__(self, *_: object) -> None:
         self._ended.set()
+
+
+def _read_patiently(read: Callable[[str], _T], prefix: str) -> _T:
+    pauses, warned = backoff(0.1, 2), False
+    while True:
+        try:
+            return read(prefix)
+        except (UnavailableError, CompactedError) as error:
+            if not warned:
+                _log.warning("the follow of %r is cut off and retries: %s", prefix, error)
+            warned = True
+            _cancel.sleep(next(pauses))
 
 
 def _pump(watch: Watch, events: queue.SimpleQueue[Event | Exception]) -> None:
