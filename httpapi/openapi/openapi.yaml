@@ -996,6 +996,28 @@ paths:
               schema: {$ref: '#/components/schemas/Timeline'}
         default: {$ref: '#/components/responses/ReadProblem'}
 
+  /v1/registrations:
+    get:
+      operationId: listRegistrations
+      tags: [keys]
+      summary: List registered servers and other keys that expire
+      description: >-
+        Lists the keys on which the caller has the right `read`, except those under `rollouts/`.
+        Values above 1,024 bytes are left out.
+      parameters:
+        - $ref: '#/components/parameters/Prefix'
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/After'
+        - $ref: '#/components/parameters/Consistency'
+      responses:
+        '200':
+          description: A page of keys in order.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/List'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+
   /v1/rollouts:
     get:
       operationId: listRollouts
