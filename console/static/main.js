@@ -2,23 +2,32 @@
 
 import { h, render } from "./lib/dom.js";
 import { account, connectionNotice } from "./lib/frame.js";
+import { internalSwitch } from "./lib/internal.js";
 import { Page } from "./lib/page.js";
 import { currentRoute, href } from "./lib/router.js";
 import { Session } from "./lib/session.js";
 import { emptyState, pageHeader } from "./lib/ui.js";
+import * as access from "./pages/access.js";
 import * as cluster from "./pages/cluster.js";
 import * as keys from "./pages/keys.js";
 import * as locks from "./pages/locks.js";
+import * as overview from "./pages/overview.js";
 import * as refusals from "./pages/refusals.js";
+import * as servers from "./pages/servers.js";
 import { signInPage } from "./pages/signin.js";
 import * as timeline from "./pages/timeline.js";
 
+// A page for `outages` also opens if the node can't check rights. One that `hides` leaves out
+// internal names.
 const pages = new Map([
-  ["timeline", { title: "Timeline", mount: timeline.mount }],
-  ["locks", { title: "Locks", mount: locks.mount }],
-  ["keys", { title: "Keys", mount: keys.mount }],
-  ["refusals", { title: "Refusals", mount: refusals.mount }],
-  ["cluster", { title: "Cluster", mount: cluster.mount }],
+  ["overview", { title: "Overview", mount: overview.mount, hides: true, outages: true }],
+  ["timeline", { title: "Timeline", mount: timeline.mount, hides: true }],
+  ["locks", { title: "Locks", mount: locks.mount, hides: true }],
+  ["keys", { title: "Keys", mount: keys.mount, hides: true }],
+  ["servers", { title: "Servers", mount: servers.mount }],
+  ["refusals", { title: "Refusals", mount: refusals.mount, hides: true }],
+  ["cluster", { title: "Cluster", mount: cluster.mount, outages: true }],
+  ["access", { title: "Access", mount: access.mount, listed: (rights) => rights?.managesAccess }],
 ]);
 
 const main = document.querySelector("main");
@@ -49,18 +58,21 @@ function showPage() {
     return;
   }
   const { name, params } = currentRoute();
-  const { title, mount } = pages.get(name) ?? { title: "Not found", mount: notFound };
+  const { title, mount, outages } = pages.get(name) ?? { title: "Not found", mount: notFound };
   document.title = `${title} · fencekv`;
   page = new Page(pages.has(name) ? name : "unknown", session);
-  const needsRights = session.caller.accessControl && pages.has(name) && name !== "cluster";
+  const needsRights = session.caller.accessControl && pages.has(name) && !outages;
   page.open(main, needsRights && session.caller.unconfirmed ? rightsUnknown(title) : mount, params);
 }
 
 function showFrame() {
   const current = currentRoute().name;
-  const links = [...pages].map(([name, { title }]) =>
+  const offered = [...pages].filter(([, { listed }]) => !listed || listed(session.rights));
+  const links = offered.map(([name, { title }]) =>
     h("a", { href: href(name), "aria-current": name === current ? "page" : null }, title));
   render(document.getElementById("pages"), session.caller && links);
+  const hides = session.caller && pages.get(current)?.hides;
+  render(document.getElementById("options"), hides && internalSwitch(showPage));
   render(document.getElementById("account"), account(session));
   render(document.getElementById("connection"), connectionNotice(session));
   document.body.classList.toggle("offline", Boolean(session.failure));
@@ -74,6 +86,6 @@ function rightsUnknown(title) {
 }
 
 function notFound(root) {
-  const home = h("a", { class: "button", href: href("timeline") }, "Open the timeline");
+  const home = h("a", { class: "button", href: href("overview") }, "Open the overview");
   root.append(pageHeader("Not found"), emptyState("No such page", "Check the address.", home));
 }

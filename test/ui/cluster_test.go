@@ -71,6 +71,10 @@ func TestClusterPageInLongOutage(t *testing.T) {
 	p.do(chromedp.Reload())
 	p.see("reaches 1 of 3 voters")
 
+	p.visit("#/overview")
+	p.see("1 thing needs attention", "No leader", "Unknown")
+	p.checkLooks("overview-outage")
+
 	p.visit("#/locks")
 	p.see("can't check your rights")
 	p.seeNo("Read-only")

@@ -17,6 +17,7 @@ import (
 func TestFirstMinute(t *testing.T) {
 	t.Parallel()
 	p := open(t, startDev(t))
+	p.press("See fencing at work")
 	p.press("Run the late-worker story")
 	p.see("A late write of worker A with token 1 was refused, because worker B had taken over with token 2")
 }

@@ -82,7 +82,7 @@ func TestFolder(t *testing.T) {
 	if !n.Entry(t, "app/web/limits/burst").Deleted {
 		t.Error("the rollback has left a key that was added")
 	}
-	p.see(fmt.Sprintf("rollback to revision %d: too much", sale-1))
+	p.see(fmt.Sprintf("rollback to revision …%04d: too much", (sale-1)%10_000))
 
 	p.visit("#/timeline?resource=app/web/")
 	p.see("ci (runner-7:4242) changed", "Reason: “More room for the sale”")

@@ -4,10 +4,14 @@ package ui
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/proxy"
 )
 
 // If this fails, an operator can't see who refuses a change, or can't undo a stuck rollout.
@@ -36,7 +40,8 @@ func TestRollout(t *testing.T) {
 	for _, name := range []string{"web-1", "web-2", "web-3"} {
 		report(name, "healthy", previous, previous, "")
 	}
-	p := open(t, n.URL+"/ui/#/keys?key=app/web/")
+	network := newLossyNetwork(t, n, wire.RouteAbort+"app/web/")
+	p := open(t, network+"/ui/#/keys?key=app/web/")
 	p.see("3 healthy")
 
 	tree := acquire("app/web/", wire.Acquire{})
@@ -57,16 +62,43 @@ func TestRollout(t *testing.T) {
 
 	n.Release(t, pipeline.Resource, nil, pipeline.LeaseID)
 	n.Release(t, tree.Resource, nil, tree.LeaseID)
-	p.visit("#/keys")
-	p.see("Unfinished rollouts", "Stuck")
-	p.checkLooks("rollout-list")
-	p.click(".rollout-list a")
-	p.see("The pipeline died")
+	p.visit("#/overview")
+	p.press("A change of app/web/ is stuck")
+	p.see("Last change: Raise the limit", "The pipeline died", "web-3")
 	p.checkLooks("rollout-stuck")
-	p.click(`[aria-label="Roll back the rollout"]`)
-	p.save("Roll back", "web-2 refuses it")
+	other := acquire("app/web/", wire.Acquire{})
+	p.press("Accept")
+	p.see("The new values stay")
+	p.press("Accept")
+	p.closeResult("was not applied")
+	n.Release(t, other.Resource, nil, other.LeaseID)
+
+	p.press("Abort")
+	p.fill("[name=reason]", "web-2 refuses it")
+	p.checkLooks("rollout-abort")
+	p.press("Abort")
+	p.see("The outcome is unknown")
+	p.press("Send again")
+	p.closeResult("The abort was applied")
+	p.see("was aborted by console")
 	p.seeNo("The pipeline died")
 	if got := string(n.Get(t, "app/web/limits/rps").Body); got != "100" {
-		t.Errorf("the limit is %q after the rollback", got)
+		t.Errorf("the limit is %q after the abort", got)
 	}
+}
+
+// newLossyNetwork returns the address of a proxy that loses the first response for a path.
+func newLossyNetwork(t *testing.T, n *harness.Node, path string) string {
+	var lost atomic.Bool
+	node := proxy.HTTP(n.URL)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == path && !lost.Swap(true) {
+			node.ServeHTTP(httptest.NewRecorder(), r)
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		node.ServeHTTP(w, r)
+	}))
+	t.Cleanup(front.Close)
+	return front.URL
 }

@@ -50,6 +50,7 @@ func TestSession(t *testing.T) {
 		p.signIn(reader)
 		p.see("Read-only")
 		for _, page := range [][2]string{
+			{"#/overview", "app/report"},
 			{"#/timeline", "app/report"},
 			{"#/locks?resource=app/report", "worker-1"},
 			{"#/keys?key=app/report", "second of worker-1"},
@@ -139,7 +140,7 @@ func TestFrame(t *testing.T) {
 	t.Run("keyboard and themes", func(t *testing.T) {
 		p := open(t, n.URL+"/ui/#/nothing")
 		p.see("No such page")
-		p.keys("\t\t\t\t\r") // past the skip button, the logo and the timeline
+		p.keys("\t\t\t\t\t\r") // past the skip button, the logo, the overview and the timeline
 		p.await(`document.title.startsWith("Locks") && document.activeElement.matches("main")`)
 		p.await(`document.querySelector("[aria-current=page]").innerText == "Locks"`)
 

@@ -14,7 +14,7 @@ import (
 func TestTimelineStory(t *testing.T) {
 	t.Parallel()
 	n := harness.StartProtected(t, 1).Leader()
-	p := open(t, n.URL+"/ui/")
+	p := open(t, n.URL+"/ui/#/timeline")
 	p.signIn(addPrincipal(t, n, "team", "team/", "read", "write", "lock"))
 	p.see("No locks on record yet")
 	p.click("#story")

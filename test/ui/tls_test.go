@@ -40,7 +40,7 @@ func TestOverTLS(t *testing.T) {
 	p.must(cluster.Start(ctx))
 
 	p.call("Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil) // the CA is new
-	p.do(chromedp.Navigate(strings.Replace(cluster.Endpoints()[0], "127.0.0.1", "kv.test", 1) + "/ui/"))
+	p.do(chromedp.Navigate(strings.Replace(cluster.Endpoints()[0], "127.0.0.1", "kv.test", 1) + "/ui/#/timeline"))
 	p.signIn(secret)
 	p.click("#story")
 	p.see("A late write of worker A")

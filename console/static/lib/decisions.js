@@ -1,5 +1,7 @@
 // Reads the store's decisions in the same way on every page.
 
+import { shortNumber } from "./format.js";
+
 export const LATE_CODES = ["stale_owner", "token_retired"];
 const WRITE_OPS = ["put", "delete", "txn", "touch"];
 // With these codes, the token says nothing about who sent the request.
@@ -24,7 +26,8 @@ export function whyLate({ code, enforcedBy }) {
   switch (enforcedBy?.cause) {
     case "issue":
     case "write":
-      return `${enforcedBy.holder ?? "somebody"} had taken over with token ${enforcedBy.token}`;
+      return `${enforcedBy.holder ?? "somebody"} had taken over ` +
+        `with token ${shortNumber(enforcedBy.token)}`;
     case "revoke": return "the lock had been revoked";
     case "restore": return "the store had been restored";
     case "displace": return "the lock had been granted again";

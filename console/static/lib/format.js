@@ -9,6 +9,11 @@ export function plural(number, noun) {
   return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 }
 
+/** Tokens and revisions have up to 15 digits, and neighbours differ only in the last ones. */
+export function shortNumber(number) {
+  return number < 1e6 ? String(number) : `…${String(number).slice(-4)}`;
+}
+
 /** Rounds down, so that "at least" stays true. */
 export function duration(ms) {
   if (ms > 50 * 365 * 86400000) return "no end"; // the lock of a Terraform state

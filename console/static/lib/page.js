@@ -1,6 +1,7 @@
 // Runs one page. A page is a module in pages/ that exports mount(root, context):
 //
 //   client               the Client of the user
+//   post(path, request)  see Session.post
 //   rights               the Rights of the user
 //   params               the URLSearchParams of the address
 //   signal               aborts when the user leaves the page
@@ -31,6 +32,7 @@ export class Page {
     main.replaceChildren(this.#notices, root);
     const context = {
       client: this.#session.client,
+      post: (path, request) => this.#session.post(path, request),
       rights: this.#session.rights,
       params,
       signal: this.#leaving.signal,

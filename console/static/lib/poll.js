@@ -2,7 +2,8 @@
 
 /**
  * Runs `task` now, and `everyMs` after each run, until `signal` aborts. Runs never overlap, and
- * pause in a hidden tab. Returns a function that asks for a run at once.
+ * pause in a hidden tab. Returns a function that asks for a run at once. `everyMs` is a number,
+ * or comes from pacedBy.
  */
 export function poll(task, { everyMs = 1000, signal, onError = reportError }) {
   let timer;
@@ -14,18 +15,28 @@ export function poll(task, { everyMs = 1000, signal, onError = reportError }) {
     again = running;
     if (running || signal?.aborted || document.hidden) return;
     running = true;
-    let delay = everyMs;
+    const start = performance.now();
+    let least = 0;
     try {
       await task();
     } catch (error) {
-      delay = Math.max(everyMs, 2000);
+      least = 2000;
       if (!signal?.aborted) onError(error);
     }
     running = false;
-    timer = setTimeout(run, again ? 0 : delay);
+    const delay = typeof everyMs === "number" ? everyMs : everyMs(performance.now() - start);
+    timer = setTimeout(run, again ? 0 : Math.max(delay, least));
   }
 
   document.addEventListener("visibilitychange", run, { signal });
   queueMicrotask(run);
   return run;
+}
+
+/**
+ * Is an interval for work that grows with the store: `factor` times as long as the last run took.
+ * It stays between `leastMs` and ten times that, so that one timeout doesn't stop a page for long.
+ */
+export function pacedBy(leastMs, factor) {
+  return (tookMs) => Math.min(Math.max(leastMs, factor * tookMs), 10 * leastMs);
 }

@@ -6,6 +6,8 @@ export class Rights {
   constructor(caller) {
     this.#caller = caller;
     this.name = caller.name;
+    this.enforced = Boolean(caller.accessControl);
+    this.unconfirmed = this.enforced && Boolean(caller.unconfirmed); // the user may have more
   }
 
   /** Reports whether the user has a right on a key, a tree ("app/") or the whole store. */
@@ -21,6 +23,10 @@ export class Rights {
     const grants = (this.#caller.grants ?? []).filter((grant) => grant.rights.includes(right));
     const scopes = [...new Set(grants.map((grant) => grant.prefix))].sort();
     return scopes.filter((inner) => !scopes.some((s) => s !== inner && covers(s, inner)));
+  }
+
+  get managesAccess() {
+    return this.enforced && this.can("access");
   }
 
   get readOnly() {

@@ -17,5 +17,5 @@ export function replaceParams(params) {
 
 export function currentRoute() {
   const [, name, query] = location.hash.match(/^#?\/?([^?]*)(.*)$/);
-  return { name: name || "timeline", params: new URLSearchParams(query) };
+  return { name: name || "overview", params: new URLSearchParams(query) };
 }

@@ -3,6 +3,7 @@ import { poll } from "./poll.js";
 import { Rights } from "./rights.js";
 
 const SECRET = "fencekv.secret";
+const POST_TIMEOUT_MS = 30_000;
 
 /**
  * Knows who the user is and whether the node answers. It fires "user" when the user, their
@@ -45,6 +46,19 @@ export class Session extends EventTarget {
     this.client = newClient();
     this.status = undefined;
     this.#setCaller(null);
+  }
+
+  /** Sends a request once, to a route that the client lacks. Returns the receipt or the problem. */
+  async post(path, { body, requestId, reason }) {
+    const headers = Object.entries({
+      "Authorization": this.hasSecret && `Bearer ${sessionStorage.getItem(SECRET)}`,
+      "Content-Type": "application/json",
+      "Request-Id": requestId,
+      "Change-Reason": String.fromCharCode(...new TextEncoder().encode(reason)),
+    }).filter(([, value]) => value);
+    const signal = AbortSignal.timeout(POST_TIMEOUT_MS);
+    const options = { method: "POST", headers, redirect: "error", signal };
+    return (await fetch(path, { ...options, body: JSON.stringify(body) })).json();
   }
 
   async #check() {

@@ -1,6 +1,7 @@
 // The parts that all pages share. Their styles are in components.css.
 
 import { h } from "./dom.js";
+import { duration, moment } from "./format.js";
 
 export function pageHeader(title, description, ...actions) {
   return h("div", { class: "page-header" },
@@ -15,6 +16,19 @@ export function badge(text, tone = "") {
 
 export function field(label, control) {
   return h("label", { class: "field" }, h("span", label), control);
+}
+
+export function filterInput(label, value, onChange) {
+  const names = { "aria-label": label, placeholder: label, class: "filter" };
+  const oninput = ({ target }) => onChange(target.value);
+  return h("input", { type: "search", ...names, autocapitalize: "off", value, oninput });
+}
+
+/** Says how long ago something was. Use it only in views that are drawn again and again. */
+export function when(at) {
+  const ms = Date.now() - Date.parse(at);
+  const text = ms < 10_000 ? "just now" : `${duration(ms)} ago`;
+  return h("time", { datetime: at, title: moment(at) }, text);
 }
 
 export function emptyState(title, text, ...actions) {

@@ -1,7 +1,8 @@
 // The Cluster page: how the members are doing, and how much work they do.
 
+import { copyable } from "../lib/copy.js";
 import { h, render } from "../lib/dom.js";
-import { bytes, count } from "../lib/format.js";
+import { bytes, count, shortNumber } from "../lib/format.js";
 import { emptyState, pageHeader } from "../lib/ui.js";
 import { expiriesCard, readExpiries } from "./cluster/expiries.js";
 import { leaderOf, newestStatus, verdictOf } from "./cluster/health.js";
@@ -74,7 +75,7 @@ function summary(members, { tone, title, text, problems }) {
   const figures = store && [
     ["Leader", leaderOf(members)?.name ?? "None"],
     ["Term", store.term],
-    ["Revision", store.revision],
+    ["Revision", copyable(store.revision, shortNumber(store.revision))],
     ["Keys", count(store.counts.keys)],
     ["Locks held", count(store.counts.locks)],
     [`Used of ${bytes(store.settings.maxSize)}`, bytes(store.counts.bytes)],

@@ -1,6 +1,7 @@
 // The requests that the store refused, and the lookup of a request ID.
 
 import { h, render } from "../lib/dom.js";
+import { isHidden } from "../lib/internal.js";
 import { replaceParams } from "../lib/router.js";
 import { badge, emptyState, pageHeader } from "../lib/ui.js";
 import { filterForm } from "./refusals/filters.js";
@@ -69,12 +70,15 @@ export function mount(root, context) {
     }
     const query = { ...filter, outcome: "refused", before: asked.cursors.at(-1), limit: PAGE };
     const page = await readDecisions(client, resource ? [resource] : rights.scopes(), query);
-    const names = await holders.find(page.decisions);
+    const shown = page.decisions.filter((d) => !isHidden(d.key ?? d.resource, resource));
+    const hidden = page.decisions.length - shown.length;
+    const names = await holders.find(shown);
     if (asked !== wanted || isPaused()) return;
     drawn = asked;
     render(list,
-      page.decisions.map((d, i) => refusalRow(d, names[i], { rights, lookUp: lookup.run })),
+      shown.map((d, i) => refusalRow(d, names[i], { rights, lookUp: lookup.run })),
       page.decisions.length === 0 && nothingFound(asked.filter),
+      hidden > 0 && h("p", { class: "padded muted" }, `And ${hidden} for internal keys and locks.`),
       pager(asked.cursors, page.next));
     drawState();
   }

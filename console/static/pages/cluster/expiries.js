@@ -1,16 +1,24 @@
 // Shows the secrets and client certificates that expire soon. The node decides which these are.
 
 import { h } from "../../lib/dom.js";
-import { count, duration, time } from "../../lib/format.js";
-import { badge } from "../../lib/ui.js";
+import { count, duration, moment } from "../../lib/format.js";
+import { badge, when } from "../../lib/ui.js";
 
-/** Returns {list, total}. The status has only the first ones, and no IDs. */
+const TONES = { expiring: "warn", expired: "danger" }; // the states that need a renewal
+
+/**
+ * Returns {list, total}. The status has only the first ones, and no IDs.
+ * The total is undefined if the node does not say.
+ */
 export async function readExpiries({ client, rights, signal }) {
-  const { expiring = [], expiringCount = 0 } = await client.status({ signal });
-  const none = rights.can("metrics") && expiringCount === 0;
-  if (none || !rights.can("access")) return { list: expiring, total: expiringCount };
+  if (!rights.enforced) return { list: [], total: 0 };
+  const { expiring, expiringCount = 0 } = await client.status({ signal });
+  if (expiring && (expiringCount === 0 || !rights.can("access"))) {
+    return { list: expiring, total: expiringCount };
+  }
+  if (!rights.can("access")) return { list: [], total: undefined };
   const { expiries = [] } = await client.read("/v1/access", { consistency: "stale", signal });
-  const list = expiries.filter(({ state }) => state === "expiring");
+  const list = expiries.filter(({ state }) => state in TONES);
   return { list, total: list.length };
 }
 
@@ -25,11 +33,27 @@ export function expiriesCard({ list, total }) {
       `And ${count(others)} more. To see all, you need the right “access”.`));
 }
 
-function expiryItem({ principal, kind, id, expires, lastUsed }) {
-  const left = duration(Math.max(0, Date.parse(expires) - Date.now()));
+function expiryItem(expiry) {
+  const { principal, kind, id } = expiry;
   return h("li",
     h("strong", principal),
     h("span", { class: "muted" }, `${kind} `, id && h("code", id)),
-    h("time", { datetime: expires, title: expires }, badge(`Expires in ${left}`, "warn")),
-    h("span", lastUsed ? `Last used ${time(lastUsed)}` : "No use on record"));
+    expiryBadge(expiry),
+    h("span", lastUse(expiry)));
+}
+
+export function expiryBadge(expiry) {
+  const title = expiry.expires && moment(expiry.expires);
+  return h("span", { title }, badge(expiryText(expiry), TONES[expiry.state]));
+}
+
+export function expiryText({ expires, state }) {
+  if (!expires) return "Never expires";
+  if (state === "replaced") return "Replaced";
+  const left = Date.parse(expires) - Date.now();
+  return left > 0 ? `Expires in ${duration(left)}` : `Expired ${duration(-left)} ago`;
+}
+
+export function lastUse({ lastUsed }) {
+  return lastUsed ? ["Last used ", when(lastUsed)] : "No use on record";
 }

@@ -92,6 +92,9 @@ function problemsOf(member, members) {
   if (status.storageLow) problems.push("is low on disk space");
   if (status.backup?.failed) problems.push(`could not make a backup: ${status.backup.failed}`);
   if (status.insecure) problems.push("serves a network without TLS");
+  for (const { kind, message } of status.troubles ?? []) {
+    if (kind !== "member") problems.push(`reports: ${message}`); // that member has its own line
+  }
   for (const [port, endMs] of Object.entries(status.certificateEndsMs ?? {})) {
     const days = (endMs - status.wallClock.nowMs) / DAY_MS;
     if (days < 0) problems.push(`has an expired ${port} certificate`);

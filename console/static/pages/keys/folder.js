@@ -10,12 +10,11 @@ import { FolderChanges } from "./changes.js";
 import { FolderKeys } from "./folderkeys.js";
 import { backLink, breadcrumbs } from "./parts.js";
 import { FolderQuotas } from "./quotas.js";
-import { Rollout, RolloutList } from "./rollout.js";
+import { Rollout } from "./rollout.js";
 
 // A card is made with (context, prefix, refresh), and has an `element` and a method `read`.
 // Each has its own poll, so that one failure does not stop the others.
 const CARDS = [
-  { Card: RolloutList, everyMs: 3000 },
   { Card: Rollout, everyMs: 1000 },
   { Card: FolderQuotas, everyMs: 5000 },
   { Card: FolderKeys, everyMs: 2000 },
@@ -52,7 +51,7 @@ export class FolderDetail {
     if (prefix === "") {
       const hint = say("Select a folder or a key", "See values and changes, edit, or roll back.");
       hint.classList.add("keys-hint");
-      return [card(RolloutList), hint];
+      return [hint];
     }
     if (!rights.can("read", prefix)) {
       return [backLink(), say("You may not read this folder", "Ask an administrator for access.")];

@@ -86,7 +86,8 @@ export class FolderKeys {
   }
 }
 
-function preview({ size, text, contentType }, masked) {
+/** Returns the beginning of a value, for a row of a list. */
+export function preview({ size, text, contentType }, masked) {
   const facts = (...texts) => h("span", { class: "muted" }, texts.filter(Boolean).join(" · "));
   if (masked) return badge("Hidden");
   if (size === 0) return facts("Empty");

@@ -1,5 +1,6 @@
 // What the views of keys and folders have in common.
 
+import { numbered } from "../../lib/copy.js";
 import { h } from "../../lib/dom.js";
 import { count, time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
@@ -30,6 +31,8 @@ export function actionBadge(action) {
 }
 
 export function reasonOf({ reason }) {
+  const [, to, rest] = reason?.match(/^rollback to revision (\d+)(.*)$/s) ?? [];
+  if (to) return [numbered("rollback to revision", to), rest];
   return reason || h("span", { class: "muted" }, "No reason given");
 }
 
@@ -43,10 +46,10 @@ export function byline(change) {
   const { at, revision, token, holder } = change;
   const author = authorOf(change);
   return h("p", { class: "muted small" },
-    author,
+    h("strong", author),
     at && [" · ", h("time", { datetime: at, title: at }, time(at))],
-    ` · revision ${revision}`,
-    token && ` · token ${token}`,
+    [" · ", numbered("revision", revision)],
+    token && [" · ", numbered("token", token)],
     token && holder && holder !== author && ` of ${holder}`);
 }
 

@@ -4,7 +4,7 @@ import { h, render } from "../../lib/dom.js";
 import { bytes, count, duration, plural } from "../../lib/format.js";
 import { ifSupported } from "../../lib/supported.js";
 
-const NEARLY_FULL = 0.8; // as in the alert
+export const NEARLY_FULL = 0.8; // as in the alert
 
 export class FolderQuotas {
   element = h("div");
@@ -25,20 +25,29 @@ export class FolderQuotas {
   }
 }
 
-function policyView(policy) {
-  const { prefix, maxBytes, maxKeys, retentionMs, historyBytes, lockBytes, maxLockBytes } = policy;
+/** Returns {used, most, text} for each limit of a policy. */
+export function limitsOf(policy) {
+  const { maxBytes, maxKeys, historyBytes, lockBytes, maxLockBytes } = policy;
   const history = historyBytes > 0 ? `, with ${bytes(historyBytes)} of history` : "";
+  const limit = (used, most, text) => ({ used, most, text });
+  return [
+    maxBytes &&
+      limit(policy.bytes, maxBytes, `${bytes(policy.bytes)} of ${bytes(maxBytes)}${history}`),
+    maxKeys && limit(policy.keys, maxKeys, `${count(policy.keys)} of ${plural(maxKeys, "key")}`),
+    lockBytes && maxLockBytes &&
+      limit(lockBytes, maxLockBytes, `${bytes(lockBytes)} of ${bytes(maxLockBytes)} for locks`),
+  ].filter(Boolean);
+}
+
+function policyView(policy) {
+  const { prefix, maxBytes, maxKeys, retentionMs } = policy;
   return h("div", { class: "quota", "data-key": prefix },
     h("h3", maxBytes || maxKeys ? "Quota of " : "History of ", h("code", prefix)),
-    maxBytes &&
-      usage(policy.bytes, maxBytes, `${bytes(policy.bytes)} of ${bytes(maxBytes)}${history}`),
-    maxKeys && usage(policy.keys, maxKeys, `${count(policy.keys)} of ${plural(maxKeys, "key")}`),
-    lockBytes &&
-      usage(lockBytes, maxLockBytes, `${bytes(lockBytes)} of ${bytes(maxLockBytes)} for locks`),
+    limitsOf(policy).map(usage),
     retentionMs && h("p", { class: "muted" }, `Changes are kept for ${duration(retentionMs)}.`));
 }
 
-function usage(used, most, text) {
+function usage({ used, most, text }) {
   const percent = Math.floor((100 * used) / most);
   const tone = used >= most ? "danger" : used >= NEARLY_FULL * most ? "warn" : "accent";
   return h("div",

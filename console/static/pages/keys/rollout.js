@@ -3,16 +3,17 @@
 // ESLint 6 takes all private methods for duplicates. tsc finds the real ones.
 /* eslint-disable no-dupe-class-members */
 
+import { numbered } from "../../lib/copy.js";
 import { h, render } from "../../lib/dom.js";
-import { count, time } from "../../lib/format.js";
+import { count, plural, time } from "../../lib/format.js";
 import { ifSupported } from "../../lib/supported.js";
 import { badge } from "../../lib/ui.js";
-import { authorOf, keyLink, reasonOf } from "./parts.js";
+import { offerEnding } from "./endrollout.js";
+import { authorOf, byline, reasonOf } from "./parts.js";
 import { offerTreeRollback } from "./rollback.js";
 import { note } from "./value.js";
 
 const MAX_CONSUMERS = 12;
-const MAX_ROLLOUTS = 10;
 
 // The states of folders and consumers, and the phases of rollouts.
 const STATES = {
@@ -22,6 +23,7 @@ const STATES = {
   refused: ["Refused", "danger"],
   lost: ["Lost", "danger"],
   gone: ["Gone", ""],
+  dropped: ["Dropped", "warn"],
   unwatched: ["No consumers", ""],
   rolling: ["Rolling out", "accent"],
   baking: ["Baking", "accent"],
@@ -30,7 +32,7 @@ const STATES = {
   stuck: ["Stuck", "danger"],
   superseded: ["Superseded", ""],
 };
-const CONSUMER_STATES = ["healthy", "trying", "refused", "lost", "waiting", "gone"];
+const CONSUMER_STATES = ["healthy", "trying", "refused", "lost", "waiting", "gone", "dropped"];
 
 export class Rollout {
   element = h("div");
@@ -47,79 +49,107 @@ export class Rollout {
   async read() {
     const path = `/v1/rollouts/${encodeURIComponent(this.#prefix)}`;
     const status = await ifSupported(this.#context.client.read(path, { limit: MAX_CONSUMERS }));
-    const shown = status && (status.rollout || status.state !== "unwatched");
+    const shown = status && (status.rollout || status.consumers.length > 0);
     render(this.element, shown && this.#card(status));
   }
 
-  #card({ state, revision, counts, consumers, rollout }) {
+  #card(status) {
+    const { revision, counts, consumers, rollout, change } = status;
+    const state = change?.state ?? status.state;
+    const stuck = whyStuck(status);
     const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
     const others = present.reduce((sum, each) => sum + counts[each], 0) - consumers.length;
     const part = (each) => h("div", { class: STATES[each][1], style: { flex: counts[each] } });
     return h("div", { class: "card rollout" },
       h("div", { class: "card-header", role: "status" },
-        h("div", { class: "row" }, h("h3", "Rollout"), stateBadge(state)),
-        h("span", { class: "muted small" },
-          present.map((each) => `${count(counts[each])} ${each}`).join(" · "))),
+        h("div", { class: "row" }, h("h3", "Rollout"),
+          stateBadge(state === "rolling" && rollout?.phase === "baking" ? "baking" : state)),
+        h("span", { class: "muted small" }, countsText(counts))),
       h("div", { class: "stack padded" },
         present.length > 0 &&
           h("div", { class: "meter", "data-key": "meter", "aria-hidden": true }, present.map(part)),
-        rollout && summary(rollout, state),
-        rollout?.phase === "stuck" && this.#stuck(rollout)),
+        h("div", { class: "row spread", "data-key": "change" },
+          changeSummary(status),
+          h("div", { class: "row" },
+            changeActions(this.#context, { ...status, state }, this.#refresh))),
+        stuck && h("p", { class: "notice danger" }, stuck),
+        rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
+          ending(rollout)),
       h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
       others > 0 && note(`And ${count(others)} more. Those in trouble come first.`));
   }
-
-  #stuck({ prefix, previous }) {
-    const onclick = () => offerTreeRollback(this.#context, prefix, previous).finally(this.#refresh);
-    return h("div", { class: "notice danger row spread", "data-key": "stuck" },
-      h("div",
-        h("strong", "The pipeline died before the rollout ended"),
-        h("p", "Its values are still in the store. Roll back, or keep them with ",
-          h("code", "fencekv rollout accept"), ".")),
-      previous > 0 && this.#context.rights.can("write", prefix) &&
-        h("button", { "aria-label": "Roll back the rollout", onclick }, "Roll back"));
-  }
 }
 
-/** Lists the rollouts of all folders that have not ended. */
-export class RolloutList {
-  element = h("div", { class: "rollout-list" });
-  #client;
-
-  constructor({ client }) {
-    this.#client = client;
-  }
-
-  async read() {
-    const { rollouts = [] } = (await ifSupported(this.#client.read("/v1/rollouts"))) ?? {};
-    const open = rollouts.filter(({ phase }) => ["stuck", "rolling", "baking"].includes(phase));
-    render(this.element, open.length > 0 && h("div", { class: "card rollout" },
-      h("div", { class: "card-header" }, h("h2", "Unfinished rollouts")),
-      h("ul", open.slice(0, MAX_ROLLOUTS).map((rollout) => h("li", { "data-key": rollout.prefix },
-        keyLink(rollout.prefix, ""),
-        stateBadge(rollout.phase),
-        h("p", reasonOf(rollout), ` (${authorOf(rollout)})`)))),
-      open.length > MAX_ROLLOUTS && note(`And ${count(open.length - MAX_ROLLOUTS)} more.`)));
-  }
+export function countsText(counts) {
+  const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
+  return present.map((each) => `${count(counts[each])} ${each}`).join(" · ");
 }
 
-function summary(rollout, state) {
-  const { phase, at, revision, failure } = rollout;
-  return h("div", { "data-key": "summary" },
-    h("p", reasonOf(rollout), " ", phase !== state && stateBadge(phase)),
-    h("p", { class: "muted small" },
-      [authorOf(rollout), at && time(at), `revision ${revision}`].filter(Boolean).join(" · ")),
-    failure && h("p", failure));
+/** Names the change that consumers react to. A rollout that has ended may be long before it. */
+export function changeSummary({ change, rollout }) {
+  const summary = (made, label) => h("div", h("p", label, reasonOf(made)), byline(made));
+  return h("div",
+    change && summary(change, "Last change: "),
+    isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
+}
+
+export function whyStuck({ rollout, counts }) {
+  if (rollout?.phase === "stuck") {
+    return "The pipeline died before the rollout ended. Its values are still in the store.";
+  }
+  return counts.lagging > 0 &&
+    `${plural(counts.lagging, "consumer")} did not take the change within ten minutes.`;
+}
+
+/** Returns the ways out of a change. If a right is missing, the node's refusal names it. */
+export function changeActions(context, { prefix, state, change, rollout }, refresh) {
+  if (!context.rights.can("write", prefix)) return [];
+  const button = (text, object, offer) => {
+    const onclick = () => offer().finally(refresh);
+    const label = `${text} the ${object} of ${prefix}`;
+    return h("button", { "data-key": text, "aria-label": label, onclick }, text);
+  };
+  if (isUnfinished(rollout)) {
+    return [
+      button("Abort", "rollout", () => offerEnding(context, { rollout, change }, "abort")),
+      button("Accept", "rollout", () => offerEnding(context, { rollout, change }, "accept")),
+    ];
+  }
+  const rollBack = () => offerUndo(context, prefix, change.revision).catch(context.showError);
+  // Undoing the end of a failed rollout would bring its values back.
+  const isUndo = rollout?.phase === "rolled-back" && rollout.recorded === change?.revision;
+  const failed = change && !isUndo && ["refused", "stuck"].includes(state);
+  return failed ? [button("Roll back", "last change", rollBack)] : [];
+}
+
+// A change in parts has begun before its revision.
+async function offerUndo(context, prefix, revision) {
+  const { changes } = await context.client.changes({ prefix, before: revision + 1, limit: 1 });
+  await offerTreeRollback(context, prefix, (changes[0]?.firstRevision ?? revision) - 1);
+}
+
+function isUnfinished(rollout) {
+  return ["rolling", "baking", "stuck"].includes(rollout?.phase);
+}
+
+function ending(rollout) {
+  const { phase, at, reason, failure, endedBy } = rollout;
+  const verb = phase === "done" ? "accepted" : "aborted";
+  return h("p", { "data-key": "ending" }, stateBadge(phase),
+    ` The rollout ${reason ? `“${reason}” ` : ""}of ${authorOf(rollout)} `,
+    endedBy ? `was ${verb} by ${endedBy}` : "has ended", ` (${time(at)}). `, failure);
 }
 
 // A consumer reports a revision of the store, which can be after the newest change of the folder.
-function consumerItem({ name, state, running, reason }, newest) {
+function consumerItem({ name, state, running, reason, at, lagging }, newest) {
   return h("li",
     h("strong", name),
     stateBadge(state),
     h("p", reason && [reason, h("br")],
       h("span", { class: "muted small" },
-        running ? `Last healthy with revision ${Math.min(running, newest)}` : "Not yet healthy")));
+        lagging && "Lagging · ", `${time(at)} · `,
+        running ? numbered("last healthy with revision", Math.min(running, newest))
+          : "not yet healthy")));
 }
 
 function stateBadge(state) {

@@ -1,6 +1,7 @@
 // Finds keys by any part of their name. The node does the searching.
 
 import { h, render } from "../../lib/dom.js";
+import { isHidden, skipHidden } from "../../lib/internal.js";
 import { href } from "../../lib/router.js";
 import { errorNotice } from "../../lib/ui.js";
 import { isFolder, keyItem } from "./tree.js";
@@ -66,8 +67,8 @@ async function findKeys({ client, rights }, contains, signal) {
     let after = "";
     while (after !== undefined && found.length <= MAX_MATCHES) {
       const page = await client.list({ prefix, contains, after, limit: MAX_MATCHES + 1, signal });
-      found.push(...page.keys.map(({ key }) => key));
-      after = page.next;
+      found.push(...page.keys.map(({ key }) => key).filter((key) => !isHidden(key, contains)));
+      after = skipHidden(page.next, contains);
     }
   }
   return found;

@@ -1,6 +1,7 @@
 // The tree of keys. It reads one page of each open folder, so the size of the store doesn't matter.
 
 import { h, render } from "../../lib/dom.js";
+import { isHidden } from "../../lib/internal.js";
 import { href } from "../../lib/router.js";
 
 const PAGE = 100;
@@ -86,6 +87,7 @@ export class KeyTree {
   }
 
   #item(path, label) {
+    if (isHidden(path, this.#selected)) return null;
     if (!isFolder(path)) return keyItem(path, label, this.#selected);
     const open = this.#open.has(path);
     const onclick = () => this.#toggle(path);

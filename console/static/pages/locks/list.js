@@ -3,7 +3,7 @@
 import { h, render } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { href, replaceParams } from "../../lib/router.js";
-import { emptyState, pageHeader } from "../../lib/ui.js";
+import { emptyState, filterInput, pageHeader } from "../../lib/ui.js";
 import {
   enforcementBadge, lockLink, slotQueueLink, staleNotice, table, timeLeft, token,
 } from "./parts.js";
@@ -47,14 +47,7 @@ export function mountList(root, { client, rights, params, signal, poll }) {
 function filters({ prefix, all }, change) {
   const onchange = ({ target }) => change({ all: target.checked });
   return h("div", { class: "row lock-filters" },
-    h("input", {
-      type: "search",
-      "aria-label": "Filter by prefix",
-      placeholder: "Filter by prefix, such as jobs/",
-      autocapitalize: "off",
-      value: prefix,
-      oninput: ({ target }) => change({ prefix: target.value }),
-    }),
+    filterInput("Filter by prefix", prefix, (text) => change({ prefix: text })),
     h("label", { class: "row" },
       h("input", { type: "checkbox", checked: all, onchange }),
       "Include locks that nobody holds"));

@@ -1,5 +1,6 @@
 // The parts that the list and the details of a lock share.
 
+import { copyable } from "../../lib/copy.js";
 import { h } from "../../lib/dom.js";
 import { count, duration } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
@@ -15,11 +16,11 @@ export function timeLeft({ remainingMs = 0, ttlMs }) {
 
 /** Long tokens mostly differ in their last digits, so the others are fainter. */
 export function token(number) {
-  const digits = String(number || "–");
+  if (!number) return "–";
+  const digits = String(number);
   const faint = digits.length > 8 ? digits.slice(0, -4) : "";
   return h("span", { class: "lock-token" },
-    h("span", { class: "muted" }, faint),
-    digits.slice(faint.length));
+    copyable(number, [h("span", { class: "muted" }, faint), digits.slice(faint.length)]));
 }
 
 /** Points out why the enforced token differs from the issued one. */

@@ -1,5 +1,6 @@
 // Reads the locks that a user may see.
 
+import { isHidden, skipHidden } from "../../lib/internal.js";
 import { covers } from "../../lib/rights.js";
 
 const PAGE = 50;
@@ -59,7 +60,7 @@ export async function readPage(client, scopes, filter, options) {
 async function readScope(client, scope, { prefix, all, after }, options) {
   if (!scope.startsWith(prefix) && !covers(scope, prefix)) return { locks: [] };
   if (isTree(scope)) {
-    return client.listLocks({
+    return listShown(client, prefix, {
       ...options,
       prefix: covers(scope, prefix) ? prefix : scope,
       after: covers(scope, after) && after,
@@ -67,8 +68,19 @@ async function readScope(client, scope, { prefix, all, after }, options) {
       all,
     });
   }
-  const lock = scope === after ? null : await readLock(client, scope, options);
+  const skipped = scope === after || isHidden(scope, prefix);
+  const lock = skipped ? null : await readLock(client, scope, options);
   return { locks: lock && (lock.held || all) ? [lock] : [], ageMs: lock?.ageMs };
+}
+
+async function listShown(client, asked, query) {
+  const locks = [];
+  for (let { after } = query; ; ) {
+    const page = await client.listLocks({ ...query, after });
+    locks.push(...page.locks.filter(({ resource }) => !isHidden(resource, asked)));
+    if (!page.next || locks.length >= query.limit) return { ...page, locks };
+    after = skipHidden(page.next, asked);
+  }
 }
 
 function isTree(scope) {

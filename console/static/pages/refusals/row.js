@@ -1,5 +1,6 @@
 // One refusal. It opens to show the evidence.
 
+import { fact } from "../../lib/copy.js";
 import { carriesToken, LATE_CODES } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
@@ -24,7 +25,7 @@ export function refusalRow(d, holder, { rights, lookUp }) {
         d.at && [h("time", { datetime: d.at }, time(d.at)), " · "],
         `${d.op} by ${sender}`, forgotten)),
     h("div", { class: "stack" },
-      h("dl", evidence(d).map(([name, value]) => [h("dt", name), h("dd", `${value}`)])),
+      h("dl", evidence(d).map(([name, value]) => [h("dt", name), h("dd", fact(value))])),
       h("div", { class: "row" },
         resource && link("Timeline", href("timeline", { resource })),
         resource && link("Key", href("keys", { key: resource })),

@@ -1,11 +1,12 @@
 // Says in words why the store refused a request, and what became of one.
 
 import { whyLate } from "../../lib/decisions.js";
+import { shortNumber } from "../../lib/format.js";
 
 export const TONES = { applied: "ok", not_applied: "danger", unknown: "warn" };
 
 const REASONS = {
-  stale_owner: (d) => `Token ${d.token} came too late: ${whyLate(d)}.`,
+  stale_owner: (d) => `Token ${shortNumber(d.token)} came too late: ${whyLate(d)}.`,
   token_retired: (d) =>
     `The lock with token ${d.token} was released, or its lease ended with a key or over a day ago.`,
   token_required: () => "The key is fenced, and the write had no token.",

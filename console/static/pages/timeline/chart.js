@@ -1,9 +1,9 @@
 // Draws the model as SVG. Keyboards and screen readers use the list of events instead.
 
 import { svg } from "../../lib/dom.js";
-import { clock, day, duration } from "../../lib/format.js";
+import { clock, day, duration, shortNumber } from "../../lib/format.js";
 import { buildScale } from "./scale.js";
-import { RECORDS, caption, shortToken } from "./words.js";
+import { RECORDS, caption } from "./words.js";
 
 const AXIS = 34; // heights in pixels, as in timeline.css
 const LANE = 68;
@@ -99,7 +99,7 @@ class Chart {
     for (const lease of lane.leases) {
       this.bar(lease, y, "tl-lease");
       if (this.model.events[lease.from]?.kind !== "granted") {
-        this.label(`holds token ${shortToken(lease.token)}`, this.x(lease.from), y - 18, "tl-faint");
+        this.label(`holds token ${shortNumber(lease.token)}`, this.x(lease.from), y - 18, "tl-faint");
       }
     }
     for (const { from, to, ms } of lane.silences) {
@@ -115,7 +115,7 @@ class Chart {
     }
     for (const fence of this.model.fences) {
       const width = this.bar(fence, this.storeY, "tl-fence");
-      const token = shortToken(fence.token);
+      const token = shortNumber(fence.token);
       const text = [`refuses tokens below ${token}`, `fence at ${token}`, token]
         .find((choice) => choice.length * LETTER + 18 < width);
       if (text) this.add("text", { x: this.x(fence.from) + 13, y: this.storeY + 4 }, text);

@@ -1,8 +1,10 @@
 // Lists the resources with recent lock events, and first those with late writes.
 
+import { numbered } from "../../lib/copy.js";
 import { isLateWrite, LATE_CODES } from "../../lib/decisions.js";
 import { h, render } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
+import { isHidden } from "../../lib/internal.js";
 import { href } from "../../lib/router.js";
 import { badge, emptyState } from "../../lib/ui.js";
 
@@ -11,6 +13,7 @@ const MAX_ROWS = 12;
 
 export class Overview {
   resource = "";
+  #more = false; // the record has older events than those that were read
 
   constructor(root, context) {
     Object.assign(this, { root, context });
@@ -27,13 +30,14 @@ export class Overview {
     const found = [];
     for (const resource of rights.scopes().slice(0, MAX_SCOPES)) {
       const page = await client.decisions({ resource, code, consistency: "stale", signal });
-      found.push(...page.decisions);
+      found.push(...page.decisions.filter((d) => !isHidden(d.key ?? d.resource)));
+      this.#more ||= Boolean(page.next);
     }
     return found.sort((a, b) => b.seq - a.seq);
   }
 
   show({ late, locks }) {
-    const nothing = emptyState("No locks on record yet",
+    const nothing = emptyState(this.#more ? "Only internal locks lately" : "No locks on record yet",
       "When a worker takes a lock, its timeline appears here. " +
       "The late-worker story makes one in ten seconds, with real requests on a scratch key.");
     render(this.root,
@@ -58,7 +62,7 @@ function row([resource, [latest]]) {
   return h("tr", { "data-key": resource },
     h("td", h("a", { class: "mono", href: href("timeline", { resource, until }) }, resource)),
     h("td", refused
-      ? [badge("refused", "danger"), ` token ${latest.token}`]
+      ? [badge("refused", "danger"), " ", numbered("token", latest.token)]
       : [badge(latest.code), " ", latest.holder]),
     h("td", { class: "muted" }, time(latest.at)));
 }

@@ -1,7 +1,8 @@
 // The text below the chart. It says everything that the chart shows.
 
+import { fact } from "../../lib/copy.js";
 import { h } from "../../lib/dom.js";
-import { duration, moment } from "../../lib/format.js";
+import { duration, moment, shortNumber } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
 import { announce } from "../../lib/ui.js";
 import { icon } from "./chart.js";
@@ -23,7 +24,8 @@ export function eventList({ events, lanes }, selected, choose) {
   const earlier = lanes.flatMap((lane) => lane.leases)
     .filter((lease) => events[lease.from]?.kind !== "granted")
     .map(({ holder, resource, token, grantedAt }) => h("li", { class: "muted padded" },
-      `${holder} got the lock on ${resource} with token ${token} on ${moment(grantedAt)}.`));
+      `${holder} got the lock on ${resource} with token ${shortNumber(token)} `,
+      `on ${moment(grantedAt)}.`));
   return panel("Events, newest first", null,
     h("ol", { class: "tl-events" }, events.toReversed().map(row), earlier));
 }
@@ -53,5 +55,5 @@ function panel(title, links, ...content) {
 
 function facts(pairs) {
   return h("dl", { class: "tl-facts" },
-    pairs.map(([name, text]) => [h("dt", name), h("dd", text)]));
+    pairs.map(([name, text]) => [h("dt", name), h("dd", fact(text))]));
 }

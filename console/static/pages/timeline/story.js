@@ -1,6 +1,7 @@
 // Plays the story of a late worker with real requests. The chart learns of it only from the store.
 
 import { h, render } from "../../lib/dom.js";
+import { shortNumber } from "../../lib/format.js";
 import { navigate } from "../../lib/router.js";
 
 const LEASE_MS = 3000; // of worker A
@@ -17,7 +18,7 @@ export class Story {
   constructor(context) {
     this.#context = context;
     const prefix = scratchPrefix(context.rights);
-    const attributes = { id: "story", class: "primary", onclick: () => this.#run(prefix) };
+    const attributes = { id: "story", onclick: () => this.#run(prefix) };
     this.button = prefix && h("button", attributes, "Run the late-worker story");
   }
 
@@ -39,12 +40,12 @@ export class Story {
   // This continues if the user opens another page, so that it always cleans up.
   async #play(client, key) {
     const a = await client.acquire(key, { holder: "worker A", ttlMs: LEASE_MS });
-    await this.#tell(`Worker A takes the lock and gets token ${a.token}.`);
+    await this.#tell(`Worker A takes the lock and gets token ${shortNumber(a.token)}.`);
     await client.put(key, "the draft of A", { token: a.token });
     await this.#tell("A writes a draft. Then it freezes, and its lease runs out.");
     const b = await client.acquire(key, { holder: "worker B", ttlMs: 60_000, waitMs: 30_000 });
     try {
-      await this.#tell(`Worker B takes over with a higher token, ${b.token}.`);
+      await this.#tell(`Worker B takes over with a higher token, ${shortNumber(b.token)}.`);
       await client.put(key, "the report of B", { token: b.token });
       await this.#tell("B writes its report.");
       await expectRefusal(client.put(key, "the report of A", { token: a.token }));

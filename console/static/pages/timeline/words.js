@@ -1,7 +1,7 @@
 // Says in words what the chart draws.
 
 import { whyLate } from "../../lib/decisions.js";
-import { duration, moment } from "../../lib/format.js";
+import { duration, moment, shortNumber } from "../../lib/format.js";
 
 export const RECORDS = {
   writes: "writes",
@@ -18,21 +18,16 @@ export function shorten(name, most) {
   return [...letters.slice(0, half), "…", ...letters.slice(half + 1 - most)].join("");
 }
 
-// Tokens have up to 15 digits, and neighbours differ only in the last ones.
-export function shortToken(token) {
-  return token < 1e6 ? String(token) : `…${String(token).slice(-4)}`;
-}
-
 // Returns the few words beside the mark of an event.
 export function caption(event) {
   const times = event.count > 1 ? ` ×${event.count}` : "";
   switch (event.kind) {
-    case "granted": return `gets token ${shortToken(event.token)}`;
+    case "granted": return `gets token ${shortNumber(event.token)}`;
     case "written": return (event.code === "deleted" && !times ? "deletes" : "writes") + times;
     case "released": return "releases";
     case "expired": return "lease runs out";
     case "cleared": return "key deleted";
-    case "late": return `writes with token ${shortToken(event.token)}${times}`;
+    case "late": return `writes with token ${shortNumber(event.token)}${times}`;
     case "refused": return event.code + times;
     default: return event.kind;
   }
@@ -44,7 +39,8 @@ export function sentence(event) {
 }
 
 function whatHappened(event) {
-  const { target, token, count } = event;
+  const { target, count } = event;
+  const token = event.token && shortNumber(event.token);
   const author = event.author === "anonymous" ? undefined : event.author;
   const who = event.holder ?? author ?? "Somebody";
   const sender = author && author !== who ? `${author} (${who})` : who;

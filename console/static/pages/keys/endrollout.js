@@ -1,0 +1,80 @@
+// Aborts or accepts a rollout, and says what became of that.
+
+import { confirmDialog, mayOpenDialog } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { errorNotice } from "../../lib/ui.js";
+import { byline, reasonOf } from "./parts.js";
+import { showResult } from "./result.js";
+import { treeDiff } from "./treediff.js";
+import { checkReason } from "./write.js";
+
+const ENDINGS = {
+  abort: { verb: "Abort", noun: "abort", done: "The rollout has ended, and is undone." },
+  accept: { verb: "Accept", noun: "acceptance", done: "The rollout has ended. Its values stay." },
+};
+
+/** The request names the token of `rollout`, so it can't end one that has begun since. */
+export async function offerEnding({ client, signal, post }, { rollout, change }, action) {
+  const { prefix, token, previous } = rollout;
+  const revision = Math.max(rollout.revision, change?.revision ?? 0); // its job may write on
+  const { verb, noun } = ENDINGS[action];
+  const abort = action === "abort";
+  const [from, to] = abort ? [revision, previous] : [previous, revision];
+  const diff = previous > 0 && await treeDiff(client, prefix, from, to).catch(errorNotice);
+  if (!mayOpenDialog(signal)) return;
+
+  const request = { body: { token, holder: "console" }, requestId: randomId(), reason: "" };
+  const done = previous > 0 ? ENDINGS[action].done : ENDINGS.accept.done;
+  let sent; // a promise, because the dialog can be closed while the request is on its way
+  const send = (inDoubt) =>
+    (sent = outcomeOf(post(`/v1/${action}/${encodeURIComponent(prefix)}`, request), done, inDoubt));
+  await confirmDialog({
+    title: `${verb} the rollout of ${prefix}?`,
+    body: [h("div", h("p", reasonOf(rollout)), byline(rollout)), effect(abort, previous), diff],
+    wide: true,
+    confirm: `${verb} rollout`,
+    danger: abort,
+    reason: abort ? "required" : "optional",
+    action(reason) {
+      checkReason(reason);
+      request.reason = reason;
+      return send(false);
+    },
+  });
+  // A seal would not do: an abort has two steps, and only a resend finishes the second.
+  while (sent) {
+    const result = /** @type {any} */ (await sent);
+    sent = undefined;
+    if (result.outcome === "unknown") await offerResend(result, () => send(true));
+    else showResult(client, noun, result);
+  }
+}
+
+function effect(abort, previous) {
+  if (!abort) return h("p", "The new values stay, even if a consumer refuses them later.");
+  return h("p", "The pipeline stops, and its late writes are refused. ",
+    previous > 0 ? "The old values come back:" : "It has written nothing, so no value changes.");
+}
+
+function offerResend({ detail }, action) {
+  const body = [
+    h("p", { class: "notice warn", role: "alert" }, detail),
+    h("p", "The request may have taken effect. You can send it again, and it counts only once."),
+  ];
+  return confirmDialog({ title: "The outcome is unknown", body, confirm: "Send again", action });
+}
+
+// A refusal is about one copy of a request. It proves nothing if an earlier one is in doubt.
+async function outcomeOf(response, done, inDoubt) {
+  const { status, outcome, applied, detail, title, holder } = await response.catch(() =>
+    ({ outcome: "unknown", detail: "No response came from the node." }));
+  if (outcome === "applied" || applied) return { outcome: "applied", detail: done };
+  // The browser may have sent two copies, and the first may be the one that holds the lock.
+  const busy = status === 429 || status >= 500 || /^rollout (abort|accept)$/.test(holder);
+  const certain = outcome && outcome !== "unknown" && !busy && !inDoubt;
+  return { outcome: certain ? "not_applied" : "unknown", detail: detail || title };
+}
+
+function randomId() {
+  return [...crypto.getRandomValues(new Uint32Array(4))].map((n) => n.toString(36)).join("-");
+}

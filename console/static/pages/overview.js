@@ -1,0 +1,106 @@
+// The first page: what needs attention, and what has changed.
+
+import { h, render } from "../lib/dom.js";
+import { count, time } from "../lib/format.js";
+import { pacedBy } from "../lib/poll.js";
+import { badge, pageHeader } from "../lib/ui.js";
+import { checksFor } from "./overview/checks.js";
+import { recentChanges } from "./overview/recent.js";
+
+const MAX_UNFOLDED = 8;
+
+// How far a check got. Only "complete" allows the page to say that nothing is wrong.
+const PROGRESS = {
+  pending: ["Checking…", ""],
+  failed: ["Unknown", "warn"],
+  denied: ["Not checked", ""],
+  partial: ["Partly checked", ""],
+  complete: ["OK", "ok"],
+};
+
+export function mount(root, context) {
+  const view = h("div", { class: "stack" });
+  const recent = recentChanges(context);
+  const checks = checksFor(context, refresh).map((check) =>
+    ({ ...check, progress: "pending", findings: /** @type {any[]} */ ([]), text: "", at: 0 }));
+  const polls = checks.map((check) => context.poll(() => run(check), pacedBy(check.everyMs, 10)));
+  const header = pageHeader("Overview", "What needs attention, and what has changed.",
+    h("button", { onclick: refresh }, "Refresh"));
+  root.append(header, view, recent.element);
+  document.addEventListener("visibilitychange", forget, { signal: context.signal });
+  draw();
+
+  // A hidden tab doesn't poll, so its results can be hours old.
+  function forget() {
+    for (const check of checks) check.progress = "pending";
+    draw();
+  }
+
+  function refresh() {
+    for (const poll of [...polls, recent.refresh]) poll();
+  }
+
+  async function run(check) {
+    try {
+      Object.assign(check, await check.read());
+    } catch (/** @type {any} */ error) {
+      // The findings stay, because nothing shows that they are over.
+      Object.assign(check, { progress: "failed", text: error.message });
+      if (!error.code) throw error;
+    } finally {
+      draw();
+    }
+  }
+
+  function draw() {
+    const withTone = (tone) => checks.flatMap((c) => c.findings).filter((f) => f.tone === tone);
+    const [problems, running] = [["danger", "warn"].flatMap(withTone), withTone("accent")];
+    const [title, tone] = verdict(problems, checks);
+    render(view,
+      h("section", { class: "card attention", "data-key": "attention" },
+        h("h2", { class: `verdict padded ${tone}`, role: "status" }, title),
+        findingList(problems),
+        h("ul", { class: "checks", "data-key": "checks" }, checks.map(checkItem))),
+      running.length > 0 && h("section", { class: "card" },
+        h("h2", { class: "padded" }, "Rolling out"), findingList(running)));
+  }
+}
+
+function verdict(problems, checks) {
+  const some = (progress) => checks.some((check) => check.progress === progress);
+  if (problems.length > 0) {
+    const several = `${count(problems.length)} things need attention`;
+    return [problems.length > 1 ? several : "1 thing needs attention", problems[0].tone];
+  }
+  if (some("failed")) return ["Not everything could be checked", "warn"];
+  if (some("pending")) return ["Checking…", ""];
+  if (some("denied") || some("partial")) return ["No problem in the part that was checked", ""];
+  return ["Nothing needs attention", "ok"];
+}
+
+function checkItem({ name, progress, findings, text, at }) {
+  const problems = findings.filter(({ tone }) => tone !== "accent");
+  const tone = problems.some((problem) => problem.tone === "danger") ? "danger" : "warn";
+  const found = problems.length > 0 && progress !== "failed";
+  return h("li", { "data-key": name },
+    h("div", { class: "row" }, h("h3", name),
+      found ? badge(`${count(problems.length)} found`, tone) : badge(...PROGRESS[progress])),
+    h("p", { class: "muted small" }, text, at > 0 && [h("br"), `Last read ${time(at)}`]));
+}
+
+function findingList(findings) {
+  const list = (some) => h("ul", { class: "findings" }, some.map(findingItem));
+  const folded = findings.slice(MAX_UNFOLDED);
+  return [
+    list(findings.slice(0, MAX_UNFOLDED)),
+    folded.length > 0 && h("details",
+      h("summary", { class: "padded" }, `${count(folded.length)} more`), list(folded)),
+  ];
+}
+
+function findingItem({ id, tone, label, title, link, details, actions }) {
+  return h("li", { "data-key": id },
+    badge(label, tone),
+    h("div", h("h3", link ? h("a", { href: link }, title) : title), details),
+    h("div", { class: "row" }, actions));
+}

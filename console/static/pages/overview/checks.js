@@ -1,0 +1,146 @@
+// The questions that the first page asks.
+//
+// The `read` of a check throws, or returns {progress, text, findings, at}. The text says what it
+// covers. A finding is {id, tone, label, title, link, details, actions}. With the tone "accent", it
+// is work in progress and no problem.
+
+import { isLateWrite, LATE_CODES, whyLate } from "../../lib/decisions.js";
+import { h } from "../../lib/dom.js";
+import { count, plural } from "../../lib/format.js";
+import { isHidden } from "../../lib/internal.js";
+import { href } from "../../lib/router.js";
+import { when } from "../../lib/ui.js";
+import { expiryText, lastUse, readExpiries } from "../cluster/expiries.js";
+import { verdictOf } from "../cluster/health.js";
+import { limitsOf, NEARLY_FULL } from "../keys/quotas.js";
+import { Holders, readDecisions } from "../refusals/record.js";
+import { senderName } from "../refusals/wording.js";
+import { treeFinding } from "./trees.js";
+
+export const MAX_SCOPES = 16; // each costs a request
+const MAX_LATE_WRITES = 100;
+const WARN_BEFORE_MS = 14 * 86_400_000; // as the node does
+
+export function checksFor(context, refresh) {
+  const holders = new Holders(context);
+  const ifConfirmed = (read) => () => context.rights.unconfirmed
+    ? { progress: "failed", text: "This node can't check your rights without a leader." }
+    : read({ ...context, holders, refresh });
+  return [
+    { name: "Cluster", everyMs: 3000, read: () => checkCluster(context) },
+    { name: "Changes", everyMs: 2000, read: ifConfirmed(checkChanges) },
+    { name: "Late writes", everyMs: 5000, read: ifConfirmed(checkLateWrites) },
+    { name: "Quotas", everyMs: 5000, read: ifConfirmed(checkQuotas) },
+    { name: "Credentials", everyMs: 10_000, read: ifConfirmed(checkCredentials) },
+  ];
+}
+
+async function checkCluster({ client, rights, signal }) {
+  if (!rights.can("metrics")) return denied("metrics");
+  const health = await client.read("/v1/cluster/health", { signal });
+  const { tone, title, text, problems } = verdictOf(health);
+  const finding = {
+    id: "cluster",
+    tone,
+    label: "Cluster",
+    title: tone === "danger" ? title : "The cluster needs attention",
+    link: href("cluster"),
+    details: problems.map((problem) => h("p", problem)),
+  };
+  return result(tone === "ok" ? [] : [finding], text);
+}
+
+async function checkChanges(context) {
+  const { client, rights, signal } = context;
+  if (rights.scopes().length === 0) return denied("read");
+  const { rollouts, trees = [], moreTrees = 0 } = await client.read("/v1/rollouts", { signal });
+  const findings = trees
+    .map((tree) => treeFinding(context, tree, rollouts.find((r) => r.prefix === tree.prefix)))
+    .filter(Boolean);
+  // The worst come first, so all that follow a healthy one are healthy.
+  const cut = moreTrees > 0 && findings.length === trees.length;
+  return result(findings, `Consumers follow ${plural(trees.length + moreTrees, "folder")}.`,
+    cut && `Only the worst ${count(trees.length)}.`, only(rights.scopes()));
+}
+
+async function checkLateWrites({ client, rights, signal, holders }) {
+  const scopes = rights.scopes().slice(0, MAX_SCOPES);
+  if (scopes.length === 0) return denied("read");
+  const filter = { code: LATE_CODES.join(), since: "1h" };
+  const page = await readDecisions(client, scopes, { ...filter, limit: MAX_LATE_WRITES, signal });
+  const keyOf = (decision) => decision.key ?? decision.resource;
+  const late = page.decisions.filter((d) => isLateWrite(d) && !isHidden(keyOf(d)));
+  const newest = late.filter((d) => d === late.find((other) => keyOf(other) === keyOf(d)));
+  const names = await holders.find(newest);
+  const findings = newest.map((d, i) => ({
+    id: `late ${keyOf(d)}`,
+    tone: "warn",
+    label: "Late write",
+    title: `${senderName({ ...d, holder: names[i] }) || "Somebody"} came too late for ${keyOf(d)}`,
+    link: href("timeline", { resource: keyOf(d), until: Date.parse(d.at) }),
+    details: h("p", "The store refused the write ", when(d.at), `, because ${whyLate(d)}.`),
+  }));
+  return result(findings, "On record for the last hour.",
+    page.next && `Only the newest ${MAX_LATE_WRITES}.`, only(scopes));
+}
+
+async function checkQuotas({ client, rights, signal }) {
+  const own = [...new Set([...rights.scopes(), ...rights.scopes("admin")])];
+  const scopes = rights.can("metrics") ? [""] : own;
+  if (scopes.length === 0) return denied("read");
+  const quotas = (await client.policies({ signal })).filter((p) => limitsOf(p).length > 0);
+  const findings = quotas.flatMap((policy) => {
+    const { prefix } = policy;
+    const tight = limitsOf(policy).filter(({ used, most }) => used >= NEARLY_FULL * most);
+    const full = tight.some(({ used, most }) => used >= most);
+    return tight.length === 0 ? [] : {
+      id: `quota ${prefix}`,
+      tone: full ? "danger" : "warn",
+      label: "Quota",
+      title: `The quota of ${prefix} is ${full ? "full" : "nearly full"}`,
+      link: rights.can("read", prefix) && href("keys", { key: prefix }),
+      details: tight.map(({ text }) => h("p", `It uses ${text}.`)),
+    };
+  });
+  return result(findings, `${plural(quotas.length, "folder")} with a quota.`, only(scopes));
+}
+
+async function checkCredentials(context) {
+  const { client, rights, signal } = context;
+  if (!rights.enforced) return result([], "Access control is off.");
+  const text = "Expiry within 14 days.";
+  const finding = (whose, expiry, details) => ({
+    id: `credential ${whose} ${expiry.expires}`,
+    tone: expiry.state === "expired" ? "danger" : "warn",
+    label: "Credential",
+    title: `${whose} ${expiryText(expiry).toLowerCase()}`,
+    link: rights.can("access") && href("access", { filter: expiry.principal }),
+    details: h("p", details),
+  });
+  if (rights.can("metrics") || rights.can("access")) {
+    const { list, total } = await readExpiries(context);
+    if (total === undefined) return { progress: "failed", text: "The node does not say." };
+    return result(list.map((e) => finding(`A ${e.kind} of ${e.principal}`, e, lastUse(e))), text,
+      total > list.length && `Only the first ${count(list.length)} of ${count(total)}.`);
+  }
+  const own = await client.whoami({ signal });
+  const due = !own.issuer && Date.parse(own.expires) - Date.now() < WARN_BEFORE_MS;
+  const advice = "Ask an administrator for a new one.";
+  return result(due ? [finding("Your credential", own, advice)] : [], text, "Only your own.");
+}
+
+// Each gap says what the check has left out, or is false.
+function result(findings, text, ...gaps) {
+  const progress = gaps.some(Boolean) ? "partial" : "complete";
+  return { progress, findings, text: [text, ...gaps.filter(Boolean)].join(" "), at: Date.now() };
+}
+
+function denied(right) {
+  return { progress: "denied", findings: [], text: `This needs the right “${right}”.` };
+}
+
+/** Names the scopes that were read, unless that is the whole store. */
+export function only(scopes) {
+  const more = scopes.length > 3 ? ` and ${count(scopes.length - 3)} more` : "";
+  return !scopes.includes("") && `Only in ${scopes.slice(0, 3).join(", ")}${more}.`;
+}
