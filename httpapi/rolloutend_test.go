@@ -1,0 +1,44 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/rollouts"
+)
+
+// If this fails, a program that resends an abort or an accept is told that it has failed, or ends the wrong rollout.
+func TestRolloutEndsOnce(t *testing.T) {
+	for _, c := range []struct {
+		route        string
+		after        time.Duration // the pipeline's locks last for ten seconds
+		phase, value string
+	}{
+		{"abort", 0, wire.PhaseRolledBack, "1"},
+		{"abort", 11 * time.Second, wire.PhaseRolledBack, "1"},
+		{"accept", 0, wire.PhaseDone, "2"},
+		{"accept", 11 * time.Second, wire.PhaseDone, "2"},
+	} {
+		t.Run(fmt.Sprint(c.route, " after ", c.after), func(t *testing.T) {
+			f := newFleetSite(t)
+			f.token = f.acquire("app/web/", "ci").Token
+			f.acquire(rollouts.PipelineLock("app/web/", f.token), "ci")
+			record := rollouts.Record{Phase: wire.PhaseBaking, Token: f.token, Previous: f.status().Revision, Keys: 2, Yields: true}
+			f.txn(fmt.Sprintf(`{"op":"put","key":"app/web/rps","value":"2"},{"op":"put","key":%q,"value":%q}`, rollouts.RecordKey("app/web/"), record.Encode()))
+			f.node.pass(c.after)
+
+			path, body := "/v1/"+c.route+"/app/web/", fmt.Sprintf(`{"token":%d,"holder":"kim"}`, f.token)
+			f.do("POST", path, fmt.Sprintf(`{"token":%d}`, f.token+1)).fails(wire.CodeRevisionMismatch)
+			f.do("POST", path, body, "Request-Id: first").is(200, wire.Applied)
+			f.do("POST", path, body, "Request-Id: first").is(200, wire.Replayed)
+			f.do("POST", path, body, "Request-Id: second").fails(wire.CodeRevisionMismatch)
+			if c.route == "abort" || c.after > 0 {
+				f.do("PUT", "/v1/kv/app/web/rps", "late", fmt.Sprint("Fence-Token: ", f.token)).fails(wire.CodeStaleOwner)
+			}
+			ended := f.status().Rollout
+			equal(t, "phase, caller and value", []string{c.phase, "kim", c.value}, []string{ended.Phase, ended.EndedBy, f.do("GET", "/v1/kv/app/web/rps", "").body})
+		})
+	}
+}
