@@ -103,14 +103,18 @@ func (w *simWorld) keepTree(rng *rand.Rand, id string) {
 	}
 	w.applies(rng, id+"-second", &fsm.Put{Key: prefix + "second"})
 	expect("the quota allows one key", func(s *fsm.State, _ *fsm.Entry) bool { return s.Entry(prefix+"second") == nil })
-	if _, ok := w.applies(rng, id+"-delete", &fsm.Delete{Key: key}); !ok {
+	removal := pick(rng, []fsm.Op{ // to its tree, a value that expires is a delete
+		&fsm.Delete{Key: key},
+		&fsm.Acquire{Resource: key, Holder: "admin", LeaseID: id, TTLMs: simTTLMs, Replace: true, Put: &fsm.Put{Key: key}},
+	})
+	if _, ok := w.applies(rng, id+"-delete", removal); !ok {
 		return
 	}
 	rollback := &fsm.Txn{Resource: prefix, Ops: []fsm.Op{&fsm.Check{Key: prefix + "second", If: fsm.Condition{Absent: true}}}}
 	expect("the retention keeps the first value", func(s *fsm.State, _ *fsm.Entry) bool {
 		changes, err := history.Rollback(s, prefix, first.Revision)
 		ops, _ := history.Ops(changes)
-		rollback.Ops, rollback.Unchanged = append(rollback.Ops, ops...), []fsm.Unchanged{{Prefix: prefix, Since: s.Revision()}}
+		rollback.Ops, rollback.Unchanged = append(rollback.Ops, ops...), []fsm.Unchanged{{Prefix: prefix, Since: s.Revision(), IgnoreLeased: true}}
 		return err == nil && len(ops) == 1
 	})
 	if _, ok := w.applies(rng, id+"-rollback", rollback); !ok || len(rollback.Ops) == 1 {
