@@ -106,7 +106,7 @@ func startSite(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	s.write("haproxy.tmpl", s.fromPage("(?s)```text\n(.*?)```"))
-	s.start("render", s.fromPage(`(fencekv render .*\n.*)`))
+	s.start("render", s.fromPage(`(fencekv render (?:.*\\\n)*.*)`))
 	harness.Await(t, "render has made the file", func() bool {
 		_, err := os.Stat(filepath.Join(s.dir, "haproxy.cfg"))
 		_, reloading := os.Stat(filepath.Join(s.dir, ".haproxy.cfg.reload"))
