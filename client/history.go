@@ -91,9 +91,19 @@ func IfConfigUnchanged(prefix string, since uint64) WriteOption {
 	}
 }
 
-// Rollback returns the keys under prefix to their values at the revision to, in one transaction. It
-// deletes the keys that were added since. If to is 0, it undoes the last change. The result has one
-// version for each key that changed.
+// PartOf makes a Txn or Batch a part of the change with that name. If the parts follow each other, the history
+// has them as one change, and Rollback undoes them together. It has no effect below cluster level 3.
+func PartOf(change string) WriteOption { return func(o *writeOptions) { o.partOf = change } }
+
+// AsRollback says that a Txn writes earlier values back. It may exceed a quota if each is the one from before
+// its key's last change. It has no effect below cluster level 3, and nodes before 0.4.0 refuse it.
+func AsRollback() WriteOption { return func(o *writeOptions) { o.rollback = true } }
+
+// Rollback returns the keys under prefix to their values at the revision to. It deletes the keys that were
+// added since. If to is 0, it undoes the last change. The result has one version for each key that changed.
+//
+// It is one transaction if that fits. Otherwise the store writes parts, and the result may lack the versions of
+// an earlier try. If it stops in between, it returns an [UnknownError], and the same call does the rest.
 //
 // It accepts the options of Txn and has its refusals. It returns a [RevisionMismatchError] if somebody
 // writes to the tree meanwhile, and a [CompactedError] unless the store still has all old values.

@@ -106,24 +106,36 @@ func (c *Client) CheckUndo(ctx context.Context, resource string, ops []Op, optio
 	return refusals, err
 }
 
+// CheckPart is like CheckKinds for one part of a change, but limits apply to the sum of the parts. Pass the
+// Trial of each result to the next call. Nodes before 0.4.0 refuse it.
+func (c *Client) CheckPart(ctx context.Context, resource string, ops []Op, trial wire.Trial, options ...WriteOption) (*wire.Refusals, error) {
+	opts := collectOptions(options)
+	opts.trial = &trial
+	return c.dryRun(ctx, url.Values{"dry-run": {""}}, resource, ops, opts)
+}
+
 func (c *Client) checkTxn(ctx context.Context, query url.Values, resource string, ops []Op, options []WriteOption) ([]Problem, map[string]string, error) {
-	op, err := newTxn(resource, ops, collectOptions(options))
-	if err != nil {
-		return nil, nil, err
-	}
-	op.Query, op.WithRequestID = query, false
-	answer, err := send[wire.Refusals](ctx, c, op)
+	answer, err := c.dryRun(ctx, query, resource, ops, collectOptions(options))
 	if err != nil {
 		return nil, nil, err
 	}
 	return answer.Refusals, answer.Kinds, nil
 }
 
+func (c *Client) dryRun(ctx context.Context, query url.Values, resource string, ops []Op, opts *writeOptions) (*wire.Refusals, error) {
+	op, err := newTxn(resource, ops, opts)
+	if err != nil {
+		return nil, err
+	}
+	op.Query, op.WithRequestID = query, false
+	return send[wire.Refusals](ctx, c, op)
+}
+
 func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
 	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
 		return Call{}, errors.New("client: a Txn does not accept If, ContentType or Sequence; set conditions and content types in its operations")
 	}
-	body := wire.Txn{Resource: resource, Ops: []wire.TxnOp{}, Tokens: opts.tokens, Unchanged: opts.unchanged}
+	body := wire.Txn{Resource: resource, Ops: []wire.TxnOp{}, Tokens: opts.tokens, Unchanged: opts.unchanged, Rollback: opts.rollback, Trial: opts.trial}
 	for _, o := range ops {
 		body.Ops = append(body.Ops, o.wire())
 	}

@@ -43,6 +43,9 @@ type writeOptions struct {
 	unchanged   []wire.Unchanged
 	contentType string
 	reason      string
+	partOf      string
+	rollback    bool
+	trial       *wire.Trial
 	requestID   string
 	requestBase *uint64
 	resent      bool
@@ -138,6 +141,8 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 		return nil, errors.New("client: only a Txn accepts several tokens")
 	case len(opts.unchanged) > 0:
 		return nil, errors.New("client: IfUnchanged is only for Txn and Rollback")
+	case opts.partOf != "" || opts.rollback:
+		return nil, errors.New("client: PartOf and AsRollback are for a Txn")
 	case opts.contentType != "" && op.Method != http.MethodPut:
 		return nil, errors.New("client: ContentType is only for Put")
 	case len(opts.tokens) == 1:
@@ -168,7 +173,7 @@ func collectOptions(options []WriteOption) *writeOptions {
 // checkOnlyRequest returns an error if a method that accepts only RequestID and RequestBase got more.
 func (o *writeOptions) checkOnlyRequest(method string) error {
 	switch {
-	case len(o.tokens)+len(o.unchanged) > 0 || o.condition != (Condition{}) || o.contentType+o.reason != "" || o.sequence != 0:
+	case len(o.tokens)+len(o.unchanged) > 0 || o.condition != (Condition{}) || o.contentType+o.reason+o.partOf != "" || o.rollback || o.sequence != 0:
 		return errors.New("client: " + method + " accepts only RequestID and RequestBase")
 	case o.requestBase != nil && o.requestID == "":
 		return errBaseWithoutID
@@ -185,6 +190,9 @@ func (o *writeOptions) setRequestFields(op *Call) error {
 	}
 	if o.reason != "" && op.compact == nil {
 		op.Header.Set(wire.HeaderReason, o.reason)
+	}
+	if o.partOf != "" && op.compact == nil {
+		op.Header.Set(wire.HeaderChangeID, o.partOf)
 	}
 	op.WithRequestID = o.sequence == 0 || o.requestID != ""
 	if !op.WithRequestID {

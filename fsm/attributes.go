@@ -8,7 +8,9 @@ type Attributes struct {
 	Deleted     bool   // a tombstone, which has no Data
 	Leased      bool   // the key expires, see leased.go; from Level2 on
 	NoPast      bool   // all values before it that were kept are leased; from Level3 on
+	HasSpare    bool   // the value before it is kept outside the quotas, see undo.go; from Level3 on
 	Origin      Origin
+	PartOf      uint64 // see Request.PartOf
 	Holder      string // to whom the token was issued
 	Author      string
 	Reason      string

@@ -33,6 +33,10 @@ type Request struct {
 	Issued      int64    // Who.Issued
 	Reason      string
 	TreeSum     uint64 // State.TreeSum of the trees that a node has checked, 0 for none; needs Level2
+
+	// PartOf names the change that the request is a part of, or is 0. It needs Level3. The store only keeps it
+	// with the values, so that the history of a tree can join the parts.
+	PartOf uint64
 }
 
 // hasCaller reports whether somebody has asked for the command, and not the cluster itself.

@@ -69,7 +69,10 @@ func decodeRequest(d *codec.Decoder) Request {
 	if with&withTreeSum != 0 {
 		r.TreeSum = d.Fixed()
 	}
-	if with > withBase|withTreeSum || with&withTreeSum != 0 && r.TreeSum == 0 {
+	if with&withPartOf != 0 {
+		r.PartOf = d.Fixed()
+	}
+	if with > withBase|withTreeSum|withPartOf || with&withTreeSum != 0 && r.TreeSum == 0 || with&withPartOf != 0 && r.PartOf == 0 {
 		d.Fail(codec.ErrCanonical)
 	}
 	r.Fingerprint = d.Sum()

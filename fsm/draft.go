@@ -12,6 +12,8 @@ type draft struct {
 	ended   []Wait   // see Batch.EndedWaits
 	served  int      // steps of this log entry, see mayServe
 
+	trial Trial // zero, except in a dry run
+
 	activity   Activity
 	attributes AttributeCache
 }
@@ -58,7 +60,7 @@ const reservedNumbers = 2 * (MaxLocks + MaxWaitersTotal)
 
 // checkStoreSize refuses to let the store grow by growth bytes if it would be larger than limit.
 func (d *draft) checkStoreSize(growth, limit int64) *Decision {
-	if growth > 0 && d.s.size()+growth > limit {
+	if growth > 0 && d.s.size()+d.trial.StoreBytes+growth > limit {
 		return d.refuseLimit(LimitSize, d.s.settings.MaxSize)
 	}
 	return nil

@@ -87,6 +87,7 @@ func sizeHint(op Op) int {
 const (
 	withBase byte = 1 << iota
 	withTreeSum
+	withPartOf
 )
 
 func encodeRequest(e *codec.Encoder, r Request) {
@@ -98,12 +99,18 @@ func encodeRequest(e *codec.Encoder, r Request) {
 	if r.TreeSum != 0 {
 		with |= withTreeSum
 	}
+	if r.PartOf != 0 {
+		with |= withPartOf
+	}
 	e.Byte(with)
 	if r.HasBase {
 		e.Uint(r.Base)
 	}
 	if r.TreeSum != 0 {
 		e.Fixed(r.TreeSum)
+	}
+	if r.PartOf != 0 {
+		e.Fixed(r.PartOf)
 	}
 	e.Sum(r.Fingerprint)
 	e.String(r.Author)

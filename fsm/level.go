@@ -22,7 +22,8 @@ const (
 	// Level3 gives a key with a TTL a Lifetime instead of a lock, and keeps leased values out of trees
 	// (leased.go). A waiter's LeaseKey waits for its caller, and a waiter blocks only slots that it can take.
 	// Values have an Origin. Work that grows with the store continues in later entries (Sweep).
-	// What is under rollouts/ belongs to its tree (rollouts.go).
+	// What is under rollouts/ belongs to its tree (rollouts.go). Values name the change that they are a
+	// part of (Request.PartOf), and quotas leave room to undo a change (undo.go).
 	Level3 = 3
 )
 

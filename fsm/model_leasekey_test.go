@@ -166,6 +166,7 @@ func leasedWrite(key *fsm.LeaseKey, w *fsm.Waiter, resource string) (*fsm.Comman
 
 func (m *model) leasedQuotaRule(key *fsm.LeaseKey, w *fsm.Waiter, resource string) *fsm.Decision {
 	clear(m.bare)
+	clear(m.spare)
 	c, put := leasedWrite(key, w, resource)
 	return m.quotaRule(c, []change{put}, []tokenOwner{{holder: w.Holder}})
 }

@@ -82,7 +82,11 @@ func (m *model) trimEarlier(e *fsm.Entry, retains bool) {
 	if e.Now.Deleted && retains {
 		keep, e.DeletedMs = 0, retainedMs
 	} else if m.bare[e.Key] && !e.Now.Deleted {
-		keep = 0
+		keeps, forQuota := m.spare[e.Key]
+		e.Now.HasSpare = forQuota && keep > 0 && !e.Now.Leased && m.header.Level >= fsm.Level3
+		if keep = 0; keeps && e.Now.HasSpare {
+			keep = 1
+		}
 	}
 	for _, v := range slices.Backward(e.Earlier[keep:]) {
 		var before *fsm.Value
@@ -145,6 +149,10 @@ func (m *model) usageOf(prefix string, counts func(key string) bool) (u fsm.Usag
 			continue
 		}
 		bytes := e.Size()
+		if e.Now.HasSpare {
+			bytes = (&fsm.Entry{Key: key, Now: e.Now}).Size()
+			u.SpareBytes += e.Size() - bytes
+		}
 		for _, r := range m.retained[key] {
 			bytes += r.Size()
 		}
@@ -191,22 +199,28 @@ func (m *model) quotaRule(c *fsm.Command, changes []change, passes []tokenOwner)
 			before, after := m.usage(p.Prefix), fsm.Usage{}
 			m.trial(c, changes, passes, func() { after = m.usage(p.Prefix) })
 			unseen := m.usageOf(p.Prefix, func(key string) bool { return m.awaitsSweep(fsm.TaskCountKeys, p.Prefix, key) })
+			undo := m.isUndo(c, p.Prefix, changes)
 			var d fsm.Decision
 			switch {
-			case p.MaxKeys > 0 && after.Keys > max(before.Keys, p.MaxKeys+unseen.Keys):
-				d = m.refuseLimit(p.MaxKeys)
+			case p.MaxKeys > 0 && after.Keys > max(before.Keys, p.MaxKeys+unseen.Keys) && (!undo || before.Keys-unseen.Keys >= 4*p.MaxKeys):
+				d, undo = m.refuseLimit(p.MaxKeys), false
 			case p.MaxBytes > 0 && after.Bytes > max(before.Bytes, p.MaxBytes+unseen.Bytes):
 				d = m.refuseLimit(p.MaxBytes)
 			default:
 				continue
 			}
 			if m.bareUnder(p.Prefix, changes) {
+				maps.Copy(m.spare, m.bare)
 				return m.quotaRule(c, changes, passes)
+			}
+			if undo && before.Bytes-unseen.Bytes < 4*p.MaxBytes {
+				continue
 			}
 			d.Key = p.Prefix
 			return &d
 		}
 	}
+	m.spareRule(c, changes, passes)
 	return nil
 }
 

@@ -21,6 +21,7 @@ type model struct {
 	marks   map[string]bool // required resources
 	members map[string]*fsm.Member
 	bare    map[string]bool // keys that must give up their earlier values, so that the write at hand fits
+	spare   map[string]bool // the keys that are bare for a quota, and whether they keep one value
 	records []*fsm.Record   // oldest first
 	waiters []*fsm.Waiter   // in order of joining
 	events  []*fsm.Event
@@ -97,6 +98,7 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 		d.Revision = m.header.Revision
 		return d
 	}
+	m.spare = map[string]bool{}
 	m.header.Index, m.wallMs, m.request, m.bare = at.Index, c.Stamp.WallMs, c.Request, map[string]bool{}
 	if c.Stamp.Term == at.Term {
 		m.header.ClockMs = max(m.header.ClockMs, c.Stamp.ClockMs)
@@ -393,7 +395,8 @@ func (m *model) dropDeleted(e *fsm.Entry) {
 
 // contentBytes returns the size of the store, without deleted keys and request records.
 func (m *model) contentBytes() (n int64) {
-	n = m.usage("").Bytes
+	used := m.usage("")
+	n = used.Bytes + used.SpareBytes
 	for _, f := range m.fences {
 		n += f.Size()
 	}

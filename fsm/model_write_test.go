@@ -263,6 +263,7 @@ func (m *model) schema(key string) (revision uint64) {
 // earlier values. more is what the command adds besides.
 func (m *model) growthRule(c *fsm.Command, more int64, changes []change, passes []tokenOwner) *fsm.Decision {
 	clear(m.bare)
+	clear(m.spare)
 	if !slices.ContainsFunc(changes, func(one change) bool { return one.put != nil }) {
 		return nil
 	}
@@ -279,7 +280,7 @@ func (m *model) growthRule(c *fsm.Command, more int64, changes []change, passes 
 		if after <= max(before, m.header.Settings.MaxSize) {
 			return nil
 		}
-		if !m.bareUnder("", changes) {
+		if hadSpares := m.dropSpares(""); !m.bareUnder("", changes) && !hadSpares {
 			return new(m.refuseLimit(m.header.Settings.MaxSize))
 		}
 	}
@@ -479,6 +480,9 @@ func (m *model) storeValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, 
 		v.Origin = fsm.OriginExpiry
 	} else if m.header.Level >= fsm.Level3 {
 		v.Origin = fsm.OriginWrite
+	}
+	if !w.leased {
+		v.PartOf = c.Request.PartOf
 	}
 	e, retains := m.entries[w.key], m.retains(w.key)
 	v.Leased = w.leased || p.lifetime != nil || m.endsWithLease(w.key) || m.header.Level >= fsm.Level3 && v.Deleted && e.Now.Leased

@@ -15,14 +15,15 @@ type Usage struct {
 	Keys         int64 // that exist
 	Bytes        int64
 	HistoryBytes int64 // the part of Bytes that is not for current values
+	SpareBytes   int64 // of spare values, which are not in Bytes; see undo.go
 }
 
 func (u Usage) plus(more Usage) Usage {
-	return Usage{u.Keys + more.Keys, u.Bytes + more.Bytes, u.HistoryBytes + more.HistoryBytes}
+	return Usage{u.Keys + more.Keys, u.Bytes + more.Bytes, u.HistoryBytes + more.HistoryBytes, u.SpareBytes + more.SpareBytes}
 }
 
 func (u Usage) minus(less Usage) Usage {
-	return u.plus(Usage{-less.Keys, -less.Bytes, -less.HistoryBytes})
+	return u.plus(Usage{-less.Keys, -less.Bytes, -less.HistoryBytes, -less.SpareBytes})
 }
 
 func historyUsage(bytes int64) Usage { return Usage{Bytes: bytes, HistoryBytes: bytes} }
@@ -31,8 +32,10 @@ func historyUsage(bytes int64) Usage { return Usage{Bytes: bytes, HistoryBytes: 
 func (e *Entry) usage() Usage {
 	switch {
 	case e == nil:
+	case !e.Now.Deleted && e.Now.HasSpare:
+		return Usage{Keys: 1, Bytes: e.Size() - e.earlierSize(), SpareBytes: e.earlierSize()}
 	case !e.Now.Deleted:
-		return Usage{1, e.Size(), e.earlierSize()}
+		return Usage{Keys: 1, Bytes: e.Size(), HistoryBytes: e.earlierSize()}
 	case e.IsRetained():
 		return historyUsage(e.Size())
 	}
@@ -80,12 +83,14 @@ func (d *draft) fitQuotas(entries []*Entry) *Decision {
 	for {
 		refusal := d.findExceededQuota(entries)
 		if refusal == nil {
+			d.limitSpares(entries)
 			return nil
 		}
 		freed := false
 		for _, e := range entries {
-			if len(e.Earlier) > 0 && !e.Now.Deleted && Covers(refusal.Key, e.Key) && !d.s.retains(e) {
-				e.Earlier, freed = nil, true
+			if d.s.canFree(refusal.Key, e) {
+				d.freeEarlier(e)
+				freed = true
 			}
 		}
 		if !freed {
@@ -94,32 +99,24 @@ func (d *draft) fitQuotas(entries []*Entry) *Decision {
 	}
 }
 
+// canFree reports whether e has earlier values that it may give up for the quota of prefix.
+func (s *State) canFree(prefix string, e *Entry) bool {
+	return len(e.Earlier) > 0 && !e.Now.Deleted && !e.Now.HasSpare && Covers(prefix, e.Key) && !s.retains(e)
+}
+
 // findExceededQuota returns the refusal by the first quota that entries would exceed, or nil. Writes
-// that don't grow pass even above a quota, and so do deletes alone.
+// that don't grow pass even above a quota, and so do deletes alone. For an undo, see undo.go.
 func (d *draft) findExceededQuota(entries []*Entry) *Decision {
-	var written []Policy // with a put under them
-	var growth map[string]Usage
-	for _, e := range entries {
-		for p := range d.s.policiesOf(e.Key) {
-			if !p.hasQuota() {
-				continue
-			}
-			if growth == nil {
-				growth = make(map[string]Usage)
-			}
-			more := e.usage().minus(d.s.Entry(e.Key).usage()).plus(historyUsage(d.s.retainedGrowth(e)))
-			growth[p.Prefix] = growth[p.Prefix].plus(more)
-			if !e.Now.Deleted && !slices.ContainsFunc(written, func(q Policy) bool { return q.Prefix == p.Prefix }) {
-				written = append(written, p)
-			}
-		}
-	}
+	written, growth := d.s.quotaGrowth(entries)
 	for _, p := range written {
+		used, more := p.Usage.plus(d.trial.Quotas[p.Prefix]), growth[p.Prefix]
+		mayExceed := func(used, quota int64) bool { return used < undoFactor*quota && d.isUndo(p.Prefix, entries) }
+		canFree := func(e *Entry) bool { return d.s.canFree(p.Prefix, e) }
 		var refusal *Decision
-		switch more := growth[p.Prefix]; {
-		case p.MaxKeys > 0 && more.Keys > 0 && p.Usage.Keys+more.Keys > p.MaxKeys:
+		switch {
+		case exceeds(used.Keys, more.Keys, p.MaxKeys) && !mayExceed(used.Keys, p.MaxKeys):
 			refusal = d.refuseLimit(LimitQuotaKeys, p.MaxKeys)
-		case p.MaxBytes > 0 && more.Bytes > 0 && p.Usage.Bytes+more.Bytes > p.MaxBytes:
+		case exceeds(used.Bytes, more.Bytes, p.MaxBytes) && (slices.ContainsFunc(entries, canFree) || !mayExceed(used.Bytes, p.MaxBytes)):
 			refusal = d.refuseLimit(LimitQuotaBytes, p.MaxBytes)
 		default:
 			continue
@@ -128,6 +125,32 @@ func (d *draft) findExceededQuota(entries []*Entry) *Decision {
 		return refusal
 	}
 	return nil
+}
+
+func exceeds(used, more, quota int64) bool { return quota > 0 && more > 0 && used+more > quota }
+
+// quotaGrowth returns what entries add to each quota, by its prefix. written has the policies with a put under them.
+func (s *State) quotaGrowth(entries []*Entry) (written []Policy, growth map[string]Usage) {
+	for _, e := range entries {
+		for p := range s.policiesOf(e.Key) {
+			if !p.hasQuota() {
+				continue
+			}
+			if growth == nil {
+				growth = make(map[string]Usage)
+			}
+			growth[p.Prefix] = growth[p.Prefix].plus(s.growthBy(e))
+			if !e.Now.Deleted && !slices.ContainsFunc(written, func(q Policy) bool { return q.Prefix == p.Prefix }) {
+				written = append(written, p)
+			}
+		}
+	}
+	return written, growth
+}
+
+// growthBy returns what e adds if it replaces the entry of its key.
+func (s *State) growthBy(e *Entry) Usage {
+	return e.usage().minus(s.Entry(e.Key).usage()).plus(historyUsage(s.retainedGrowth(e)))
 }
 
 // checkLeasedQuota is fitQuotas for the write that a grant to w makes.

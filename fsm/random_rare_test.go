@@ -131,7 +131,11 @@ func drawRollback(a *author, s *fsm.State, _ string, c *choices) []fsm.Op {
 	prefix := pick(c, "app/", "app/db/")
 	txn := &fsm.Txn{Resource: prefix, Unchanged: []fsm.Unchanged{{Prefix: prefix, Since: ago(3)}}, Rollback: s.Level() >= fsm.Level3}
 	txn.Unchanged[0].IgnoreLeased = txn.Rollback && c.of(4) != 0
-	if changes, err := pasts.Rollback(s, prefix, ago(12)); err == nil {
+	to := ago(12)
+	if txn.Rollback && to%2 == 0 { // the undo of the last change, which may exceed a quota
+		to = max(pasts.LastChange(s, prefix), 1) - 1
+	}
+	if changes, err := pasts.Rollback(s, prefix, to); err == nil {
 		txn.Ops, _ = pasts.Ops(changes)
 	}
 	for key, put := range fsm.Writes(txn) {

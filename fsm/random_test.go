@@ -161,6 +161,9 @@ func (a *author) next(s *fsm.State, c choices) (entry, bool) {
 	}
 	if c.of(4) == 3 {
 		r.Reason = "reason"
+		if s.Level() >= fsm.Level3 {
+			r.PartOf = 7
+		}
 	}
 	if s.AccessControl() {
 		setCaller(&r, op, int(whole[stepBytes-1]))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/fsm/codec"
 )
@@ -16,8 +17,9 @@ type Txn struct {
 
 	Unchanged []Unchanged // with any of them, Ops may be empty
 
-	// Rollback says that it returns a tree to an earlier revision, and needs Level3. It only sets the Origin
-	// of the values. The fingerprint leaves it out, because the level may rise before a resend.
+	// Rollback says that it returns a tree to an earlier revision, and needs Level3. It sets the Origin of the
+	// values, and may let them exceed a quota (undo.go). The fingerprint leaves it out, because the level may
+	// rise before a resend.
 	Rollback bool
 }
 
@@ -247,8 +249,17 @@ func (op *Txn) nextEntries(b *Batch, owners []tokenOwner) (next []*Entry, places
 // not check the right to write, because whoever reviews a change is often not the one who applies it.
 // Validate must have accepted the command.
 func (s *State) Refusals(r Request, op *Txn) iter.Seq[*Decision] {
+	return s.RefusalsOfPart(r, op, nil)
+}
+
+// RefusalsOfPart is Refusals for a transaction that follows those of t, and writes other keys. It adds op to
+// t, unless the caller stops early. t may be nil.
+func (s *State) RefusalsOfPart(r Request, op *Txn, t *Trial) iter.Seq[*Decision] {
 	return func(yield func(*Decision) bool) {
 		b := &Batch{draft: draft{s: s}, cmd: &Command{Request: r, Op: op}} // the checks only read s
+		if t != nil {
+			b.trial, b.id = *t, strings.Repeat("x", t.ExtraBytes)
+		}
 		b.caller, _, _ = s.checkNeeds(b.cmd.who(), nil)
 		refuse := func(refusal *Decision) bool {
 			refusal.Op, refusal.Resource, refusal.ClockMs = KindTxn, op.Resource, s.clockMs
@@ -275,6 +286,9 @@ func (s *State) Refusals(r Request, op *Txn) iter.Seq[*Decision] {
 		next, _ := op.nextEntries(b, owners)
 		if refusal := b.checkGrowth(0, next...); refusal != nil {
 			refuse(refusal)
+		}
+		if t != nil {
+			t.add(s, next)
 		}
 	}
 }

@@ -152,7 +152,7 @@ func (d *draft) checkGrowth(growth int64, entries ...*Entry) *Decision {
 			growth += e.Size()
 		}
 	}
-	if d.s.size()+growth <= d.s.settings.MaxSize {
+	if d.s.size()+d.trial.StoreBytes+growth <= d.s.settings.MaxSize {
 		return nil // no need to look up the entries that are replaced
 	}
 	for _, e := range entries {
@@ -182,6 +182,9 @@ func (b *Batch) nextEntry(op Op, owner tokenOwner) *Entry {
 	}
 	a := Attributes{Holder: owner.holder, Author: b.cmd.Request.Author, Reason: b.cmd.Request.Reason}
 	a.Origin = b.s.originOf(b.cmd.Op)
+	if b.s.level >= Level3 {
+		a.PartOf = b.cmd.Request.PartOf
+	}
 	a.Leased = owner.lifetime != nil || owner.token != 0 && b.s.LeaseOfKey(key) != nil
 	if put, ok := op.(*Put); ok {
 		v.Data, a.ContentType, a.Kind = put.Value, put.ContentType, put.KindAfter(old)

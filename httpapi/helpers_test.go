@@ -160,7 +160,8 @@ func (a *answer) check(method, target string) {
 		a.t.Errorf("%s: the problem is incomplete: %+v", a.what, p)
 	}
 	want := wire.Problem{Type: wire.RouteProblems + string(p.Code), Title: info.Title, Status: info.Status, Code: p.Code, Outcome: wire.NotApplied}
-	if p.Code == wire.CodeOutcomeUnknown || mutation && p.Horizon != 0 {
+	stoppedHalfway := strings.HasPrefix(p.Detail, "a part of the tree is rolled back")
+	if p.Code == wire.CodeOutcomeUnknown || mutation && p.Horizon != 0 || stoppedHalfway {
 		want.Outcome = wire.Unknown
 	}
 	equal(a.t, a.what, want, p, "Detail", "Field", "Facts", "Node")

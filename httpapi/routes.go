@@ -42,6 +42,7 @@ func (h *Handler) router(g groups) *mux.Router {
 	m := mux.NewRouter().SkipClean(true).UseEncodedPath()
 	repeatable := []string{wire.HeaderIdempotencyKey, wire.HeaderRequestID, wire.HeaderRequestBase}
 	identified := append(slices.Clone(repeatable), wire.HeaderReason)
+	part := append(slices.Clone(identified), wire.HeaderChangeID)
 	fenced := append(slices.Clone(identified), wire.HeaderToken)
 	write := append(slices.Clone(fenced), wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch)
 	slow := []string{wire.HeaderPrefer}
@@ -57,14 +58,14 @@ func (h *Handler) router(g groups) *mux.Router {
 	h.route(m, wire.RouteWriteOnly, endpoint{"POST", call.Ordinary, nil, nil, authenticated, g.keys.FindWriteOnly})
 	h.route(m, wire.RouteWatch, endpoint{"GET", call.Ordinary, []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), g.keys.Watches.Watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", call.Ordinary, nil, nil, nothing, h.links.upgrade})
-	h.route(m, wire.RouteTxn, endpoint{"POST", call.Ordinary, []string{"dry-run", "undo"}, identified, authenticated, g.keys.Txn})
+	h.route(m, wire.RouteTxn, endpoint{"POST", call.Ordinary, []string{"dry-run", "undo"}, part, authenticated, g.keys.Txn})
 	h.route(m, wire.RouteHistory, endpoint{"GET", call.Ordinary, []string{"prefix", "since", "after", "before", "limit", consistency}, nil, onPrefix(fsm.RightRead), g.keys.ListChanges})
 	h.route(m, wire.RouteDiff, endpoint{"GET", call.Ordinary, []string{"prefix", "from", "to", "values", "after", "limit", consistency}, nil, onPrefix(fsm.RightRead), g.keys.GetDiff})
 	h.route(m, wire.RouteRollback+"{arg:.*}", endpoint{"POST", call.Ordinary, []string{"dry-run"}, identified, onRollback, g.keys.Rollback})
 	h.route(m, wire.RouteErase+"{arg:.*}", endpoint{"POST", call.Audited, nil, identified, onKey(fsm.RightAdmin), h.submitter.WithoutBody(keys.Erase)})
 	h.route(m, wire.RoutePolicies, endpoint{"GET", call.Ordinary, []string{"prefix", consistency}, nil, authenticated, g.keys.ListPolicies})
 	h.route(m, wire.RoutePolicies+"/{arg:.*}", endpoint{"PUT", call.Audited, nil, identified, onResource(fsm.RightAdmin), store.WithJSON(h.submitter, keys.SetPolicy)})
-	h.route(m, wire.RouteBatch, endpoint{"POST", call.Ordinary, nil, identified, authenticated, g.keys.ServeBatch})
+	h.route(m, wire.RouteBatch, endpoint{"POST", call.Ordinary, nil, part, authenticated, g.keys.ServeBatch})
 
 	h.route(m, wire.RouteAcquire+"{arg:.*}", endpoint{"POST", call.WaitsForLock, nil, slices.Concat(identified, slow), onResource(fsm.RightLock), store.WithJSON(h.submitter, h.locks.Acquire)})
 	h.route(m, wire.RouteRenew+"{arg:.*}", endpoint{"POST", call.KeepsLease, nil, repeatable, onResource(fsm.RightLock), store.WithJSON(h.submitter, locks.Renew)})

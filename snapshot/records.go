@@ -88,7 +88,10 @@ const (
 	flagNoPast
 	flagKind // the kind follows
 
-	originShift = 4 // the bits above them have the fsm.Origin
+	originShift  = 4 // two bits have the fsm.Origin
+	originMask   = 3
+	flagHasSpare = 1 << 6
+	flagPartOf   = 1 << 7 // the number of the change follows
 )
 
 func encodeValue(e *codec.Encoder, v *fsm.Value) {
@@ -105,10 +108,19 @@ func encodeValue(e *codec.Encoder, v *fsm.Value) {
 	if v.Kind != "" {
 		flags |= flagKind
 	}
+	if v.HasSpare {
+		flags |= flagHasSpare
+	}
+	if v.PartOf != 0 {
+		flags |= flagPartOf
+	}
 	e.Blob(v.Data)
 	e.String(v.ContentType)
 	if e.Byte(flags); v.Kind != "" {
 		e.String(v.Kind)
+	}
+	if v.PartOf != 0 {
+		e.Fixed(v.PartOf)
 	}
 	e.Uint(v.Version)
 	e.Uint(v.Revision)
@@ -125,12 +137,15 @@ func decodeValue(d *codec.Decoder, in *interner) (v fsm.Value, requestID []byte)
 	var a fsm.Attributes
 	v.Data, a.ContentType = in.data(d), in.string(d)
 	flags := d.Byte()
-	if a.Origin = fsm.Origin(flags >> originShift); a.Origin > fsm.OriginExpiry {
-		d.Fail(codec.ErrCanonical)
-	}
+	a.Origin, a.HasSpare = fsm.Origin(flags>>originShift&originMask), flags&flagHasSpare != 0
 	a.Deleted, a.Leased, a.NoPast = flags&flagDeleted != 0, flags&flagLeased != 0, flags&flagNoPast != 0
 	if flags&flagKind != 0 {
 		if a.Kind = in.string(d); a.Kind == "" {
+			d.Fail(codec.ErrCanonical)
+		}
+	}
+	if flags&flagPartOf != 0 {
+		if a.PartOf = d.Fixed(); a.PartOf == 0 {
 			d.Fail(codec.ErrCanonical)
 		}
 	}

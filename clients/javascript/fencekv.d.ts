@@ -77,7 +77,13 @@ export class Client {
   delete(key: string, options?: KeyOptions & Fence): Promise<Written>;
   /** Applies all operations or none. `resource` is the scope of the request ID. */
   txn(
-    transaction: { resource: string; tokens?: readonly number[]; ops: readonly Op[] },
+    transaction: {
+      resource: string;
+      tokens?: readonly number[];
+      ops: readonly Op[];
+      /** It writes back the values from before the keys' last change, and may exceed a quota. */
+      rollback?: boolean;
+    },
     options?: WriteOptions,
   ): Promise<Committed>;
   /** Returns why the store would refuse a transaction now, and changes nothing. */
@@ -85,7 +91,10 @@ export class Client {
     transaction: { resource: string; tokens?: readonly number[]; ops: readonly Op[] },
     options?: Abortable,
   ): Promise<Problem[]>;
-  /** Returns a tree to an earlier revision, in one transaction. It takes no lock. */
+  /**
+   * Returns a tree to an earlier revision, in one transaction if that fits. It takes no lock. If it
+   * stops between two parts, the outcome is "unknown", and the same call does the rest.
+   */
   rollback(prefix: string, target?: RollbackTarget, options?: WriteOptions): Promise<Committed>;
   /** Returns what `rollback` would change and why it would be refused, and changes nothing. */
   checkRollback(
@@ -321,6 +330,10 @@ export interface RollbackPlan extends Read {
   to: number;
   keys: { key: string; action: "add" | "update" | "delete" }[];
   refusals: Problem[];
+  /** The number of transactions, if it is a rollback in parts. */
+  parts?: number;
+  /** It finishes a rollback that was interrupted. */
+  resumes?: boolean;
 }
 
 export interface WatchOptions extends Abortable {
@@ -536,6 +549,11 @@ export interface TreeChange {
   rollback?: boolean;
   /** Keys may be missing, and an "update" may have been an "add". */
   partial?: boolean;
+  /** For a change in parts. `revision` is that of the last one. */
+  parts?: number;
+  firstRevision?: number;
+  /** By action, how many are left out of `keys` after the first 10,000. */
+  moreKeys?: Record<string, number>;
   /** `action` is "add", "update" or "delete". */
   keys: { key: string; action: string; version: number }[];
 }

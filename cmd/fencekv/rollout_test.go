@@ -87,11 +87,12 @@ func TestRolloutNeedsSpaceForUndo(t *testing.T) {
 		good, bad := "k: "+strings.Repeat("g", 4000), "k: "+strings.Repeat("b", 4000)
 		operator.run("policy set app/ --retention 90d --max-bytes 10KiB", "", 0, "")
 		p.run("apply - app/", good, 0, "")
-		p.run(rollout, bad, wire.ExitUsage, `(?s)no space to undo.*quota of 10240 bytes.*Nothing was changed`)
+		p.run(rollout, bad, wire.ExitRollout, "the old values are back")
 		p.run("diff - app/ --exit-code", good, 0, "")
 
-		operator.run("policy set app/ --max-bytes 14KiB", "", 0, "")
-		p.run(rollout, bad, wire.ExitRollout, "the old values are back")
+		// The record of a failure is no undo, so it needs space.
+		operator.run("policy set rollouts/web/ --max-bytes 1KiB", "", 0, "")
+		operator.run(strings.Replace(rollout, "app/", "web/", 1), bad, wire.ExitUsage, `(?s)no space to undo.*quota of 1024 bytes.*Nothing was changed`)
 
 		// Without a retention, earlier values give way.
 		operator.run("policy set db/ --max-bytes 5KiB", "", 0, "")

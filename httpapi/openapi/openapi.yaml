@@ -284,6 +284,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeId'
       requestBody:
         required: true
         content:
@@ -374,11 +375,16 @@ paths:
     post:
       operationId: rollBack
       tags: [keys]
-      summary: Return a tree to an earlier revision, in one transaction
+      summary: Return a tree to an earlier revision
       description: >-
         Needs the rights `read` and `write` on the resource, which must end in a slash. A dry run
         needs only `read`. Keys that live with a lease are left alone. The stored reason is
         `rollback to revision N`, followed by yours.
+
+
+        It is one transaction if that fits. From level 3 on, a larger one is checked as a whole and
+        written in parts. If it stops in between, the outcome is `unknown`, and the same rollback
+        does the rest. Only the last part has the request ID, so a seal says nothing about the others.
       parameters:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/DryRun'
@@ -492,6 +498,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
         - $ref: '#/components/parameters/RequestBase'
         - $ref: '#/components/parameters/ChangeReason'
+        - $ref: '#/components/parameters/ChangeId'
       requestBody:
         required: true
         content:
@@ -1945,6 +1952,13 @@ components:
         forgotten the request, a resend then gets `request_expired` instead of a second write. Send
         the same one in each retry.
       schema: {type: integer, format: int64}
+    ChangeId:
+      name: Change-Id
+      in: header
+      description: >-
+        Any name. Writes of one author that follow each other with the same name are one change in a
+        tree's history, and are undone together. It has no effect below level 3.
+      schema: {type: string}
     ChangeReason:
       name: Change-Reason
       in: header
@@ -2252,6 +2266,12 @@ components:
           items: {$ref: '#/components/schemas/Unchanged'}
           maxItems: 16
           description: Conditions on whole trees. Without any, `ops` must not be empty.
+        rollback:
+          type: boolean
+          description: >-
+            It writes earlier values back, and may exceed a quota if each is the one from before its
+            key's last change. It has no effect below level 3.
+        trial: {$ref: '#/components/schemas/Trial'}
 
     Unchanged:
       description: No key under the prefix was written or deleted after a revision.
@@ -2334,7 +2354,9 @@ components:
             restoredAt: {type: string, format: date-time}
 
     TreeChange:
-      description: What one revision did to a tree.
+      description: >-
+        What one revision did to a tree, or all revisions of a change in parts. The other fields are
+        then those of the last part.
       type: object
       required: [revision, author, keys]
       properties:
@@ -2354,6 +2376,12 @@ components:
           type: boolean
           description: Keys may be missing, and an `update` may have been an `add`.
         keys: {type: array, items: {$ref: '#/components/schemas/ChangedKey'}}
+        parts: {type: integer, format: int64, description: Only for a change in parts.}
+        firstRevision: {type: integer, format: int64, description: That of the first part.}
+        moreKeys:
+          type: object
+          additionalProperties: {type: integer, format: int64}
+          description: By action, how many are left out of `keys` after the first 10,000.
 
     ChangedKey:
       description: One key of a change.
@@ -2404,7 +2432,8 @@ components:
           description: >-
             Without it, the last change is undone. A revision that would delete all keys of the tree
             gets `invalid_request`, unless it is the one just before the last change, or the
-            `previous` of a stuck rollout.
+            `previous` of a stuck rollout. It is required after a finished rollback in parts, and if
+            other changes lie between the parts of the last one.
         ifUnchangedSince:
           type: integer
           format: int64
@@ -2431,6 +2460,8 @@ components:
             dryRun: {type: boolean}
             to: {type: integer, format: int64}
             refusals: {type: array, items: {$ref: '#/components/schemas/Problem'}}
+            parts: {type: integer, format: int64, description: Only for a rollback in parts.}
+            resumes: {type: boolean, description: It finishes a rollback that was interrupted.}
 
     Policies:
       description: Policies in order of prefix.
@@ -2511,6 +2542,37 @@ components:
               description: >-
                 The kinds that schemas would choose, by key. A key that the transaction doesn't write
                 is older than its schema, and gets that kind with its next write.
+            trial: {$ref: '#/components/schemas/Trial'}
+            trees:
+              type: array
+              items: {type: string}
+              description: >-
+                With `trial`, the trees with a schema that the part writes to. Their check holds only
+                if no other part does.
+
+    Trial:
+      description: >-
+        Joins the dry runs of the parts of a change, so that limits apply to their sum. Send the
+        `trial` of each response with the next part. The parts must write different keys.
+      type: object
+      properties:
+        extraBytes:
+          type: integer
+          format: int64
+          description: The length of the parts' request IDs. Without tokens, add that of the holder.
+        storeBytes: {type: integer, format: int64, description: What the parts so far add.}
+        quotas:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Growth'}
+          description: By prefix.
+
+    Growth:
+      description: What the parts so far add under a quota.
+      type: object
+      required: [keys, bytes]
+      properties:
+        keys: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
 
     WatchEvent:
       description: One event of a watch.

@@ -22,7 +22,8 @@ type Changes struct {
 	Read
 }
 
-// TreeChange is what one revision did to a tree.
+// TreeChange is what one revision did to a tree, or all revisions of a change in parts. Its other fields
+// are then those of the last part.
 type TreeChange struct {
 	Revision  uint64       `json:"revision"`
 	At        string       `json:"at,omitempty"`
@@ -34,6 +35,11 @@ type TreeChange struct {
 	Rollback  bool         `json:"rollback,omitempty"` // it has returned a tree to an earlier revision
 	Partial   bool         `json:"partial,omitempty"`  // keys may be missing, and an update may have been an add
 	Keys      []ChangedKey `json:"keys"`
+
+	// Only a change with a HeaderChangeID and a rollback in parts have these.
+	Parts         int            `json:"parts,omitempty"`
+	FirstRevision uint64         `json:"firstRevision,omitempty"`
+	MoreKeys      map[string]int `json:"moreKeys,omitempty"` // by action, how many are left out of Keys after 10,000
 }
 
 // ChangedKey is one key of a TreeChange.
@@ -78,6 +84,8 @@ type RollbackPlan struct {
 	Keys     []KeyDiff `json:"keys"` // from now to the revision To, without values
 	DryRun   bool      `json:"dryRun"`
 	To       uint64    `json:"to"`
-	Refusals []Problem `json:"refusals"` // as in Refusals
+	Refusals []Problem `json:"refusals"`          // as in Refusals
+	Parts    int       `json:"parts,omitempty"`   // transactions, if it is a rollback in parts
+	Resumes  bool      `json:"resumes,omitempty"` // it finishes one that was interrupted
 	Read
 }

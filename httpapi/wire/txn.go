@@ -14,6 +14,26 @@ type Txn struct {
 	Ops      []TxnOp  `json:"ops"`
 
 	Unchanged []Unchanged `json:"unchanged,omitempty"` // with any of them, Ops may be empty
+
+	// Nodes before 0.4.0 refuse these.
+	Rollback bool   `json:"rollback,omitempty"` // it writes earlier values back; no effect below cluster level 3
+	Trial    *Trial `json:"trial,omitempty"`    // only in a dry run
+}
+
+// Trial joins the dry runs of the parts of a change, so that limits apply to their sum. Send the Trial of each
+// response with the next part. The parts must write different keys.
+type Trial struct {
+	// ExtraBytes is the length of the request ID that the parts will have. Without tokens, add that of the holder.
+	ExtraBytes int `json:"extraBytes,omitempty"`
+
+	StoreBytes int64             `json:"storeBytes,omitempty"` // that the parts so far add
+	Quotas     map[string]Growth `json:"quotas,omitempty"`     // by prefix
+}
+
+// Growth is what the parts of a Trial add under a quota.
+type Growth struct {
+	Keys  int64 `json:"keys"`
+	Bytes int64 `json:"bytes"`
 }
 
 // Unchanged is a condition on a tree: no key under Prefix was written or deleted after the revision Since.
@@ -49,6 +69,10 @@ type Refusals struct {
 	// Kinds has the kinds that schemas would choose, by key. A key that the transaction doesn't write is older
 	// than its schema, and gets that kind with its next write.
 	Kinds map[string]string `json:"kinds,omitempty"`
+
+	// Only a dry run with a Trial gets these.
+	Trial *Trial   `json:"trial,omitempty"`
+	Trees []string `json:"trees,omitempty"` // the trees with a schema that it writes to; no other part should
 	Read
 }
 

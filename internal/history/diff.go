@@ -49,8 +49,8 @@ func Diff(s *fsm.State, prefix, after string, from, to uint64, limit int) ([]Key
 	var changes []KeyChange
 	gone := &GoneError{Revision: min(from, to)}
 	for e := range s.Entries(prefix, after) {
-		old, oldKnown := s.TreeValueAt(e, from)
-		next, nextKnown := s.TreeValueAt(e, to)
+		old, oldKnown := valueAt(s, prefix, e, from)
+		next, nextKnown := valueAt(s, prefix, e, to)
 		change := KeyChange{e.Key, existing(old), existing(next)}
 		if !oldKnown || !nextKnown {
 			gone.add(e.Key)

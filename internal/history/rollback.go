@@ -42,7 +42,7 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 		if e.Now.Revision <= to {
 			continue
 		}
-		target, known := s.TreeValueAt(e, to)
+		target, known := valueAt(s, prefix, e, to)
 		now, _ := s.TreeValueAt(e, fsm.MaxNumber)
 		if !known {
 			gone.add(e.Key)
@@ -70,7 +70,7 @@ func Empties(s *fsm.State, prefix string, changes []KeyChange) bool {
 // Ops returns the operations that make changes, and how many bytes they count towards fsm.MaxTxnBytes.
 func Ops(changes []KeyChange) (ops []fsm.Op, bytes int) {
 	for _, c := range changes {
-		bytes += len(c.Key)
+		bytes += c.size()
 		if c.New == nil {
 			ops = append(ops, &fsm.Delete{Key: c.Key})
 			continue
@@ -80,7 +80,13 @@ func Ops(changes []KeyChange) (ops []fsm.Op, bytes int) {
 			put.ValueKind = noKind
 		}
 		ops = append(ops, put)
-		bytes += len(c.New.Data) + len(c.New.ContentType)
 	}
 	return ops, bytes
+}
+
+func (c KeyChange) size() int {
+	if c.New == nil {
+		return len(c.Key)
+	}
+	return len(c.Key) + len(c.New.Data) + len(c.New.ContentType)
 }

@@ -16,7 +16,7 @@ import (
 // accept it.
 var protocolHeaders = []string{
 	wire.HeaderToken, wire.HeaderIdempotencyKey, wire.HeaderRequestID, wire.HeaderRequestBase,
-	wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch, wire.HeaderReason, wire.HeaderLastEventID,
+	wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch, wire.HeaderReason, wire.HeaderChangeID, wire.HeaderLastEventID,
 	"If-Unmodified-Since", // no endpoint accepts it, because two values can have the same date
 }
 

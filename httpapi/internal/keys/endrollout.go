@@ -143,10 +143,14 @@ func (e *ending) plan(state *fsm.State, record *rollouts.Record, recorded uint64
 		if err := e.c.StartBuilding(); err != nil {
 			return nil, err
 		}
-		_, _, err := planRollback(state, txn, &record.Previous)
+		undo, err := planRollback(state, e.prefix, &record.Previous)
 		if e.c.Ticket.EndBuilding(); err != nil {
 			return nil, err
 		}
+		if len(undo.parts) > 1 {
+			return nil, undo.refuseSize(fmt.Sprintf("Use fencekv rollback with revision %d", undo.to))
+		}
+		txn.Ops, _ = history.Ops(undo.changes)
 		txn.Rollback, e.request.Reason = state.Level() >= fsm.Level3, history.RollbackReason(record.Previous, record.Failure)
 		if excess := len(e.request.Reason) - fsm.MaxReasonBytes; excess > 0 {
 			return nil, problem.Invalid(wire.HeaderReason, "is %d bytes too long for an abort, which adds the revision to it", excess)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
@@ -13,7 +14,8 @@ import (
 	"github.com/fencekv/fencekv/internal/history"
 )
 
-// maxHistoryKeys limits the keys of the changes on one page. The last change may exceed it.
+// maxHistoryKeys limits the keys of the changes on one page. The last change may exceed it, and lists at
+// most so many for each action.
 const maxHistoryKeys = 10_000
 
 // ListChanges returns a page of the changes of a tree, the newest first.
@@ -46,7 +48,7 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 		upTo = max(before, 1) - 1
 	}
 	list, keys := call.JsonList{Call: c}, 0
-	for writes := range history.Changes(state, prefix, upTo) {
+	for writes := range history.WholeChanges(state, prefix, upTo) {
 		first := writes[0].Value
 		if first.Revision <= after || first.WallMs < sinceMs {
 			break
@@ -55,7 +57,7 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 			page.Next = first.Revision + 1
 			break
 		}
-		if err := list.Add(treeChange(writes, first.Revision <= from.Revision)); err != nil {
+		if err := list.Add(treeChange(writes, after, from.Revision)); err != nil {
 			return err
 		}
 		keys += len(writes)
@@ -64,15 +66,31 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
-func treeChange(writes []history.Write, partial bool) *wire.TreeChange {
-	meta := view.Meta(writes[0].Value)
+// treeChange describes a change. It lists the keys that were written after a revision.
+func treeChange(writes []history.Write, after, completeFrom uint64) *wire.TreeChange {
+	meta, first := view.Meta(writes[0].Value), writes[len(writes)-1].Value
 	change := &wire.TreeChange{
 		Revision: meta.Revision, At: meta.At, Author: meta.Author, Reason: meta.Reason,
-		Token: meta.Token, Holder: meta.Holder, RequestID: meta.RequestID, Rollback: history.IsRollback(writes[0].Value), Partial: partial,
+		Token: meta.Token, Holder: meta.Holder, RequestID: meta.RequestID, Rollback: history.IsRollback(writes[0].Value),
+		Partial: first.Revision <= completeFrom, MoreKeys: map[string]int{},
 	}
+	listed := map[string]int{}
 	for _, one := range writes {
-		change.Keys = append(change.Keys, wire.ChangedKey{Key: one.Key, Action: action(one.Created, one.Value.Deleted), Version: one.Value.Version})
+		if first.PartOf != 0 && one.Value.Revision != change.FirstRevision {
+			change.Parts, change.FirstRevision = change.Parts+1, one.Value.Revision
+		}
+		switch did := action(one.Created, one.Value.Deleted); {
+		case one.Value.Revision <= after:
+		case listed[did] == maxHistoryKeys:
+			change.MoreKeys[did]++
+		default:
+			listed[did]++
+			change.Keys = append(change.Keys, wire.ChangedKey{Key: one.Key, Action: did, Version: one.Value.Version})
+		}
 	}
+	slices.SortFunc(change.Keys, func(a, b wire.ChangedKey) int {
+		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
+	})
 	return change
 }
 

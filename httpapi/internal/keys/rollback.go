@@ -4,80 +4,225 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/history"
-	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
-// Rollback returns a tree to an earlier revision. This node works out the transaction from its state,
-// and the log applies it only if the tree has not changed since.
+// Rollback returns a tree to an earlier revision.
 func (h *Handlers) Rollback(w http.ResponseWriter, c *call.Call) error {
-	prefix, prefixErr := c.Prefix()
-	dryRun, flagErr := c.QueryFlag("dry-run")
-	request, requestErr := c.StoreRequest()
-	if err := cmp.Or(prefixErr, flagErr, requestErr); err != nil {
-		return err
-	}
-	var body wire.Rollback
-	if err := c.ReadJSON(w, call.MaxJSONBody, &body); err != nil {
+	r := &rollback{h: h, c: c}
+	if err := r.readRequest(w); err != nil {
 		return err
 	}
 	state, read, err := h.States.Read(w, c)
 	if err != nil {
 		return err
 	}
-	since, intent := state.Revision(), "rollback"
-	if body.To != nil {
-		intent += fmt.Sprint(" to ", *body.To)
+	if err = r.serve(w, state, read); err != nil && !r.dryRun && r.isPartlyDone(state) {
+		p := *problem.Of(err)
+		p.Unknown, p.Detail = true, "a part of the tree is rolled back, and the same rollback does the rest. It has stopped at this: "+h.Answers.ProblemBody(&p).Detail
+		w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.Unknown]
+		return &p
 	}
-	if body.IfUnchangedSince != nil {
-		since = *body.IfUnchangedSince
-		intent += fmt.Sprint(" since ", since)
-	}
-	if since > state.Revision() {
-		since = neverUnchanged // the store may reach that revision before it decides
-	}
-	unchanged := fsm.Unchanged{Prefix: prefix, Since: since, IgnoreLeased: state.Level() >= fsm.Level3}
-	txn := &fsm.Txn{Resource: prefix, Tokens: body.Tokens, Unchanged: []fsm.Unchanged{unchanged}}
-	if err := fsm.Validate(&fsm.Command{Request: request, Op: txn}); err != nil {
+	return err
+}
+
+// rollback is a request to roll back. This node works out the transactions from its state, and the log applies
+// each only if the tree has not changed since the one before.
+//
+// Only the last transaction has the caller's request ID. So the request counts as applied once the whole tree is
+// back, and until then a resend continues it at any node.
+type rollback struct {
+	h *Handlers
+	c *call.Call
+
+	prefix  string
+	dryRun  bool
+	body    wire.Rollback
+	request fsm.Request
+
+	level3 bool
+	since  uint64 // the tree must not have changed after this revision
+	begun  bool   // this copy of the request has written a part
+}
+
+func (r *rollback) readRequest(w http.ResponseWriter) error {
+	var prefixErr, flagErr, requestErr error
+	r.prefix, prefixErr = r.c.Prefix()
+	r.dryRun, flagErr = r.c.QueryFlag("dry-run")
+	r.request, requestErr = r.c.StoreRequest()
+	if err := cmp.Or(prefixErr, flagErr, requestErr); err != nil {
 		return err
 	}
-	if !dryRun && isDecided(state, request, txn) {
-		txn.Unchanged[0].Since = neverUnchanged
-		return h.Submitter.Propose(w, c, fsm.NewDerivedCommand(request, txn, intent))
+	return r.c.ReadJSON(w, call.MaxJSONBody, &r.body)
+}
+
+func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read) error {
+	r.level3, r.since = state.Level() >= fsm.Level3, state.Revision()
+	if r.body.IfUnchangedSince != nil {
+		r.since = *r.body.IfUnchangedSince
 	}
-	if err := c.StartBuilding(); err != nil {
+	if r.since > state.Revision() {
+		r.since = neverUnchanged // the store may reach that revision before it decides
+	}
+	if err := fsm.Validate(&fsm.Command{Request: r.request, Op: r.txn(nil)}); err != nil {
 		return err
 	}
-	to, changes, err := planRollback(state, txn, body.To)
-	c.Ticket.EndBuilding()
+	plan, err := r.plan(state)
+	if !r.dryRun && isDecided(state, r.request, r.txn(nil)) {
+		r.since = neverUnchanged
+		return r.h.Submitter.Propose(w, r.c, fsm.NewDerivedCommand(r.request, r.txn(nil), r.intent()))
+	}
 	if err != nil {
 		return err
 	}
-	txn.Rollback = state.Level() >= fsm.Level3
-	request.Reason = history.RollbackReason(to, request.Reason)
-	if excess := len(request.Reason) - fsm.MaxReasonBytes; excess > 0 {
+	r.request.Reason = history.RollbackReason(plan.to, r.request.Reason)
+	if excess := len(r.request.Reason) - fsm.MaxReasonBytes; excess > 0 {
 		return problem.Invalid(wire.HeaderReason, "is %d bytes too long for a rollback, which adds the revision to it", excess)
 	}
-	if !dryRun {
-		return h.Submitter.Propose(w, c, fsm.NewDerivedCommand(request, txn, intent))
+	switch {
+	case r.dryRun:
+		return r.sendPlan(w, state, plan, read)
+	case plan.isInParts():
+		return r.commitParts(w, state, plan)
 	}
-	refusals, err := h.txnRefusals(w, c, state, request, txn)
+	return r.h.Submitter.Propose(w, r.c, fsm.NewDerivedCommand(r.request, r.txn(plan.changes), r.intent()))
+}
+
+func (r *rollback) plan(state *fsm.State) (*rollbackPlan, error) {
+	if err := r.c.StartBuilding(); err != nil {
+		return nil, err
+	}
+	defer r.c.Ticket.EndBuilding()
+	plan, err := planRollback(state, r.prefix, r.body.To)
+	if err == nil && plan.isInParts() {
+		r.request.PartOf = history.RollbackID(r.prefix, plan.to)
+		r.since = history.SkipParts(state, r.prefix, r.since, r.request.PartOf)
+	}
+	return plan, err
+}
+
+func (r *rollback) txn(changes []history.KeyChange) *fsm.Txn {
+	ops, _ := history.Ops(changes)
+	return &fsm.Txn{
+		Resource: r.prefix, Tokens: r.body.Tokens, Ops: ops, Rollback: r.level3,
+		Unchanged: []fsm.Unchanged{{Prefix: r.prefix, Since: r.since, IgnoreLeased: r.level3}},
+	}
+}
+
+// intent says what the caller has asked for.
+func (r *rollback) intent() string {
+	intent := "rollback"
+	if r.body.To != nil {
+		intent += fmt.Sprint(" to ", *r.body.To)
+	}
+	if r.body.IfUnchangedSince != nil {
+		intent += fmt.Sprint(" since ", *r.body.IfUnchangedSince)
+	}
+	return intent
+}
+
+// findRefusals returns the refusals of the first part that has any.
+func (r *rollback) findRefusals(state *fsm.State, plan *rollbackPlan) ([]*problem.Problem, error) {
+	trial := &fsm.Trial{ExtraBytes: max(len(r.request.ID), len(r.partID(state.Revision())))}
+	for _, part := range plan.parts {
+		if refusals, err := r.h.findRefusals(r.c, state, r.request, r.txn(part), trial); err != nil || len(refusals) > 0 {
+			return refusals, err
+		}
+	}
+	return nil, nil
+}
+
+func (r *rollback) sendPlan(w http.ResponseWriter, state *fsm.State, plan *rollbackPlan, read wire.Read) error {
+	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
+	refusals, err := r.findRefusals(state, plan)
 	if err != nil {
 		return err
 	}
-	list := call.JsonList{Call: c}
-	for _, change := range changes {
+	list := call.JsonList{Call: r.c}
+	for _, change := range plan.changes {
 		if err := list.Add(keyDiff(change, false)); err != nil {
 			return err
 		}
 	}
-	list.Send(w, &wire.RollbackPlan{Keys: []wire.KeyDiff{}, DryRun: true, To: to, Refusals: refusals, Read: read})
+	response := &wire.RollbackPlan{Keys: []wire.KeyDiff{}, DryRun: true, To: plan.to, Refusals: r.h.problemBodies(refusals), Resumes: plan.resumes, Read: read}
+	if plan.isInParts() {
+		response.Parts = len(plan.parts)
+	}
+	list.Send(w, response)
 	return nil
+}
+
+// checkParts refuses before the first part if a later one would be refused.
+func (r *rollback) checkParts(state *fsm.State, plan *rollbackPlan) error {
+	for _, c := range plan.changes {
+		if len(r.body.Tokens) == 0 && state.NeedsToken(c.Key) { // a dry run doesn't ask for one
+			return &problem.Problem{Code: wire.CodeTokenRequired, Facts: wire.Facts{Resource: r.prefix, Key: c.Key}}
+		}
+	}
+	refusals, err := r.findRefusals(state, plan)
+	if len(refusals) > 0 {
+		return refusals[0]
+	}
+	return cmp.Or(err, r.h.Access.RequireTreeReads(r.c, r.txn(plan.changes)))
+}
+
+// commitParts writes the parts one by one, and responds with the decision on the last.
+func (r *rollback) commitParts(w http.ResponseWriter, state *fsm.State, plan *rollbackPlan) error {
+	if err := r.checkParts(state, plan); err != nil {
+		return err
+	}
+	var versions []uint64
+	for rest, changed := plan.parts, history.LastChange(state, r.prefix); ; rest = rest[1:] {
+		request, intent, isLast := r.request, r.intent(), len(rest) == 1
+		if now, _ := r.h.States.Stale(); now.Record(r.prefix, request.ID) != nil { // it is sealed, or another copy was faster
+			r.since, isLast = neverUnchanged, true
+		}
+		if !isLast {
+			request.ID, intent = r.partID(changed), fmt.Sprint(intent, " part of ", len(rest[0]))
+		}
+		call.ExtendAnswerTime(w, call.AnswerTimeout)
+		d, err := r.h.Submitter.Decide(r.c.Context(), fsm.NewDerivedCommand(request, r.txn(rest[0]), intent))
+		if err != nil {
+			return problem.WithOutcome(err)
+		}
+		if versions = append(versions, d.Versions...); isLast || d.Outcome == fsm.OutcomeRefused {
+			d.RequestID, d.Versions = r.request.ID, versions
+			if !isLast { // what became of the part says nothing about the request
+				r.begun, d.Applied = r.begun || d.Applied != nil, nil
+			}
+			return r.h.Answers.SendDecision(w, r.c, &d)
+		}
+		r.begun, r.since, changed = true, d.Revision, d.Revision
+	}
+}
+
+// partID returns the request ID of the part that follows a change of the tree. Two copies of the request that
+// run at once get the same, so they don't take each other for a conflict.
+func (r *rollback) partID(changed uint64) string { return fmt.Sprint(r.partIDPrefix(), changed) }
+
+func (r *rollback) partIDPrefix() string {
+	return fmt.Sprintf("part-%016x-", history.ChangeID(r.request.Author+" "+r.request.ID))
+}
+
+// isPartlyDone reports whether some copy of the request has written a part, and none had written the last.
+func (r *rollback) isPartlyDone(state *fsm.State) bool {
+	if record := state.Record(r.prefix, r.request.ID); r.begun || record != nil && record.Verdict == fsm.VerdictApplied {
+		return r.begun
+	}
+	id, begun := r.partIDPrefix(), false
+	for e := range state.Entries(r.prefix, "") {
+		if e.Now.PartOf != 0 && e.Now.RequestID == r.request.ID {
+			return false
+		}
+		begun = begun || strings.HasPrefix(e.Now.RequestID, id)
+	}
+	return begun
 }
 
 // neverUnchanged is a revision that the store never reaches, so a condition with it always fails.
@@ -94,54 +239,6 @@ func isDecided(state *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
 		return true
 	}
 	return false
-}
-
-// planRollback adds the operations to txn that return its resource to a revision. If there is none, they
-// undo the last change.
-func planRollback(state *fsm.State, txn *fsm.Txn, revision *uint64) (to uint64, changes []history.KeyChange, err error) {
-	prefix := txn.Resource
-	if revision != nil {
-		to, err = *revision, checkRevisionIn("to", state, *revision)
-	} else if last := history.LastChange(state, prefix); last > 0 {
-		to = last - 1
-	} else {
-		err = &problem.Problem{Code: wire.CodeKeyNotFound, Detail: fmt.Sprintf("%q has no change to undo", prefix), Facts: wire.Facts{Resource: prefix}}
-	}
-	if err != nil {
-		return 0, nil, err
-	}
-	if changes, err = history.Rollback(state, prefix, to); err != nil {
-		return 0, nil, goneProblem(err, state, prefix)
-	}
-	if err := checkEmptying(state, prefix, to, changes); err != nil {
-		return 0, nil, err
-	}
-	ops, bytes := history.Ops(changes)
-	facts := wire.Facts{Resource: prefix}
-	switch {
-	case len(ops) > fsm.MaxTxnOps:
-		facts.Limit, facts.Bound = "txn_ops", fsm.MaxTxnOps
-	case bytes > fsm.MaxTxnBytes:
-		facts.Limit, facts.Bound = "txn_bytes", fsm.MaxTxnBytes
-	default:
-		txn.Ops = ops
-		return to, changes, nil
-	}
-	return 0, nil, &problem.Problem{Code: wire.CodeLimitExceeded, Facts: facts, Detail: fmt.Sprintf(
-		"%d keys with %d bytes differ, but a transaction takes at most %d keys and %d bytes. Roll back one folder at a time",
-		len(ops), bytes, fsm.MaxTxnOps, fsm.MaxTxnBytes)}
-}
-
-// checkEmptying refuses a revision at which the tree had no keys. Any number that is too small is such a
-// revision, so a lost digit would delete the whole tree. It accepts the two revisions that the store itself
-// suggests: the one that undoes the last change, and the one that undoes a stuck rollout.
-func checkEmptying(state *fsm.State, prefix string, to uint64, changes []history.KeyChange) error {
-	if !history.Empties(state, prefix, changes) || to+1 == history.LastChange(state, prefix) || rollouts.IsUndo(state, prefix, to) {
-		return nil
-	}
-	return &problem.Problem{Code: wire.CodeInvalidRequest, Field: "to", Facts: wire.Facts{Resource: prefix}, Detail: fmt.Sprintf(
-		"%q had no keys at revision %d, so this would delete them all. Nothing was changed. "+
-			"Use a revision that its history lists, or fencekv delete --prefix", prefix, to)}
 }
 
 // isResend reports whether the store knows a request, or may have forgotten it.

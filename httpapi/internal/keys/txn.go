@@ -40,7 +40,7 @@ func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
 		return problem.Invalid("ops", "must be 1 to %d operations", fsm.MaxTxnOps)
 	}
 	txn := &fsm.Txn{Resource: body.Resource, Tokens: body.Tokens}
-	hasLevel3 := sync.OnceValue(h.hasLevel3)
+	hasLevel3 := sync.OnceValue(h.Submitter.HasLevel3)
 	for _, u := range body.Unchanged {
 		u.IgnoreLeased = u.IgnoreLeased && hasLevel3()
 		txn.Unchanged = append(txn.Unchanged, fsm.Unchanged(u))
@@ -58,21 +58,20 @@ func (h *Handlers) Txn(w http.ResponseWriter, c *call.Call) error {
 	if err := h.Access.RequireOps(c, txn, dryRun); err != nil {
 		return err
 	}
-	if dryRun {
-		return h.checkTxn(w, c, txn, undo)
+	txn.Rollback = (body.Rollback || rollouts.RecordsUndo(txn)) && hasLevel3()
+	trial, err := readTrial(body.Trial, dryRun)
+	if err != nil {
+		return err
 	}
-	txn.Rollback = rollouts.RecordsUndo(txn) && hasLevel3()
+	if dryRun {
+		return h.checkTxn(w, c, txn, trial, undo)
+	}
 	return h.Submitter.Submit(w, c, txn)
 }
 
-func (h *Handlers) hasLevel3() bool {
-	state, _ := h.States.Stale() // a level never falls
-	return state.Level() >= fsm.Level3
-}
-
 // checkTxn answers with every reason for which txn would be refused now. With undo, there must also be
-// space to undo it.
-func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, undo bool) error {
+// space to undo it. trial may be nil.
+func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, trial *fsm.Trial, undo bool) error {
 	request, err := c.StoreRequest()
 	if err != nil {
 		return err
@@ -85,7 +84,7 @@ func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, u
 		return err
 	}
 	asked := kindsOf(txn)
-	refusals, err := h.txnRefusals(w, c, state, request, txn)
+	refusals, err := h.txnRefusals(w, c, state, request, txn, trial)
 	if err != nil {
 		return err
 	}
@@ -101,7 +100,11 @@ func (h *Handlers) checkTxn(w http.ResponseWriter, c *call.Call, txn *fsm.Txn, u
 			refusals = append(refusals, *h.Answers.ProblemBody(problem.OfRefusal(refusal)))
 		}
 	}
-	call.SendOK(w, &wire.Refusals{DryRun: true, Refusals: refusals, Kinds: kinds, Read: read})
+	response := &wire.Refusals{DryRun: true, Refusals: refusals, Kinds: kinds, Read: read}
+	if trial != nil {
+		response.Trial, response.Trees = describeTrial(trial), treesOf(state, txn)
+	}
+	call.SendOK(w, response)
 	return nil
 }
 
@@ -116,9 +119,15 @@ func kindsOf(txn *fsm.Txn) map[string]string {
 	return kinds
 }
 
-// txnRefusals returns why state would refuse txn, for the response to a dry run. The token comes first.
-func (h *Handlers) txnRefusals(w http.ResponseWriter, c *call.Call, state *fsm.State, request fsm.Request, txn *fsm.Txn) ([]wire.Problem, error) {
+// txnRefusals returns why state would refuse txn, for the response to a dry run.
+func (h *Handlers) txnRefusals(w http.ResponseWriter, c *call.Call, state *fsm.State, request fsm.Request, txn *fsm.Txn, trial *fsm.Trial) ([]wire.Problem, error) {
 	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
+	found, err := h.findRefusals(c, state, request, txn, trial)
+	return h.problemBodies(found), err
+}
+
+// findRefusals returns why state would refuse txn. The token comes first.
+func (h *Handlers) findRefusals(c *call.Call, state *fsm.State, request fsm.Request, txn *fsm.Txn, trial *fsm.Trial) ([]*problem.Problem, error) {
 	if err := cluster.CheckLevel(txn, state.Level()); err != nil {
 		return nil, err
 	}
@@ -131,7 +140,7 @@ func (h *Handlers) txnRefusals(w http.ResponseWriter, c *call.Call, state *fsm.S
 			break
 		}
 	}
-	for refusal := range state.Refusals(request, txn) {
+	for refusal := range state.RefusalsOfPart(request, txn, trial) {
 		view.HideForeign(refusal, state, c.Who)
 		if refusal.Token != 0 {
 			ofToken = append(ofToken, problem.OfRefusal(refusal))
@@ -142,12 +151,15 @@ func (h *Handlers) txnRefusals(w http.ResponseWriter, c *call.Call, state *fsm.S
 			break
 		}
 	}
-	all := slices.Concat(ofToken, ofValues, others)
+	return slices.Concat(ofToken, ofValues, others), nil
+}
+
+func (h *Handlers) problemBodies(all []*problem.Problem) []wire.Problem {
 	bodies := []wire.Problem{}
 	for _, p := range all[:min(len(all), maxTxnRefusals)] {
 		bodies = append(bodies, *h.Answers.ProblemBody(p))
 	}
-	return bodies, nil
+	return bodies
 }
 
 // FindWriteOnly says which of some keys have values that should be masked. The caller needs no right

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -14,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/history"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -26,6 +28,7 @@ type Submitter struct {
 	answers   *answer.Sender
 	forwarder *Forwarder
 	draining  context.Context // ends all waits for locks
+	level3    atomic.Bool
 }
 
 // SubmitNode is the part of a node that a Submitter uses.
@@ -53,11 +56,25 @@ func (h *Submitter) Submit(w http.ResponseWriter, c *call.Call, op fsm.Op) error
 	if err != nil {
 		return err
 	}
+	if name, _ := call.HeaderValue(c.Header, wire.HeaderChangeID); name != "" && h.HasLevel3() {
+		request.PartOf = history.ChangeID(name)
+	}
 	command := fsm.NewCommand(request, op)
 	if acquire, ok := op.(*fsm.Acquire); ok && acquire.WaitMs > 0 {
 		return h.submitWaiting(w, c, command, time.Duration(acquire.WaitMs)*time.Millisecond)
 	}
 	return h.Propose(w, c, command)
+}
+
+// HasLevel3 reports whether the store has level 3. It remembers that, because a level never falls, and asking
+// for the state slows down the next write.
+func (h *Submitter) HasLevel3() bool {
+	if !h.level3.Load() {
+		if state, _ := h.node.Stale(); state.Level() >= fsm.Level3 {
+			h.level3.Store(true)
+		}
+	}
+	return h.level3.Load()
 }
 
 // Propose checks command against the schemas, proposes it, and answers with the decision.

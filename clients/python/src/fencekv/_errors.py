@@ -33,7 +33,9 @@ class UnknownOutcomeError(Error):
     def __str__(self) -> str:
         advice = "Send it again as the same request, or seal it."
         if self.refusal and self.refusal.problem.get("outcome") == "unknown":
-            advice = "The store no longer knows this request. Read the data to find out."
+            advice = "Read the data to find out."
+            if self.refusal.problem.get("horizon"):
+                advice = f"The store no longer knows this request. {advice}"
         return f"outcome of request {self.request.id} unknown: {self.args[0]}\n{advice}"
 
 

@@ -10,7 +10,7 @@ from ._types import Entry, parse_entry
 
 @dataclass(frozen=True)
 class Change:
-    """What one revision did to a tree."""
+    """What one revision did to a tree, or all revisions of a change in parts."""
 
     revision: int
     at: str  # RFC 3339
@@ -19,6 +19,8 @@ class Change:
     keys: dict[str, Literal["add", "update", "delete"]]
     partial: bool  # keys may be missing, and an update may have been an add
     rollback: bool  # it has returned the tree to an earlier revision
+    first_revision: int | None = None  # of a change in parts; revision is that of its last part
+    more_keys: int = 0  # left out of keys, after 10,000 of one action
 
 
 @dataclass(frozen=True)
@@ -65,6 +67,8 @@ def parse_history(page: dict[str, Any]) -> History:
             keys={one["key"]: one["action"] for one in item["keys"]},
             partial=item.get("partial", False),
             rollback=item.get("rollback", False),
+            first_revision=item.get("firstRevision"),
+            more_keys=sum(item.get("moreKeys", {}).values()),
         )
         for item in page["changes"]
     )

@@ -91,7 +91,10 @@ class Writer:
         tokens: Iterable[int] = (),
         request: Request | None = None,
     ) -> Receipt:
-        """Return a tree to a revision in one transaction, or undo its last change.
+        """Return a tree to a revision, or undo its last change.
+
+        It is one transaction if that fits. If it stops between two parts, it raises
+        UnknownOutcomeError, and the same call does the rest.
 
         Raises CompactedError unless the store still has all old values, and RevisionMismatchError
         if a key of the tree changes meanwhile or has changed after if_unchanged_since.

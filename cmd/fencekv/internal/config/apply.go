@@ -37,7 +37,7 @@ deleted when the file fills it.
 
 All changes are one transaction, so readers see all of them or none. It can
 have 4,000 changes and 4 MiB. --in-parts allows more, in several transactions,
-and reads an export of any size.
+and reads an export of any size. The history has them as one change.
 
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
@@ -138,6 +138,7 @@ func reviewFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix str
 	}
 	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+prefix)
 	defer hide()
+	f.Holder = cli.DefaultHolder(a)
 	return plans.Review(ctx, c, want, path, prefix, f)
 }
 
@@ -152,6 +153,7 @@ func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *
 	}
 	ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "checking the plan for "+saved.Prefix())
 	defer hide()
+	f.Holder = cli.DefaultHolder(a)
 	return saved.Review(ctx, c, f)
 }
 
@@ -166,6 +168,9 @@ func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error
 
 // writePlan writes the changes with a token of the prefix, and says that it did.
 func writePlan(ctx context.Context, a *cli.App, c *cli.Caller, p *plans.Plan, token uint64, f *plans.Flags) error {
+	if err := p.ReviewLocked(ctx, a, token, f); err != nil {
+		return err
+	}
 	revision, err := p.Commit(ctx, a, c.Client, token, f)
 	if err == nil {
 		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.Changes), "change"), cli.AtRevision(f.Revisions, revision))

@@ -83,11 +83,11 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 				return err
 			}
 		}
-		run := &importRun{app: a, plan: p}
+		run, partOf := &importRun{app: a, plan: p}, p.PartOf(f)
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))
 		defer hide()
 		for _, part := range p.Split(client.MaxBatch) {
-			results, err := c.Batch(ctx, p.Ops(part), client.Fence(token), client.Reason(f.Reason))
+			results, err := c.Batch(ctx, p.Ops(part), client.Fence(token), client.Reason(f.Reason), partOf)
 			if err == nil {
 				err = run.count(part, results)
 			}

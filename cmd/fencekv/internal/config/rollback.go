@@ -31,9 +31,10 @@ delete. So a second rollback undoes the first.
 This is a new write with the same rules as put, so the history keeps both. It is
 refused if somebody else writes the key at the same time.
 
-With PREFIX/, all keys under it return to a revision that fencekv history lists,
-in one transaction. Keys that were added since are deleted. Without a revision,
-rollback undoes the last change, unless that was a rollback of the tree.
+With PREFIX/, all keys under it return to a revision that fencekv history lists.
+Keys that were added since are deleted. Without a revision, rollback undoes the
+last change with all its parts, unless that was a rollback of the tree. It is
+one transaction if that fits. If a larger one is interrupted, run it again.
 
 It shows the changes and asks first. A script must pass --yes. Then it takes the
 lock of the prefix, or uses the token you give. It changes nothing if an old
@@ -98,19 +99,8 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}
 			return a.Write(cmd, key, "@-", &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-				// Use the content type of the write. A read returns a default if there was none.
-				if !needsKind(e.Value, to, h.Kind) {
-					return c.Put(ctx, key, e.Value, append(options, client.ContentType(to.ContentType), client.If(client.AtRevision(expected)))...)
-				}
-				if cmd.Flags().Changed("sequence") {
-					return nil, errors.New("this version has a type or name that --sequence can't write\nLeave the flag out. Nothing was changed")
-				}
-				op := client.PutOp(key, e.Value, client.AtRevision(expected)).WithContentType(to.ContentType).WithKind(trees.KindToRestore(to.Kind, h.Kind))
-				done, err := c.Txn(ctx, key, []client.Op{op}, append(options, client.If(client.Condition{}))...)
-				if err != nil {
-					return nil, err
-				}
-				return &client.Written{Key: key, Version: done.Versions[0], Created: h.Deleted, Warning: done.Warning, Receipt: done.Receipt}, nil
+				back := keyRollback{key: key, value: e.Value, to: to, now: h.ValueMeta, condition: client.AtRevision(expected), numbered: cmd.Flags().Changed("sequence")}
+				return back.write(ctx, c, options)
 			})
 		},
 	}
@@ -118,6 +108,46 @@ value is no longer kept, or if the tree changes meanwhile.`,
 	treeFlags.DefineFull(cmd)
 	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
 	return cmd
+}
+
+// keyRollback writes an earlier value of a key again.
+type keyRollback struct {
+	key       string
+	value     []byte
+	to, now   wire.ValueMeta
+	condition client.Condition
+	numbered  bool // with --sequence, which rules out a transaction
+}
+
+// write makes an ordinary write. Only if a quota refuses that, it asks for the room that an undo may use.
+func (r keyRollback) write(ctx context.Context, c *cli.Caller, options []client.WriteOption) (written *client.Written, err error) {
+	switch {
+	case !needsKind(r.value, r.to, r.now.Kind):
+		// Use the content type of the write. A read returns a default if there was none.
+		written, err = c.Put(ctx, r.key, r.value, append(options, client.ContentType(r.to.ContentType), client.If(r.condition))...)
+	case r.numbered:
+		return nil, errors.New("this version has a type or name that --sequence can't write\nLeave the flag out. Nothing was changed")
+	default:
+		written, err = r.commit(ctx, c, options)
+	}
+	// A repeat gets a mismatch if its first try has come this far.
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown || r.numbered || !lacksSpace(err) && client.CodeOf(err) != wire.CodeRequestMismatch {
+		return written, err
+	}
+	written, again := r.commit(ctx, c, append(options, client.AsRollback()))
+	if _, unknown := errors.AsType[*client.UnknownError](again); !unknown && client.CodeOf(again) == wire.CodeInvalidRequest { // a node before 0.4.0
+		return nil, err
+	}
+	return written, again
+}
+
+func (r keyRollback) commit(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
+	op := client.PutOp(r.key, r.value, r.condition).WithContentType(r.to.ContentType).WithKind(trees.KindToRestore(r.to.Kind, r.now.Kind))
+	done, err := c.Txn(ctx, r.key, []client.Op{op}, append(options, client.If(client.Condition{}))...)
+	if err != nil {
+		return nil, err
+	}
+	return &client.Written{Key: r.key, Version: done.Versions[0], Created: r.now.Deleted, Warning: done.Warning, Receipt: done.Receipt}, nil
 }
 
 // needsKind reports whether a put of an earlier value would give another document than that value did. Only a

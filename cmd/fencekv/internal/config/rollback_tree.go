@@ -84,6 +84,9 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if len(plan.Keys) > 0 && r.app.Flags.Output != cli.AsJSON {
 		trees.NoteLocks(ctx, r.app, r.caller.Client, r.prefix)
 	}
+	if plan.Parts > 1 && r.app.Flags.Output != cli.AsJSON {
+		cli.Notef(r.app, "It takes %d transactions, so readers can see a part of the keys.\nIf it is interrupted, run it again.\n", plan.Parts)
+	}
 	if r.flags.Dry || len(plan.Keys) == 0 {
 		return nil
 	}
@@ -91,7 +94,7 @@ func (r *treeRollback) run(ctx context.Context) error {
 		return err
 	}
 	return r.app.WithToken(ctx, r.caller, r.prefix, r.write.Wait, func(ctx context.Context, token uint64) error {
-		return r.commit(ctx, plan.To, reviewed, token)
+		return r.commit(ctx, plan, reviewed, token)
 	})
 }
 
@@ -111,6 +114,8 @@ func (r *treeRollback) findEarlierTry(ctx context.Context) (bool, error) {
 	case i >= 0:
 		cli.Notef(r.app, "this request has already rolled back %s, at revision %d\n", term.Printable(r.prefix), since.Changes[i].Revision)
 		return true, r.showNothing()
+	case len(since.Changes) == 1 && since.Changes[0].Rollback && since.Changes[0].Parts > 0:
+		// The first try may have been interrupted. The store knows whether these parts are its own.
 	case r.repeat && (len(since.Changes) > 0 || !since.Complete):
 		return false, trees.Outdated(r.prefix, since.Changes, "Nothing was changed now. Check fencekv history, and name the revision that you want.")
 	}
@@ -128,7 +133,10 @@ func (r *treeRollback) showNothing() error {
 // checkTarget refuses to undo a rollback unless the user names the revision. Otherwise a script that
 // is simply run again would bring the bad change back.
 func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPlan, reviewed uint64) error {
-	if r.to != 0 {
+	if plan.Resumes {
+		cli.Notef(r.app, "This finishes a rollback that was interrupted.\n")
+	}
+	if r.to != 0 || plan.Resumes {
 		return nil
 	}
 	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 2, client.BeforeRevision(reviewed+1))
@@ -141,7 +149,7 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 			r.prefix, r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To)))
 	}
 	cli.Notef(r.app, "%s\n", term.Printable(fmt.Sprintf("This undoes the change by %s at %s%s", last.Author, last.At, term.Mark(last.Reason != "", ": "+last.Reason))))
-	if len(newest.Changes) > 1 && last.Token != 0 && newest.Changes[1].Token == last.Token {
+	if len(newest.Changes) > 1 && last.Parts == 0 && last.Token != 0 && newest.Changes[1].Token == last.Token {
 		cli.Notef(r.app, "The change before it was made under the same lock, and stays. To undo a change\nin several parts, name a revision that fencekv history lists before them.\n")
 	}
 	return nil
@@ -174,11 +182,15 @@ func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) erro
 
 // commit rolls back, unless the tree has changed since the revision reviewed. That condition also keeps
 // any number of tries from taking effect twice.
-func (r *treeRollback) commit(ctx context.Context, to, reviewed, token uint64) error {
-	done, err := r.caller.Rollback(ctx, r.prefix, to,
+func (r *treeRollback) commit(ctx context.Context, plan *client.RollbackPlan, reviewed, token uint64) error {
+	done, err := r.caller.Rollback(ctx, r.prefix, plan.To,
 		client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.Reason(r.write.Reason), client.RequestID(r.write.RequestID))
 	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
 		unknown.RequestBase = &reviewed // for the flags that the advice names
+		if refusal, ok := errors.AsType[*client.Problem](unknown.Err); ok && plan.Parts > 0 && refusal.Code != wire.CodeOutcomeUnknown {
+			// A repeat of this request may only get the same refusal.
+			return cli.ExitWith(r.app, wire.ExitUnknown, fmt.Errorf("%s\nTo finish it: %s", refusal.Detail, r.suggestRest(plan)))
+		}
 		return err
 	}
 	if client.CodeOf(err) == wire.CodeRevisionMismatch {
@@ -187,7 +199,15 @@ func (r *treeRollback) commit(ctx context.Context, to, reviewed, token uint64) e
 		}
 	}
 	if err == nil {
-		fmt.Fprintf(r.app.Stderr, "%s rolled back, at revision %d\n", term.CountOf(len(done.Versions), "key"), done.Revision)
+		fmt.Fprintf(r.app.Stderr, "%s rolled back, at revision %d\n", term.CountOf(len(plan.Keys), "key"), done.Revision)
 	}
 	return err
+}
+
+// suggestRest returns the command that finishes an interrupted rollback.
+func (r *treeRollback) suggestRest(plan *client.RollbackPlan) string {
+	if plan.To == 0 {
+		return r.app.Flags.Suggest("rollback", r.prefix)
+	}
+	return r.app.Flags.Suggest("rollback", r.prefix, wire.FormatNumber(plan.To))
 }

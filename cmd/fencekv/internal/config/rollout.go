@@ -212,7 +212,7 @@ func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	refusals, err := p.client.CheckTxn(ctx, p.prefix, puts)
-	if err == nil && len(refusals) > 0 {
+	if err == nil && len(refusals) > 0 && !lacksSpace(&refusals[0]) { // checkSpace knows better
 		err = fmt.Errorf("--rollout could not undo this change, because the store would refuse the current values (%s %s)\n%s", refusals[0].Code, refusals[0].Key, advice)
 	}
 	return err

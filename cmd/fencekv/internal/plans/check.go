@@ -3,13 +3,11 @@ package plans
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -29,23 +27,13 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 	}
 	checked, done := c.Progress.ShowCount("checking the changes", len(changes))
 	defer done()
-	var found treefile.Mistakes
-	chosen := map[string]string{}
-	locator := p.Want.Locator(path, t.Prefix)
-	for _, part := range p.Split(fsm.MaxTxnOps) {
-		refusals, kinds, err := c.CheckKinds(ctx, t.Prefix, p.Ops(part), client.Reason(f.Reason))
-		if err != nil {
-			return cli.AsRefusal(err)
-		}
-		found = append(found, locator.Locate(part, len(part) < len(changes), refusals)...)
-		maps.Copy(chosen, kinds)
-		checked.Add(int64(len(part)))
+	p.path = path
+	r := &review{plan: p, client: c.Client, options: []client.WriteOption{client.Reason(f.Reason)}, checked: checked.Store}
+	if err := r.run(ctx, f.Holder); err != nil {
+		return err
 	}
-	if found == nil {
-		p.noteChosenKinds(chosen)
-		return nil
-	}
-	return found
+	p.noteChosenKinds(r.kinds)
+	return nil
 }
 
 // CheckPlanSize returns an error if the changes must fit into one transaction, and do not.

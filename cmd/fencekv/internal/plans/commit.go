@@ -12,7 +12,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -24,7 +23,12 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 	defer hide()
 	calls, cancel := withGrace(ctx)
 	defer cancel()
-	for _, changes := range p.Split(fsm.MaxTxnOps) {
+	partOf := client.PartOf("")
+	if f.InParts || p.byFolder { // even a single part may be the rest of an earlier run
+		partOf = p.PartOf(f)
+	}
+	parts, _ := p.parts()
+	for _, changes := range parts {
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("stopped after %d of %d changes: %w\nThe others were not applied. Run the command again for the rest", applied, len(p.Changes), context.Cause(ctx))
 		}
@@ -32,7 +36,7 @@ func (p *Plan) Commit(ctx context.Context, a *cli.App, c *client.Client, token u
 		if applied+len(changes) == len(p.Changes) {
 			ops = append(ops, extra...)
 		}
-		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason)}
+		options := []client.WriteOption{client.Fence(token), client.Reason(f.Reason), partOf}
 		if p.saved != nil {
 			options = append(options, p.saved.options(progress{p.done.changes + applied, cmp.Or(revision, p.done.revision)}, token)...)
 		}

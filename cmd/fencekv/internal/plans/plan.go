@@ -4,6 +4,7 @@ package plans
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,7 @@ type Flags struct {
 	full      bool
 	Prune     bool
 	Revisions bool
+	Holder    string // that the lock will probably have; its name counts towards quotas
 
 	// Only apply and import have these.
 	Dry    bool
@@ -49,17 +51,28 @@ type Plan struct {
 	done   progress      // of the saved plan; Changes has the rest
 
 	byFolder bool // Split keeps folders whole where it can
+
+	path     string          // of the file, for mistakes
+	whole    map[string]bool // the trees with a schema, if Split would divide one
+	reviewed bool            // and the lock can't change the result
 }
 
 // Refresh returns the plan for the keys that the store has now.
-func (p *Plan) Refresh(ctx context.Context, f *Flags) (*Plan, error) {
+func (p *Plan) Refresh(ctx context.Context, f *Flags) (next *Plan, err error) {
 	switch {
 	case p.Have.IsCurrent(ctx, p.client):
 		return p, nil
 	case p.saved != nil:
-		return p.saved.plan(ctx, p.client)
+		next, err = p.saved.plan(ctx, p.client)
+	default:
+		next, err = New(ctx, p.client, p.source, p.Have.Prefix, f.Prune)
 	}
-	return New(ctx, p.client, p.source, p.Have.Prefix, f.Prune)
+	if err != nil {
+		return nil, err
+	}
+	next.path, next.whole = p.path, p.whole
+	next.reviewed = p.reviewed && maps.Equal(p.Have.Revisions, next.Have.Revisions)
+	return next, nil
 }
 
 // New compares w with the keys under prefix.

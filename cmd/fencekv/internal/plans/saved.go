@@ -68,8 +68,14 @@ func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if done.changes > 0 && done.revision > have.Revision { // a part has arrived in between
+		return s.plan(ctx, c)
+	}
 	p := &Plan{Have: have, Want: s.want(), client: c, saved: s, done: done}
-	for _, saved := range s.file.Changes[done.changes:] {
+	for _, saved := range s.file.Changes {
+		if done.changes > 0 && s.isApplied(have, saved) {
+			continue
+		}
 		p.Changes = append(p.Changes, tree.Change{Key: saved.Key, Kind: saved.Kind, Have: have.Values[saved.Key], Want: saved.Want.value()})
 	}
 	if err := p.checkTargets(); err != nil {
@@ -80,7 +86,7 @@ func (s *Saved) plan(ctx context.Context, c *client.Client) (*Plan, error) {
 
 // progress says how much of a saved plan was applied.
 type progress struct {
-	changes  int    // the first so many
+	changes  int    // how many
 	revision uint64 // of the last of them, or else of the plan
 }
 
@@ -98,7 +104,7 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 	var others []wire.TreeChange
 	for _, change := range since.Changes {
 		if strings.HasPrefix(change.RequestID, s.id()) {
-			done = progress{min(done.changes+len(change.Keys), len(s.file.Changes)), max(done.revision, change.Revision)}
+			done = progress{min(done.changes+trees.CountKeys(change), len(s.file.Changes)), max(done.revision, change.Revision)}
 		} else {
 			others = append(others, change)
 		}
@@ -106,7 +112,7 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 	// A part of the plan is only applied to an unchanged tree, so it needs no history before it.
 	if others == nil && (since.Complete || done.changes > 0) {
 		if !since.Complete {
-			done.changes = s.countApplied(have, since.Changes)
+			done.changes = s.countApplied(have)
 		}
 		if unchanged, err := isUnchanged(ctx, c, prefix, s.guard.Since(done.revision)); unchanged || err != nil {
 			return done, err
@@ -129,19 +135,22 @@ func (s *Saved) readProgress(ctx context.Context, c *client.Client, have *trees.
 
 // countApplied returns how many changes the parts of the plan have made, although the store may have
 // forgotten the keys that they deleted.
-func (s *Saved) countApplied(have *trees.Tree, parts []wire.TreeChange) int {
-	listed := map[string]bool{}
-	for _, part := range parts {
-		for _, k := range part.Keys {
-			listed[k.Key] = true
+func (s *Saved) countApplied(have *trees.Tree) (n int) {
+	for _, c := range s.file.Changes {
+		if s.isApplied(have, c) {
+			n++
 		}
 	}
-	for i, c := range s.file.Changes {
-		if _, exists := have.Values[c.Key]; !listed[s.file.Prefix+c.Key] && (exists || c.Kind != tree.Delete) {
-			return i
-		}
+	return n
+}
+
+// isApplied reports whether a tree has c, if nothing but the plan has changed it. The parts need not follow
+// the order of the file.
+func (s *Saved) isApplied(have *trees.Tree, c savedChange) bool {
+	if _, exists := have.Values[c.Key]; !exists {
+		return c.Kind == tree.Delete
 	}
-	return len(s.file.Changes)
+	return have.Revisions[c.Key] > s.file.Revision
 }
 
 func (s *Saved) appliedPart(done progress) string {
@@ -153,9 +162,11 @@ func (s *Saved) id() string { return "plan-" + s.file.Sum[:24] + "-" }
 // options returns what makes a transaction the next part of the plan. Each lock gets its own request ID,
 // because a refusal or a seal uses one up.
 func (s *Saved) options(done progress, token uint64) []client.WriteOption {
-	return []client.WriteOption{
-		s.guard.Since(done.revision), client.RequestID(fmt.Sprintf("%s%d-%d", s.id(), done.changes, token)),
-	}
+	return []client.WriteOption{s.guard.Since(done.revision), client.RequestID(s.requestID(done.changes, token))}
+}
+
+func (s *Saved) requestID(applied int, token uint64) string {
+	return fmt.Sprintf("%s%d-%d", s.id(), applied, token)
 }
 
 func (s *Saved) mask() mask {

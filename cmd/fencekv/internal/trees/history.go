@@ -42,6 +42,15 @@ func AsRefusal(err error) error {
 	return cli.AsRefusal(err)
 }
 
+// CountKeys returns how many keys a change has written.
+func CountKeys(c wire.TreeChange) int {
+	n := len(c.Keys)
+	for _, more := range c.MoreKeys {
+		n += more
+	}
+	return n
+}
+
 // HistoryView says what a table of changes shows.
 type HistoryView struct {
 	AllKeys bool // and not only the first of a large change
@@ -71,7 +80,7 @@ func (v HistoryView) keysOf(prefix string, c wire.TreeChange) string {
 	var parts []string
 	for _, action := range []string{wire.ActionAdd, wire.ActionUpdate, wire.ActionDelete} {
 		var names []string
-		more := 0
+		more := c.MoreKeys[action]
 		for _, k := range c.Keys {
 			switch {
 			case k.Action != action:
@@ -85,7 +94,7 @@ func (v HistoryView) keysOf(prefix string, c wire.TreeChange) string {
 			parts = append(parts, action+" "+strings.Join(names, ", ")+term.Mark(more > 0, fmt.Sprintf(" and %d more", more)))
 		}
 	}
-	return strings.Join(parts, "; ") + term.Mark(c.Partial, " (incomplete)")
+	return strings.Join(parts, "; ") + term.Mark(c.Parts > 1, fmt.Sprintf(" (in %d parts)", c.Parts)) + term.Mark(c.Partial, " (incomplete)")
 }
 
 // OutdatedError refuses a change because its tree is no longer the one that was reviewed.

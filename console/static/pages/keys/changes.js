@@ -17,6 +17,8 @@ const PAGE = 10;
 const MAX_NAMES = 4;
 const VERBS = { add: "Added", update: "Updated", delete: "Deleted" };
 
+const revisionBefore = ({ revision, firstRevision }) => (firstRevision ?? revision) - 1;
+
 export class FolderChanges {
   element = h("div");
   #context;
@@ -49,39 +51,43 @@ export class FolderChanges {
         h("h3", "Changes"),
         forgotten && h("span", { class: "muted small" }, "Some earlier changes are not kept")),
       page.changes.length === 0 && note("No changes are on record."),
-      h("ol", page.changes.map((change) => this.#item(change))),
+      h("ol", page.changes.map((change, i) => this.#item(change, i === 0 && !before))),
       this.#pages.buttons(page.next, "Newer", "Older")));
   }
 
-  #item(change) {
-    const { revision } = change;
+  #item(change, isLast) {
+    const { revision, parts } = change;
+    const wholeLast = isLast && parts > 0 && !change.rollback;
     const rollBack = () =>
-      offerTreeRollback(this.#context, this.#prefix, revision - 1).finally(this.#refresh);
+      offerTreeRollback(this.#context, this.#prefix, revisionBefore(change), wholeLast)
+        .finally(this.#refresh);
     const button = (text, label, onclick) =>
       h("button", { "aria-label": `${label} revision ${revision}`, onclick }, text);
     return h("li", { "data-key": revision },
       h("div",
-        h("p", reasonOf(change), " ", change.partial && badge("Partly forgotten", "warn")),
+        h("p", reasonOf(change), " ", parts > 1 && [badge(`${count(parts)} parts`), " "],
+          change.partial && badge("Partly forgotten", "warn")),
         byline(change),
-        Object.keys(VERBS).map((action) => this.#names(change.keys, action))),
+        Object.keys(VERBS).map((action) => this.#names(change, action))),
       h("div", { class: "row" },
         this.#context.rights.can("write", this.#prefix) &&
           button("Roll back", "Roll back", rollBack),
         button("Changes", "Changes in", () => this.#show(change))));
   }
 
-  #names(keys, action) {
+  #names({ keys, moreKeys }, action) {
     const own = keys.filter((changed) => changed.action === action);
+    const more = own.length + (moreKeys?.[action] ?? 0) - MAX_NAMES;
     return own.length > 0 && h("p", { class: "small" },
       `${VERBS[action]} `,
       own.slice(0, MAX_NAMES).map(({ key }, i) => [i > 0 && ", ", keyLink(key, this.#prefix)]),
-      own.length > MAX_NAMES && ` and ${count(own.length - MAX_NAMES)} more`);
+      more > 0 && ` and ${count(more)} more`);
   }
 
   async #show(change) {
     const { client, signal } = this.#context;
-    const { revision } = change;
-    const diff = await treeDiff(client, this.#prefix, revision - 1, revision).catch((error) =>
+    const from = revisionBefore(change);
+    const diff = await treeDiff(client, this.#prefix, from, change.revision).catch((error) =>
       error.code === "compacted" ? goneNotice(error, this.#prefix) : errorNotice(error));
     if (!mayOpenDialog(signal)) return;
     const body = [h("div", h("p", reasonOf(change)), byline(change)), diff];

@@ -11,6 +11,9 @@ import { diffView, maskedKeys, readVersion } from "./value.js";
 import { applyChange, checkReason, keyChange } from "./write.js";
 
 const MAX_UNDONE = 5;
+const QUOTAS = ["quota_bytes", "quota_keys"];
+const UNFINISHED = "The rollback may have stopped after a part of the keys. " +
+  "Check the history, and roll back the same change again to finish it.";
 
 /** `seen` is the entry on screen. Live updates don't change what the dialog acts on. */
 export function offerRollback(context, seen, version) {
@@ -34,18 +37,36 @@ export function offerRollback(context, seen, version) {
         h("div", { class: "card key-value" }, diffView(current, target, masked.has(key))),
       ],
       change: (text) =>
-        keyChange(client, key, { seen, target, reason: `rollback to v${target.version}: ${text}` }),
+        keyUndo(client, key, { seen, target, reason: `rollback to v${target.version}: ${text}` }),
     };
   });
 }
 
-/** Offers to return a tree to the revision `to`, which undoes all later changes. */
-export function offerTreeRollback(context, prefix, to) {
+// It is an ordinary write. Only if a quota refuses that, it asks for the room that an undo may use.
+function keyUndo(client, key, { seen, target, reason }) {
+  const change = keyChange(client, key, { seen, target, reason });
+  const send = (token) => change.send(token).catch(async (refusal) => {
+    if (refusal.outcome === "unknown" || !QUOTAS.includes(refusal.problem?.limit)) throw refusal;
+    const ifRevision = seen.deleted ? 0 : seen.revision;
+    const op = { op: "put", key, value: target.bytes, contentType: target.contentType, ifRevision };
+    const undo = { resource: key, tokens: token && [token], ops: [op], rollback: true };
+    const done = await client.txn(undo, { reason });
+    return { ...done, version: done.versions[0] };
+  });
+  return { ...change, send };
+}
+
+/**
+ * Offers to return a tree to the revision `to`, which undoes all later changes. With `wholeLast`,
+ * the store must confirm that its last change can be undone with all its parts.
+ */
+export function offerTreeRollback(context, prefix, to, wholeLast = false) {
   const { client } = context;
   return offer(context, async () => {
     const impossible = (body) => ({ title: "This can't be rolled back", body });
     let plan;
     try {
+      if (wholeLast) await client.checkRollback(prefix);
       plan = await client.checkRollback(prefix, { to });
     } catch (/** @type {any} */ error) {
       if (error.code === "compacted") return impossible(goneNotice(error, prefix));
@@ -65,9 +86,12 @@ export function offerTreeRollback(context, prefix, to) {
       treeDiff(client, prefix, seen, to),
       isTreeFenced(client, prefix, plan.keys),
     ]);
+    const steps = plan.parts > 1 ? `${plan.parts} transactions` : "one transaction";
     const body = [
-      h("p", `This changes ${plural(plan.keys.length, "key")} in one transaction, `,
+      h("p", `This changes ${plural(plan.keys.length, "key")} in ${steps}, `,
         "unless the folder changes meanwhile.",
+        plan.parts > 1 && " Readers can see a part of them.",
+        plan.resumes && " It finishes a rollback that was interrupted.",
         fenced && " The console takes the folder's lock for the write."),
       undoneList(undone),
       diff,
@@ -112,12 +136,13 @@ function undoneList({ changes, next }) {
     h("ul", changes.map((change) => h("li", reasonOf(change), ` (${authorOf(change)})`))));
 }
 
-function treeChange(client, prefix, { to, keys, storeRevision: seen }, reason) {
+function treeChange(client, prefix, { to, keys, parts, storeRevision: seen }, reason) {
   checkReason(reason);
   const changesSince = async (limit) =>
     (await client.read("/v1/history", { prefix, after: seen, limit })).changes;
   return {
     resource: prefix,
+    unfinished: parts > 1 && UNFINISHED,
     isFenced: () => isTreeFenced(client, prefix, keys),
     isUnchanged: async () => (await changesSince(1)).length === 0,
     send: (token) =>

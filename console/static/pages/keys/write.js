@@ -8,6 +8,7 @@
 //   send(token)        writes, on the condition that it still has
 //   findVersion(id)    looks for the request in the history
 //   describe(receipt)  says what was written
+//   unfinished         only for a change in parts: what to say if its last part was not written
 //
 // A result is {outcome, detail}, where the outcome is applied, not_applied or unknown. An unknown
 // one has a `request` for findOut. `warning` is set if the lock may still be held.
@@ -51,6 +52,7 @@ export async function findOut(client, request) {
   try {
     const fate = await client.seal(change.resource, requestId, { requestBase });
     if (fate.state === "applied") return applied(change, fate);
+    if (change.unfinished) return { outcome: "unknown", detail: change.unfinished };
     if (fate.state === "refused") return notApplied(change, CHANGED);
     if (fate.state === "sealed") {
       const message = "The write did not take effect, and now it never will.";

@@ -1,0 +1,101 @@
+package keys
+
+import (
+	"fmt"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/rollouts"
+)
+
+// rollbackPlan has the transactions that return a tree to a revision.
+type rollbackPlan struct {
+	prefix  string
+	to      uint64
+	changes []history.KeyChange
+	parts   [][]history.KeyChange // at least one, which may be empty
+	resumes bool                  // the tree's last change has the first parts
+}
+
+// planRollback has the rules of a rollback. Without a revision, it undoes the last change.
+func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbackPlan, err error) {
+	undo, changed := history.FindUndo(state, prefix)
+	p := &rollbackPlan{prefix: prefix, to: undo.To}
+	if revision != nil {
+		p.to, err = *revision, checkRevisionIn("to", state, *revision)
+	} else if !changed {
+		err = p.refuse(wire.CodeKeyNotFound, "%q has no change to undo", prefix)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p.changes, err = history.Rollback(state, prefix, p.to); err != nil {
+		return nil, goneProblem(err, state, prefix)
+	}
+	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == history.RollbackID(prefix, p.to)
+	if revision == nil {
+		err = p.checkUndo(undo)
+	} else if p.to != undo.To && !p.resumes {
+		err = p.checkEmptying(state)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var tooLarge string
+	switch p.parts, tooLarge = history.SplitRollback(state, p.changes); {
+	case tooLarge != "":
+		return nil, p.refuseSize(fmt.Sprintf("%q has a schema, so it can't be rolled back in parts", tooLarge))
+	case len(p.parts) > 1 && state.Level() < fsm.Level3:
+		return nil, p.refuseSize("Roll back one folder at a time, or finalize the upgrade to 0.4.0")
+	}
+	return p, nil
+}
+
+func (p *rollbackPlan) isInParts() bool { return len(p.parts) > 1 || p.resumes }
+
+// checkUndo refuses a rollback without a revision if it may not do what its caller means. An interrupted one is
+// resumed by sending it again, so one time too many must not bring the bad change back.
+func (p *rollbackPlan) checkUndo(undo history.Undo) error {
+	switch {
+	case undo.IsOfRollbackInParts() && !p.resumes:
+		return p.refuse(wire.CodeInvalidRequest, "the last change of %q is a rollback itself (%s). Nothing was changed. "+
+			"Name the revision that you want", p.prefix, undo.Last.Reason)
+	case undo.Interleaved:
+		return p.refuse(wire.CodeInvalidRequest, "the last change of %q has several parts, and other changes lie between them. Nothing was changed. "+
+			"Roll back only the folder that it has changed, or name revision %d to undo them all", p.prefix, undo.To)
+	}
+	return nil
+}
+
+// checkEmptying refuses a revision at which the tree had no keys. Any number that is too small is such a
+// revision, so a lost digit would delete the whole tree. It accepts the one that undoes a stuck rollout, because
+// the store itself suggests that.
+func (p *rollbackPlan) checkEmptying(state *fsm.State) error {
+	if !history.Empties(state, p.prefix, p.changes) || rollouts.IsUndo(state, p.prefix, p.to) {
+		return nil
+	}
+	return p.refuse(wire.CodeInvalidRequest, "%q had no keys at revision %d, so this would delete them all. Nothing was changed. "+
+		"Use a revision that its history lists, or fencekv delete --prefix", p.prefix, p.to)
+}
+
+// refuseSize refuses the plan because it is too large for one transaction.
+func (p *rollbackPlan) refuseSize(advice string) error {
+	ops, bytes := history.Ops(p.changes)
+	refusal := p.refuse(wire.CodeLimitExceeded, "%d keys with %d bytes differ, but a transaction takes at most %d keys and %d bytes. %s",
+		len(ops), bytes, fsm.MaxTxnOps, fsm.MaxTxnBytes, advice)
+	refusal.Facts.Limit, refusal.Facts.Bound = "txn_bytes", fsm.MaxTxnBytes
+	if len(ops) > fsm.MaxTxnOps {
+		refusal.Facts.Limit, refusal.Facts.Bound = "txn_ops", fsm.MaxTxnOps
+	}
+	return refusal
+}
+
+func (p *rollbackPlan) refuse(code wire.Code, format string, args ...any) *problem.Problem {
+	refusal := &problem.Problem{Code: code, Detail: fmt.Sprintf(format, args...), Facts: wire.Facts{Resource: p.prefix}}
+	if code == wire.CodeInvalidRequest {
+		refusal.Field = "to"
+	}
+	return refusal
+}

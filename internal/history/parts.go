@@ -1,0 +1,101 @@
+package history
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"iter"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// A change that is too large for one transaction is written in parts. Their values have the same
+// fsm.Attributes.PartOf, which follows from what the change is meant to do. So a second run continues the change
+// of an interrupted one, and the store has nothing to open, close or clean up.
+
+// ChangeID returns the fsm.Request.PartOf for a name that a caller has chosen.
+func ChangeID(name string) uint64 { return idOf("change " + name) }
+
+// RollbackID returns the fsm.Request.PartOf of a rollback in parts.
+func RollbackID(prefix string, to uint64) uint64 {
+	return idOf(fmt.Sprint("rollback ", to, " ", prefix))
+}
+
+func idOf(text string) uint64 {
+	sum := sha256.Sum256([]byte(text))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// WholeChanges is like Changes, but joins the parts of a change that follow each other and have the same
+// author. The writes of the newest part come first.
+func WholeChanges(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
+	return func(yield func([]Write) bool) {
+		var whole []Write
+		for part := range Changes(s, prefix, upTo) {
+			if whole != nil && !isSameChange(whole[0].Value, part[0].Value) {
+				if !yield(whole) {
+					return
+				}
+				whole = nil
+			}
+			whole = append(whole, part...)
+		}
+		if whole != nil {
+			yield(whole)
+		}
+	}
+}
+
+func isSameChange(a, b *fsm.Value) bool {
+	return a.PartOf != 0 && a.PartOf == b.PartOf && a.Author == b.Author
+}
+
+// Split divides writes into parts that fit into a transaction. describe returns the bytes of a write, and the
+// outermost tree with a schema that it is in, or "". Such a tree must be valid after each part, so its writes
+// move up to the first of them. tooLarge names a tree that had to be divided all the same.
+func Split[W any](writes []W, describe func(W) (bytes int, tree string)) (parts [][]W, tooLarge string) {
+	ofTree, treeBytes := map[string][]W{}, map[string]int{}
+	for _, w := range writes {
+		if bytes, tree := describe(w); tree != "" {
+			ofTree[tree] = append(ofTree[tree], w)
+			treeBytes[tree] += bytes
+		}
+	}
+	var part []W
+	used := 0
+	makeRoom := func(count, bytes int) (wasFull bool) {
+		if wasFull = len(part) > 0 && (len(part)+count > fsm.MaxTxnOps || used+bytes > fsm.MaxTxnBytes); wasFull {
+			parts, part, used = append(parts, part), nil, 0
+		}
+		return wasFull
+	}
+	for i := range writes {
+		together := writes[i : i+1]
+		_, tree := describe(writes[i])
+		if tree != "" {
+			together = ofTree[tree]
+			makeRoom(len(together), treeBytes[tree])
+			ofTree[tree], treeBytes[tree] = nil, 0
+		}
+		for _, w := range together {
+			bytes, _ := describe(w)
+			if makeRoom(1, bytes) && tree != "" {
+				tooLarge = tree
+			}
+			part, used = append(part, w), used+bytes
+		}
+	}
+	return append(parts, part), tooLarge
+}
+
+// SplitRollback is Split for the changes of a Rollback.
+func SplitRollback(s *fsm.State, changes []KeyChange) (parts [][]KeyChange, tooLarge string) {
+	return Split(changes, func(c KeyChange) (bytes int, tree string) {
+		for _, t := range s.TreesOf(c.Key) {
+			if tree == "" || len(t.Prefix) < len(tree) {
+				tree = t.Prefix
+			}
+		}
+		return c.size(), tree
+	})
+}
