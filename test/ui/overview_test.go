@@ -52,7 +52,12 @@ func TestOverview(t *testing.T) {
 	commit(t, dana, "search/", "Add two shards", map[string]string{"shards/1": "a", "shards/2": "b"})
 	harness.Decode[wire.Changed](t, n.Send(t, "PUT", "/v1/policies/search/", nil, map[string]int{"maxKeys": 2}))
 	commit(t, dana, "shop/", "First rollout", map[string]string{"timeout": "10s", "workers": "4"})
-	edit := commit(t, dana, "shop/", "Quick fix for slow downloads", map[string]string{"timeout": "soon"})
+	var edit uint64 // of the last part
+	for _, key := range []string{"shop/retry", "shop/timeout"} {
+		part := wire.Txn{Resource: "shop/", Ops: []wire.TxnOp{{Op: wire.OpPut, Key: key, Value: wire.MakeValue([]byte("soon"))}}}
+		header := harness.Header{wire.HeaderChangeID: "fix", wire.HeaderReason: "Quick fix for slow downloads"}
+		edit = harness.Decode[wire.Committed](t, dana.Send(t, "POST", "/v1/txn", header, part)).Revision
+	}
 	register(t, n.Client, "rollouts/shop/@consumers/1", fmt.Sprintf(
 		`{"name":"web-1","prefixes":["shop/"],"state":"refused","revision":%d,"reason":"timeout is not a duration"}`, edit))
 	late := harness.Decode[wire.Granted](t, dana.Acquire(t, "jobs/report", nil, wire.Acquire{Holder: "worker-1", TTLMs: 600_000}))
@@ -71,6 +76,10 @@ func TestOverview(t *testing.T) {
 	eval[bool](p, `addEventListener("copy", (e) => window.copied = e.clipboardData.getData("text")), document.querySelector(".findings .copy").focus(), true`)
 	p.keys("\r")
 	p.await(fmt.Sprintf(`copied == "%d"`, edit))
+
+	p.press("Roll back")
+	p.see("This changes 2 keys", "It undoes this change")
+	p.press("Cancel")
 
 	for secret, texts := range map[string][]string{
 		billing: {"1 thing needs attention", "Your credential expires in 2 days", "First rollout", "Only in shop/workers."},

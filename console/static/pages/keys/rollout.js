@@ -125,7 +125,8 @@ export function changeActions(context, { prefix, state, change, rollout }, refre
 // A change in parts has begun before its revision.
 async function offerUndo(context, prefix, revision) {
   const { changes } = await context.client.changes({ prefix, before: revision + 1, limit: 1 });
-  await offerTreeRollback(context, prefix, (changes[0]?.firstRevision ?? revision) - 1);
+  const { firstRevision = revision, parts, rollback } = changes[0] ?? {};
+  await offerTreeRollback(context, prefix, firstRevision - 1, parts > 0 && !rollback);
 }
 
 function isUnfinished(rollout) {
