@@ -22,6 +22,15 @@ func (c *Client) Status(ctx context.Context) (*wire.Status, error) {
 	return get[wire.Status](ctx, c, wire.RouteStatus, nil)
 }
 
+// StoreID returns the ID of the store, as in [Tree.StoreID]. It needs no rights.
+func (c *Client) StoreID(ctx context.Context) (string, error) {
+	a, err := c.Do(ctx, Call{Method: http.MethodGet, Path: wire.RouteStatus})
+	if err != nil {
+		return "", err
+	}
+	return a.Header.Get(wire.HeaderStore), nil
+}
+
 // Ready waits until the node at endpoint can serve reads and its cluster commits writes, for up to
 // Config.Timeout. It needs no credential.
 func (c *Client) Ready(ctx context.Context, endpoint string) error {

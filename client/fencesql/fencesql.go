@@ -79,7 +79,7 @@ var MySQL = Dialect{
 // exist. Run it once, for example in your migrations.
 //
 // In PostgreSQL 9.6 and newer, it also gives the table a trigger that ends the transactions of
-// paused workers. Run it again to add the trigger to a table that lacks it.
+// paused workers. Run it again to add or upgrade the trigger.
 func (d Dialect) Schema() string { return d.schema }
 
 // Guard returns a [*StaleTokenError] if the database has seen a newer holder of the

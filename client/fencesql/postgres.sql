@@ -1,4 +1,5 @@
--- Creates fencekv_fences, which keeps the highest token of each lock. It can run again.
+-- Creates fencekv_fences, which keeps the highest token of each lock. It can run again, and then
+-- upgrades what an earlier version has created.
 --
 -- Transactions of one lock take turns at an advisory lock, whose key is fencekv_key(resource). Each
 -- also holds the key fencekv_key(resource) + token. So pg_locks shows the token of whoever is in the
@@ -8,15 +9,22 @@ DECLARE
   callers_path text := current_setting('search_path');
   callers_timeout text := current_setting('lock_timeout');
   fences text := quote_ident(current_schema()) || '.fencekv_fences';
+  version CONSTANT int := 2; -- version 1 has no fencekv_fences_version
+  has_trigger boolean;
 BEGIN
   FOR attempt IN 1..2 LOOP -- the second look is for two callers that start together
-    IF EXISTS (SELECT FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-               WHERE n.nspname = current_schema() AND c.relname = 'fencekv_fences' AND t.tgname = 'fencekv_turn') THEN
+    has_trigger := EXISTS (
+      SELECT FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+      WHERE n.nspname = current_schema() AND c.relname = 'fencekv_fences' AND t.tgname = 'fencekv_turn');
+    IF has_trigger AND version <= (SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace
+                                   WHERE n.nspname = current_schema() AND proname = 'fencekv_fences_version') THEN
       RETURN;
     END IF;
     PERFORM pg_advisory_xact_lock(hashtext('fencekv'), 0);
   END LOOP;
-  CREATE TABLE IF NOT EXISTS fencekv_fences (resource text PRIMARY KEY, max_token bigint NOT NULL);
+  IF NOT has_trigger THEN
+    CREATE TABLE IF NOT EXISTS fencekv_fences (resource text PRIMARY KEY, max_token bigint NOT NULL);
+  END IF;
   IF current_setting('server_version_num')::int < 90600 THEN
     RETURN;
   END IF;
@@ -30,8 +38,16 @@ BEGIN
     $$ SELECT (hashtext(resource || ' ' || current_schema())::bigint << 30) # hashtext('fencekv ' || resource) $$;
 
     CREATE OR REPLACE FUNCTION fencekv_end_session(pid int) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE
+      callers_role text := current_setting('role');
     BEGIN
-      PERFORM pg_terminate_backend(pid);
+      BEGIN
+        PERFORM pg_terminate_backend(pid);
+      EXCEPTION WHEN insufficient_privilege THEN -- after SET ROLE, sessions still belong to the role that logged in
+        PERFORM set_config('role', 'none', true);
+        PERFORM pg_terminate_backend(pid);
+        PERFORM set_config('role', callers_role, true);
+      END;
     EXCEPTION WHEN insufficient_privilege THEN
       RAISE WARNING 'the role % may not end the transaction of an older holder, in process %', current_user, pid
         USING ERRCODE = 'FK403', HINT = 'Let all holders use one role, or grant pg_signal_backend.';
@@ -78,6 +94,9 @@ BEGIN
 
     CREATE OR REPLACE FUNCTION fencekv_turn() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
     BEGIN
+      IF NEW.max_token = 0 THEN -- no fence, but a note of fencekv postgres
+        RETURN NEW;
+      END IF;
       PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA) || ', pg_temp', true); -- until it returns
       PERFORM fencekv_take_turn(NEW.resource, NEW.max_token, false, NEW.max_token - 1);
       -- Protected tables find the token there, until the transaction ends.
@@ -89,12 +108,17 @@ BEGIN
     -- These run with the rights of the worker, so they give it no new ones.
     GRANT EXECUTE ON FUNCTION fencekv_key(text), fencekv_end_session(int), fencekv_take_turn(text, bigint, boolean, bigint) TO PUBLIC;
 
-    CREATE TRIGGER fencekv_turn BEFORE INSERT ON fencekv_fences FOR EACH ROW EXECUTE PROCEDURE fencekv_turn();
+    IF NOT has_trigger THEN
+      CREATE TRIGGER fencekv_turn BEFORE INSERT ON fencekv_fences FOR EACH ROW EXECUTE PROCEDURE fencekv_turn();
+    END IF;
+    EXECUTE format('CREATE OR REPLACE FUNCTION fencekv_fences_version() RETURNS int LANGUAGE sql AS %L', 'SELECT ' || version);
+    EXECUTE format('ALTER FUNCTION fencekv_fences_version() OWNER TO %s', -- who can then make the next upgrade
+                   (SELECT proowner::regrole FROM pg_proc WHERE oid = 'fencekv_turn()'::regprocedure));
 
     PERFORM set_config('search_path', callers_path, true);
     PERFORM set_config('lock_timeout', callers_timeout, true);
   EXCEPTION WHEN insufficient_privilege OR lock_not_available THEN
-    RAISE WARNING 'a paused worker can still block its successor, because % has no trigger: %', fences, SQLERRM
+    RAISE WARNING 'a paused worker can still block its successor, because the trigger of % is missing or outdated: %', fences, SQLERRM
       USING HINT = 'Run this statement again, as the owner of the table.';
   END;
 END $fences$

@@ -15,8 +15,23 @@ import (
 // Registration is a token that the protected tables of some PostgreSQL databases accept.
 type Registration struct {
 	lease     *client.Lease
-	databases []*sql.DB
+	databases []guarded
+	stop      context.CancelFunc // ends the calls of unblock
 }
+
+// guarded is a database with a guard.
+type guarded struct {
+	*sql.DB
+	home string // the guard's schema and a dot, quoted for SQL
+}
+
+// homeQuery finds the guard. Outside the search_path, it trusts only this role and the database's owner.
+const homeQuery = `SELECT coalesce((SELECT quote_ident(nspname) || '.' FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+	WHERE proname = 'fencekv_register' AND (nspname = ANY (current_schemas(false)) OR nspname !~ '^(pg_|fencekv_demo_)'
+		AND (SELECT pg_has_role(proowner, current_user, 'MEMBER')
+		  OR pg_has_role(proowner, datdba, 'MEMBER')
+		  FROM pg_database WHERE datname = current_database()))
+	ORDER BY array_position(current_schemas(false), nspname), p.oid LIMIT 1), '')`
 
 // Register does for a Go program what fencekv lock --postgres does for a command. In each database, it
 // makes the tables that fencekv postgres protect has given to the lock accept only the token of lease,
@@ -31,16 +46,26 @@ type Registration struct {
 // It returns a [*StaleTokenError] if a database has seen a newer holder. After any error, release the
 // lock. Some databases may accept the token until the next holder registers.
 //
+// Until the token is retired or the lease ends, it looks twice a second for older holders that block
+// this one, and ends their sessions. Leave a connection of each pool free for that.
+//
 // With pgx, get a *sql.DB from stdlib.OpenDBFromPool.
 func Register(ctx context.Context, store *client.Client, lease *client.Lease, databases ...*sql.DB) (*Registration, error) {
 	if len(databases) == 0 {
 		return nil, errors.New("register the token: name at least one database")
 	}
-	r := &Registration{lease: lease}
-	for i, db := range databases {
-		point, err := register(ctx, db, lease)
+	storeID, err := store.StoreID(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("ask for the ID of the store: %w", err)
+	}
+	held, stop := context.WithCancel(lease.Context())
+	r := &Registration{lease: lease, stop: stop}
+	for i, pool := range databases {
+		db := guarded{DB: pool}
+		point, err := db.register(ctx, lease, storeID)
 		if err == nil {
 			r.databases = append(r.databases, db)
+			go db.unblock(held, lease)
 			if _, err = store.ReportPoint(ctx, lease.Resource(), point, lease.Fence()); err != nil {
 				err = fmt.Errorf("report the enforcement point %s: %w", point, err)
 			}
@@ -56,14 +81,20 @@ func Register(ctx context.Context, store *client.Client, lease *client.Lease, da
 	return r, nil
 }
 
-func register(ctx context.Context, db *sql.DB, lease *client.Lease) (point string, err error) {
+func (db *guarded) register(ctx context.Context, lease *client.Lease, storeID string) (point string, err error) {
 	resource, token := lease.Resource(), lease.Token()
-	err = resend(ctx, func(ctx context.Context) error {
-		return db.QueryRowContext(ctx, `SELECT fencekv_register($1, $2)`, resource, int64(token)).Scan(&point)
-	})
+	err = resend(ctx, func(ctx context.Context) error { return db.QueryRowContext(ctx, homeQuery).Scan(&db.home) })
+	// If somebody cancels the wait for a synchronous standby, PostgreSQL reports success, and database/sql
+	// hides the warning. The second commit waits for the first one, too.
+	for commits := 0; commits < 2 && err == nil; commits++ {
+		err = resend(ctx, func(ctx context.Context) error {
+			return db.QueryRowContext(ctx, `SELECT `+db.home+`fencekv_register($1, $2) FROM set_config('fencekv.cluster', $3, true)`,
+				resource, int64(token), storeID).Scan(&point)
+		})
+	}
 	switch sqlState(err) {
 	case "FK409":
-		row := db.QueryRowContext(ctx, `SELECT max_token FROM fencekv_fences WHERE resource = $1`, resource)
+		row := db.QueryRowContext(ctx, `SELECT max_token FROM `+db.home+`fencekv_fences WHERE resource = $1`, resource)
 		if stale, ok := errors.AsType[*StaleTokenError](checkToken(resource, token, row)); ok {
 			return "", stale
 		}
@@ -74,6 +105,24 @@ func register(ctx context.Context, db *sql.DB, lease *client.Lease) (point strin
 		return "", fmt.Errorf("register token %d of %q: %w", token, resource, err)
 	}
 	return point, nil
+}
+
+// unblock ends the sessions of older holders that get in the way. A statement that waits for a table
+// can't do that itself, because its triggers have not run yet.
+func (db guarded) unblock(held context.Context, lease *client.Lease) {
+	for current := true; current; {
+		select {
+		case <-held.Done():
+			return
+		case <-time.After(500 * time.Millisecond):
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(held), tryTimeout) // cancelling would cost the connection
+		err := db.QueryRowContext(ctx, `SELECT `+db.home+`fencekv_unblock($1, $2)`, lease.Resource(), int64(lease.Token())).Scan(&current)
+		cancel()
+		if sqlState(err) == "42883" { // the guard is that of 0.3.0
+			return
+		}
+	}
 }
 
 // ApplicationName returns the application_name with which a session shows the token. Set it for a
@@ -102,11 +151,14 @@ func (r *Registration) Begin(ctx context.Context, db *sql.DB, options *sql.TxOpt
 // Call it before you release the lock. If it fails, you can call it again. Otherwise the token stays
 // valid until the next holder registers.
 func (r *Registration) Retire(ctx context.Context) error {
+	if r.stop != nil {
+		r.stop()
+	}
 	failures := make(chan error)
 	for _, db := range r.databases { // side by side, so that one that hangs doesn't use up the time
 		go func() {
 			failures <- resend(ctx, func(ctx context.Context) error {
-				_, err := db.ExecContext(ctx, `SELECT fencekv_retire($1, $2)`, r.lease.Resource(), int64(r.lease.Token()))
+				_, err := db.ExecContext(ctx, `SELECT `+db.home+`fencekv_retire($1, $2)`, r.lease.Resource(), int64(r.lease.Token()))
 				return err
 			})
 		}()
@@ -121,12 +173,16 @@ func (r *Registration) Retire(ctx context.Context) error {
 	return nil
 }
 
+const tries, tryTimeout = 8, 5 * time.Second
+
 // resend runs a statement that can safely run twice, until the database has decided on it.
 func resend(ctx context.Context, statement func(context.Context) error) error {
-	const tries, tryTimeout = 8, 5 * time.Second
 	for try := 1; ; try++ {
 		limited, cancel := context.WithTimeout(ctx, tryTimeout)
 		err := statement(limited)
+		if err == nil {
+			err = limited.Err() // the driver may have cancelled the wait for a synchronous standby
+		}
 		cancel()
 		if err == nil || try == tries || !mayPass(sqlState(err)) {
 			return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,11 +19,12 @@ import (
 // Database is a PostgreSQL database, reached directly or through a pooler.
 type Database struct {
 	*sql.DB
-	config *pgx.ConnConfig
+	config      *pgx.ConnConfig
+	unconfirmed atomic.Bool // see CheckReplicated
 }
 
 // Connect connects to the database that a URL or a list of libpq's keywords names. The PG* variables of
-// this process supply the rest. It calls warn if an older holder's transaction can't be ended.
+// this process supply the rest. It calls warn once for each warning of the guard.
 func Connect(ctx context.Context, url string, warn func(string)) (*Database, error) {
 	// The parser would take another kind of URL for a keyword, and send it with its password to the server.
 	if scheme, _, isURL := strings.Cut(url, "://"); isURL && !strings.Contains(scheme, "=") && scheme != "postgres" && scheme != "postgresql" {
@@ -36,20 +38,28 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 		}
 		return nil, errors.New("the settings for PostgreSQL are not valid\nCheck the PG* variables and the URL, such as postgres://USER@HOST/DATABASE")
 	}
+	if err := dropLibpqSettings(config.RuntimeParams); err != nil {
+		return nil, err
+	}
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec  // poolers lose prepared statements
 	config.RuntimeParams["application_name"] = "fencekv" // not the token of an outer lock
 	config.RuntimeParams["client_encoding"] = "UTF8"
-	var warned sync.Once
+	d := &Database{config: config}
+	var warned sync.Map
 	config.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
-		if notice.Code == "FK403" && warn != nil {
-			warned.Do(func() { warn(notice.Message + "\n" + notice.Hint) })
+		if notice.Routine == "SyncRepWaitForLSN" { // it has no code, and its text may be translated
+			d.unconfirmed.Store(true)
+		} else if strings.HasPrefix(notice.Code, "FK") && warn != nil {
+			if _, again := warned.LoadOrStore(notice.Message, true); !again {
+				warn(strings.TrimSpace(notice.Message + "\n" + notice.Hint))
+			}
 		}
 	}
 	// By default pgx only hangs up at a timeout, and the statement may still take effect.
 	config.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
 		return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: 2 * time.Second}
 	}
-	d := &Database{stdlib.OpenDB(*config), config}
+	d.DB = stdlib.OpenDB(*config)
 	if err := d.PingContext(ctx); err != nil {
 		d.Close()
 		if refusal, answered := errors.AsType[*pgconn.PgError](err); answered { // err lists each attempt
@@ -60,17 +70,60 @@ func Connect(ctx context.Context, url string, warn func(string)) (*Database, err
 	return d, nil
 }
 
-// Run runs a script as one transaction. Its error says whether the script was applied.
+// dropLibpqSettings handles the settings of libpq that pgx would send to the server. It ignores those that
+// only tune a connection, and refuses those that choose or verify the server.
+func dropLibpqSettings(settings map[string]string) error {
+	for name, value := range settings {
+		switch name {
+		case "keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "fallback_application_name",
+			"sslcompression", "gsslib", "gssdelegation", "load_balance_hosts":
+			delete(settings, name)
+		case "gssencmode", "hostaddr", "requirepeer", "requiressl", "require_auth", "sslcertmode", "sslcrl", "sslcrldir",
+			"ssl_min_protocol_version", "ssl_max_protocol_version":
+			if name != "gssencmode" || value == "require" {
+				return fmt.Errorf("fencekv does not support libpq's setting %s", name)
+			}
+			delete(settings, name)
+		}
+	}
+	return nil
+}
+
+// CheckReplicated returns an error if a commit's wait for a synchronous standby was cancelled since the
+// last call. PostgreSQL reports such a commit as a success, although a failover can lose it.
+func (d *Database) CheckReplicated() error {
+	if d.unconfirmed.Swap(false) {
+		return errors.New("no synchronous standby has confirmed the change, so a failover can lose it")
+	}
+	return nil
+}
+
+// Run runs a script as one transaction. While a table is busy, it tries again. Its error says whether
+// the script was applied.
 func (d *Database) Run(ctx context.Context, script string) error {
-	_, err := d.ExecContext(ctx, script)
+	for {
+		_, err := d.ExecContext(ctx, script)
+		if err == nil {
+			return d.CheckReplicated()
+		}
+		if refusal, ok := errors.AsType[*pgconn.PgError](err); !ok || refusal.Code != "55P03" && refusal.Code != "40P01" {
+			return withOutcome(err)
+		}
+		select {
+		case <-time.After(time.Second): // for those who have queued behind this try
+		case <-ctx.Done():
+			return errors.New("nothing was changed, because a long transaction uses a table\nTry again, or raise --timeout")
+		}
+	}
+}
+
+func withOutcome(err error) error {
 	refusal, answered := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case err == nil:
-		return nil
 	case !answered || refusal.SeverityUnlocalized != "ERROR":
 		return fmt.Errorf("the outcome is unknown: %w\nIt is safe to run the command again. A long transaction on the table can delay it", err)
 	case refusal.Code == "42883": // undefined_function
-		return errors.New("nothing was changed, because the guard is not in this database, or not on the search_path")
+		return errors.New("nothing was changed, because the guard is not in this database, or is outdated\nSee fencekv postgres status")
 	}
 	return fmt.Errorf("nothing was changed: %w", WithHint(err))
 }
@@ -88,11 +141,11 @@ func WithHint(err error) error {
 }
 
 // LeakWarning says what to do if [Database.LeaksNames] is true.
-const LeakWarning = "A pooler passes the holder's token on to clients without an application_name, so they can write, too.\n" +
-	"Set application_name_add_host = 1 in pgbouncer.ini."
+const LeakWarning = "A pooler passes the holder's token on to clients that have no application_name or reset it, so they can write, too.\n" +
+	"Set application_name_add_host = 1 and server_reset_query_always = 1 in pgbouncer.ini."
 
-// LeaksNames reports whether a client without an application_name gets that of the previous client of
-// a pooled connection. It tries that out, so a busy pool can hide the leak.
+// LeaksNames reports whether a client that has no application_name, or resets it, gets that of the previous
+// client of a pooled connection. It tries that out, so a busy pool can hide the leak.
 func (d *Database) LeaksNames(ctx context.Context) (bool, error) {
 	config := d.config.Copy()
 	delete(config.RuntimeParams, "application_name")
@@ -101,8 +154,13 @@ func (d *Database) LeaksNames(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	defer nameless.Close(ctx)
-	own := nameless.PgConn().ParameterStatus("application_name")
-	for range 3 {
+	for try := range 6 {
+		if try >= 3 { // RESET ALL would also undo the pooler's connect_query
+			if _, err := nameless.Exec(ctx, "RESET application_name"); err != nil {
+				return false, err
+			}
+		}
+		own := nameless.PgConn().ParameterStatus("application_name")
 		if _, err := d.ExecContext(ctx, "SELECT 1"); err != nil { // leaves a name on a connection of the pool
 			return false, err
 		}

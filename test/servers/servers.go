@@ -38,6 +38,16 @@ type Server struct {
 
 // PostgreSQL starts a PostgreSQL server in dir. Its user postgres needs no password.
 func PostgreSQL(dir string) (*Server, error) {
+	return startPostgres(dir, "initdb", "-A", "trust")
+}
+
+// Standby starts a streaming standby of the PostgreSQL server at an address.
+func Standby(dir, primary string) (*Server, error) {
+	return startPostgres(dir, "pg_basebackup", "-d", "postgres://"+primary, "--write-recovery-conf", "--checkpoint=fast")
+}
+
+// startPostgres starts a server on the data that a program of PostgreSQL creates.
+func startPostgres(dir, program string, args ...string) (*Server, error) {
 	programs := local.PostgresPrograms()
 	if programs == "" {
 		return nil, &MissingError{"PostgreSQL", "apt-get install postgresql"}
@@ -48,15 +58,15 @@ func PostgreSQL(dir string) (*Server, error) {
 		return nil, err
 	}
 	s.stop = syscall.SIGINT
-	if err := s.once(filepath.Join(programs, "initdb"), "-D", s.Data, "-U", "postgres", "-A", "trust", "--no-sync"); err != nil {
+	if err := s.once(append([]string{filepath.Join(programs, program), "-D", s.Data, "-U", "postgres", "--no-sync"}, args...)...); err != nil {
 		return nil, err
 	}
 	return s, s.run(binary, "-D", s.Data, "-h", "127.0.0.1", "-p", port, "-k", "", "-N", "300")
 }
 
 // PgBouncer starts a pooler in transaction mode in dir, for all databases of the PostgreSQL server at an
-// address. It lets user in without a password. Settings are further lines of its configuration.
-func PgBouncer(dir, address, user string, settings ...string) (*Server, error) {
+// address. It lets users in without a password. Settings are further lines of its configuration.
+func PgBouncer(dir, address string, users []string, settings ...string) (*Server, error) {
 	binary, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		return nil, &MissingError{"PgBouncer", "apt-get install pgbouncer"}
@@ -69,10 +79,17 @@ func PgBouncer(dir, address, user string, settings ...string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := filepath.Join(dir, "pgbouncer.ini")
+	file, userFile := filepath.Join(dir, "pgbouncer.ini"), filepath.Join(dir, "users")
+	var list []byte
+	for _, user := range users {
+		list = fmt.Appendf(list, "%q %q\n", user, "")
+	}
+	if err := os.WriteFile(userFile, list, 0o644); err != nil {
+		return nil, err
+	}
 	lines := append([]string{
-		"[databases]", fmt.Sprintf("* = host=%s port=%s user=%s", serverHost, serverPort, user),
-		"[pgbouncer]", "listen_addr = 127.0.0.1", "listen_port = " + port, "unix_socket_dir =", "auth_type = any",
+		"[databases]", fmt.Sprintf("* = host=%s port=%s", serverHost, serverPort),
+		"[pgbouncer]", "listen_addr = 127.0.0.1", "listen_port = " + port, "unix_socket_dir =", "auth_type = trust", "auth_file = " + userFile,
 		"pool_mode = transaction", "ignore_startup_parameters = extra_float_digits", // for JDBC
 	}, settings...)
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {

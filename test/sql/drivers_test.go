@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	python   = "/usr/bin/python3"                             // finds Debian's packages
-	nodePath = "NODE_PATH=../../bin/node-pg/usr/share/nodejs" // .ci/run unpacks node-pg there
-	jdbcJar  = "/usr/share/java/postgresql.jar"
-	addHost  = "application_name_add_host = 1"
+	python      = "/usr/bin/python3"                             // finds Debian's packages
+	nodePath    = "NODE_PATH=../../bin/node-pg/usr/share/nodejs" // .ci/run unpacks node-pg there
+	jdbcJar     = "/usr/share/java/postgresql.jar"
+	addHost     = "application_name_add_host = 1"
+	alwaysReset = "server_reset_query_always = 1"
 )
 
 // driver is a program that knows nothing about locks. It writes each line of its input to the report,
@@ -29,11 +30,13 @@ type driver struct {
 }
 
 var drivers = map[string]driver{
-	"psql":     {[]string{"psql", "-Xq"}, []string{"psql", "--version"}, "UPDATE reports SET body = '%s'; \\echo :SQLSTATE\n"},
-	"psycopg2": {[]string{python, "testdata/with_psycopg2.py"}, []string{python, "-c", "import psycopg2"}, "%s\n"},
-	"Django":   {[]string{python, "testdata/with_django.py"}, []string{python, "-c", "import psycopg2, django"}, "%s\n"},
-	"node-pg":  {[]string{"env", nodePath, "node", "testdata/with_node.cjs"}, []string{"env", nodePath, "node", "-e", "require('pg')"}, "%s\n"},
-	"pgx":      {[]string{os.Args[0], "with-pgx"}, []string{"true"}, "%s\n"},
+	"psql":       {[]string{"psql", "-Xq"}, []string{"psql", "--version"}, "UPDATE reports SET body = '%s'; \\echo :SQLSTATE\n"},
+	"psycopg2":   {[]string{python, "testdata/with_psycopg2.py"}, []string{python, "-c", "import psycopg2"}, "%s\n"},
+	"Django":     {[]string{python, "testdata/with_django.py"}, []string{python, "-c", "import psycopg2, django"}, "%s\n"},
+	"asyncpg":    {[]string{python, "testdata/with_asyncpg.py"}, []string{python, "-c", "import asyncpg"}, "%s\n"},
+	"SQLAlchemy": {[]string{python, "testdata/with_sqlalchemy.py"}, []string{python, "-c", "import psycopg2, sqlalchemy"}, "%s\n"},
+	"node-pg":    {[]string{"env", nodePath, "node", "testdata/with_node.cjs"}, []string{"env", nodePath, "node", "-e", "require('pg')"}, "%s\n"},
+	"pgx":        {[]string{os.Args[0], "with-pgx"}, []string{"true"}, "%s\n"},
 	"JDBC": {
 		[]string{"sh", "-c", `exec java -XX:TieredStopAtLevel=1 -cp ` + jdbcJar + ` testdata/WithJDBC.java \
 			"jdbc:postgresql://$PGHOST:$PGPORT/$PGDATABASE?user=$PGUSER&ApplicationName=$PGAPPNAME"`},
@@ -97,7 +100,7 @@ func TestDrivers(t *testing.T) {
 				s := newStage(t)
 				p := s.place
 				if way == "PgBouncer" {
-					p = s.pooled(addHost)
+					p = s.pooled(addHost, alwaysReset)
 				}
 				writeAsA := d.start(t, s, p)
 				if got := writeAsA("draft of A"); got != accepted {
@@ -125,7 +128,7 @@ func TestDrivers(t *testing.T) {
 func TestPoolerLeaksNames(t *testing.T) {
 	t.Parallel()
 	s := newStage(t)
-	leaking, safe := s.pooled(), s.pooled(addHost)
+	leaking, safe := s.pooled(), s.pooled(addHost, alwaysReset)
 	for p, want := range map[place]string{leaking: accepted, safe: noToken, s.place: noToken} {
 		for _, args := range [][]string{{"postgres", "status"}, {"lock", daily, "--postgres", "--ttl=1h", "--", "true"}} {
 			if output := s.fencekv(p, 0, "", args...); strings.Contains(output, addHost) != (p == leaking) {
@@ -140,6 +143,35 @@ func TestPoolerLeaksNames(t *testing.T) {
 		}
 		check(t, b.lease.Release(t.Context()))
 	}
+}
+
+// If this fails, an old holder that resets its session gets its successor's token, and nobody is warned.
+func TestPoolerAndReset(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	leaking, safe := s.pooled(addHost), s.pooled(addHost, alwaysReset)
+	s.fencekv(leaking, 8, alwaysReset, "postgres", "status", "--exit-code")
+	s.locked(leaking, 0, alwaysReset, "true")
+	s.fencekv(safe, 0, "", "postgres", "status", "--exit-code")
+	a, b := s.takeOver(daily), s.takeOver(daily)
+	for p, want := range map[place]string{leaking: accepted, safe: noToken, s.place: stale} {
+		for _, reset := range []string{`RESET ALL`, `DISCARD ALL`} {
+			late, current := p.session(t, a.ApplicationName()), p.session(t, b.ApplicationName())
+			late.must(reset)
+			current.must(update)
+			late.expect(want, update)
+			late.expect(stale, a.use()+update)
+		}
+	}
+
+	// The page's other remedy leaves no name empty.
+	s.owner.must(`ALTER DATABASE ` + s.name + ` SET application_name = 'unnamed'`)
+	named := s.pooled(addHost)
+	s.fencekv(named, 0, "", "postgres", "status", "--exit-code")
+	late := named.session(t, a.ApplicationName())
+	late.must(`RESET ALL`)
+	named.session(t, b.ApplicationName()).must(update)
+	late.expect(noToken, update)
 }
 
 // If this fails, the Python call doesn't do what fencekv lock --postgres does.

@@ -49,7 +49,12 @@ func TestNestedLocks(t *testing.T) {
 	}
 	s.checkReport("changed")
 
-	output, _ = s.command(s.place, "PGAPPNAME="+strings.Repeat("fencekv:17371219599201,", 3),
+	// Three tokens of a real cluster fit only in the short form.
+	s.owner.must(`SELECT fencekv_register('others', 17371219599203)`)
+	s.tool(s.place, "PGAPPNAME=fencekv:17371219599201,fencekv:17371219599202,fencekv:17371219599203",
+		"fencekv", "lock", daily, "--postgres", "--ttl=1h", "--timeout=90s", "--", "psql", "-Xc", update+`; INSERT INTO others VALUES (1)`)
+
+	output, _ = s.command(s.place, "PGAPPNAME="+strings.Repeat("fencekv:17371219599201,", 4),
 		"fencekv", "lock", daily, "--postgres", "--ttl=1h", "--timeout=90s", "--", "true").CombinedOutput()
 	if !strings.Contains(string(output), "too many locks") {
 		t.Errorf("with more tokens than PostgreSQL keeps:\n%s", output)
@@ -74,6 +79,8 @@ func TestLockRefuses(t *testing.T) {
 	refuses(s.place, "needs an equals sign", daily, "--postgres", "host=h password=secret")
 	refuses(s.place, "must begin with postgres://", daily, "--postgres=postgresql+psycopg2://app:secret@h/db?sslmode=require")
 	refuses(s.place, "are not valid", daily, "--postgres="+withPassword.at("127.0.0.1:port").url())
+	refuses(s.place, "libpq's setting sslcrl", daily, "--postgres="+s.url()+"?sslcrl=list")
+	s.fencekv(s.place, 0, daily, "postgres", "status", "--url", s.url()+"?keepalives=1&keepalives_idle=5&gssencmode=disable")
 	refuses(s.place, "does not exist", daily, "--postgres="+withPassword.url()+"missing")
 	refuses(s.place, "run fencekv postgres protect", daily, "--postgres", "--postgres="+newDatabase(t).url())
 	refuses(s.as("other"), "needs SELECT, INSERT and UPDATE", daily, "--postgres")
@@ -157,7 +164,7 @@ func TestDemo(t *testing.T) {
 		t.Run(fmt.Sprint("named database: ", named), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
-			s.as("postgres").session(t, "").must(pgguard.CoverDDL)
+			s.as("postgres").session(t, "").must(pgguard.CoverDDL())
 			temporary, err := os.MkdirTemp("", "demo") // t.TempDir is closed to other users
 			check(t, err)
 			defer os.RemoveAll(temporary)

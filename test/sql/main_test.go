@@ -64,7 +64,11 @@ var postgresOnce = sync.OnceValue(func() (err error) {
 	if sharedPostgres, err = servers.PostgreSQL(sharedDir); err != nil {
 		return err
 	}
-	ctx, url := context.Background(), "postgres://postgres@"+sharedPostgres.Address+"/postgres"
+	return prepareServer(sharedPostgres)
+})
+
+func prepareServer(server *servers.Server) error {
+	ctx, url := context.Background(), "postgres://postgres@"+server.Address+"/postgres"
 	conn, err := pgx.Connect(ctx, url)
 	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		conn, err = pgx.Connect(ctx, url)
@@ -73,13 +77,16 @@ var postgresOnce = sync.OnceValue(func() (err error) {
 		return err
 	}
 	defer conn.Close(ctx)
-	for _, statement := range []string{`CREATE ROLE app LOGIN`, `CREATE ROLE other LOGIN`, `ALTER SYSTEM SET fsync = off`, `SELECT pg_reload_conf()`} {
+	for _, statement := range []string{
+		`CREATE ROLE app LOGIN`, `CREATE ROLE other LOGIN`, `CREATE ROLE rotated LOGIN IN ROLE app`, `ALTER ROLE rotated SET role = app`,
+		`ALTER SYSTEM SET fsync = off`, `SELECT pg_reload_conf()`,
+	} {
 		if _, err := conn.Exec(ctx, statement); err != nil {
 			return err
 		}
 	}
 	return nil
-})
+}
 
 // binaryOnce builds fencekv unless FENCEKV_BINARY names it, and returns its directory.
 var binaryOnce = sync.OnceValues(func() (string, error) {
@@ -110,7 +117,12 @@ func (p place) at(address string) place { p.address = address; return p }
 func newDatabase(t testing.TB) place {
 	t.Helper()
 	skipIfMissing(t, postgresOnce())
-	p := place{"app", sharedPostgres.Address, fmt.Sprintf("test%d", databaseCount.Add(1))}
+	return newDatabaseAt(t, sharedPostgres.Address)
+}
+
+func newDatabaseAt(t testing.TB, address string) place {
+	t.Helper()
+	p := place{"app", address, fmt.Sprintf("test%d", databaseCount.Add(1))}
 	admin := place{"postgres", p.address, "postgres"}.session(t, "")
 	defer admin.Close(t.Context())
 	admin.must(`CREATE DATABASE ` + p.name + ` OWNER app`)
@@ -150,7 +162,7 @@ func stateOf(err error) string {
 		return accepted
 	case errors.Is(err, context.DeadlineExceeded):
 		return "no response"
-	case !answered || refusal.Code == "57P01":
+	case !answered || refusal.Code == "57P01" || refusal.Code == "08P01": // the second is PgBouncer's
 		return ended
 	}
 	return refusal.Code
@@ -225,11 +237,68 @@ type stage struct {
 
 func newStage(t testing.TB) *stage {
 	t.Helper()
-	s := &stage{place: newDatabase(t), t: t, server: clienttest.New(t)}
-	s.store, s.db, s.owner = s.server.Client(), openSQL(t, "pgx", s.url()), s.session(t, "")
-	s.owner.must(`CREATE TABLE reports (id int PRIMARY KEY, body text); INSERT INTO reports VALUES (1, 'empty')`)
+	s := unprotectedStage(t, newDatabase(t))
 	s.owner.must(pgguard.Protect(daily, "reports"))
 	return s
+}
+
+func unprotectedStage(t testing.TB, p place) *stage {
+	t.Helper()
+	s := &stage{place: p, t: t, server: clienttest.New(t)}
+	s.store, s.db, s.owner = s.server.Client(), openSQL(t, "pgx", s.url()+"?default_query_exec_mode=exec"), s.session(t, "")
+	s.owner.must(`CREATE TABLE reports (id int PRIMARY KEY, body text); INSERT INTO reports VALUES (1, 'empty')`)
+	return s
+}
+
+// ways lead to a database directly, and through a PgBouncer that is set up as the manual says.
+var ways = map[string]func(testing.TB, place) place{
+	"direct":    func(_ testing.TB, p place) place { return p },
+	"PgBouncer": func(t testing.TB, p place) place { return p.behindPooler(t, addHost, alwaysReset) },
+}
+
+// bothWays runs a test for each of the ways. Its table reports is not protected yet.
+func bothWays(t *testing.T, test func(*testing.T, *stage)) {
+	t.Parallel()
+	for name, way := range ways {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, unprotectedStage(t, way(t, newDatabase(t))))
+		})
+	}
+}
+
+// protect gives tables to the lock daily, and returns the output. The role postgres adds the guard for DDL.
+func (s *stage) protect(role string, args ...string) string {
+	s.t.Helper()
+	return s.fencekv(s.as(role), 0, daily, append([]string{"postgres", "protect", "--lock", daily}, args...)...)
+}
+
+// locked takes the lock daily from whoever holds it, and runs a command under it.
+func (s *stage) locked(p place, code int, part string, line ...string) string {
+	s.t.Helper()
+	check(s.t, takeLock(s.t, s.store, daily).Release(s.t.Context()))
+	return s.fencekv(p, code, part, append([]string{"lock", daily, "--postgres", "--ttl=1h", "--"}, line...)...)
+}
+
+// tool runs a program that must succeed.
+func (s *stage) tool(p place, line ...string) {
+	s.t.Helper()
+	if output, err := s.command(p, line...).CombinedOutput(); err != nil {
+		s.t.Fatalf("%q: %v\n%s", line, err, output)
+	}
+}
+
+// await waits until a condition in SQL is true.
+func (s session) await(condition string) {
+	s.t.Helper()
+	harness.Await(s.t, condition, func() bool { return s.read(condition) == "true" })
+}
+
+func checkHas(t testing.TB, text, part string) {
+	t.Helper()
+	if !strings.Contains(text, part) {
+		t.Errorf("%q is not in:\n%.3000s", part, text)
+	}
 }
 
 // holder has registered its token, and has a session that shows it.
@@ -266,8 +335,12 @@ func (s *stage) awaitWaiters(count int) {
 // pooled returns the way to the database through a new PgBouncer. It has one connection to the server,
 // which all clients share.
 func (s *stage) pooled(settings ...string) place {
-	return s.at(start(s.t, func(dir string) (*servers.Server, error) {
-		return servers.PgBouncer(dir, s.address, s.user, append(settings, "default_pool_size = 1")...)
+	return s.behindPooler(s.t, append(settings, "default_pool_size = 1")...)
+}
+
+func (p place) behindPooler(t testing.TB, settings ...string) place {
+	return p.at(start(t, func(dir string) (*servers.Server, error) {
+		return servers.PgBouncer(dir, p.address, []string{"app", "other", "rotated", "postgres"}, settings...)
 	}))
 }
 

@@ -326,9 +326,26 @@ func TestProtectRefuses(t *testing.T) {
 // BenchmarkGuard measures what the guard adds to a transaction that changes one row. It takes turns
 // between two tables, so that other load hits both, and reads the processor time of the server's process.
 func BenchmarkGuard(b *testing.B) {
+	for _, c := range []struct {
+		name, settings string
+		rule           pgguard.Rule
+	}{
+		{name: "holder", settings: "application_name=TOKEN"},
+		{name: "repeatable read", settings: "application_name=TOKEN&default_transaction_isolation=repeatable%20read"},
+		{name: "setting", settings: "fencekv.token=TOKEN"},
+		{"holder of a shared table", "application_name=TOKEN", pgguard.Rule{SharedWith: []string{"other", "app"}}},
+		{"no token in a shared table", "application_name=web", pgguard.Rule{SharedWith: []string{"app"}}},
+	} {
+		c.rule.Lock = daily
+		b.Run(c.name, func(b *testing.B) { benchmarkGuard(b, c.rule, c.settings) })
+	}
+}
+
+func benchmarkGuard(b *testing.B, rule pgguard.Rule, settings string) {
 	s := newStage(b)
-	s.owner.must(`CREATE TABLE plain (LIKE reports INCLUDING ALL); INSERT INTO plain TABLE reports`)
-	conn, err := pgx.Connect(b.Context(), s.url()+"?synchronous_commit=off&application_name="+url.QueryEscape(s.takeOver(daily).ApplicationName()))
+	s.owner.must(rule.Protect("reports") + `CREATE TABLE plain (LIKE reports INCLUDING ALL); INSERT INTO plain TABLE reports`)
+	settings = strings.Replace(settings, "TOKEN", url.QueryEscape(s.takeOver(daily).ApplicationName()), 1)
+	conn, err := pgx.Connect(b.Context(), s.url()+"?synchronous_commit=off&"+settings)
 	check(b, err)
 	defer conn.Close(b.Context())
 	const batch = 50

@@ -103,6 +103,11 @@ func (db database) read(t *testing.T, query string) (value string) {
 // installed.
 func start(t testing.TB, launch func(dir string) (*servers.Server, error)) string {
 	t.Helper()
+	return startServer(t, launch).Address
+}
+
+func startServer(t testing.TB, launch func(dir string) (*servers.Server, error)) *servers.Server {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "fencesql") // t.TempDir is closed to other users
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +116,7 @@ func start(t testing.TB, launch func(dir string) (*servers.Server, error)) strin
 	s, err := launch(dir)
 	skipIfMissing(t, err)
 	t.Cleanup(s.Kill)
-	return s.Address
+	return s
 }
 
 // startMariaDB starts a MariaDB server and returns the address of an empty database.

@@ -44,12 +44,23 @@ class Register(unittest.TestCase):
             with self.assertRaises(fencekv.LeaseLostError), postgres.register(a, connect):
                 self.fail("the late holder has started")
 
+    def test_paused_reader(self) -> None:
+        with self.kv.lock(LOCK, ttl=3600) as a, postgres.register(a, connect) as name:
+            paused = psycopg2.connect("", application_name=name)
+            paused.cursor().execute("SELECT * FROM reports")
+        with self.kv.lock(LOCK, ttl=3600) as b, postgres.register(b, connect) as name:
+            with closing(psycopg2.connect("", application_name=name)) as db:
+                db.cursor().execute("SET lock_timeout = '60s'; TRUNCATE reports")
+        self.assertRaises(psycopg2.Error, paused.commit)
+
     def test_lost_responses(self) -> None:
         commits: list[None] = []
 
         class Lossy(psycopg2.extensions.connection):
             def commit(self) -> None:
                 super().commit()
+                if threading.current_thread() is not threading.main_thread():
+                    return
                 commits.append(None)
                 if len(commits) % 2:
                     raise psycopg2.OperationalError("server closed the connection unexpectedly")

@@ -56,6 +56,7 @@ class Lease(Writer):
         self.token: int = granted["token"]
         self.slot: int | None = None
         self._id: str = granted["leaseId"]
+        self._store_id = answer.store_id()
         self._ttl: float = granted["ttlMs"] / 1000
         self._grace = grace
         self._key_pending: bool = granted.get("keyPending", False)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import os
+import threading
 import time
 from collections.abc import Callable, Mapping
 from contextlib import closing
@@ -25,13 +26,24 @@ _log = logging.getLogger("fencekv")
 
 _TRIES = 8
 
+# Finds the guard. Outside the search_path, it trusts only this role and the database's owner.
+_HOME = """SELECT coalesce((
+    SELECT quote_ident(nspname) || '.' FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+    WHERE proname = 'fencekv_register'
+      AND (nspname = ANY (current_schemas(false)) OR nspname !~ '^(pg_|fencekv_demo_)'
+        AND (SELECT pg_has_role(proowner, current_user, 'MEMBER')
+          OR pg_has_role(proowner, datdba, 'MEMBER')
+          FROM pg_database WHERE datname = current_database()))
+    ORDER BY array_position(current_schemas(false), nspname), p.oid LIMIT 1), '')"""
+
 
 def register(lease: Lease | AsyncLease, *connect: Callable[[], Any]) -> Registration:
     """Do for this program what `fencekv lock --postgres` does for a command.
 
     Use the result in a with or async with statement. It makes each database accept only the token
     of the lease, ends the open transactions of older holders, and reports the database to the
-    store. The end of the block retires the token.
+    store. During the block, a thread with its own connection ends the sessions of older holders
+    that get in the way. The end of the block retires the token.
 
     The statement gives you the application_name that shows the token. Set it for a connection, or
     for one transaction with `SELECT set_config('application_name', %s, true)`.
@@ -56,13 +68,16 @@ class Registration:
         self._databases = databases
         self._registered: list[Callable[[], Any]] = []
         self._pid = os.getpid()
+        self._ended = threading.Event()
 
     def __enter__(self) -> str:
         lease = self._lease
+        self._ended.clear()
         try:
             for connect in self._databases:
                 point = self._call(connect, "fencekv_register")
                 self._registered.append(connect)
+                threading.Thread(target=self._unblock, args=(connect,), daemon=True).start()
                 path = f"/v1/points/{lease.resource}/{point}"
                 lease._write(Call("PUT", path, headers={"Fence-Token": lease.token}))
         except BaseException as error:
@@ -75,6 +90,7 @@ class Registration:
 
     def __exit__(self, *_: object) -> None:
         while self._registered and os.getpid() == self._pid:  # a forked child must not retire it
+            self._ended.set()
             try:
                 self._call(self._registered.pop(), "fencekv_retire")
             except Exception as error:  # the work is done, so don't make it look like a failure
@@ -97,21 +113,70 @@ class Registration:
         for attempt in range(1, _TRIES + 1):
             try:
                 with closing(connect()) as connection:
-                    connection.autocommit = False
-                    cursor = connection.cursor()
-                    cursor.execute("SET LOCAL statement_timeout = '5s'")
-                    # If the connection breaks unnoticed, this try must not block the next one.
-                    cursor.execute("SET LOCAL idle_in_transaction_session_timeout = '5s'")
-                    cursor.execute(
-                        f"SELECT {function}(%s, %s)", (self._lease.resource, self._lease.token)
-                    )
-                    row = cursor.fetchone()
+                    warnings = _collect_notices(connection)
+                    result = self._execute(connection, function)
+                    warnings.clear()
                     connection.commit()
-                    return row[function] if isinstance(row, Mapping) else row[0]
+                    # A warning is the only sign that the wait for a standby was cancelled.
+                    if any(not text.startswith(("LOG", "DEBUG")) for text in warnings):
+                        raise connection.OperationalError(f"unconfirmed commit: {warnings[0]}")
+                    return result
             except Exception as error:
                 if attempt == _TRIES or not _may_pass(error):
                     raise
             time.sleep(attempt / 10)
+
+    def _unblock(self, connect: Callable[[], Any]) -> None:
+        """End the sessions of older holders that block this one, twice a second."""
+        while self._pause():
+            try:
+                with closing(connect()) as connection:
+                    while self._execute(connection, "fencekv_unblock"):
+                        connection.commit()
+                        if not self._pause():
+                            break
+                    return
+            except Exception as error:
+                if _sqlstate(error) == "42883":  # the guard is that of 0.3.0
+                    return
+                _log.debug("can't look for holders before %r: %s", self._lease, error)
+
+    def _pause(self) -> bool:
+        """Wait for half a second, and return whether the token is still in use."""
+        return not self._ended.wait(0.5) and self._lease.held
+
+    def _execute(self, connection: Any, function: str) -> Any:
+        """Begin a transaction, and call a function of the guard in it."""
+        connection.autocommit = False
+        cursor = connection.cursor()
+        cursor.execute(
+            "SELECT set_config('statement_timeout', '5s', true),"
+            # If the connection breaks unnoticed, this try must not block the next one.
+            " set_config('idle_in_transaction_session_timeout', '5s', true),"
+            " set_config('client_min_messages', 'warning', true),"
+            " set_config('fencekv.cluster', %s, true)",
+            (self._lease._store_id,),
+        )
+        cursor.execute(_HOME)
+        home = _fetch_value(cursor).replace("%", "%%")
+        arguments = self._lease.resource, self._lease.token
+        cursor.execute(f"SELECT {home}{function}(%s, %s)", arguments)
+        return _fetch_value(cursor)
+
+
+def _fetch_value(cursor: Any) -> Any:
+    row = cursor.fetchone()
+    return next(iter(row.values())) if isinstance(row, Mapping) else row[0]
+
+
+def _collect_notices(connection: Any) -> list[str]:
+    """Return a list that gets the notices of the server."""
+    notices: list[str] = getattr(connection, "notices", [])  # psycopg2
+    if hasattr(connection, "add_notice_handler"):  # psycopg
+        connection.add_notice_handler(
+            lambda notice: notices.append(f"{notice.severity}: {notice.message_primary}")
+        )
+    return notices
 
 
 def _sqlstate(error: BaseException) -> str:

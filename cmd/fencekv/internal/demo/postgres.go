@@ -60,7 +60,8 @@ func (d *demo) playPostgres(ctx context.Context) (err error) {
 }
 
 func (p *postgresDemo) protect(ctx context.Context) error {
-	err := p.db.Run(ctx, "CREATE SCHEMA "+p.schema+"; CREATE TABLE reports AS SELECT text 'empty' AS body;\n"+pgguard.Protect(p.key, "reports"))
+	err := p.db.Run(ctx, "CREATE SCHEMA "+p.schema+"; CREATE TABLE reports AS SELECT text 'empty' AS body;\n"+
+		pgguard.InstallApart()+pgguard.Protect(p.key, "reports"))
 	if err == nil {
 		p.story.tell(term.Green, "A table is protected, once", "fencekv postgres protect reports --lock %s", p.key)
 	}

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +24,7 @@ const (
 	maxAppName    = 63    // bytes that PostgreSQL keeps
 )
 
-var namedToken = regexp.MustCompile(`fencekv:[0-9]+`)
+var namedToken = regexp.MustCompile(`fencekv:[0-9]+(\+[0-9]+)*`)
 
 func definePostgres(cmd *cobra.Command, urls *[]string) {
 	cmd.Flags().StringArrayVar(urls, "postgres", nil, "register the token in the PostgreSQL database that the PG* variables name, or --postgres=`URL`; can be repeated")
@@ -46,7 +45,7 @@ func checkPostgresArguments(cmd *cobra.Command, args []string) error {
 // databases are those of --postgres. Without the flag there are none, and the methods do nothing.
 type databases struct {
 	app          *cli.App
-	all          []*sql.DB
+	all          []*pgguard.Database
 	registration *fencesql.Registration // nil before register and after retire
 }
 
@@ -75,8 +74,7 @@ func (d *databases) connect(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	db.SetConnMaxIdleTime(5 * time.Second) // it isn't needed while the command runs
-	d.all = append(d.all, db.DB)
+	d.all = append(d.all, db)
 	if leaks, _ := db.LeaksNames(ctx); leaks { // the lock works without this check
 		d.warn(pgguard.LeakWarning)
 	}
@@ -90,21 +88,45 @@ func (d *databases) register(ctx context.Context, store *client.Client, lease *c
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.app.Flags.Timeout)
 	defer cancel()
-	if d.registration, err = fencesql.Register(ctx, store, lease, d.all...); err != nil {
-		if _, stale := errors.AsType[*fencesql.StaleTokenError](err); stale {
-			return nil, fmt.Errorf("%w\nSomebody else has taken the lock, or the database belongs to another cluster. fencekv dev starts again at token 1, so it needs a scratch database.", err)
-		}
+	var pools []*sql.DB
+	for _, db := range d.all {
+		pools = append(pools, db.DB)
+	}
+	d.registration, err = fencesql.Register(ctx, store, lease, pools...)
+	for _, db := range d.all {
+		err = errors.Join(err, db.CheckReplicated())
+	}
+	if _, stale := errors.AsType[*fencesql.StaleTokenError](err); stale {
+		return nil, fmt.Errorf("%w\nSomebody else has taken the lock. If another cluster has used the database, see fencekv postgres adopt --help.", err)
+	} else if err != nil {
 		return nil, pgguard.WithHint(err)
 	}
-	// The token comes first, because PostgreSQL cuts long names. The rest may be an outer lock's.
-	name := d.registration.ApplicationName()
-	if outer := d.app.Env(envAppName); outer != "" {
+	for _, db := range d.all {
+		if gaps, err := db.Gaps(ctx, lease.Resource()); err != nil {
+			d.warn("the guard could not be checked: " + err.Error())
+		} else if len(gaps) > 0 {
+			d.warn(strings.Join(gaps, "\n"))
+		}
+	}
+	name, err := nestNames(d.registration.ApplicationName(), d.app.Env(envAppName))
+	return []string{envAppName + "=" + name}, err
+}
+
+// nestNames adds an outer application name, which may have the tokens of other locks. It comes last,
+// because PostgreSQL cuts long names.
+func nestNames(name, outer string) (string, error) {
+	if outer != "" {
 		name += "," + outer
 	}
-	if tokens := namedToken.FindAllStringIndex(name, -1); tokens[len(tokens)-1][1] > maxAppName {
-		return nil, fmt.Errorf("too many locks with --postgres are nested: their tokens don't fit into the %d bytes of an application_name", maxAppName)
+	if tokens := namedToken.FindAllStringIndex(name, -1); tokens[len(tokens)-1][1] <= maxAppName {
+		return name, nil
 	}
-	return []string{envAppName + "=" + name}, nil
+	// The guard of 0.3.0 doesn't know this shorter form.
+	name = strings.ReplaceAll(strings.Join(namedToken.FindAllString(name, -1), "+"), "+fencekv:", "+")
+	if len(name) > maxAppName {
+		return "", fmt.Errorf("too many locks with --postgres are nested: their tokens don't fit into the %d bytes of an application_name", maxAppName)
+	}
+	return name, nil
 }
 
 // retire makes the databases refuse the token, if there is one.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/pgguard"
 )
@@ -22,18 +23,18 @@ func Command(a *cli.App) *cobra.Command {
 		Long: `A protected table accepts changes only from the current holder of its lock. Run
 the programs that change it under fencekv lock --postgres.
 
-These commands talk to PostgreSQL, and need no cluster. Name the database with
---url, or with libpq's variables, such as PGHOST, PGDATABASE and PGUSER.`,
+These commands talk to PostgreSQL, and only adopt needs a cluster. Name the
+database with --url, or with libpq's variables, such as PGHOST and PGDATABASE.`,
 	}
 	cmd.PersistentFlags().String("url", "", "`URL` of the database (default: libpq's PG* variables)")
-	cmd.AddCommand(protectCommand(a), unprotectCommand(a), statusCommand(a))
+	cmd.AddCommand(protectCommand(a), unprotectCommand(a), statusCommand(a), repairCommand(a), adoptCommand(a))
 	return cmd
 }
 
 const printUsage = "only print the SQL, for a migration tool"
 
 func protectCommand(a *cli.App) *cobra.Command {
-	var lock string
+	var rule pgguard.Rule
 	cmd := &cobra.Command{
 		Use:   "protect TABLE... --lock NAME",
 		Short: "Let only the holder of a lock change tables",
@@ -41,9 +42,12 @@ func protectCommand(a *cli.App) *cobra.Command {
 under fencekv lock NAME --postgres can change them. Everybody can still read.
 
 Run it as the owner of the tables. If you are a superuser, ALTER TABLE and DROP
-need the lock, too, and later partitions are covered. Otherwise run it again
-after you add a partition.`,
+need the lock, too, and later partitions and replacements are covered at once.
+Otherwise they are covered when a holder starts or ends.
+
+Run it again to change --warn or --shared-with. It also upgrades the guard.`,
 		Example: `  fencekv postgres protect reports --lock reports/daily
+  fencekv postgres protect orders --lock import --shared-with web --warn
   fencekv postgres protect sales.orders sales.items --lock import --print`,
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -51,13 +55,15 @@ after you add a partition.`,
 			if !cmd.Flags().Changed("lock") {
 				return errors.New("postgres protect needs the name of the lock\nAdd --lock NAME.")
 			}
-			if problem := fsm.ResourceProblem(lock); problem != "" {
-				return fmt.Errorf("--lock %q %s", lock, problem)
+			if problem := fsm.ResourceProblem(rule.Lock); problem != "" {
+				return fmt.Errorf("--lock %q %s", rule.Lock, problem)
 			}
-			return change(a, cmd, tables, pgguard.Protect(lock, tables...)+"\n"+pgguard.CoverDDL)
+			return change(a, cmd, tables, rule.Protect(tables...)+pgguard.CoverDDL())
 		},
 	}
-	cmd.Flags().StringVar(&lock, "lock", "", "`name` of the lock")
+	cmd.Flags().StringVar(&rule.Lock, "lock", "", "`name` of the lock")
+	cmd.Flags().BoolVar(&rule.Warn, "warn", false, "refuse nothing, and write what would be refused to the server's log")
+	cmd.Flags().StringArrayVar(&rule.SharedWith, "shared-with", nil, "let this `role` write without a token, or all roles with public; can be repeated")
 	cmd.Flags().Bool("print", false, printUsage)
 	return cmd
 }
@@ -79,29 +85,57 @@ and the functions of the guard stay.`,
 	return cmd
 }
 
+func repairCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "repair",
+		Short: "Upgrade the guard, and restore its triggers",
+		Long: `Upgrade the guard in place, and restore missing or disabled triggers. Each table
+keeps its lock and its settings, and holders can continue.
+
+Run it as the role that first ran protect, or as a superuser. A superuser also
+adds the guard for DDL.`,
+		Example: "  fencekv postgres repair",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return change(a, cmd, nil, pgguard.Repair()+pgguard.CoverDDL())
+		},
+	}
+	cmd.Flags().Bool("print", false, printUsage)
+	return cmd
+}
+
 // change prints a script about tables, or runs it and shows the result.
 func change(a *cli.App, cmd *cobra.Command, tables []string, script string) error {
-	for _, table := range tables {
-		if strings.Contains(table, "://") { // it may have a password, so don't repeat it
-			return errors.New("a URL is not a table\nName the database with --url.")
-		}
-		if table == "" || !utf8.ValidString(table) {
-			return fmt.Errorf("%q is not the name of a table", table)
-		}
+	if err := checkNames("table", tables); err != nil {
+		return err
 	}
 	if only, _ := cmd.Flags().GetBool("print"); only {
 		_, err := io.WriteString(a.Stdout, script)
 		return err
 	}
-	return withDatabase(a, cmd, func(ctx context.Context, db *pgguard.Database) error {
-		if err := db.Run(ctx, script); err != nil {
-			return err
+	return withDatabase(a, cmd, func(ctx context.Context, db *pgguard.Database) error { return runAndShow(ctx, a, db, script) })
+}
+
+func checkNames(kind string, names []string) error {
+	for _, name := range names {
+		if strings.Contains(name, "://") { // it may have a password, so don't repeat it
+			return fmt.Errorf("a URL is not a %s\nName the database with --url.", kind)
 		}
-		if err := showStatus(ctx, a, db); err != nil {
-			cli.Notef(a, "fencekv: the change was made, but the status can't be shown: %q\n", err.Error())
+		if name == "" || !utf8.ValidString(name) {
+			return fmt.Errorf("%q is not the name of a %s", name, kind)
 		}
-		return nil
-	})
+	}
+	return nil
+}
+
+func runAndShow(ctx context.Context, a *cli.App, db *pgguard.Database, script string) error {
+	if err := db.Run(ctx, script); err != nil {
+		return err
+	}
+	if err := showStatus(ctx, a, db, false); err != nil {
+		cli.Notef(a, "fencekv: the change was made, but the status can't be shown: %q\n", err.Error())
+	}
+	return nil
 }
 
 func withDatabase(a *cli.App, cmd *cobra.Command, use func(context.Context, *pgguard.Database) error) error {
@@ -111,7 +145,9 @@ func withDatabase(a *cli.App, cmd *cobra.Command, use func(context.Context, *pgg
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), a.Flags.Timeout)
 	defer cancel()
-	db, err := pgguard.Connect(ctx, url.Value.String(), nil)
+	db, err := pgguard.Connect(ctx, url.Value.String(), func(warning string) {
+		cli.Notef(a, "fencekv: %s\n", term.Printable(strings.ReplaceAll(warning, "\n", ". ")))
+	})
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,94 @@
+package sql_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/fencekv/fencekv/client/fencesql"
+	"github.com/fencekv/fencekv/test/compat/frozen"
+)
+
+// releasedGuard returns the SQL with which 0.3.0 protects the table reports.
+func releasedGuard(t *testing.T) string {
+	dir := t.TempDir()
+	frozen.Unpack(t, "../compat/testdata/6b4d896f/kept-pgguard.tar.zst", dir)
+	script, err := os.ReadFile(filepath.Join(dir, "protect.sql"))
+	check(t, err)
+	return string(script)
+}
+
+// If this fails, an upgrade lets a late write pass, disturbs a holder of 0.3.0, or is undone by that release.
+func TestUpgrade(t *testing.T) {
+	bothWays(t, func(t *testing.T, s *stage) {
+		admin := s.as("postgres").session(t, "")
+		s.owner.must(releasedGuard(t))
+		admin.must(releasedGuard(t))
+		s.fencekv(s.place, 8, "The guard is outdated", "postgres", "status", "--exit-code")
+		s.locked(s.place, 0, "The guard is outdated", "psql", "-Xc", update)
+		s.owner.must(`SELECT fencekv_register($1, 100)`, daily)
+		open := s.session(t, "fencekv:100")
+		open.must(`BEGIN; INSERT INTO reports VALUES (2)`)
+
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		for name, want := range map[string]string{"fencekv:99": stale, "fencekv:100": accepted} {
+			writer := s.session(t, name)
+			writers.Go(func() {
+				for ctx.Err() == nil && !t.Failed() {
+					if err := writer.run(`SELECT pg_sleep(0.002);` + update); stateOf(err) != want {
+						t.Errorf("%s during the upgrade: %v, want %s", name, err, want)
+					}
+				}
+			})
+		}
+		checkHas(t, s.protect("app", "reports"), "The guard for DDL is outdated")
+		s.fencekv(s.as("postgres"), 0, "", "postgres", "repair")
+		admin.must(releasedGuard(t))
+		s.fencekv(s.place, 0, "", "postgres", "status", "--exit-code")
+		stop()
+		writers.Wait()
+		open.must(update)
+		s.owner.must(`SELECT fencekv_register($1, 101)`, daily)
+		open.expect(ended, `COMMIT`)
+	})
+}
+
+// If this fails, a superuser's upgrade leaves functions through which the guard's owner gets more rights.
+func TestUpgradeKeepsOwner(t *testing.T) {
+	t.Parallel()
+	s := unprotectedStage(t, newDatabase(t))
+	s.fencekv(s.place, 1, "the guard is not in this database", "postgres", "repair")
+	s.owner.must(releasedGuard(t))
+	s.as("postgres").session(t, "").must(fencesql.PostgreSQL.Schema())
+	s.owner.must(`SELECT fencekv_fences_version()`)
+	s.protect("postgres", "reports")
+	if got := s.owner.read(`SELECT array_agg(DISTINCT proowner::regrole) FROM pg_proc WHERE proname LIKE 'fencekv%'`); got != "{app}" {
+		t.Errorf("the functions belong to %s", got)
+	}
+}
+
+// If this fails, roles with different search paths get two fences for one lock, or find no guard.
+func TestOneGuard(t *testing.T) {
+	bothWays(t, func(t *testing.T, s *stage) {
+		admin := s.as("postgres").session(t, "")
+		admin.must(`ALTER TABLE reports OWNER TO other; CREATE TABLE second (); GRANT ALL ON reports, second TO app`)
+		s.fencekv(s.as("other"), 1, "Grant it CREATE on a schema", "postgres", "protect", "reports", "--lock", daily)
+		admin.must(`CREATE SCHEMA other AUTHORIZATION other`)
+		s.protect("other", "reports")
+		s.fencekv(s.as("postgres"), 1, "If you trust that role", "postgres", "protect", "second", "--lock", daily)
+		s.protect("postgres", "second", "reports")
+		if got := admin.read(`SELECT count(*) FROM pg_class WHERE relname = 'fencekv_fences'`); got != "1" {
+			t.Errorf("%s tables of fences", got)
+		}
+		s.owner.must(`CREATE TABLE free (); ALTER TABLE free ADD id int; DROP TABLE free`)
+		admin.must(`GRANT USAGE ON SCHEMA other TO app; GRANT INSERT, UPDATE ON other.fencekv_fences TO app`)
+		s.locked(s.place, 125, "no guard on its search_path", "true")
+		admin.must(`ALTER DATABASE ` + s.name + ` OWNER TO other`)
+		s.takeOver(daily).must(update + `; DELETE FROM second`)
+	})
+}
