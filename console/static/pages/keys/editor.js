@@ -146,8 +146,9 @@ class Editor {
       ? { op: "delete", key }
       : { op: "put", key, value: target.bytes, contentType: target.contentType || undefined };
     const current = await currentVersion(client, key);
+    const kind = keptKind(current, target);
     const [refusals, fenced, maskedOnes] = await Promise.all([
-      client.checkTxn({ resource: key, ops: [op] }),
+      client.checkTxn({ resource: key, ops: [{ ...op, kind }] }),
       client.fenced(key),
       maskedKeys(client, [key]),
     ]);
@@ -162,7 +163,7 @@ class Editor {
       this.#conflict = { before: draft.seen, current };
     }
     if (this.#conflict) this.#conflict.masked = masked;
-    this.#review = { seen: current, target, masked, fenced, refusals };
+    this.#review = { seen: current, target, kind, masked, fenced, refusals };
   }
 
   async #save() {
@@ -220,6 +221,12 @@ class Editor {
       review && this.#mode !== "delete" && button("Back", back),
       h("button", submit, review ? verb : "Review"));
   }
+}
+
+// A number or a boolean shows in its text, and a content type decides by itself.
+function keptKind(seen, target) {
+  if (seen.deleted || target.deleted || target.contentType) return undefined;
+  return /^(string|date)/.test(seen.kind ?? "") ? seen.kind : undefined;
 }
 
 function isSame(a, b) {

@@ -67,17 +67,22 @@ export async function findOut(client, request) {
 }
 
 /** Returns the change that makes a key `target`, which can be a delete, if it is still `seen`. */
-export function keyChange(client, key, { seen, target, reason }) {
+export function keyChange(client, key, { seen, target, reason, kind = "" }) {
   checkReason(reason);
   return {
     resource: key,
     isFenced: () => client.fenced(key),
     // The condition for a deleted key is only "does not exist", which a later delete meets, too.
     isUnchanged: async () => ((await entryOf(client, key))?.revision ?? 0) === seen.revision,
-    send(token) {
+    async send(token) {
       const options = { ifRevision: seen.deleted ? 0 : seen.revision, reason, token };
       if (target.deleted) return client.delete(key, options);
-      return client.put(key, target.bytes, { ...options, contentType: target.contentType });
+      const { bytes: value, contentType } = target;
+      if (!kind) return client.put(key, value, { ...options, contentType });
+      // Only a transaction can carry a kind.
+      const ops = [{ op: "put", key, value, kind, ifRevision: seen.revision }];
+      const done = await client.txn({ resource: key, tokens: token && [token], ops }, { reason });
+      return { ...done, version: done.versions[0] };
     },
     async findVersion(id) {
       const entry = await entryOf(client, key);
