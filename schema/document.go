@@ -14,6 +14,8 @@ import (
 
 // document is a tree that is compared with its schema.
 type document struct {
+	decimal map[*doc.Key]string // see noteDecimal
+
 	prefix  string
 	change  *change
 	records bool      // the store keeps the kinds that settle chooses

@@ -2,12 +2,14 @@ package schema
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 )
 
 // A key that expires is no part of its tree, because nobody could refuse its end. But programs that follow
-// the prefix get it too. So it may not lie where the tree schema describes a value.
+// the prefix get it too. So it may not lie where the tree schema describes a value, or under one, or
+// get the same variable from exec.
 
 func leaseViolation(key string) Violation {
 	return Violation{Key: key, Message: "cannot expire with a lease, because its tree has a schema"}
@@ -45,6 +47,45 @@ func (p place) describes(path string, work *budget) bool {
 	for i := range len(path) { // a name may have slashes
 		if path[i] == '/' {
 			if field := p.field(path[:i], work); len(field) > 0 && field.describes(path[i+1:], work) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// hasValueAbove reports whether path leads through a place that is not for a section.
+func (p place) hasValueAbove(path string, work *budget) bool {
+	p = p.expand(false, work)
+	for i := range len(path) {
+		if path[i] != '/' {
+			continue
+		}
+		field := p.field(path[:i], work)
+		if len(field) > 0 && (field.countFitting(map[string]any(nil), work) == 0 || field.impliesNumber() || field.hasValueAbove(path[i+1:], work)) {
+			return true
+		}
+	}
+	return false
+}
+
+// variableOf returns the same text for all paths that may become the same environment variable.
+func variableOf(path string) string {
+	words := strings.FieldsFunc(strings.ToUpper(path), func(r rune) bool { return (r < 'A' || r > 'Z') && (r < '0' || r > '9') })
+	return strings.Join(words, "_")
+}
+
+// describesVariable is like describes for a result of variableOf. It doesn't follow patterns.
+func (p place) describesVariable(variable string, work *budget) bool {
+	for _, o := range p.expand(false, work) {
+		if o.others != nil {
+			return true
+		}
+		for name, field := range o.named {
+			work.spend(stepsPerName + len(name))
+			own := variableOf(name)
+			rest, under := strings.CutPrefix(variable, own+"_")
+			if own == variable || under && (place{field}).describesVariable(rest, work) {
 				return true
 			}
 		}

@@ -21,6 +21,7 @@ type outline struct {
 	never     bool              // the schema false
 	writeOnly bool
 	bounded   bool // it has a rule for numbers, such as maximum
+	fileMode  bool // its maximum is 0777 or 07777
 
 	// For the same place in the value.
 	all     []*outline   // $ref and allOf
@@ -50,6 +51,7 @@ func (m *outliner) of(s *jsonschema.Schema) *outline {
 	o := &outline{never: s.Bool != nil && !*s.Bool, writeOnly: m.isWriteOnly(s)}
 	m.made[s] = o
 	o.bounded = cmp.Or(s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf) != nil
+	o.fileMode = s.Maximum != nil && slices.Contains([]string{"511", "4095"}, s.Maximum.RatString())
 	same, inner := subschemas(s)
 	o.same = m.ofAll(slices.DeleteFunc(same, func(one *jsonschema.Schema) bool { return one == s.Not }))
 	o.inner = m.ofAll(inner)

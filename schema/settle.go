@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -54,6 +55,9 @@ func (d *document) settle(o *outline) {
 		k, adopted := &d.keys[i], sections.Adopt(d.keys[i])
 		names, at := d.settleNames(adopted, top, steps, values)
 		as := d.settleType(*k, at)
+		if as == doc.Number {
+			d.noteDecimal(k, at)
+		}
 		// Readers find such a key in the section that has adopted it, so it must be checked there.
 		follows := adopted.Kind != k.Kind && as == k.Type() && !d.change.has(d.prefix+k.Name)
 		if kind, changed := settled(adopted, as, doc.Joined(names)); changed && !follows {
@@ -166,4 +170,22 @@ func otherReading(text string) (_ doc.Type, usual bool) {
 		return doc.Number, string(n) == text
 	}
 	return doc.Unknown, false
+}
+
+// leadingZeros matches the numbers that are octal in a document, and decimal for most who parse their text.
+var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*([1-7][0-7_]*)$`)
+
+// noteDecimal notes the second reading of a new number such as 0144, because bounds must hold for both. Everyone
+// reads the mode of a file as octal.
+func (d *document) noteDecimal(k *doc.Key, at place) {
+	if !d.records || !d.change.has(d.prefix+k.Name) || !leadingZeros.Match(k.Data) {
+		return
+	}
+	at = at.expand(false, d.work)
+	if slices.ContainsFunc(at, func(o *outline) bool { return o.bounded }) && !slices.ContainsFunc(at, func(o *outline) bool { return o.fileMode }) {
+		if d.decimal == nil {
+			d.decimal = map[*doc.Key]string{}
+		}
+		d.decimal[k] = leadingZeros.ReplaceAllString(string(k.Data), "$1$2")
+	}
 }

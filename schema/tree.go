@@ -106,7 +106,8 @@ func (v *validator) validateTree(e *fsm.Entry, d *document) error {
 		return err
 	}
 	for _, key := range d.leased {
-		if (place{schema.outline}).describes(key[len(d.prefix):], d.work) {
+		top, path := place{schema.outline}, key[len(d.prefix):]
+		if top.describes(path, d.work) || top.hasValueAbove(path, d.work) || top.describesVariable(variableOf(path), d.work) {
 			d.report(leaseViolation(key))
 		}
 	}
@@ -115,6 +116,12 @@ func (v *validator) validateTree(e *fsm.Entry, d *document) error {
 	}
 	d.settle(schema.outline)
 	d.top = doc.Arrange(d.keys)
+	if err := v.compare(schema, d.value(d.top)); err != nil || d.decimal == nil {
+		return err
+	}
+	for k, text := range d.decimal {
+		k.Data = []byte(text)
+	}
 	return v.compare(schema, d.value(d.top))
 }
 

@@ -3,6 +3,8 @@ package schema
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
 )
@@ -10,16 +12,24 @@ import (
 // WriteOnly returns those of keys whose values should not be shown: a schema marks the key as writeOnly,
 // or a folder above it, or a part of its value. The keys need not exist. If a schema is not usable, that
 // is true of all its keys. The only error is an *Error with the reason Busy.
+//
+// The key FOLDER/@tree stands for all keys that the folder could have.
 func (c *Checker) WriteOnly(ctx context.Context, state *fsm.State, keys []string) ([]string, error) {
 	type question struct{ key, path string } // the path is empty for the schema of a key
 	bySchema := map[*fsm.Entry][]question{}
-	for _, key := range keys {
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
+		folder, isFolder := strings.CutSuffix(key, "/"+fsm.TreeSchemaName)
+		if isFolder {
+			for schema := range state.TreeEntries(fsm.SchemaPrefix + folder + "/") {
+				bySchema[schema] = append(bySchema[schema], question{key, ""})
+			}
+		}
 		if schema := state.Schema(key); schema != nil {
 			bySchema[schema] = append(bySchema[schema], question{key, ""})
 		}
 		for _, tree := range state.TreesOf(key) {
 			schema := state.Entry(tree.Schema)
-			bySchema[schema] = append(bySchema[schema], question{key, key[len(tree.Prefix):]})
+			bySchema[schema] = append(bySchema[schema], question{key, folder[min(len(tree.Prefix), len(folder)):]})
 		}
 	}
 	hidden, work := map[string]bool{}, newBudget(ctx, c.maxSteps)

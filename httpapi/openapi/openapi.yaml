@@ -836,6 +836,7 @@ paths:
       summary: Ask which values to mask
       description: >-
         Lists the keys that a schema marks as `writeOnly`. They need not exist. Changes nothing.
+        `FOLDER/@tree` stands for all keys that the folder could have.
         Needs the right `read` or `write` on each key.
       requestBody:
         required: true

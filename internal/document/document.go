@@ -68,3 +68,32 @@ func (k Key) KeepsPlace() bool {
 	text := string(bytes.Join(bytes.Fields(k.Data[:min(len(k.Data), 64)]), nil))
 	return len(k.Data) <= 64 && (text == "{}" || text == "null") && (k.Type() == JSON || k.kind().Type == Unknown)
 }
+
+// Above returns the paths of the sections that k is in.
+func (k Key) Above() (paths []string) {
+	names, end := k.kind().Names(k.Name), -1
+	for _, name := range names[:len(names)-1] {
+		end += len("/") + len(name)
+		paths = append(paths, k.Name[:end])
+	}
+	return paths
+}
+
+// GiveWay deletes the values of earlier where later has a section, and its sections where later has a value.
+func GiveWay(earlier map[string]Key, later []Key) {
+	if len(earlier) == 0 {
+		return
+	}
+	values := map[string]bool{}
+	for _, k := range later {
+		values[k.Name] = !k.KeepsPlace()
+		for _, path := range k.Above() {
+			delete(earlier, path)
+		}
+	}
+	for name, k := range earlier {
+		if slices.ContainsFunc(k.Above(), func(path string) bool { return values[path] }) {
+			delete(earlier, name)
+		}
+	}
+}

@@ -21,13 +21,38 @@ import (
 
 // Care says from how many bytes on the parts of a value are hidden. Short ones match by chance, as 1
 // does in "exit status 1".
-type Care struct{ line, word int }
+type Care struct {
+	line, word int
+	prose      bool
+}
 
 // The care for values that may be secret, and for those that are.
 var (
 	Possible = Care{line: 4, word: 6}
 	Certain  = Care{line: 1, word: 4}
 )
+
+// OwnMessage is Certain for a message that has values only in the names of keys. Its short words and line
+// numbers stay.
+var OwnMessage = Care{line: 1, word: 4, prose: true}
+
+// hunkHeader matches the lines in which diff gives line numbers.
+var hunkHeader = regexp.MustCompile(`(?m)^(\d+(,\d+)?[acd]\d+(,\d+)?$|@@ -[\d,]+ \+[\d,]+ @@)`)
+
+// isChance reports whether text[at:end] is short, and belongs to the wording around it.
+func (c Care) isChance(text string, at, end int) bool {
+	if end-at >= minInsideWord {
+		return false
+	}
+	if c.prose {
+		return at > 0 && end < len(text) && text[at-1] == text[end] && (text[end] == ' ' || text[end] == ':')
+	}
+	const reach = 64 // more than a header has
+	from := max(0, at-reach)
+	return slices.ContainsFunc(hunkHeader.FindAllStringIndex(text[from:min(len(text), end+reach)], -1), func(h []int) bool {
+		return from+h[0] <= at && end <= from+h[1] && h[1]-h[0] > end-at
+	})
+}
 
 // minInsideWord is the length from which a part is hidden even inside a longer word.
 const minInsideWord = 4
@@ -52,6 +77,9 @@ func Hide(text string, values iter.Seq2[string, []byte], care Care) string {
 	longestFirst := func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) }
 	for _, part := range slices.SortedFunc(maps.Keys(names), longestFirst) {
 		for at := range places(text, part) {
+			if care.isChance(text, at, at+len(part)) {
+				continue
+			}
 			for i := at; i < at+len(part); i++ {
 				marks[i] = cmp.Or(marks[i], names[part])
 			}

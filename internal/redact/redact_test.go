@@ -18,6 +18,9 @@ func TestHide(t *testing.T) {
 		{Certain, "a<b\"\nc&d", `"a<b\"\nc&d" "a\u003cb\"\nc\u0026d" a%3Cb%22%0Ac%26d YTxiIgpjJmQ= c&d`, `"<k>" "<k>" <k> <k>= <k>`},
 		{Certain, `["a-b\u0021"]`, "bad item a-b!", "bad item <k>"},
 		{Certain, "ab-cd-\n-cd-ef", "ab-cd-ef.", "<k>."},
+		{Certain, "1", "1,2c1,2\n@@ -1 +1,2 @@\n< pin: 1", "1,2c1,2\n@@ -1 +1,2 @@\n< pin: <k>"},
+		{Certain, "1c2", "1c2", "<k>"},
+		{OwnMessage, `["a","1"]`, "t:1: x/a is not a number", "t:1: x/<k> is not a number"},
 		{Certain, "", "a b", "a b"},
 	} {
 		if got := Hide(test.text, maps.All(map[string][]byte{"k": []byte(test.value)}), test.care); got != test.want {

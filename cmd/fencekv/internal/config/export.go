@@ -38,7 +38,9 @@ beside their values. A .env or .properties file can hold none of these, and a
 null becomes empty there. A .env file is written for sh, and export warns of
 each value that python-dotenv or Node.js may read differently. All other values
 are text, unless you pass --typed. That gives the types and names that were
-applied, and guesses only for keys without a recorded type.`,
+applied, and guesses only for keys without a recorded type. Unlike the document
+that programs get, it marks binary values and content types, and has the
+keys that expire.`,
 		Example:           "  fencekv export app/web/ web.yaml",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
@@ -114,7 +116,7 @@ applied, and guesses only for keys without a recorded type.`,
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
-	cmd.Flags().BoolVar(&typed, "typed", false, "write the document that programs get, with its types and names")
+	cmd.Flags().BoolVar(&typed, "typed", false, "write values with their types and names")
 	mode.Define(cmd)
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "write the keys as they were at this `revision`, from fencekv history")
 	backup.Define(cmd, "revision")

@@ -39,14 +39,22 @@ func (l Layers) Values(t *client.Tree) tree.Tree {
 	return values
 }
 
-// Keys is like Values, for package document. Without leased, it leaves out the keys that expire.
+// Keys is like Values, for package document. Without leased, it leaves out the keys that expire, and a later
+// value or section replaces an earlier section or value.
 func (l Layers) Keys(t *client.Tree, leased bool) map[string]document.Key {
 	keys := make(map[string]document.Key, len(t.Keys))
 	for _, prefix := range l {
+		var layer []document.Key
 		for key, k := range t.Keys {
 			if name, inside := strings.CutPrefix(key, prefix); inside && (leased || !k.Leased) {
-				keys[name] = document.Key{Name: name, Data: k.Value, ContentType: k.ContentType, Kind: k.Kind}
+				layer = append(layer, document.Key{Name: name, Data: k.Value, ContentType: k.ContentType, Kind: k.Kind})
 			}
+		}
+		if !leased {
+			document.GiveWay(keys, layer)
+		}
+		for _, k := range layer {
+			keys[k.Name] = k
 		}
 	}
 	return keys

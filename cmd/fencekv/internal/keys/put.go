@@ -36,6 +36,9 @@ func PutCommand(a *cli.App) *cobra.Command {
 standard input with -. A file that ends in .json, .yaml or .yml is stored with
 the matching content type, unless you give --content-type.
 
+In a document, 1.20 is a number and true a boolean, whatever the key was before,
+unless a schema decides. For a string, add --content-type text/plain.
+
 A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
 uses the token of that lock. You can also give one with --fence-token. Without
 any, put takes the key's lock for the duration of the write, or refuses with

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/redact"
 )
 
@@ -20,15 +21,24 @@ const patience = 2 * time.Second
 
 // Values has the current and earlier values that a command has seen. Several goroutines may use it.
 type Values struct {
-	client *client.Client
+	client  *client.Client
+	folders []string // keys that stand for all that a prefix could have
 
 	mu     sync.Mutex // guards the fields below
 	seen   redact.Seen
 	marked map[string]bool // a key stays secret even if its schema goes
 }
 
-// New returns Values that ask c which keys are secret.
-func New(c *client.Client) *Values { return &Values{client: c, marked: map[string]bool{}} }
+// New returns Values that ask c which keys are secret. Old files may have deleted keys of prefixes.
+func New(c *client.Client, prefixes ...string) *Values {
+	v := &Values{client: c, marked: map[string]bool{}}
+	for _, prefix := range prefixes {
+		if key := prefix + fsm.TreeSchemaName; fsm.KeyProblem(key) == "" {
+			v.folders = append(v.folders, key)
+		}
+	}
+	return v
+}
 
 // Add notes the values of a tree, which may be nil.
 func (v *Values) Add(t *client.Tree) {
@@ -51,12 +61,12 @@ func (v *Values) Mask(ctx context.Context) *Mask {
 	v.mu.Lock()
 	keys := v.seen.Keys()
 	v.mu.Unlock()
-	found, err := v.ask(ctx, keys)
+	found, err := v.ask(ctx, slices.Concat(keys, v.folders))
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	maps.Copy(v.marked, found)
-	m := &Mask{unsure: err != nil}
+	m := &Mask{unsure: err != nil, expected: len(v.marked) > 0}
 	for name, data := range v.seen.Values(keys) {
 		if v.marked[name] {
 			m.secret = append(m.secret, value{name, data})
@@ -84,6 +94,7 @@ func (v *Values) ask(ctx context.Context, keys []string) (map[string]bool, error
 type Mask struct {
 	secret, others values
 	unsure         bool // the others may be secret, too
+	expected       bool // a schema has a place for a secret, even if no key is there now
 }
 
 type value struct {
@@ -109,7 +120,7 @@ func (m *Mask) IsEmpty() bool { return len(m.secret) == 0 && !m.unsure }
 // AddOldFile hides the words of a file that neither its next content nor a known value explains. An
 // earlier process may have written it, with secrets that nobody knows any more.
 func (m *Mask) AddOldFile(old, next []byte) {
-	if m.IsEmpty() {
+	if m.IsEmpty() && !m.expected {
 		return
 	}
 	explained := map[string]bool{}
@@ -127,16 +138,20 @@ func (m *Mask) AddOldFile(old, next []byte) {
 }
 
 // Hide replaces the secrets in text by the names of their keys.
-func (m *Mask) Hide(text string) string {
-	text = redact.Hide(text, m.secret.all(), redact.Certain)
+func (m *Mask) Hide(text string) string { return m.hide(text, redact.Certain) }
+
+func (m *Mask) hide(text string, care redact.Care) string {
+	text = redact.Hide(text, m.secret.all(), care)
 	if m.unsure {
 		text = redact.Hide(text, m.others.all(), redact.Possible)
 	}
 	return text
 }
 
-// HideError is like Hide for the text of an error.
-func (m *Mask) HideError(err error) error { return &hiddenError{m.Hide(err.Error()), err} }
+// HideError is like Hide for an error of a template.
+func (m *Mask) HideError(err error) error {
+	return &hiddenError{m.hide(err.Error(), redact.OwnMessage), err}
+}
 
 type hiddenError struct {
 	text  string

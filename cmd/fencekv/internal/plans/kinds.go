@@ -76,7 +76,9 @@ func (p *Plan) noteChosenKinds(chosen map[string]string) {
 	for _, c := range p.Changes {
 		delete(chosen, p.Have.Prefix+c.Key)
 	}
-	p.Want.Notes = append(p.Want.Notes, p.Want.WarnOfOlderKeys(p.Have, chosen)...)
+	warnings := slices.Concat(p.Want.WarnOfOlderKeys(p.Have, chosen), p.Want.WarnOfUnclear(p.Have.Prefix, p.Changes))
+	p.Want.Notes = slices.Concat(p.Want.Notes, warnings)
+	p.source.Notes = slices.Concat(p.source.Notes, warnings) // for Refresh
 }
 
 // kindPair has the kinds on both sides of a comparison.

@@ -92,7 +92,7 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 				return err
 			}
 			proc.ReapOrphans()
-			r := &renderer{app: a, cfg: &cfg, secrets: masking.New(c.Client)}
+			r := &renderer{app: a, cfg: &cfg, secrets: masking.New(c.Client, cfg.Prefix...)}
 			if cfg.Watch {
 				return r.watch(cmd.Context(), c)
 			}

@@ -154,3 +154,49 @@ func (w Tree) filledPlaces(have *trees.Tree, changes []tree.Change) (deletes []t
 	}
 	return deletes
 }
+
+// warnOfLeftovers returns a warning if changes put a section beside a stored value of that name, or the reverse.
+func (w Tree) warnOfLeftovers(have *trees.Tree, changes []tree.Change) []string {
+	var added []document.Key
+	for _, c := range changes {
+		if c.Kind == tree.Add {
+			added = append(added, trees.KeyOf(c.Key, c.Want, w.Kinds[c.Key]))
+		}
+	}
+	if added == nil || w.imported {
+		return nil
+	}
+	var left []string
+	fitting := map[string]document.Key{}
+	for key, v := range have.Values {
+		k := trees.KeyOf(key, v, have.Kinds[key])
+		if _, wanted := w.Tree[key]; !wanted && !k.KeepsPlace() {
+			fitting[key], left = k, append(left, key)
+		}
+	}
+	document.GiveWay(fitting, added)
+	if left = slices.DeleteFunc(left, func(key string) bool { return fitting[key].Name != "" }); len(left) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: warning: a name becomes both a value and a section, because %s stays. To delete all keys that the file lacks, use apply --prune",
+		w.name, textfile.Quote(have.Prefix+slices.Min(left)))}
+}
+
+// WarnOfUnclear returns a warning if changes have YAML such as no or 0644, for which no schema has chosen a type.
+func (w Tree) WarnOfUnclear(prefix string, changes []tree.Change) []string {
+	var unclear []string
+	for _, c := range changes {
+		if w.Kinds == nil || c.Kind == tree.Delete || c.Want.ContentType != "" || kindOf(w.Kinds[c.Key]).Type != document.Unknown || w.formatOf(c.Want) != tree.YAML {
+			continue
+		}
+		text := strings.ToLower(string(c.Want.Data))
+		if n, ok := document.ParseNumber(text); ok && string(n) != text || slices.Contains([]string{"yes", "no", "on", "off"}, text) {
+			unclear = append(unclear, c.Key)
+		}
+	}
+	if unclear == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: warning: YAML parsers disagree on the type of %s, such as %s, so programs get a string. Write true, false or a plain number, or add quotes",
+		w.name, term.CountOf(len(unclear), "key"), textfile.Quote(prefix+slices.Min(unclear)))}
+}

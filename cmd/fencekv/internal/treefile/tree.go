@@ -129,6 +129,9 @@ func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kin
 	changes = append(changes, updates...)
 	trees.SortChanges(changes)
 	notes = slices.Concat(w.Notes, warnings, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))
+	if !prune {
+		notes = append(notes, w.warnOfLeftovers(have, changes)...)
+	}
 	if len(w.Tree) == 0 && len(changes) == 0 { // often the program that should have written it has failed
 		notes = append(notes, w.name+": warning: contains no keys")
 	}
