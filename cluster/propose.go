@@ -128,6 +128,7 @@ func (p *proposer) run() {
 			group = append(group, first)
 		case first := <-p.queue.renewals:
 			renewals.add(first)
+			group = renewals.awaitOthers(p.queue, group)
 		}
 		p.store.Unasked.Store(false)
 		renewals.fill(p.queue.renewals)

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"time"
+
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
@@ -10,10 +12,21 @@ import (
 // and writes cannot crowd each other out. It is empty after eight groups.
 const maxPendingRenewals = 8 * fsm.MaxRenewals
 
+// Each entry costs every node a sync. So renewals that come in a steady stream wait for each other, as
+// make bench NAME=registrations needs. The wait grows with the size of the last entry, and so only builds up from
+// about 2,000 renewals a second.
+const (
+	waitForRenewal = 500 * time.Microsecond
+	maxRenewalWait = 20 * time.Millisecond
+	enoughRenewals = 256 // for an entry. A wait for more would slow down clients that catch up after an election
+)
+
 // renewalGroup is the renewals that share one log entry. The goroutine of the proposer owns it.
 type renewalGroup struct {
 	claimed []*proposal
 	entries [][]byte // of claimed
+
+	nextAt time.Time // when the next entry is due, unless writes take it along
 }
 
 // add adds p, unless its caller has given up.
@@ -21,6 +34,25 @@ func (g *renewalGroup) add(p *proposal) {
 	if p.claim() {
 		g.claimed, g.entries = append(g.claimed, p), append(g.entries, p.entry)
 	}
+}
+
+// schedule sets the time of the entry that follows one with so many renewals.
+func (g *renewalGroup) schedule(renewals int) {
+	if g.nextAt = time.Now(); renewals < enoughRenewals {
+		g.nextAt = g.nextAt.Add(min(time.Duration(renewals-1)*waitForRenewal, maxRenewalWait))
+	}
+}
+
+// awaitOthers waits until the entry is due. A write ends the wait, and is appended to writes.
+func (g *renewalGroup) awaitOthers(q *proposalQueue, writes []*proposal) []*proposal {
+	if wait := time.Until(g.nextAt); wait > 0 && len(q.renewals) < enoughRenewals {
+		select {
+		case write := <-q.waiting:
+			return append(writes, write)
+		case <-time.After(wait):
+		}
+	}
+	return writes
 }
 
 // fill adds the renewals that are waiting, as far as they fit into the entry.
@@ -62,6 +94,7 @@ func (p *proposer) applyRenewals(lead *roster.Leadership, g *renewalGroup) raftf
 		g.finish(answer{err: noLeader(p.members)})
 		return nil
 	}
+	g.schedule(len(g.claimed))
 	entry := fsm.JoinRenewals(g.entries)
 	fsm.Restamp(entry, lead.Stamp(p.wall()))
 	return p.members.Running().Apply(entry, raftfix.EnqueueLimit)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -79,4 +80,34 @@ func TestRenewalsShareEntries(t *testing.T) {
 	if ahead := written - before.Revision - 1; ahead > fsm.MaxRenewals {
 		t.Errorf("the write waited for %d renewals, want at most one entry", ahead)
 	}
+}
+
+// If this fails, a large fleet costs a sync for each renewal, or its wait delays others.
+func TestOnlyAStreamOfRenewalsWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for name, c := range map[string]struct {
+			last, queued, writes int
+			want                 time.Duration
+		}{
+			"a single caller":     {last: 1},
+			"a stream":            {last: 100, want: 20 * time.Millisecond},
+			"a write":             {last: 100, writes: 1},
+			"a backlog":           {last: 100, queued: 512},
+			"a client catches up": {last: 512},
+		} {
+			q := newProposalQueue(maxPending, maxPendingBytes)
+			for range c.queued {
+				q.renewals <- &proposal{}
+			}
+			for range c.writes {
+				q.waiting <- &proposal{}
+			}
+			var g renewalGroup
+			g.schedule(c.last)
+			began := time.Now()
+			if writes := g.awaitOthers(q, nil); len(writes) != c.writes || time.Since(began) != c.want {
+				t.Errorf("%s: %d writes after %s, want %d after %s", name, len(writes), time.Since(began), c.writes, c.want)
+			}
+		}
+	})
 }
