@@ -86,7 +86,7 @@ type Client struct {
 	wallTime func(t time.Time) time.Time
 	renewer  renewer
 	plain    plainCalls
-	putting  chan struct{} // has a value for each put of a Registration that is under way
+	putting  *putTurns
 
 	mu sync.Mutex // guards the fields below
 
@@ -113,7 +113,7 @@ func New(cfg Config) (*Client, error) {
 		cfg:        cfg,
 		credential: credential,
 		login:      login,
-		putting:    make(chan struct{}, maxPutting),
+		putting:    newPutTurns(),
 		http: &http.Client{
 			Transport: cfg.Transport,
 			// A redirect would lose the credential or turn a write into a read. fencekv never sends

@@ -25,7 +25,10 @@ func (l *Lease) repeatAfter() time.Duration { return max(l.ttl/6, 250*time.Milli
 
 // hedge waits for first, a renewal that went to node at sent, and sends copies meanwhile. It returns when the
 // store has decided on one, or when all have failed. The others continue, and so find out which nodes are faulty.
-func (l *Lease) hedge(ctx context.Context, node target, sent time.Time, first func() error) error {
+//
+// conn is the link of first, or nil. While that answers earlier renewals, its node is only busy, and copies would
+// add to the load.
+func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent time.Time, first func() error) error {
 	type ending struct {
 		node target
 		err  error
@@ -46,6 +49,7 @@ func (l *Lease) hedge(ctx context.Context, node target, sent time.Time, first fu
 	}
 	start(node, sent, first)
 	widenAt, pause := sent.Add(l.hedgeAfter()), l.newBackoff()
+	var busyUntil time.Time
 	for {
 		tried := slices.Collect(maps.Keys(due))
 		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
@@ -64,7 +68,10 @@ func (l *Lease) hedge(ctx context.Context, node target, sent time.Time, first fu
 				return e.err
 			}
 			due[e.node] = time.Now().Add(pause.NextBackOff())
-		case now := <-time.After(time.Until(at)):
+		case now := <-time.After(max(time.Until(at), time.Until(busyUntil))):
+			if busyUntil = conn.advancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
+				continue
+			}
 			if due[next].IsZero() {
 				widenAt = now.Add(l.hedgeAfter())
 			}

@@ -177,7 +177,7 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 // lost answer, the renewal may have succeeded or not.
 func (l *Lease) renew(ctx context.Context) error {
 	node := l.client.nextEndpoint()
-	return l.hedge(ctx, node, time.Now(), func() error { return l.renewAtNode(ctx, node) })
+	return l.hedge(ctx, node, nil, time.Now(), func() error { return l.renewAtNode(ctx, node) })
 }
 
 // renewAtNode makes one try. Each has a new request ID, because the answer to a repeated request

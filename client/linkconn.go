@@ -70,12 +70,15 @@ type linkConn struct {
 	lastID     uint32
 	received   uint64      // number of frames
 	askedAt    time.Time   // when the first call since the last frame was sent; zero if there is none
+	renewed    roundTrip   // of the renewal that has succeeded last
 	quiet      int         // ping intervals since the last frame, while answers are due
 	idle       int         // ping intervals without a call
 	pinger     *time.Timer // runs checkSilence
 	expirer    *time.Timer // runs expireCalls
 	expireAt   time.Time   // when expirer fires; zero if it doesn't
 }
+
+type roundTrip struct{ sent, answered time.Time }
 
 // newLinkConn waits for the node's first frame, which proves that frames get through.
 func newLinkConn(frames *link.Conn, store string, tryTimeout time.Duration) (*linkConn, error) {
@@ -204,6 +207,20 @@ func (c *linkConn) isSilent() bool {
 	return !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
 }
 
+// advancedTo returns when the node last worked towards a renewal that was sent at that time. If a later one has
+// overtaken it, or c is nil, the result is zero.
+func (c *linkConn) advancedTo(sent time.Time) time.Time {
+	if c == nil {
+		return time.Time{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.renewed.sent.After(sent) {
+		return time.Time{}
+	}
+	return c.renewed.answered
+}
+
 // expireCalls ends the calls whose deadline has passed.
 func (c *linkConn) expireCalls() {
 	c.mu.Lock()
@@ -279,6 +296,9 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 	case f.Kind == link.KindResult && call.stream == nil:
 		if err := call.result.Parse(f.Payload, call.op); err != nil {
 			return err
+		}
+		if call.op == link.Renew {
+			c.renewed = roundTrip{call.answer.Sent, time.Now()}
 		}
 		call.answer.compact, call.node, call.woken = call, c.node, true
 		c.end(call, io.EOF)

@@ -71,13 +71,8 @@ type doubtfulPut struct {
 	unknown *UnknownError
 }
 
-const (
-	// maxPutting limits the puts of a client's registrations that are under way. After a restore all are
-	// due, and would run out of time behind each other.
-	maxPutting = 128
-	// closePatience is how long Close waits for the store. It is enough for an election.
-	closePatience = 3 * time.Second
-)
+// closePatience is how long Close waits for the store. It is enough for an election.
+const closePatience = 3 * time.Second
 
 var errClosed = errors.New("client: the registration is closed")
 

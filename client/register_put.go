@@ -14,7 +14,11 @@ import (
 func (r *Registration) run() {
 	retries := newPutRetries(r.pace)
 	for r.hasWork() {
-		value, err := r.putInTurn(retries.patience)
+		var value *[]byte
+		err := r.client.putting.do(r.open, max(r.pace.horizon/5, time.Second), func(patience time.Duration) (err error) {
+			value, err = r.putNewest(patience)
+			return err
+		})
 		if err == nil {
 			retries = newPutRetries(r.pace)
 			continue
@@ -36,13 +40,8 @@ func (r *Registration) hasWork() bool {
 	return r.running
 }
 
-// putInTurn waits for a turn, puts the newest value and notes the result.
-func (r *Registration) putInTurn(patience time.Duration) (value *[]byte, err error) {
-	select {
-	case r.client.putting <- struct{}{}:
-		defer func() { <-r.client.putting }()
-	case <-r.open.Done():
-	}
+// putNewest puts the newest value and notes the result.
+func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err error) {
 	r.edit(func() {
 		if err = context.Cause(r.open); err == nil {
 			value, r.stored, r.putting = r.value, nil, true
@@ -95,19 +94,13 @@ func (r *Registration) put(request wire.Acquire, patience time.Duration) (*Lease
 type putRetries struct {
 	fault, obstacle, refusal *backoff.ExponentialBackOff
 
-	// patience limits the next put. It doubles after one that got no response, because the line or the store
-	// may just be slow. After the longest it starts over, because the store may also be out of reach.
-	patience, least, most time.Duration
-
 	quietUntil time.Time // faults that pass before then are not worth a word
 	reported   Code      // the last refusal
 	lasted     bool      // a fault was reported, and no refusal since
 }
 
 func newPutRetries(p pace) *putRetries {
-	least := max(p.horizon/5, time.Second)
 	return &putRetries{
-		patience: least, least: least, most: max(p.horizon, 4*time.Second),
 		fault: newFaultBackoff(), obstacle: newBackoff(250*time.Millisecond, time.Second), refusal: newBackoff(p.minRefused, p.maxRefused),
 		quietUntil: time.Now().Add(p.horizon),
 	}
@@ -118,9 +111,6 @@ func newFaultBackoff() *backoff.ExponentialBackOff {
 }
 
 func (p *putRetries) pauseAfter(err error) time.Duration {
-	if p.patience *= 2; !errors.Is(err, context.DeadlineExceeded) || CodeOf(err) != "" || p.patience > p.most {
-		p.patience = p.least
-	}
 	switch code := CodeOf(err); {
 	case code == wire.CodeLockHeld, code == wire.CodeTooManyRequests, code == wire.CodeOverloaded:
 		return p.obstacle.NextBackOff()

@@ -88,7 +88,7 @@ func (c *Client) awaitRenewals(started []*renewal, late <-chan struct{}) {
 		switch l, call := r.lease, r.call; {
 		case !receive(call.done, late):
 			rest := func() error { return r.finish(call.wait(l.ctx, false)) }
-			l.continueAlone(func() error { return l.hedge(l.ctx, call.answer.endpoint, call.answer.Sent, rest) })
+			l.continueAlone(func() error { return l.hedge(l.ctx, call.answer.endpoint, call.conn, call.answer.Sent, rest) })
 		case call.err != nil || call.answer.compact == nil:
 			l.continueAlone(func() error { return r.finish(call.err) })
 		default:

@@ -355,3 +355,73 @@ func TestManyRegistrationsReturn(t *testing.T) {
 		s.listsWithin(2 * time.Second)
 	})
 }
+
+// If this fails, the registrations of one program overload a store that was slow for a moment, and keep it so.
+func TestRegistrationsSpareASilentStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1)
+		var dials atomic.Int64 // each try that gets no response costs a connection
+		c, err := client.New(client.Config{Endpoints: s.Endpoints(), PlainHTTP: true, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			dials.Add(1)
+			return s.Dial(ctx, network, address)
+		}})
+		s.check(err)
+		t.Cleanup(c.Close)
+		for i := range 40 {
+			s.register(c, fmt.Sprint(i), client.RegisterOptions{})
+		}
+		s.listsWithin(time.Second)
+		node := s.Leader()
+		node.Pause(20 * time.Second)
+		time.Sleep(10 * time.Second)
+		dials.Store(0)
+		time.Sleep(10 * time.Second)
+		if n := dials.Load(); n > 20 {
+			t.Errorf("%d connections in ten seconds", n)
+		}
+		s.listsWithin(2 * time.Second)
+	})
+}
+
+// slowReader gets the responses one by one while slow is set.
+type slowReader struct {
+	net.Conn
+	slow *atomic.Bool
+}
+
+func (r slowReader) Read(p []byte) (int, error) {
+	if r.slow.Load() {
+		time.Sleep(5 * time.Millisecond)
+		p = p[:min(len(p), 6)]
+	}
+	return r.Conn.Read(p)
+}
+
+// If this fails, a client multiplies its renewals just when a node has too many of them.
+func TestBusyNodeGetsNoCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3)
+		var slow atomic.Bool
+		c, err := client.New(client.Config{Endpoints: s.Endpoints(), Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := s.Dial(ctx, network, address)
+			if slow.Load() { // a copy would get through
+				return conn, err
+			}
+			return slowReader{conn, &slow}, err
+		}})
+		s.check(err)
+		t.Cleanup(c.Close)
+		const servers = 30
+		for i := range servers {
+			s.register(c, fmt.Sprint(i), client.RegisterOptions{})
+		}
+		s.listsWithin(time.Second)
+		slow.Store(true)
+		before := s.Leader().Status(t).Revision
+		s.listsWithin(1500 * time.Millisecond)
+		slow.Store(false)
+		if renewals := s.Leader().Status(t).Revision - before; renewals != servers {
+			t.Errorf("%d servers were renewed %d times", servers, renewals)
+		}
+	})
+}
