@@ -84,13 +84,15 @@ func Register(ctx context.Context, store *client.Client, lease *client.Lease, da
 func (db *guarded) register(ctx context.Context, lease *client.Lease, storeID string) (point string, err error) {
 	resource, token := lease.Resource(), lease.Token()
 	err = resend(ctx, func(ctx context.Context) error { return db.QueryRowContext(ctx, homeQuery).Scan(&db.home) })
-	// If somebody cancels the wait for a synchronous standby, PostgreSQL reports success, and database/sql
-	// hides the warning. The second commit waits for the first one, too.
-	for commits := 0; commits < 2 && err == nil; commits++ {
-		err = resend(ctx, func(ctx context.Context) error {
-			return db.QueryRowContext(ctx, `SELECT `+db.home+`fencekv_register($1, $2) FROM set_config('fencekv.cluster', $3, true)`,
-				resource, int64(token), storeID).Scan(&point)
-		})
+	commit := func(ctx context.Context) error {
+		return db.QueryRowContext(ctx, `SELECT `+db.home+`fencekv_register($1, $2) FROM set_config('fencekv.cluster', $3, true)`,
+			resource, int64(token), storeID).Scan(&point)
+	}
+	if err == nil {
+		err = resend(ctx, commit)
+	}
+	if err == nil {
+		err = db.confirm(ctx, commit)
 	}
 	switch sqlState(err) {
 	case "FK409":
@@ -105,6 +107,42 @@ func (db *guarded) register(ctx context.Context, lease *client.Lease, storeID st
 		return "", fmt.Errorf("register token %d of %q: %w", token, resource, err)
 	}
 	return point, nil
+}
+
+// positionQuery returns the end of the server's log, or NULL if commits wait for no standby.
+const positionQuery = `SELECT CASE WHEN current_setting('synchronous_standby_names') <> '' AND current_setting('max_wal_senders') <> '0'
+	THEN pg_current_wal_flush_lsn()::text END`
+
+// standbysQuery tells whether as many standbys as the server asks for have reached a position. A role
+// without pg_read_all_stats sees only which ones are connected.
+const standbysQuery = `SELECT (SELECT count(*) FROM pg_stat_replication WHERE CASE WHEN state IS NULL
+		THEN strpos(names, '*') > 0 OR strpos(names, replace(lower(application_name), '"', '""')) > 0
+		ELSE sync_priority > 0 AND write_lsn >= $1::text::pg_lsn END)
+	>= coalesce(substring(names FROM '^[[:space:]]*(?:any|first)?[[:space:]]*([0-9]+)[[:space:]]*[(]')::int, 1)
+	FROM lower(current_setting('synchronous_standby_names')) names`
+
+// confirm checks that a commit has reached the synchronous standbys. If somebody cancels the wait for
+// them, PostgreSQL reports success, and database/sql hides the warning. Each further commit waits for the
+// first one, too.
+func (db guarded) confirm(ctx context.Context, commit func(context.Context) error) error {
+	var position sql.NullString
+	err := resend(ctx, func(ctx context.Context) error { return db.QueryRowContext(ctx, positionQuery).Scan(&position) })
+	if err == nil && position.Valid {
+		err = resend(ctx, func(ctx context.Context) error {
+			if err := commit(ctx); err != nil {
+				return err
+			}
+			var reached bool
+			if err := db.QueryRowContext(ctx, standbysQuery, position.String).Scan(&reached); err != nil || reached {
+				return err
+			}
+			return errors.New("too few synchronous standbys have the token, so a failover can lose it")
+		})
+	}
+	if sqlState(err) == "42501" { // the server hides its replication from this role
+		return resend(ctx, commit)
+	}
+	return err
 }
 
 // unblock ends the sessions of older holders that get in the way. A statement that waits for a table

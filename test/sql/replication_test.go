@@ -73,14 +73,22 @@ func checkStandby(t *testing.T, s *stage) {
 	checkRefused(s.place, "unconfirmed commit", holdInPython...)
 
 	lease, registered := takeLock(t, s.store, daily), make(chan error, 1)
-	go func() {
+	register := func() {
 		_, err := fencesql.Register(t.Context(), s.store, lease, s.db)
 		registered <- err
-	}()
+	}
+	go register()
+	harness.Await(t, "the refusal", func() bool { admin.must(cancel); return len(registered) > 0 })
+	if <-registered == nil {
+		t.Fatal("Register succeeds although each wait was cancelled")
+	}
+	go register()
 	admin.await(cancel)
 	admin.await(`EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')`)
 	check(t, standby.Start())
 	check(t, <-registered)
+	_, err := fencesql.Register(t.Context(), s.store, lease, openSQL(t, "pgx", s.as("postgres").url())) // it sees how far standbys are
+	check(t, err)
 
 	promoted := s.at(standby.Address)
 	openSQL(t, "pgx", promoted.url())
