@@ -53,6 +53,24 @@ class Register(unittest.TestCase):
                 db.cursor().execute("SET lock_timeout = '60s'; TRUNCATE reports")
         self.assertRaises(psycopg2.Error, paused.commit)
 
+    def test_pool_of_one(self) -> None:
+        free, borrowed = threading.Semaphore(1), threading.Semaphore(0)
+
+        class Pooled(psycopg2.extensions.connection):
+            def close(self) -> None:
+                super().close()
+                free.release()
+
+        def borrow() -> Any:
+            self.assertTrue(free.acquire(timeout=60), "the pool stays empty")
+            borrowed.release()
+            return psycopg2.connect("", connection_factory=Pooled)
+
+        with self.kv.lock(LOCK, ttl=3600) as lease, postgres.register(lease, borrow):
+            for _ in range(2):  # to register, and to look for older holders
+                self.assertTrue(borrowed.acquire(timeout=60))
+            borrow().close()
+
     def test_lost_responses(self) -> None:
         commits: list[None] = []
 

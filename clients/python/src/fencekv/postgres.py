@@ -43,7 +43,7 @@ def register(lease: Lease | AsyncLease, *connect: Callable[[], Any]) -> Registra
     Use the result in a with or async with statement. It makes each database accept only the token
     of the lease, ends the open transactions of older holders, and reports the database to the
     store. During the block, a thread with its own connection ends the sessions of older holders
-    that get in the way. The end of the block retires the token.
+    that get in the way. It only borrows a pooled one. The end of the block retires the token.
 
     The statement gives you the application_name that shows the token. Set it for a connection, or
     for one transaction with `SELECT set_config('application_name', %s, true)`.
@@ -133,9 +133,10 @@ class Registration:
                 with closing(connect()) as connection:
                     while self._execute(connection, "fencekv_unblock"):
                         connection.commit()
-                        if not self._pause():
+                        if _may_be_pooled(connection) or not self._pause():
                             break
-                    return
+                    else:
+                        return
             except Exception as error:
                 if _sqlstate(error) == "42883":  # the guard is that of 0.3.0
                     return
@@ -162,6 +163,12 @@ class Registration:
         arguments = self._lease.resource, self._lease.token
         cursor.execute(f"SELECT {home}{function}(%s, %s)", arguments)
         return _fetch_value(cursor)
+
+
+def _may_be_pooled(connection: Any) -> bool:
+    """Return whether close may give the connection to a pool, where the program waits for it."""
+    plain = type(connection).__module__.startswith("psycopg")
+    return not plain or getattr(connection, "_pool", None) is not None
 
 
 def _fetch_value(cursor: Any) -> Any:
