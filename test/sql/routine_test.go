@@ -113,9 +113,11 @@ func TestDumpAndRestore(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "dump")
 		s.tool(s.as("other"), "pg_dump", "-Fc", "-f", file)
 
-		s.takeOver(daily).must(`TRUNCATE reports`)
-		s.locked(s.place, 0, "", "pg_restore", "--data-only", "-1", "-d", s.name, file)
-		s.checkReport("changed")
+		for role, option := range map[string]string{"app": "--no-owner", "postgres": "--disable-triggers"} {
+			s.takeOver(daily).must(`TRUNCATE reports`)
+			s.locked(s.as(role), 0, "", "pg_restore", "--data-only", option, "-1", "-d", s.name, file)
+			s.checkReport("changed")
+		}
 
 		staging := unprotectedStage(t, newDatabase(t))
 		for range 2 { // the second one replaces a guard
@@ -187,18 +189,50 @@ func TestChangedRoles(t *testing.T) {
 // If this fails, all readers queue behind a change of the guard that waits for one long reader.
 func TestReadersDoNotQueue(t *testing.T) {
 	bothWays(t, func(t *testing.T, s *stage) {
-		s.protect("app", "reports")
-		for _, args := range [][]string{{"protect", "--warn", "--lock", daily}, {"unprotect"}} {
-			long := s.session(t, "")
-			long.must(`BEGIN; TABLE reports`)
-			cmd := s.command(s.place, append(append([]string{"fencekv", "postgres"}, args...), "reports", "--timeout=1h")...)
-			check(t, cmd.Start())
-			s.owner.await(somebodyWaits)
-			s.checkReport("empty")
-			long.must(`COMMIT`)
-			check(t, cmd.Wait())
+		s.owner.must(createDays + `ALTER TABLE days ADD FOREIGN KEY (day) REFERENCES reports ON DELETE CASCADE`)
+		long := s.session(t, "")
+		long.must(`BEGIN; TABLE reports; TABLE days`)
+		s.owner.must(pgguard.Rule{Lock: daily, Warn: true}.Protect("reports", "days"))
+		s.owner.must(pgguard.Protect(daily, "reports", "days"))
+		s.owner.expect(noToken, `DELETE FROM day1`)
+		if got := s.owner.read(`SELECT array_agg(cardinality(rule)) FROM fencekv_triggers() WHERE relation = 'day1'::regclass`); got != "{1,1}" {
+			t.Errorf("the triggers of the partition have %s arguments", got)
 		}
+
+		cmd := s.command(s.place, "fencekv", "postgres", "unprotect", "reports", "--timeout=1h")
+		check(t, cmd.Start())
+		s.owner.await(somebodyWaits)
+		s.checkReport("empty")
+		long.must(`COMMIT`)
+		check(t, cmd.Wait())
 	})
+}
+
+// If this fails, a transaction alters a table by a rule that has been replaced.
+func TestRuleNewerThanSnapshot(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	s.protect("postgres", "reports", "--warn")
+	const begin, alter = `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;`, `ALTER TABLE reports DROP body;`
+	s.owner.must(begin + alter + `ROLLBACK`)
+	s.owner.must(begin)
+	s.protect("app", "reports")
+	s.owner.expect("40001", alter)
+}
+
+// If this fails, looking for older holders takes a program's only connection away.
+func TestPoolOfOne(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	s.db.SetMaxOpenConns(1)
+	a := s.takeOver(daily)
+	s.owner.await(`EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'SELECT public.fencekv_unblock%')`)
+	tx, err := a.Registration.Begin(t.Context(), s.db, nil)
+	check(t, err)
+	_, err = tx.ExecContext(t.Context(), update)
+	check(t, err)
+	check(t, tx.Commit())
+	check(t, a.Retire(t.Context()))
 }
 
 // If this fails, nobody can write while the cluster is down, or somebody can without a trace.

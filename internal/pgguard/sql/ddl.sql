@@ -46,14 +46,17 @@ BEGIN
     RETURN pg_relation_size(relation) = 0 AND (SELECT bool_and(fencekv_ddl.is_blank(inhrelid)) FROM pg_inherits WHERE inhparent = relation) IS NOT FALSE;
   END $$;
 
-  -- Fails if a table has a trigger that the transaction's snapshot doesn't show, as after a swap.
+  -- Fails if a table has a trigger that the transaction's snapshot doesn't show, as after a swap or a
+  -- new rule. pg_get_triggerdef ignores the snapshot.
   CREATE OR REPLACE FUNCTION fencekv_ddl.check_snapshot(changed regclass) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
   DECLARE
+    quotes CONSTANT text := chr(39) || chr(92);
     newest oid;
   BEGIN
     SELECT a.objid INTO newest FROM pg_identify_object_as_address('pg_class'::regclass, changed, 0) n,
       pg_get_object_address('trigger', n.object_names || text 'fencekv_guard', '{}') a;
-    IF NOT EXISTS (SELECT FROM pg_trigger WHERE oid = newest) THEN
+    IF NOT EXISTS (SELECT FROM pg_trigger WHERE oid = newest) OR EXISTS (SELECT FROM fencekv_ddl.triggers() WHERE id = newest
+      AND strpos(translate(pg_get_triggerdef(id), quotes, ''), translate('guard(' || array_to_string(rule, ', ') || ')', quotes, '')) = 0) THEN
       RAISE '% was protected after this transaction began', changed USING ERRCODE = 'serialization_failure';
     END IF;
   EXCEPTION WHEN undefined_object OR insufficient_privilege THEN
@@ -68,6 +71,10 @@ BEGIN
     t record;
   BEGIN
     PERFORM fencekv_ddl.check_snapshot(changed) WHERE current_setting('transaction_isolation') <> 'read committed';
+    -- Without these two, pg_restore --disable-triggers would collide with the fence of its own lock.
+    IF (SELECT count(*) = 2 FROM pg_trigger WHERE tgrelid = changed AND tgname IN ('fencekv_load', 'fencekv_load_row') AND tgenabled = 'D') THEN
+      EXECUTE format('ALTER TABLE %s ENABLE TRIGGER fencekv_load, ENABLE TRIGGER fencekv_load_row', changed);
+    END IF;
     FOR t IN SELECT home, rule FROM fencekv_ddl.triggers() WHERE relation = ANY (parents || changed::oid)
              UNION SELECT home, rule FROM ({{rules}} AND pronamespace = fencekv_ddl.home()) r
              WHERE relation = changed AND NOT EXISTS (SELECT FROM fencekv_ddl.triggers() WHERE relation = changed) LOOP

@@ -85,6 +85,18 @@
       AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_trigger'::regclass AND objid = id AND refclassid = classid); -- the parent's
   END $$;
 
+  -- Creates a trigger, or replaces the one of that name. Unlike dropping it, that makes no reader wait.
+  CREATE OR REPLACE FUNCTION fencekv_put_trigger(member regclass, name text, for_rows boolean, action text, replaces boolean)
+  RETURNS void LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+  BEGIN
+    PERFORM fencekv_manage(format('CREATE %s TRIGGER %I %s ON %s FOR EACH %s %s', CASE WHEN replaces THEN 'OR REPLACE' END, name,
+      CASE WHEN for_rows THEN 'AFTER UPDATE OR DELETE'
+           WHEN relkind = 'f' AND current_setting('server_version_num')::int < 160000 THEN 'BEFORE INSERT OR UPDATE OR DELETE'
+           ELSE 'BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE' END,
+      member, CASE WHEN for_rows THEN 'ROW WHEN (pg_trigger_depth() > 0)' ELSE 'STATEMENT' END, action))
+    FROM pg_class WHERE oid = member;
+  END $$;
+
   -- Gives each member of a family the triggers of a rule. It returns whether one of them was open.
   CREATE OR REPLACE FUNCTION fencekv_apply(root regclass, wanted text[]) RETURNS boolean LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
   DECLARE
@@ -110,16 +122,18 @@
           USING ERRCODE = 'duplicate_object', HINT = 'A table has one lock. Run fencekv postgres unprotect first.';
       END IF;
       was_open := was_open OR NOT has.statements OR has.disabled;
-      PERFORM fencekv_strip(member, wanted);
+      IF has.other IS NOT NULL THEN
+        PERFORM fencekv_put_trigger(member, name, for_rows, action, true) FROM fencekv_triggers() JOIN pg_class c ON c.oid = relation
+        WHERE relation = member AND rule <> wanted AND pg_has_role(relowner, 'USAGE') AND current_setting('server_version_num')::int >= 140000
+          AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_trigger'::regclass AND objid = id AND refclassid = classid); -- the parent's
+        PERFORM fencekv_strip(member, wanted);
+      END IF;
       PERFORM fencekv_manage(format('ALTER TABLE %s ENABLE TRIGGER %I', member, name)) FROM fencekv_triggers() WHERE relation = member AND NOT enabled;
-      IF NOT has.statements THEN
-        PERFORM fencekv_manage(format('CREATE TRIGGER fencekv_guard BEFORE INSERT OR UPDATE OR DELETE %s ON %s FOR EACH STATEMENT %s',
-          CASE WHEN kind <> 'f' OR current_setting('server_version_num')::int >= 160000 THEN 'OR TRUNCATE' END, member, action));
-      END IF;
-      IF cascades AND NOT has.each_row THEN -- partitions inherit this one, so its name must differ from theirs
-        PERFORM fencekv_manage(format('CREATE TRIGGER %I AFTER UPDATE OR DELETE ON %s FOR EACH ROW WHEN (pg_trigger_depth() > 0) %s',
-          'fencekv_guard_' || to_hex(hashtext(member::text || kind::text)), member, action));
-      END IF;
+      -- Partitions inherit a row trigger, so its name must differ from theirs.
+      PERFORM fencekv_put_trigger(member, needed.name, needed.for_rows, action, false)
+      FROM (VALUES ('fencekv_guard', false), ('fencekv_guard_' || to_hex(hashtext(member::text || kind::text)), true)) needed(name, for_rows)
+      WHERE (cascades OR NOT needed.for_rows)
+        AND needed.for_rows <> ALL (ARRAY(SELECT t.for_rows FROM fencekv_triggers() t WHERE relation = member AND rule = wanted));
     END LOOP;
     RETURN was_open;
   END $$;
