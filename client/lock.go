@@ -46,6 +46,8 @@ type LockOptions struct {
 	// Holder is the name that others see while they wait for the lock. It can have 1 to 256 bytes.
 	// Default: host:pid.
 	Holder string
+	// Reason says why you take the lock, in up to 256 bytes. The log of decisions shows it.
+	Reason string
 	// Fence says from when on the store refuses writes of the previous holder. Default: FenceIssue.
 	Fence FenceMode
 	// IfToken is for continuing work after your lease has ended. Pass the old token. Lock then
@@ -122,12 +124,12 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 		Fence: string(o.Fence), IfToken: o.IfToken, Delegates: o.Delegates,
 	}
 	o.addKeyAndSlots(&request)
-	granted, a, err := c.acquire(ctx, resource, request, "", nil)
+	granted, a, err := c.acquire(ctx, resource, request, o.Reason, "", nil)
 	for (CodeOf(err) == wire.CodeNotHolder || CodeOf(err) == wire.CodeRequestExpired) && sleep(ctx, end, pause.NextBackOff()) {
 		// No answer arrived for so long that this request has lost its place in the queue, or was
 		// granted a lease that has ended since. Continue to wait with a new request.
 		request.WaitMs = max(1, time.Until(end).Milliseconds())
-		granted, a, err = c.acquire(ctx, resource, request, "", nil)
+		granted, a, err = c.acquire(ctx, resource, request, o.Reason, "", nil)
 	}
 	if unknown, ok := errors.AsType[*UnknownError](err); ok && c.undoAcquire(ctx, resource, request, unknown) == nil {
 		if CodeOf(unknown.Err) != "" && !rulesOf(unknown.Err).Has(wire.TryLater|wire.Undecided) && !wasReceived(unknown.Err) {
@@ -156,10 +158,16 @@ func (c *Client) Revoke(ctx context.Context, resource string) (*Changed, error) 
 }
 
 // acquire sends request for a lease that the client will renew. An empty id means a new request ID.
-func (c *Client) acquire(ctx context.Context, resource string, request wire.Acquire, id string, base *uint64) (*Granted, *Answer, error) {
+func (c *Client) acquire(ctx context.Context, resource string, request wire.Acquire, reason, id string, base *uint64) (*Granted, *Answer, error) {
 	op, err := newAcquire(resource, request)
 	if err != nil {
 		return nil, nil, err
+	}
+	if reason != "" { // a compact acquire has none
+		if op, err = newPost(wire.RouteAcquire+wire.KeyPath(resource), request); err != nil {
+			return nil, nil, err
+		}
+		op.Header.Set(wire.HeaderReason, reason)
 	}
 	op.RequestID, op.RequestBase = id, base
 	if request.WaitMs > 0 && (request.Key != "" || request.Value != nil || request.ValueBase64 != nil) {
@@ -218,7 +226,7 @@ func (c *Client) undoAcquire(ctx context.Context, resource string, request wire.
 		return err
 	}
 	request.WaitMs = 0
-	granted, _, err := c.acquire(ctx, resource, request, unknown.RequestID, unknown.RequestBase)
+	granted, _, err := c.acquire(ctx, resource, request, "", unknown.RequestID, unknown.RequestBase)
 	if err == nil {
 		_, err = c.release(ctx, granted.Resource, granted.LeaseID, NewRequestID())
 	}

@@ -75,7 +75,7 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 func (r *Registration) put(request wire.Acquire, patience time.Duration) (*Lease, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	granted, a, err := r.client.acquire(ctx, r.key, request, "", nil)
+	granted, a, err := r.client.acquire(ctx, r.key, request, "", "", nil)
 	if err != nil {
 		return nil, err
 	}

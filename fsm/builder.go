@@ -158,9 +158,10 @@ func (b *Builder) State() (*State, error) {
 		}
 	}
 	for _, p := range b.s.policies.Values() {
-		p.Usage, p.LockBytes = b.s.usageIn(b.s.swept(TaskCountKeys, p.Prefix)), 0
+		p.Usage, p.LockBytes, p.RolloutBytes = b.s.usageIn(b.s.swept(TaskCountKeys, p.Prefix)), 0, 0
 		if p.hasQuota() {
 			p.LockBytes = b.s.lockBytesIn(b.s.swept(TaskCountLocks, p.Prefix))
+			p.RolloutBytes = b.s.rolloutBytesIn(b.s.swept(TaskCountRollouts, rolloutsPrefix+p.Prefix))
 		}
 		b.s.policies.Set(p.Prefix, p)
 	}

@@ -56,6 +56,7 @@ func (s *State) chargeLocks(resource string, bytes int64) {
 	if bytes == 0 {
 		return
 	}
+	s.chargeRollouts(resource, bytes)
 	for p := range s.policiesOf(resource) {
 		if p.hasQuota() && !s.unswept(TaskCountLocks, p.Prefix).contains(resource) {
 			p.LockBytes += bytes
@@ -95,7 +96,7 @@ func (d *draft) checkLockQuota(resource string) *Decision {
 			return d.refuseLockQuota(p)
 		}
 	}
-	return nil
+	return d.checkRolloutQuota(resource)
 }
 
 // checkAcquireQuota is checkLockQuota for an acquire that may leave a new fence. It asks for resource, or
@@ -114,7 +115,12 @@ func (d *draft) checkAcquireQuota(resource string, slots int64) *Decision {
 			}
 		}
 	}
-	return nil
+	if slots > 0 {
+		resource = SlotResource(resource, 0)
+	} else if d.s.storedFence(resource) != nil {
+		return nil
+	}
+	return d.checkRolloutQuota(resource)
 }
 
 func (s *State) isFullOfLocks(p Policy) bool { return p.hasQuota() && p.LockBytes >= s.MaxLockBytes(p) }

@@ -18,6 +18,8 @@ type Policy struct {
 	Forgotten Moment // see State.TreeForgotten
 	Usage     Usage  // follows from the keys, so a snapshot doesn't have it
 	LockBytes int64  // of fences, marks, waiters and lifetimes, and 0 without a quota; not in a snapshot either
+
+	RolloutBytes int64 // like LockBytes, of its keys and locks under rollouts/; see rolloutquota.go
 }
 
 func (p *Policy) isEmpty() bool { return p.RetentionMs == 0 && !p.hasQuota() }
@@ -30,6 +32,7 @@ func (s *State) Policies() iter.Seq[Policy] {
 		for p := range withPrefix(s.policies, "", "") {
 			p.Usage = p.Usage.plus(s.usageIn(s.unswept(TaskCountKeys, p.Prefix)))
 			p.LockBytes += s.lockBytesIn(s.unswept(TaskCountLocks, p.Prefix))
+			p.RolloutBytes += s.rolloutBytesIn(s.unswept(TaskCountRollouts, rolloutsPrefix+p.Prefix))
 			if !yield(p) {
 				return
 			}
@@ -137,7 +140,8 @@ func (op *SetPolicy) apply(b *Batch) Decision {
 func (d *draft) putPolicy(p Policy) {
 	old, existed := d.s.policies.Get(p.Prefix)
 	if !p.hasQuota() {
-		p.LockBytes = 0
+		p.LockBytes, p.RolloutBytes = 0, 0
+		d.s.removeSweep(TaskCountRollouts, rolloutsPrefix+p.Prefix)
 		d.s.removeSweep(TaskCountLocks, p.Prefix)
 	}
 	if p.isEmpty() {
@@ -151,6 +155,7 @@ func (d *draft) putPolicy(p Policy) {
 	}
 	if !old.hasQuota() && p.hasQuota() {
 		d.startSweep(TaskCountLocks, p.Prefix)
+		d.startSweep(TaskCountRollouts, rolloutsPrefix+p.Prefix)
 	}
 	if old.RetentionMs != p.RetentionMs {
 		d.startSweep(TaskReschedule, p.Prefix)

@@ -7,6 +7,8 @@ const (
 	LimitQuotaBytes     = "quota_bytes"
 	LimitQuotaKeys      = "quota_keys"
 	LimitQuotaLockBytes = "quota_lock_bytes"
+
+	LimitQuotaRolloutBytes = "quota_rollout_bytes"
 )
 
 // Usage is what the keys under a prefix add to the size of the store. Deleted keys only count while they
@@ -69,6 +71,7 @@ func (s *State) countKeys(prefix string, rest stretch) string {
 
 // charge adds to the usage of all policies that cover key, unless they have yet to count it.
 func (s *State) charge(key string, more Usage) {
+	s.chargeRollouts(key, more.Bytes)
 	for p := range s.policiesOf(key) {
 		if !s.unswept(TaskCountKeys, p.Prefix).contains(key) {
 			p.Usage = p.Usage.plus(more)
@@ -84,7 +87,7 @@ func (d *draft) fitQuotas(entries []*Entry) *Decision {
 		refusal := d.findExceededQuota(entries)
 		if refusal == nil {
 			d.limitSpares(entries)
-			return nil
+			return d.fitRolloutQuotas(entries)
 		}
 		freed := false
 		for _, e := range entries {

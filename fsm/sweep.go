@@ -35,7 +35,9 @@ const (
 	TaskServe      Task = 5 // serves the queues that an entry had no time for
 	TaskCleanUp    Task = 6 // drops what is overdue
 
-	LastTask = TaskCleanUp
+	TaskCountRollouts Task = 7 // sets Policy.RolloutBytes
+
+	LastTask = TaskCountRollouts
 )
 
 // strides has the most names of a stride, and for TaskServe the most steps, see draft.mayServe.
@@ -47,6 +49,8 @@ var strides = [...]int{
 	TaskEndRevoked: 1_000,
 	TaskServe:      1_000 * stepsOfWaiter,
 	TaskCleanUp:    1_000,
+
+	TaskCountRollouts: 10_000,
 }
 
 func (s *State) stride(task Task) int {
@@ -94,6 +98,8 @@ func (d *draft) advanceSweep(task Task, prefix string) {
 		reached = d.s.countKeys(prefix, rest)
 	case TaskCountLocks:
 		reached = d.s.countLocks(prefix, rest)
+	case TaskCountRollouts:
+		reached = d.s.countRollouts(prefix, rest)
 	case TaskReschedule:
 		reached = d.s.reschedule(rest)
 	case TaskEndRevoked:

@@ -307,7 +307,7 @@ func (g *guarded) checkRoutes() {
 			if strings.HasPrefix(path, wire.RouteAbort) || strings.HasPrefix(path, wire.RouteAccept) {
 				continue // their rights depend on the rollout, see TestEndRolloutKeepsToRights
 			}
-			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && path != wire.RoutePolicies && path != wire.RouteRollouts && path != "/v1/registrations" && !tested[method+" "+path] {
+			if method != "HEAD" && path != wire.RouteWhoami && path != wire.RouteLogin && path != wire.RoutePolicies && path != wire.RouteRollouts && path != wire.RouteRegistrations && !tested[method+" "+path] {
 				g.t.Errorf("%s %s is not tested", method, path)
 			}
 		}

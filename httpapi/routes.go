@@ -54,7 +54,7 @@ func (h *Handler) router(g groups) *mux.Router {
 		endpoint{"PUT", call.Ordinary, nil, write, onKey(fsm.RightWrite), g.keys.PutKey},
 		endpoint{"DELETE", call.Ordinary, nil, write, onKey(fsm.RightWrite), g.keys.DeleteKey})
 	h.route(m, wire.RouteDocument+"{arg:.*}", endpoint{"GET", call.Ordinary, []string{"wait", consistency}, []string{wire.HeaderIfNoneMatch}, onResource(fsm.RightRead), g.keys.GetDocument})
-	h.route(m, admin.RouteRegistrations, endpoint{"GET", call.Ordinary, []string{"prefix", "limit", "after", consistency}, nil, authenticated, admin.ListRegistrations(g.keys.States)})
+	h.route(m, wire.RouteRegistrations, endpoint{"GET", call.Ordinary, []string{"prefix", "limit", "after", consistency}, nil, authenticated, admin.ListRegistrations(g.keys.States)})
 	h.route(m, wire.RouteWriteOnly, endpoint{"POST", call.Ordinary, nil, nil, authenticated, g.keys.FindWriteOnly})
 	h.route(m, wire.RouteWatch, endpoint{"GET", call.Ordinary, []string{"prefix", "after"}, []string{wire.HeaderLastEventID}, onPrefix(fsm.RightRead), g.keys.Watches.Watch})
 	h.route(m, wire.RouteLink, endpoint{"GET", call.Ordinary, nil, nil, nothing, h.links.upgrade})

@@ -27,9 +27,13 @@ func TestUndoIsWhole(t *testing.T) {
 		p.run("apply - app/ --in-parts", good, 0, "")
 		p.run("import - app/", yamlOfKeys("k", 9, "bad"), 0, "")
 		p.run("rollback app/", "", 0, "9 keys rolled back")
+		operator := p.withoutToken(p.store.Nodes[0].URL)
+		operator.run("apply - web/ --reason tuning", "k0: bad", 0, "")
+		operator.run("rollback web/ --reason regret", "", 0, "")
+		p.run("decisions", "", 0, "(?s)regret.*tuning")
 
 		// The tree with a schema is only valid whole, and lies on the border of the parts.
-		p.withoutToken(p.store.Nodes[0].URL).run(`put _schema/app/m/@tree {"minProperties":4}`, "", 0, "")
+		operator.run(`put _schema/app/m/@tree {"minProperties":4}`, "", 0, "")
 		p.run("diff - app/ --in-parts --out PLAN", yamlOfKeys("k", 3998, "bad")+yamlOfKeys("m/k", 4, "bad"), 0, "")
 		p.interrupt("apply PLAN", true)
 		p.run("apply PLAN", "", 0, `\n4 changes applied`)
@@ -52,6 +56,14 @@ func TestReviewAddsUpParts(t *testing.T) {
 		operator.run("put _schema/app/b/@tree {}", "", 0, "")
 		p.run("apply - app/b/ --in-parts", file, wire.ExitUsage, "must fit into one transaction")
 		p.run("export app/", "", wire.ExitNotFound, "")
+
+		// This tree is never too large, but its change is.
+		p.run("apply - app/b/", yamlOfKeys("old", 2010, "v"), 0, "")
+		p.run("apply - app/b/ --in-parts --prune --yes", yamlOfKeys("new", 2000, "v"), 0, "")
+		operator.run(`put _schema/app/b/@tree {"not":{"required":["old0","old999"]}}`, "", 0, "")
+		p.run("rollback app/b/", "", wire.ExitServer, "would stop a rollback in parts")
+		operator.run("put _schema/app/b/@tree {}", "", 0, "")
+		p.run("rollback app/b/", "", 0, "4010 keys rolled back")
 	})
 }
 

@@ -301,6 +301,9 @@ groups:
           or label_replace(
             max by (cluster, prefix) (fencekv_prefix_lock_bytes / fencekv_prefix_lock_bytes_limit) > 0.8,
             "limit", "locks", "", "")
+          or label_replace(
+            max by (cluster, prefix) (fencekv_prefix_rollout_bytes / fencekv_prefix_rollout_bytes_limit) > 0.8,
+            "limit", "rollouts", "", "")
         for: 5m
         labels:
           severity: warning

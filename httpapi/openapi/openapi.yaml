@@ -3076,7 +3076,7 @@ components:
             trees:
               type: array
               items: {$ref: '#/components/schemas/FollowedTree'}
-              description: The prefixes with consumers or an unfinished rollout, the worst first.
+              description: The prefixes with consumers or an unfinished rollout, the worst first. Absent before 0.4.0.
             moreTrees: {type: integer, format: int64, description: How many are beyond the limit.}
 
     EndRollout:

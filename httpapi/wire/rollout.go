@@ -147,7 +147,7 @@ type Rollouts struct {
 	Rollouts []Rollout `json:"rollouts"` // stuck ones first
 	More     int64     `json:"more"`     // how many are beyond the limit
 
-	Trees     []FollowedTree `json:"trees,omitempty"`     // the worst first
+	Trees     []FollowedTree `json:"trees,omitzero"`      // the worst first; nil only from a node before 0.4.0
 	MoreTrees int64          `json:"moreTrees,omitempty"` // how many are beyond the limit
 	Read
 }

@@ -9,6 +9,7 @@ import (
 const (
 	RouteKV            = "/v1/kv"
 	RouteWatch         = "/v1/watch"
+	RouteRegistrations = "/v1/registrations"
 	RouteLink          = "/v1/link"
 	RouteWriteOnly     = "/v1/write-only"
 	RouteTxn           = "/v1/txn"

@@ -35,7 +35,7 @@ func checkChanges(c *Check, f *facts) string {
 
 func checkQuotas(c *Check, f *facts) string {
 	s := newestSeries(c, f)
-	for _, quota := range []struct{ metric, name string }{{"prefix_bytes", "bytes"}, {"prefix_keys", "keys"}, {"prefix_lock_bytes", "locks"}} {
+	for _, quota := range []struct{ metric, name string }{{"prefix_bytes", "bytes"}, {"prefix_keys", "keys"}, {"prefix_lock_bytes", "locks"}, {"prefix_rollout_bytes", "rollouts"}} {
 		used, limits := s.byPrefix(quota.metric, ""), s.byPrefix(quota.metric+"_limit", "")
 		for _, prefix := range slices.Sorted(maps.Keys(limits)) {
 			if limit := limits[prefix]; limit > 0 && float64(used[prefix]) > 0.8*float64(limit) {

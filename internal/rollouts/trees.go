@@ -28,7 +28,7 @@ func Trees(s *fsm.State, mayRead func(key string) bool) []wire.FollowedTree {
 			byPrefix[r.Prefix] = reports
 		}
 	}
-	var trees []wire.FollowedTree
+	trees := []wire.FollowedTree{}
 	for prefix, own := range byPrefix {
 		// A report can name anything, and names end up in terminals.
 		if !strings.HasSuffix(prefix, "/") || oneLine(prefix, fsm.MaxKeyBytes) != prefix || !mayRead(prefix) {

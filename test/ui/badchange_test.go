@@ -60,14 +60,10 @@ func TestBadChangePage(t *testing.T) {
 	sh("recovered; bake 1s")
 
 	p.see("A change of shop/ is baking")
-	press("Abort", "downloads break ✗")
-	sh("pipeline_exits 9 'aborted by oncall: downloads break ✗'; recovered; bake 2s; pipeline_dies")
-
-	p.see("A change of shop/ is stuck", "The pipeline died")
 	p.checkLooks("overview-on-call")
-	press("Abort", "nobody watches it")
-	sh("recovered")
-	p.see(calm, "nobody watches it")
+	press("Abort", "downloads break ✗")
+	sh("pipeline_exits 9 'aborted by oncall: downloads break ✗'; recovered")
+	p.see(calm, "downloads break ✗")
 	p.seeNo("rollouts/")
 	p.visit("#/keys?key=shop/")
 	p.see("2 healthy", "was aborted by oncall")

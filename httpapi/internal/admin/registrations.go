@@ -12,13 +12,10 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// RouteRegistrations lists the keys that expire. The response is a wire.List.
-const RouteRegistrations = "/v1/registrations"
-
 // maxRegisteredBytes is the size up to which the list has a key's value.
 const maxRegisteredBytes = 1024
 
-// ListRegistrations returns the handler of RouteRegistrations.
+// ListRegistrations returns the handler that lists the keys that expire.
 func ListRegistrations(states store.Reader) call.Handler {
 	return func(w http.ResponseWriter, c *call.Call) error {
 		prefix, after, limit, err := c.QueryPage()

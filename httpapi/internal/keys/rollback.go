@@ -135,6 +135,11 @@ func (r *rollback) findRefusals(state *fsm.State, plan *rollbackPlan) ([]*proble
 			return refusals, err
 		}
 	}
+	if plan.divided != "" { // its parts are valid alone, but their sum need not be
+		for range r.h.Schemas.Refusals(r.c.Context(), state, r.txn(plan.changes)) {
+			return nil, plan.refuseSize(fmt.Sprintf("The schema of %q would stop a rollback in parts", plan.divided))
+		}
+	}
 	return nil, nil
 }
 

@@ -16,6 +16,7 @@ type rollbackPlan struct {
 	to      uint64
 	changes []history.KeyChange
 	parts   [][]history.KeyChange // at least one, which may be empty
+	divided string                // a tree with a schema that is in several parts
 	resumes bool                  // the tree's last change has the first parts
 }
 
@@ -43,11 +44,7 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 	if err != nil {
 		return nil, err
 	}
-	var tooLarge string
-	switch p.parts, tooLarge = history.SplitRollback(state, p.changes); {
-	case tooLarge != "":
-		return nil, p.refuseSize(fmt.Sprintf("%q has a schema, so it can't be rolled back in parts", tooLarge))
-	case len(p.parts) > 1 && state.Level() < fsm.Level3:
+	if p.parts, p.divided = history.SplitRollback(state, p.changes); len(p.parts) > 1 && state.Level() < fsm.Level3 {
 		return nil, p.refuseSize("Roll back one folder at a time, or finalize the upgrade to 0.4.0")
 	}
 	return p, nil

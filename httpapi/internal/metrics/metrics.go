@@ -290,6 +290,9 @@ var (
 
 	prefixLockBytes      = prefixDesc("lock_bytes", "Size of the locks, fences and waiters under a prefix with a quota.")
 	prefixLockBytesLimit = prefixDesc("lock_bytes_limit", "Size from which a prefix with a quota gets no locks on new names.")
+
+	prefixRolloutBytes      = prefixDesc("rollout_bytes", "Size of the reports, turns and rollout records of a prefix with a quota.")
+	prefixRolloutBytesLimit = prefixDesc("rollout_bytes_limit", "Size from which a prefix with a quota gets no new reports.")
 )
 
 // policyCollector reads the usage of each policy for each scrape.
@@ -297,7 +300,7 @@ type policyCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (policyCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{prefixBytes, prefixKeys, prefixBytesLimit, prefixKeysLimit, prefixLockBytes, prefixLockBytesLimit} {
+	for _, desc := range []*prometheus.Desc{prefixBytes, prefixKeys, prefixBytesLimit, prefixKeysLimit, prefixLockBytes, prefixLockBytesLimit, prefixRolloutBytes, prefixRolloutBytesLimit} {
 		to <- desc
 	}
 }
@@ -320,6 +323,8 @@ func (c policyCollector) Collect(to chan<- prometheus.Metric) {
 		if limit := state.MaxLockBytes(p); limit > 0 {
 			send(prefixLockBytes, p.LockBytes)
 			send(prefixLockBytesLimit, limit)
+			send(prefixRolloutBytes, p.RolloutBytes)
+			send(prefixRolloutBytesLimit, limit)
 		}
 	}
 }

@@ -94,6 +94,8 @@ func refusalReason(d *fsm.Decision) string {
 			return fmt.Sprintf("%q has a quota of %d keys. Delete keys, or have an administrator raise it", subject, d.Bound)
 		case fsm.LimitQuotaBytes:
 			return fmt.Sprintf("%q has a quota of %d bytes, history included. Delete keys, or have an administrator raise it or shorten the retention", subject, d.Bound)
+		case fsm.LimitQuotaRolloutBytes:
+			return fmt.Sprintf("keys and locks under %q would exceed their quota of %d bytes. Delete some, or have an administrator raise --max-bytes of %q above this quota", wire.RolloutPrefix+subject, d.Bound, subject)
 		case fsm.LimitQuotaLockBytes:
 			return fmt.Sprintf("locks under %q have used up their quota of %d bytes. A name counts while it has a key, and for 10 minutes after a release or a day after an expiry. Use the same names again and wait for no lock with a value, or have an administrator raise --max-bytes above this quota", subject, d.Bound)
 		case "value":

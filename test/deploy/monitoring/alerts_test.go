@@ -82,6 +82,7 @@ func faults() map[string]fault {
 		"audit log hangs":     {"LogLinesDropped warning", 1, "audit_lines", rise(1)},
 		"quota of bytes":      {"QuotaNear warning", 3, `fencekv_prefix_bytes"`, set(1e9)},
 		"quota of keys":       {"QuotaNear warning", 3, `fencekv_prefix_keys"`, set(900)},
+		"quota of rollouts":   {"QuotaNear warning", 3, `fencekv_prefix_rollout_bytes"`, set(1e9)},
 		"quota of locks":      {"QuotaNear warning", 3, `fencekv_prefix_lock_bytes"`, set(1e9)},
 	}
 }

@@ -152,7 +152,7 @@ func (a *App) writeWithoutToken(ctx context.Context, c *Caller, key string, f *W
 		// Somebody has locked the key since. An ID from --request-id is still unused, because the
 		// store does not record this refusal.
 	}
-	return a.locked(ctx, c, key, f.Wait, func(lease *client.Lease) error {
+	return a.locked(ctx, c, key, f.Wait, f.Reason, func(lease *client.Lease) error {
 		sent = true
 		return send(client.Fence(lease.Token()))
 	})
@@ -168,10 +168,10 @@ type unsentError struct {
 func (e *unsentError) Unwrap() error { return e.error }
 
 // locked takes the lock of key, runs work and releases the lock.
-func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Duration, work func(*client.Lease) error) error {
+func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(*client.Lease) error) error {
 	ttl := max(a.Flags.Timeout+5*time.Second, client.MinTTL)
 	lease, err := c.Lock(Shown(ctx, wire.RouteAcquire+wire.KeyPath(key), ""), key, client.LockOptions{
-		Holder: DefaultHolder(a), TTL: ttl, Wait: wait,
+		Holder: DefaultHolder(a), TTL: ttl, Wait: wait, Reason: reason,
 	})
 	if err != nil {
 		return &lockError{fmt.Errorf("take the lock of %s: %w", key, err)}
@@ -186,11 +186,11 @@ func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Durat
 }
 
 // WithToken runs work with the fencing token that was given, or else under the lock of key.
-func (a *App) WithToken(ctx context.Context, c *Caller, key string, wait time.Duration, work func(context.Context, uint64) error) error {
+func (a *App) WithToken(ctx context.Context, c *Caller, key string, wait time.Duration, reason string, work func(context.Context, uint64) error) error {
 	if a.Flags.Token != 0 {
 		return work(ctx, a.Flags.Token)
 	}
-	return a.locked(ctx, c, key, wait, func(lease *client.Lease) error {
+	return a.locked(ctx, c, key, wait, reason, func(lease *client.Lease) error {
 		return work(context.WithValue(lease.Context(), leaseKey{}, lease), lease.Token())
 	})
 }

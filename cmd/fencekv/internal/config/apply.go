@@ -108,7 +108,7 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 	}
 	counted, hide := trees.ShowKeysRead(cmd.Context(), a, "applying the changes to "+prefix)
 	defer hide()
-	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
+	return cli.AsRefusal(a.WithToken(counted, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
 		// The previous holder of the lock may have changed keys, so plan again. But a plan that the
 		// user has agreed to stays as it is. It fails if one of its keys has changed.
 		if asks {

@@ -77,7 +77,7 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 	if f.Dry || len(p.Changes) == 0 {
 		return p.Show(ctx, a, f)
 	}
-	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
+	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
 		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
 			if p, err = plans.New(ctx, c.Client, want, prefix, false); err != nil {
 				return err

@@ -93,7 +93,7 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if err := cli.Confirm(ctx, r.app, "", "Roll back "+term.CountOf(len(plan.Keys), "key")+"?"); err != nil {
 		return err
 	}
-	return r.app.WithToken(ctx, r.caller, r.prefix, r.write.Wait, func(ctx context.Context, token uint64) error {
+	return r.app.WithToken(ctx, r.caller, r.prefix, r.write.Wait, r.write.Reason, func(ctx context.Context, token uint64) error {
 		return r.commit(ctx, plan, reviewed, token)
 	})
 }

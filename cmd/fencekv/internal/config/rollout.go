@@ -74,7 +74,7 @@ func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p 
 	case s.State == wire.RolloutRefused:
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseUndo(prefix, 0)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
-		return a.WithToken(ctx, c, prefix, f.Wait, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 	}
 	return r.checkConsumers(&s)
 }

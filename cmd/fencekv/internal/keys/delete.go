@@ -76,7 +76,7 @@ func deletePrefix(a *cli.App, cmd *cobra.Command, prefix string, f *cli.WriteFla
 	if err := cli.Confirm(cmd.Context(), a, describeDeletion(p), "Delete "+count+"?"); err != nil {
 		return err
 	}
-	return a.WithToken(cmd.Context(), c, prefix, f.Wait, func(ctx context.Context, token uint64) error {
+	return a.WithToken(cmd.Context(), c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
 		if a.Flags.Yes { // nobody has agreed to a list, and the previous holder may have changed keys
 			p, err = plans.PlanDeletion(ctx, a, c, prefix, flags)
 		} else {

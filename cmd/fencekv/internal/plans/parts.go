@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
@@ -32,11 +33,12 @@ func (p *Plan) PartOf(f *Flags) client.WriteOption {
 }
 
 // parts returns the changes of each transaction, and a tree with a schema whose changes don't fit into one.
+// Then the parts are plain ones, and each must leave the tree valid.
 func (p *Plan) parts() (parts [][]tree.Change, tooLarge string) {
 	if len(p.whole) == 0 {
 		return p.Split(fsm.MaxTxnOps), ""
 	}
-	return history.Split(p.Changes, func(c tree.Change) (int, string) {
+	parts, tooLarge = history.Split(p.Changes, func(c tree.Change) (int, string) {
 		key := p.Have.Prefix + c.Key
 		for i := range len(key) {
 			if key[i] == '/' && p.whole[key[:i+1]] {
@@ -45,6 +47,37 @@ func (p *Plan) parts() (parts [][]tree.Change, tooLarge string) {
 		}
 		return p.sizeOf(c), ""
 	})
+	if tooLarge != "" {
+		parts = p.Split(fsm.MaxTxnOps)
+	}
+	return parts, tooLarge
+}
+
+// outgrows reports whether a part would leave the tree under prefix too large for a schema.
+func (p *Plan) outgrows(prefix string, parts [][]tree.Change) bool {
+	keys, bytes := 0, 0
+	count := func(sign int, key string, v tree.Value) {
+		if strings.HasPrefix(p.Have.Prefix+key, prefix) {
+			keys, bytes = keys+sign, bytes+sign*p.sizeOf(tree.Change{Key: key, Want: v})
+		}
+	}
+	for key, v := range p.Have.Values {
+		count(1, key, v)
+	}
+	for _, part := range parts {
+		for _, c := range part {
+			if c.Kind != tree.Add {
+				count(-1, c.Key, c.Have)
+			}
+			if c.Kind != tree.Delete {
+				count(1, c.Key, c.Want)
+			}
+		}
+		if keys > fsm.MaxTxnOps || bytes > fsm.MaxTxnBytes {
+			return true
+		}
+	}
+	return false
 }
 
 // review is the dry run of all parts of a plan.
@@ -68,14 +101,14 @@ func (r *review) run(ctx context.Context, holder string) error {
 	p := r.plan
 	for {
 		parts, tooLarge := p.parts()
-		if tooLarge != "" {
-			return fmt.Errorf("%s has a schema, so its changes must fit into one transaction of %d keys and %d MiB\nNothing was changed",
+		if tooLarge != "" && p.outgrows(tooLarge, parts) {
+			return fmt.Errorf("%s has a schema, so it must fit into one transaction of %d keys and %d MiB after each part\nNothing was changed",
 				tooLarge, fsm.MaxTxnOps, fsm.MaxTxnBytes>>20)
 		}
 		if err := r.checkParts(ctx, parts, holder); err != nil {
 			return cli.AsRefusal(err)
 		}
-		if !r.divided {
+		if !r.divided || tooLarge != "" {
 			break
 		}
 		p.whole = r.trees
@@ -112,7 +145,7 @@ func (r *review) checkParts(ctx context.Context, parts [][]tree.Change, holder s
 		r.exceeded = r.exceeded || slices.ContainsFunc(result.Refusals, isAboutSum)
 		// The write itself reports a refused token, with the right exit code.
 		result.Refusals = slices.DeleteFunc(result.Refusals, func(refusal client.Problem) bool { return refusal.Token != 0 })
-		r.found = append(r.found, locator.Locate(part, len(parts) > 1 && r.trial == nil, result.Refusals)...)
+		r.found = append(r.found, locator.Locate(part, len(parts) > 1, result.Refusals)...)
 		maps.Copy(r.kinds, result.Kinds)
 		checked += len(part)
 		r.checked(int64(checked))

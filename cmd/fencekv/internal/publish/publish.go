@@ -78,7 +78,7 @@ upload stays unused until fencekv gc deletes it.`,
 			}
 			defer remove()
 			var p *publish.Pointer
-			err = a.WithToken(cmd.Context(), c, args[1], f.wait, func(ctx context.Context, token uint64) (err error) {
+			err = a.WithToken(cmd.Context(), c, args[1], f.wait, "", func(ctx context.Context, token uint64) (err error) {
 				defer a.Progress.Show("publishing " + args[1])()
 				p, err = store.Publish(ctx, args[1], token, file, contentType)
 				return err
@@ -251,7 +251,7 @@ func collectKey(ctx context.Context, a *cli.App, c *cli.Caller, store *publish.S
 	if o.Dry && a.Flags.Token == 0 {
 		return collect(ctx, math.MaxUint64) // as the next lock's would be
 	}
-	return a.WithToken(ctx, c, key, wait, collect)
+	return a.WithToken(ctx, c, key, wait, "", collect)
 }
 
 // isOutage reports whether the next call would probably fail too.

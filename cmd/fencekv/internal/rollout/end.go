@@ -110,7 +110,7 @@ only paused can no longer undo the change.`,
 			if err != nil {
 				return err
 			}
-			return a.WithToken(cmd.Context(), c, prefix, acceptWait, func(ctx context.Context, _ uint64) error {
+			return a.WithToken(cmd.Context(), c, prefix, acceptWait, "", func(ctx context.Context, _ uint64) error {
 				return acceptStuck(ctx, a, c, prefix)
 			})
 		},

@@ -53,7 +53,8 @@ async function checkCluster({ client, rights, signal }) {
 async function checkChanges(context) {
   const { client, rights, signal } = context;
   if (rights.scopes().length === 0) return denied("read");
-  const { rollouts, trees = [], moreTrees = 0 } = await client.read("/v1/rollouts", { signal });
+  const { rollouts, trees, moreTrees = 0 } = await client.read("/v1/rollouts", { signal });
+  if (!trees) return { progress: "failed", text: "A node before 0.4.0 can't check this." };
   const findings = trees
     .map((tree) => treeFinding(context, tree, rollouts.find((r) => r.prefix === tree.prefix)))
     .filter(Boolean);
