@@ -177,3 +177,23 @@ func (p *tab) hurry() {
 	p.t.Helper()
 	eval[bool](p, `((real) => !!(window.setTimeout = (f, ms) => real(f, ms / 5)))(setTimeout)`)
 }
+
+// If this fails, a hotfix in the console turns the version "1.20" into the number 1.2.
+func TestEditKeepsAString(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	put := wire.TxnOp{Op: wire.OpPut, Key: "app/tag", Value: wire.MakeValue([]byte("1.10")), Kind: "string"}
+	n.Send(t, "POST", "/v1/txn", nil, wire.Txn{Resource: "app/", Ops: []wire.TxnOp{put}})
+	p := open(t, n.URL+"/ui/#/keys?key=app/tag")
+	for _, tag := range []string{"1.20", "1.30"} {
+		p.press("Edit")
+		p.fill("textarea", tag)
+		p.press("Review")
+		p.save("Save", "hotfix "+tag)
+		p.see("hotfix " + tag)
+		if got := string(n.Send(t, "GET", "/v1/document/app/", nil, nil).Body); got != `{"tag":"`+tag+"\"}\n" {
+			t.Errorf("the document is %s", got)
+		}
+		n.Send(t, "POST", "/v1/require/app/", nil, nil) // the next edit takes a lock
+	}
+}
