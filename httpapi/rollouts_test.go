@@ -199,3 +199,25 @@ func BenchmarkRolloutStatus(b *testing.B) {
 		}
 	}
 }
+
+// If this fails, a consumer without a credential leaves the count when any other service starts.
+func TestOnlyItsServiceReplacesAConsumer(t *testing.T) {
+	g := newGuarded(t)
+	g.node.do(t, &fsm.Raise{Level: fsm.Level3})
+	g.change(&fsm.ChangeAccess{Principals: []fsm.Principal{
+		{Name: "web", Grants: []fsm.Grant{{Prefix: "app/web/", Rights: fsm.RightRead | fsm.RightRollout}}},
+	}})
+	start := func(principal, name string, startedMs int64) {
+		value, _ := json.Marshal(wire.ConsumerReport{Name: name, Prefixes: []string{"app/web/"}, State: "healthy", StartedMs: startedMs})
+		body := fmt.Sprintf(`{"holder":%q,"ttlMs":10000,"value":%q}`, name, value)
+		g.as(principal, "POST", "/v1/acquire/rollouts/app/web/@consumers/"+name, body).is(201, wire.Applied)
+	}
+	f := &fleetSite{site: g.site, headers: []string{g.bearer("ops")}}
+	start("web", "old", 1)
+	g.node.pass(time.Minute)
+	later := time.Now().Add(time.Hour).UnixMilli()
+	start("ops", "other", later)
+	f.shows("healthy: old=dropped other=healthy")
+	start("web", "new", later)
+	f.shows("healthy: new=healthy other=healthy")
+}

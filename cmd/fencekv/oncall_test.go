@@ -139,6 +139,24 @@ func TestRefusedEditIsShown(t *testing.T) {
 	})
 }
 
+// If this fails, a harmless change gets the blame for the bad one before it, and the advice doesn't help.
+func TestRefusalNamesItsFirstChange(t *testing.T) {
+	inService(t, func(s *service) {
+		s.consume()
+		s.run("put app/name bad --reason hurry", "", 0, "")
+		time.Sleep(time.Second)
+		s.run("put app/extra 2 --reason harmless", "", 0, "")
+		out, _ := s.runUntil(s.t.Context(), "rollout status app/ --watch", "")
+		advice := regexp.MustCompile(`(?s)\nsuspect [^\n]*: hurry\n.*fencekv (rollback app/ \d+)`).FindStringSubmatch(out)
+		if advice == nil {
+			s.t.Fatalf("the bad change is not named in:\n%s", out)
+		}
+		s.run(advice[1], "", 0, "")
+		s.run("rollout status app/ --watch", "", 0, "healthy: 1 of 1")
+		s.hasOldValues()
+	})
+}
+
 // If this fails, a consumer hangs on a change for ever, and nobody hears of it.
 func TestLaggingConsumerIsShown(t *testing.T) {
 	inService(t, func(s *service) {

@@ -3114,6 +3114,20 @@ components:
         holder: {type: string}
         reason: {type: string}
         rollout: {type: boolean, description: The latest rollout has made it.}
+        suspect: {$ref: "#/components/schemas/SuspectChange"}
+
+    SuspectChange:
+      type: object
+      description: >-
+        The first change since a consumer that refuses the keys was healthy, if that is not the
+        newest one.
+      required: [revision, at]
+      properties:
+        revision: {type: integer, format: int64}
+        at: {type: string, format: date-time}
+        author: {type: string}
+        holder: {type: string}
+        reason: {type: string}
 
     Rollout:
       type: object

@@ -118,6 +118,18 @@ type LatestChange struct {
 	Holder   string `json:"holder,omitempty"` // of the lock under which it was made
 	Reason   string `json:"reason,omitempty"`
 	Rollout  bool   `json:"rollout"` // the latest rollout has made it
+
+	// Suspect is set if consumers refuse the keys, and have not worked with the change before this one either.
+	Suspect *SuspectChange `json:"suspect,omitempty"`
+}
+
+// SuspectChange is the first change since a consumer that refuses the keys was healthy.
+type SuspectChange struct {
+	Revision uint64 `json:"revision"` // of its first part
+	At       string `json:"at"`
+	Author   string `json:"author,omitempty"`
+	Holder   string `json:"holder,omitempty"`
+	Reason   string `json:"reason,omitempty"`
 }
 
 // FollowedTree sums up the consumers that name a prefix.

@@ -14,9 +14,10 @@ import (
 // report is what the store has of one consumer, alive or not.
 type report struct {
 	wire.ConsumerReport
-	key  string
-	home string     // the prefix under which it is stored
-	now  *fsm.Value // a tombstone if the consumer has ended
+	key    string
+	home   string // the prefix under which it is stored
+	author string
+	now    *fsm.Value // a tombstone if the consumer has ended
 
 	unknown  bool // it has ended, and the store has not kept what it said last
 	replaced bool // it has ended, and another one has started since
@@ -34,13 +35,15 @@ func (r *report) isMissed() bool {
 // readReports returns all reports in the store. A consumer of several prefixes reports under only one.
 func readReports(s *fsm.State) []*report {
 	var all []*report
-	byHome := map[string][]*report{}
+	type service struct{ home, author string } // only its own consumers replace each other
+	byService := map[service][]*report{}
 	for e := range s.Entries(wire.RolloutPrefix, "") {
 		if r := readReport(s, e); r != nil {
-			all, byHome[r.home] = append(all, r), append(byHome[r.home], r)
+			own := service{r.home, r.author}
+			all, byService[own] = append(all, r), append(byService[own], r)
 		}
 	}
-	for _, reports := range byHome {
+	for _, reports := range byService {
 		markReplaced(reports)
 	}
 	return all
@@ -63,7 +66,7 @@ func readReport(s *fsm.State, e *fsm.Entry) *report {
 	if json.Unmarshal(said.Data, &r.ConsumerReport) != nil {
 		return nil
 	}
-	r.Name, r.Reason = oneLine(r.Name, maxName), oneLine(r.Reason, maxReason)
+	r.Name, r.Reason, r.author = oneLine(r.Name, maxName), oneLine(r.Reason, maxReason), said.Author
 	// A refusal rolls a change back. So a report counts only for its home, and for what its author may read.
 	r.Prefixes = slices.DeleteFunc(r.Prefixes, func(prefix string) bool { return prefix != r.home && !mayFollow(s, said.Author, prefix) })
 	return r

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/history"
 )
 
 // worstFirst is the order of the consumers in a status.
@@ -44,10 +45,36 @@ func statusOf(s *fsm.State, prefix string, reports []*report, mayRead func(key s
 		status.Change = &wire.LatestChange{
 			State: changeState(status), Revision: v.Revision, At: wire.FormatTime(v.WallMs),
 			Author: v.Author, Holder: oneLine(v.Holder, maxName), Reason: oneLine(v.Reason, maxReason),
-			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision,
+			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision, Suspect: findSuspect(s, status),
 		}
 	}
 	return status
+}
+
+// findSuspect returns wire.LatestChange.Suspect.
+func findSuspect(s *fsm.State, status *wire.RolloutStatus) *wire.SuspectChange {
+	var healthy uint64
+	for _, c := range status.Consumers[:status.Counts.Refused+status.Counts.Lost] {
+		healthy = max(healthy, c.Running)
+	}
+	if healthy == 0 {
+		return nil
+	}
+	var first *fsm.Value
+	changes := 0
+	for writes := range history.WholeChanges(s, status.Prefix, fsm.MaxNumber) {
+		if writes[0].Value.Revision <= healthy {
+			break
+		}
+		first, changes = writes[len(writes)-1].Value, changes+1
+	}
+	if changes < 2 {
+		return nil
+	}
+	return &wire.SuspectChange{
+		Revision: first.Revision, At: wire.FormatTime(first.WallMs),
+		Author: first.Author, Holder: oneLine(first.Holder, maxName), Reason: oneLine(first.Reason, maxReason),
+	}
 }
 
 // summarize counts the consumers, and sets the state of the prefix.

@@ -164,3 +164,21 @@ func addExpiring(t *testing.T, n *harness.Node, name, prefix string, after time.
 	changeAccess(t, n, wire.AccessChange{Credentials: []wire.Credential{credential}})
 	return secret.Text
 }
+
+// If this fails, the console undoes only a harmless change, and leaves the bad one before it.
+func TestRollBackToTheLastHealthyKeys(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	good := commit(t, n.Client, "shop/", "first", map[string]string{"timeout": "10s"})
+	commit(t, n.Client, "shop/", "hurry", map[string]string{"timeout": "soon"})
+	last := commit(t, n.Client, "shop/", "harmless", map[string]string{"motd": "hello"})
+	report := fmt.Sprintf(`{"name":"web","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d}`, last, good)
+	n.Acquire(t, "rollouts/shop/@consumers/1", nil, wire.Acquire{Holder: "web", TTLMs: 600_000, Value: &report, Replace: true})
+	p := open(t, n.URL+"/ui/")
+	p.see("Not healthy since: hurry")
+	p.press("Roll back")
+	p.save("Roll back", "it is refused")
+	if got := string(n.Get(t, "shop/timeout").Body); got != "10s" {
+		t.Errorf("the timeout is %s", got)
+	}
+}

@@ -104,8 +104,8 @@ func (r *rolloutFlags) checkConsumers(s *wire.RolloutStatus) error {
 		return nil
 	}
 	return fmt.Errorf("%s has %s, and --min-consumers is %d. Nothing was changed\n"+
-		"To report, consumers need --watch, the rights write and lock on %s%[1]s, and a cluster whose upgrade is finalized",
-		s.Prefix, term.CountOf(n, "consumer"), r.consumers, wire.RolloutPrefix)
+		"To report, consumers need --watch, the rights read,rollout on %[1]s, and a cluster whose upgrade is finalized",
+		s.Prefix, term.CountOf(n, "consumer"), r.consumers)
 }
 
 // pipeline writes a change, watches its consumers, and undoes the change if they don't work with it.

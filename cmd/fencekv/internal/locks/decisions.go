@@ -105,6 +105,9 @@ func listDecisions(ctx context.Context, a *cli.App, filter client.DecisionFilter
 		return err
 	}
 	page, err := readDecisions(ctx, c, filter, limit)
+	if client.CodeOf(err) == wire.CodeForbidden && filter.Resource == "" {
+		cli.Notef(a, "To see the decisions about a tree that you may read, add --resource PREFIX/\n")
+	}
 	if err != nil {
 		return err
 	}

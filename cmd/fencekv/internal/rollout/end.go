@@ -52,7 +52,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 	}
 	r := s.Rollout
 	if r == nil || !rollouts.IsUnfinished(r.Phase) {
-		return fmt.Errorf("%s has no running or stuck rollout. Nothing was changed\n%s", prefix, adviseRollback(prefix))
+		return fmt.Errorf("%s has no running or stuck rollout. Nothing was changed\n%s", prefix, adviseRollback(&s))
 	}
 	_, err = cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
 		return c.AbortRollout(ctx, prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)}, client.Reason(reason))

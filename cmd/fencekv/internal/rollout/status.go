@@ -97,7 +97,7 @@ func printStatus(a *cli.App, s *wire.RolloutStatus) error {
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout):
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
-		err = fmt.Errorf("not all consumers work with the current keys\n%s\n%s", trees.AdviseUndo(s.Prefix, 0), adviseRollback(s.Prefix))
+		err = fmt.Errorf("not all consumers work with the current keys\n%s\n%s", trees.AdviseUndo(s.Prefix, 0), adviseRollback(s))
 	case state == wire.RolloutStuck:
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
@@ -107,8 +107,11 @@ func printStatus(a *cli.App, s *wire.RolloutStatus) error {
 	return cli.ExitWith(a, wire.ExitRollout, err)
 }
 
-func adviseRollback(prefix string) string {
-	return "To undo the last change: fencekv rollback " + cli.ShellWord(prefix)
+func adviseRollback(s *wire.RolloutStatus) string {
+	if c := s.Change; c != nil && c.Suspect != nil {
+		return fmt.Sprintf("To undo the suspect and all later changes: fencekv rollback %s %d", cli.ShellWord(s.Prefix), c.Suspect.Revision-1)
+	}
+	return "To undo the last change: fencekv rollback " + cli.ShellWord(s.Prefix)
 }
 
 // changeState returns the state of the newest change. Nodes before 0.4.0 have only that of the prefix.
@@ -126,7 +129,11 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	}
 	rows := [][]string{{"state", state + ": " + describeConsumers(s)}, {"revision", term.Number(s.Revision)}}
 	if c := s.Change; c != nil && !c.Rollout {
-		rows = append(rows, []string{"last change", describeChange(c)})
+		rows = append(rows, []string{"last change", describeChange(c.Revision, authorOf(c), c.At, c.Reason)})
+	}
+	if s.Change != nil && s.Change.Suspect != nil {
+		c := s.Change.Suspect
+		rows = append(rows, []string{"suspect", describeChange(c.Revision, cmp.Or(c.Author, c.Holder), c.At, c.Reason)})
 	}
 	if r := s.Rollout; r != nil {
 		rows = append(rows,
@@ -143,8 +150,8 @@ func describeConsumers(s *wire.RolloutStatus) string {
 	return trees.DescribeCounts(s.Counts)
 }
 
-func describeChange(c *wire.LatestChange) string {
-	return fmt.Sprintf("revision %d%s, %s%s", c.Revision, term.Mark(authorOf(c) != "", " by "+authorOf(c)), c.At, term.Mark(c.Reason != "", ": "+c.Reason))
+func describeChange(revision uint64, author, at, reason string) string {
+	return fmt.Sprintf("revision %d%s, %s%s", revision, term.Mark(author != "", " by "+author), at, term.Mark(reason != "", ": "+reason))
 }
 
 func authorOf(c *wire.LatestChange) string { return cmp.Or(c.Author, c.Holder) }

@@ -90,6 +90,7 @@ export function changeSummary({ change, rollout }) {
   const summary = (made, label) => h("div", h("p", label, reasonOf(made)), byline(made));
   return h("div",
     change && summary(change, "Last change: "),
+    change?.suspect && summary(change.suspect, "Not healthy since: "),
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
 }
 
@@ -114,6 +115,10 @@ export function changeActions(context, { prefix, state, change, rollout }, refre
       button("Abort", "rollout", () => offerEnding(context, { rollout, change }, "abort")),
       button("Accept", "rollout", () => offerEnding(context, { rollout, change }, "accept")),
     ];
+  }
+  if (change?.suspect) {
+    const undoAll = () => offerTreeRollback(context, prefix, change.suspect.revision - 1);
+    return [button("Roll back", "refused changes", undoAll)];
   }
   const rollBack = () => offerUndo(context, prefix, change.revision).catch(context.showError);
   // Undoing the end of a failed rollout would bring its values back.

@@ -29,11 +29,12 @@ export function treeFinding(context, tree, rollout) {
   };
 }
 
-function headlineOf({ prefix, state, counts, refusal, rollout }) {
+function headlineOf({ prefix, state, counts, refusal, rollout, change }) {
   if (state === "stuck") return ["danger", "Stuck", `A change of ${prefix} is stuck`];
   if (state === "refused") {
     const verb = refusal.state === "lost" ? "has died with" : "refuses";
-    return ["danger", "Refused", `${refusal.name} ${verb} the last change of ${prefix}`];
+    const changes = change?.suspect ? "changes" : "change";
+    return ["danger", "Refused", `${refusal.name} ${verb} the last ${changes} of ${prefix}`];
   }
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
