@@ -586,6 +586,7 @@ export interface Policy extends PolicyChange {
   /** With a quota: what locks and their fences use, and their separate limit. */
   lockBytes?: number;
   maxLockBytes?: number;
+  rolloutBytes?: number;
 }
 
 /** A bookmark says that nothing else has changed up to its revision. One comes every 10 seconds. */

@@ -2492,6 +2492,10 @@ components:
           type: integer
           format: int64
           description: What locks, fences and waiters use. Absent if that is 0, or without a quota.
+        rolloutBytes:
+          type: integer
+          format: int64
+          description: Size of its keys and locks under `rollouts/`. At `maxLockBytes`, new reports are refused.
         maxLockBytes:
           type: integer
           format: int64

@@ -20,6 +20,9 @@ type Policy struct {
 	// With a quota, locks and their fences have a separate limit, which follows from it.
 	LockBytes    int64 `json:"lockBytes,omitempty"`
 	MaxLockBytes int64 `json:"maxLockBytes,omitempty"`
+
+	// RolloutBytes counts the names of the prefix under rollouts/. At MaxLockBytes, new reports are refused.
+	RolloutBytes int64 `json:"rolloutBytes,omitempty"`
 }
 
 // PolicyChange is the body of PUT /v1/policies/{prefix}. A nil field stays as it is, and 0 turns it off.

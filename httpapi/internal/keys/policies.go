@@ -31,7 +31,7 @@ func (h *Handlers) ListPolicies(w http.ResponseWriter, c *call.Call) error {
 		err := list.Add(&wire.Policy{
 			Prefix: p.Prefix, RetentionMs: p.RetentionMs, MaxBytes: p.MaxBytes, MaxKeys: p.MaxKeys,
 			Bytes: p.Usage.Bytes, Keys: p.Usage.Keys, HistoryBytes: p.Usage.HistoryBytes,
-			LockBytes: p.LockBytes, MaxLockBytes: state.MaxLockBytes(p),
+			LockBytes: p.LockBytes, MaxLockBytes: state.MaxLockBytes(p), RolloutBytes: p.RolloutBytes,
 		})
 		if err != nil {
 			return err

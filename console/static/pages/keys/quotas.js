@@ -27,15 +27,17 @@ export class FolderQuotas {
 
 /** Returns {used, most, text} for each limit of a policy. */
 export function limitsOf(policy) {
-  const { maxBytes, maxKeys, historyBytes, lockBytes, maxLockBytes } = policy;
+  const { maxBytes, maxKeys, historyBytes, lockBytes, rolloutBytes, maxLockBytes } = policy;
   const history = historyBytes > 0 ? `, with ${bytes(historyBytes)} of history` : "";
   const limit = (used, most, text) => ({ used, most, text });
+  const apart = (used, purpose) => used && maxLockBytes &&
+    limit(used, maxLockBytes, `${bytes(used)} of ${bytes(maxLockBytes)} for ${purpose}`);
   return [
     maxBytes &&
       limit(policy.bytes, maxBytes, `${bytes(policy.bytes)} of ${bytes(maxBytes)}${history}`),
     maxKeys && limit(policy.keys, maxKeys, `${count(policy.keys)} of ${plural(maxKeys, "key")}`),
-    lockBytes && maxLockBytes &&
-      limit(lockBytes, maxLockBytes, `${bytes(lockBytes)} of ${bytes(maxLockBytes)} for locks`),
+    apart(lockBytes, "locks"),
+    apart(rolloutBytes, "rollouts"),
   ].filter(Boolean);
 }
 
