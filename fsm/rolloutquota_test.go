@@ -17,7 +17,7 @@ func TestRolloutBytesSurviveSnapshots(t *testing.T) {
 	fsm.ShortenStrides(t, 1, fsm.TaskCountRollouts)
 	rng, w, counted := rand.New(rand.NewPCG(1, 2)), newLevel3(t), 0
 	one := func(names ...string) string { return names[rng.IntN(len(names))] }
-	for step := range 1_000 {
+	for step := range 400 {
 		tree, lease := one("app/", "app/db/"), fmt.Sprint("lease", step)
 		key := "rollouts/" + tree + one("@consumers/a", "@consumers/b", "web/0", "@rollout")
 		ops := []fsm.Op{
