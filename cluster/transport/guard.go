@@ -54,6 +54,36 @@ func (p *Port) dialGuarded(ctx context.Context, protocol string, to target, limi
 	return p.guard(conn, protocol, to, limit, user), nil
 }
 
+// dialTwiceIfSlow is the guard of a connection that dies during its handshake. It returns the result of dial,
+// unless that takes long and a second call succeeds first.
+func dialTwiceIfSlow(dial func() (net.Conn, error)) (net.Conn, error) {
+	connected, failed, over := make(chan net.Conn), make(chan error, 1), make(chan struct{})
+	defer close(over)
+	try := func() error {
+		conn, err := dial()
+		if err == nil {
+			select {
+			case connected <- conn:
+			case <-over:
+				_ = conn.Close()
+			}
+		}
+		return err
+	}
+	go func() {
+		if err := try(); err != nil {
+			failed <- err
+		}
+	}()
+	defer time.AfterFunc(suspectAfter+lastChance, func() { _ = try() }).Stop()
+	select {
+	case conn := <-connected:
+		return conn, nil
+	case err := <-failed:
+		return nil, err
+	}
+}
+
 // guard makes a dialed connection close itself if it has died silently.
 func (p *Port) guard(conn net.Conn, protocol string, to target, limit time.Duration, user pinger) net.Conn {
 	c := newGuardedConn(conn, user, func(ctx context.Context) error {

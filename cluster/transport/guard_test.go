@@ -89,3 +89,25 @@ func TestDeadOrSlowConnection(t *testing.T) {
 		})
 	}
 }
+
+// If this fails, a follower gets no entries for ten seconds because a connection has died in its handshake.
+func TestSlowDialIsOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow, slowPeer := net.Pipe()
+		quick, _ := net.Pipe()
+		began := time.Now()
+		conn, err := dialTwiceIfSlow(func() (net.Conn, error) {
+			if time.Since(began) > 0 {
+				return quick, nil
+			}
+			time.Sleep(answerLimit)
+			return slow, nil
+		})
+		if took := time.Since(began); conn != quick || took > 2*time.Second {
+			t.Errorf("after %s, the second connection is not in use: %v", took, err)
+		}
+		if _, err := slowPeer.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("the first connection was not closed: %v", err)
+		}
+	})
+}

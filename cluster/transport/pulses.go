@@ -44,7 +44,9 @@ type dialedStream struct {
 }
 
 func (s *dialedStream) connect() error {
-	conn, err := s.port.dial(context.Background(), protocolRaft, string(s.to.addr), s.to.id, s.limit)
+	conn, err := dialTwiceIfSlow(func() (net.Conn, error) {
+		return s.port.dial(context.Background(), protocolRaft, string(s.to.addr), s.to.id, s.limit)
+	})
 	if err != nil {
 		return err
 	}
