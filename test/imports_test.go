@@ -64,7 +64,7 @@ func imports() map[string][]string {
 		"internal/platform":   {},
 		"internal/randomid":   {},
 		"internal/redact":     {},
-		"internal/rollouts":   {"fsm", "httpapi/wire"},
+		"internal/rollouts":   {"fsm", "httpapi/wire", "internal/history"},
 		"internal/server":     {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/durable", "internal/socket", "internal/textfile", "internal/platform", "internal/trouble"},
 		"internal/yamlfile":   {"internal/compat", "internal/textfile"},
 		"internal/socket":     {},
