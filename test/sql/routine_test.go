@@ -71,7 +71,9 @@ func TestFenceKnowsItsCluster(t *testing.T) {
 		s.locked(s.place, 125, "fencekv postgres adopt", "true")
 		s.fencekv(s.place, 0, "nobody", "postgres", "adopt", daily)
 		b.expect(unregistered, update)
-		s.takeOver(daily).must(update)
+		b.must(`BEGIN; TABLE reports`) // its token is above the fence now
+		s.takeOver(daily).must(`SET lock_timeout = '1min'; TRUNCATE reports`)
+		b.expect(ended, `COMMIT`)
 	})
 }
 

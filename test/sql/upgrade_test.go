@@ -79,7 +79,7 @@ func TestOneGuard(t *testing.T) {
 		admin.must(`ALTER TABLE reports OWNER TO other; CREATE TABLE second (); GRANT ALL ON reports, second TO app`)
 		s.fencekv(s.as("other"), 1, "Grant it CREATE on a schema", "postgres", "protect", "reports", "--lock", daily)
 		admin.must(`CREATE SCHEMA other AUTHORIZATION other`)
-		s.protect("other", "reports")
+		checkHas(t, s.protect("other", "reports"), "GRANT USAGE ON SCHEMA other TO app")
 		s.fencekv(s.as("postgres"), 1, "If you trust that role", "postgres", "protect", "second", "--lock", daily)
 		s.protect("postgres", "second", "reports")
 		if got := admin.read(`SELECT count(*) FROM pg_class WHERE relname = 'fencekv_fences'`); got != "1" {

@@ -46,7 +46,9 @@
     rightful int[];
     tables oid[];
   BEGIN
-    SELECT array_agg(pid) FILTER (WHERE token < fence AND token IN (SELECT held_token FROM fencekv_holders WHERE resource = lock)),
+    -- After fencekv_adopt, an earlier holder can have a higher token. While the fence stands, no later one has.
+    SELECT array_agg(pid) FILTER (WHERE token IN (SELECT held_token FROM fencekv_holders JOIN fencekv_fences USING (resource)
+                                                  WHERE resource = lock AND (held_token < fence OR held_token > fence AND max_token = fence))),
            coalesce(array_agg(pid) FILTER (WHERE token = fence), '{}') INTO late, rightful FROM fencekv_sessions();
     IF late IS NULL THEN
       RETURN;

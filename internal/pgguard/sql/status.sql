@@ -29,7 +29,7 @@ WITH triggers AS ({{triggers}}
     WHERE child IS NOT NULL AND parents_lock IS NOT NULL AND childs_lock IS NULL
   UNION SELECT childs_lock, format('%s can be changed without its lock through %s.', child, parent) FROM family
     WHERE child IS NOT NULL AND childs_lock IS NOT NULL AND parents_lock IS DISTINCT FROM childs_lock
-  UNION SELECT lock, format('%s refuses nothing, because it was protected with --warn.', relation) FROM roots WHERE rule[2] = 'warn'
+  UNION SELECT lock, format('%s refuses nothing, because it was protected with --warn. To end that, protect it again.', relation) FROM roots WHERE rule[2] = 'warn'
   UNION SELECT lock, format('The lock "%s" has a fence in each of the schemas %s. Unless that is intended, unprotect the tables '
                             'of one, and drop its function fencekv_register.', lock, string_agg(home::text, ', ' ORDER BY home::text))
     FROM guards GROUP BY lock HAVING count(*) > 1
@@ -51,6 +51,12 @@ WITH triggers AS ({{triggers}}
   UNION SELECT format('The publication %I includes the fences. Replication stops at the first lock, unless each subscriber has run: '
                       'CREATE TABLE %s.fencekv_fences (resource text PRIMARY KEY, max_token bigint NOT NULL, retired_token bigint)', pubname, home)
     FROM guards JOIN pg_publication_tables ON quote_ident(schemaname) = home::text AND tablename = 'fencekv_fences'
+  UNION SELECT format('The guard is in the schema %1$s. For pg_dump and locks, other roles need: GRANT USAGE ON SCHEMA %1$s TO %2$s',
+                      home, string_agg(DISTINCT quote_ident(rolname), ', '))
+    FROM roots, pg_roles r WHERE rolcanlogin AND has_table_privilege(r.oid, relation, 'SELECT') AND NOT has_schema_privilege(r.oid, home, 'USAGE')
+    GROUP BY home
+  UNION SELECT format('%s is shared, so superusers and members of its roles need no token, not even for DDL.', relation)
+    FROM roots WHERE cardinality(rule) > 2
   UNION SELECT format('A subscription writes to %s, and needs no lock.', relation) FROM roots JOIN pg_subscription_rel ON srrelid = relation
   UNION SELECT format('pg_partman needs the lock to drop or fill partitions of %s. If the table has a retention, turn its '
                       'automatic_maintenance off, and maintain it under the lock.', relation)

@@ -77,7 +77,7 @@ func remarks(status pgguard.Status) []string {
 		lines = append(lines, term.Printable(remark))
 	}
 	if len(status.Gaps) > 0 {
-		lines = append(lines, "To restore triggers and rights, run fencekv postgres repair.")
+		lines = append(lines, "If triggers or rights are missing, run fencekv postgres repair.")
 	}
 	if status.LeaksNames {
 		lines = append(lines, pgguard.LeakWarning)
