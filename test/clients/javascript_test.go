@@ -114,6 +114,8 @@ func typeScriptOf(t reflect.Type) string {
 		return typeScriptOf(t.Elem())
 	case kind == reflect.Slice:
 		return typeScriptOf(t.Elem()) + "[]"
+	case kind == reflect.Map:
+		return "Record<string, " + typeScriptOf(t.Elem()) + ">"
 	case kind != reflect.Struct:
 		return "number"
 	}
