@@ -123,7 +123,7 @@ func withOutcome(err error) error {
 	case !answered || refusal.SeverityUnlocalized != "ERROR":
 		return fmt.Errorf("the outcome is unknown: %w\nIt is safe to run the command again. A long transaction on the table can delay it", err)
 	case refusal.Code == "42883": // undefined_function
-		return errors.New("nothing was changed, because the guard is not in this database, or is outdated\nRun fencekv postgres protect as the guard's owner, or as a superuser")
+		return errors.New("nothing was changed, because the guard is not in this database, or is outdated\nProtect a table first, or upgrade the guard as its owner or as a superuser")
 	}
 	return fmt.Errorf("nothing was changed: %w", WithHint(err))
 }
