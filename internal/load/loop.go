@@ -22,6 +22,7 @@ const missedAfter = time.Second
 type Loop struct {
 	Clients  int           // callers, each with one operation under way
 	Rate     float64       // operations due a second; 0 starts the next one after each answer
+	Poisson  bool          // with a Rate, operations are due at random instead of evenly
 	Warmup   time.Duration // not measured
 	Duration time.Duration // measured
 	Count    int64         // stop after this many operations; 0 for the duration alone
@@ -42,6 +43,7 @@ type loopRun struct {
 	operate Operation
 	start   time.Time
 	next    atomic.Int64 // sequence number of the next operation
+	lastDue atomic.Int64 // with Poisson, when the latest operation is due
 	found   findings
 }
 
@@ -89,7 +91,7 @@ func (r *loopRun) runCaller(ctx context.Context, caller int) {
 	for now := time.Since(r.start); ctx.Err() == nil; {
 		sequence, due := r.next.Add(1)-1, now
 		if r.Rate > 0 {
-			due = time.Duration(float64(sequence) / r.Rate * float64(time.Second))
+			due = r.planArrival(sequence)
 		}
 		if r.Count > 0 && sequence >= r.Count || due >= r.Warmup+r.Duration {
 			return
@@ -109,6 +111,14 @@ func (r *loopRun) runCaller(ctx context.Context, caller int) {
 		now = time.Since(r.start)
 		r.countDone(code, due, sent, now)
 	}
+}
+
+// planArrival returns when the next operation of an open loop is due.
+func (r *loopRun) planArrival(sequence int64) time.Duration {
+	if r.Poisson {
+		return time.Duration(r.lastDue.Add(int64(rand.ExpFloat64() / r.Rate * float64(time.Second))))
+	}
+	return time.Duration(float64(sequence) / r.Rate * float64(time.Second))
 }
 
 func (l *Loop) keyNumber(sequence int64) int64 {

@@ -31,6 +31,21 @@ func TestOpenLoop(t *testing.T) {
 	})
 }
 
+// Even arrivals would hide the waiting that bursts cause. With random ones, a server that is busy
+// half of the time makes every tenth call wait for 1.5 others. The bounds are far beyond chance.
+func TestPoisson(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := Loop{Clients: 1, Rate: 500, Poisson: true, Duration: time.Minute, Prefix: "k", Keys: 1}
+		r := l.Run(t.Context(), stallAt("k/0", time.Millisecond))
+		if r.PerSecond < 470 || r.PerSecond > 530 {
+			t.Errorf("%g operations a second, want about 500", r.PerSecond)
+		}
+		if r.Latency.P90 < 2.1 || r.Latency.P90 > 3 {
+			t.Errorf("p90 is %g ms, want about 2.5", r.Latency.P90)
+		}
+	})
+}
+
 // A generator that cannot keep up must say so.
 func TestMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
