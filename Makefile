@@ -66,7 +66,7 @@ chaos: ## workers on a cluster in which everything fails, for DURATION, with fau
 bench: $(if $(NAME),build) ## micro-benchmarks, or NAME=protection, overload, leases, registrations, growth, endurance, connections, replicas or restart; writes to bin/bench/
 	$(if $(NAME),$(call measure,$(NAME)),$(GO) test -run '^$$' -bench . -count $(or $(BENCHCOUNT),6) -timeout 60m ./fsm ./snapshot ./httpapi/...)
 
-bench-peers: build bin/etcd bin/nats-server ## fencekv against etcd and NATS, three processes each; writes to bin/bench/
+bench-peers: build bin/etcd bin/nats-server ## fencekv against etcd and NATS between zones, between regions and on loopback; writes to bin/bench/
 	$(call measure,peers)
 
 measure = cd test/bench && $(GO) build -o ../../bin/fencekv-bench . && ../../bin/fencekv-bench $(1) -reports ../../bin/bench \

@@ -18,23 +18,24 @@ import (
 // the default of 2 GiB would end a run.
 type etcd struct {
 	trio
+	python    string // binary
 	endpoints []string
 	config    clientv3.Config               // without Endpoints
 	clients   map[string][]*clientv3.Client // by endpoint; all runs share them
 	leases    []clientv3.LeaseID            // by caller
 }
 
-func newEtcd(binary, root string) (*etcd, error) {
-	dir, err := scratch(root, "etcd")
+func newEtcd(o *options) (*etcd, error) {
+	dir, err := scratch(o.data, "etcd")
 	if err != nil {
 		return nil, err
 	}
-	members, endpoints, err := servers.EtcdMembers(dir, binary, 3)
+	members, endpoints, err := servers.EtcdMembers(dir, o.etcd, 3)
 	if err != nil {
 		return nil, err
 	}
 	return &etcd{
-		trio: trio{label: "etcd", dir: dir, members: members}, endpoints: endpoints,
+		trio: trio{label: "etcd", dir: dir, members: members}, endpoints: endpoints, python: o.python,
 		config: clientv3.Config{DialTimeout: 10 * time.Second, Logger: zap.NewNop()}, clients: map[string][]*clientv3.Client{},
 	}, nil
 }

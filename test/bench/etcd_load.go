@@ -28,6 +28,9 @@ func (s *etcd) run(ctx context.Context, w work) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
+	if w.python {
+		return runPython(ctx, s.python, "etcd", clients[0].Endpoints()[0], w)
+	}
 	l := &etcdLoad{clients: clients, work: w, id: strconv.FormatInt(time.Now().UnixNano(), 36)}
 	operate := l.fencedWrite
 	switch w.kind {

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/load"
 	"github.com/fencekv/fencekv/internal/local"
 )
@@ -27,6 +26,7 @@ import (
 type fencekv struct {
 	trio
 	binary   string
+	python   string        // binary
 	http     []string      // base URLs
 	profiles []string      // addresses of --pprof
 	config   client.Config // for Go clients in this process
@@ -46,7 +46,7 @@ func newFencekv(o *options, extra ...string) (*fencekv, error) {
 		return nil, err
 	}
 	s := &fencekv{
-		trio: trio{label: "fencekv", dir: dir}, binary: o.fencekv, http: cluster.Endpoints(),
+		trio: trio{label: "fencekv", dir: dir}, binary: o.fencekv, python: o.python, http: cluster.Endpoints(),
 		client: &http.Client{Timeout: 10 * time.Second},
 	}
 	s.config.Endpoints = s.http
@@ -120,15 +120,25 @@ func (s *fencekv) leader(ctx context.Context) (found *local.Process, term uint64
 	return found, term, err
 }
 
+// benchCommands has the command of fencekv bench for each kind of work.
+var benchCommands = map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
+
 func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 	switch {
+	case w.rate > 0:
+		return s.runFixed(ctx, w)
+	case w.python:
+		leader, err := s.leaderURL(ctx)
+		if err != nil {
+			return result{}, err
+		}
+		return runPython(ctx, s.python, "fencekv", leader, w)
 	case w.wrk:
 		return s.runWrk(ctx, w)
 	case w.kind == treeRead || w.kind == handover:
 		return s.runHere(ctx, w)
 	}
-	command := map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
-	return s.bench(ctx, "bench", command[w.kind], "--prefix", w.keyPrefix(),
+	return s.bench(ctx, "bench", benchCommands[w.kind], "--prefix", w.keyPrefix(),
 		"--clients", strconv.Itoa(w.clients), "--duration", w.duration.String(), "--warmup", w.warmup.String(),
 		"--count", strconv.FormatInt(w.count, 10), "--keys", strconv.FormatInt(w.keys, 10),
 		"--sequential="+strconv.FormatBool(w.inOrder), "--value-size", strconv.Itoa(w.size),
@@ -143,22 +153,9 @@ func (s *fencekv) runHere(ctx context.Context, w work) (result, error) {
 		return result{}, err
 	}
 	defer c.Close()
-	if w.document {
-		return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
-			a, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteDocument + w.keyPrefix() + "/"})
-			if err == nil && int64(len(a.Body)) < w.keys*int64(w.size) {
-				err = fmt.Errorf("the document has only %d bytes", len(a.Body))
-			}
-			return err
-		})
-	}
 	if w.kind == treeRead {
 		return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {
-			tree, err := c.Tree(ctx, w.keyPrefix()+"/")
-			if err != nil {
-				return err
-			}
-			return w.checkCount(len(tree.Keys))
+			return treeReaders[w.via](ctx, c, w)
 		})
 	}
 	return w.loop(ctx, func(ctx context.Context, _ int, _ string) error {

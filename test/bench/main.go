@@ -1,7 +1,7 @@
 // Command bench measures fencekv on this machine, as processes and over its API,
 // and holds it against etcd and NATS doing the same work:
 //
-//	bench peers       the table of ratios to etcd and NATS
+//	bench peers       ratios to etcd and NATS between zones, between regions and on loopback
 //	bench protection  what access control and TLS cost
 //	bench overload    what three times its capacity does to a node
 //	bench connections what it costs to open a connection for each request
@@ -32,6 +32,8 @@ import (
 // options are common to all commands.
 type options struct {
 	fencekv  string        // binary
+	before   string        // binary of another fencekv to compare with; empty for none
+	python   string        // binary
 	etcd     string        // binary
 	nats     string        // binary
 	profiles string        // directory for CPU profiles; empty for none
@@ -42,9 +44,11 @@ type options struct {
 	duration time.Duration // of one
 	keys     int64         // of the large state
 	watchers int           // on all replicas together
-	rows     []string      // of peers
+	settings []string      // of peers; nil for all
+	rate     float64       // of the rows with a fixed rate; 0 for half of the highest
+	rows     []string      // of peers; nil for those of each setting
 	callers  []int         // of peers, protection and registrations; nil for those of each row
-	partial  bool          // rows, peers or callers were chosen
+	partial  bool          // settings, rows, peers or callers were chosen, or a row was skipped
 	quick    bool
 	pprof    bool // start the nodes with --pprof, which slows them down a little
 }
@@ -58,7 +62,13 @@ func main() {
 	}
 }
 
+// children are the commands that bench starts by itself.
+var children = map[string]func(context.Context, []string) error{"relay": runRelays, "sync": printSyncTime}
+
 func run(ctx context.Context, args []string) error {
+	if len(args) > 0 && children[args[0]] != nil {
+		return children[args[0]](ctx, args[1:])
+	}
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "overload": overload, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
@@ -66,7 +76,7 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
 		return errors.New("which of peers, protection, overload, connections, growth, endurance, leases, registrations, replicas, restart?")
 	}
-	o := options{rows: rowNames(), peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second}
+	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second}
 	if args[0] == "peers" {
 		o.callers, o.duration = nil, 10*time.Second // a busy node takes a snapshot in that time
 	}
@@ -75,6 +85,8 @@ func run(ctx context.Context, args []string) error {
 	}
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.fencekv, "fencekv", "../../bin/fencekv", "`binary` under measurement")
+	f.StringVar(&o.before, "before", "", "another fencekv `binary` for peers to compare with")
+	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the row python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.nats, "nats", "../../bin/nats-server", "`binary` to compare with")
 	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection")
@@ -83,6 +95,9 @@ func run(ctx context.Context, args []string) error {
 	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
 	f.DurationVar(&o.duration, "duration", o.duration, "how long to measure one thing")
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
+	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
+		o.setList(&o.settings, settingNames()))
+	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of each store's highest rate)")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers, protection and registrations, such as 1,64", o.setCallers)
@@ -94,8 +109,14 @@ func run(ctx context.Context, args []string) error {
 	if o.rounds < 1 || o.duration <= 0 {
 		return errors.New("-rounds and -duration must be above zero")
 	}
+	if o.rate != 0 && !(o.rate >= 1 && o.rate <= 1e6) {
+		return errors.New("-rate must be 1 to 1000000")
+	}
 	o.pprof = o.profiles != "" || args[0] == "endurance"
-	for _, binary := range []*string{&o.fencekv, &o.etcd, &o.nats} {
+	for _, binary := range []*string{&o.fencekv, &o.before, &o.etcd, &o.nats} {
+		if *binary == "" {
+			continue
+		}
 		var err error
 		if *binary, err = filepath.Abs(*binary); err != nil {
 			return err

@@ -4,89 +4,120 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/fencekv/fencekv/internal/load"
 )
 
-const (
-	warmup    = 300 * time.Millisecond // before each measured run
-	trialTime = 500 * time.Millisecond // of a run that tries a route
-	failovers = 5
-)
+const failovers = 5
+
+// beforeName is the name of the store that runs the binary of -before.
+const beforeName = "before"
 
 // peerNames are the values of -peers.
 var peerNames = []string{"etcd", "nats"}
 
 // comparison is one row with one number of callers. A series that is not measured is nil.
 type comparison struct {
-	row              *row
-	ours, etcd, nats *series
-	alone            *series // our writes of one caller, if the target is a share of them
+	row                      *row
+	ours, before, etcd, nats *series
+	alone                    *series // our writes of one caller, if the target is a share of them
 }
 
-// series is the same run on the same store, once in each round.
-type series struct {
-	store store
-	work  work
-	runs  []result
-}
-
-// peersRun is one run of the command.
+// peersRun is the part of the command that runs in one setting.
 type peersRun struct {
-	*options
+	options
+	setting     setting
+	delays      delays
+	fixed       []*comparison // at a fixed rate
 	comparisons []*comparison
 	series      []*series            // each once, although rows share them
 	failover    map[string][]float64 // seconds, by store
 }
 
-// peers runs the same work on fencekv and its peers in turn.
+// peers runs the same work on fencekv and its peers in turn. If a setting fails, it still reports
+// those before it.
 func peers(ctx context.Context, o *options) error {
-	p := &peersRun{options: o, failover: map[string][]float64{}}
-	if err := p.compare(ctx, nil); err != nil {
-		return err
+	var done []*peersRun
+	for _, s := range settings {
+		if o.settings != nil && !slices.Contains(o.settings, s.name) {
+			continue
+		}
+		p := &peersRun{options: *o, setting: s, failover: map[string][]float64{}}
+		if s == loopback && o.settings == nil {
+			p.duration /= 2 // it has twice as many rows as the others together
+		}
+		if p.profiles != "" {
+			p.profiles = filepath.Join(p.profiles, s.name)
+		}
+		if err := p.run(ctx); err != nil {
+			return errors.Join(fmt.Errorf("%s: %w", s.name, err), reportPeers(done, ""))
+		}
+		done = append(done, p)
 	}
-	if p.wants("tls") {
-		dir, err := scratch(p.data, "credentials")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir)
-		keys, err := newCredentials(p.fencekv, dir)
-		if err == nil {
-			err = p.compare(ctx, keys)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return p.report()
+	return reportPeers(done, o.reports)
 }
 
-func (p *peersRun) wants(row string) bool { return slices.Contains(p.rows, row) }
+func (p *peersRun) run(ctx context.Context) (err error) {
+	if p.delays, err = p.setting.measureDelays(ctx, p.data); err != nil {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "%s: round trip %.2f ms, sync %.2f ms\n", p.setting.name, millis(p.delays.roundTrip), millis(p.delays.sync))
+	open, protected := p.chooseRows(ctx)
+	if err := p.compare(ctx, open, nil); err != nil || protected == nil {
+		return err
+	}
+	dir, err := scratch(p.data, "credentials")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	keys, err := newCredentials(p.fencekv, dir)
+	if err != nil {
+		return err
+	}
+	return p.compare(ctx, protected, keys)
+}
 
-// compare measures the rows that need the credentials in keys, or with nil those that need none.
-func (p *peersRun) compare(ctx context.Context, keys *credentials) error {
-	var chosen []*row
+// wants reports whether to measure a row.
+func (p *peersRun) wants(row string, byDefault, loopbackOnly bool) bool {
+	if p.rows == nil {
+		return byDefault
+	}
+	chosen := slices.Contains(p.rows, row)
+	if chosen && loopbackOnly && p.setting != loopback {
+		fmt.Fprintf(os.Stderr, "skipped the row %s: it runs only on loopback\n", row)
+		return false
+	}
+	return chosen
+}
+
+// chooseRows returns the rows to measure without credentials, and those with them.
+func (p *peersRun) chooseRows(ctx context.Context) (open, protected []*row) {
 	for _, r := range rows {
-		if _, err := exec.LookPath("wrk"); err != nil && r.work.wrk && p.wants(r.name) {
-			fmt.Fprintln(os.Stderr, "skipped the row wrk, because wrk is not installed")
+		if !p.wants(r.name, r.targets[p.setting] != nil, r.loopbackOnly) {
+			continue
+		}
+		if err := r.checkTools(ctx, &p.options); err != nil {
+			fmt.Fprintf(os.Stderr, "skipped the row %s: %v\n", r.name, err)
 			p.partial = true
-		} else if p.wants(r.name) && (r.name == "tls") == (keys != nil) {
-			chosen = append(chosen, r)
+		} else if r.name == "tls" {
+			protected = append(protected, r)
+		} else {
+			open = append(open, r)
 		}
 	}
-	withFailover := keys == nil && p.wants("failover")
+	return open, protected
+}
+
+// compare measures rows on new clusters. They are open if keys is nil.
+func (p *peersRun) compare(ctx context.Context, chosen []*row, keys *credentials) error {
+	withFailover := keys == nil && p.wants("failover", p.setting == loopback, true)
 	if len(chosen) == 0 && !withFailover {
 		return nil
 	}
-	stores, err := p.startStores(ctx, keys, slices.ContainsFunc(chosen, (*row).suitsNATS))
+	stores, err := p.startStores(ctx, keys, p.setting == loopback && slices.ContainsFunc(chosen, (*row).suitsNATS))
 	for _, s := range stores {
 		defer discard(s)
 	}
@@ -103,34 +134,43 @@ func (p *peersRun) compare(ctx context.Context, keys *credentials) error {
 		}
 		p.addComparisons(r, stores)
 	}
-	return p.runRounds(ctx, p.series[earlier:])
+	if err := p.runRounds(ctx, p.series[earlier:]); err != nil {
+		return err
+	}
+	return p.measureFixedRates(ctx, chosen, stores)
 }
 
 // startStores starts fencekv and the chosen peers. The caller must discard them, also after an error.
 func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS bool) (stores []store, err error) {
-	var f *fencekv
-	if keys == nil {
-		f, err = newFencekv(p.options)
-	} else {
-		f, err = keys.newFencekv(p.options, true)
-	}
-	if err != nil {
-		return nil, err
-	}
-	stores = append(stores, f)
-	if err = f.start(ctx); err == nil && keys != nil {
-		err = f.liftRate(ctx)
-	}
-	if err != nil {
-		return stores, err
+	for _, version := range []struct{ name, binary string }{{"fencekv", p.fencekv}, {beforeName, p.before}} {
+		if version.binary == "" {
+			continue
+		}
+		f, err := p.newFencekv(version.binary, keys)
+		if err != nil {
+			return stores, err
+		}
+		f.label, stores = version.name, append(stores, f)
+		if err := p.setting.apply(&f.trio, f.advertise); err != nil {
+			return stores, err
+		}
+		if err = f.start(ctx); err == nil && keys != nil {
+			err = f.liftRate(ctx)
+		}
+		if err != nil {
+			return stores, err
+		}
 	}
 	if slices.Contains(p.peers, "etcd") {
-		e, err := newEtcd(p.etcd, p.data)
+		e, err := newEtcd(&p.options)
 		if err != nil {
 			return stores, err
 		}
 		if stores = append(stores, e); keys != nil {
 			e.useTLS(keys)
+		}
+		if err := p.setting.apply(&e.trio, e.advertise); err != nil {
+			return stores, err
 		}
 		if err = e.start(ctx); err == nil && keys != nil {
 			err = e.requirePassword(ctx, keys.secret)
@@ -149,31 +189,62 @@ func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS 
 	return append(stores, n), n.start(ctx)
 }
 
+func (p *peersRun) newFencekv(binary string, keys *credentials) (*fencekv, error) {
+	o := p.options
+	if o.fencekv = binary; keys != nil {
+		return keys.newFencekv(&o, true)
+	}
+	return newFencekv(&o)
+}
+
+func (p *peersRun) workOf(r *row, callers int) work {
+	w := r.workOf(callers, p.duration)
+	w.warmup = 4 * p.setting.roundTrip
+	return w
+}
+
+// addComparisons adds the closed loops of a row, unless another row has them already.
 func (p *peersRun) addComparisons(r *row, stores []store) {
+	if r.fixed && p.rate > 0 {
+		return
+	}
 	callers := p.callers
 	if callers == nil {
-		callers = slices.Sorted(maps.Keys(r.targets))
+		callers = r.callersIn(p.setting)
 	}
 	for _, n := range callers {
-		c, w := &comparison{row: r}, r.workOf(n, p.duration)
+		c := p.newComparison(r, stores, func(store) work { return p.workOf(r, n) })
+		if r.work.kind == handover {
+			c.alone = p.seriesOf(c.ours.store, p.workOf(rows[0], 1))
+		}
+		if !slices.ContainsFunc(p.comparisons, func(other *comparison) bool { return other.ours == c.ours }) {
+			p.comparisons = append(p.comparisons, c)
+		}
+	}
+}
+
+func (p *peersRun) newComparison(r *row, stores []store, workOn func(store) work) *comparison {
+	c := &comparison{row: r}
+	for _, s := range stores {
+		w := workOn(s)
 		theirs := w // always with the peer's own client
-		theirs.http, theirs.wrk = false, false
-		for _, s := range stores {
-			switch s.(type) {
-			case *fencekv:
-				if c.ours = p.seriesOf(s, w); w.kind == handover {
-					c.alone = p.seriesOf(s, rows[0].workOf(1, p.duration))
-				}
-			case *etcd:
-				c.etcd = p.seriesOf(s, theirs)
-			case *natsKV:
-				if r.suitsNATS() {
-					c.nats = p.seriesOf(s, theirs)
-				}
+		theirs.http, theirs.wrk, theirs.via = false, false, viaTree
+		switch s.(type) {
+		case *fencekv:
+			if s.name() == beforeName {
+				c.before = p.seriesOf(s, w)
+			} else {
+				c.ours = p.seriesOf(s, w)
+			}
+		case *etcd:
+			c.etcd = p.seriesOf(s, theirs)
+		case *natsKV:
+			if r.suitsNATS() {
+				c.nats = p.seriesOf(s, theirs)
 			}
 		}
-		p.comparisons = append(p.comparisons, c)
 	}
+	return c
 }
 
 // seriesOf returns the series of w on a store, which it adds if it is new.
@@ -194,7 +265,7 @@ func (p *peersRun) runRounds(ctx context.Context, all []*series) error {
 	for round := range p.rounds {
 		for _, s := range order {
 			if round == 0 && !p.quick {
-				if err := s.chooseRoute(ctx); err != nil {
+				if err := s.chooseRoute(ctx, p.setting); err != nil {
 					return err
 				}
 			}
@@ -205,67 +276,6 @@ func (p *peersRun) runRounds(ctx context.Context, all []*series) error {
 		slices.Reverse(order)
 	}
 	return nil
-}
-
-// chooseRoute tries each route in two short runs, and keeps the fastest.
-func (s *series) chooseRoute(ctx context.Context) error {
-	trial := s.work
-	if trial.clients < 4 || trial.http || trial.wrk || trial.kind == handover {
-		return nil
-	}
-	routes := []route{{to: trial.to, connections: 1}, {to: trial.to, connections: 2}, {to: trial.to, connections: 4}}
-	// etcd's client normally spreads its calls over all members. Ours goes to the leader.
-	if _, spreads := s.store.(*etcd); spreads && trial.to == load.ToLeader {
-		routes = append(routes, route{to: load.ToAll, connections: 1})
-	}
-	best := 0.0
-	for _, r := range slices.Repeat(routes, 2) {
-		trial.route, trial.duration = r, min(s.work.duration, trialTime)
-		found, err := s.store.run(ctx, trial)
-		if err != nil {
-			return fmt.Errorf("%s, %s: %w", s.store.name(), trial.cell(), err)
-		}
-		if found.PerSecond > best {
-			best, s.work.route = found.PerSecond, r
-		}
-	}
-	return nil
-}
-
-// addRun warms the store up, and measures one run. It saves a profile unless profiles is empty.
-func (s *series) addRun(ctx context.Context, profiles string) error {
-	w := s.work
-	w.warmup = warmup
-	profiled := make(chan error, 1)
-	if ours, ok := s.store.(*fencekv); ok && profiles != "" {
-		name := strings.ReplaceAll(fmt.Sprint(ours.name(), " ", w.kind, " ", w.size, " ", w.clients, " ", w.describe()), " ", "-")
-		go func() { profiled <- ours.profile(ctx, w.duration, filepath.Join(profiles, name+".pprof")) }()
-	} else {
-		profiled <- nil
-	}
-	found, err := measure(ctx, s.store, w)
-	err = errors.Join(err, <-profiled)
-	if err == nil && found.Operations == 0 {
-		err = fmt.Errorf("no operation succeeded: %v", found.Codes)
-	}
-	if err != nil {
-		return fmt.Errorf("%s, %s: %w", s.store.name(), s.work.cell(), err)
-	}
-	fmt.Fprintf(os.Stderr, "%-8s %-32s %-6s %7.0f/s  p99 %6.2f ms  CPU %4.0f + %3.0f µs  %d errors\n",
-		s.store.name(), s.work.cell(), s.work.describe(), found.PerSecond, found.P99, serverMicros(found), clientMicros(found), found.Errors)
-	s.runs = append(s.runs, found)
-	return nil
-}
-
-func (s *series) median(of func(result) float64) float64 { return median(each(s.runs, of)) }
-
-// ratiosTo compares each run with the other one of its round. Runs of different rounds can't be
-// compared, because the speed of a machine drifts.
-func (s *series) ratiosTo(other *series, of func(result) float64) (ratios []float64) {
-	for i, r := range s.runs {
-		ratios = append(ratios, of(r)/of(other.runs[i]))
-	}
-	return ratios
 }
 
 func (p *peersRun) measureFailovers(ctx context.Context, stores []store) error {

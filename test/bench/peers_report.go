@@ -2,36 +2,74 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// report prints the tables. After a full run, it also saves them and a plot.
-func (p *peersRun) report() error {
+// reportPeers prints the tables. After a full run, it also saves them in dir, with a plot of the first
+// setting.
+func reportPeers(runs []*peersRun, dir string) error {
+	if len(runs) == 0 {
+		return nil
+	}
 	t := &table{}
-	fmt.Fprintf(t, "Medians of %d rounds of %s. %s\n", p.rounds, p.duration, machine())
+	fmt.Fprintln(t, machine())
+	for _, p := range runs {
+		p.write(t)
+		if p.partial || p.quick || p.rate > 0 {
+			dir = ""
+		}
+	}
+	if err := t.publish(dir, "peers"); err != nil || dir == "" {
+		return err
+	}
+	return runs[0].plot(dir)
+}
+
+func (p *peersRun) write(t *table) {
+	fmt.Fprintf(t, "\n## %s\n\nWithout load, a round trip between nodes took %.2f ms and a sync %.2f ms.\n",
+		p.setting.name, millis(p.delays.roundTrip), millis(p.delays.sync))
+	if len(p.series) > 0 {
+		fmt.Fprintf(t, "Medians of %d rounds of %s. The figures in a cell are those of %s.\n",
+			p.rounds, p.duration, strings.Join(p.storeNames(), " / "))
+	}
 	if len(p.comparisons) > 0 {
 		p.writeRates(t)
 		p.writeCosts(t)
 	}
-	if p.wants("failover") {
+	if len(p.fixed) > 0 {
+		p.writeFixedRates(t)
+	}
+	if len(p.failover) > 0 {
 		p.writeFailover(t)
 	}
-	if p.reports == "" || p.partial || p.quick {
-		return t.publish("", "peers")
+}
+
+// storeNames returns the stores that were measured.
+func (p *peersRun) storeNames() (names []string) {
+	for _, s := range p.series {
+		if !slices.Contains(names, s.store.name()) {
+			names = append(names, s.store.name())
+		}
 	}
-	if err := t.publish(p.reports, "peers"); err != nil {
-		return err
-	}
-	return p.plot(p.reports)
+	return names
 }
 
 func (p *peersRun) writeRates(t *table) {
-	t.WriteString("\nThree figures in a cell are those of fencekv / etcd / NATS. Ratios are to etcd.\n\n")
-	t.head("work", "callers", "a second", "ratio", "NATS's ratio", "p99 ms", "failed", "targets")
+	others := p.storeNames()[1:]
+	head := []string{"work", "callers", "a second"}
+	for _, name := range others {
+		head = append(head, "ratio to "+name)
+	}
+	t.WriteString("\n")
+	t.head(append(head, "p99 ms", "failed", "targets")...)
 	for _, c := range p.comparisons {
-		t.row(c.row.label, strconv.Itoa(c.ours.work.clients), c.medians(0, perSecond), ratio(c.ours, c.etcd), ratio(c.nats, c.etcd),
-			c.medians(1, p99), c.cell(func(s *series) string { return fmt.Sprint(s.total().Errors) }), c.verdicts())
+		cells := []string{c.row.label, strconv.Itoa(c.ours.work.clients), p.medians(c, 0, perSecond)}
+		for _, name := range others {
+			cells = append(cells, ratio(c.ours, c.on(name)))
+		}
+		t.row(append(cells, p.medians(c, 1, p99), p.cell(c, failures), c.verdicts(p.setting))...)
 	}
 }
 
@@ -39,9 +77,9 @@ func (p *peersRun) writeCosts(t *table) {
 	t.WriteString("\nWhat one of these operations costs:\n\n")
 	t.head("work", "callers", "connections", "p50 ms", "client CPU µs", "server CPU µs", "elections")
 	for _, c := range p.comparisons {
-		t.row(c.row.label, strconv.Itoa(c.ours.work.clients), c.cell(func(s *series) string { return s.work.describe() }),
-			c.medians(2, p50), c.medians(0, clientMicros), c.medians(0, serverMicros),
-			c.cell(func(s *series) string { return fmt.Sprint(s.total().Elections) }))
+		t.row(c.row.label, strconv.Itoa(c.ours.work.clients), p.cell(c, func(s *series) string { return s.work.describe() }),
+			p.medians(c, 2, p50), p.medians(c, 0, clientMicros), p.medians(c, 0, serverMicros),
+			p.cell(c, elections))
 	}
 }
 
@@ -55,12 +93,15 @@ func (p *peersRun) writeFailover(t *table) {
 	t.WriteString("\n")
 	t.head("", "fencekv", "etcd", "target")
 	t.row(cells...)
+	if before := p.failover[beforeName]; before != nil {
+		t.row(beforeName, spread(before), "–", "–")
+	}
 }
 
 // verdicts says which targets were met, as far as that was measured.
-func (c *comparison) verdicts() string {
+func (c *comparison) verdicts(in setting) string {
 	var all []string
-	switch target := c.row.targets[c.ours.work.clients]; {
+	switch target := c.row.targets[in][c.ours.work.clients]; {
 	case target == 0:
 	case c.alone != nil:
 		share := median(c.ours.ratiosTo(c.alone, perSecond))
@@ -68,38 +109,59 @@ func (c *comparison) verdicts() string {
 	case c.etcd != nil:
 		all = append(all, verdict(fmt.Sprint("≥ ", target), median(c.ours.ratiosTo(c.etcd, perSecond)) >= target))
 	}
-	if c.etcd != nil {
+	if most := c.row.maxP99[in][c.ours.work.clients]; most > 0 {
+		all = append(all, verdict(fmt.Sprintf("p99 ≤ %g ms", most), c.ours.median(p99) <= most))
+	} else if c.etcd != nil {
 		all = append(all, verdict("p99 ≤ etcd's", c.ours.median(p99) <= c.etcd.median(p99)))
 	}
-	if c.ours.total().Errors > 0 {
-		all = append(all, verdict("no failure", false))
+	return strings.Join(append(all, c.failureVerdict()...), ", ")
+}
+
+func (c *comparison) failureVerdict() []string {
+	if c.ours.total().Errors == 0 {
+		return nil
 	}
-	return strings.Join(all, ", ")
+	return []string{verdict("no failure", false)}
+}
+
+// on returns the series of a store, or nil.
+func (c *comparison) on(store string) *series {
+	for _, s := range []*series{c.ours, c.before, c.etcd, c.nats} {
+		if s != nil && s.store.name() == store {
+			return s
+		}
+	}
+	return nil
 }
 
 // cell shows something of each store.
-func (c *comparison) cell(show func(*series) string) string {
-	texts := []string{"–", "–", "–"}
-	for i, s := range []*series{c.ours, c.etcd, c.nats} {
-		if s != nil {
-			texts[i] = show(s)
+func (p *peersRun) cell(c *comparison, show func(*series) string) string {
+	var texts []string
+	for _, name := range p.storeNames() {
+		text := "–"
+		if s := c.on(name); s != nil {
+			text = show(s)
 		}
+		texts = append(texts, text)
 	}
 	return strings.Join(texts, " / ")
 }
 
-func (c *comparison) medians(decimals int, of func(result) float64) string {
-	return c.cell(func(s *series) string { return fmt.Sprintf("%.*f", decimals, s.median(of)) })
+func (p *peersRun) medians(c *comparison, decimals int, of func(result) float64) string {
+	return p.cell(c, func(s *series) string { return fmt.Sprintf("%.*f", decimals, s.median(of)) })
 }
 
-// total returns the failures and elections of all runs.
+// total returns the failures and elections of all runs. A call that was not sent counts as failed.
 func (s *series) total() (sum result) {
 	for _, r := range s.runs {
-		sum.Errors += r.Errors
+		sum.Errors += r.Errors + r.Missed
 		sum.Elections += r.Elections
 	}
 	return sum
 }
+
+func failures(s *series) string  { return fmt.Sprint(s.total().Errors) }
+func elections(s *series) string { return fmt.Sprint(s.total().Elections) }
 
 func ratio(s, to *series) string {
 	if s == nil || to == nil {

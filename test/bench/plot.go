@@ -31,7 +31,7 @@ func (p *peersRun) plot(dir string) error {
 		}
 	}
 	chart := plot.New()
-	chart.X.Label.Text, chart.Y.Label.Text = "callers", "fenced writes a second"
+	chart.X.Label.Text, chart.Y.Label.Text = "callers, in the setting "+p.setting.name, "fenced writes a second"
 	chart.Y.Min = 0
 	chart.Legend.Top, chart.Legend.Left = true, true
 	chart.NominalX(names...)

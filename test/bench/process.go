@@ -17,11 +17,18 @@ type trio struct {
 	label   string // of the store
 	dir     string
 	members []*local.Process
+	relays  *local.Process // between the members; nil on loopback
 }
 
 func (t *trio) name() string                { return t.label }
 func (t *trio) processes() []*local.Process { return t.members }
-func (t *trio) remove()                     { _ = os.RemoveAll(t.dir) }
+
+func (t *trio) remove() {
+	if t.relays != nil {
+		t.relays.Kill()
+	}
+	_ = os.RemoveAll(t.dir)
+}
 
 func (t *trio) stop() {
 	for _, m := range t.members {

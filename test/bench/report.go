@@ -37,6 +37,8 @@ func p99(r result) float64       { return r.P99 }
 func serverMicros(r result) float64 { return r.ServerCPU / float64(r.Operations) * 1e6 }
 func clientMicros(r result) float64 { return r.ClientCPU / float64(r.Operations) * 1e6 }
 
+func millis(d time.Duration) float64 { return d.Seconds() * 1000 }
+
 // table writes Markdown.
 type table struct{ bytes.Buffer }
 

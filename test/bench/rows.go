@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"os/exec"
 	"slices"
 	"time"
 
@@ -16,10 +18,19 @@ type row struct {
 	label string
 	work  work // without the callers and the duration. Default: 1,000 keys of 256 bytes, at the leader
 
-	// targets has the numbers of callers, each with the least ratio to etcd that we aim for, or 0.
-	// For handovers, the ratio is to the rate of our own writes with one caller.
-	targets map[int]float64
+	fixed bool // calls arrive at a fixed rate, after the callers of targets have found the highest one
+
+	// loopbackOnly is for rows whose callers are not next to the leader.
+	loopbackOnly bool
+
+	targets targets
+	maxP99  targets // milliseconds
 }
+
+// targets has the settings in which a row runs by default, and its numbers of callers there. Each has
+// the least ratio to etcd that we aim for, or 0. For handovers, the ratio is to the rate of our own
+// writes with one caller.
+type targets map[setting]map[int]float64
 
 const (
 	largeValue = 64 << 10
@@ -28,20 +39,68 @@ const (
 )
 
 var rows = []*row{
-	{"write", fencedWrite, work{kind: fencedWrite}, map[int]float64{1: 1.8, 16: 4, 64: 5, 256: 6, 2048: 6}},
-	{"wrk", "fenced PUT from `wrk`", work{kind: fencedWrite, route: route{wrk: true}}, map[int]float64{16: 2.6, 64: 2.8, 256: 3}},
-	{"http", "fenced write, `PlainHTTP`", work{kind: fencedWrite, route: route{http: true}}, map[int]float64{256: 1.7, 2048: 1.3}},
-	{"followers", followersWrites, work{kind: followersWrites, route: route{to: load.ToFollowers}}, map[int]float64{1: 0, 64: 0}},
-	{"read", linearizable, work{kind: linearizable}, map[int]float64{1: 0, 16: 0, 64: 10, 256: 12}},
-	{"http", "linearizable read, `PlainHTTP`", work{kind: linearizable, route: route{http: true}}, map[int]float64{64: 1.2, 256: 1.2}},
-	{"tree", "read a tree of 10,000 keys", work{kind: treeRead, prefix: "tree", keys: 10_000}, map[int]float64{1: 2}},
-	{"document", "read 10,000 keys as a JSON document", work{kind: treeRead, prefix: "tree", keys: 10_000, document: true}, map[int]float64{1: 1}},
-	{"lock", acquireRelease, work{kind: acquireRelease}, map[int]float64{1: 0, 16: 0, 64: 4.5, 256: 4.5}},
-	{"handover", handover, work{kind: handover}, map[int]float64{16: 0.85, 256: 0.85}},
-	{"large", "read 64 KiB", work{kind: linearizable, prefix: "large", keys: 100, size: largeValue}, map[int]float64{16: 1.5}},
-	{"large", "fenced write of 64 KiB", work{kind: fencedWrite, prefix: "large", keys: 100, size: largeValue}, map[int]float64{16: 0}},
-	{"tls", "fenced write, TLS and credentials", work{kind: fencedWrite}, map[int]float64{64: 0}},
+	{
+		name: "write", label: fencedWrite, work: work{kind: fencedWrite},
+		targets: targets{zones: {1: 1.1, 16: 2.1, 64: 3, 256: 4.5}, regions: {16: 1, 256: 1.1, 2048: 3}, loopback: {1: 1.8, 16: 4, 64: 5, 256: 6, 2048: 6}},
+		maxP99:  targets{regions: {16: 70, 256: 80}},
+	},
+	{
+		name: "wrk", label: "fenced PUT from `wrk`", work: work{kind: fencedWrite, route: route{wrk: true}},
+		targets: targets{loopback: {16: 2.6, 64: 2.8, 256: 3}},
+	},
+	{
+		name: "http", label: "fenced write, `PlainHTTP`", work: work{kind: fencedWrite, route: route{http: true}},
+		targets: targets{loopback: {256: 1.7, 2048: 1.3}},
+	},
+	{
+		name: "followers", label: followersWrites, work: work{kind: followersWrites, route: route{to: load.ToFollowers}},
+		targets: targets{loopback: {1: 0, 64: 0}}, loopbackOnly: true,
+	},
+	{
+		name: "read", label: linearizable, work: work{kind: linearizable},
+		targets: targets{zones: {16: 1.8, 256: 3.5}, regions: {16: 1.8}, loopback: {1: 0, 16: 0, 64: 10, 256: 12}},
+	},
+	{
+		name: "http", label: "linearizable read, `PlainHTTP`", work: work{kind: linearizable, route: route{http: true}},
+		targets: targets{loopback: {64: 1.2, 256: 1.2}},
+	},
+	{name: "tree", label: "read a tree of 10,000 keys", work: treeWork(viaTree), targets: targets{loopback: {1: 2}}},
+	{name: "document", label: "read 10,000 keys as a JSON document", work: treeWork(viaDocument), targets: targets{loopback: {1: 1}}},
+	{name: "all", label: "`All` with values, 10,000 keys", work: treeWork(viaAll), targets: targets{loopback: {1: 1.2}}},
+	{name: "list", label: "`List` with values, 10,000 keys", work: treeWork(viaList), targets: targets{loopback: {1: 1.2}}},
+	{
+		name: "lock", label: acquireRelease, work: work{kind: acquireRelease},
+		targets: targets{zones: {64: 3}, loopback: {1: 0, 16: 0, 64: 4.5, 256: 4.5}},
+	},
+	{name: "handover", label: handover, work: work{kind: handover}, targets: targets{loopback: {16: 0.85, 256: 0.85}}},
+	{
+		name: "large", label: "read 64 KiB", work: work{kind: linearizable, prefix: "large", keys: 100, size: largeValue},
+		targets: targets{loopback: {16: 1.5}},
+	},
+	{
+		name: "large", label: "fenced write of 64 KiB", work: work{kind: fencedWrite, prefix: "large", keys: 100, size: largeValue},
+		targets: targets{regions: {16: 1.05}, loopback: {16: 0}},
+	},
+	{
+		name: "python", label: "fenced write, Python", work: work{kind: fencedWrite, route: route{python: true}},
+		targets: targets{loopback: {1: 0, 16: 0}},
+	},
+	{
+		name: "python", label: "linearizable read, Python", work: work{kind: linearizable, route: route{python: true}},
+		targets: targets{loopback: {1: 0}},
+	},
+	{name: "tls", label: "fenced write, TLS and credentials", work: work{kind: fencedWrite}, targets: targets{loopback: {64: 0}}},
+	{
+		name: "fixed-write", label: fencedWrite, work: work{kind: fencedWrite}, fixed: true,
+		targets: targets{zones: {256: 0}, regions: {2048: 0}},
+	},
+	{
+		name: "fixed-read", label: linearizable, work: work{kind: linearizable}, fixed: true,
+		targets: targets{zones: {256: 0}, regions: {2048: 0}},
+	},
 }
+
+func treeWork(via treeCall) work { return work{kind: treeRead, prefix: "tree", keys: 10_000, via: via} }
 
 // rowNames returns the values of -rows.
 func rowNames() []string {
@@ -54,6 +113,28 @@ func rowNames() []string {
 	return names
 }
 
+// callersIn returns the row's numbers of callers in a setting, or else those in the first that has any.
+func (r *row) callersIn(s setting) []int {
+	if r.targets[s] == nil {
+		s = settings[slices.IndexFunc(settings, func(s setting) bool { return r.targets[s] != nil })]
+	}
+	return slices.Sorted(maps.Keys(r.targets[s]))
+}
+
+// checkTools returns an error if the row needs a program that is not installed.
+func (r *row) checkTools(ctx context.Context, o *options) error {
+	if r.work.wrk {
+		_, err := exec.LookPath("wrk")
+		return err
+	}
+	if r.work.python && slices.Contains(o.peers, "etcd") {
+		if err := pythonCommand(ctx, o.python, "import etcd3").Run(); err != nil {
+			return fmt.Errorf("%s can't import etcd3 (Debian's python3-etcd3): %w", o.python, err)
+		}
+	}
+	return nil
+}
+
 func (r *row) workOf(callers int, d time.Duration) work {
 	w := r.work
 	w.clients, w.duration, w.connections = callers, d, 1
@@ -62,7 +143,9 @@ func (r *row) workOf(callers int, d time.Duration) work {
 }
 
 // suitsNATS reports whether NATS can do the work. It has no locks, and its reads may be stale.
-func (r *row) suitsNATS() bool { return r.work.kind == fencedWrite && r.name != "tls" }
+func (r *row) suitsNATS() bool {
+	return r.work.kind == fencedWrite && r.name != "tls" && !r.work.python
+}
 
 // fill writes each key that the row reads.
 func (r *row) fill(ctx context.Context, stores []store) error {
@@ -70,7 +153,7 @@ func (r *row) fill(ctx context.Context, stores []store) error {
 		return nil
 	}
 	w := r.workOf(64, time.Hour)
-	w.kind, w.count, w.inOrder, w.http = fencedWrite, w.keys, true, false
+	w.kind, w.count, w.inOrder, w.route = fencedWrite, w.keys, true, route{}
 	for _, s := range stores {
 		if _, skipped := s.(*natsKV); skipped {
 			continue

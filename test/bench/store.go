@@ -58,21 +58,31 @@ type work struct {
 	keys     int64
 	inOrder  bool // keys one after the other, so that count of them are written once each
 	size     int  // bytes of a value
-	document bool // read a tree as the text of its JSON document
+	via      treeCall
+	rate     float64 // calls that arrive in a second, at random; 0 for a closed loop
 	route
 }
 
-// cell names a kind of work with a number of clients.
-func (w work) cell() string { return w.kind + " @ " + strconv.Itoa(w.clients) }
+// cell names a kind of work with its number of clients or its rate.
+func (w work) cell() string {
+	if w.rate > 0 {
+		return fmt.Sprintf("%s @ %.0f/s", w.kind, w.rate)
+	}
+	return w.kind + " @ " + strconv.Itoa(w.clients)
+}
 
 func (w work) keyPrefix() string { return cmp.Or(w.prefix, "bench") }
 
+func (w work) asLoop() load.Loop {
+	return load.Loop{
+		Clients: w.clients, Rate: w.rate, Poisson: true, Warmup: w.warmup, Duration: w.duration, Count: w.count,
+		Prefix: w.keyPrefix(), Keys: w.keys, Sequential: w.inOrder,
+	}
+}
+
 // loop does w with the loop of fencekv bench.
 func (w work) loop(ctx context.Context, operate func(ctx context.Context, caller int, key string) error) (result, error) {
-	loop := load.Loop{
-		Clients: w.clients, Warmup: w.warmup, Duration: w.duration, Count: w.count, Prefix: w.keyPrefix(), Keys: w.keys, Sequential: w.inOrder,
-	}
-	return resultOf(loop.Run(ctx, func(ctx context.Context, caller int, key string) string {
+	return resultOf(w.asLoop().Run(ctx, func(ctx context.Context, caller int, key string) string {
 		if err := operate(ctx, caller, key); err != nil {
 			return err.Error()
 		}
@@ -94,10 +104,14 @@ type route struct {
 	connections int    // to each of these nodes
 	http        bool   // plain HTTP, only for fencekv
 	wrk         bool   // plain HTTP from wrk, only for writes to fencekv
+	python      bool   // the store's Python client, only for writes and reads
 }
 
 // describe shows the number of connections, times the number of nodes if there are several.
 func (r route) describe() string {
+	if r.python {
+		return "Python"
+	}
 	if r.wrk {
 		return "wrk"
 	}

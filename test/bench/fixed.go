@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/internal/load"
+)
+
+// Between regions, latencies at a fixed rate should stay within these multiples of the limit.
+const (
+	fixedP50Target = 1.15
+	fixedP99Target = 1.3
+)
+
+// measureFixedRates lets calls arrive at random. Callers in a closed loop fall into step with the
+// store's batches, which hides how long a call waits for the batch before it.
+func (p *peersRun) measureFixedRates(ctx context.Context, chosen []*row, stores []store) error {
+	earlier := len(p.series)
+	for _, r := range chosen {
+		if r.fixed {
+			p.fixed = append(p.fixed, p.newComparison(r, stores, func(s store) work { return p.fixedWork(r, s) }))
+		}
+	}
+	return p.runRounds(ctx, p.series[earlier:])
+}
+
+// fixedWork returns the work at the rate of -rate, or else at half of the store's highest rate.
+func (p *peersRun) fixedWork(r *row, on store) work {
+	w := p.workOf(r, 0)
+	w.rate = p.rate
+	for _, c := range p.comparisons {
+		if s := c.on(on.name()); p.rate == 0 && c.row.work == r.work && s != nil && s.median(perSecond)/2 > w.rate {
+			w.rate, w.route = s.median(perSecond)/2, s.work.route
+		}
+	}
+	// A call finds a free caller unless calls take eight times the limit.
+	w.clients = max(2048, int(8*w.rate*p.delays.limit(w.kind).Seconds()))
+	return w
+}
+
+// runFixed does the work of fencekv bench in this process, because that command spaces calls evenly.
+func (s *fencekv) runFixed(ctx context.Context, w work) (result, error) {
+	report, err := load.Run(ctx, load.Options{
+		Loop: w.asLoop(), Work: benchCommands[w.kind], ValueSize: w.size, Keep: true,
+		Config: s.config, To: w.to, Connections: w.connections,
+	})
+	if err != nil {
+		return result{}, err
+	}
+	return resultOf(report), nil
+}
+
+func (p *peersRun) writeFixedRates(t *table) {
+	t.WriteString("\nCalls that arrive at random, timed from their planned arrival. " +
+		"The limit is the measured round trip, plus one sync for a write.\n\n")
+	t.head("work", "offered a second", "limit ms", "p50 ms", "p99 ms", "p50 ÷ limit", "p99 ÷ limit", "p50 ms from sending",
+		"failed or not sent", "elections", "targets")
+	for _, c := range p.fixed {
+		limit := millis(p.delays.limit(c.row.work.kind))
+		typical := func(r result) float64 { return r.P50 / limit }
+		slow := func(r result) float64 { return r.P99 / limit }
+		var verdicts []string
+		if p.setting == regions {
+			verdicts = []string{
+				verdict(fmt.Sprint("p50 ≤ ", fixedP50Target), c.ours.median(typical) <= fixedP50Target),
+				verdict(fmt.Sprint("p99 ≤ ", fixedP99Target), c.ours.median(slow) <= fixedP99Target),
+			}
+		}
+		t.row(c.row.label, p.cell(c, func(s *series) string { return fmt.Sprintf("%.0f", s.work.rate) }), fmt.Sprintf("%.2f", limit),
+			p.medians(c, 1, p50), p.medians(c, 1, p99), p.medians(c, 2, typical), p.medians(c, 2, slow),
+			p.medians(c, 1, func(r result) float64 { return r.ServiceP50 }), p.cell(c, failures), p.cell(c, elections),
+			strings.Join(slices.Concat(verdicts, c.failureVerdict()), ", "))
+	}
+}
