@@ -1,13 +1,13 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"runtime"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/internal/socket"
@@ -18,6 +18,15 @@ const (
 	chunkSize = 256 << 10
 	maxChunks = 16 << 10
 )
+
+// chunk is the result of one read.
+type chunk struct {
+	data []byte
+	due  time.Time
+}
+
+// chunks are reused, because the page faults of new memory take processor time from the stores.
+var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
 // runRelays is the command `bench relay DELAY LISTEN=TARGET...`. It is a separate process, so that
 // it doesn't wait for the callers' goroutines or their garbage collector.
@@ -71,11 +80,7 @@ func startLine(to io.WriteCloser, from io.Reader, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	type chunk struct {
-		data []byte
-		due  time.Time
-	}
-	line := make(chan chunk, maxChunks)
+	line := make(chan *chunk, maxChunks)
 	go func() {
 		defer close(line)
 		for buffer := make([]byte, chunkSize); ; {
@@ -83,7 +88,9 @@ func startLine(to io.WriteCloser, from io.Reader, delay time.Duration) error {
 			if err != nil {
 				return
 			}
-			line <- chunk{due: time.Now().Add(delay), data: bytes.Clone(buffer[:n])}
+			c := chunks.Get().(*chunk)
+			c.due, c.data = time.Now().Add(delay), append(c.data[:0], buffer[:n]...)
+			line <- c
 		}
 	}()
 	go func() {
@@ -94,6 +101,7 @@ func startLine(to io.WriteCloser, from io.Reader, delay time.Duration) error {
 				to.Close() // nothing may arrive early
 			}
 			_, _ = to.Write(c.data) // after a failure, the other direction ends and closes from
+			chunks.Put(c)
 		}
 	}()
 	return nil
