@@ -13,7 +13,7 @@ import (
 // If TestHowTo fails, a recipe that people copy does not work, or lets a late worker through.
 func TestHowTo(t *testing.T) {
 	for name, tools := range map[string][]string{
-		"cron": nil, "deploy": nil, "move-cluster": nil, "task-queue": {"jq"}, "leader-election": nil,
+		"cron": nil, "move-cluster": nil, "task-queue": {"jq"}, "leader-election": nil,
 		"change-configuration": {"nginx", "curl"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -22,6 +22,34 @@ func TestHowTo(t *testing.T) {
 			followPage(t, "how-to/"+name, "")
 		})
 	}
+}
+
+// If TestDeployPage fails, an older or frozen run of CI overwrites a newer one.
+func TestDeployPage(t *testing.T) {
+	t.Parallel()
+	followText(t, readPage(t, "how-to/deploy")+consoleBlock(`
+$ echo 'image: v43' >43.yaml; echo 'image: v44' >44.yaml
+$ fencekv lock web/ --ttl 3s --on-lost keep -- sh deploy.sh 43 sh slow.sh fencekv apply 43.yaml web/live/
+Press Enter
+<Ctrl-Z>
+$ fencekv lock web/ -- sh deploy.sh 44 fencekv apply 44.yaml web/live/
+…
+1 change applied
+$ fg   # fails
+<Enter>
+…
+fencekv: stale owner: token 3 is stale on "web/live/image": …
+$ fencekv get web/live/image
+v44
+`), saveSlowScript)
+}
+
+// saveSlowScript creates slow.sh, which runs its arguments after Enter.
+const saveSlowScript = `echo 'echo Press Enter >&2; read line </dev/tty; exec "$@"' >slow.sh` + "\n"
+
+// consoleBlock formats steps that a test adds to a page.
+func consoleBlock(steps string) string {
+	return "\n```console\n" + strings.TrimSpace(steps) + "\n```\n"
 }
 
 // If TestReplicasPage fails, the steps that save a store after the loss of a site don't work.

@@ -30,9 +30,27 @@ func TestMigrate(t *testing.T) {
 		}
 		t.Cleanup(redis.Stop)
 		script := page.Code(readPage(t, "other-stores"), "lua")[0]
-		followPage(t, "migrate/redlock", fmt.Sprintf("export REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
+		followText(t, readPage(t, "migrate/redlock")+consoleBlock(frozenRedlockWorker),
+			saveSlowScript+fmt.Sprintf("export REDIS=%s\ncat >fenced.lua <<'END'\n%sEND\n", redis.Address, script))
 	})
 }
+
+// frozenRedlockWorker freezes a worker with both locks between its read and its write.
+const frozenRedlockWorker = `
+$ sh oldlock.sh fencekv lock stock --ttl 3s --on-lost keep -- sh sell.sh sh slow.sh echo 5
+…
+Press Enter
+<Ctrl-Z>
+$ fencekv lock stock -- sh sell.sh echo 1
+7 left
+$ fg   # fails
+<Enter>
+…
+STALE 3
+…
+$ redis-cli --raw -u "redis://$REDIS" GET stock
+7
+`
 
 // If TestEtcdImport fails, apply damages or drops something that the real etcdctl exports.
 func TestEtcdImport(t *testing.T) {

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"bytes"
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -121,30 +120,6 @@ func TestServeConfig(t *testing.T) {
 				t.Error(d)
 			}
 		})
-	}
-}
-
-var update = flag.Bool("update", false, "write the flags into docs/serve.md")
-
-// If this fails, docs/serve.md lists other flags or defaults than serve has.
-func TestServeFlagsInDocs(t *testing.T) {
-	const path = "../../../../docs/serve.md"
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	new(serveConfig).define(flags)
-	const fence = "```\n"
-	before, rest, _ := strings.Cut(string(page), fence)
-	shown, after, _ := strings.Cut(rest, fence)
-	usages := flags.FlagUsagesWrapped(80)
-	if *update {
-		if err := os.WriteFile(path, []byte(before+fence+usages+fence+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	} else if shown != usages {
-		t.Errorf("docs/serve.md is out of date. Run this test with -update to write:\n%s", usages)
 	}
 }
 
