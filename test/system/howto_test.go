@@ -3,6 +3,7 @@
 package system
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -65,7 +66,7 @@ func TestAccessPage(t *testing.T) {
 	followText(t, patient.Replace(readPage(t, "access")), "")
 }
 
-// If TestMembersPage fails, people can't add a node to a protected cluster, or remove it. The cluster
+// If TestMembersPage fails, people can't add, remove, restart, move or replace a node. The cluster
 // is the one from docs/access.md, and this machine plays all others.
 func TestMembersPage(t *testing.T) {
 	t.Parallel()
@@ -76,7 +77,11 @@ func TestMembersPage(t *testing.T) {
 		"$ fencekv serve", "$ unset ${!FENCEKV_@}; mkdir new; cp n4.secret new; cp -r tls/nodes/n4 new/tls; cd new\n$ fencekv serve",
 	).Replace(readPage(t, "members"))
 	members = strings.ReplaceAll(members, "n4", "fourth") // the names n1 to n9 all match each other
-	followText(t, patient.Replace(cluster+admin+members), "")
+	prose, err := os.ReadFile("testdata/members.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	followText(t, patient.Replace(cluster+admin+members+"```sh\n"+string(prose)+"```\n"), "")
 }
 
 // patient prepares the commands of a page for a busy machine.
