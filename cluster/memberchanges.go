@@ -201,8 +201,9 @@ func (c *memberChanges) promote() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(c.life.Ctx, c.heartbeat)
+		own := c.store.Head.Load().Index // on a long line, more than MaxBehind entries come during the question
 		applied, err := c.peers.AskNumber(ctx, s, roster.MethodApplied)
-		if err == nil && applied+raftfix.MaxBehind >= c.store.Head.Load().Index {
+		if err == nil && applied+raftfix.MaxBehind >= own {
 			err = c.giveVote(ctx, s)
 		}
 		cancel()

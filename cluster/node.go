@@ -96,7 +96,7 @@ func newNode(cfg Config) *Node {
 	n.proposer = &proposer{
 		life: life, members: members, peers: peers, store: store,
 		disk: n.disk, succession: n.succession, durations: n.metrics.Proposals,
-		wall: cfg.Wall, log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
+		wall: cfg.Wall, pace: new(lifetime.Pace), log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
 	}
 	n.reader = &reader{
 		life: life, members: members, peers: peers, store: store, entries: cfg.Stores.Log,

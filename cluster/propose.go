@@ -25,6 +25,7 @@ type proposer struct {
 	store      *machine.Store
 	disk       *diskGuard
 	succession *succession
+	pace       *lifetime.Pace // of the way to a majority
 	wall       func() time.Time
 	log        hclog.Logger
 	durations  prometheus.Histogram
@@ -111,53 +112,6 @@ func (p *proposer) tryCommit(c *fsm.Command) bool {
 	return err == nil
 }
 
-// run gives Raft all waiting proposals as one group, waits for their answers, and continues with
-// the next group. Under load the groups grow by themselves, and more writes share one fsync.
-func (p *proposer) run() {
-	group := make([]*proposal, 0, raftfix.MaxGroup)
-	futures := make([]raftfix.ApplyFuture, 0, raftfix.MaxGroup)
-	var renewals renewalGroup
-	for {
-		group = group[:0]
-		p.store.Unasked.Store(true)
-		select {
-		case <-p.life.Ctx.Done():
-			p.queue.refuseAll()
-			return
-		case first := <-p.queue.waiting:
-			group = append(group, first)
-		case first := <-p.queue.renewals:
-			renewals.add(first)
-			group = renewals.awaitOthers(p.queue, group)
-		}
-		p.store.Unasked.Store(false)
-		renewals.fill(p.queue.renewals)
-		group = p.queue.fillGroup(group, raftfix.MaxGroup-min(1, len(renewals.claimed)), raftfix.MaxGroupBytes-renewals.size())
-		lead := p.members.Lead.Load()
-		renewed := p.applyRenewals(lead, &renewals)
-		futures = futures[:0]
-		began, writers := time.Now(), 0
-		for _, waiting := range group {
-			futures = append(futures, p.apply(lead, waiting))
-		}
-		if renewed != nil {
-			renewals.finish(awaitAnswer(lead, renewed))
-		}
-		for i, waiting := range group {
-			if futures[i] != nil {
-				a := awaitAnswer(lead, futures[i])
-				if writers == 0 { // before the first of them can come back
-					writers = len(group) + len(p.queue.waiting)
-				}
-				waiting.finish(a)
-			}
-		}
-		clear(group)
-		clear(futures)
-		p.queue.gatherer.await(p.queue.waiting, writers, time.Since(began))
-	}
-}
-
 // apply gives one proposal to Raft. It returns nil if there is no answer to wait for.
 func (p *proposer) apply(lead *roster.Leadership, waiting *proposal) raftfix.ApplyFuture {
 	if !waiting.claim() {
@@ -168,7 +122,7 @@ func (p *proposer) apply(lead *roster.Leadership, waiting *proposal) raftfix.App
 		return nil
 	}
 	fsm.Restamp(waiting.entry, lead.Stamp(p.wall()))
-	// A limit would cost a timer. Raft has space for a whole group, and the caller has its deadline.
+	// A limit would cost a timer. The watchdog ends a Raft that hangs, and the caller has its deadline.
 	return p.members.Running().Apply(waiting.entry, 0)
 }
 

@@ -212,7 +212,7 @@ func TestQueueHasRoomForHolders(t *testing.T) {
 // If this fails, the proposals of one follower can fill its connection. Its reads then wait behind
 // them, and it never hears that the leader is overloaded.
 func TestConnectionHoldsAllProposals(t *testing.T) {
-	if most := maxPending + raftfix.MaxGroup + maxPendingRenewals + fsm.MaxRenewals; most >= transport.MaxServedCalls {
+	if most := maxPending + maxUnderWay + raftfix.MaxGroup + maxPendingRenewals + fsm.MaxRenewals; most >= transport.MaxServedCalls {
 		t.Errorf("%d proposals can be under way, but only %d calls", most, transport.MaxServedCalls)
 	}
 }

@@ -47,9 +47,9 @@ func (r *reader) startRounds() {
 	because := func(reason Reason) func(error) error {
 		return func(err error) error { return &Error{Reason: reason, Err: err} }
 	}
-	r.terms = lifetime.StartRounds(r.life, r.checkCurrent, because(NoLeader))
-	r.indexes = lifetime.StartRounds(r.life, r.followLeader, r.notCaughtUp)
-	r.commits = lifetime.StartRounds(r.life, r.commitTick, because(NotReady))
+	r.terms = lifetime.StartRounds(r.life, r.proposer.pace, r.checkCurrent, because(NoLeader))
+	r.indexes = lifetime.StartRounds(r.life, new(lifetime.Pace), r.followLeader, r.notCaughtUp)
+	r.commits = lifetime.StartRounds(r.life, nil, r.commitTick, because(NotReady))
 	r.life.Run(r.confirmRegularly)
 }
 

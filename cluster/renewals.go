@@ -21,11 +21,14 @@ const (
 	enoughRenewals = 256 // for an entry. A wait for more would slow down clients that catch up after an election
 )
 
-// renewalGroup is the renewals that share one log entry. The goroutine of the proposer owns it.
+// renewalGroup is the renewals that share one log entry.
 type renewalGroup struct {
 	claimed []*proposal
 	entries [][]byte // of claimed
+}
 
+// renewalSchedule spaces those entries. The goroutine of the proposer owns it.
+type renewalSchedule struct {
 	nextAt time.Time // when the next entry is due, unless writes take it along
 }
 
@@ -37,14 +40,14 @@ func (g *renewalGroup) add(p *proposal) {
 }
 
 // schedule sets the time of the entry that follows one with so many renewals.
-func (g *renewalGroup) schedule(renewals int) {
+func (g *renewalSchedule) schedule(renewals int) {
 	if g.nextAt = time.Now(); renewals < enoughRenewals {
 		g.nextAt = g.nextAt.Add(min(time.Duration(renewals-1)*waitForRenewal, maxRenewalWait))
 	}
 }
 
 // awaitOthers waits until the entry is due. A write ends the wait, and is appended to writes.
-func (g *renewalGroup) awaitOthers(q *proposalQueue, writes []*proposal) []*proposal {
+func (g *renewalSchedule) awaitOthers(q *proposalQueue, writes []*proposal) []*proposal {
 	if wait := time.Until(g.nextAt); wait > 0 && len(q.renewals) < enoughRenewals {
 		select {
 		case write := <-q.waiting:
@@ -70,7 +73,7 @@ func (g *renewalGroup) size() (bytes int) {
 	return bytes
 }
 
-// finish gives each caller its own part of the answer, and empties the group.
+// finish gives each caller its own part of the answer.
 func (g *renewalGroup) finish(all answer) {
 	for i, p := range g.claimed {
 		own := all
@@ -79,9 +82,6 @@ func (g *renewalGroup) finish(all answer) {
 		}
 		p.finish(own)
 	}
-	clear(g.claimed)
-	clear(g.entries)
-	g.claimed, g.entries = g.claimed[:0], g.entries[:0]
 }
 
 // applyRenewals gives Raft the waiting renewals as one entry. It returns nil if there is no answer
@@ -94,7 +94,6 @@ func (p *proposer) applyRenewals(lead *roster.Leadership, g *renewalGroup) raftf
 		g.finish(answer{err: noLeader(p.members)})
 		return nil
 	}
-	g.schedule(len(g.claimed))
 	entry := fsm.JoinRenewals(g.entries)
 	fsm.Restamp(entry, lead.Stamp(p.wall()))
 	return p.members.Running().Apply(entry, raftfix.EnqueueLimit)

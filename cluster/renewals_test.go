@@ -102,7 +102,7 @@ func TestOnlyAStreamOfRenewalsWaits(t *testing.T) {
 			for range c.writes {
 				q.waiting <- &proposal{}
 			}
-			var g renewalGroup
+			var g renewalSchedule
 			g.schedule(c.last)
 			began := time.Now()
 			if writes := g.awaitOthers(q, nil); len(writes) != c.writes || time.Since(began) != c.want {

@@ -51,6 +51,9 @@ func simNames(seed uint64) []string {
 func simulate(t *testing.T, seed uint64) {
 	net := newSimNet(t, seed, simNames(seed)...)
 	defer net.close()
+	if seed%5 < 3 { // so far that groups of writes and rounds of reads overlap
+		net.SetDistance(time.Duration(1+seed%5) * time.Millisecond)
+	}
 	invariants := net.checkRaft()
 	w := newSimWorld(t, net)
 	w.newest = w.agree("at the beginning")[0].Revision()

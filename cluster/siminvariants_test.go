@@ -16,7 +16,7 @@ import (
 //
 // A leader begins its term with an entry, which it stores before it sends it. So the node that first
 // stores such an entry acts as the leader of that term, and no leader goes unnoticed. A follower may be the
-// first to store later entries, see headStart.
+// first to store later entries, see pipelines.
 type raftInvariants struct {
 	t *testing.T
 

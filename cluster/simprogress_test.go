@@ -178,7 +178,6 @@ func (e *ending) lateTransfer() {
 	hold(sim.KindEntries)
 	heartbeats := hold(sim.KindHeartbeat)
 	time.Sleep(100 * time.Millisecond) // until a call is held
-	e.mustStore("probe", nil)          // goes ahead of Raft's calls, which no hold sees
 	e.mustStore("probe", nil)
 	await(func(s cluster.Status) bool { return s.Role == "candidate" })
 	transfer()

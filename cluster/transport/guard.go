@@ -47,7 +47,7 @@ type pinger interface {
 
 // dialGuarded is dial for a connection that closes itself if it has died silently.
 func (p *Port) dialGuarded(ctx context.Context, protocol string, to target, limit time.Duration, user pinger) (net.Conn, error) {
-	conn, err := p.dial(ctx, protocol, string(to.addr), to.id, limit)
+	conn, err := dialTwiceIfSlow(func() (net.Conn, error) { return p.dial(ctx, protocol, string(to.addr), to.id, limit) })
 	if err != nil {
 		return nil, err
 	}

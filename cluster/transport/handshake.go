@@ -14,6 +14,8 @@ const (
 	protocolCalls = "fencekv-calls-1"
 	protocolHTTP  = "fencekv-http-1"
 
+	protocolPipeline = "fencekv-raft-pipeline-1"
+
 	protocolRaftWithoutPulses = "fencekv-raft-1" // of releases before 0.4.0
 )
 

@@ -75,7 +75,8 @@ type Port struct {
 	arriving handshakes
 	held     sync.Map // bytes of the calls that are served for a node, *atomic.Int64 by raft.ServerID
 
-	onPulse func(from raft.ServerID) // see OnPulse
+	onPulse    func(from raft.ServerID) // see OnPulse
+	onPipeline atomic.Pointer[func(net.Conn)]
 
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{} // dialed streams, and accepted connections that neither Raft nor HTTP has taken over
@@ -240,6 +241,11 @@ func (p *Port) handle(conn net.Conn) {
 	case protocolCalls:
 		held, _ := p.held.LoadOrStore(member.id, new(atomic.Int64))
 		servePeer(member, member.id, p.node, held.(*atomic.Int64))
+		_ = conn.Close()
+	case protocolPipeline:
+		if serve := p.onPipeline.Load(); serve != nil {
+			(*serve)(member)
+		}
 		_ = conn.Close()
 	case protocolHTTP:
 		p.deliver(member, p.http.conns, p.http.closed)

@@ -51,7 +51,7 @@ func (s *dialedStream) connect() error {
 		return err
 	}
 	if s.pulses = conn.(quickConn).agreed() == protocolRaft; s.pulses {
-		conn = s.port.guard(conn, protocolRaft, s.to, s.limit, s)
+		conn = s.port.guard(conn, protocolRaft, s.to, s.limit, pulsed(s.calling.Load))
 	}
 	if !s.port.track(conn) {
 		return errors.Join(net.ErrClosed, conn.Close())
@@ -59,12 +59,6 @@ func (s *dialedStream) connect() error {
 	s.Conn = conn
 	return s.SetDeadline(s.deadline)
 }
-
-// waits implements pinger.
-func (s *dialedStream) waits() bool { return s.calling.Load() }
-
-// ping implements pinger. Pulses come without one.
-func (s *dialedStream) ping() int { return 0 }
 
 // SetDeadline implements net.Conn.
 func (s *dialedStream) SetDeadline(t time.Time) error {

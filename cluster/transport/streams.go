@@ -13,7 +13,7 @@ import (
 )
 
 // RaftTransport returns Raft's transport over the port. It dials members only, where the node says
-// they are. MaxRPCsInFlight is 1 because pipelining can leave a follower behind until the leader
+// they are. MaxRPCsInFlight is 1 because Raft's own pipeline can leave a follower behind until the leader
 // restarts (hashicorp/raft #612).
 //
 // A call may take any time, but no longer than limit without progress, see pulses.go.

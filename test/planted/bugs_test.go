@@ -106,6 +106,10 @@ var bugs = []bug{
 		new: "\tif len(voters) > 0 {\n\t\treturn true, lifetime.WaitFor(ctx, t.node.raft.Load().LeadershipTransferToServer(voters[0].ID, voters[0].Address).Error)\n\t} else {",
 	},
 	{
+		what: "entries count as stored when they are only under way to a follower",
+		file: "cluster/internal/raftfix/pipeline.go", old: "0, count), newest.last", new: "0, count), p.sent.Index",
+	},
+	{
 		what: "a leader that was replaced still answers reads",
 		file: "cluster/read.go", old: "if !confirmed {", new: "if !confirmed && lead == nil {",
 	},

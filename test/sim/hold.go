@@ -9,7 +9,8 @@ import (
 )
 
 // The network can hold back single messages of Raft, so that others overtake them. TCP allows that,
-// because each of Raft's calls has a connection to itself until its response has arrived.
+// because each of Raft's calls has a connection to itself until its response has arrived. The calls of a pipeline
+// wait behind one that is held.
 
 // Kind is the kind of one of Raft's calls. A response has the kind of its request.
 type Kind string
@@ -37,7 +38,7 @@ var senders = map[string]Kind{
 	"raft.(*NetworkTransport).TimeoutNow":      KindTransfer,
 	"raft.(*Raft).heartbeat":                   KindHeartbeat,
 	"raft.(*Raft).replicateTo":                 KindEntries,
-	"raftfix.(*headStart).runSender":           KindEntries,
+	"raftfix.(*pipeline).send":                 KindEntries,
 }
 
 // kindBeingSent returns the kind of the request that the calling goroutine writes. The network sees

@@ -21,15 +21,16 @@ type Network struct {
 	machines atomic.Pointer[[]string]
 	slow     time.Duration // maximum delay of a message
 
-	mu      sync.Mutex
-	links   map[[2]string]Link                            // faults by sender and receiver
-	healed  chan struct{}                                 // closed and replaced by Heal
-	rule    func(Message) (hold time.Duration, lost bool) // set by a story, applies in addition to links; nil for none
-	rng     *rand.Rand
-	ports   map[portID]*port
-	conns   map[*conn]bool
-	dials   int
-	resumes time.Time // the end of the last pause
+	mu       sync.Mutex
+	links    map[[2]string]Link                            // faults by sender and receiver
+	healed   chan struct{}                                 // closed and replaced by Heal
+	rule     func(Message) (hold time.Duration, lost bool) // set by a story, applies in addition to links; nil for none
+	rng      *rand.Rand
+	ports    map[portID]*port
+	conns    map[*conn]bool
+	dials    int
+	distance time.Duration // least delay of a message
+	resumes  time.Time     // the end of the last pause
 
 	refusing  map[[2]string]bool // by dialer and port, see Refuse
 	holds     []*hold
@@ -152,6 +153,13 @@ func (net *Network) Heal() {
 	net.resume()
 }
 
+// SetDistance adds so much to the delay of every message. It is no fault, so Heal leaves it.
+func (net *Network) SetDistance(oneWay time.Duration) {
+	net.mu.Lock()
+	defer net.mu.Unlock()
+	net.distance = oneWay
+}
+
 // SetRule sets the rule of a story, which decides about each message.
 func (net *Network) SetRule(rule func(Message) (time.Duration, bool)) {
 	net.mu.Lock()
@@ -162,7 +170,7 @@ func (net *Network) SetRule(rule func(Message) (time.Duration, bool)) {
 // decideDelivery decides what happens to a message. Callers hold mu.
 func (net *Network) decideDelivery(m Message) (delay time.Duration, lost, reported bool) {
 	link := net.links[[2]string{m.From, m.To}]
-	delay = time.Duration(net.rng.Int64N(int64(net.slow+link.Slow) + 1))
+	delay = net.distance + time.Duration(net.rng.Int64N(int64(net.slow+link.Slow)+1))
 	if net.rule != nil {
 		hold, loses := net.rule(m)
 		return delay + hold, link.Lost || loses, link.Reported

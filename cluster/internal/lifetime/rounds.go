@@ -10,19 +10,26 @@ import (
 // check found out before the call proves nothing to the caller.
 type Rounds struct {
 	calls  *Deadlines
+	pace   *Pace
 	check  func() error
 	failed func(error) error // makes the *Error of a caller whose check failed, or who gave up
 	wake   chan struct{}     // holds one
 
+	overlapping chan struct{} // has a value for each round on another goroutine
+
 	// Guarded by mu.
 	mu   sync.Mutex
 	next []*roundCall
-	busy bool // a round is under way
+	busy bool // run is at work
 }
 
-// StartRounds runs checks for the callers that come, until the node has stopped.
-func StartRounds(life *Lifetime, check func() error, failed func(error) error) *Rounds {
-	r := &Rounds{calls: life.Calls, check: check, failed: failed, wake: make(chan struct{}, 1)}
+// StartRounds runs checks for the callers that come, until the node has stopped. They overlap as pace says,
+// which learns from them.
+func StartRounds(life *Lifetime, pace *Pace, check func() error, failed func(error) error) *Rounds {
+	r := &Rounds{
+		calls: life.Calls, pace: pace, check: check, failed: failed,
+		wake: make(chan struct{}, 1), overlapping: make(chan struct{}, MaxOverlap),
+	}
 	go func() {
 		for {
 			select {
@@ -79,12 +86,30 @@ func (r *Rounds) run() {
 		if len(current) == 0 {
 			return
 		}
-		err := r.check()
-		for _, c := range current {
-			c.finish(err)
+		if !r.pace.Overlaps() {
+			r.runRound(current)
+			continue
 		}
-		clear(current)
+		r.overlapping <- struct{}{}
+		go func(calls []*roundCall) {
+			r.runRound(calls)
+			<-r.overlapping
+		}(current)
+		current = nil
+		time.Sleep(r.pace.Gap(len(r.overlapping)))
 	}
+}
+
+func (r *Rounds) runRound(calls []*roundCall) {
+	began := time.Now()
+	err := r.check()
+	if err == nil {
+		r.pace.Note(time.Since(began))
+	}
+	for _, c := range calls {
+		c.finish(err)
+	}
+	clear(calls)
 }
 
 // Withdraw implements Call. The caller leaves the next round, so that callers don't pile up behind

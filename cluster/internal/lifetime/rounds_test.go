@@ -14,7 +14,7 @@ import (
 func heldRounds(t *testing.T) (*Rounds, chan<- error) {
 	life, results := New(), make(chan error)
 	t.Cleanup(func() { close(results); close(life.Done) })
-	return StartRounds(life, func() error { return <-results }, func(err error) error { return err }), results
+	return StartRounds(life, nil, func() error { return <-results }, func(err error) error { return err }), results
 }
 
 // If this fails, a read relies on a check that began before it, and misses an acknowledged write.
@@ -31,6 +31,46 @@ func TestCallersShareTheNextRound(t *testing.T) {
 			if synctest.Wait(); answered.Load() != want {
 				t.Fatalf("%d callers have an answer, want %d", answered.Load(), want)
 			}
+		}
+	})
+}
+
+// If this fails, a read on a long line takes the result of an earlier round, or rounds pile up without a limit.
+func TestRoundsOverlapOnLongLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, results := heldRounds(t)
+		r.pace = new(Pace)
+		r.pace.Note(60 * time.Millisecond)
+		var answered atomic.Int32
+		for range 2 * MaxOverlap {
+			r.Start(time.Time{}, func(error) { answered.Add(1) })
+			time.Sleep(10 * time.Millisecond)
+		}
+		if len(r.overlapping) != MaxOverlap {
+			t.Errorf("%d rounds are under way, want %d", len(r.overlapping), MaxOverlap)
+		}
+		for want := range int32(MaxOverlap) {
+			results <- nil
+			if synctest.Wait(); answered.Load() != want+1 {
+				t.Fatalf("%d callers have an answer, want %d", answered.Load(), want+1)
+			}
+		}
+		time.Sleep(time.Second)
+	})
+}
+
+// If this fails, a busy processor is taken for a long line, or a line that has become long is never noticed.
+func TestPaceFollowsTheLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p Pace
+		p.Note(longLine / 10)
+		for began := time.Now(); time.Since(began) < 3*paceMemory; time.Sleep(paceMemory / 50) {
+			if p.Note(10 * longLine); p.Overlaps() && time.Since(began) < paceMemory {
+				t.Fatalf("rounds overlap %s after a quick one", time.Since(began))
+			}
+		}
+		if !p.Overlaps() {
+			t.Error("rounds don't overlap although all are slow")
 		}
 	})
 }

@@ -14,18 +14,17 @@ import (
 // guardedLog is the log as Raft gets it.
 type guardedLog struct {
 	raft.LogStore
-	node  *Raft
-	early *headStart
+	node *Raft
 }
 
-// StoreLogs implements raft.LogStore. It shows the entries to the headStart before it stores them.
+// StoreLogs implements raft.LogStore. It offers the entries to the pipelines before it stores them.
 //
 // It stops a leader that could not store a change of the members, for example on a full disk. Raft would
 // use the new configuration all the same, although no log has it. A leader stores each one by itself.
 func (l guardedLog) StoreLogs(entries []*raft.Log) error {
 	if len(entries) > 0 {
 		storage.AddChecksums(entries)
-		l.early.begin(entries)
+		l.node.pipelines.offer(entries)
 	}
 	start := time.Now()
 	err := l.LogStore.StoreLogs(entries)

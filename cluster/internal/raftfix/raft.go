@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 
 const (
 	MaxGroup      = 512     // proposals that Raft gets as one group, and entries of one AppendEntries
-	MaxGroupBytes = 4 << 20 // their bytes, so that a group cannot hold up heartbeats on the same connection
+	MaxGroupBytes = 4 << 20 // bytes of all groups under way, so that they cannot hold up renewals for long
 	MaxBehind     = 1_000   // entries that a member may be behind when it gets a vote or leadership
 
 	callLimit = 10 * time.Second // for one of Raft's calls to make progress
@@ -35,9 +36,10 @@ type Raft struct {
 	hooks   Hooks                     // set before Raft starts
 	raft    atomic.Pointer[raft.Raft] // nil while the node is forming
 
-	timers  *timers
-	history history // see forks.go
-	ballot  atomic.Pointer[ballot]
+	pipelines *pipelines
+	timers    *timers
+	history   history // see forks.go
+	ballot    atomic.Pointer[ballot]
 
 	// The node does not take a snapshot and install one at the same time. Raft records its own snapshot as
 	// the newest outside its main loop, even if it has installed a later one meanwhile.
@@ -109,12 +111,12 @@ func New(cfg Config) *Raft {
 func (g *Raft) Start(hooks Hooks) error {
 	g.hooks = hooks
 	stores, life := g.cfg.Stores, g.cfg.Life
-	over := &guardedTransport{NetworkTransport: g.network, node: g, calls: make(chan raft.RPC)}
+	over := &guardedTransport{NetworkTransport: g.network, node: g, calls: make(chan raft.RPC), pipelined: make(chan raft.RPC)}
 	beats := &heartbeats{node: g, timeout: g.cfg.Heartbeat, down: life.Down, loop: over.calls, answered: make(chan *raft.AppendEntriesRequest, 1)}
-	over.heartbeat, over.early = beats.receive, newHeadStart(g, over.sendEntries, life.Down)
+	over.heartbeat, g.pipelines = beats.receive, newPipelines(g)
 	g.timers = newTimers(g, over.calls)
 	g.history.load(stores)
-	log, stable := guardedLog{stores.Log, g, over.early}, &guardedStable{StableStore: stores.Stable, node: g}
+	log, stable := guardedLog{stores.Log, g}, &guardedStable{StableStore: stores.Stable, node: g}
 	settings := g.cfg.settings()
 	reporter := g.reportTrouble(settings)
 	r, err := raft.NewRaft(settings, hooks.Machine, log, stable, stores.Snapshots, over)
@@ -127,6 +129,10 @@ func (g *Raft) Start(hooks Hooks) error {
 	r.RegisterObserver(raft.NewObserver(nil, false, g.observe))
 	r.RegisterObserver(reporter)
 	g.raft.Store(r)
+	g.cfg.Port.OnPipeline(func(conn net.Conn) {
+		err := serveInbox(conn, over.pipelined)
+		g.log.Debug("pipeline closed", "remote", conn.RemoteAddr(), "reason", err)
+	})
 	go g.timers.run()
 	go over.deliver()
 	go beats.run()
@@ -142,6 +148,7 @@ func (g *Raft) Start(hooks Hooks) error {
 func (g *Raft) observe(o *raft.Observation) bool {
 	switch seen := o.Data.(type) {
 	case raft.RaftState:
+		g.pipelines.closeAll()
 		g.timers.expired.Store(false)
 		g.timers.apply(o.Raft)
 		g.hooks.OnState(o.Raft, seen)

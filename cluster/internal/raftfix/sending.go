@@ -22,8 +22,8 @@ var (
 // Raft's replication may run on for seconds after the leader has stepped down. It then reads a log that
 // the next leader is rewriting, and sends what it finds under the old term. The term rises before the log
 // changes. So a call that passes this check was made from the right log.
-func (t *guardedTransport) checkLeads(term uint64) error {
-	if r := t.node.raft.Load(); r == nil || r.CurrentTerm() != term || t.node.givenUp.Load() == term {
+func (g *Raft) checkLeads(term uint64) error {
+	if r := g.raft.Load(); r == nil || r.CurrentTerm() != term || g.givenUp.Load() == term {
 		return errFormerLeader
 	}
 	return nil
@@ -31,26 +31,28 @@ func (t *guardedTransport) checkLeads(term uint64) error {
 
 // AppendEntries implements raft.Transport.
 func (t *guardedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	toReplica := len(q.Entries) > 0 && t.node.IsReplica(id)
-	if toReplica && len(q.Entries) == MaxGroup { // before checkLeads, which covers all that was read from the log
-		extendGroup(q, t.node.cfg.Stores.Log, t.node.raft.Load().LastIndex())
+	if isHeartbeat(q) {
+		return t.sendEntries(id, to, q, a)
 	}
 	due := len(q.Entries)
-	err := t.early.appendEntries(id, to, q, a)
-	if err != nil || !a.Success || isHeartbeat(q) {
+	if p := t.node.pipelines.of(id, q.Term); p != nil && p.await(q) {
+		*a = raft.AppendEntriesResponse{Term: q.Term, Success: true}
+	} else if err := t.sendEntries(id, to, q, a); err != nil || !a.Success {
 		return err
+	} else {
+		t.node.pipelines.open(id, q)
 	}
 	t.node.hooks.Transfers.noteAccepted(id, q, due < MaxGroup && len(q.Entries) == due)
-	if due > 0 && !toReplica { // no commit waits for a replica
-		t.node.worked.Store(true)
+	if due > 0 {
+		t.node.noteWork(id)
 	}
 	return nil
 }
 
-// sendEntries sends a call of Raft or of headStart.
+// sendEntries sends a call of Raft, and waits for the response.
 func (t *guardedTransport) sendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	t.node.addMark(q) // before checkLeads, which covers all that was read from the log
-	if err := t.checkLeads(q.Term); err != nil {
+	if err := t.node.checkLeads(q.Term); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -58,16 +60,20 @@ func (t *guardedTransport) sendEntries(id raft.ServerID, to raft.ServerAddress, 
 	if err == nil {
 		t.node.timers.noteContact(id)
 	}
-	last := q.PrevLogEntry + uint64(len(q.Entries)) // 0 in a heartbeat
-	if err == nil && a.Success && last > 0 {
-		t.node.hooks.OnStored(id, last)
-		if len(q.Entries) > 0 {
-			t.node.timers.noteWrite(id, time.Since(began))
-		}
+	if err == nil && a.Success && !isHeartbeat(q) {
+		t.node.noteStored(id, sentCall{last: lastIndex(q), entries: len(q.Entries), at: began})
 	} else if err == nil && isHeartbeat(q) && !t.node.IsReplica(id) {
 		t.node.timers.beaten.Store(q.Term)
 	}
 	return err
+}
+
+// noteStored notes that a member has accepted a call.
+func (g *Raft) noteStored(id raft.ServerID, call sentCall) {
+	g.hooks.OnStored(id, call.last)
+	if call.entries > 0 {
+		g.timers.noteWrite(id, time.Since(call.at))
+	}
 }
 
 // sendPart sends the first entries of q, and removes the others from it. Raft only limits the number of
@@ -91,6 +97,16 @@ func isHeartbeat(q *raft.AppendEntriesRequest) bool {
 	return q.PrevLogEntry == 0 && len(q.Entries) == 0
 }
 
+// lastIndex returns where a member's log ends, at least, once it has accepted q.
+func lastIndex(q *raft.AppendEntriesRequest) uint64 { return q.PrevLogEntry + uint64(len(q.Entries)) }
+
+func sizeOf(entries []*raft.Log) (bytes int) {
+	for _, entry := range entries {
+		bytes += len(entry.Data)
+	}
+	return bytes
+}
+
 // checkAnswer returns the error of a call, or that of the term in its answer.
 func (t *guardedTransport) checkAnswer(err error, term *uint64) error {
 	if err == nil {
@@ -99,30 +115,13 @@ func (t *guardedTransport) checkAnswer(err error, term *uint64) error {
 	return err
 }
 
-// maxReplicaGroup is how many entries one call to a replica may carry.
-const maxReplicaGroup = 4096
-
-// extendGroup adds the next entries of the log to a full call. Raft sends one call at a time, so a replica
-// at a distance of 80 ms could otherwise follow only 12 full calls a second. Raft continues after the last
-// entry that it finds in q.
-func extendGroup(q *raft.AppendEntriesRequest, log raft.LogStore, last uint64) {
-	size := 0
-	for _, entry := range q.Entries {
-		size += len(entry.Data)
-	}
-	for next := q.PrevLogEntry + uint64(len(q.Entries)) + 1; next <= last && len(q.Entries) < maxReplicaGroup && size < MaxGroupBytes; next++ {
-		entry := new(raft.Log)
-		if log.GetLog(next, entry) != nil {
-			return
-		}
-		q.Entries, size = append(q.Entries, entry), size+len(entry.Data)
-	}
-}
-
 // InstallSnapshot implements raft.Transport.
 func (t *guardedTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
-	if err := t.checkLeads(q.Term); err != nil {
+	if err := t.node.checkLeads(q.Term); err != nil {
 		return err
+	}
+	if p := t.node.pipelines.of(id, q.Term); p != nil {
+		p.close(errSendingSnapshot)
 	}
 	return t.checkAnswer(t.NetworkTransport.InstallSnapshot(id, to, q, a, data), &a.Term)
 }
@@ -175,7 +174,7 @@ func (g *Raft) GiveWay(term uint64) (resume func()) {
 // SawWork reports whether a voter has stored entries since the last call, or has been busy with a call of Raft.
 func (g *Raft) SawWork() bool { return g.worked.Swap(false) }
 
-// noteWork notes that a member is busy with a call.
+// noteWork notes that a member is busy with a call, or has stored entries. No commit waits for a replica.
 func (g *Raft) noteWork(id raft.ServerID) {
 	if !g.IsReplica(id) {
 		g.worked.Store(true)

@@ -79,7 +79,7 @@ func (t *takeover) attempt(leader raft.Server, term uint64) {
 	}
 }
 
-// anonymous is the header of a call that this node makes to its own Raft.
+// anonymous is the header of a call that names no sender, such as one to this node's own Raft.
 var anonymous = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 
 func (t *takeover) isGone(ctx context.Context, leader raft.Server) bool {

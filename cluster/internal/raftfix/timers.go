@@ -100,6 +100,14 @@ func (t *timers) noteWrite(id raft.ServerID, took time.Duration) {
 	t.writes[id] = [2]time.Duration{took, t.writes[id][0]}
 }
 
+// WriteTime returns how long this node needs for a write to its log. One slow write does not count.
+func (g *Raft) WriteTime() time.Duration {
+	g.timers.mu.Lock()
+	defer g.timers.mu.Unlock()
+	own := g.timers.writes[g.Self]
+	return min(own[0], own[1])
+}
+
 // transferTime returns how long the disks need for a transfer to a member. All writes wait for a transfer that fails,
 // so one slow write does not count.
 func (t *timers) transferTime(to raft.ServerID) time.Duration {

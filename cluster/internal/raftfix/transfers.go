@@ -113,7 +113,7 @@ func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Se
 	defer look.Stop()
 	for t.leads() {
 		if i := slices.IndexFunc(voters, t.fit); i >= 0 {
-			return voters[i], nil
+			return voters[i], t.connect(ctx, voters[i], 2*patience)
 		}
 		select {
 		case <-look.C:
@@ -124,6 +124,19 @@ func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Se
 		}
 	}
 	return raft.Server{}, ErrNotLeading
+}
+
+// connect opens the stream for the last call of a transfer, while writes still continue. Entries take the pipeline, so
+// there is none. The member refuses a call without a term, and changes nothing.
+func (t *Transfers) connect(ctx context.Context, to raft.Server, patience time.Duration) error {
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if lifetime.WaitFor(limited, func() error {
+		return t.node.network.AppendEntries(to.ID, to.Address, &raft.AppendEntriesRequest{RPCHeader: anonymous}, &raft.AppendEntriesResponse{})
+	}) != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("leadership was not transferred: %s accepts no new connection", NameOf(to.ID)))
+	}
+	return nil
 }
 
 // ask asks Raft for the transfer, and waits for the result.
@@ -179,7 +192,7 @@ func (t *Transfers) refusal(voters []raft.Server) error {
 func (t *Transfers) noteAccepted(id raft.ServerID, q *raft.AppendEntriesRequest, endsRound bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.responded != nil && q.PrevLogEntry+uint64(len(q.Entries))+MaxBehind >= t.node.raft.Load().LastIndex() {
+	if t.responded != nil && lastIndex(q)+MaxBehind >= t.node.raft.Load().CommitIndex() {
 		t.responded[id] = true
 	}
 	if queue := (memberInTerm{id, q.Term}); endsRound && t.draining[queue] > 0 {

@@ -14,9 +14,9 @@ import (
 // them, because Raft believes all of them. It also controls what this node sends, see sending.go.
 type guardedTransport struct {
 	*raft.NetworkTransport
-	node  *Raft
-	early *headStart
+	node *Raft
 
+	pipelined chan raft.RPC  // from the inboxes
 	calls     chan raft.RPC  // that passed the checks, to Raft
 	heartbeat func(raft.RPC) // handles a heartbeat that passed them
 }
@@ -26,49 +26,56 @@ type guardedTransport struct {
 // term there is would end all elections for good: Raft adopts it and then counts from 0 again.
 const maxTermLead = 1 << 32
 
-// deliver passes the calls of other nodes on to Raft until it shuts down.
+// deliver passes the calls of other nodes on to Raft until it shuts down. It takes one at a time, so that no entries
+// come between the check of a snapshot and its installation.
 func (t *guardedTransport) deliver() {
 	for {
 		select {
 		case call := <-t.NetworkTransport.Consumer():
-			if err := t.check(call); err != nil {
-				call.Respond(nil, err)
-				continue
-			}
-			switch q := call.Command.(type) {
-			case *raft.AppendEntriesRequest:
-				limitCommit(q)
-				t.skipToLog(q)
-			case *raft.RequestPreVoteRequest:
-				if t.node.isVoting(q.Term) {
-					call.Respond(&raft.RequestPreVoteResponse{Term: q.Term}, nil)
-					continue
-				}
-			case *raft.InstallSnapshotRequest:
-				if t.hasEntriesOf(q) {
-					go skipSnapshot(call, q.Term, nil)
-					continue
-				}
-				if !t.node.busyWithSnapshot.CompareAndSwap(false, true) {
-					go skipSnapshot(call, q.Term, errors.New("this node is busy with another snapshot"))
-					continue
-				}
-				call.RespChan = t.watchInstall(q, call.RespChan)
-			}
-			select {
-			case t.calls <- call:
-			case <-t.node.cfg.Life.Down:
-			}
+			t.deliverOne(call)
+		case call := <-t.pipelined:
+			t.deliverOne(call)
 		case <-t.node.cfg.Life.Down:
 			return
 		}
 	}
 }
 
+func (t *guardedTransport) deliverOne(call raft.RPC) {
+	if err := t.check(call); err != nil {
+		call.Respond(nil, err)
+		return
+	}
+	switch q := call.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		limitCommit(q)
+		t.skipToLog(q)
+	case *raft.RequestPreVoteRequest:
+		if t.node.isVoting(q.Term) {
+			call.Respond(&raft.RequestPreVoteResponse{Term: q.Term}, nil)
+			return
+		}
+	case *raft.InstallSnapshotRequest:
+		if t.hasEntriesOf(q) {
+			go skipSnapshot(call, q.Term, nil)
+			return
+		}
+		if !t.node.busyWithSnapshot.CompareAndSwap(false, true) {
+			go skipSnapshot(call, q.Term, errors.New("this node is busy with another snapshot"))
+			return
+		}
+		call.RespChan = t.watchInstall(q, call.RespChan)
+	}
+	select {
+	case t.calls <- call:
+	case <-t.node.cfg.Life.Down:
+	}
+}
+
 // limitCommit keeps a call from committing more than it has compared. Raft would commit up to the end of
 // this node's log, where entries of an earlier leader may be left.
 func limitCommit(q *raft.AppendEntriesRequest) {
-	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
+	q.LeaderCommitIndex = min(q.LeaderCommitIndex, lastIndex(q))
 }
 
 // skipToLog shortens a call that begins before this node's log. Those entries are in its snapshot, so they
