@@ -243,9 +243,14 @@ export interface ClientOptions {
   secret?: string | (() => string | Promise<string>);
   /** Replaces `secret`: a file with a token to log in with. It is read again for each login. */
   loginTokenFile?: string;
+  /** Replaces both: returns a token of up to 64 KiB within `timeoutMs`, for each login. */
+  loginToken?: () => string | Promise<string>;
   /** Sends the secret over http:// to other machines. Only if something else encrypts it. */
   allowPlaintext?: boolean;
-  /** Limits a call with all its attempts, apart from the wait for a lock. Default: 10,000. */
+  /**
+   * Limits a call with all its attempts, apart from the wait for a lock and from pauses of your own
+   * process. Default: 10,000.
+   */
   timeoutMs?: number;
   /** With false, a read fails after one attempt. For pages that poll. Default: true. */
   retryReads?: boolean;
@@ -254,7 +259,7 @@ export interface ClientOptions {
   /** The files with your client certificate and its private key. */
   cert?: string;
   key?: string;
-  /** Replaces the global fetch. Certificates and addresses are then its job. It must not retry. */
+  /** Sends all requests. Certificates and addresses are then its job. It must not retry. */
   fetch?: (url: string, init: any) => Promise<unknown>;
 }
 
@@ -314,7 +319,13 @@ export interface Fence {
 }
 
 export type Op = { key: string; ifRevision?: number; ifExists?: boolean } & (
-  | { op: "put"; value: string | Uint8Array; contentType?: string }
+  | {
+    op: "put";
+    value: string | Uint8Array;
+    contentType?: string;
+    /** What the value is in its tree's document, such as "number". Nodes before 0.4.0 refuse it. */
+    kind?: string;
+  }
   | { op: "delete" | "check" }
 );
 

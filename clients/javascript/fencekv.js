@@ -36,9 +36,12 @@ export class Client {
   static fromEnv(options = {}, env = process?.env ?? {}) {
     const { FENCEKV_CACERT: cacert, FENCEKV_CERT: cert, FENCEKV_KEY: key } = env;
     const allowPlaintext = env.FENCEKV_INSECURE_ALLOW_PLAINTEXT === "true";
-    const secret = options.loginTokenFile ? undefined : env.FENCEKV_AUTH_TOKEN;
+    const logsIn = options.loginTokenFile || options.loginToken;
+    const secret = logsIn ? undefined : env.FENCEKV_AUTH_TOKEN;
     options = { secret, cacert, cert, key, allowPlaintext, ...options };
-    if (!options.secret) options = { loginTokenFile: env.FENCEKV_LOGIN_TOKEN_FILE, ...options };
+    if (!options.secret && !logsIn) {
+      options = { loginTokenFile: env.FENCEKV_LOGIN_TOKEN_FILE, ...options };
+    }
     const scheme = options.cacert || options.cert ? "https://" : "http://";
     const endpoints = (env.FENCEKV_ADDR || "http://127.0.0.1:8700").split(",")
       .map((text) => text.trim()).filter(Boolean)
@@ -230,7 +233,7 @@ export class Client {
 
   async renew({ resource, leaseId }, { signal, ...fields } = {}) {
     const request = post(pathOf("renew", resource), { ...fields, leaseId });
-    return jsonOf(await this.#nodes.send({ ...request, signal }));
+    return jsonOf(await this.#nodes.send({ ...request, signal, lane: "renewal" }));
   }
 
   // A lease ends only once, so a release needs no base.

@@ -1,7 +1,7 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { jsonOf, pathOf, post, randomId } from "./encoding.js";
 import { errorOf, LockLostError } from "./errors.js";
-import { onAbort, within } from "./time.js";
+import { Deadline, onAbort, pauseSince, startTimer, within } from "./time.js";
 
 const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
 const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
@@ -23,7 +23,9 @@ export class Lock {
   #lastsMs; // from then on
   #renewing = false;
   #renewalError;
-  #timer;
+  #cancelTick;
+  #tickAt = Infinity; // when the timer is due
+  #pausedMs = 0; // since the last renewal began
 
   constructor(client, nodes, answer, graceMs) {
     this.#client = client;
@@ -94,7 +96,7 @@ export class Lock {
   #keepAlive(callerSignal) {
     const unlisten = onAbort(callerSignal, () => this.#ended.abort(callerSignal.reason));
     onAbort(this.signal, () => {
-      clearTimeout(this.#timer);
+      this.#cancelTick?.();
       unlisten();
     });
     // No timer fires while the event loop is blocked. So asking the signal checks the clocks.
@@ -112,16 +114,21 @@ export class Lock {
 
   // This never waits for a renewal, because that may hang.
   #tick() {
-    clearTimeout(this.#timer);
+    this.#cancelTick?.();
     if (this.signal.aborted) return;
-    if (!this.#renewing && this.#untilRenewal() <= 0) this.#renewInBackground();
+    // More pauses may follow, and a renewal needs a few turns of the event loop. So begin earlier.
+    this.#pausedMs += pauseSince(this.#tickAt);
+    if (!this.#renewing && this.#untilRenewal() <= 3 * this.#pausedMs) this.#renewInBackground();
     const untilRenewal = this.#renewing ? Infinity : this.#untilRenewal();
     const next = Math.min(CLOCK_CHECK_MS, untilRenewal, this.remainingMs - this.#graceMs);
-    this.#timer = setTimeout(() => this.#tick(), Math.max(0, next));
+    this.#tickAt = performance.now() + next;
+    const readFirst = this.#renewing; // a renewal that is due must not wait for another step
+    this.#cancelTick = startTimer(() => this.#tick(), Math.max(0, next), { readFirst });
   }
 
   async #renewInBackground() {
     this.#renewing = true;
+    this.#pausedMs = 0;
     try {
       await this.#renew(this.signal);
     } catch (error) {
@@ -178,7 +185,10 @@ export class Lock {
 }
 
 export function cleanupSignal() {
-  return /** @type {any} */ (AbortSignal).timeout(CLEANUP_MS);
+  const limit = new AbortController();
+  const expire = () => limit.abort(new DOMException("The cleanup timed out.", "TimeoutError"));
+  new Deadline(CLEANUP_MS).onExpiry(expire, { unref: true });
+  return limit.signal;
 }
 
 function endsLease(error) {

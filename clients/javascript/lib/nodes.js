@@ -1,15 +1,17 @@
 // Sends and resends requests with a credential, and works out what became of them.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { DirectHttp } from "./direct.js";
 import { jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
 import { Endpoints } from "./endpoints.js";
 import { checkNoOptions, errorOf, failureOf, hintsOf, invalid, otherStoreError } from "./errors.js";
 import { problemError, replacedError, strangerError, watchEndError } from "./errors.js";
+import { lacksFile } from "./files.js";
 import { hedge } from "./hedge.js";
-import { DirectHttp, Exchange, linesOf } from "./http.js";
+import { Exchange, linesOf } from "./http.js";
 import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
 import { mayHaveApplied, RESENDS_SILENTLY } from "./retries.js";
-import { sleep, Stopwatch, until } from "./time.js";
+import { Deadline, pauseSince, sleep, Stopwatch, until } from "./time.js";
 
 const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for minutes
 const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
@@ -21,12 +23,12 @@ const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that
 export class Nodes {
   #endpoints;
   #fetch;
-  #direct; // replaces fetch where that can't do the job
+  #direct; // replaces fetch in Node.js
   #timeoutMs;
   #retryReads;
   #readSecret;
   #secret; // the latest result of readSecret
-  #tokenFile; // to log in with
+  #tokenSource; // a file or a function, to log in with
   #session; // of the last login: its secret, a Stopwatch, and lastsMs and renewAfterMs on that
   #loggingIn; // a promise, while a login is under way
   #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
@@ -34,7 +36,7 @@ export class Nodes {
 
   constructor(endpoints, options) {
     const { secret, loginTokenFile, allowPlaintext, timeoutMs = 10_000, ...others } = options;
-    const { retryReads = true, fetch, cacert, cert, key, ...unknown } = others;
+    const { retryReads = true, fetch, cacert, cert, key, loginToken, ...unknown } = others;
     checkNoOptions(unknown);
     if (endpoints.length === 0) throw invalid("There is no endpoint.\nList the URLs of the nodes.");
     if (!(timeoutMs > 0 && timeoutMs < 2 ** 31)) {
@@ -47,8 +49,11 @@ export class Nodes {
     if (secret && loginTokenFile) {
       throw invalid("There are two credentials.\nPass secret or loginTokenFile.");
     }
-    this.#tokenFile = loginTokenFile;
-    if ((secret || loginTokenFile) && !allowPlaintext && !urls.every(isConfidential)) {
+    if (loginToken && (typeof loginToken !== "function" || secret || loginTokenFile)) {
+      throw invalid("loginToken can't be used.\nPass a function, and no other credential.");
+    }
+    this.#tokenSource = loginToken || loginTokenFile;
+    if ((secret || this.#tokenSource) && !allowPlaintext && !urls.every(isConfidential)) {
       throw invalid("A secret must not cross the network unencrypted.\nUse an https:// address.");
     }
     if (typeof secret === "function") this.#readSecret = secret;
@@ -66,7 +71,7 @@ export class Nodes {
 
   // Gives all attempts the same ID and base, so that the write takes effect at most once.
   async write(request) {
-    const deadline = (request.waitEnd ?? performance.now()) + this.#timeoutMs;
+    const deadline = new Deadline(until(request.waitEnd ?? 0) + this.#timeoutMs);
     // An ID from the caller may have been sent before, so only the caller knows its base.
     if (request.requestId !== undefined) {
       if (!request.requestId) throw invalid("requestId is empty.\nLeave it out to get a new one.");
@@ -87,9 +92,11 @@ export class Nodes {
   // - inDoubt: an earlier one with its ID may have taken effect, or still may
   // - newId: nobody else knows its ID
   // - reads: it changes nothing, so its outcome is never in doubt
+  // - lane: whose connections it uses, see files.js
   async send(request) {
     const { signal, waitEnd = 0, once } = request;
-    const { deadline = performance.now() + this.#timeoutMs } = request;
+    const { deadline = new Deadline(this.#timeoutMs) } = request;
+    request = { ...request, deadline, lane: waitEnd ? "wait" : request.lane };
     const { attemptMs = Math.max(this.#timeoutMs / 3, 1000) } = request;
     let state = { ...FIRST_ATTEMPT, inDoubt: request.inDoubt ?? false };
     while (!signal?.aborted) {
@@ -125,7 +132,9 @@ export class Nodes {
       if (spareMs <= Math.min(pauseMs, hintsOf(error).retryAfterMs)) {
         throw finalError(request, state.report ?? state.fault ?? error, state.inDoubt);
       }
-      await sleep(Math.min(pauseMs, spareMs), signal);
+      const wakeAt = performance.now() + Math.min(pauseMs, spareMs);
+      await sleep(until(wakeAt), signal);
+      deadline.postpone(pauseSince(wakeAt));
     }
     if (!state.inDoubt && !state.queued) throw signal.reason;
     const detail = "The request was aborted after it was sent.\nResend or seal it.";
@@ -136,6 +145,7 @@ export class Nodes {
   // Sends a request that keeps something alive for ttlMs, see hedge. One that is harmless may even
   // reach another cluster.
   hedge(request, { ttlMs, isFinal, harmless = false }) {
+    request = { ...request, lane: "renewal" };
     const { signal } = request;
     const attemptMs = Math.max(this.#timeoutMs / 3, ttlMs / 6, 1000);
     const attempt = async (endpoint) => {
@@ -144,7 +154,7 @@ export class Nodes {
         return await this.#attempt(endpoint, request, attemptMs);
       } catch (/** @type {any} */ error) {
         const lasting = this.#isLasting(error);
-        if (!signal.aborted && (lasting || !isFinal(error))) {
+        if (!signal.aborted && (lasting || !isFinal(error)) && !lacksFile(error)) {
           await this.#endpoints.leave(endpoint, !error.status || lasting, ttlMs / 24);
         }
         throw error;
@@ -157,7 +167,7 @@ export class Nodes {
   async #afterFailure(state, request, endpoint, error, lookupMs) {
     const { signal } = request;
     const [passing, lasting] = [!signal?.aborted && isPassing(error), this.#isLasting(error)];
-    if (!signal?.aborted && (passing || lasting)) {
+    if (!signal?.aborted && (passing || lasting) && !lacksFile(error)) {
       await this.#endpoints.leave(endpoint, !error.status || lasting, lookupMs);
     }
     const endsRound = this.#endpoints.untried(state.tried).every((other) => other === endpoint);
@@ -187,7 +197,7 @@ export class Nodes {
     const request = { method: "GET", path: "/v1/watch", query, headers, storeId, signal };
     const exchange = new Exchange(signal);
     try {
-      const response = this.#open(endpoint, request, exchange);
+      const response = this.#open(endpoint, { ...request, lane: "wait" }, exchange);
       const attemptMs = Math.max(this.#timeoutMs / 3, 1000);
       const named = storeIdOf(await exchange.limit(attemptMs, response));
       watch.storeId ||= named;
@@ -216,14 +226,16 @@ export class Nodes {
   // Makes sure that an endpoint works, if the request could suffer from finding that out. A write
   // must not go to another cluster, nor be put in doubt by a server that is no node. And an
   // endpoint that hangs must leave time for the next one.
-  async #probe(endpoint, spare, { method, signal }, attemptMs, deadline) {
+  async #probe(endpoint, spare, request, attemptMs, deadline) {
+    const { method, signal, lane } = request;
     if (endpoint.confirmed || !(this.#endpoints.several || endpoint.unresolved)) return;
     const shareMs = Math.max(until(deadline) / 2, MIN_CONTACT_MS);
     const hurried = (spare || endpoint.unresolved) && shareMs < attemptMs;
     if (!hurried && (method === "GET" || !this.#endpoints.storeId)) return;
     const limitMs = Math.min(hurried ? shareMs : attemptMs, until(deadline));
     try {
-      await this.#attempt(endpoint, { method: "GET", path: "/v1/status", signal }, limitMs);
+      const probe = { method: "GET", path: "/v1/status", signal, lane, deadline: request.deadline };
+      await this.#attempt(endpoint, probe, limitMs);
     } catch (/** @type {any} */ error) {
       if (error.status && !this.#isLasting(error)) return; // a node of the store has answered
       throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
@@ -236,7 +248,7 @@ export class Nodes {
     try {
       const answer = this.#open(endpoint, request, exchange).then(async (response) =>
         ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
-      const whole = await exchange.limit(limitMs, answer);
+      const whole = await exchange.limit(limitMs, answer, request.deadline);
       if (request.method !== "GET") jsonOf(whole); // a proxy may have cut it short
       return whole;
     } catch (cause) {
@@ -248,13 +260,13 @@ export class Nodes {
 
   // Returns a node's successful response. Its body is left for `exchange` to read.
   async #open(endpoint, request, exchange, mayRefresh = !request.loginToken) {
-    const { method, path, query = {}, body } = request;
-    const secret = request.loginToken ?? (this.#tokenFile
+    const { method, path, query = {}, body, lane = "call" } = request;
+    const secret = request.loginToken ?? (this.#tokenSource
       ? await this.#sessionSecret(endpoint, exchange)
       : this.#secret ?? (await this.#refreshSecret()));
     const url = new URL(endpoint.url + path);
     url.search = String(new URLSearchParams(present(query)));
-    const send = this.#fetch ?? this.#direct.fetchFor(endpoint) ?? fetch;
+    const send = this.#fetch ?? this.#direct.fetchFor(endpoint, lane, exchange) ?? fetch;
     const sent = new Stopwatch();
     const response = await send(url.href, {
       method,
@@ -277,7 +289,7 @@ export class Nodes {
     if (!problem.code || !problem.outcome) throw strangerError(endpoint.url, response);
     const error = problemError(problem, response.headers);
     if (response.status !== 401 || !mayRefresh) throw error;
-    if (this.#tokenFile) {
+    if (this.#tokenSource) {
       if (this.#session?.secret === secret) this.#session = undefined;
       if (mayHaveApplied(request, error)) throw replacedError();
       return this.#open(endpoint, request, exchange, false);
@@ -315,9 +327,9 @@ export class Nodes {
 
   // A failure counts as that of a request that was never sent.
   async #logIn(endpoint) {
-    const loginToken = await readToken(this.#tokenFile);
+    const loginToken = await readToken(this.#tokenSource, this.#timeoutMs);
     try {
-      const request = { ...post("/v1/access/login"), loginToken };
+      const request = { ...post("/v1/access/login"), loginToken, lane: "renewal" };
       const answer = await this.#attempt(endpoint, request, Math.max(this.#timeoutMs / 3, 1000));
       const { secret, remainingMs: lastsMs } = jsonOf(answer);
       const renewAfterMs = Math.max(lastsMs / 2, 250);
@@ -376,13 +388,20 @@ function parseSecret(text) {
   throw invalid("This is not a secret.\nA secret is one word that begins with fkv_.");
 }
 
-async function readToken(file) {
+// All requests share one login, so a function that hangs must not hold it up for ever.
+async function readToken(source, limitMs) {
+  const isFunction = typeof source === "function";
+  const read = async () =>
+    isFunction ? source() : (await import("node:fs/promises")).readFile(source, "utf8");
   try {
-    const token = (await (await import("node:fs/promises")).readFile(file, "utf8")).trim();
+    const text = await new Exchange().limit(limitMs, read());
+    const token = typeof text === "string" ? text.trim() : "";
+    if (token.length > 64 * 1024) throw new Error("it is larger than 64 KiB");
     if (/^[!-~]+$/.test(token)) return token;
     throw new Error("it is not one word of visible ASCII");
   } catch (cause) {
-    throw invalid(`The login token can't be read: ${cause}\nCheck the file ${file}.`, { cause });
+    const where = isFunction ? 'the option "loginToken"' : `the file ${source}`;
+    throw invalid(`The login token can't be read: ${cause}\nCheck ${where}.`, { cause });
   }
 }
 

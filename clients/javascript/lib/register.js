@@ -4,7 +4,7 @@
 import { hexOf, jsonOf, latin1, pathOf, post, randomId, webCrypto } from "./encoding.js";
 import { errorOf, invalid } from "./errors.js";
 import { ENDPOINT_CODES, isPassing } from "./retries.js";
-import { onAbort, sleep, Stopwatch } from "./time.js";
+import { Deadline, onAbort, sleep, Stopwatch } from "./time.js";
 
 const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries
 const CLOSE_PATIENCE_MS = 3000; // enough for an election
@@ -42,9 +42,9 @@ export class Registration {
 
   async close() {
     this.#closed.abort();
-    const timer = setTimeout(() => this.#givenUp.abort(), CLOSE_PATIENCE_MS);
+    const cancel = new Deadline(CLOSE_PATIENCE_MS).onExpiry(() => this.#givenUp.abort());
     await this.#done;
-    clearTimeout(timer);
+    cancel();
     this.#givenUp.abort(); // ends the copies that are still under way
   }
 
@@ -112,11 +112,11 @@ export class Registration {
       return !isPassing(error) && !ENDPOINT_CODES.includes(error.code);
     };
     const options = { ttlMs: this.#horizonMs, isFinal, harmless };
-    const outage = setTimeout(() => this.#reported || this.#report(last), HORIZON_MS);
+    const cancel = new Deadline(HORIZON_MS).onExpiry(() => this.#reported || this.#report(last));
     try {
       return await this.#nodes.hedge({ ...request, signal }, options);
     } finally {
-      clearTimeout(outage);
+      cancel();
     }
   }
 

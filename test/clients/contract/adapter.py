@@ -75,9 +75,14 @@ def ask(**event):
 class Socket:
     """A connection for one request."""
 
-    def __init__(self, address, timeout):
+    def __init__(self, family):
+        self.request, self.reply, self.response = b"", None, None
+
+    def fileno(self):
+        return 0
+
+    def connect(self, address):
         self.url = "http://%s:%d" % address
-        self.timeout, self.request, self.response = timeout, b"", None
         fault = ask(connect=self.url)["fault"]
         if fault:
             raise ConnectionRefusedError() if fault == "down" else ssl.SSLCertVerificationError()
@@ -97,9 +102,12 @@ class Socket:
         request = io.BytesIO(self.request)
         method, path, _ = request.readline().decode().split()
         headers, body = dict(parse_headers(request)), request.read().decode()
-        reply = ask(method=method, url=self.url + path, headers=headers, body=body)
-        sleep(min(reply["afterMs"] / 1000, self.timeout))
-        if reply["afterMs"] / 1000 > self.timeout:
+        if not self.reply:
+            self.reply = ask(method=method, url=self.url + path, headers=headers, body=body)
+            self.due = now + self.reply["afterMs"] / 1000
+        reply, left = self.reply, max(self.due - now, 0)
+        sleep(min(left, self.timeout))
+        if left > self.timeout:
             raise socket.timeout("timed out")
         if reply["fault"] == "cut":
             raise ConnectionResetError()
@@ -130,7 +138,7 @@ def call(kv, order, last):
 
 def main():
     time.monotonic = time.time = lambda: now
-    time.sleep, socket.create_connection = sleep, Socket
+    time.sleep, socket.socket = sleep, Socket
     threading.Thread.start, queue.SimpleQueue = start_thread, Queue
     kv = last = None
     while line := sys.stdin.readline():

@@ -3,6 +3,7 @@
 import { exit } from "node:process";
 import { test } from "node:test";
 import { setTimeout } from "node:timers";
+import busy from "./busy.js";
 import cluster from "./cluster.js";
 import documents from "./document.js";
 import { gates } from "./driver.js";
@@ -21,7 +22,7 @@ Reflect.deleteProperty(AbortSignal, "any");
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
-  ...register, ...locks,
+  ...register, ...busy, ...locks,
 });
 test("client", { concurrency: 16 }, async (t) => {
   await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 180_000 }, story)));

@@ -21,6 +21,7 @@ type Registration = None<Differences<declared.Registration, actual.Registration>
 type Failure = None<Differences<declared.FencekvError, actual.FencekvError>>;
 
 const kv = new declared.Client("http://localhost");
+await kv.txn({ resource: "a/", ops: [{ op: "put", key: "a/b", value: "1", kind: "number" }] });
 // @ts-expect-error: the result has the type that the work returns
 const token: string = await kv.withLock("a", async (lock) => lock.token);
 // @ts-expect-error: a lock brings its own token

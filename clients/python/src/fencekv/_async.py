@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ._cancel import Scope
 from ._client import Client
 from ._errors import Error
-from ._jobs import Job, in_new_thread
+from ._jobs import Block, Job, in_new_thread
 from ._lease import Lease
 from ._register import Registration
 from ._types import Event, Tree
@@ -162,7 +162,9 @@ class AsyncLock:
         scope, grant = Scope(), Job[Lease]()
         self._holding = Job[None]().start(partial(self._hold, scope, grant), in_new_thread)
         try:
-            return AsyncLease(await grant.result(), self._calls)
+            lease = await grant.result()
+            self._block = Block()
+            return AsyncLease(lease, self._calls)
         except BaseException as error:
             scope.cancel()
             self._leave.set()
@@ -172,7 +174,7 @@ class AsyncLock:
 
     async def __aexit__(self, raised: type[BaseException] | None, *_: object) -> None:
         self._leave.set()
-        if self._holding and raised is not GeneratorExit:  # a destroyed task can't wait
+        if self._holding and self._block.end(raised):
             with suppress(*([Error] if raised else [])):  # the block's own error says more
                 await self._holding.finish()
 

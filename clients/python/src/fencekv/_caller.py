@@ -5,11 +5,10 @@ from __future__ import annotations
 import math
 import random
 import secrets
-import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from . import _cancel
+from . import _cancel, _clock
 from ._errors import Error, UnavailableError, UnknownOutcomeError
 from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
 from ._retries import CONCLUSIVE, State, decide
@@ -31,13 +30,13 @@ class Caller:
 
     def run(self, call: Call, first: Endpoint | None = None) -> Answer:
         """Make a call. If it is a write without a request, set call.request to a new one."""
-        return self._repeat(call, time.monotonic() + self._timeout + call.wait(), first)
+        return self._repeat(call, _clock.now() + self._timeout + call.wait(), first)
 
     def send_once(self, call: Call, endpoint: Endpoint, harmless: bool = False) -> Answer:
         """Make one try, or raise Failure. A harmless call may even reach another cluster."""
         if not harmless:
             self._probe(call, endpoint, State(), math.inf)
-        return self.nodes.send(call, endpoint, time.monotonic() + self.try_timeout)
+        return self.nodes.send(call, endpoint, _clock.now() + self.try_timeout)
 
     def seal(self, scope: str, request: Request) -> Fate:
         return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))
@@ -54,14 +53,14 @@ class Caller:
                 limit = self.try_timeout
                 if call.wait():
                     limit = min(limit + call.wait(), _MAX_PART)
-                answer = self.nodes.send(call, endpoint, min(time.monotonic() + limit, deadline))
+                answer = self.nodes.send(call, endpoint, min(_clock.now() + limit, deadline))
                 if not call.wait() or answer.headers["Fence-Outcome"] != "unknown":
                     return answer
                 state = State(state.new_id, state.in_doubt, queued=True)
                 continue
             except Failure as last:
                 if last.retry or last.lasting:
-                    endpoint = self.nodes.switch_from(endpoint)
+                    endpoint = self.nodes.switch_from(endpoint, last)
                 endpoints = self.nodes.endpoints
                 state, (step, failure, pause) = decide(state, call, last, endpoints, jitter())
             if step == "restart":
@@ -70,7 +69,7 @@ class Caller:
                 continue
             if step != "retry":
                 break
-            if time.monotonic() + pause >= deadline:
+            if _clock.now() + pause >= deadline:
                 failure = state.report or state.fault or failure
                 failure.refusal = None  # the endpoints that are down might have served the call
                 break
@@ -95,13 +94,13 @@ class Caller:
         A write must not go to another cluster, nor be put in doubt by a server that is no node.
         And an endpoint that hangs must leave time for the next one.
         """
-        nodes, now, limit = self.nodes, time.monotonic(), self.try_timeout
+        nodes, now, limit = self.nodes, _clock.now(), self.try_timeout
         if endpoint in nodes.store.confirmed or not nodes.may_have_several():
             return
         if len(set(nodes.endpoints) - set(state.tried)) > 1 or len(nodes.endpoints) == 1:
             limit = min(limit, max((deadline - now) / 2, _MIN_CONTACT))
         if limit < self.try_timeout or (call.method != "GET" and nodes.store.id):
-            nodes.probe(endpoint, min(now + limit, deadline))
+            nodes.probe(endpoint, call.lane, min(now + limit, deadline))
 
     def _recent_revision(self, deadline: float) -> Seen:
         seen = self.nodes.seen

@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
+from . import _clock
+
 _T = TypeVar("_T")
 
 _thread = threading.local()  # its attribute scope is the Scope of the running call, if any
@@ -49,6 +51,7 @@ class Scope:
 
 def sleep(seconds: float) -> None:
     """Sleep, unless the call is cancelled."""
+    _clock.announce(seconds)
     if scope := _current():
         scope._cancelled.wait(seconds)
         scope._check()

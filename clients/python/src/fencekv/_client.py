@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import json
 import os
 import socket
@@ -13,6 +14,7 @@ from typing import Any, Literal
 
 from ._caller import Caller, parse_fate
 from ._errors import CompactedError, Error
+from ._files import Lane
 from ._follow import Follower
 from ._history import Difference, History, Policy, parse_difference, parse_history, parse_policy
 from ._lease import Lease, acquire
@@ -38,12 +40,15 @@ class Client(Writer):
         auth_token_file: A file with your secret. It is read again when the secret is refused.
         login_token_file: A file with a token to log in with, such as that of a Kubernetes service
             account. It is read again for each login. FENCEKV_LOGIN_TOKEN_FILE, without a secret
+        login_token: A function that returns such a token, of up to 64 KiB. Any thread may call it
+            for a login, so it can't be async. It needs its own timeout.
         cacert: A file with the CAs to trust instead of the system's. FENCEKV_CACERT
         cert: A file with your client certificate. FENCEKV_CERT
         key: A file with its private key. FENCEKV_KEY
         allow_plaintext: Send the secret over http:// to other machines, too.
             FENCEKV_INSECURE_ALLOW_PLAINTEXT
-        timeout: The seconds that a call may take with all its tries, apart from waiting for a lock.
+        timeout: The seconds that a call may take with all its tries, apart from waiting for a lock
+            and from pauses of your own process.
     """
 
     def __init__(
@@ -53,6 +58,7 @@ class Client(Writer):
         auth_token: str | None = None,
         auth_token_file: File = None,
         login_token_file: File = None,
+        login_token: Callable[[], str] | None = None,
         cacert: File = None,
         cert: File = None,
         key: File = None,
@@ -63,11 +69,17 @@ class Client(Writer):
             raise ValueError("there are two credentials\nPass auth_token or auth_token_file.")
         if login_token_file and (auth_token or auth_token_file):
             raise ValueError("there are two credentials\nPass login_token_file or a secret.")
+        if login_token is not None:
+            if not callable(login_token) or inspect.iscoroutinefunction(login_token):
+                raise TypeError("login_token is no plain function\nPass one that returns a str.")
+            if auth_token or auth_token_file or login_token_file:
+                raise ValueError("there are two credentials\nPass only login_token.")
+            auth_token = login_token_file = ""  # ignore the environment
         _check_seconds("timeout", timeout, 0.001, _DAY)
         secret = "" if login_token_file else _setting(auth_token, "AUTH_TOKEN")
         if not secret.strip() and not auth_token_file:
             login_token_file = _setting(login_token_file, "LOGIN_TOKEN_FILE")
-        has_credential = secret or auth_token_file or login_token_file
+        has_credential = secret or auth_token_file or login_token_file or login_token
         cacert, cert, key = _setting(cacert, "CACERT"), _setting(cert, "CERT"), _setting(key, "KEY")
         if key and not cert:
             raise ValueError("there is a key, but no certificate\nPass cert as well.")
@@ -83,7 +95,7 @@ class Client(Writer):
                 )
         tls = any(endpoint.tls for endpoint in listed)
         self._pool = Pool(Certificates(cacert, cert, key) if tls else None)
-        login = Login(login_token_file) if login_token_file else None
+        login = Login(login_token_file, login_token) if login_token_file or login_token else None
         nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file), login)
         super().__init__(Caller(nodes, timeout))
 
@@ -129,6 +141,7 @@ class Client(Writer):
         body.update(without_none({"slots": slots, **encode_key(key, value, content_type)}))
         until = time.monotonic() + wait if wait else None
         call = Call("POST", "/v1/acquire/" + resource, body=body, wait_until=until)
+        call.lane = Lane.WAIT if wait else Lane.CALL
         lease = acquire(self._caller, resource, call, grace)
         if slots:
             lease.slot = int(lease.resource[len(resource):-1])

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from . import _cancel
+from . import _cancel, _clock, _files
 from ._caller import backoff
 from ._nodes import Answer, Failure, Nodes
 from ._transport import Endpoint
@@ -38,6 +38,7 @@ class Hedge:
         pauses = self._backoff()
         while self.is_wanted():
             if answer := self._race():
+                _files.keep_spares()
                 return answer
             if self.is_wanted():
                 _cancel.sleep(next(pauses))
@@ -61,7 +62,7 @@ class Hedge:
                 continue
             _cancel.check()
             try:
-                result = ended.get(timeout=min(wait, TICK))
+                result = ended.get(timeout=_clock.announce(min(wait, TICK)))
             except queue.Empty:
                 continue
             if isinstance(result, Answer):
@@ -89,7 +90,7 @@ class Hedge:
                 ended.put(self.send(endpoint))
             except Exception as error:
                 if isinstance(error, Failure) and (error.lasting or not self.is_final(error)):
-                    self.nodes.switch_from(endpoint)
+                    self.nodes.switch_from(endpoint, error)
                 ended.put(error)
 
         try:

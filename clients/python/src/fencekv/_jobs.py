@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import threading
+import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
@@ -62,6 +63,35 @@ class Job(Generic[_T]):
     def _wake(self, _: object) -> None:
         with suppress(RuntimeError):  # the loop is closed
             self._loop.call_soon_threadsafe(self._done.set)
+
+
+class Block:
+    """An async with block of the current task.
+
+    GeneratorExit ends it in two cases. After aclose() of a generator, the end has to await its
+    cleanup. If the garbage collector destroys the unfinished task, it must not await anything.
+    """
+
+    def __init__(self) -> None:
+        task = asyncio.current_task()
+        self._task = weakref.ref(task) if task else None
+        self._finished = False  # a generator may outlive the task
+        if task:
+            task.add_done_callback(self._note_finish)
+
+    def end(self, raised: type[BaseException] | None) -> bool:
+        """Report whether the end of the block may await."""
+        if task := self._task() if self._task else None:
+            task.remove_done_callback(self._note_finish)
+        if raised is not GeneratorExit:
+            return True
+        try:
+            return bool(asyncio.current_task() and (task or self._finished))
+        except RuntimeError:  # no loop runs
+            return False
+
+    def _note_finish(self, _: object) -> None:
+        self._finished = True
 
 
 def in_new_thread(function: Callable[[], None]) -> None:

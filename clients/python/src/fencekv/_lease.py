@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NoReturn
 
-from . import _cancel
+from . import _cancel, _clock, _files
 from ._caller import Caller, backoff, is_forgotten, new_request
 from ._errors import (
     AccessError,
@@ -24,6 +24,7 @@ from ._errors import (
     UnavailableError,
     UnknownOutcomeError,
 )
+from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._nodes import Answer, Call, Failure
 from ._transport import Endpoint
@@ -147,12 +148,13 @@ class Lease(Writer):
         return f"<Lease of {self.resource!r} with token {self.token}>"
 
     def _start(self) -> None:
+        _files.keep_spares()
         # After a wait, the lock was granted long after the acquire was sent. By our count the
         # lease may be over already, so a renewal has to give it a known end.
         # It also writes a pending key, because it shows that we have not died while we waited.
         if self._key_pending or self._time_to_renewal() <= 0:
-            end = time.monotonic() + self._ttl
-            if not self._renew(lambda: time.monotonic() <= end):
+            end = _clock.now() + self._ttl
+            if not self._renew(lambda: _clock.now() <= end):
                 why = self._lost or self._last_failure()
                 raise LeaseLostError(self.resource, self.token, why)
         threading.Thread(target=self._keep_renewing, name=repr(self), daemon=True).start()
@@ -197,7 +199,7 @@ class Lease(Writer):
 def send_renewal(caller: Caller, resource: str, lease_id: str, endpoint: Endpoint) -> Answer:
     """Make one try. Each is a new request, because a replayed answer would name the old end."""
     call = Call("POST", "/v1/renew/" + resource, body={"leaseId": lease_id}, request=new_request())
-    return caller.send_once(call, endpoint, harmless=True)
+    return caller.send_once(replace(call, lane=Lane.RENEWAL), endpoint, harmless=True)
 
 
 def _ends_lease(failure: Failure) -> bool:
@@ -250,7 +252,8 @@ def _undo(caller: Caller, resource: str, call: Call) -> bool:
         state = caller.seal(resource, call.request).state
         if state == "applied":
             with suppress(NotHolderError):
-                granted = caller.run(replace(call, wait_until=None))  # replays the lease ID
+                replay = replace(call, wait_until=None, lane=Lane.CALL)
+                granted = caller.run(replay)  # names the lease ID
                 caller.run(release_call(granted))
     except Error as error:
         return is_forgotten(error)

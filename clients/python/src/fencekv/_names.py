@@ -7,6 +7,8 @@ import queue
 import socket
 import threading
 
+from . import _clock
+
 _MAX_ADDRESSES = 32  # of one name
 
 
@@ -41,13 +43,19 @@ def _look_up(host: str, port: int, timeout: float) -> list[str]:
         except OSError as error:
             results.put(error)
 
+    def receive(seconds: float) -> list[str] | OSError:
+        try:
+            return results.get(timeout=seconds)
+        except queue.Empty:
+            raise socket.timeout from None
+
     try:
         threading.Thread(target=ask, name=f"look up {host}", daemon=True).start()
     except RuntimeError:  # no thread can start while the interpreter exits
         ask()
     try:
-        result = results.get(timeout=timeout)
-    except queue.Empty:
+        result = _clock.wait(_clock.now() + timeout, receive)
+    except socket.timeout:
         raise socket.timeout(f"the lookup of {host} timed out") from None
     if isinstance(result, OSError):
         raise result

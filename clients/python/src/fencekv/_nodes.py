@@ -9,13 +9,16 @@ import re
 import ssl
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from http.client import HTTPMessage, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
+from . import _clock
 from ._errors import describe, typed_refusal
+from ._files import Lane, is_shortage
 from ._store import OwnStore
 from ._transport import NETWORK_ERRORS, Connection, Endpoint, File, Pool
 from ._types import Request
@@ -55,6 +58,7 @@ class Call:
     request: Request | None = None
     wait_until: float | None = None  # for an acquire; each try asks for the rest of the wait
     login_token: str = field(default="", repr=False)  # replaces the secret in a login
+    lane: Lane = Lane.CALL
 
     def wait(self) -> float:
         return 0 if self.wait_until is None else max(self.wait_until - time.monotonic(), 0.001)
@@ -155,9 +159,11 @@ class Credential:
         secret = self.secret
         if self._file:
             with open(self._file, "rb") as file:
-                secret = _decode_text(file.read(_MAX_CREDENTIAL))
+                secret = _decode_text(file.read(8 * _MAX_CREDENTIAL))  # even as UTF-32
         if not re.fullmatch("[!-~]*", secret.strip()):
             raise ValueError("the credential is not one word of visible ASCII\nPass only a secret.")
+        if len(secret.strip()) > _MAX_CREDENTIAL:
+            raise ValueError("the credential is larger than 64 KiB\nPass only a secret or a token.")
         self.secret = secret.strip()
 
 
@@ -171,16 +177,20 @@ class Session(NamedTuple):
 
 
 class Login:
-    """A file with a token, and the last session that it has given."""
+    """A file or a function that has a token, and the last session that it has given."""
 
-    def __init__(self, file: File) -> None:
-        self.token = Credential("", file)
+    def __init__(self, file: File, function: Callable[[], str] | None) -> None:
+        self._file = Credential("", file)
+        self._function = function
         self.session: Session | None = None
 
     def read_token(self) -> str:
-        self.token.reload()
-        if not (token := self.token.secret):
-            raise ValueError("its file is empty")
+        self._file.reload()
+        text: object = self._function() if self._function else self._file.secret
+        if not isinstance(text, str):
+            raise TypeError(f"login_token has returned {type(text).__name__}, and not str")
+        if not (token := Credential(text, None).secret):
+            raise ValueError("it is empty" if self._function else "its file is empty")
         return token
 
 
@@ -221,23 +231,25 @@ class Nodes:
         seen = self.seen
         return seen.store_id if seen else ""
 
-    def switch_from(self, failed: Endpoint) -> Endpoint:
+    def switch_from(self, failed: Endpoint, why: Failure) -> Endpoint:
         """Return the node after failed. Later calls go there, unless they have already moved."""
         endpoints = self.endpoints  # a name may have lost the address of failed
         index = endpoints.index(failed) + 1 if failed in endpoints else 0
         following = endpoints[index % len(endpoints)]
+        if is_shortage(why.__cause__):  # that says nothing about the node
+            return following
         if self.current == failed:
             self.current = following
         return following
 
     def reconnect(self, endpoint: Endpoint) -> None:
-        """Make the next try at endpoint use a new connection."""
-        self._pool.drop(endpoint)
+        """Make the next renewal at endpoint use a new connection."""
+        self._pool.drop(endpoint, Lane.RENEWAL)
 
-    def probe(self, endpoint: Endpoint, deadline: float) -> None:
+    def probe(self, endpoint: Endpoint, lane: Lane, deadline: float) -> None:
         """Raise Failure unless a node of the client's store answers at endpoint."""
         try:
-            self.send(Call("GET", "/v1/status"), endpoint, deadline)
+            self.send(Call("GET", "/v1/status", lane=lane), endpoint, deadline)
         except Failure as failure:
             failure.received = False
             if not failure.code or failure.lasting:
@@ -262,10 +274,10 @@ class Nodes:
         try:
             return self._open(call, endpoint, deadline)
         except Failure as failure:
-            if failure.lasting or not failure.code:
+            if (failure.lasting or not failure.code) and not is_shortage(failure.__cause__):
                 self._avoid_until[endpoint] = time.monotonic() + _AVOID_FAULTY_FOR
                 self.store.mark_faulty(endpoint)
-                self._pool.drop(endpoint)
+                self._pool.drop(endpoint, call.lane)
             raise
 
     def _open(
@@ -325,15 +337,16 @@ class Nodes:
 
     def _renew(self, login: Login, endpoint: Endpoint) -> None:
         with suppress(Failure):  # the old secret stays in use
-            self._log_in(login, endpoint, time.monotonic() + _LOGIN_TIMEOUT)
+            self._log_in(login, endpoint, _clock.now() + _LOGIN_TIMEOUT)
 
     def _log_in(self, login: Login, endpoint: Endpoint, deadline: float) -> str:
         """Return a new secret. A failure counts as that of a call that was never sent."""
         try:
-            call = Call("POST", "/v1/access/login", login_token=login.read_token())
-        except (OSError, ValueError) as error:
+            token = login.read_token()
+        except Exception as error:  # the user's function may raise anything
             why = f"the login token can't be read: {error}"
             raise Failure(endpoint, why, retry=False, received=False, lasting=True) from error
+        call = Call("POST", "/v1/access/login", login_token=token, lane=Lane.RENEWAL)
         try:
             answer = self.send(call, endpoint, deadline)
         except Failure as failure:
@@ -355,7 +368,7 @@ class Nodes:
     ) -> tuple[Connection, HTTPResponse]:
         request, connection = call.encode(secret), None
         try:
-            connection = self._pool.connect(endpoint, deadline)
+            connection = self._pool.connect(endpoint, call.lane, deadline)
             connection.set_deadline(deadline)
             return connection, connection.send(*request)
         except BaseException as error:

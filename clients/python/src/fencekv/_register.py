@@ -15,8 +15,10 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from . import _clock
 from ._caller import Caller, backoff, final_error, jitter, new_request
 from ._errors import Error, UnavailableError
+from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._lease import release_call, send_renewal
 from ._nodes import Answer, Call, Failure, Moment
@@ -107,7 +109,7 @@ class Registration:
     def _put_key(self) -> bool:
         # All copies are one request, so a late one doesn't bring the key back. The put continues
         # after close, because only its answer names the lease to release.
-        put = replace(self._put, request=new_request())
+        put = replace(self._put, request=new_request(), lane=Lane.RENEWAL)
         answer = self._send(partial(self._caller.send_once, put), self._has_time)
         if not answer or not answer.json().get("leaseId"):  # the key has ended since a first copy
             return False
@@ -134,10 +136,10 @@ class Registration:
     def _send(
         self, send: Callable[[Endpoint], Answer], is_wanted: Callable[[], bool]
     ) -> Answer | None:
-        began = time.monotonic()
+        began = _clock.now()
 
         def watch_outage() -> bool:
-            if time.monotonic() - began > _HORIZON and not self._reported:
+            if _clock.now() - began > _HORIZON and not self._reported:
                 self._report("outage", UnavailableError(str(hedge.last or "the nodes are silent")))
             return is_wanted()
 

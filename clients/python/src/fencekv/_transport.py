@@ -10,20 +10,24 @@ import socket
 import ssl
 import time
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple, Optional, Union, cast
+from typing import Any, NamedTuple, Optional, TypeVar, Union, cast
 from urllib.parse import urlsplit
 
-from . import _cancel
+from . import _cancel, _clock, _files
+from ._files import Lane
 from ._names import Names
+
+_T = TypeVar("_T")
 
 File = Optional[Union[str, "os.PathLike[str]"]]
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 
 _CONNECT_TIMEOUT = 3
-_MAX_IDLE = 64  # connections to one node
+_MAX_IDLE = 64  # connections of one lane to one node
 _IDLE_TIMEOUT = 60  # below the node's, so that a write doesn't meet a connection as it closes
 _REREAD_AFTER = 1  # seconds between two looks at the files for TLS
 
@@ -71,9 +75,7 @@ class _TimedSocket(io.RawIOBase):
     def sendall(self, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
-            self._sock.settimeout(_time_until(self.deadline))
-            with _cancel.breaking(self._sock):
-                rest = rest[self._sock.send(rest) :]
+            rest = rest[_finish(self._sock, self.deadline, self._sock.send, rest) :]
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(self)
@@ -82,9 +84,7 @@ class _TimedSocket(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        self._sock.settimeout(_time_until(self.deadline))
-        with _cancel.breaking(self._sock):
-            return self._sock.recv_into(buffer)
+        return _finish(self._sock, self.deadline, self._sock.recv_into, buffer)
 
     def close(self) -> None:
         """Do nothing. Each answer closes its file, but the socket belongs to the Connection."""
@@ -93,9 +93,12 @@ class _TimedSocket(io.RawIOBase):
 class Connection:
     """An open connection to a node. One thread uses it at a time."""
 
-    def __init__(self, endpoint: Endpoint, sock: socket.socket, tls: ssl.SSLContext | None) -> None:
+    def __init__(
+        self, endpoint: Endpoint, lane: Lane, sock: socket.socket, tls: ssl.SSLContext | None
+    ) -> None:
         self._sock = sock
         self.endpoint = endpoint
+        self.lane = lane
         self._tls = tls
         self._pid = os.getpid()
         self._used = time.monotonic()
@@ -174,52 +177,97 @@ class Certificates:
 
 
 class Pool:
-    """Opens connections, and keeps idle ones for later."""
+    """Opens connections, and keeps idle ones for later calls of the same lane."""
 
     def __init__(self, certificates: Certificates | None) -> None:
         self.names = Names()
         self._certificates = certificates
-        self._idle: dict[Endpoint, deque[Connection]] = {}
+        self._idle: dict[tuple[Endpoint, Lane], deque[Connection]] = {}
 
-    def connect(self, endpoint: Endpoint, deadline: float) -> Connection:
+    def connect(self, endpoint: Endpoint, lane: Lane, deadline: float) -> Connection:
         tls = self._certificates.context() if self._certificates and endpoint.tls else None
-        with suppress(LookupError):
-            while not (connection := self._idle[endpoint].pop()).is_reusable(tls):
-                connection.close()
-            return connection
-        timeout = min(_time_until(deadline), _CONNECT_TIMEOUT)
-        addresses = self.names.resolve(endpoint.host, endpoint.port, timeout)
-        address = addresses[endpoint.address % len(addresses)]
-        timeout = min(_time_until(deadline), _CONNECT_TIMEOUT)
-        sock = socket.create_connection((address, endpoint.port), timeout)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        # Probes notice within 4 s that a node has vanished, which is before a caller that waits
-        # for a lock loses its place in the queue.
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        probes = {"TCP_KEEPIDLE": 1, "TCP_KEEPALIVE": 1, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
-        for name, value in probes.items():
-            with suppress(AttributeError, OSError):  # no system has all of them
-                sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-        if tls:
-            sock = tls.wrap_socket(sock, server_hostname=endpoint.host)
-        return Connection(endpoint, sock, tls)
+        # Without a free file, another node would be no better. But leave time for the response.
+        last_look = deadline - _clock.time_until(deadline) / 2
+        pause = _files.POLL * (4 if lane is Lane.WAIT else 1)
+        while True:
+            with suppress(LookupError):
+                while not (connection := self._idle[endpoint, lane].pop()).is_reusable(tls):
+                    connection.close()
+                return connection
+            try:
+                _files.make_room(lane, lambda: self.close(keep_renewal=True))
+                return Connection(endpoint, lane, self._open(endpoint, lane, tls, deadline), tls)
+            except OSError as error:
+                if not _files.is_shortage(error) or _clock.now() + pause > last_look:
+                    raise
+            _cancel.sleep(pause)
 
     def put_back(self, connection: Connection) -> None:
-        self._idle.setdefault(connection.endpoint, deque(maxlen=_MAX_IDLE)).append(connection)
+        key = connection.endpoint, connection.lane
+        self._idle.setdefault(key, deque(maxlen=_MAX_IDLE)).append(connection)
 
-    def drop(self, endpoint: Endpoint) -> None:
-        """Make the next try at endpoint look its name up, and not reuse a connection."""
-        self._idle.pop(endpoint, None)
+    def drop(self, endpoint: Endpoint, lane: Lane) -> None:
+        """Make the next try at endpoint look its name up, and not reuse a connection.
 
-    def close(self) -> None:
-        for idle in list(self._idle.values()):
+        Renewals give up their connections only after their own failures.
+        """
+        for each in {lane, Lane.CALL, Lane.WAIT}:
+            self._idle.pop((endpoint, each), None)
+
+    def close(self, keep_renewal: bool = False) -> None:
+        for (_, lane), idle in self._idle.copy().items():
+            kept = 1 if keep_renewal and lane is Lane.RENEWAL else 0
             with suppress(IndexError):
-                while True:
-                    idle.pop().close()
+                while len(idle) > kept:
+                    idle.popleft().close()
+
+    def _open(
+        self, endpoint: Endpoint, lane: Lane, tls: ssl.SSLContext | None, deadline: float
+    ) -> socket.socket:
+        def timeout() -> float:
+            return min(_clock.time_until(deadline), _CONNECT_TIMEOUT)
+
+        addresses = self.names.resolve(endpoint.host, endpoint.port, timeout())
+        address = addresses[endpoint.address % len(addresses)]
+        family, *_, target = socket.getaddrinfo(address, endpoint.port, 0, socket.SOCK_STREAM)[0]
+        sock = socket.socket(family)
+        try:
+            if not _files.has_room(lane, 0):  # many threads may have seen the same room
+                raise _files.shortage()
+            _connect(sock, target, timeout())
+            if tls:
+                name = endpoint.host
+                sock = tls.wrap_socket(sock, server_hostname=name, do_handshake_on_connect=False)
+                _finish(sock, _clock.now() + timeout(), sock.do_handshake)
+            return sock
+        except BaseException:
+            sock.close()
+            raise
 
 
-def _time_until(deadline: float) -> float:
-    left = deadline - time.monotonic()
-    if left <= 0:
-        raise socket.timeout("timed out")
-    return left
+def _connect(sock: socket.socket, target: Any, timeout: float) -> None:
+    sock.settimeout(timeout)
+    try:
+        sock.connect(target)
+    except OSError:
+        _clock.announce(timeout)  # a late success is more likely to be a pause
+        raise
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    # Probes notice within 4 s that a node has vanished, which is before a caller that waits
+    # for a lock loses its place in the queue.
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    probes = {"TCP_KEEPIDLE": 1, "TCP_KEEPALIVE": 1, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
+    for name, value in probes.items():
+        with suppress(AttributeError, OSError):  # no system has all of them
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+def _finish(sock: socket.socket, deadline: float, method: Callable[..., _T], *args: object) -> _T:
+    """Call a blocking method of sock, unless the deadline passes or the call is cancelled."""
+
+    def attempt(seconds: float) -> _T:
+        sock.settimeout(seconds)
+        return method(*args)
+
+    with _cancel.breaking(sock):
+        return _clock.wait(deadline, attempt)

@@ -8,8 +8,10 @@ import time
 from http.client import HTTPResponse
 from typing import Any
 
+from . import _clock
 from ._caller import Caller, backoff, final_error
 from ._errors import describe
+from ._files import Lane
 from ._nodes import Call, Failure
 from ._retries import State, decide
 from ._transport import NETWORK_ERRORS, Connection
@@ -49,7 +51,7 @@ class Watch:
             except Failure as failure:
                 if self._closed:
                     break
-                self._endpoint = self._caller.nodes.switch_from(self._endpoint)
+                self._endpoint = self._caller.nodes.switch_from(self._endpoint, failure)
                 endpoints = self._caller.nodes.endpoints
                 state, (step, cause, _) = decide(state, Call("GET", ""), failure, endpoints, 1)
                 if step == "fail":
@@ -87,7 +89,7 @@ class Watch:
         try:
             if self._closed:  # while the stream was being opened
                 connection.interrupt()
-            connection.set_deadline(time.monotonic() + _MAX_SILENCE)
+            connection.set_deadline(_clock.now() + _MAX_SILENCE)
             line = lines.readline(_MAX_EVENT)
             if not line.endswith(b"\n"):
                 raise OSError("the stream broke off")
@@ -108,8 +110,8 @@ class Watch:
     def _open(self) -> tuple[Connection, HTTPResponse]:
         query = {"prefix": self._prefix, "after": self.revision}
         headers = {"Accept": "application/x-ndjson", "Fence-Store": self.store_id or None}
-        call = Call("GET", "/v1/watch", query, headers)
-        deadline = time.monotonic() + self._caller.try_timeout
+        call = Call("GET", "/v1/watch", query, headers, lane=Lane.WAIT)
+        deadline = _clock.now() + self._caller.try_timeout
         connection, response = self._caller.nodes.open(call, self._endpoint, deadline)
         self.store_id = self.store_id or response.headers.get("Fence-Store", "")
         return connection, response

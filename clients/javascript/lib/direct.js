@@ -1,0 +1,153 @@
+// The connections of a client in Node.js.
+
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { encode, present } from "./encoding.js";
+import { invalid } from "./errors.js";
+import { Files, noFileError } from "./files.js";
+import { process, RESENDS_SILENTLY } from "./retries.js";
+import { onAbort, sleep, Stopwatch } from "./time.js";
+
+const FILE_POLL_MS = 250; // between two looks for a free file
+const FILE_POLLS = 8; // in one attempt
+
+/** @type {any} */
+let runtime; // the modules of Node.js, which a browser must not import, and the process's Files
+
+// Sends requests with node:http, each over a connection of its lane. fetch may queue a renewal
+// behind a watch, and can choose neither an address nor certificates.
+export class DirectHttp {
+  #files; // the names of those for TLS, by their option in node:tls
+  #contents;
+  #read; // a Stopwatch, started when the files were last read
+  #agents = {}; // by protocol and lane
+
+  constructor(files) {
+    this.#files = present(files);
+  }
+
+  // Returns a function like fetch, unless only fetch itself will do.
+  fetchFor({ url, address }, lane, exchange) {
+    const needed = address || (this.#files.length > 0 && url.startsWith("https:"));
+    if (!needed && (RESENDS_SILENTLY || isFetchConfigured())) return undefined;
+    return (href, init) => this.#send(new URL(href), address, lane, exchange, init);
+  }
+
+  async #send(url, address, lane, exchange, { method, headers, body, signal }) {
+    exchange.unsent = true;
+    if (!runtime) await loadRuntime();
+    const secure = url.protocol === "https:";
+    const http = secure ? runtime.https : runtime.http;
+    const host = url.hostname.replace(/^\[|\]$/g, "");
+    const options = {
+      ...(secure && this.#certificates()),
+      host: address ?? host,
+      port: url.port || (secure ? 443 : 80),
+      servername: runtime.net.isIP(host) ? "" : host,
+      method,
+      path: url.pathname + url.search,
+      headers: { Accept: "*/*", "User-Agent": "node", ...headers, Host: url.host },
+    };
+    const agents = (this.#agents[url.protocol] ??= newAgents(http));
+    let agent;
+    // Without a free file, another node would be no better.
+    for (let polls = 0; !signal.aborted && !(agent = this.#choose(agents, lane, options)); ) {
+      if (polls++ === FILE_POLLS) throw noFileError();
+      await sleep(FILE_POLL_MS, signal);
+    }
+    signal.throwIfAborted();
+    exchange.unsent = false;
+    const response = await new Promise((resolve, reject) => {
+      const request = http.request({ ...options, agent }, resolve).on("error", reject);
+      onAbort(signal, () => request.res?.complete || request.destroy());
+      request.end(body === undefined ? undefined : encode(body));
+    });
+    runtime.files.keepSpares();
+    const chunks = response[Symbol.asyncIterator]();
+    const reader = { read: () => chunks.next(), cancel: async () => response.destroy() };
+    const { statusCode: status } = response;
+    const head = { status, ok: status >= 200 && status < 300 };
+    return { ...head, headers: new Headers(response.headers), body: { getReader: () => reader } };
+  }
+
+  // Returns an agent that has an idle connection or may open one, if there is any. A renewal also
+  // borrows from other lanes, because a busy event loop takes long to connect.
+  #choose(agents, lane, options) {
+    const ready = (lane === "renewal" ? Object.values(agents) : [agents[lane]]).find((agent) =>
+      agent.freeSockets[agent.getName(options)]?.some((socket) => !socket.destroyed));
+    if (ready) return ready;
+    if (runtime.files.hasRoom(lane, 1)) return agents[lane];
+    for (const agent of Object.values(agents)) {
+      for (const idle of Object.values(agent.freeSockets)) {
+        for (const socket of idle.slice(agent === agents.renewal ? 1 : 0)) socket.destroy();
+      }
+    }
+    if (lane === "renewal") runtime.files.freeSpare();
+    return runtime.files.hasRoom(lane, 1) ? agents[lane] : undefined;
+  }
+
+  // The files may be replaced while the program runs. Meanwhile the old contents stay in use.
+  #certificates() {
+    if (this.#contents && this.#read.elapsedMs < 1000) return this.#contents;
+    this.#read = new Stopwatch();
+    try {
+      const contents = Object.fromEntries(
+        this.#files.map(([option, file]) => [option, runtime.fs.readFileSync(file, "utf8")]));
+      runtime.tls.createSecureContext(contents); // does the key fit?
+      this.#contents = contents;
+    } catch (cause) {
+      const detail = `The files for TLS can't be used: ${cause}\nCheck cacert, cert and key.`;
+      if (!this.#contents) throw invalid(detail, { cause });
+    }
+    return this.#contents;
+  }
+}
+
+async function loadRuntime() {
+  const [fs, http, https, net, os, tls] = (await Promise.all([
+    import("node:fs"), import("node:http"), import("node:https"), import("node:net"),
+    import("node:os"), import("node:tls"),
+  ])).map((module) => module.default);
+  runtime ??= { fs, http, https, net, tls, files: new Files(fs, os.devNull) };
+}
+
+function newAgents(http) {
+  return Object.fromEntries(["renewal", "call", "wait"].map((lane) => {
+    const agent = new http.Agent({ keepAlive: true, timeout: 60_000 });
+    const connect = agent.createConnection.bind(agent);
+    // Many requests may have seen the same room. So each looks again once its socket has a file.
+    agent.createConnection = (options, ...rest) => {
+      const socket = connect(options, ...rest);
+      const check = () =>
+        process.nextTick(() => runtime.files.hasRoom(lane, 0) || socket.destroy(noFileError()));
+      if (runtime.net.isIP(options.host)) check();
+      else socket.once("lookup", check);
+      return socket;
+    };
+    return [lane, agent];
+  }));
+}
+
+const plainDispatchers = new WeakMap();
+
+// Reports whether the program has replaced fetch, or given it a proxy, certificates or a mock.
+// Node.js has no way to ask. So whatever is unfamiliar counts, and no proxy is ever bypassed.
+function isFetchConfigured() {
+  if (!/lazyUndici|internal\/deps\/undici/.test(String(globalThis.fetch))) return true;
+  const [first, second] = [1, 2].map((n) => globalThis[Symbol.for(`undici.globalDispatcher.${n}`)]);
+  const wrapsSecond = second && /Dispatcher1Wrapper$/.test(first?.constructor?.name);
+  return (wrapsSecond ? [second] : [first, second]).filter(Boolean).some((dispatcher) => {
+    if (!plainDispatchers.has(dispatcher)) plainDispatchers.set(dispatcher, isPlain(dispatcher));
+    return !plainDispatchers.get(dispatcher);
+  });
+}
+
+// Reports whether a dispatcher is like an Agent of undici that was made without options.
+function isPlain(dispatcher) {
+  const fields = Object.getOwnPropertySymbols(dispatcher);
+  const [options, factory] = ["options", "factory"].map((name) =>
+    fields.find(({ description }) => description === name));
+  if (dispatcher.constructor?.name !== "Agent" || !options || !factory) return false;
+  const plain = new dispatcher.constructor();
+  return dispatcher.dispatch === plain.dispatch && dispatcher[factory] === plain[factory] &&
+    Object.entries(dispatcher[options]).every(([name, value]) => value === plain[options][name]);
+}

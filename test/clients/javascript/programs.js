@@ -1,0 +1,81 @@
+// The programs of busy.js.
+
+/* global Atomics, SharedArrayBuffer */
+import assert from "node:assert/strict";
+import channels from "node:diagnostics_channel";
+import { openSync } from "node:fs";
+import { argv, exit } from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client } from "fencekv";
+
+const { url, endpoints, secret, tlsDir } = JSON.parse(argv[3]);
+const drive = async (action, body = {}) =>
+  (await fetch(`${url}/${action}`, { method: "POST", body: JSON.stringify(body) })).json();
+/** @param {number} ms */
+const compute = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+const programs = {
+  async steps() {
+    const options = { secret, cacert: `${tlsDir}/ca.pem` };
+    await new Client(endpoints, options).withLock("a", { ttlMs: 10_000 }, async ({ signal }) => {
+      const put = new Client(endpoints, { ...options, timeoutMs: 6000 }).put("b", "v");
+      for (let step = 0; step < 5; step++) {
+        compute(2000);
+        await sleep(0);
+        signal.throwIfAborted();
+      }
+      await put;
+    });
+  },
+
+  async files() {
+    const leader = await drive("leader");
+    const kv = new Client([endpoints[leader.node], ...endpoints]);
+    await kv.lock("queue", { ttlMs: 3_600_000 });
+    const lock = await kv.lock("held", { ttlMs: 12_000 });
+    for (let i = 0; i < 300; i++) kv.lock("queue", { waitMs: 3_600_000 });
+    const server = await kv.register("web/", "a", { ttlMs: 2000 });
+    const renewed = async () => {
+      const end = performance.now() + 12_000;
+      while (performance.now() + lock.remainingMs < end || !server.listed) {
+        await sleep(50, null, { signal: lock.signal });
+      }
+    };
+    await renewed();
+    await lock.put("held", "v");
+    await drive("pause", leader);
+    assert.throws(() => {
+      for (;;) openSync("/dev/null"); // the program itself takes the rest
+    }, { code: "EMFILE" });
+    await renewed();
+    exit(0);
+  },
+
+  async fetch() {
+    let fetches = 0;
+    channels.subscribe("undici:request:create", () => fetches++);
+    const kv = new Client(endpoints);
+    const usesFetch = async () => {
+      fetches = 0;
+      await kv.status();
+      return fetches > 0;
+    };
+    assert.equal(await usesFetch(), false, "at first");
+    await drive("leader");
+    assert.equal(await usesFetch(), false, "after the program has called fetch");
+
+    const original = fetch;
+    globalThis.fetch = (...args) => original(...args);
+    assert.equal(await usesFetch(), true, "with a replaced fetch");
+    globalThis.fetch = original;
+
+    const [slot] = [2, 1].map((n) => Symbol.for(`undici.globalDispatcher.${n}`))
+      .filter((each) => globalThis[each]);
+    const Agent = globalThis[slot].constructor;
+    globalThis[slot] = new Agent({ connect: { ca: "" } });
+    assert.equal(await usesFetch(), true, "with certificates");
+    globalThis[slot] = new (class ProxyAgent extends Agent {})();
+    assert.equal(await usesFetch(), true, "with another dispatcher");
+  },
+};
+await programs[argv[2]]();
