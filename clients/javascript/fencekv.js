@@ -17,6 +17,7 @@ import { Nodes } from "./lib/nodes.js";
 import { registeredKey, Registration } from "./lib/register.js";
 import { process } from "./lib/retries.js";
 import { backoff, sleep, until } from "./lib/time.js";
+import { Turns } from "./lib/turns.js";
 
 export { bytesOf } from "./lib/encoding.js";
 export { FencekvError, LockHeldError, LockLostError, OutcomeUnknownError } from "./lib/errors.js";
@@ -28,6 +29,7 @@ const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last 
 
 export class Client {
   #nodes;
+  #turns = new Turns();
 
   constructor(endpoints, options = {}) {
     this.#nodes = new Nodes([endpoints].flat(), options);
@@ -138,7 +140,7 @@ export class Client {
     const key = await registeredKey(name, bytes);
     signal?.throwIfAborted();
     const put = ttlRequest(key, bytes, { ttlMs, contentType });
-    return new Registration(this.#nodes, key, put, { ttlMs, onError, signal });
+    return new Registration(this.#nodes, this.#turns, key, put, { ttlMs, onError, signal });
   }
 
   async delete(key, options) {

@@ -4,9 +4,10 @@
 import { hexOf, jsonOf, latin1, pathOf, post, randomId, webCrypto } from "./encoding.js";
 import { errorOf, invalid } from "./errors.js";
 import { ENDPOINT_CODES, isPassing } from "./retries.js";
-import { Deadline, onAbort, sleep, Stopwatch } from "./time.js";
+import { Deadline, onAbort, sleep, Stopwatch, within } from "./time.js";
 
 const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries
+const STRETCHES = [1, 2, 4]; // of a turn, in horizons. The store may only be slow
 const CLOSE_PATIENCE_MS = 3000; // enough for an election
 const ONE_REQUEST_CODES = ["not_holder", "request_expired", "request_sealed"];
 // A lock ends soon, and a secret is often replaced soon.
@@ -14,6 +15,7 @@ const REFUSAL_PAUSES_MS = { lock_held: 1000, unauthenticated: 10_000 };
 
 export class Registration {
   #nodes;
+  #turns;
   #put;
   #horizonMs;
   #onError;
@@ -25,9 +27,10 @@ export class Registration {
   #lastsMs = 0; // from then on
   #reported; // the code of the last trouble since a success
 
-  constructor(nodes, key, put, { ttlMs, onError, signal }) {
+  constructor(nodes, turns, key, put, { ttlMs, onError, signal }) {
     this.key = key;
     this.#nodes = nodes;
+    this.#turns = turns;
     this.#put = put;
     this.#horizonMs = Math.min(ttlMs, HORIZON_MS);
     this.#onError = onError ??
@@ -104,17 +107,40 @@ export class Registration {
     this.#reported = undefined;
   }
 
+  // Repeats a request. While the key is not listed, that needs a turn, except after close.
   async #send(request, { signal }, harmless = false) {
     const detail = "The nodes are silent.\nCheck the network.";
     let last = errorOf({ code: "unreachable", title: "No answer", detail });
     const isFinal = (error) => {
       last = error;
-      return !isPassing(error) && !ENDPOINT_CODES.includes(error.code);
+      if (!isRefusal(error)) this.#turns.record(false);
+      return isRefusal(error);
     };
     const options = { ttlMs: this.#horizonMs, isFinal, harmless };
+    const tryFor = async (ms) => {
+      const limit = within(ms, signal);
+      try {
+        const answer = await this.#nodes.hedge({ ...request, signal: limit.signal }, options);
+        this.#turns.record(true);
+        return answer;
+      } catch (error) {
+        signal.throwIfAborted();
+        this.#turns.record(!limit.signal.aborted);
+        if (!limit.signal.aborted) throw error;
+      } finally {
+        limit.abort();
+      }
+    };
     const cancel = new Deadline(HORIZON_MS).onExpiry(() => this.#reported || this.#report(last));
     try {
-      return await this.#nodes.hedge({ ...request, signal }, options);
+      let answer = this.listed && (await tryFor(this.#lastsMs - this.#sent.elapsedMs));
+      for (let turn = 0; !answer; turn++) {
+        answer = await this.#turns.run(this.#closed.signal, () => {
+          if (turn === 0 && !harmless) this.#closed.signal.throwIfAborted(); // nothing was sent
+          return tryFor(STRETCHES[turn % STRETCHES.length] * HORIZON_MS);
+        });
+      }
+      return answer;
     } finally {
       cancel();
     }
@@ -129,6 +155,10 @@ export class Registration {
       console.error(`fencekv: onError of "${this.key}" has failed:`, thrown);
     }
   }
+}
+
+function isRefusal(error) {
+  return !isPassing(error) && !ENDPOINT_CODES.includes(error.code);
 }
 
 // Returns the same key as every other client, so that a server keeps it in another language.

@@ -7,7 +7,7 @@ import sys
 import textwrap
 from pathlib import Path
 
-from support import PATIENCE, Story, fault, start_cluster
+from support import PATIENCE, Story, fault, start_cluster, wait_for
 
 FEW_FILES = """
     resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
@@ -83,6 +83,17 @@ class Busy(Story):
 
     def test_few_files_and_a_frozen_leader(self) -> None:
         self.run_program(FEW_FILES, start_cluster(nodes=3).facts)
+
+    def test_registrations_take_turns(self) -> None:
+        put = "POST /v1/acquire/"
+        self.faults(fault("lose-request", put, times=-1))
+        servers = [self.kv.register(f"{self.key}/", str(i), ttl=3600) for i in range(30)]
+        for server in servers:
+            self.addCleanup(server.close)
+        wait_for(lambda: len(self.requests(put)) >= 20)
+        self.assertLess(len({r["line"] for r in self.requests(put)[:20]}), 10)
+        self.faults()
+        wait_for(lambda: all(server.listed for server in servers))
 
     def test_held_gil(self) -> None:
         self.other.put(self.key, "ready")

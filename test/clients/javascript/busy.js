@@ -1,8 +1,9 @@
 // If these fail, a busy program loses its lease or blames a node for its own pause, or the client
-// bypasses a proxy. Each story is a process, see programs.js.
+// bypasses a proxy. Most stories are processes, see programs.js.
 
+import assert from "node:assert/strict";
 import { execPath } from "node:process";
-import { run, shared, startCluster } from "./driver.js";
+import { run, setUp, shared, startCluster, until } from "./driver.js";
 
 /** @param {string} name @param {object} [options] for a cluster of its own */
 const program = (name, options) => async (t) => {
@@ -15,4 +16,18 @@ export default {
   "synchronous steps": program("steps", { access: true, tls: true }),
   "few files and a frozen leader": program("files", { nodes: 3 }),
   "fetch is used only if the program has configured it": program("fetch"),
+
+  async "registrations take turns"({ signal }) {
+    const { kv, gate, key } = await setUp();
+    const match = "POST /v1/acquire/";
+    await gate.faults({ match, do: "lose-request", times: -1 });
+    const servers = await Promise.all(Array.from({ length: 30 }, (_, i) =>
+      kv.register(`${key}/`, String(i), { ttlMs: 3_600_000, signal })));
+    await gate.arrived(match, 20);
+    const { size } = new Set((await gate.requests(match)).slice(0, 20).map(({ line }) => line));
+    assert.ok(size < 10, `${size} registrations try at once`);
+    await gate.faults();
+    await until(() => servers.every(({ listed }) => listed));
+    await Promise.all(servers.map((server) => server.close()));
+  },
 };

@@ -21,6 +21,7 @@ from ._lease import Lease, acquire
 from ._nodes import Call, Credential, Login, Nodes, without_none
 from ._register import Registration, registered_key
 from ._transport import Certificates, Endpoint, File, Pool
+from ._turns import Turns
 from ._types import Entry, Fate, Receipt, Request, Tree, parse_entry
 from ._watch import Watch
 from ._writer import Writer, encode_key, to_bytes
@@ -97,6 +98,7 @@ class Client(Writer):
         self._pool = Pool(Certificates(cacert, cert, key) if tls else None)
         login = Login(login_token_file, login_token) if login_token_file or login_token else None
         nodes = Nodes(listed, self._pool, Credential(secret, auth_token_file), login)
+        self._turns: dict[int, Turns] = {}  # by process, because a fork has no threads
         super().__init__(Caller(nodes, timeout))
 
     def lock(
@@ -188,7 +190,8 @@ class Client(Writer):
         """
         key = registered_key(name, to_bytes(value))
         put = _put_with_ttl(key, value, ttl, content_type)
-        return Registration(self._caller, key, put, ttl, on_error)
+        turns = self._turns.setdefault(os.getpid(), Turns())
+        return Registration(self._caller, turns, key, put, ttl, on_error)
 
     def get(self, key: str, *, revision: int | None = None, stale: bool = False) -> Entry:
         """Read a key, or raise NotFoundError.

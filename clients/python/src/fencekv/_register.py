@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import itertools
 import logging
 import math
 import os
@@ -23,10 +24,12 @@ from ._hedge import TICK, Hedge
 from ._lease import release_call, send_renewal
 from ._nodes import Answer, Call, Failure, Moment
 from ._transport import Endpoint
+from ._turns import Turns
 
 _log = logging.getLogger("fencekv")
 
 _HORIZON = 4.5  # a longer ttl doesn't slow down renewals and retries, so a lost key is back soon
+_STRETCHES = 1, 2, 4  # of a turn, in horizons. The store may only be slow
 _CLOSE_PATIENCE = 3  # enough for an election
 _ABOUT_ONE_REQUEST = {"not_holder", "request_expired", "request_sealed"}
 
@@ -43,6 +46,7 @@ class Registration:
     def __init__(
         self,
         caller: Caller,
+        turns: Turns,
         key: str,
         put: Call,
         ttl: float,
@@ -51,6 +55,7 @@ class Registration:
         put.encode("")  # a mistake must reach the caller, and not the thread
         self.key = key
         self._caller = caller
+        self._turns = turns
         self._put = put
         self._horizon = min(ttl, _HORIZON)
         self._on_error = on_error
@@ -104,7 +109,7 @@ class Registration:
         if self._granted:
             release = partial(self._caller.send_once, release_call(self._granted), harmless=True)
             with suppress(Failure):
-                self._send(release, self._has_time)
+                Hedge(self._caller.nodes, self._horizon, release, _is_refusal, self._has_time).run()
 
     def _put_key(self) -> bool:
         # All copies are one request, so a late one doesn't bring the key back. The put continues
@@ -136,15 +141,37 @@ class Registration:
     def _send(
         self, send: Callable[[Endpoint], Answer], is_wanted: Callable[[], bool]
     ) -> Answer | None:
-        began = _clock.now()
+        """Repeat a put or a renewal. While the key is not listed, that needs a turn."""
+        began, turn_end = _clock.now(), -math.inf
 
         def watch_outage() -> bool:
             if _clock.now() - began > _HORIZON and not self._reported:
                 self._report("outage", UnavailableError(str(hedge.last or "the nodes are silent")))
             return is_wanted()
 
-        hedge = Hedge(self._caller.nodes, self._horizon, send, _is_refusal, watch_outage)
-        return hedge.run()
+        def may_send() -> bool:
+            return watch_outage() and (self.listed or _clock.now() < turn_end)
+
+        def try_once(endpoint: Endpoint) -> Answer:
+            try:
+                return send(endpoint)
+            except Failure as failure:
+                self._turns.record(responded=_is_refusal(failure))
+                raise
+
+        hedge = Hedge(self._caller.nodes, self._horizon, try_once, _is_refusal, may_send)
+        answer, stretches, sent = hedge.run(), itertools.cycle(_STRETCHES), False
+        while not answer and is_wanted():
+            with self._turns.join(partial(self._wake.put, None)) as has_turn:
+                while watch_outage() and self._is_open() and not has_turn():
+                    with suppress(queue.Empty):
+                        self._wake.get(timeout=_clock.announce(TICK))
+                if not sent and not has_turn():
+                    return None
+                turn_end, sent = _clock.now() + next(stretches) * _HORIZON, True
+                answer = hedge.run()
+                self._turns.record(responded=bool(answer))
+        return answer
 
     def _after_refusal(self, failure: Failure, long_pause: float) -> float:
         """Report a refused put, and return the pause before the next."""
