@@ -20,6 +20,7 @@ export class DirectHttp {
   #contents;
   #read; // a Stopwatch, started when the files were last read
   #agents = {}; // by protocol and lane
+  #fullUntil = {}; // by lane, so that hundreds of waiting requests don't all count files
 
   constructor(files) {
     this.#files = present(files);
@@ -75,6 +76,7 @@ export class DirectHttp {
     const ready = (lane === "renewal" ? Object.values(agents) : [agents[lane]]).find((agent) =>
       agent.freeSockets[agent.getName(options)]?.some((socket) => !socket.destroyed));
     if (ready) return ready;
+    if (performance.now() < this.#fullUntil[lane]) return undefined;
     if (runtime.files.hasRoom(lane, 1)) return agents[lane];
     for (const agent of Object.values(agents)) {
       for (const idle of Object.values(agent.freeSockets)) {
@@ -82,7 +84,9 @@ export class DirectHttp {
       }
     }
     if (lane === "renewal") runtime.files.freeSpare();
-    return runtime.files.hasRoom(lane, 1) ? agents[lane] : undefined;
+    if (runtime.files.hasRoom(lane, 1)) return agents[lane];
+    if (lane !== "renewal") this.#fullUntil[lane] = performance.now() + FILE_POLL_MS;
+    return undefined;
   }
 
   // The files may be replaced while the program runs. Meanwhile the old contents stay in use.
