@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -114,6 +115,46 @@ func TestLoginAgain(t *testing.T) {
 					return nil
 				})
 			})
+		})
+	}
+}
+
+// If this fails, a job that gets its token from a call can't log in, or a failure of that call is
+// permanent, leaves a write in doubt or shows the token.
+func TestLoginWithFunction(t *testing.T) {
+	i, node := issuer.Start(t), harness.StartProtected(t, 1).Nodes[0]
+	harness.Decode[wire.AccessChanged](t, node.Send(t, "POST", wire.RouteAccess, nil, wire.AccessChange{
+		Issuers:    []wire.Issuer{{Name: "ci", URL: i.URL, Audience: issuer.Audience, Mappings: []wire.Mapping{{Subject: "job", Principal: "job"}}}},
+		Principals: []wire.Principal{{Name: "job", Grants: []wire.Grant{{Prefix: "job/", Rights: []string{"write"}}}}},
+	}))
+	token := i.Token("job", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 4<<10)})
+	for name, program := range map[string][]string{
+		"python": {*python, "-B", "-c", `import fencekv, os, unittest
+kv = fencekv.Client(login_token=lambda: tokens[0])
+for tokens in [], [None], [""], ["hidden word"], ["hidden" * 11000]:
+    with unittest.TestCase().assertRaisesRegex(fencekv.UnavailableError, "token can't be read(?!.*hidden)"):
+        kv.put("job/python", "v", request=fencekv.Request("a"))
+tokens = [os.environ["TOKEN"]]
+kv.put("job/python", "v")`},
+		"js": {"node", "--input-type=module", "-e", `import { Client } from "../../clients/javascript/fencekv.js";
+import { rejects } from "node:assert";
+let tokens;
+const kv = Client.fromEnv({ loginToken: async () => tokens[0] });
+for (tokens of [null, [null], [""], ["hidden word"], ["hidden".repeat(11000)]]) {
+  await rejects(kv.put("job/js", "v", { requestId: "a" }), { outcome: "not_applied", message: /token can't be read(?!.*hidden)/ });
+}
+tokens = [process.env.TOKEN];
+await kv.put("job/js", "v");`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), program[0], program[1:]...)
+			cmd.Env = append(os.Environ(), "FENCEKV_ADDR="+node.URL, "TOKEN="+token, "PYTHONPATH=../../clients/python/src",
+				"FENCEKV_AUTH_TOKEN=ignored", "FENCEKV_LOGIN_TOKEN_FILE=ignored")
+			if output, err := cmd.CombinedOutput(); errors.Is(err, exec.ErrNotFound) {
+				t.Skip(err)
+			} else if err != nil {
+				t.Errorf("%v\n%s", err, output)
+			}
 		})
 	}
 }
