@@ -20,7 +20,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with FENCEKV_, like the settings
-      terminationGracePeriodSeconds: 45 # a leader hands over before it stops
+      terminationGracePeriodSeconds: 55 # preStop, then a leader hands over and stops
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -79,6 +79,11 @@ spec:
           ports:
             - {name: https, containerPort: 8700}
             - {name: raft, containerPort: 8701}
+          lifecycle:
+            # The Service sends new connections until every machine has heard that the pod ends.
+            # The kubelet itself sleeps, so the image needs no shell.
+            preStop:
+              sleep: {seconds: 10}
           startupProbe: # a large store takes time to load
             httpGet: {scheme: HTTPS, port: https, path: /healthz}
             periodSeconds: 2

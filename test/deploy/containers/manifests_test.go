@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
+	security "k8s.io/pod-security-admission/api"
+	admission "k8s.io/pod-security-admission/policy"
 )
 
 // manifests are the objects in the namespace.
@@ -89,6 +91,8 @@ func TestManifests(t *testing.T) {
 		"liveness needs no majority":            node.LivenessProbe.HTTPGet.Path == "/healthz",
 		"the store fits into the memory limit":  4*maxSize <= node.Resources.Limits.Memory().Value(),
 	}
+	facts["a pod serves until the Service has forgotten it"] = stopDelay(node) >= 10
+	facts["a node has time to stop after that"] = *pod.Spec.TerminationGracePeriodSeconds-stopDelay(node) >= 30
 	for name, service := range m.services {
 		facts[name+" selects the pods"] = selects(service.Spec.Selector)
 		for _, port := range service.Spec.Ports {
@@ -103,6 +107,28 @@ func TestManifests(t *testing.T) {
 			t.Errorf("it is not true that %s", fact)
 		}
 	}
+}
+
+// If this fails, a namespace that enforces the strictest Pod Security Standard starts no pod.
+func TestPodSecurity(t *testing.T) {
+	pod := readManifests(newOperator(t, "kubernetes")).set.Spec.Template
+	evaluator, err := admission.NewEvaluator(admission.DefaultChecks())
+	check(t, err)
+	for _, version := range []security.Version{security.MajorMinorVersion(1, 30), security.LatestVersion()} {
+		standard := security.LevelVersion{Level: security.LevelRestricted, Version: version}
+		if result := admission.AggregateCheckResults(evaluator.EvaluatePod(standard, &pod.ObjectMeta, &pod.Spec)); !result.Allowed {
+			t.Errorf("%s forbids: %s", standard, result.ForbiddenDetail())
+		}
+	}
+}
+
+// stopDelay returns how many seconds the kubelet waits before SIGTERM. A hook that runs sleep doesn't
+// count, because the image has no such program.
+func stopDelay(c core.Container) int64 {
+	if c.Lifecycle == nil || c.Lifecycle.PreStop == nil || c.Lifecycle.PreStop.Sleep == nil {
+		return 0
+	}
+	return c.Lifecycle.PreStop.Sleep.Seconds
 }
 
 // portNumber returns the container's port with this name, or 0.
