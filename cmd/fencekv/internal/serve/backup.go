@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/internal/redact"
 )
 
 // backupShell returns the shell for --backup-command, with its options. It prefers one with pipefail.
@@ -43,7 +44,7 @@ func (c *serveConfig) validateBackupCommand() error {
 		return fmt.Errorf("--backup-command needs a shell: %w\nIn a container, use an image with a shell and your tool", err)
 	}
 	if said, err := exec.Command(shell, "-n", "-c", c.backupCommand).CombinedOutput(); err != nil {
-		return fmt.Errorf("the shell can't read --backup-command: %s", strings.TrimSpace(string(said)))
+		return fmt.Errorf("the shell can't read --backup-command: %s", redact.Credentials(strings.TrimSpace(string(said))))
 	}
 	return nil
 }
@@ -51,8 +52,8 @@ func (c *serveConfig) validateBackupCommand() error {
 // runBackupCommand runs the command of --backup-command for one file. When ctx ends, it kills the
 // command and everything that it has started.
 //
-// The output may contain credentials. So it goes to the log, and not into the error, which the node
-// shows in its status.
+// The output may contain credentials that redact misses. So it goes to the log, and not into the
+// error, which the node shows in its status.
 func runBackupCommand(ctx context.Context, command, file string, log hclog.Logger) error {
 	file, err := filepath.Abs(file)
 	if err != nil {
@@ -69,7 +70,7 @@ func runBackupCommand(ctx context.Context, command, file string, log hclog.Logge
 	if err == nil {
 		return nil
 	}
-	log.Error("output of --backup-command", "file", file, "output", strings.TrimSpace(string(output)))
+	log.Error("output of --backup-command", "file", file, "output", redact.Credentials(strings.TrimSpace(string(output))))
 	if ctx.Err() != nil {
 		return errors.New("--backup-command took too long and was killed. The node's log has its output")
 	}

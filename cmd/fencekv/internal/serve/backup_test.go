@@ -35,7 +35,10 @@ func TestBackupCommandGetsFile(t *testing.T) {
 // If this fails, nobody can see why a copy failed, or whoever reads metrics sees the tool's password.
 func TestBackupCommandFails(t *testing.T) {
 	var log strings.Builder
-	err := runBackupCommand(t.Context(), "seq 100000; echo hunter2 >&2; exit 3", "file", hclog.New(&hclog.LoggerOptions{Output: &log}))
+	err := runBackupCommand(t.Context(), "seq 100000; echo sig=swordfish hunter2 >&2; exit 3", "file", hclog.New(&hclog.LoggerOptions{Output: &log}))
+	if strings.Contains(log.String(), "swordfish") {
+		t.Error("the log has the signature of a URL")
+	}
 	if err == nil || !strings.Contains(err.Error(), "exit status 3") || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("the error is %v", err)
 	}
