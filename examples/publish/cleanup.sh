@@ -8,4 +8,7 @@ set -eu
 dir=$1
 
 published=$(fencekv get "$FENCEKV_LOCK" -o raw)
-find "$dir" -type f -mtime +30 ! -path "$published" -print -delete
+# Compare names, because a directory has many paths. Without the published file it is the wrong one.
+name=${published##*/}
+[ -f "$dir/$name" ] || { echo "nothing was deleted, because $dir does not have $name" >&2; exit 1; }
+find "${dir%/}/" -maxdepth 1 -type f -name '[0-9]*-[0-9]*-[0-9]*' -mtime +30 ! -name "$name" -print -delete
