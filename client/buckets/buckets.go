@@ -40,12 +40,13 @@ type Bucket struct {
 func Open(ctx context.Context, url string) (*Bucket, error) {
 	url, files, err := fileURL(url)
 	if err != nil {
-		return nil, fmt.Errorf("open bucket: %w", err)
+		return nil, failure("open bucket: %w", err)
 	}
 	b, err := blob.OpenBucket(ctx, url)
 	if err != nil {
-		return nil, fmt.Errorf("open bucket: %w", err)
+		return nil, failure("open bucket: %w", err)
 	}
+	retryConflicts(b)
 	return &Bucket{blob: b, files: files}, nil
 }
 
@@ -66,7 +67,8 @@ func New(b *blob.Bucket) *Bucket { return &Bucket{blob: b} }
 // The error is fs.ErrExist, by errors.Is, if there is such an object. It may be
 // the work of this very call: a provider's client sends a request again when the
 // answer to it was lost, and the second one finds what the first has made. After
-// any other error of the provider there may be an object or not.
+// any other error of the provider there may be an object or not. If its method
+// UploadAgain returns true, call Create again with the whole content.
 func (b *Bucket) Create(ctx context.Context, path string, size int64, r io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -78,7 +80,7 @@ func (b *Bucket) Create(ctx context.Context, path string, size int64, r io.Reade
 		BeforeWrite: up.look,
 	})
 	if err != nil {
-		return fmt.Errorf("create %s: %w", path, err)
+		return failure("create %s: %w", path, err)
 	}
 	err = fill(w, r, size)
 	if err == nil && b.files {
@@ -96,9 +98,9 @@ func (b *Bucket) Create(ctx context.Context, path string, size int64, r io.Reade
 	case err == nil:
 		return nil
 	case occupied(err):
-		return fmt.Errorf("create %s: %w: %w", path, fs.ErrExist, err)
+		return failure("create %s: %w: %w", path, fs.ErrExist, err)
 	default:
-		return fmt.Errorf("create %s: %w", path, err)
+		return failure("create %s: %w", path, err)
 	}
 }
 
@@ -109,11 +111,11 @@ func (b *Bucket) Open(ctx context.Context, path string) (io.ReadCloser, error) {
 	r, err := b.blob.NewReader(ctx, path, nil)
 	switch {
 	case err == nil:
-		return r, nil
+		return objectReader{r}, nil
 	case absent(err):
-		return nil, fmt.Errorf("open %s: %w: %w", path, fs.ErrNotExist, err)
+		return nil, failure("open %s: %w: %w", path, fs.ErrNotExist, err)
 	default:
-		return nil, fmt.Errorf("open %s: %w", path, err)
+		return nil, failure("open %s: %w", path, err)
 	}
 }
 
@@ -126,9 +128,9 @@ func (b *Bucket) Delete(ctx context.Context, path string) error {
 	case err == nil:
 		return nil
 	case absent(err):
-		return fmt.Errorf("delete %s: %w: %w", path, fs.ErrNotExist, err)
+		return failure("delete %s: %w: %w", path, fs.ErrNotExist, err)
 	default:
-		return fmt.Errorf("delete %s: %w", path, err)
+		return failure("delete %s: %w", path, err)
 	}
 }
 
@@ -145,7 +147,7 @@ func (b *Bucket) List(ctx context.Context, prefix string, each func(path string,
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("list %s: %w", prefix, err)
+			return failure("list %s: %w", prefix, err)
 		}
 		if err := each(object.Key, object.Size, object.ModTime); err != nil {
 			return err

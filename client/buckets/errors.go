@@ -2,9 +2,12 @@ package buckets
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"net/http"
+	"regexp"
 
 	"gocloud.dev/gcerrors"
 	"google.golang.org/api/googleapi"
@@ -40,4 +43,36 @@ func absent(err error) bool {
 	default:
 		return !errors.As(err, &name)
 	}
+}
+
+// providerError is an error of a provider's library, without the credentials that it quotes.
+type providerError struct{ cause error }
+
+// These are the patterns of fencekv's internal/redact, on which this module doesn't depend. A whole
+// query is hidden too, because Azure's token is one.
+var (
+	urlUser       = regexp.MustCompile(`(://)[^/\s]*@`)
+	urlQuery      = regexp.MustCompile(`(https?://[^?"\s]*\?)[^"\s]+`)
+	secretSetting = regexp.MustCompile(`(?i)((?:\bsig|signature|credential|token|secret|password|(?:account|access|api|private)[_-]?key)(?:=|"\s*:\s*"))[^&;"\s]+`)
+)
+
+func (e providerError) Error() string {
+	text := urlUser.ReplaceAllString(e.cause.Error(), "${1}REDACTED@")
+	return secretSetting.ReplaceAllString(urlQuery.ReplaceAllString(text, "${1}REDACTED"), "${1}REDACTED")
+}
+
+func (e providerError) Unwrap() error { return e.cause }
+
+// failure is fmt.Errorf for the errors of libraries.
+func failure(format string, args ...any) error { return providerError{fmt.Errorf(format, args...)} }
+
+// objectReader is an open object. A library may send more requests while it is read.
+type objectReader struct{ io.ReadCloser }
+
+func (r objectReader) Read(b []byte) (int, error) {
+	n, err := r.ReadCloser.Read(b)
+	if err != nil && err != io.EOF {
+		err = providerError{err}
+	}
+	return n, err
 }

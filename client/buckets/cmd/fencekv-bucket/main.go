@@ -4,7 +4,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,7 +29,8 @@ const usage = `usage: fencekv-bucket create URL PATH SIZE   < object
        fencekv-bucket delete URL PATH
        fencekv-bucket list URL PREFIX        > one JSON object per line
        fencekv-bucket version
-exit codes: 0 done, 1 failed, 2 wrong use, 3 there is no such object, 4 the object exists already
+exit codes: 0 done, 1 failed, 2 wrong use, 3 there is no such object, 4 the object exists already,
+            75 create it again
 `
 
 const (
@@ -39,10 +39,16 @@ const (
 	exitUsage   = 2
 	exitMissing = 3
 	exitExists  = 4
+	exitAgain   = 75
 )
 
 // errUsage is the error of a command line that makes no sense.
 var errUsage = errors.New("wrong use")
+
+// envTimeout names the time for which an upload may make no progress.
+const envTimeout = "FENCEKV_BUCKET_TIMEOUT"
+
+var errStalled = errors.New("the bucket has made no progress")
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -99,6 +105,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout io.Writer) 
 		return exitFailed, err
 	}
 	defer bucket.Close()
+	var conflict interface{ UploadAgain() bool }
 	switch err := op.do(ctx, bucket, args[2:], stdin, stdout); {
 	case err == nil:
 		return exitDone, nil
@@ -106,6 +113,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout io.Writer) 
 		return exitUsage, err
 	case errors.Is(err, op.known):
 		return op.exit, err
+	case errors.As(err, &conflict) && conflict.UploadAgain():
+		return exitAgain, err
 	default:
 		return exitFailed, err
 	}
@@ -116,6 +125,14 @@ func create(ctx context.Context, b *buckets.Bucket, args []string, stdin io.Read
 	if err != nil || size < 0 {
 		return errUsage
 	}
+	inputStep := func() {}
+	if text := os.Getenv(envTimeout); text != "" {
+		limit, err := time.ParseDuration(text)
+		if err != nil || limit <= 0 {
+			return fmt.Errorf("%s must be a positive duration, such as 30s", envTimeout)
+		}
+		ctx, inputStep = watchTraffic(ctx, limit)
+	}
 	// A read of standard input cannot be interrupted, one of this pipe can.
 	content, w := io.Pipe()
 	defer context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })()
@@ -123,7 +140,23 @@ func create(ctx context.Context, b *buckets.Bucket, args []string, stdin io.Read
 		_, err := io.Copy(w, stdin)
 		w.CloseWithError(err)
 	}()
-	return b.Create(ctx, args[0], size, content)
+	err = b.Create(ctx, args[0], size, input{content, inputStep})
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errStalled) {
+		return fmt.Errorf("create %s: %w", args[0], cause)
+	}
+	return err
+}
+
+// input calls step before and after each read.
+type input struct {
+	content io.Reader
+	step    func()
+}
+
+func (i input) Read(b []byte) (int, error) {
+	i.step()
+	defer i.step()
+	return i.content.Read(b)
 }
 
 func open(ctx context.Context, b *buckets.Bucket, args []string, _ io.Reader, stdout io.Writer) error {
@@ -140,14 +173,12 @@ func remove(ctx context.Context, b *buckets.Bucket, args []string, _ io.Reader, 
 }
 
 func list(ctx context.Context, b *buckets.Bucket, args []string, _ io.Reader, stdout io.Writer) error {
-	lines := bufio.NewWriter(stdout)
-	encode := json.NewEncoder(lines)
-	err := b.List(ctx, args[0], func(path string, size int64, modified time.Time) error {
+	encode := json.NewEncoder(stdout) // no buffer, because each line shows progress
+	return b.List(ctx, args[0], func(path string, size int64, modified time.Time) error {
 		return encode.Encode(struct {
 			Path     string    `json:"path"`
 			Size     int64     `json:"size"`
 			Modified time.Time `json:"modified"`
 		}{path, size, modified.UTC()})
 	})
-	return errors.Join(err, lines.Flush())
 }

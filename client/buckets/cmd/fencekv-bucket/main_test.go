@@ -42,7 +42,8 @@ func TestCommand(t *testing.T) {
 	binary := build(t, "github.com/fencekv/fencekv/client/buckets/cmd/fencekv-bucket")
 	for name, story := range map[string]func(*testing.T, string){
 		"verbs": verbs, "list": list, "signalled": signalled, "object only": objectOnly, "lost": lost,
-		"paused publisher": pausedPublisher,
+		"paused publisher": pausedPublisher, "silent store": silentStore, "slow store": slowStore,
+		"conflicts": conflicts, "broken connection": brokenConnection,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
