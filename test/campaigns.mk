@@ -1,5 +1,5 @@
 # For make campaign NAME=….
-.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks expiry live-servers fleet watchers growth comparison freeze
+.PHONY: simulations explore histories soak fuzz planted-bugs planted-builds durability memory access-checks attacks expiry live-servers fleet published watchers growth comparison freeze
 
 # Each seed is a process, because a simulation keeps only one core busy, and a panic must not end the others.
 simulations: ## 200 seeds of the simulated cluster, or SEEDS, on all cores, or JOBS; keeps the output of failed seeds in bin/simulations/
@@ -55,6 +55,9 @@ live-servers: ## requests through HAProxy to registered servers, with a minute w
 
 fleet: ## a service of REPLICAS replicas, and all that goes wrong with a configuration; prints what served
 	$(GO) test ./test/system -run Fleet -count=1 -v -timeout 30m -args -replicas $(or $(REPLICAS),8) -outage $(or $(OUTAGE),1m)
+
+published: ## two clusters publish, pause, restore and collect in one bucket, with SEEDS seeds
+	$(GO) test ./client/publish/test -run NoNamedFile -count=1 -timeout 30m -args -seeds $(or $(SEEDS),100)
 
 watchers: ## ten thousand watches of one node, and what they cost writers; prints both
 	$(GO) test ./test/system -run ManyWatchers -count=1 -v -args -watchers 10000

@@ -24,6 +24,8 @@ import (
 type Collection struct {
 	Deleted []string `json:"deleted"`
 	Kept    []string `json:"kept"` // uploads that are, or may come to be, needed
+	// Foreign is the part of Kept that this cluster is not known to have uploaded for the key.
+	Foreign []string `json:"foreign,omitempty"`
 }
 
 // CollectOptions say what Collect may delete.
@@ -33,13 +35,17 @@ type CollectOptions struct {
 	Grace time.Duration
 	// Dry changes nothing.
 	Dry bool
+	// Adopt treats the uploads of other clusters and of unknown origin as this cluster's. Set it after
+	// a move or a recovery, and only if no other cluster uses these paths any more.
+	Adopt bool
 }
 
 // Collect deletes the uploads of key for which all of this is true:
 //
 //  1. No key names it, and no kept version does, not even that of a deleted key.
 //  2. It can't be published any more: it was published before, or its token is below the given one.
-//  3. Its grace period is over.
+//  3. Its grace period is over. A restore starts it again.
+//  4. This cluster has uploaded it for key, see [CollectOptions.Adopt].
 //
 // The token must belong to a lock that covers key, and Collect enforces it first. With access
 // control, the caller also needs the right to read the whole store. Otherwise nothing is deleted.
@@ -52,51 +58,30 @@ func (s *Store) Collect(ctx context.Context, key string, token uint64, o Collect
 			return nil, err
 		}
 	}
-	recorded, err := s.mayWriteLedgers(ctx)
+	caller, err := s.client.Whoami(ctx)
 	if err != nil {
 		return nil, err
 	}
-	recorded = recorded && !o.Dry
-	// The order matters. Each mark is younger than its object, so a mark without an object in the
-	// later list is obsolete. And the search comes last: whatever was published before the token was
-	// enforced, or before its mark was read, is then in the state that it searches.
-	l, err := s.amendedLedger(ctx, key, recorded)
-	if err != nil && client.CodeOf(err) != wire.CodeForbidden { // the search explains that better
+	recorded := mayWriteLedgers(caller) && !o.Dry
+	uploads, err := s.survey(ctx, key, token, recorded, o)
+	if err != nil {
 		return nil, err
 	}
-	uploads, listErr := s.uploads(ctx, key)
-	if listErr != nil {
-		return nil, listErr
-	}
-	referenced, searchErr := s.referenced(ctx, commonText(key))
-	if err = cmp.Or(searchErr, err); err != nil {
-		return nil, err
-	}
-	unneeded := map[string]bool{} // by path
-	for _, u := range uploads {
-		m := l.mark(u.name)
-		replaced := cmp.Or(m.Replaced, u.followed)
-		publishable := u.token >= token && m.State == ""
-		if referenced[u.id] || publishable || min(time.Since(u.modified), time.Since(replaced)) < o.Grace {
-			continue
-		}
-		named, err := s.referenced(ctx, uploadID.FindString(u.id)) // only this shows that nobody names it
-		if err != nil {
-			return nil, err
-		}
-		unneeded[u.path] = !named[u.id]
-	}
-	done, gone := &Collection{}, l.without(uploads)
+	done := &Collection{}
+	var gone []string
 	var failed []error
 	for _, u := range uploads {
-		if !unneeded[u.path] {
+		if u.foreign {
+			done.Foreign = append(done.Foreign, u.path)
+		}
+		if !u.unneeded {
 			done.Kept = append(done.Kept, u.path)
 			continue
 		}
 		if !o.Dry {
 			if err := s.bucket.Delete(ctx, u.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				done.Kept, failed = append(done.Kept, u.path), append(failed, fmt.Errorf("publish: delete: %w", err))
-				if ctx.Err() != nil {
+				if ctx.Err() != nil || errors.Is(err, ErrStalled) {
 					return done, errors.Join(failed...)
 				}
 				continue
@@ -108,6 +93,55 @@ func (s *Store) Collect(ctx context.Context, key string, token uint64, o Collect
 		failed = append(failed, s.forget(ctx, key, gone))
 	}
 	return done, errors.Join(failed...)
+}
+
+// survey lists the uploads of key, and decides about each.
+func (s *Store) survey(ctx context.Context, key string, token uint64, recorded bool, o CollectOptions) ([]upload, error) {
+	// The search comes last. Whatever was published before the token was enforced, or before its mark
+	// was read, is then in the state that it searches. It also explains best that a right is missing,
+	// or that the node is too old.
+	origin, originErr := s.lineage(ctx)
+	l, err := s.amendedLedger(ctx, key, recorded)
+	if err != nil && client.CodeOf(err) != wire.CodeForbidden {
+		return nil, err
+	}
+	uploads, listErr := s.uploads(ctx, key)
+	if listErr != nil {
+		return nil, listErr
+	}
+	referenced, searchErr := s.referenced(ctx, commonText(key))
+	if err = cmp.Or(searchErr, originErr, err); err != nil {
+		return nil, err
+	}
+	young := func(t time.Time) bool { return time.Since(t) < o.Grace }
+	var next time.Time // of the upload after u; without a mark, u was replaced about then
+	slices.SortFunc(uploads, func(a, b upload) int { return b.modified.Compare(a.modified) })
+	for i, u := range uploads {
+		m := l.mark(u.name)
+		if !origin.owns(key, u, m, o.Adopt) {
+			uploads[i].foreign = true
+			continue
+		}
+		replaced := cmp.Or(m.Replaced, next)
+		next = u.modified
+		publishable := u.token >= token && m.State == ""
+		// A restore may have replaced any file, and the ledger with it.
+		if referenced[u.id] || publishable || young(u.modified) || young(replaced) || young(origin.restoredAt) {
+			continue
+		}
+		named, err := s.referenced(ctx, uploadID.FindString(u.id)) // only this shows that nobody names it
+		if err != nil {
+			return nil, err
+		}
+		uploads[i].unneeded = !named[u.id]
+	}
+	if now, err := s.lineage(ctx); err != nil {
+		return nil, err
+	} else if now.storeID != origin.storeID || now.restored != origin.restored {
+		return nil, errors.New("publish: nothing was deleted, because the store was restored or replaced meanwhile")
+	}
+	slices.SortFunc(uploads, func(a, b upload) int { return strings.Compare(a.path, b.path) })
+	return uploads, nil
 }
 
 // Keys returns the keys that begin with prefix, which ends in a slash, and have
@@ -135,13 +169,14 @@ type upload struct {
 	id       string // the name without the token
 	token    uint64
 	modified time.Time
-	followed time.Time // when the next upload was written; without a mark, it was replaced about then
+
+	foreign, unneeded bool // set by survey
 }
 
 // uploadName matches the names that Publish gives, and the temporary ones that buckets derive.
 var uploadName = regexp.MustCompile(`^([1-9][0-9]{0,19})-(` + uploadID.String() + `(?:\.[0-9a-z]+\.(?:part|tmp))?)$`)
 
-// uploads lists the uploads of a key in order. It ignores objects with other names.
+// uploads lists the uploads of a key. It ignores objects with other names.
 func (s *Store) uploads(ctx context.Context, key string) (all []upload, err error) {
 	prefix := directory(key)
 	err = s.bucket.List(ctx, prefix, func(path string, _ int64, modified time.Time) error {
@@ -158,11 +193,6 @@ func (s *Store) uploads(ctx context.Context, key string) (all []upload, err erro
 	if err != nil {
 		return nil, fmt.Errorf("publish: list the bucket: %w", err)
 	}
-	slices.SortFunc(all, func(a, b upload) int { return a.modified.Compare(b.modified) })
-	for i := 1; i < len(all); i++ {
-		all[i-1].followed = all[i].modified
-	}
-	slices.SortFunc(all, func(a, b upload) int { return strings.Compare(a.path, b.path) })
 	return all, nil
 }
 

@@ -37,7 +37,7 @@ type mark struct {
 }
 
 // ledger records which uploads of a key were published, and when they were replaced. It only lets
-// Collect delete sooner and measure the grace period better. No file's safety depends on it.
+// Collect delete sooner and measure the grace period better. Losing it endangers no named file.
 type ledger struct {
 	key      string
 	revision uint64 // 0 before the first
@@ -56,18 +56,14 @@ func ledgerKey(key string) string {
 func isLedger(key string) bool { return strings.HasPrefix(key, ledgerPrefix) }
 
 // mayWriteLedgers reports whether the caller has the rights for keys that begin with an underscore.
-// It asks instead of trying, because each refusal would show up in the decisions and the metrics.
-func (s *Store) mayWriteLedgers(ctx context.Context) (bool, error) {
-	caller, err := s.client.Whoami(ctx)
-	if err != nil {
-		return false, err
-	}
+// Trying it out would put each refusal into the decisions and the metrics.
+func mayWriteLedgers(caller *wire.Caller) bool {
 	has := func(right string) bool {
 		return slices.ContainsFunc(caller.Grants, func(g wire.Grant) bool {
 			return g.Prefix == "" && (slices.Contains(g.Rights, right) || slices.Contains(g.Rights, "all"))
 		})
 	}
-	return !caller.AccessControl || has("read") && has("write"), nil
+	return !caller.AccessControl || has("read") && has("write")
 }
 
 func (s *Store) ledger(ctx context.Context, key string) (*ledger, error) {
@@ -127,16 +123,6 @@ func (l *ledger) amend(current string, moved time.Time) (amended bool) {
 // forget drops the marks of uploads.
 func (l *ledger) forget(uploads []string) {
 	l.Marks = slices.DeleteFunc(l.Marks, func(m mark) bool { return slices.Contains(uploads, m.Upload) })
-}
-
-// without returns the marks that none of uploads has.
-func (l *ledger) without(uploads []upload) (gone []string) {
-	for _, m := range l.Marks {
-		if !slices.ContainsFunc(uploads, func(u upload) bool { return u.name == m.Upload }) {
-			gone = append(gone, m.Upload)
-		}
-	}
-	return gone
 }
 
 // op writes the ledger if nobody else did meanwhile.

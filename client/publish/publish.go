@@ -5,7 +5,7 @@
 // goes to a new path. A key in fencekv, the pointer, names the current one, and only a fenced write
 // changes it. The upload of a late worker stays unused until it is collected.
 //
-//	<key>/<token>-<request ID>-<sha256>       in the bucket, written once
+//	<key>/<token>-<ID>-<sha256>               in the bucket, written once
 //	<key>                                     in the store: the pointer
 //	_uploads/<key, escaped, or its SHA-256>   in the store: when each upload was replaced
 //
@@ -13,15 +13,17 @@
 //
 // [Store.Open] and [Store.Fetch] return the whole file that was published last, or an error. A
 // successful [Store.Publish] is never undone by one with an older token. [Store.Collect] deletes no
-// file that a key or a kept version names, or that a running Publish can still publish.
+// file that a key or a kept version names, or that a running Publish can still publish. It
+// leaves the uploads of other clusters alone.
 //
 // # Limits
 //
 // A program that lists the bucket also sees the uploads of late workers. Collect doesn't know the
-// pointers in backups or in other clusters.
+// pointers in backups, or those that were copied to other clusters.
 package publish
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -30,6 +32,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path"
 	"time"
 
@@ -44,7 +47,8 @@ const PointerType = "application/vnd.fencekv.pointer+json"
 type Bucket interface {
 	// Create writes an object that must not exist, whole or not at all, and
 	// returns when it is durable: fs.ErrExist if there is one at the path. Size is
-	// the length of r.
+	// the length of r. To get the content once more, return an error whose method
+	// UploadAgain() bool returns true.
 	Create(ctx context.Context, path string, size int64, r io.Reader) error
 	// Open reads an object: fs.ErrNotExist if there is none.
 	Open(ctx context.Context, path string) (io.ReadCloser, error)
@@ -70,11 +74,20 @@ type Pointer struct {
 // Store is the files of a bucket, published under keys.
 type Store struct {
 	client *client.Client
-	bucket Bucket
+	bucket watchedBucket
 }
 
 // New returns the store of what is published in bucket under keys of c.
-func New(c *client.Client, bucket Bucket) *Store { return &Store{c, bucket} }
+func New(c *client.Client, bucket Bucket) *Store {
+	return &Store{c, watchedBucket{bucket, DefaultTimeout}}
+}
+
+// WithTimeout returns a store whose calls of the bucket fail with [ErrStalled] after this time without
+// progress. A bucket may buffer an upload, so that gets another second for each 32 KiB read, up to
+// 64 MiB. A timeout that is not positive means [DefaultTimeout].
+func (s *Store) WithTimeout(timeout time.Duration) *Store {
+	return &Store{s.client, watchedBucket{s.bucket.bucket, cmp.Or(max(timeout, 0), DefaultTimeout)}}
+}
 
 // ErrNotPointer says that a key has a value that is not a pointer.
 var ErrNotPointer = errors.New("publish: the value is not a pointer to a file")
@@ -104,7 +117,8 @@ func (s *Store) Publish(ctx context.Context, key string, token uint64, content i
 	if _, err := s.Pointer(ctx, key); err != nil && !notFound(err) {
 		return nil, err
 	}
-	recorded, err := s.mayWriteLedgers(ctx)
+	var caller wire.Caller
+	storeID, err := s.ask(ctx, wire.RouteWhoami, nil, &caller)
 	if err != nil {
 		return nil, err
 	}
@@ -112,12 +126,12 @@ func (s *Store) Publish(ctx context.Context, key string, token uint64, content i
 	if err != nil {
 		return nil, fmt.Errorf("publish: read the content: %w", err)
 	}
-	name := fmt.Sprintf("%d-%s-%s", token, client.NewRequestID(), sum)
+	name := fmt.Sprintf("%d-%s-%s", token, newUploadID(storeID, key), sum)
 	p := &Pointer{Object: directory(key) + name, Size: size, SHA256: sum, ContentType: contentType}
 	if err := s.upload(ctx, p, content); err != nil {
 		return nil, fmt.Errorf("publish: upload: %w", err)
 	}
-	if err := again(func() error { return s.move(ctx, key, token, p, recorded) }); err != nil {
+	if err := again(func() error { return s.move(ctx, key, token, p, mayWriteLedgers(&caller)) }); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -144,9 +158,27 @@ func again(act func() error) (err error) {
 	return err
 }
 
-// upload creates the object of p. Its path is new, so one that is there was sent
+// uploadTries limits how often the content is sent.
+const uploadTries = 3
+
+// upload sends the content, and starts again if the bucket asks for that.
+func (s *Store) upload(ctx context.Context, p *Pointer, content io.ReadSeeker) error {
+	for try := 1; ; try++ {
+		rest := &io.LimitedReader{R: content, N: math.MaxInt64} // counts what was read
+		err := s.create(ctx, p, rest)
+		var conflict interface{ UploadAgain() bool }
+		if try == uploadTries || !errors.As(err, &conflict) || !conflict.UploadAgain() {
+			return err
+		}
+		if _, err := content.Seek(rest.N-math.MaxInt64, io.SeekCurrent); err != nil {
+			return err
+		}
+	}
+}
+
+// create writes the object of p. Its path is new, so one that is there was sent
 // before by a library that tries again by itself: it counts if it is whole.
-func (s *Store) upload(ctx context.Context, p *Pointer, content io.Reader) error {
+func (s *Store) create(ctx context.Context, p *Pointer, content io.Reader) error {
 	sum := sha256.New()
 	err := s.bucket.Create(ctx, p.Object, p.Size, io.TeeReader(content, sum))
 	if err == nil && hex.EncodeToString(sum.Sum(nil)) != p.SHA256 {

@@ -60,7 +60,7 @@ func (s *Store) search(ctx context.Context, text string) (map[string]bool, error
 		if err != nil {
 			return nil, err
 		}
-		if isLedger(version.Key) {
+		if isLedger(version.Key) && version.ContentType != PointerType {
 			continue
 		}
 		value, err := version.Bytes()

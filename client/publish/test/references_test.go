@@ -167,7 +167,29 @@ func TestCollectOldNames(t *testing.T) {
 	}
 	must(s.c.Put(t.Context(), "copy", must(json.Marshal(old[0]))))
 	s.lease = lock(t, server, "report")
-	if s.collect(s.c); !s.has(&old[0]) || s.has(&old[1]) {
+	if s.collect(s.c); !s.has(&old[1]) {
+		t.Error("an upload of unknown origin was deleted")
+	}
+	must(publish.New(s.c, s.bucket).Collect(t.Context(), s.key, s.lease.Token(), publish.CollectOptions{Adopt: true}))
+	if !s.has(&old[0]) || s.has(&old[1]) {
 		t.Errorf("the named upload is kept: %v, the other one: %v", s.has(&old[0]), s.has(&old[1]))
+	}
+}
+
+// If this fails, the files of a publisher of release 0.3.0 pile up, or a cluster that was made from a
+// backup deletes those of the original.
+func TestCollectByLedger(t *testing.T) {
+	original, copied, ctx := clienttest.New(t), clienttest.New(t), t.Context()
+	s := newShelf(t, original, "report")
+	old := &publish.Pointer{Object: fmt.Sprintf("report/%d-%032d-%064d", s.lease.Token(), 1, 7)}
+	must(0, s.bucket.Create(ctx, old.Object, 0, strings.NewReader("")))
+	must(s.c.Put(ctx, "_uploads/report", fmt.Appendf(nil, `{"marks":[{"upload":%q,"state":"published"}]}`, path.Base(old.Object))))
+	must(copied.Client().Restore(ctx, backUp(t, s.c)))
+	done := must(publish.New(copied.Client(), s.bucket).Collect(ctx, s.key, lock(t, copied, s.key).Token(), publish.CollectOptions{}))
+	if len(done.Foreign) != 3 {
+		t.Errorf("the copy did %+v", done)
+	}
+	if s.collect(s.c); s.has(old) {
+		t.Error("the original keeps a file that its ledger shows to be its own")
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/redact"
 )
 
 const envBucket = "FENCEKV_BUCKET"
@@ -38,15 +39,19 @@ func (f *publishFlags) define(cmd *cobra.Command, locks bool) {
 
 // open returns what the flags describe.
 func (f *publishFlags) open(a *cli.App, cmd *cobra.Command) (*cli.Caller, *publish.Store, error) {
-	bucket, err := parseBucket(a.Given(cmd, "bucket", envBucket))
+	timeout := publish.DefaultTimeout // the flag's default is too short for a provider's login and retries
+	if cmd.Flag("timeout").Changed {
+		timeout = a.Flags.Timeout
+	}
+	bucket, err := parseBucket(a.Given(cmd, "bucket", envBucket), timeout)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, errors.New(redact.Credentials(err.Error()))
 	}
 	c, err := a.Caller()
 	if err != nil {
 		return nil, nil, err
 	}
-	return c, publish.New(c.Client, bucket), nil
+	return c, publish.New(c.Client, bucket).WithTimeout(timeout), nil
 }
 
 func PublishCommand(a *cli.App) *cobra.Command {
@@ -184,7 +189,7 @@ func GcCommand(a *cli.App) *cobra.Command {
 		Long: `Delete the uploads of KEY, or of all keys under PREFIX/, that nobody needs. A
 file stays while any key or kept version names it, so rollbacks and copies of
 a pointer keep working. It also stays for --grace after it was uploaded or
-replaced.
+replaced, and after a restore. The uploads of other clusters stay, too.
 
 gc uses the token you give, or takes the lock of each key. With access control
 it needs the right read on the whole store.
@@ -223,6 +228,9 @@ still are. The exit code is then that of the first failure.`,
 					break
 				}
 			}
+			if len(all.Foreign) > 0 {
+				cli.Notef(a, foreignNote, len(all.Foreign))
+			}
 			if err := a.ShowAs(all, func() term.Sheet { return collectionSheet(all, o.Dry) }); err != nil || code == wire.ExitOK {
 				return err
 			}
@@ -231,9 +239,14 @@ still are. The exit code is then that of the first failure.`,
 	}
 	f.define(cmd, true)
 	cmd.Flags().DurationVar(&o.Grace, "grace", time.Hour, "keep files for this long after they were uploaded or replaced")
+	cmd.Flags().BoolVar(&o.Adopt, "adopt", false, "also delete the uploads of other clusters; only if those are gone")
 	cmd.Flags().BoolVar(&o.Dry, "dry-run", false, "only show what would be deleted")
 	return cmd
 }
+
+const foreignNote = `Uploads kept because another cluster or bucket prefix may own them: %d.
+Use the publisher's --bucket. If no other cluster uses these paths, add --adopt.
+`
 
 // collectKey collects one key. It adds the result to all, even after an error.
 func collectKey(ctx context.Context, a *cli.App, c *cli.Caller, store *publish.Store, key string, wait time.Duration, o publish.CollectOptions, all *publish.Collection) error {
@@ -242,6 +255,7 @@ func collectKey(ctx context.Context, a *cli.App, c *cli.Caller, store *publish.S
 		done, err := store.Collect(ctx, key, token, o)
 		if done != nil {
 			all.Deleted, all.Kept = append(all.Deleted, done.Deleted...), append(all.Kept, done.Kept...)
+			all.Foreign = append(all.Foreign, done.Foreign...)
 		}
 		if err != nil {
 			return fmt.Errorf("collect %s: %w", key, err)
@@ -258,7 +272,7 @@ func collectKey(ctx context.Context, a *cli.App, c *cli.Caller, store *publish.S
 func isOutage(err error) bool {
 	_, unavailable := errors.AsType[*client.UnavailableError](err)
 	_, unknown := errors.AsType[*client.UnknownError](err)
-	return unavailable || unknown
+	return unavailable || unknown || errors.Is(err, publish.ErrStalled)
 }
 
 func collectionSheet(all publish.Collection, dry bool) term.Sheet {

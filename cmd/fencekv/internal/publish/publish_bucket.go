@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/client/publish"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/internal/redact"
 )
 
 // bucketHelper is the program that talks to object stores, so that this binary needs none of their
@@ -30,10 +31,11 @@ const bucketHelper = "fencekv-bucket"
 const (
 	helperNotExist = 3
 	helperExist    = 4
+	helperAgain    = 75
 )
 
 // parseBucket returns the bucket of a URL: a directory, or what the helper reaches.
-func parseBucket(text string) (publish.Bucket, error) {
+func parseBucket(text string, timeout time.Duration) (publish.Bucket, error) {
 	if text == "" {
 		return nil, fmt.Errorf("--bucket (or %s) is missing", envBucket)
 	}
@@ -48,7 +50,7 @@ func parseBucket(text string) (publish.Bucket, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--bucket %s: %w\nInstall it from a checkout of fencekv: go install -C client/buckets ./cmd/%s", text, err, bucketHelper)
 		}
-		return &helper{program, text}, nil
+		return &helper{program, text, timeout}, nil
 	case u.Host != "" || u.Path == "" || u.RawQuery != "":
 		return nil, fmt.Errorf("--bucket %q must have an absolute path and nothing else, such as file:///srv/reports", text)
 	}
@@ -64,6 +66,7 @@ func parseBucket(text string) (publish.Bucket, error) {
 type helper struct {
 	program string
 	url     string
+	timeout time.Duration // for an upload without progress, which the helper sees sooner than we do
 }
 
 // helperGrace is how long the helper may take to give up an upload.
@@ -79,7 +82,7 @@ func (h *helper) change(ctx context.Context, path string, stdin io.Reader, args 
 	}
 	said := &bytes.Buffer{}
 	c := proc.Command{
-		Path: h.program, Argv: append([]string{h.program}, args...), Env: os.Environ(),
+		Path: h.program, Argv: append([]string{h.program}, args...), Env: append(os.Environ(), envBucket+"_TIMEOUT="+h.timeout.String()),
 		Stdin: stdin, Stderr: said, Grace: helperGrace,
 	}
 	if lease, taken := cli.LeaseOf(ctx); taken {
@@ -109,15 +112,24 @@ func (h *helper) failure(err error, path string, said *bytes.Buffer) error {
 	case err == nil:
 		return nil
 	case ended && exit.ExitCode() == helperNotExist:
-		return fmt.Errorf("%s in %s: %w", path, h.url, fs.ErrNotExist)
+		return fmt.Errorf("%s in %s: %w", path, redact.Credentials(h.url), fs.ErrNotExist)
 	case ended && exit.ExitCode() == helperExist:
-		return fmt.Errorf("%s in %s: %w", path, h.url, fs.ErrExist)
+		return fmt.Errorf("%s in %s: %w", path, redact.Credentials(h.url), fs.ErrExist)
 	}
-	if said.Len() == 0 {
-		return fmt.Errorf("%s: %w", bucketHelper, err)
+	err = fmt.Errorf("%s: %w", bucketHelper, err)
+	if said.Len() > 0 { // the helper of an earlier release hides no credentials
+		err = fmt.Errorf("%w: %s", err, redact.Credentials(strings.TrimSpace(said.String())))
 	}
-	return fmt.Errorf("%s: %w: %s", bucketHelper, err, bytes.TrimSpace(said.Bytes()))
+	if ended && exit.ExitCode() == helperAgain {
+		return uploadConflict{err}
+	}
+	return err
 }
+
+type uploadConflict struct{ error }
+
+// UploadAgain asks for the content once more, see publish.Bucket.
+func (uploadConflict) UploadAgain() bool { return true }
 
 // Create implements publish.Bucket.
 func (h *helper) Create(ctx context.Context, path string, size int64, r io.Reader) error {
@@ -146,11 +158,15 @@ func (h *helper) Delete(ctx context.Context, path string) error {
 	return h.change(ctx, path, nil, "delete", h.url, path)
 }
 
-// Open implements publish.Bucket. It returns when the first byte is there, or it
-// is known that there is none.
+// Open implements publish.Bucket.
 func (h *helper) Open(ctx context.Context, path string) (io.ReadCloser, error) {
+	return h.output(ctx, "open", path)
+}
+
+// output starts the helper. It returns when the first byte is there, or it is known that there is none.
+func (h *helper) output(ctx context.Context, verb, path string) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	cmd, said := h.command(ctx, "open", h.url, path)
+	cmd, said := h.command(ctx, verb, h.url, path)
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -209,23 +225,24 @@ func (o *helperOutput) Close() error {
 
 // List implements publish.Bucket.
 func (h *helper) List(ctx context.Context, prefix string, each func(path string, size int64, modified time.Time) error) error {
-	cmd, said := h.command(ctx, "list", h.url, prefix)
-	out, err := cmd.Output()
-	if err := h.failure(err, prefix, said); err != nil {
+	out, err := h.output(ctx, "list", prefix)
+	if err != nil {
 		return err
 	}
-	for line := range strings.Lines(string(out)) {
+	defer out.Close()
+	for lines := json.NewDecoder(out); ; {
 		var o struct {
 			Path     string    `json:"path"`
 			Size     int64     `json:"size"`
 			Modified time.Time `json:"modified"`
 		}
-		if err := json.Unmarshal([]byte(line), &o); err != nil {
+		if err := lines.Decode(&o); err == io.EOF {
+			return nil
+		} else if err != nil {
 			return fmt.Errorf("%s: list: %w", bucketHelper, err)
 		}
 		if err := each(o.Path, o.Size, o.Modified); err != nil {
 			return err
 		}
 	}
-	return nil
 }
