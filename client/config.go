@@ -45,6 +45,14 @@ type Config struct {
 	// for each login: before the credential expires, and when a node has refused it.
 	LoginTokenFile string
 
+	// LoginToken replaces LoginTokenFile for a token that comes from a call, as in GitHub Actions. The
+	// client calls it for each login, one call at a time. It must return when ctx ends.
+	LoginToken func(ctx context.Context) (string, error)
+
+	// LoginTTL asks for credentials that last this long, even if the token does not. Set it if you pass
+	// AuthToken to a program that can't log in again. Logins fail above the limit of the issuer.
+	LoginTTL time.Duration
+
 	// AllowPlaintext lets the client send the credential over http:// to other machines. Set it only if
 	// something else encrypts the traffic, for example a service mesh.
 	AllowPlaintext bool
@@ -80,7 +88,7 @@ type Client struct {
 	endpoints  *endpoints
 	dialer     *dialer // nil if the caller has set Config.Transport or Config.Dial
 	credential *credential
-	login      *login // nil without Config.LoginTokenFile
+	login      *login // nil if the client doesn't log in
 	// wallTime returns what the wall clock showed at t. Tests replace it, because they cannot
 	// suspend the machine.
 	wallTime func(t time.Time) time.Time
@@ -105,7 +113,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: read the credential: %w", err)
 	}
-	login, err := newLogin(cfg.LoginTokenFile)
+	login, err := newLogin(&cfg)
 	if err != nil {
 		return nil, fmt.Errorf("client: read the login token: %w", err)
 	}
@@ -139,7 +147,7 @@ func New(cfg Config) (*Client, error) {
 }
 
 // AuthToken returns the credential that the client presents at the moment. Use it for requests that
-// you send without the client. With Config.LoginTokenFile, call Login first.
+// you send without the client. If the client logs in, call Login first.
 func (c *Client) AuthToken() string {
 	if c.login == nil {
 		return c.credential.current()
@@ -195,6 +203,10 @@ func (cfg *Config) normalize() error {
 		return errors.New("set AuthToken or AuthTokenFile, not both")
 	case cfg.LoginTokenFile != "" && cfg.AuthToken+cfg.AuthTokenFile != "":
 		return errors.New("set LoginTokenFile or a secret, not both")
+	case cfg.LoginToken != nil && cfg.LoginTokenFile+cfg.AuthToken+cfg.AuthTokenFile != "":
+		return errors.New("set LoginToken or another credential, not both")
+	case cfg.LoginTTL < 0:
+		return fmt.Errorf("LoginTTL %s is negative", cfg.LoginTTL)
 	case cfg.Timeout < 0:
 		return fmt.Errorf("timeout %s is negative", cfg.Timeout)
 	case cfg.TLS != TLSFiles{} && cfg.Transport != nil:

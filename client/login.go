@@ -5,21 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// minLoginPause is the least time between two logins in the background.
-const minLoginPause = 250 * time.Millisecond
+const (
+	minLoginPause = 250 * time.Millisecond // between two logins in the background
+	tokenReuse    = 2 * time.Second        // for so long, the tries of a login share a result of Config.LoginToken
+	largeToken    = 8000                   // bytes, from which common limits for headers refuse a token
+)
 
-// login gets credentials for the token in Config.LoginTokenFile. Its state is that of the last success.
+// login gets credentials for the tokens of a file or a function. Its state is that of the last success.
 type login struct {
 	file  string
-	turn  chan struct{} // has a value during a login, so that calls share it
+	fetch func(context.Context) (string, error) // replaces file
+	turn  chan struct{}                         // has a value during a login, so that calls share it
 	state atomic.Pointer[loginState]
+
+	// Owned by the holder of the turn.
+	fetched   string // a token that no node has accepted or refused yet
+	fetchedAt time.Time
 }
 
 type loginState struct {
@@ -29,18 +39,43 @@ type loginState struct {
 	renewAfter time.Duration // from sent on
 }
 
-func newLogin(file string) (*login, error) {
-	if file == "" {
+func newLogin(cfg *Config) (l *login, err error) {
+	if cfg.LoginTokenFile == "" && cfg.LoginToken == nil {
 		return nil, nil
 	}
-	file, err := filepath.Abs(file)
-	if err != nil {
-		return nil, err
-	}
-	l := &login{file: file, turn: make(chan struct{}, 1)}
+	l = &login{fetch: cfg.LoginToken, turn: make(chan struct{}, 1)}
 	l.state.Store(new(loginState))
-	_, err = l.readToken()
+	if l.fetch != nil {
+		return l, nil
+	}
+	if l.file, err = filepath.Abs(cfg.LoginTokenFile); err == nil {
+		_, err = l.readToken()
+	}
 	return l, err
+}
+
+// token returns the token for one try. The caller must have the turn.
+func (l *login) token(ctx context.Context, deadline time.Time) (string, error) {
+	if l.fetch == nil {
+		return l.readToken()
+	}
+	if l.fetched != "" && time.Since(l.fetchedAt) < tokenReuse {
+		return l.fetched, nil
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	token, err := l.fetch(ctx)
+	if err != nil {
+		return "", err
+	}
+	if token = strings.TrimSpace(token); token == "" || len(token) > maxCredential {
+		return "", fmt.Errorf("it must have 1 to %d bytes, but has %d", maxCredential, len(token))
+	}
+	if err := checkCredential(token); err != nil {
+		return "", err
+	}
+	l.fetched, l.fetchedAt = token, time.Now()
+	return token, nil
 }
 
 func (l *login) readToken() (string, error) {
@@ -58,7 +93,7 @@ func (l *login) forget(refused string) {
 	}
 }
 
-// Login logs in with Config.LoginTokenFile, unless the client has a valid credential or no such file.
+// Login logs in, unless the client has a valid credential or no source of tokens.
 // All calls do that by themselves. You only need it before AuthToken, or to check your settings.
 func (c *Client) Login(ctx context.Context) error {
 	if c.login == nil {
@@ -134,12 +169,22 @@ func (c *Client) tokenFor(ctx context.Context, op *Call, endpoint target) (strin
 
 // tryLogin logs in once, on behalf of op. The caller must have the turn.
 func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
-	token, err := c.login.readToken()
+	deadline := earlier(time.Now().Add(c.cfg.Timeout), op.deadline)
+	token, err := c.login.token(ctx, deadline)
 	if err != nil {
-		return nil, &tryError{err: fmt.Errorf("read the login token: %w", err), final: true}
+		return nil, &tryError{err: fmt.Errorf("read the login token: %w", err), final: time.Now().Before(deadline)}
 	}
 	call := &Call{Method: http.MethodPost, Path: wire.RouteLogin, Endpoint: op.Endpoint, hasSpare: op.hasSpare, deadline: op.deadline, loginToken: token}
+	if c.cfg.LoginTTL != 0 {
+		call.Query = url.Values{"ttl": {c.cfg.LoginTTL.String()}}
+	}
 	a, err := c.try(ctx, call, endpoint)
+	if err == nil || CodeOf(err) == wire.CodeUnauthenticated {
+		c.login.fetched = ""
+	}
+	if t, ok := errors.AsType[*tryError](err); ok && len(token) > largeToken && (t.sent || t.final) {
+		t.err = fmt.Errorf("%w (the login token has %d bytes, which proxies and older nodes may refuse)", t.err, len(token))
+	}
 	if err != nil {
 		return loginFailure(a, err)
 	}

@@ -1,11 +1,16 @@
 package client_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -61,4 +66,42 @@ func TestOutcomeWhenLoginFails(t *testing.T) {
 			t.Errorf("%s: %T %v", name, err, err)
 		}
 	}
+}
+
+// If this fails, the client logs in with an old token, calls its function for each retry, or waits for it
+// without end.
+func TestLoginTokenFunction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent []string
+		n := &network{nodes: map[string]node{"n1": func(r *http.Request) (*http.Response, error) {
+			if r.URL.Path != wire.RouteLogin {
+				return script("ok")(r)
+			}
+			if sent = append(sent, r.Header.Get("Authorization")); len(sent) == 1 {
+				return nil, errors.New("connection lost")
+			}
+			return answer(http.StatusOK, wire.LoggedIn{Secret: "secret", RemainingMs: 60_000}), nil
+		}}}
+		calls, errSilent := 0, errors.New("the token service is silent")
+		kv, err := connect(t, client.Config{Endpoints: []string{"https://n1"}, Transport: n, LoginToken: func(ctx context.Context) (string, error) {
+			if calls++; calls > 2 {
+				<-ctx.Done()
+				return "", errSilent
+			}
+			time.Sleep(5 * time.Second) // longer than a try
+			return fmt.Sprintln(calls), nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []error{nil, nil, errSilent} {
+			if _, err := kv.Put(t.Context(), "k", nil); !errors.Is(err, want) || is[*client.UnknownError](err) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			time.Sleep(time.Minute)
+		}
+		if got := strings.Join(sent, ", "); got != "Bearer 1, Bearer 1, Bearer 2" {
+			t.Errorf("logged in with %s", got)
+		}
+	})
 }

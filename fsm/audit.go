@@ -81,6 +81,9 @@ func (t *accessTable) encodeAccessTable(e *codec.Encoder) {
 	}
 	for i := range t.Issuers() {
 		EncodeIssuer(e, i)
+		if i.MaxTTLMs != 0 {
+			e.Int(i.MaxTTLMs)
+		}
 	}
 }
 

@@ -132,6 +132,15 @@ func (b *Builder) AddCredential(c *Credential) { b.s.credentials.Set(c.ID, c) }
 // AddIssuer adds i, which must not be changed afterwards.
 func (b *Builder) AddIssuer(i *Issuer) { b.s.setIssuer(i) }
 
+// SetMaxTTL sets MaxTTLMs of an issuer that was added before.
+func (b *Builder) SetMaxTTL(issuer string, ms int64) {
+	if i := b.s.Issuer(issuer); i != nil {
+		next := *i
+		next.MaxTTLMs = ms
+		b.s.setIssuer(&next)
+	}
+}
+
 // AddLogin adds l, which must not be changed afterwards.
 func (b *Builder) AddLogin(l *Login) { b.s.putLogin(l) }
 

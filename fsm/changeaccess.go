@@ -43,6 +43,9 @@ func (op *ChangeAccess) traits() traits {
 			return byClient(Level3, AccessScope)
 		}
 	}
+	if slices.ContainsFunc(op.Issuers, func(i Issuer) bool { return i.Level() == Level3 }) {
+		return byClient(Level3, AccessScope)
+	}
 	if op.changesIssuers() {
 		return byClient(Level2, AccessScope)
 	}
@@ -50,6 +53,10 @@ func (op *ChangeAccess) traits() traits {
 }
 
 func (op *ChangeAccess) changesIssuers() bool { return len(op.RemoveIssuers)+len(op.Issuers) > 0 }
+
+func (op *ChangeAccess) hasMaxTTL() bool {
+	return slices.ContainsFunc(op.Issuers, func(i Issuer) bool { return i.MaxTTLMs != 0 })
+}
 
 func (*ChangeAccess) needs(_ *Request, to []Need) []Need { return append(to, Need{RightAccess, ""}) }
 
@@ -75,6 +82,11 @@ func (op *ChangeAccess) encode(e *codec.Encoder) {
 	e.Uint(uint64(len(op.Issuers)))
 	for i := range op.Issuers {
 		EncodeIssuer(e, &op.Issuers[i])
+	}
+	if op.hasMaxTTL() { // and so must those of Level2
+		for _, i := range op.Issuers {
+			e.Int(i.MaxTTLMs)
+		}
 	}
 }
 
@@ -105,7 +117,13 @@ func (op *ChangeAccess) decode(d *codec.Decoder) {
 	for n := d.Count(maxBlob); n > 0 && d.Err() == nil; n-- {
 		op.Issuers = append(op.Issuers, DecodeIssuer(d))
 	}
-	if !op.changesIssuers() {
+	hasMaxTTL := d.More()
+	if hasMaxTTL {
+		for i := range op.Issuers {
+			op.Issuers[i].MaxTTLMs = d.Int()
+		}
+	}
+	if !op.changesIssuers() || hasMaxTTL != op.hasMaxTTL() {
 		d.Fail(codec.ErrCanonical)
 	}
 }

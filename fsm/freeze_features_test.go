@@ -108,7 +108,13 @@ func (w *logWriter) logins() {
 	w.snapshot()
 	w.send(&fsm.Command{Op: &fsm.ExpireCredentials{ByMs: w.wallMs()}})
 	issuer.Mappings = issuer.Mappings[:1]
+	issuer.MaxTTLMs = 2 * fsm.MaxLoginMs
 	change("fewer")
+	for i := range int64(2) {
+		c := fsm.Credential{ID: fmt.Sprint("long", i), Principal: "ann", Expires: w.wallMs() + dayMs}
+		w.send(&fsm.Command{Op: &fsm.LogIn{Login: fsm.Login{Credential: c, Issuer: "ci", Subject: "build"}, IssuerSum: issuer.Sum(), TTLMs: issuer.MaxTTLMs + i}})
+	}
+	w.snapshot()
 }
 
 // treeSchema writes to a tree with a schema, once after a check that is out of date.

@@ -19,6 +19,18 @@ type Issuer struct {
 	Keys     string    // its public keys; empty if nodes fetch them from URL
 	Mappings []Mapping // in order of subject
 	Fetched  string    // the last good keys from URL, see KeepKeys
+
+	// MaxTTLMs limits LogIn.TTLMs. Lowering it leaves earlier logins alone, because their programs
+	// can't log in again.
+	MaxTTLMs int64
+}
+
+// Level returns the lowest level at which a store can have i.
+func (i *Issuer) Level() uint64 {
+	if i.MaxTTLMs != 0 || len(i.CA) > MaxIssuerKeyBytes {
+		return Level3
+	}
+	return Level2
 }
 
 // Mapping lets the tokens with exactly this subject log in as a principal.
@@ -191,8 +203,10 @@ func validateIssuer(i *Issuer) (int, error) {
 		return 0, invalidClaim("url", i.Name)
 	case !isClaim(i.Audience):
 		return 0, invalidClaim("audience", i.Name)
-	case len(i.CA) > MaxIssuerKeyBytes || len(i.Keys) > MaxIssuerKeyBytes:
-		return 0, invalid("issuer", "%s has more than %d bytes of keys or certificates", i.Name, MaxIssuerKeyBytes)
+	case len(i.CA) > MaxIssuerCABytes || len(i.Keys) > MaxIssuerKeyBytes:
+		return 0, invalid("issuer", "%s has more than %d bytes of keys, or %d of certificates", i.Name, MaxIssuerKeyBytes, MaxIssuerCABytes)
+	case i.MaxTTLMs < 0 || i.MaxTTLMs > MaxLoginTTLMs:
+		return 0, invalid("maxTtlMs", "of %s must be 0 to %d", i.Name, MaxLoginTTLMs)
 	case i.Fetched != "":
 		return 0, invalid("issuer", "%s must come without fetched keys", i.Name)
 	}
@@ -220,7 +234,7 @@ func invalidClaim(field, issuer string) error {
 	return invalid(field, "of %s must be 1 to %d bytes without control characters", issuer, MaxClaimBytes)
 }
 
-// EncodeIssuer appends the fields of i.
+// EncodeIssuer appends the fields that i has at Level2.
 func EncodeIssuer(e *codec.Encoder, i *Issuer) {
 	for _, text := range []string{i.Name, i.URL, i.Audience, i.CA, i.Keys, i.Fetched} {
 		e.String(text)

@@ -24,6 +24,7 @@ const (
 	// Values have an Origin. Work that grows with the store continues in later entries (Sweep).
 	// What is under rollouts/ belongs to its tree (rollouts.go). Values name the change that they are a
 	// part of (Request.PartOf), and quotas leave room to undo a change (undo.go).
+	// An issuer may allow logins that outlast their token (Issuer.MaxTTLMs), and have a larger CA.
 	Level3 = 3
 )
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"iter"
 
 	"github.com/fencekv/fencekv/fsm/codec"
@@ -65,18 +66,24 @@ func (t *accessTable) removeLogins(all ...*Login) {
 type LogIn struct {
 	Login     Login
 	IssuerSum [32]byte // Issuer.Sum
+	TTLMs     int64    // of a login that may outlast its token and MaxLoginMs; 0 for others
 }
 
 // Kind returns KindLogIn.
 func (*LogIn) Kind() Kind { return KindLogIn }
 
-func (*LogIn) traits() traits { return byCluster(Level2) }
+func (op *LogIn) traits() traits {
+	if op.TTLMs != 0 {
+		return byCluster(Level3)
+	}
+	return byCluster(Level2)
+}
 
 func (*LogIn) needs(_ *Request, to []Need) []Need { return to }
 
 func (op *LogIn) validate() error {
 	l := &op.Login
-	if l.Join != "" || l.Expires == 0 || PrincipalProblem(l.Issuer) != "" || !isClaim(l.Subject) {
+	if l.Join != "" || l.Expires == 0 || op.TTLMs < 0 || PrincipalProblem(l.Issuer) != "" || !isClaim(l.Subject) {
 		return invalid("login", "needs an issuer, a subject, a principal and an end")
 	}
 	return validateCredential(&l.Credential)
@@ -85,16 +92,26 @@ func (op *LogIn) validate() error {
 func (op *LogIn) encode(e *codec.Encoder) {
 	EncodeLogin(e, &op.Login)
 	e.Sum(op.IssuerSum)
+	if op.TTLMs != 0 { // the bytes of Level2 must stay as they are
+		e.Int(op.TTLMs)
+	}
 }
 
-func (op *LogIn) decode(d *codec.Decoder) { *op = LogIn{Login: DecodeLogin(d), IssuerSum: d.Sum()} }
+func (op *LogIn) decode(d *codec.Decoder) {
+	*op = LogIn{Login: DecodeLogin(d), IssuerSum: d.Sum()}
+	if d.More() {
+		if op.TTLMs = d.Int(); op.TTLMs == 0 {
+			d.Fail(codec.ErrCanonical)
+		}
+	}
+}
 
 func (op *LogIn) fingerprint(e *codec.Encoder) { op.encode(e) }
 
 func (op *LogIn) apply(b *Batch) Decision {
 	l := op.Login
-	p := b.s.MappedPrincipal(l.Issuer, l.Subject)
-	if p == nil || p.Name != l.Principal || b.s.Issuer(l.Issuer).Sum() != op.IssuerSum {
+	i, p := b.s.Issuer(l.Issuer), b.s.MappedPrincipal(l.Issuer, l.Subject)
+	if p == nil || p.Name != l.Principal || i.Sum() != op.IssuerSum || op.TTLMs > i.MaxTTLMs {
 		return *b.refuse(Unauthenticated)
 	}
 	if c := b.s.Credential(l.ID); c != nil {
@@ -110,7 +127,7 @@ func (op *LogIn) apply(b *Batch) Decision {
 		b.s.removeLogins(surplus)
 		b.s.accessRevision = b.nextRevision() // it ends before its time
 	}
-	l.Expires = min(l.Expires, b.wallMs+MaxLoginMs)
+	l.Expires = min(l.Expires, b.wallMs+cmp.Or(op.TTLMs, MaxLoginMs))
 	b.s.unshareLogins()
 	b.s.putLogin(&l)
 	return b.applied(Recorded)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -193,5 +194,35 @@ func TestWaiterHasTimeToLogInAgain(t *testing.T) {
 		if d := acquire("first", "long"); (d.Code == fsm.Granted) != keepsPlace {
 			t.Errorf("its turn comes %d ms after the expiry, and it gets %s", lateMs, d.Code)
 		}
+	}
+}
+
+// If this fails, a node that is behind gives out more time than the administrator allows, or older
+// builds get entries that they can't apply.
+func TestLoginTTL(t *testing.T) {
+	w, long, bundled := withIssuer(t), ci, ci
+	long.MaxTTLMs, bundled.CA = 2*fsm.MaxLoginMs, strings.Repeat("c", fsm.MaxIssuerKeyBytes+1)
+	logIn := func(id string, ttlMs int64) *fsm.LogIn {
+		c := fsm.Credential{ID: id, Principal: "job", Expires: wallStart + dayMs}
+		return &fsm.LogIn{Login: fsm.Login{Credential: c, Issuer: "ci", Subject: "main"}, IssuerSum: ci.Sum(), TTLMs: ttlMs}
+	}
+	for n, op := range []fsm.Op{logIn("a", 1), &fsm.ChangeAccess{Issuers: []fsm.Issuer{long}}, &fsm.ChangeAccess{Issuers: []fsm.Issuer{bundled}}} {
+		if level := fsm.LevelOf(op); level != fsm.Level3 {
+			t.Errorf("operation %d needs level %d", n, level)
+		}
+	}
+	w.by("", "", &fsm.Raise{Level: fsm.Level3})
+	w.changeAccess("allow", fsm.ChangeAccess{Issuers: []fsm.Issuer{long}})
+	w.by("", "", logIn("usual", 0))
+	w.by("", "", logIn("above", long.MaxTTLMs+1))
+	nowMs := w.by("", "", logIn("long", long.MaxTTLMs)).WallMs
+	w.changeAccess("forbid", fsm.ChangeAccess{Issuers: []fsm.Issuer{ci}})
+	w.by("", "", logIn("late", 1))
+	got := map[string]int64{}
+	for l := range w.s.Logins() {
+		got[l.ID] = l.Expires - nowMs
+	}
+	if diff := cmp.Diff(map[string]int64{"usual": fsm.MaxLoginMs, "long": long.MaxTTLMs}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

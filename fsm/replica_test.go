@@ -175,6 +175,8 @@ var everyOp = []fsm.Op{
 		Credentials: []fsm.Credential{{ID: "d", Principal: "q", Sum: [32]byte{1}, Expires: 1}, {ID: "e", Join: "n4"}},
 	},
 	&fsm.ChangeAccess{RemoveIssuers: []string{"old"}, Issuers: []fsm.Issuer{ci}},
+	&fsm.ChangeAccess{Issuers: []fsm.Issuer{ci, {Name: "long", URL: "u", Audience: "a", MaxTTLMs: 7}}},
+	&fsm.LogIn{Login: fsm.Login{Credential: fsm.Credential{ID: "l", Principal: "q", Expires: 1}, Issuer: "ci", Subject: "s"}, TTLMs: 7},
 	&fsm.KeepKeys{Issuer: "ci", Sum: [32]byte{1}, Before: [32]byte{2}, Keys: "k"},
 	&fsm.LogIn{Login: fsm.Login{Credential: fsm.Credential{ID: "l", Principal: "q", Expires: 1}, Issuer: "ci", Subject: "s"}, IssuerSum: [32]byte{1}},
 	&fsm.NoteUses{Uses: []fsm.Use{{Principal: "q", ID: "d"}, {Principal: "q", ID: "1f", Issued: 1, Expires: 2}}},

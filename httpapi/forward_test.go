@@ -65,7 +65,7 @@ func newHouseOn(t *testing.T, name string, listener, forwarded net.Listener, adj
 	handler := newHandler(t, cfg)
 	t.Cleanup(handler.Drain)
 	awaitFirstRead(t, handler, node)
-	server.Handler = handler
+	server.Handler = httpapi.NewHTTPServer("", handler).Handler
 	members := httpapi.NewForwardedServer(handler)
 	served := make(chan error, 2)
 	go func() { served <- server.Serve(listener) }()

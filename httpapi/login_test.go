@@ -19,7 +19,15 @@ func TestLogin(t *testing.T) {
 	g.change(&fsm.ChangeAccess{Issuers: []fsm.Issuer{{
 		Name: "ci", URL: i.URL, Audience: issuer.Audience, Mappings: []fsm.Mapping{{Subject: "main", Principal: "web"}},
 	}}})
+	for name, fails := range map[string]bool{"ci": false, "other": true} {
+		check := decode[wire.IssuerCheck](g.as("ops", "GET", wire.RouteIssuerCheck+"?name="+name, "").is(200, ""))
+		if (check.Failure != "") != fails {
+			t.Errorf("the check of %s says %q", name, check.Failure)
+		}
+	}
 	token := i.Token("main", time.Now().Add(time.Hour), nil)
+	g.do("POST", wire.RouteLogin+"?ttl=2h", "", "Authorization: Bearer "+token).is(401, wire.NotApplied)
+	g.do("POST", wire.RouteLogin+"?ttl=-1s", "", "Authorization: Bearer "+token).is(400, wire.NotApplied)
 	in := decode[wire.LoggedIn](g.do("POST", wire.RouteLogin, "", "Authorization: Bearer "+token).is(200, wire.Applied))
 	g.do("GET", "/v1/kv/app/web/k", "", "Authorization: Bearer "+in.Secret).is(404, "")
 	g.do("GET", "/v1/kv/app/bill/k", "", "Authorization: Bearer "+in.Secret).is(403, "")

@@ -93,6 +93,7 @@ var routes = []route{
 	{"POST /v1/restore", "no backup", "restore", forStore},
 	{"GET /v1/access", "", "access", forStore},
 	{"GET /v1/access/fenced/#", "", "access", forStore},
+	{"GET /v1/access/issuer-check?name=ci", "", "access", forStore},
 	{"POST /v1/access", "{}", "access", forStore},
 	{"GET /v1/cluster", "", "members metrics", forStore},
 	{"GET /v1/cluster/health", "", "metrics", forStore},

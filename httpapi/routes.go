@@ -104,7 +104,8 @@ func (h *Handler) router(g groups) *mux.Router {
 		endpoint{"POST", call.Audited, nil, identified, onStore(fsm.RightAccess), g.principals.ChangeAccess})
 	h.route(m, wire.RouteAccessFenced+"{arg:.*}", endpoint{"GET", call.Ordinary, []string{consistency}, nil, onAccessToResource, h.locks.GetFencedResource})
 	h.route(m, wire.RouteWhoami, endpoint{"GET", call.Ordinary, []string{consistency}, nil, authenticated, g.principals.Whoami})
-	h.route(m, wire.RouteLogin, endpoint{"POST", call.Ordinary, nil, nil, nothing, g.principals.LogIn})
+	h.route(m, wire.RouteLogin, endpoint{"POST", call.Ordinary, []string{"ttl"}, nil, nothing, g.principals.LogIn})
+	h.route(m, wire.RouteIssuerCheck, endpoint{"GET", call.Ordinary, []string{"name"}, nil, onStore(fsm.RightAccess), g.principals.CheckIssuer})
 
 	h.route(m, wire.RouteCluster, endpoint{"GET", call.Ordinary, nil, nil, onStore(fsm.RightMembers | fsm.RightMetrics), g.members.GetCluster})
 	h.route(m, wire.RouteClusterHealth, endpoint{"GET", call.Ordinary, nil, nil, nothing, g.health.GetClusterHealth}) // checks the right itself

@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/login"
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/schema"
 )
 
@@ -94,7 +95,11 @@ type groups struct {
 }
 
 func (h *Handler) newGroups(cfg *Config) groups {
-	logins := login.New(h.node, h.access.Newest.Read, h.log)
+	troubles := trouble.NewSet(h.draining.Done())
+	if node, ok := h.node.(admin.Troubled); ok {
+		troubles = node.Troubles()
+	}
+	logins := login.New(h.node, h.access.Newest.Read, h.log, troubles)
 	h.metrics.Registry.MustRegister(logins.Metrics()...)
 	return groups{
 		&keys.Handlers{
@@ -171,7 +176,7 @@ func NewHTTPServer(addr string, handler http.Handler) *http.Server {
 	}
 	return &http.Server{
 		Addr:              addr,
-		Handler:           handler,
+		Handler:           limitHeaders(handler),
 		Protocols:         &protocols,
 		ConnContext:       withSurplus,
 		ReadHeaderTimeout: call.HeaderTimeout,

@@ -33,7 +33,8 @@ type checker struct {
 	parts       uint64 // of the upload so far
 	absences    int64  // so far
 
-	issuers, mappings, logins, uses, leasedForgettings int // so far
+	issuers                                   []string // their names so far
+	mappings, logins, uses, leasedForgettings int      // so far
 
 	state  stateCounts // of the records so far
 	upload int64       // bytes of the uploaded parts and the sweeps so far
@@ -122,6 +123,8 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), checkSlotChoice(record))
 	case *fsm.Issuer:
 		err = errors.Join(c.checkOrder(k, record.Name), c.checkIssuer(record))
+	case loginLimit:
+		err = c.checkLoginLimit(record)
 	case *fsm.Use:
 		err = errors.Join(c.checkOrder(k, record.Key()), c.checkUse(record))
 	case *fsm.Login:
@@ -264,11 +267,11 @@ func checkSlotChoice(c *fsm.SlotChoice) error {
 }
 
 func (c *checker) checkIssuer(i *fsm.Issuer) error {
-	c.issuers++
-	if c.mappings += len(i.Mappings); c.issuers > fsm.MaxIssuers || c.mappings > fsm.MaxMappings {
+	c.issuers = append(c.issuers, i.Name)
+	if c.mappings += len(i.Mappings); len(c.issuers) > fsm.MaxIssuers || c.mappings > fsm.MaxMappings {
 		return errAccess
 	}
-	if max(len(i.CA), len(i.Keys), len(i.Fetched)) > fsm.MaxIssuerKeyBytes {
+	if max(len(i.Keys), len(i.Fetched)) > fsm.MaxIssuerKeyBytes || len(i.CA) > fsm.MaxIssuerCABytes || i.Level() > c.header.Level {
 		return errLength
 	}
 	for n, m := range i.Mappings {

@@ -74,6 +74,7 @@ const (
 	kindSweep
 	kindLeasedForgetting
 	kindLifetime
+	kindLoginLimit
 
 	kinds // one more than the highest
 )
@@ -87,6 +88,7 @@ var kindNames = [...]string{
 	kindIssuer: "issuer", kindLogin: "login", kindUse: "use of a credential",
 	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
 	kindSweep: "sweep", kindLeasedForgetting: "forgotten folder of leased keys", kindLifetime: "lifetime of a key",
+	kindLoginLimit: "limit of logins",
 }
 
 func (k kind) String() string {

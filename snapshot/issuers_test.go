@@ -19,15 +19,16 @@ func TestIssuersAndLogins(t *testing.T) {
 		"":                     func(*fsm.Issuer, *fsm.Login) {},
 		"mappings in disorder": func(i *fsm.Issuer, _ *fsm.Login) { slices.Reverse(i.Mappings) },
 		"too many keys":        func(i *fsm.Issuer, _ *fsm.Login) { i.Fetched = strings.Repeat("k", fsm.MaxIssuerKeyBytes+1) },
+		"limit too high":       func(i *fsm.Issuer, _ *fsm.Login) { i.MaxTTLMs = fsm.MaxLoginTTLMs + 1 },
 		"login without an end": func(_ *fsm.Issuer, l *fsm.Login) { l.Expires = 0 },
 	} {
 		issuer := &fsm.Issuer{
-			Name: "ci", URL: "url", Audience: "audience", CA: "ca", Keys: "keys", Fetched: "fetched",
+			Name: "ci", URL: "url", Audience: "audience", CA: strings.Repeat("c", fsm.MaxIssuerCABytes), Keys: "keys", Fetched: "fetched", MaxTTLMs: 3,
 			Mappings: []fsm.Mapping{{Subject: "a", Principal: "p"}, {Subject: "b", Principal: "q"}},
 		}
 		login := &fsm.Login{Credential: fsm.Credential{ID: "id", Principal: "p", Sum: [32]byte{1}, Expires: 2}, Issuer: "ci", Subject: "a"}
 		damage(issuer, login)
-		b := fsm.NewBuilder(fsm.Header{Level: fsm.Level2, Settings: fsm.DefaultSettings()})
+		b := fsm.NewBuilder(fsm.Header{Level: fsm.Level3, Settings: fsm.DefaultSettings()})
 		b.AddIssuer(issuer)
 		b.AddLogin(login)
 		state, err := b.State()

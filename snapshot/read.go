@@ -71,6 +71,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddSlotChoice(record)
 		case *fsm.Issuer:
 			builder.AddIssuer(record)
+		case loginLimit:
+			builder.SetMaxTTL(record.issuer, record.maxTTLMs)
 		case *fsm.Login:
 			builder.AddLogin(record)
 		case *fsm.Use:
@@ -337,6 +339,8 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeSlotChoice(d)
 	case kindIssuer:
 		record = new(fsm.DecodeIssuer(d))
+	case kindLoginLimit:
+		record = loginLimit{issuer: d.String(maxText), maxTTLMs: d.Int()}
 	case kindUse:
 		record = new(fsm.DecodeUse(d))
 	case kindLogin:

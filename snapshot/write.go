@@ -176,6 +176,7 @@ func (w *writer) writeState(s *fsm.State) {
 		w.writeSweeps(s)
 	}
 	w.writeLeased(s)
+	w.writeLoginLimits(s)
 }
 
 // writeEnd writes the last record.

@@ -6,6 +6,8 @@ import (
 	"context"
 	"os"
 
+	_ "golang.org/x/crypto/x509roots/fallback" // for systems without root certificates, such as our image
+
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 )
 

@@ -85,7 +85,9 @@ store refuses the worker's late writes.`,
 	f.StringVar(&a.Flags.Context, "context", "", "`name` of the cluster, see fencekv context; or "+cli.EnvContext)
 	f.StringVar(&a.Flags.FenceToken, "fence-token", "", "fencing `token` to write with, '' for none; or "+cli.EnvFenceToken)
 	f.StringVar(&a.Flags.AuthTokenFile, "auth-token-file", "", "`file` with your credential; or "+cli.EnvAuthToken)
-	f.StringVar(&a.Flags.LoginTokenFile, "login-token-file", "", "`file` with a token to log in with; or "+cli.EnvLoginTokenFile)
+	for _, s := range a.Flags.Login.Sources() {
+		f.StringVar(s.Value, s.Flag, "", s.Usage+"; or "+s.Env)
+	}
 	f.StringVar(&a.Flags.Tls.CA, "cacert", "", "`file` with the CA certificates to trust for https; or "+cli.EnvCACert)
 	f.StringVar(&a.Flags.Tls.Cert, "cert", "", "`file` with your client certificate; or "+cli.EnvCert)
 	f.StringVar(&a.Flags.Tls.Key, "key", "", "`file` with the private key of --cert; or "+cli.EnvKey)

@@ -211,6 +211,14 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has repeatedly failed to fetch the keys of the issuer {{ $labels.issuer }}."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvIssuerFailing.md
 
+      - alert: FencekvLoginsRefused
+        expr: sum by (cluster) (increase(fencekv_logins_total{result="refused"}[1h])) >= 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has repeatedly refused logins."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLoginsRefused.md
+
       - alert: FencekvMixedVersions
         expr: count by (cluster) (count by (cluster, version) (fencekv_build_info)) > 1
         for: 1h

@@ -1388,6 +1388,13 @@ paths:
         subject may get the same secret. It is always safe to send a login again.
       security:
         - loginToken: []
+      parameters:
+        - name: ttl
+          in: query
+          description: >-
+            How long the secret should last instead, such as `2h`. A shared one has up to 2 % less.
+            More than the usual time is refused, unless the issuer's `maxTtlMs` allows it.
+          schema: {type: string}
       responses:
         '200':
           description: The secret.
@@ -1396,6 +1403,27 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/LoggedIn'}
         default: {$ref: '#/components/responses/WriteProblem'}
+
+  /v1/access/issuer-check:
+    get:
+      operationId: checkIssuer
+      tags: [access]
+      summary: Let this node try to fetch the keys of an issuer
+      description: It stores nothing. Needs the right `access`.
+      parameters:
+        - name: name
+          in: query
+          required: true
+          description: The name of the issuer.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The result.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/IssuerCheck'}
+        default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/access/fenced/{resource}:
     get:
@@ -3510,6 +3538,18 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Mapping'}
           description: Those to a principal that doesn't exist or is revoked are dropped.
+        maxTtlMs:
+          type: integer
+          format: int64
+          description: The longest `ttl` of a login that outlasts its token. At most a day.
+
+    IssuerCheck:
+      description: Whether a node can fetch the keys of an issuer.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          properties:
+            failure: {type: string, description: Why it can't. Absent if it can or need not.}
 
     Mapping:
       description: Lets the tokens with exactly this subject log in as a principal.

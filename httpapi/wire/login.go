@@ -10,6 +10,13 @@ type Issuer struct {
 	CA       string    `json:"ca,omitempty"`   // PEM certificates to trust when keys are fetched from URL
 	Keys     string    `json:"keys,omitempty"` // a JSON Web Key Set or PEM; nothing is fetched then
 	Mappings []Mapping `json:"mappings,omitempty"`
+	MaxTTLMs int64     `json:"maxTtlMs,omitempty"` // how long a login may last on request, even beyond its token
+}
+
+// IssuerCheck is the response to GET /v1/access/issuer-check.
+type IssuerCheck struct {
+	Failure string `json:"failure,omitempty"` // why the node can't fetch the keys; empty if it can, or need not
+	Read
 }
 
 // Mapping lets the tokens with exactly this subject log in as a principal.

@@ -37,6 +37,7 @@ const (
 	RouteAccess        = "/v1/access"
 	RouteAccessFenced  = "/v1/access/fenced/"
 	RouteWhoami        = "/v1/access/whoami"
+	RouteIssuerCheck   = "/v1/access/issuer-check"
 	RouteLogin         = "/v1/access/login"
 	RouteCluster       = "/v1/cluster"
 	RouteClusterHealth = "/v1/cluster/health"

@@ -1,6 +1,10 @@
 package trouble
 
-import "github.com/hashicorp/go-hclog"
+import (
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+)
 
 // Kind is a kind of condition.
 type Kind struct {
@@ -8,41 +12,50 @@ type Kind struct {
 	Message string
 	Advice  string
 	level   hclog.Level
+	quiet   time.Duration // replaces the constant for a condition that only rare requests meet
 }
 
 // The kinds. docs/logs.md lists them.
 var (
 	Connections = Kind{
 		"connections", "new connections are refused",
-		"Look for a client that leaks connections, or raise the limit.", hclog.Warn,
+		"Look for a client that leaks connections, or raise the limit.", hclog.Warn, 0,
 	}
 	Member = Kind{
 		"member", "this leader can't reach a member",
-		"Start the member, and check the network to its --raft port.", hclog.Warn,
+		"Start the member, and check the network to its --raft port.", hclog.Warn, 0,
 	}
 	Formation = Kind{
 		"formation", "waiting for another node",
-		"Start the nodes of --peers or --join, and check the network to them.", hclog.Info,
+		"Start the nodes of --peers or --join, and check the network to them.", hclog.Info, 0,
 	}
 	Snapshot = Kind{
 		"snapshot", "no snapshot taken: the log grows until there is one",
-		"Check the space and permissions of the data directory.", hclog.Error,
+		"Check the space and permissions of the data directory.", hclog.Error, 0,
 	}
 	FreeSpace = Kind{
 		"free-space", "can't measure the free space",
-		"Check the file system of the data directory.", hclog.Warn,
+		"Check the file system of the data directory.", hclog.Warn, 0,
 	}
 	Expiry = Kind{
 		"expiry", "expired credentials are not removed, because the clock of this node differs from those of most voters by more than an hour, or they don't answer",
-		"Check the time service (NTP) on all nodes.", hclog.Warn,
+		"Check the time service (NTP) on all nodes.", hclog.Warn, 0,
 	}
 	Certificate = Kind{
 		"certificate", "cannot use the new certificate; keeping the old one",
-		"Correct the files. The node would not start with them.", hclog.Error,
+		"Correct the files. The node would not start with them.", hclog.Error, 0,
+	}
+	Logins = Kind{
+		"logins", "logins are refused",
+		"Compare the token with `fencekv access issuer ls`. Keys that were given with --keys don't follow a rotation.", hclog.Warn, time.Hour,
+	}
+	Issuer = Kind{
+		"issuer", "can't get the keys of an issuer, so the last good ones stay in use",
+		"Check the issuer, the network to it and its --ca.", hclog.Warn, time.Hour,
 	}
 )
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Member, Formation, Snapshot, FreeSpace, Expiry, Certificate}
+	return []Kind{Connections, Member, Formation, Snapshot, FreeSpace, Expiry, Certificate, Logins, Issuer}
 }

@@ -85,7 +85,7 @@ func (s *Set) report(log hclog.Logger, k key, detail string, args []any) {
 		level = hclog.Debug
 	}
 	c.detail = detail
-	c.timer.Reset(quiet)
+	c.timer.Reset(cmp.Or(k.kind.quiet, quiet))
 	s.mu.Unlock()
 	log.Log(level, message, args...)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,18 +15,20 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/issuer"
+	"github.com/fencekv/fencekv/test/page"
 )
 
 // If this fails, the commands in docs/login.md don't work. A function plays kubectl.
 func TestLoginPage(t *testing.T) {
+	needTools(t, "jq")
 	ci, k8s := issuer.Start(t), issuer.Start(t)
 	k8s.Rotate()
 	node, later := harness.StartProtected(t, 1, "--small-numbers").Nodes[0], time.Now().Add(time.Hour)
 	account := k8s.Token("system:serviceaccount:shop:bill", later, map[string]any{"iss": "https://kubernetes.default.svc.cluster.local"})
 	followPage(t, "login", fmt.Sprintf(`
 export FENCEKV_ADDR=%s FENCEKV_AUTH_TOKEN=%s CI_SERVER_URL=%s ID_TOKEN=%s
-kubectl() { if [ "$1" = get ]; then echo '%s'; else echo %s; fi; }
-`, node.URL, node.Secret, ci.URL, ci.Token("project_path:shop/web:ref_type:branch:ref:main", later, nil), k8s.Keys(), account))
+kubectl() { case $3 in */jwks) echo '%s';; */openid-configuration) echo '{"issuer": "%s"}';; *) echo %s;; esac; }
+`, node.URL, node.Secret, ci.URL, ci.Token("project_path:shop/web:ref_type:branch:ref:main", later, nil), k8s.Keys(), k8s.URL, account))
 }
 
 // If this fails, only the leader serves logins, a node that restarts while the issuer is away locks
@@ -65,8 +68,10 @@ func TestLoginDuringOutage(t *testing.T) {
 	})
 
 	wrong := token[:len(token)-4]
-	if a := logIn(restarted, wrong); a.Status != http.StatusUnauthorized {
-		t.Errorf("a wrong token gets %s", a)
+	stranger := restarted.Client
+	stranger.Secret = wrong
+	if a, err := stranger.Try("POST", wire.RouteLogin, nil, nil); a.Status != http.StatusServiceUnavailable { // it may have a new key
+		t.Errorf("a wrong token gets %s, %v", a, err)
 	}
 	if a := send(restarted, "GET", wire.RouteWhoami, token); a.Status != http.StatusUnauthorized {
 		t.Errorf("a token in place of a secret gets %s", a)
@@ -77,4 +82,88 @@ func TestLoginDuringOutage(t *testing.T) {
 			t.Errorf("the log of %s has a token or a secret, or: %v", n.Name, err)
 		}
 	}
+}
+
+// asAdmin begins a script at a new node, with a principal deploy and the function admin.
+func asAdmin(t *testing.T) string {
+	node := harness.StartProtected(t, 1).Nodes[0]
+	return fmt.Sprintf(`exec >all.out 2>&1
+set -x
+export FENCEKV_ADDR=%s
+admin() { FENCEKV_AUTH_TOKEN=%s fencekv "$@"; }
+admin access grant deploy terraform/ read,write,lock
+`, node.URL, node.Secret)
+}
+
+// inGitHubJob begins a script in a job with short tokens, after the setup in docs/login.md. It also
+// returns the page's recipe for Terraform.
+func inGitHubJob(t *testing.T) (script, recipe string) {
+	var blocks []string
+	for _, block := range page.Blocks(readPage(t, "login")) {
+		if block.Language == "bash" {
+			blocks = append(blocks, block.Text)
+		}
+	}
+	i := issuer.Start(t)
+	setup := strings.NewReplacer("fencekv access", "admin access", "https://token.actions.githubusercontent.com", i.URL).Replace(blocks[0])
+	if !strings.Contains(setup, i.URL) {
+		t.Fatal("the page names another issuer")
+	}
+	return asAdmin(t) + setup + i.GitHubJob("repo:shop/web:ref:refs/heads/main", 5*time.Second) + `cat >outlast <<'END'
+short=$(fencekv access login --login-github fencekv) || exit
+while FENCEKV_AUTH_TOKEN=$short fencekv access whoami >/dev/null; do sleep 0.5; done
+END
+`, blocks[1]
+}
+
+// If this fails, a job of GitHub Actions can't log in, or loses its lock with its first token.
+func TestLoginInGitHubJob(t *testing.T) {
+	t.Parallel()
+	script, _ := inGitHubJob(t)
+	runPage(t, t.TempDir(), script+`export FENCEKV_LOGIN_GITHUB=fencekv
+long=$(fencekv access login --ttl 6h)
+fencekv lock terraform/job/ -- sh -ec 'sh outlast; fencekv put terraform/job/k v'
+FENCEKV_AUTH_TOKEN=$long fencekv get terraform/job/k
+fencekv access login --ttl 7h 2>&1 | grep 'may last 6h0m0s, not 7h'
+fencekv status --login-github other 2>&1 | grep 'not for the audience'
+ACTIONS_ID_TOKEN_REQUEST_URL= fencekv get k 2>&1 | grep 'id-token: write'
+ACTIONS_ID_TOKEN_REQUEST_TOKEN=old fencekv get k 2>&1 | grep "^fencekv: got no token from GitHub.*401"
+admin access issuer remove github
+FENCEKV_AUTH_TOKEN=$long fencekv get terraform/job/k && exit 1
+true
+`)
+}
+
+// If this fails, a rotation of keys or a large token locks workloads out, or nobody learns why.
+func TestLoginTroubles(t *testing.T) {
+	t.Parallel()
+	i, dir := issuer.Start(t), t.TempDir()
+	save := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save("keys", i.Keys())
+	rotate := func([]string) {
+		i.Rotate()
+		save("token", i.Token("pod", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 47<<10)}))
+	}
+	runPage(t, dir, asAdmin(t)+"url="+i.URL+`
+admin access issuer set k8s $url/typo --audience fencekv 2>&1 | grep "can't fetch its keys.*404"
+echo "issuers: [{name: k8s, url: '$url/other', audience: fencekv}]" | admin access apply - 2>&1 | grep "can't fetch"
+admin access issuer set k8s $url --audience fencekv --keys keys
+admin access issuer map k8s pod deploy
+pause
+fencekv access whoami --login-token-file token && exit 1
+admin doctor -o json | grep 'logins are refused.*none of its keys'
+
+fencekv tls init tls --node n1=127.0.0.1
+yes -- "$(cat tls/ca.pem)" | head -n 5000 >bundle
+admin access issuer set k8s $url --audience fencekv --ca bundle 2>warnings
+grep fetch warnings && exit 1
+fencekv access whoami --login-token-file token
+pause
+fencekv access whoami --login-token-file token
+admin doctor -o json | grep 'No node reports another'
+`, rotate, rotate)
 }

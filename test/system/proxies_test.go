@@ -51,6 +51,7 @@ func TestShippedProxies(t *testing.T) {
 			t.Parallel()
 			p := startShipped(t, program, "../../deploy/"+file)
 			p.checkBodies()
+			p.checkLargeToken()
 			p.checkStreams()
 			p.checkClientAddress()
 
@@ -223,4 +224,12 @@ func (p *shipped) checkClientAddress() {
 		}
 		return false
 	})
+}
+
+// checkLargeToken wants the node's own verdict on the largest token that clients send.
+func (p *shipped) checkLargeToken() {
+	status, text := p.try("POST", "/v1/access/login", "", "Authorization: Bearer "+strings.Repeat("Zx", 32<<10))
+	if !strings.Contains(text, "no JSON Web Token") {
+		p.t.Errorf("a large token gets %d %s", status, text)
+	}
 }

@@ -44,6 +44,18 @@ tofu force-unlock -force "$(awk '$1 == "ID:" {print $2}' refusal.out)" && exit 1
 fencekv locks ls terraform/held/ -o json | grep '"held": *true'
 `)
 	})
+	t.Run("apply outlasts its token", func(t *testing.T) {
+		t.Parallel()
+		job, recipe := inGitHubJob(t)
+		runPage(t, t.TempDir(), terraformAsTofu+job+backend("ci")+`sed -i "s|`+address+`|$FENCEKV_ADDR|" backend.tf
+cat >main.tf <<'END'
+resource "terraform_data" "slow" {
+  provisioner "local-exec" { command = "sh outlast" }
+}
+END
+`+recipe+`terraform plan -detailed-exitcode # finds the state saved and unlocked
+`)
+	})
 	t.Run("move two workspaces", func(t *testing.T) {
 		t.Parallel()
 		save, push := blocks["shell"][0], blocks["shell"][1]

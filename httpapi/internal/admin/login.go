@@ -26,9 +26,13 @@ func (h *Principals) LogIn(w http.ResponseWriter, c *call.Call) error {
 	if len(c.Header["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") {
 		return &problem.Problem{Code: wire.CodeUnauthenticated, Detail: "a login needs one header Authorization, with Bearer and the token of your issuer"}
 	}
+	ttl, err := c.QueryDuration("ttl", fsm.MaxLoginTTLMs*time.Millisecond)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(c.Context(), call.ReadTimeout+call.ProposeTimeout)
 	defer cancel()
-	result, err := h.Logins.LogIn(ctx, token)
+	result, err := h.Logins.LogIn(ctx, token, ttl)
 	if err != nil {
 		return loginProblem(err)
 	}
@@ -38,6 +42,23 @@ func (h *Principals) LogIn(w http.ResponseWriter, c *call.Call) error {
 	}
 	w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.Applied]
 	call.SendOK(w, &wire.LoggedIn{Login: loginOf(&result.Login), Secret: result.Secret, RemainingMs: max(0, result.Expires-time.Now().UnixMilli())})
+	return nil
+}
+
+// CheckIssuer tries to fetch the keys of an issuer. A node has to do that, because the administrator's
+// machine has another network and other CAs.
+func (h *Principals) CheckIssuer(w http.ResponseWriter, c *call.Call) error {
+	state, read, err := h.States.Read(w, c)
+	if err != nil {
+		return err
+	}
+	check := wire.IssuerCheck{Read: read}
+	if i := state.Issuer(c.Query.Get("name")); i == nil {
+		check.Failure = "there is no issuer with this name"
+	} else if err := login.TryFetch(c.Context(), i); err != nil {
+		check.Failure = err.Error()
+	}
+	call.SendOK(w, &check)
 	return nil
 }
 
@@ -61,7 +82,7 @@ func loginOf(l *fsm.Login) wire.Login {
 }
 
 func issuerOf(i *fsm.Issuer) wire.Issuer {
-	issuer := wire.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys}
+	issuer := wire.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys, MaxTTLMs: i.MaxTTLMs}
 	for _, m := range i.Mappings {
 		issuer.Mappings = append(issuer.Mappings, wire.Mapping(m))
 	}
@@ -69,7 +90,7 @@ func issuerOf(i *fsm.Issuer) wire.Issuer {
 }
 
 func parseIssuer(i *wire.Issuer) (fsm.Issuer, error) {
-	issuer := fsm.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys}
+	issuer := fsm.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys, MaxTTLMs: i.MaxTTLMs}
 	for _, m := range i.Mappings {
 		issuer.Mappings = append(issuer.Mappings, fsm.Mapping(m))
 	}

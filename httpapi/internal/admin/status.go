@@ -109,7 +109,7 @@ func (h *Health) fullStatus(state *fsm.State) *wire.Status {
 			LastStepMs: s.ClockSteps.Last.Milliseconds(), LastStepAgoMs: s.ClockSteps.Ago.Milliseconds(),
 		},
 	}
-	if node, ok := h.Node.(troubled); ok {
+	if node, ok := h.Node.(Troubled); ok {
 		for _, c := range node.Troubles().Current() {
 			message := strings.TrimSuffix(c.Message+": "+c.Detail, ": ")
 			status.Troubles = append(status.Troubles, wire.Trouble{Kind: c.Name, Message: message, Advice: c.Advice, AgeMs: c.Age.Milliseconds()})
@@ -120,10 +120,10 @@ func (h *Health) fullStatus(state *fsm.State) *wire.Status {
 	return status
 }
 
-// troubled is a Node that keeps track of its lasting conditions.
-type troubled interface{ Troubles() *trouble.Set }
+// Troubled is a Node that keeps track of its lasting conditions.
+type Troubled interface{ Troubles() *trouble.Set }
 
-var _ troubled = (*cluster.Node)(nil)
+var _ Troubled = (*cluster.Node)(nil)
 
 func backupOf(s *cluster.BackupStatus) *wire.Backup {
 	if s == nil {

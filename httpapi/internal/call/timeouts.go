@@ -12,8 +12,8 @@ const (
 	RequestTimeout = 30 * time.Second // for the caller to send the whole request
 	AnswerTimeout  = 60 * time.Second // for the node to answer and the caller to read it
 	IdleTimeout    = 2 * time.Minute
-	MaxHeaderBytes = 8192
-	MaxStreams     = 100 // requests at once on a connection of HTTP/2. RFC 9113 advises against fewer
+	MaxHeaderBytes = 72 << 10 // a login token of 64 KiB, and the usual headers
+	MaxStreams     = 100      // requests at once on a connection of HTTP/2. RFC 9113 advises against fewer
 )
 
 // How long the node waits for the cluster.

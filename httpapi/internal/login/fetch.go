@@ -32,6 +32,16 @@ func parseIssuerURL(text string) (*url.URL, error) {
 	return u, nil
 }
 
+// TryFetch returns why this node can't fetch the keys of an issuer, or nil. It stores nothing, and a
+// failure delays no login.
+func TryFetch(ctx context.Context, i *fsm.Issuer) error {
+	if i.Keys != "" {
+		return nil
+	}
+	_, err := fetchKeys(ctx, i)
+	return err
+}
+
 // fetchKeys returns the current keys of an issuer in PEM. It follows OpenID Connect Discovery. The
 // functions of package oidc for that would read documents of any size.
 func fetchKeys(ctx context.Context, i *fsm.Issuer) (string, error) {

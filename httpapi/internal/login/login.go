@@ -5,6 +5,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // proposeTimeout is how long a login waits for a decision of the store.
@@ -33,8 +35,8 @@ type Refusal string
 // Error returns the reason.
 func (r Refusal) Error() string { return string(r) }
 
-// ErrNoKeys means that the issuer of a token has never been reached, so the token may well be valid.
-var ErrNoKeys = errors.New("the keys of the token's issuer could not be fetched yet. The node's log says why, and it tries again in a minute")
+// ErrNoKeys means that the current keys of a token's issuer are unknown, so the token may well be valid.
+var ErrNoKeys = errors.New("the keys of the token's issuer could not be fetched yet. The node's log says why, and it tries again within a minute")
 
 var errChanged = errors.New("the issuer or the mapping has changed during the login")
 
@@ -43,15 +45,17 @@ type Service struct {
 	node     Node
 	newest   func(context.Context) (*fsm.State, error)
 	now      func() time.Time
+	log      hclog.Logger
+	troubles *trouble.Set
 	keys     *keyring
 	secrets  *secrets
 	attempts *prometheus.CounterVec
 }
 
 // New returns the service of a node. newest is like node.Read, but cheap enough to call for strangers.
-func New(node Node, newest func(context.Context) (*fsm.State, error), log hclog.Logger) *Service {
-	s := &Service{node: node, newest: newest, now: time.Now, secrets: newSecrets()}
-	s.keys = newKeyring(node, log, func() time.Time { return s.now() })
+func New(node Node, newest func(context.Context) (*fsm.State, error), log hclog.Logger, troubles *trouble.Set) *Service {
+	s := &Service{node: node, newest: newest, now: time.Now, log: log, troubles: troubles, secrets: newSecrets()}
+	s.keys = newKeyring(node, log, troubles, func() time.Time { return s.now() })
 	s.attempts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "fencekv_logins_total", Help: "Logins with a token: accepted, refused, or failed without a decision.",
 	}, []string{"result"})
@@ -76,10 +80,10 @@ type Result struct {
 	IsNew  bool // no earlier login got this secret
 }
 
-// LogIn returns a credential that ends with the token, or after fsm.MaxLoginMs. Errors are a Refusal,
-// ErrNoKeys, or another failure that may pass.
-func (s *Service) LogIn(ctx context.Context, token string) (*Result, error) {
-	result, err := s.logIn(ctx, token)
+// LogIn returns a credential that ends with the token, or after fsm.MaxLoginMs. If ttl is not 0, the
+// credential lasts that long instead. Errors are a Refusal, ErrNoKeys, or another failure that may pass.
+func (s *Service) LogIn(ctx context.Context, token string, ttl time.Duration) (*Result, error) {
+	result, err := s.logIn(ctx, token, ttl)
 	label := "accepted"
 	if _, refused := errors.AsType[Refusal](err); refused {
 		label = "refused"
@@ -90,11 +94,34 @@ func (s *Service) LogIn(ctx context.Context, token string) (*Result, error) {
 	return result, err
 }
 
-func (s *Service) logIn(ctx context.Context, text string) (*Result, error) {
+func (s *Service) logIn(ctx context.Context, text string, ttl time.Duration) (*Result, error) {
 	t, err := parseToken(text)
 	if err != nil {
 		return nil, err
 	}
+	who, state, err := s.checkToken(ctx, t)
+	if refusal, ok := errors.AsType[Refusal](err); ok {
+		s.reportRefusal(t, refusal)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.troubles.End(trouble.Logins, who.issuer.URL)
+	return s.credentialFor(ctx, who, state, ttl)
+}
+
+// reportRefusal tells the operator about a token that names a registered issuer.
+func (s *Service) reportRefusal(t *token, reason Refusal) {
+	if reason == errUnsigned {
+		reason = "none of its keys has signed the token"
+	}
+	if named := t.issuersIn(s.node.Access()); len(named) > 0 {
+		s.troubles.Report(s.log, trouble.Logins, named[0].URL, "issuer", named[0].URL, "reason", reason)
+	}
+}
+
+// checkToken returns what a token proves, and the state with which it was checked.
+func (s *Service) checkToken(ctx context.Context, t *token) (*identity, *fsm.State, error) {
 	// This node may be behind. Its own state only decides whether the caller is worth a read of its own.
 	read := s.node.Read
 	if _, err := t.identify(ctx, s.node.Access(), s.now()); err != nil {
@@ -102,56 +129,65 @@ func (s *Service) logIn(ctx context.Context, text string) (*Result, error) {
 	}
 	state, err := read(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	rules := fsm.AccessOf(state)
 	who, err := t.identify(ctx, rules, s.now())
-	if s.keys.refresh(ctx, t.issuersIn(rules), errors.Is(err, errUnsigned) || errors.Is(err, ErrNoKeys)) {
+	var changed, current bool
+	if errors.Is(err, errUnsigned) || errors.Is(err, ErrNoKeys) {
+		changed, current = s.keys.awaitNew(ctx, t.issuersIn(rules))
+	} else {
+		changed, current = s.keys.refresh(ctx, t.issuersIn(rules)), true
+	}
+	if changed {
 		if state, err = s.newest(ctx); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		who, err = t.identify(ctx, fsm.AccessOf(state), s.now())
 	}
-	if err != nil {
-		return nil, err
+	if errors.Is(err, errUnsigned) && !current {
+		err = ErrNoKeys
 	}
-	return s.credentialFor(ctx, who, state)
+	return who, state, err
 }
 
 // credentialFor returns a credential that this node has already given to the same subject, or a new one.
-func (s *Service) credentialFor(ctx context.Context, who *identity, state *fsm.State) (*Result, error) {
+func (s *Service) credentialFor(ctx context.Context, who *identity, state *fsm.State, ttl time.Duration) (*Result, error) {
 	now := s.now()
-	wanted := min(who.expires.UnixMilli(), now.UnixMilli()+fsm.MaxLoginMs)
+	wanted, err := lifeOf(who, now.UnixMilli(), ttl)
+	if err != nil {
+		return nil, err
+	}
 	own, err := s.secrets.lock(ctx, who.issuer.Name, who.subject, now)
 	if err != nil {
 		return nil, err
 	}
 	defer own.unlock()
-	if result := own.find(state, who, wanted, now.UnixMilli()); result != nil {
+	if result := own.find(state, who, wanted); result != nil {
 		return result, nil
 	}
 	if own.mayBeNewerThan(state) { // another login has finished while this one waited
 		if state, err = s.node.Read(ctx); err != nil {
 			return nil, err
 		}
-		if result := own.find(state, who, wanted, now.UnixMilli()); result != nil {
+		if result := own.find(state, who, wanted); result != nil {
 			return result, nil
 		}
 	}
 	secret := wire.NewSecret()
 	l := fsm.Login{
-		Credential: fsm.Credential{ID: secret.ID, Principal: who.principal, Sum: secret.Sum, Expires: wanted},
+		Credential: fsm.Credential{ID: secret.ID, Principal: who.principal, Sum: secret.Sum, Expires: wanted.latestMs},
 		Issuer:     who.issuer.Name, Subject: who.subject,
 	}
 	// The secret is of use to the next caller even if this one gives up.
-	d, err := s.node.Propose(context.WithoutCancel(ctx), proposeTimeout, fsm.NewCommand(fsm.Request{}, &fsm.LogIn{Login: l, IssuerSum: who.issuer.Sum()}))
+	d, err := s.node.Propose(context.WithoutCancel(ctx), proposeTimeout, fsm.NewCommand(fsm.Request{}, &fsm.LogIn{Login: l, IssuerSum: who.issuer.Sum(), TTLMs: wanted.ttlMs}))
 	if err != nil {
 		return nil, err
 	}
 	if d.Outcome != fsm.OutcomeApplied {
 		return nil, fmt.Errorf("%w (%s)", errChanged, d.Code)
 	}
-	l.Expires = min(l.Expires, d.WallMs+fsm.MaxLoginMs)
+	l.Expires = min(l.Expires, d.WallMs+cmp.Or(wanted.ttlMs, fsm.MaxLoginMs))
 	own.add(secret, l.Expires)
 	return &Result{Login: l, Secret: secret.Text, IsNew: true}, nil
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/test/issuer"
 )
 
@@ -83,15 +84,15 @@ func (s *store) Access() *fsm.Access {
 
 // node returns the service of a node that has just started.
 func (s *store) node() *Service {
-	service := New(s, s.Read, hclog.NewNullLogger())
-	service.now = s.now
+	service := New(s, s.Read, hclog.NewNullLogger(), trouble.NewSet(s.t.Context().Done()))
+	service.now, service.keys.sleep = s.now, s.pass
 	return service
 }
 
 // expect logs in, and checks the principal or a part of the error.
 func expect(t *testing.T, s *Service, what, token, want string) {
 	t.Helper()
-	result, err := s.LogIn(t.Context(), token)
+	result, err := s.LogIn(t.Context(), token, 0)
 	switch {
 	case err == nil && result.Principal != want:
 		t.Errorf("%s: logs in as %s, want %q", what, result.Principal, want)
@@ -134,7 +135,7 @@ func TestTokens(t *testing.T) {
 	} {
 		expect(t, s, what, c.token, c.want)
 	}
-	if own, others := good.Fetches.Load(), stranger.Fetches.Load(); own != 1 || others != 0 {
+	if own, others := good.Fetches.Load(), stranger.Fetches.Load(); own > 2 || others != 0 {
 		t.Errorf("%d fetches from the issuer, and %d from one that is not registered", own, others)
 	}
 }
@@ -219,32 +220,34 @@ func TestRotationAndOutage(t *testing.T) {
 	step("never reached", first, ErrNoKeys.Error(), 1)
 	i.Away.Store(false)
 	step("within the minute", first, ErrNoKeys.Error(), 1)
-	db.pass(fetchPause)
+	db.pass(failurePause)
 	step("reached", first, "p0", 2)
 
 	i.Rotate()
 	second := i.Token("main", later, nil)
-	step("new key within the minute", second, string(errUnsigned), 2)
-	db.pass(fetchPause)
 	step("old key, no reason to fetch", first, "p0", 2)
-	step("new key", second, "p0", 3)
-	step("old key", first, string(errUnsigned), 3)
+	before := db.now()
+	step("new key right after a fetch", second, "p0", 3)
+	if waited := db.now().Sub(before); waited != fetchPause {
+		t.Errorf("the fetch has waited %s", waited)
+	}
+	step("old key", first, string(errUnsigned), 4)
 
 	i.Away.Store(true)
 	s = db.node()
-	step("restart in an outage", first, string(errUnsigned), 4)
-	step("last good key", second, "p0", 4)
+	step("restart in an outage", first, ErrNoKeys.Error(), 5)
+	step("last good key", second, "p0", 5)
 
 	i.Away.Store(false)
-	db.pass(fetchPause)
-	step("back again", first, string(errUnsigned), 5)
+	db.pass(failurePause)
+	step("back again", first, string(errUnsigned), 6)
 	i.Rotate()
 	db.pass(maxKeyAge)
-	_, _ = s.LogIn(t.Context(), second) // begins a fetch, but waits for it only briefly
+	_, _ = s.LogIn(t.Context(), second, 0) // begins a fetch, but waits for it only briefly
 	for _, f := range s.keys.fetches {
 		<-f.done
 	}
-	step("withdrawn key", second, string(errUnsigned), 6)
+	step("withdrawn key", second, string(errUnsigned), 8)
 }
 
 // Prometheus sees no increase in the first value of a counter. If this fails, the alert misses failures, or
@@ -283,7 +286,7 @@ func TestSharedSecrets(t *testing.T) {
 	db := newStore(t, fsm.Issuer{URL: i.URL, Keys: i.Keys()})
 	s, token := db.node(), i.Token("main", db.now().Add(24*time.Hour), nil)
 	logIn := func(token string, least, most time.Duration) *Result {
-		result, err := s.LogIn(t.Context(), token)
+		result, err := s.LogIn(t.Context(), token, 0)
 		if err != nil {
 			t.Error(err)
 			return new(Result)
@@ -352,5 +355,57 @@ func TestFetchLimits(t *testing.T) {
 	}
 	if _, err := fetchKeys(t.Context(), &fsm.Issuer{URL: server.URL + "/good"}); err == nil || strayed.Load() {
 		t.Errorf("without the CA: %v. Another server was asked: %t", err, strayed.Load())
+	}
+}
+
+// If this fails, wrong tokens flood the issuer, pile up in the node, or hold up right ones.
+func TestManyUnknownKeys(t *testing.T) {
+	i, stranger := issuer.Start(t), issuer.Start(t)
+	stranger.Rotate()
+	db := newStore(t, fsm.Issuer{URL: i.URL})
+	s, later := db.node(), db.now().Add(time.Hour)
+	right, wrong := i.Token("main", later, nil), stranger.Token("main", later, map[string]any{"iss": i.URL})
+	expect(t, s, "first", right, "p0")
+	due, results := make(chan struct{}), make(chan error, maxWaiting+1)
+	s.keys.sleep = func(time.Duration) { <-due }
+	for range cap(results) {
+		go func() {
+			_, err := s.LogIn(t.Context(), wrong, 0)
+			results <- err
+		}()
+	}
+	if err := <-results; !errors.Is(err, ErrNoKeys) {
+		t.Errorf("one too many: %v", err)
+	}
+	expect(t, s, "meanwhile", right, "p0")
+	close(due)
+	for range maxWaiting {
+		if err := <-results; !errors.Is(err, errUnsigned) {
+			t.Errorf("after the fetch: %v", err)
+		}
+	}
+	if n := i.Fetches.Load(); n != 2 {
+		t.Errorf("%d fetches", n)
+	}
+}
+
+// If this fails, a job gets less time than it has asked for, or later jobs push out its credential.
+func TestLongLogins(t *testing.T) {
+	const ttl = 2 * time.Hour
+	i := issuer.Start(t)
+	db := newStore(t, fsm.Issuer{URL: i.URL, Keys: i.Keys(), MaxTTLMs: ttl.Milliseconds()})
+	s, token := db.node(), i.Token("main", db.now().Add(ttl), nil)
+	for range 360 {
+		result, err := s.LogIn(t.Context(), token, ttl)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if left := time.UnixMilli(db.Access().Login(result.ID).Expires).Sub(db.now()); left < ttl*98/100 || left > ttl {
+			t.Fatalf("a credential lasts %s", left)
+		}
+		db.pass(ttl / 360)
+	}
+	if n := db.Access().LoginCount(); n > 50 {
+		t.Errorf("%d credentials", n)
 	}
 }

@@ -36,12 +36,12 @@ func newSecrets() *secrets { return &secrets{bySubject: make(map[[2]string]*subj
 
 // lock waits until no other login of the subject is under way. Call unlock afterwards.
 func (s *secrets) lock(ctx context.Context, issuer, subject string, now time.Time) (*subjectSecrets, error) {
-	const life = fsm.MaxLoginMs * time.Millisecond
+	const maxIdle = fsm.MaxLoginMs * time.Millisecond
 	s.mu.Lock()
 	if now.Sub(s.swept) > time.Minute {
 		s.swept = now
 		for key, own := range s.bySubject {
-			if now.Sub(own.used) > life {
+			if now.Sub(own.used) > maxIdle {
 				delete(s.bySubject, key)
 			}
 		}
@@ -65,15 +65,14 @@ func (s *secrets) lock(ctx context.Context, issuer, subject string, now time.Tim
 
 func (s *subjectSecrets) unlock() { <-s.turn }
 
-// find returns a secret that state still has, and that lasts at least three quarters of the time until
-// wantedMs, but no longer. It returns nil if there is none.
-func (s *subjectSecrets) find(state *fsm.State, who *identity, wantedMs, nowMs int64) *Result {
+// find returns a secret that state still has, and that ends as wanted. It returns nil if there is none.
+func (s *subjectSecrets) find(state *fsm.State, who *identity, wanted life) *Result {
 	if i := state.Issuer(who.issuer.Name); i == nil || i.Sum() != who.issuer.Sum() {
 		return nil // the token was checked with other settings
 	}
 	for _, g := range slices.Backward(s.given) {
 		l := state.Login(g.ID)
-		if l != nil && l.Sum == g.Sum && l.Principal == who.principal && l.Expires <= wantedMs && 4*(l.Expires-nowMs) >= 3*(wantedMs-nowMs) {
+		if l != nil && l.Sum == g.Sum && l.Principal == who.principal && l.Expires >= wanted.earliestMs && l.Expires <= wanted.latestMs {
 			return &Result{Login: *l, Secret: g.Text}
 		}
 	}

@@ -18,7 +18,7 @@ const (
 	errMalformed = Refusal("the token is no JSON Web Token that is signed with RS256, ES256 or EdDSA")
 
 	// errUnsigned is the same for both reasons, so that strangers don't learn which issuers there are.
-	errUnsigned = Refusal("the token's issuer is not registered, or none of its keys has signed the token. A new key can take a minute to be known")
+	errUnsigned = Refusal("the token's issuer is not registered, or none of its keys has signed the token")
 )
 
 // maxEarly is how long before its claim nbf a token counts, because clocks differ. Package oidc allows the same.

@@ -64,6 +64,7 @@ func faults() map[string]fault {
 		"certificate ended":   {"CertificateEnding critical", 1, "certificate_end", set(0)},
 		"secret expires":      {"CredentialExpiring warning", 3, "credential_expiry", set(10 * day)},
 		"issuer is away":      {"IssuerFailing warning", 1, "issuer_fetch", rise(0.1)},
+		"pinned keys rotate":  {"LoginsRefused warning", 1, "logins_total.*refused", rise(0.1)},
 		"half an upgrade":     {"MixedVersions warning", 1, "build_info", func(s *series) { s.labels["version"] = "next" }},
 		"a complete upgrade":  {"", 3, "build_info", func(s *series) { s.labels["version"] = "next" }},
 		"plain text":          {"Unprotected warning", 1, "insecure", set(1)},

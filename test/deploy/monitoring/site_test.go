@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -46,7 +47,9 @@ func startSite(t *testing.T) *site {
 	s.env = []string{"FENCEKV_ADDR=" + endpoints, "FENCEKV_CACERT=tls/ca.pem", "FENCEKV_AUTH_TOKEN=" + strings.TrimSpace(string(admin))}
 	s.run(t, "access", "grant", "prometheus", "", "metrics")
 	s.run(t, "access", "secret", "prometheus", "fencekv.secret")
-	s.run(t, "access", "issuer", "set", "ci", "https://ci.test", "--audience", "fencekv") // without a login, no node asks it
+	issuer := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(issuer.Close)
+	s.run(t, "access", "issuer", "set", "ci", issuer.URL, "--audience", "fencekv")
 	s.startPrometheus(t, strings.ReplaceAll(endpoints, "https://", ""))
 	return s
 }

@@ -50,8 +50,9 @@ secrets. Others stay as they are, unless you give --prune, which revokes them.
 Even then, admin and you stay. The output of fencekv access ls -o json is such a
 file. With --prune, the command asks first. A script must pass --yes.
 
-Issuers are optional, and may have the text of their ca or keys. Those in the
-file get exactly its mappings. If it has issuers, --prune removes the others.`,
+Issuers are optional, and may have maxTtlMs and the text of their ca or keys.
+Those in the file get exactly its mappings. If it has issuers, --prune removes
+the others.`,
 		Example:           "  fencekv access apply access.yaml --dry-run",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles),
@@ -73,6 +74,7 @@ file get exactly its mappings. If it has issuers, --prune removes the others.`,
 				return err
 			}
 			var changes []tree.Change
+			var untried []wire.Issuer
 			asks := prune && !dry && !a.Flags.Yes
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
 				change := planAccess(now, want, prune, me.Name)
@@ -85,6 +87,7 @@ file get exactly its mappings. If it has issuers, --prune removes the others.`,
 				if dry || len(changes) == 0 {
 					return nil, nil
 				}
+				untried = withNewSource(now, file.Issuers)
 				if asks { // again if somebody else changes access meanwhile
 					if err := showAccessPlan(a.App, changes); err != nil {
 						return nil, err
@@ -96,6 +99,9 @@ file get exactly its mappings. If it has issuers, --prune removes the others.`,
 			})
 			if err != nil {
 				return err
+			}
+			for _, i := range untried {
+				a.tryFetch(cmd.Context(), i)
 			}
 			for _, c := range changes {
 				if name, isState := strings.CutSuffix(c.Key, ": state"); isState && c.Kind == tree.Delete && string(c.Have.Data) == "revoked" {

@@ -35,6 +35,14 @@ func planIssuers(now *accessNow, want []wire.Issuer, prune bool, change *wire.Ac
 	return tree.Compare(issuerTree(now.Issuers), issuerTree(next), true), nil
 }
 
+// withNewSource returns those of want whose keys come from elsewhere than now.
+func withNewSource(now *accessNow, want []wire.Issuer) []wire.Issuer {
+	return slices.DeleteFunc(slices.Clone(want), func(i wire.Issuer) bool {
+		old, _ := now.issuer(i.Name)
+		return old.URL == i.URL && old.CA == i.CA && old.Keys == i.Keys
+	})
+}
+
 // checkIssuers refuses what a plan could not show.
 func checkIssuers(path string, issuers []wire.Issuer) error {
 	seen := map[[2]string]bool{}
@@ -61,7 +69,7 @@ func checkIssuers(path string, issuers []wire.Issuer) error {
 func issuerTree(issuers []wire.Issuer) tree.Tree {
 	t := tree.Tree{}
 	for _, i := range issuers {
-		for name, value := range map[string]string{"url": i.URL, "audience": i.Audience, "ca": digest(i.CA), "keys": digest(i.Keys)} {
+		for name, value := range map[string]string{"url": i.URL, "audience": i.Audience, "ca": digest(i.CA), "keys": digest(i.Keys), "max ttl": maxTTLOf(i)} {
 			if value != "" {
 				t["issuer "+i.Name+": "+name] = tree.Value{Data: []byte(value)}
 			}

@@ -2,13 +2,16 @@ package access
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
@@ -22,7 +25,8 @@ func issuerCommand(a *accessApp) *cobra.Command {
 		Short: "Let workloads log in with the tokens of Kubernetes or CI",
 		Long: `Let workloads log in with a token that they already have, such as that of a
 Kubernetes service account or a CI job. Register the issuer of the tokens, and
-map their subjects to principals. The workload then uses --login-token-file.`,
+map their subjects to principals. The workload then uses --login-token-file,
+--login-token-command or --login-github.`,
 		Example: `  fencekv access issuer set ci https://gitlab.example.com --audience fencekv
   fencekv access issuer map ci project_path:shop/web:ref_type:branch:ref:main \
     deploy`,
@@ -34,14 +38,17 @@ map their subjects to principals. The workload then uses --login-token-file.`,
 
 func issuerSetCommand(a *accessApp) *cobra.Command {
 	var audience, caFile, keysFile string
+	var maxTTL time.Duration
 	cmd := &cobra.Command{
 		Use:   "set ISSUER URL --audience TEXT",
 		Short: "Register an issuer of tokens, or replace its settings",
 		Long: `Register an issuer of tokens under the name ISSUER, or replace its settings.
-Its mappings stay. If the URL or the audience changes, its logins end.
+Its mappings stay, and so does --max-ttl unless you give it. If the URL or the
+audience changes, its logins end.
 
 URL must be exactly the claim iss of its tokens. Nodes fetch its keys from
-there by OpenID Connect Discovery, unless you give them with --keys.`,
+there by OpenID Connect Discovery, unless you give them with --keys. One node
+tries that at once, and the command warns if it fails.`,
 		Example: `  fencekv access issuer set k8s https://kubernetes.default.svc.cluster.local \
     --audience fencekv --keys keys.json`,
 		Args:              cobra.ExactArgs(2),
@@ -50,23 +57,30 @@ there by OpenID Connect Discovery, unless you give them with --keys.`,
 			if audience == "" {
 				return errors.New("an issuer needs an audience\nGive --audience a name that only this cluster uses, and ask for tokens with it.")
 			}
-			ca, err := readIssuerFile(cmd, "ca", caFile)
+			if err := checkTTL("max-ttl", maxTTL); err != nil {
+				return err
+			}
+			ca, err := readIssuerFile(cmd, "ca", caFile, fsm.MaxIssuerCABytes)
 			if err != nil {
 				return err
 			}
-			keys, err := readIssuerFile(cmd, "keys", keysFile)
+			keys, err := readIssuerFile(cmd, "keys", keysFile, fsm.MaxIssuerKeyBytes)
 			if err != nil {
 				return err
 			}
 			issuer := wire.Issuer{Name: args[0], URL: args[1], Audience: audience, CA: ca, Keys: keys}
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
 				old, _ := now.issuer(issuer.Name)
-				issuer.Mappings = old.Mappings
+				issuer.Mappings, issuer.MaxTTLMs = old.Mappings, old.MaxTTLMs
+				if cmd.Flag("max-ttl").Changed {
+					issuer.MaxTTLMs = maxTTL.Milliseconds()
+				}
 				return &wire.AccessChange{Issuers: []wire.Issuer{issuer}}, nil
 			})
 			if err != nil {
 				return err
 			}
+			a.tryFetch(cmd.Context(), issuer)
 			if len(issuer.Mappings) == 0 {
 				cli.Notef(a.App, "Nobody can log in with it yet. Run: fencekv access issuer map %s SUBJECT NAME\n", issuer.Name)
 			}
@@ -76,15 +90,48 @@ there by OpenID Connect Discovery, unless you give them with --keys.`,
 	cmd.Flags().StringVar(&audience, "audience", "", "`text` that tokens must have in their claim aud")
 	cmd.Flags().StringVar(&caFile, "ca", "", "`file` with the CA certificates to trust when keys are fetched")
 	cmd.Flags().StringVar(&keysFile, "keys", "", "`file` with its public keys, as a JSON Web Key Set or in PEM")
+	cmd.Flags().DurationVar(&maxTTL, "max-ttl", 0, "let access login --ttl outlast the token, up to this time")
 	return cmd
 }
 
+func checkTTL(flag string, ttl time.Duration) error {
+	if ttl != 0 && (ttl < time.Second || ttl > fsm.MaxLoginTTLMs*time.Millisecond) {
+		return fmt.Errorf("--%s %s must be 1s to 24h", flag, ttl)
+	}
+	return nil
+}
+
+// tryFetch warns if a node can't fetch the keys of an issuer. That is no error, because the issuer is
+// stored, and may start later.
+func (a *accessApp) tryFetch(ctx context.Context, i wire.Issuer) {
+	if i.Keys != "" {
+		return
+	}
+	var check *wire.IssuerCheck
+	c, err := a.caller()
+	if err == nil {
+		check, err = c.CheckIssuer(ctx, i.Name)
+	}
+	switch {
+	case client.CodeOf(err) == wire.CodeRouteNotFound: // an older node
+	case err != nil:
+		cli.Notef(a.App, "%s is stored, but no node has tried to fetch its keys: %s\n", i.Name, term.Printable(err.Error()))
+	case check.Failure != "":
+		cli.Notef(a.App, "%s is stored, but the node can't fetch its keys: %s\nLogins need them. Check the URL, the CA and the node's network.\n", i.Name, term.Printable(check.Failure))
+	}
+}
+
+// maxTTLOf returns "" for an issuer that allows no long logins.
+func maxTTLOf(i wire.Issuer) string {
+	return term.Mark(i.MaxTTLMs != 0, (time.Duration(i.MaxTTLMs) * time.Millisecond).String())
+}
+
 // readIssuerFile refuses an empty file, which would stand for another source of trust.
-func readIssuerFile(cmd *cobra.Command, flag, path string) (string, error) {
+func readIssuerFile(cmd *cobra.Command, flag, path string, most int) (string, error) {
 	if !cmd.Flag(flag).Changed {
 		return "", nil
 	}
-	text, err := textfile.Read(path, fsm.MaxIssuerKeyBytes)
+	text, err := textfile.Read(path, most)
 	if err == nil && strings.TrimSpace(string(text)) == "" {
 		err = fmt.Errorf("%s is empty", path)
 	}
@@ -194,44 +241,20 @@ func issuerListCommand(a *accessApp) *cobra.Command {
 			}{append([]wire.Issuer{}, now.Issuers...)}
 			return a.ShowAs(body, func() term.Sheet {
 				s := term.Sheet{Head: []string{"issuer", "subject", "principal", "audience", "keys", "url"}}
+				if slices.ContainsFunc(now.Issuers, func(i wire.Issuer) bool { return i.MaxTTLMs != 0 }) {
+					s.Head = append(s.Head, "max ttl")
+				}
 				for _, i := range now.Issuers {
 					if len(i.Mappings) == 0 {
 						i.Mappings = []wire.Mapping{{Subject: "none"}}
 					}
 					for _, m := range i.Mappings {
-						s.Rows = append(s.Rows, []string{i.Name, m.Subject, m.Principal, i.Audience, cmp.Or(term.Mark(i.Keys != "", "given"), "fetched"), i.URL})
+						row := []string{i.Name, m.Subject, m.Principal, i.Audience, cmp.Or(term.Mark(i.Keys != "", "given"), "fetched"), i.URL, maxTTLOf(i)}
+						s.Rows = append(s.Rows, row[:len(s.Head)])
 					}
 				}
 				return s
 			})
-		},
-	}
-}
-
-func accessLoginCommand(a *accessApp) *cobra.Command {
-	return &cobra.Command{
-		Use:   "login",
-		Short: "Log in with a token, and print the secret for another program",
-		Long: `Log in with --login-token-file, and print the secret. It is valid until the
-token expires, and for an hour at most. Use it for curl or Terraform. The
-commands and clients of fencekv log in by themselves.`,
-		Example:           "  TF_HTTP_PASSWORD=$(fencekv access login --login-token-file token)",
-		Args:              cobra.NoArgs,
-		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if a.Flags.LoginTokenFile == "" || a.data != "" {
-				return errors.New("there is no token to log in with\nName its file with --login-token-file, and leave out --data.")
-			}
-			c, err := a.caller()
-			if err != nil {
-				return err
-			}
-			me, err := cli.Call(cmd.Context(), c, c.Whoami)
-			if err != nil {
-				return err
-			}
-			secret := c.AuthToken()
-			return a.say(newSecret{wire.Credential{ID: me.Credential, Principal: me.Name, Expires: me.Expires}, secret}, secret+"\n")
 		},
 	}
 }

@@ -52,16 +52,16 @@ type App struct {
 }
 
 type globalFlags struct {
-	Addr           string // base URLs, comma between
-	FenceToken     string // canonical decimal; empty sends none
-	AuthTokenFile  string
-	LoginTokenFile string // absolute, once the flags are complete
-	Tls            client.TLSFiles
-	Output         string        // asTable, asJSON or asRaw
-	Timeout        time.Duration // of one call with all its tries, not counting a wait for a lock
-	Curl           bool
-	Context        string
-	Yes            bool
+	Addr          string // base URLs, comma between
+	FenceToken    string // canonical decimal; empty sends none
+	AuthTokenFile string
+	Login         Login // has at most one source, and an absolute path, once the flags are complete
+	Tls           client.TLSFiles
+	Output        string        // asTable, asJSON or asRaw
+	Timeout       time.Duration // of one call with all its tries, not counting a wait for a lock
+	Curl          bool
+	Context       string
+	Yes           bool
 
 	Endpoints  []string       // addr, taken apart
 	Token      uint64         // fenceToken as a number, 0 for none
@@ -73,18 +73,18 @@ type globalFlags struct {
 // Variables returns the environment variables with which another fencekv command reaches the same
 // cluster as the same principal.
 func (f *globalFlags) Variables(authToken string) []string {
-	if f.LoginTokenFile != "" {
+	if f.Login != (Login{}) {
 		authToken = "" // it would expire, see selectLogin
 	}
 	all := []string{EnvAddr + "=" + strings.Join(f.Endpoints, ",")}
 	for _, v := range []struct{ name, value string }{
-		{EnvAuthToken, authToken}, {EnvLoginTokenFile, f.LoginTokenFile}, {EnvCACert, f.Tls.CA}, {EnvCert, f.Tls.Cert}, {EnvKey, f.Tls.Key},
+		{EnvAuthToken, authToken}, {EnvCACert, f.Tls.CA}, {EnvCert, f.Tls.Cert}, {EnvKey, f.Tls.Key},
 	} {
 		if v.value != "" {
 			all = append(all, v.name+"="+v.value)
 		}
 	}
-	return all
+	return append(all, f.Login.variables()...)
 }
 
 // ExitStatus is an error that ends the program with an exit code and prints nothing.
@@ -170,6 +170,7 @@ func (a *App) Given(cmd *cobra.Command, flag, env string) string {
 // WithoutCredential returns the environment without the credential of the caller.
 func WithoutCredential(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(pair string) bool {
-		return strings.HasPrefix(pair, EnvAuthToken+"=") || strings.HasPrefix(pair, EnvLoginTokenFile+"=")
+		name, _, _ := strings.Cut(pair, "=")
+		return name == EnvAuthToken || slices.ContainsFunc(new(Login).Sources(), func(s LoginSource) bool { return s.Env == name })
 	})
 }

@@ -50,7 +50,9 @@ func ClientConfig(a *App) (client.Config, error) {
 	} else {
 		cfg.AuthToken, cfg.LoginTokenFile = strings.TrimSpace(a.Env(EnvAuthToken)), a.Env(EnvLoginTokenFile)
 	}
-	return cfg, nil
+	var err error
+	cfg.LoginToken, err = tokenFunc(a)
+	return cfg, err
 }
 
 // Refusal is a problem that a node answered with.

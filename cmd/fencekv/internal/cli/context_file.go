@@ -15,13 +15,13 @@ import (
 
 // ClusterContext says how to reach one cluster. It names files, and holds no secret itself.
 type ClusterContext struct {
-	Addr           string `yaml:"addr" json:"addr"`
-	AuthTokenFile  string `yaml:"auth-token-file,omitempty" json:"authTokenFile,omitempty"`
-	LoginTokenFile string `yaml:"login-token-file,omitempty" json:"loginTokenFile,omitempty"`
-	CACert         string `yaml:"cacert,omitempty" json:"cacert,omitempty"`
-	Cert           string `yaml:"cert,omitempty" json:"cert,omitempty"`
-	Key            string `yaml:"key,omitempty" json:"key,omitempty"`
-	Production     bool   `yaml:"production,omitempty" json:"production"`
+	Addr          string `yaml:"addr" json:"addr"`
+	AuthTokenFile string `yaml:"auth-token-file,omitempty" json:"authTokenFile,omitempty"`
+	Login         `yaml:",inline"`
+	CACert        string `yaml:"cacert,omitempty" json:"cacert,omitempty"`
+	Cert          string `yaml:"cert,omitempty" json:"cert,omitempty"`
+	Key           string `yaml:"key,omitempty" json:"key,omitempty"`
+	Production    bool   `yaml:"production,omitempty" json:"production"`
 }
 
 // ContextFile holds all contexts of a user.

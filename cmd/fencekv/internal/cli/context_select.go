@@ -99,7 +99,7 @@ func selectContext(a *App, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	for _, path := range []*string{&c.AuthTokenFile, &c.LoginTokenFile, &c.CACert, &c.Cert, &c.Key} {
+	for _, path := range []*string{&c.AuthTokenFile, &c.Login.File, &c.CACert, &c.Cert, &c.Key} {
 		*path = a.ExpandHome(*path)
 	}
 	if c.Production && (a.Env(envContextAgreed) != name || a.Env(EnvContextAddr) != c.Addr) {
@@ -112,8 +112,9 @@ func selectContext(a *App, cmd *cobra.Command) error {
 	if !cmd.Flag("auth-token-file").Changed {
 		a.Flags.AuthTokenFile = c.AuthTokenFile
 	}
-	unsetVariables(a, EnvAuthToken, EnvLoginTokenFile, EnvCACert, EnvCert, EnvKey)
-	chosen := globalFlags{Endpoints: []string{c.Addr}, LoginTokenFile: c.LoginTokenFile, Tls: client.TLSFiles{CA: c.CACert, Cert: c.Cert, Key: c.Key}}
+	a.Environ = WithoutCredential(a.Environ)
+	unsetVariables(a, EnvCACert, EnvCert, EnvKey)
+	chosen := globalFlags{Endpoints: []string{c.Addr}, Login: c.Login, Tls: client.TLSFiles{CA: c.CACert, Cert: c.Cert, Key: c.Key}}
 	a.Environ = slices.Concat(a.Environ, chosen.Variables(""), []string{EnvContextAddr + "=" + c.Addr})
 	return nil
 }
@@ -124,7 +125,8 @@ func dropForeignCredentials(a *App, addresses string) {
 	own := a.Env(EnvContextAddr)
 	for address := range strings.SplitSeq(addresses, ",") {
 		if own != "" && !slices.Contains(strings.Split(own, ","), address) {
-			unsetVariables(a, EnvAuthToken, EnvLoginTokenFile, EnvCert, EnvKey, EnvContextAddr)
+			a.Environ = WithoutCredential(a.Environ)
+			unsetVariables(a, EnvCert, EnvKey, EnvContextAddr)
 		}
 	}
 }

@@ -111,8 +111,8 @@ func exitCodeOf(err error) int {
 // sentCredential says which credential a node has refused, or what is wrong with it. The answer of the node
 // does not: it is the same for all reasons.
 func (a *App) sentCredential(advice string) string {
-	if file := a.Flags.LoginTokenFile; file != "" {
-		return fmt.Sprintf("You logged in with the token in %s. An administrator can compare it with fencekv access issuer ls.", file)
+	if a.Flags.Login != (Login{}) {
+		return fmt.Sprintf("You logged in with the token %s. An administrator can compare it with fencekv access issuer ls.", a.Flags.Login.origin())
 	}
 	from, text := EnvAuthToken, a.Env(EnvAuthToken)
 	if file := a.Flags.AuthTokenFile; file != "" {

@@ -30,6 +30,9 @@ import (
 
 // describeError explains an error that does not come from a node. An error of several lines has its own advice.
 func describeError(f *globalFlags, err error) explanation {
+	if e, ok := errors.AsType[*tokenError](err); ok {
+		return explanation{Wrong: e.wrong, advice: e.advice}
+	}
 	wrong, advice, complete := strings.Cut(strings.TrimPrefix(err.Error(), "client: "), "\n")
 	if complete {
 		return explanation{Wrong: wrong, advice: advice}

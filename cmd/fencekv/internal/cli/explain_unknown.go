@@ -76,7 +76,7 @@ func connectionFlags(cmd *cobra.Command) (line string) {
 	if cmd == nil {
 		return ""
 	}
-	for _, name := range []string{"addr", "context", "auth-token-file", "login-token-file", "cacert", "cert", "key"} {
+	for _, name := range []string{"addr", "context", "auth-token-file", "login-token-file", "login-token-command", "login-github", "cacert", "cert", "key"} {
 		if flag := cmd.Root().PersistentFlags().Lookup(name); flag != nil && flag.Changed {
 			line += " --" + name + " " + ShellWord(flag.Value.String())
 		}

@@ -50,9 +50,8 @@ context is used, neither its credential nor its question.`,
 	}
 	set := change("set NAME", "Create or change a context",
 		"set prod --addr https://kv1:8700 --production \\\n    --cacert ca.pem --auth-token-file kim.secret", setContext)
-	set.Long = `Create or change a context. It keeps --addr, --auth-token-file or
---login-token-file, --cacert, --cert and --key. Whatever you leave out stays as
-it is.`
+	set.Long = `Create or change a context. It keeps --addr, --auth-token-file or a flag for a
+login, --cacert, --cert and --key. Whatever you leave out stays as it is.`
 	set.Flags().Bool("production", false, "ask before every command that writes")
 	cmd.AddCommand(set,
 		change("use NAME", "Make a context the current one", "use prod", func(_ *cobra.Command, file *cli.ContextFile, name string) error {
@@ -83,13 +82,20 @@ it is.`
 // setContext takes only flags, because the environment may describe another cluster.
 func setContext(cmd *cobra.Command, file *cli.ContextFile, name string) (err error) {
 	c := file.Contexts[name]
-	for _, name := range []string{"auth-token-file", "login-token-file"} {
-		if flag := cmd.Flag(name); flag.Changed && flag.Value.String() != "" {
-			c.AuthTokenFile, c.LoginTokenFile = "", "" // one replaces the other
+	credential, err := cli.CredentialFlag(cmd)
+	if err != nil {
+		return err
+	}
+	if credential != "" {
+		c.AuthTokenFile, c.Login = "", cli.Login{} // one replaces the others
+	}
+	for _, s := range c.Login.Sources() {
+		if flag := cmd.Flag(s.Flag); flag.Changed {
+			*s.Value = flag.Value.String()
 		}
 	}
 	for flag, path := range map[string]*string{
-		"auth-token-file": &c.AuthTokenFile, "login-token-file": &c.LoginTokenFile, "cacert": &c.CACert, "cert": &c.Cert, "key": &c.Key,
+		"auth-token-file": &c.AuthTokenFile, "login-token-file": &c.Login.File, "cacert": &c.CACert, "cert": &c.Cert, "key": &c.Key,
 	} {
 		if !cmd.Flag(flag).Changed {
 			continue

@@ -111,7 +111,7 @@ failed, 126 the command cannot run, 127 no such command.`,
 	cmd.Flags().StringArrayVar(&cfg.exclude, "exclude", nil, "leave out the keys that match `PATTERN`; repeatable")
 	cmd.Flags().BoolVar(&cfg.pristine, "pristine", false, "start with an empty environment instead of the current one")
 	cmd.Flags().StringArrayVar(&cfg.allowed, "allow-env", nil, "let a key set the variable `NAME`, although it controls other programs; repeatable")
-	cmd.Flags().BoolVar(&cfg.keepCredential, "keep-credential", false, "let the command see "+cli.EnvAuthToken+" or "+cli.EnvLoginTokenFile)
+	cmd.Flags().BoolVar(&cfg.keepCredential, "keep-credential", false, "let the command see "+cli.EnvAuthToken+" or FENCEKV_LOGIN_*")
 	cmd.Flags().StringVar(&cfg.signalName, "signal", "", "with --watch, send the signal with this `name`, such as HUP, instead of restarting")
 	cmd.Flags().DurationVar(&cfg.killAfter, "kill-after", 10*time.Second, "time between SIGTERM and SIGKILL when the command is restarted")
 	cmd.Flags().DurationVar(&cfg.healthyAfter, "healthy-after", 10*time.Second, "a restarted command is healthy if it still runs after this time")
