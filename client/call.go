@@ -37,7 +37,7 @@ type Call struct {
 	// Sink replaces Answer.Body for large downloads. It is called with the body of each successful
 	// answer. An error from Sink ends the call, unless it was made with Retryable.
 	Sink func(io.Reader) error
-	// Endpoint sends the call only to this node. Default: the leader, or any node that answers.
+	// Endpoint sends the call only to this node. Default: the client chooses.
 	Endpoint string
 
 	// WithRequestID makes retries safe: the store runs the call at most once. A few routes do not
@@ -175,7 +175,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 	}
 	for tries, received := 1, start; ; tries++ {
 		var endpoint target
-		if endpoint, op.hasSpare = c.endpoints.next(op.Endpoint, s.tried); tries == 1 {
+		if endpoint, op.hasSpare = c.endpoints.next(op.routing(), s.tried); tries == 1 {
 			endpoint = cmp.Or(op.first, endpoint)
 		}
 		a, err := c.try(ctx, op, endpoint)
@@ -194,7 +194,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 			c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
 		}
 		var d decision
-		s, d = s.next(op, result, c.endpoints.isLast(op.Endpoint, s.tried, endpoint), 0.5+rand.Float64())
+		s, d = s.next(op, result, c.endpoints.isLast(op.routing(), s.tried, endpoint), 0.5+rand.Float64())
 		switch last := d.cause; {
 		case err == nil:
 			continue

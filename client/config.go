@@ -23,8 +23,8 @@ const DefaultTimeout = 10 * time.Second
 type Config struct {
 	// Endpoints are the base URLs of the nodes, for example https://n1.example:8700. List all nodes,
 	// so that the client still finds the cluster when some are down. It also sends writes directly
-	// to the leader then, which is faster. A name with several addresses counts as several endpoints,
-	// unless you set Transport or Dial.
+	// to the leader then, which is faster. Watches and stale reads use the first endpoint until it fails.
+	// A name with several addresses counts as several endpoints, unless you set Transport or Dial.
 	Endpoints []string
 
 	// OnlyEndpoints keeps the client from going to a leader that is not in Endpoints. The listed
@@ -228,7 +228,7 @@ func (cfg *Config) normalize() error {
 
 // nextEndpoint returns where to send a single try: the leader if it is known.
 func (c *Client) nextEndpoint() target {
-	next, _ := c.endpoints.next("", nil)
+	next, _ := c.endpoints.next(routing{}, nil)
 	return next
 }
 

@@ -37,8 +37,10 @@ type endpoints struct {
 
 	addresses map[string]int // how many each URL has; missing until its name is resolved
 	listed    []target       // those of urls
-	current   target         // the listed one to use while there is no leader
+	current   target         // the listed one to use for calls that don't go to the leader
 	leader    target         // zero if it is not known
+	// left says when calls have moved on from the targets that have served none since.
+	left map[target]time.Time
 	// named is the leader in the last answer, and trusted is its URL if calls may go there.
 	named, trusted string
 	health         map[target]health
@@ -51,7 +53,7 @@ type endpoints struct {
 func newEndpoints(urls []string, trusts func(string) string) *endpoints {
 	e := &endpoints{
 		urls: urls, trusts: trusts, current: target{url: urls[0]},
-		addresses: map[string]int{}, health: map[target]health{}, missing: map[target]string{},
+		addresses: map[string]int{}, health: map[target]health{}, missing: map[target]string{}, left: map[target]time.Time{},
 	}
 	e.listed = e.targetsOf(urls...)
 	return e
@@ -78,18 +80,17 @@ func (e *endpoints) targetsOf(urls ...string) (all []target) {
 	return all
 }
 
-// next returns where to send a try: the leader if it is known, but none of tried. If only is not
-// empty, it chooses among the addresses of that URL. It also reports whether more targets may be left.
-func (e *endpoints) next(only string, tried []target) (next target, more bool) {
+// next returns where to send a try, but none of tried. It also reports whether more targets may be left.
+func (e *endpoints) next(r routing, tried []target) (next target, more bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if only == "" && len(tried) == 0 { // the usual case, without allocations
-		if next = e.current; e.leader != (target{}) {
+	if r.only == "" && len(tried) == 0 { // the usual case, without allocations
+		if next = e.current; e.leaderFirst(r) {
 			next = e.leader
 		}
-		return next, len(e.listed) > 1 || next != e.current || e.addresses[next.url] == 0
+		return next, len(e.listed) > 1 || e.leader != (target{}) && e.leader != e.current || e.addresses[next.url] == 0
 	}
-	left := e.untried(only, tried)
+	left := e.untried(r, tried)
 	if len(left) == 0 { // a name has just lost an address
 		return tried[0], false
 	}
@@ -97,26 +98,51 @@ func (e *endpoints) next(only string, tried []target) (next target, more bool) {
 }
 
 // isLast reports whether every target but t was tried.
-func (e *endpoints) isLast(only string, tried []target, t target) bool {
+func (e *endpoints) isLast(r routing, tried []target, t target) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.untried(only, append(slices.Clip(tried), t))) == 0
+	return len(e.untried(r, append(slices.Clip(tried), t))) == 0
 }
 
 // untried returns the targets that are left, the best one first. It needs e.mu.
-func (e *endpoints) untried(only string, tried []target) []target {
+func (e *endpoints) untried(r routing, tried []target) []target {
 	var all []target
-	if only != "" {
-		all = e.targetsOf(only)
+	if r.only != "" {
+		all = e.targetsOf(r.only)
 		slices.SortStableFunc(all, func(a, b target) int { return e.health[a].failed.Compare(e.health[b].failed) })
 	} else {
 		i := slices.Index(e.listed, e.current)
 		all = slices.Concat(e.listed[i:], e.listed[:i])
-		if e.leader != (target{}) {
+		if e.leaderFirst(r) {
 			all = slices.Insert(slices.DeleteFunc(all, func(t target) bool { return t == e.leader }), 0, e.leader)
+		} else if e.leader != (target{}) && !slices.Contains(all, e.leader) {
+			all = append(all, e.leader)
 		}
 	}
 	return slices.DeleteFunc(all, func(t target) bool { return slices.Contains(tried, t) })
+}
+
+// leaderFirst reports whether a call begins at the leader. One that is not listed gets reads only while the
+// listed targets fail. It needs e.mu.
+func (e *endpoints) leaderFirst(r routing) bool {
+	switch {
+	case e.leader == (target{}):
+		return false
+	case r.prefer == anyLeader:
+		return true
+	case e.isListed(e.leader):
+		return r.prefer == listedLeader
+	}
+	left, fails := e.left[e.current]
+	return fails && time.Since(left) < avoidFaultyFor
+}
+
+func (e *endpoints) isListed(t target) bool { return slices.Contains(e.urls, t.url) }
+
+func (e *endpoints) currentListed() target {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.current
 }
 
 // switchFrom makes later tries use another target. It does nothing if another call has already switched.
@@ -126,7 +152,8 @@ func (e *endpoints) switchFrom(failed target) {
 	if e.leader == failed {
 		e.leader = target{}
 	}
-	if e.leader == (target{}) && e.current == failed {
+	if e.current == failed {
+		e.left[failed] = time.Now()
 		e.current = e.listed[(slices.Index(e.listed, failed)+1)%len(e.listed)]
 	}
 }
@@ -226,7 +253,7 @@ func (e *endpoints) confirmLocked(t target, store string) {
 	}
 }
 
-// learn notes that the node at t has served a call. The next call goes directly to the leader that it
+// learn notes that the node at t has served a call. The next write goes directly to the leader that it
 // has named, if any.
 func (e *endpoints) learn(t target, store, leader string) {
 	e.mu.Lock()
@@ -239,6 +266,7 @@ func (e *endpoints) learn(t target, store, leader string) {
 		clear(e.health)
 	}
 	e.confirmLocked(t, e.store)
+	delete(e.left, t)
 	if leader != e.named {
 		e.named, e.trusted = leader, e.trusts(leader)
 	}

@@ -54,7 +54,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 		tried := slices.Collect(maps.Keys(due))
 		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
 		at := due[next]
-		if fresh, _ := l.client.endpoints.next("", tried); due[fresh].IsZero() && !at.Before(widenAt) {
+		if fresh, _ := l.client.endpoints.next(routing{}, tried); due[fresh].IsZero() && !at.Before(widenAt) {
 			next, at = fresh, widenAt
 		}
 		select {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 // Event reports what changed under a prefix at one revision of the store. That is one key, or all
@@ -72,6 +73,7 @@ func (c *Client) WatchStore(ctx context.Context, storeID, prefix string, after u
 			}
 			return nil
 		}}
+		w.onContact = calltrace.ContactOf(ctx)
 		pause := newBackoff(50*time.Millisecond, 2*time.Second)
 		for ctx.Err() == nil {
 			before := w.after
@@ -107,6 +109,8 @@ type watch struct {
 	store  string             // that after comes from; empty until a node names one
 	after  uint64             // all changes up to this revision were handled
 	handle func(*Event) error // an error ends the stream
+
+	onContact func(error) // see calltrace.OnContact; may be nil
 
 	retries retryState
 	refusal error // of the last stream, if no node would serve another one
@@ -145,18 +149,32 @@ func (w *watch) readStream(ctx context.Context) error {
 			return lines.Err()
 		},
 	}
-	endpoint, _ := w.client.endpoints.next("", w.retries.tried)
+	endpoint, _ := w.client.endpoints.next(op.routing(), w.retries.tried)
+	if !w.client.endpoints.isListed(endpoint) {
+		go func() {
+			if w.client.awaitListed(ctx, w.prefix) {
+				cancel(nil) // the next stream goes back there
+			}
+		}()
+	}
 	a, err := w.client.try(ctx, op, endpoint)
 	if a != nil && a.Status == http.StatusOK {
 		w.store = cmp.Or(w.store, a.Header.Get(wire.HeaderStore))
 	}
-	if errors.Is(context.Cause(ctx), errSilent) {
-		w.live = false
+	switch {
+	case errors.Is(err, errStopped), errors.Is(err, errExpired):
+		return err
+	case errors.Is(context.Cause(ctx), errSilent):
+		w.live, err = false, errSilent
 		w.client.endpoints.markFaulty(endpoint)
+	case ctx.Err() != nil: // no fault of the node
+		w.retries = retryState{}
+		return err
 	}
-	if !errors.Is(err, errStopped) {
+	result := w.client.resultOf(endpoint, a, cmp.Or(err, io.EOF))
+	if w.refusal = w.finalRefusal(op, result); w.refusal == nil {
 		w.client.endpoints.switchFrom(endpoint)
-		w.refusal = w.finalRefusal(op, w.client.resultOf(endpoint, a, cmp.Or(err, io.EOF)))
+		w.noteContact(&UnavailableError{Endpoint: endpoint.url, Err: result.err})
 	}
 	return err
 }
@@ -167,7 +185,7 @@ func (w *watch) finalRefusal(op *Call, r tryResult) error {
 		r.rules |= wire.TryLater
 	}
 	var d decision
-	w.retries, d = w.retries.next(op, r, w.client.endpoints.isLast("", w.retries.tried, r.endpoint), 1)
+	w.retries, d = w.retries.next(op, r, w.client.endpoints.isLast(op.routing(), w.retries.tried, r.endpoint), 1)
 	if d.step == stepFail && CodeOf(d.cause.err) != "" {
 		return d.cause.err
 	}
@@ -194,6 +212,7 @@ func (w *watch) handleLine(line []byte) error {
 		return typedError(&Problem{Code: e.Code, Title: info.Title, Status: info.Status, Detail: e.Detail, Outcome: wire.NotApplied})
 	case wire.WatchBookmark:
 		w.live = true
+		w.noteContact(nil)
 	case wire.WatchChange:
 		if e.Revision <= w.after {
 			return nil // it was handled before
@@ -207,4 +226,10 @@ func (w *watch) handleLine(line []byte) error {
 	}
 	w.after = max(w.after, e.Revision)
 	return nil
+}
+
+func (w *watch) noteContact(err error) {
+	if w.onContact != nil {
+		w.onContact(err)
+	}
 }

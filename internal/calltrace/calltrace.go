@@ -31,3 +31,17 @@ func Of(ctx context.Context) *Trace {
 	trace, _ := ctx.Value(contextKey{}).(*Trace)
 	return trace
 }
+
+type contactKey struct{}
+
+// OnContact returns a context under which a watch calls report, in the goroutine of its loop. It passes the
+// reason whenever it has to connect again, and nil whenever a node shows that the watch is current.
+func OnContact(ctx context.Context, report func(error)) context.Context {
+	return context.WithValue(ctx, contactKey{}, report)
+}
+
+// ContactOf returns the function that OnContact has put into ctx, or nil.
+func ContactOf(ctx context.Context) func(error) {
+	report, _ := ctx.Value(contactKey{}).(func(error))
+	return report
+}

@@ -2,12 +2,10 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"strconv"
@@ -16,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/local"
 )
 
@@ -172,26 +171,30 @@ func startWatchers(ctx context.Context, url string, count int) (stop func() (eve
 func watchUntilEOF(ctx context.Context, url string, count int) error {
 	var changes, ended atomic.Int64
 	for i := range count {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/v1/watch?prefix="+watchedKey(i), nil)
+		c, err := client.New(client.Config{Endpoints: []string{url}}) // each watcher is a program, with its own connection
 		if err != nil {
 			return err
 		}
-		response, err := http.DefaultClient.Do(request)
+		start, err := c.Tree(ctx, watchedKey(i))
 		if err != nil {
-			return err
+			return fmt.Errorf("watcher %d: %w", i+1, err)
 		}
-		if response.StatusCode != http.StatusOK {
-			return fmt.Errorf("watch %d: %s", i+1, response.Status)
-		}
+		opening, opened := context.WithCancel(ctx)
+		watching := calltrace.OnContact(ctx, func(err error) {
+			if opened(); err != nil {
+				ended.Add(1)
+			}
+		})
 		go func() {
+			defer opened()
 			defer ended.Add(1)
-			defer response.Body.Close()
-			for lines := bufio.NewScanner(response.Body); lines.Scan(); {
-				if bytes.Equal(lines.Bytes(), []byte("event: change")) {
+			for _, err := range c.Watch(watching, watchedKey(i), start.Revision) {
+				if err == nil {
 					changes.Add(1)
 				}
 			}
 		}()
+		<-opening.Done()
 	}
 	fmt.Println("watching")
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
