@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 func WatchCommand(a *cli.App) *cobra.Command {
@@ -47,7 +49,7 @@ watch from the revision of that list.`,
 				after = page.StoreRevision
 			}
 			told := 0
-			for e, err := range c.Watch(cmd.Context(), prefix, after) {
+			for e, err := range c.Watch(calltrace.OnContact(cmd.Context(), outageReporter(a)), prefix, after) {
 				if err != nil && cmd.Context().Err() != nil {
 					return nil // the user has stopped it
 				}
@@ -67,6 +69,29 @@ watch from the revision of that list.`,
 	cmd.Flags().Uint64Var(&after, "after", 0, "start after this `revision` (default: the current one)")
 	cmd.Flags().IntVar(&limit, "limit", 0, "stop after this `number` of revisions; 0 for never")
 	return cmd
+}
+
+// quietOutage is how long a watch may fail without a word. An election or a move to another node is shorter.
+const quietOutage = 3 * time.Second
+
+// outageReporter returns a function for calltrace.OnContact that prints when an outage begins and ends.
+func outageReporter(a *cli.App) func(error) {
+	var since time.Time // of the first failure; zero while there is contact
+	reported := false
+	return func(err error) {
+		switch {
+		case err == nil:
+			if reported {
+				cli.Notef(a, "fencekv: in contact with the cluster again, after %s\n", time.Since(since).Round(time.Second))
+			}
+			since, reported = time.Time{}, false
+		case since.IsZero():
+			since = time.Now()
+		case !reported && time.Since(since) >= quietOutage:
+			reported = true
+			cli.Notef(a, "fencekv: cut off from the cluster, still trying: %v\n", err)
+		}
+	}
 }
 
 func showEvent(a *cli.App, e *client.Event) error {
