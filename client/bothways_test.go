@@ -29,7 +29,7 @@ func TestOverLink(t *testing.T) {
 		TestLeaseEndsInTime, TestLeaseEndsAfterSuspend, TestShortSuspendOnlyRenews, TestLostRenewalAnswer, TestRevokedLease,
 		TestLeaseAfterWait, TestLeaseEndsWithItsHolder, TestContextEndsBeforeHandOver, TestLockWaitsPastExpiredRequest,
 		TestLeaseEndsWithTheRight, TestAllStaysAtOneNode, TestLockWaits, TestUnheardGrantIsReleased,
-		TestOverdueLeasesEndInTime, TestOutdatedBase,
+		TestOverdueLeasesEndInTime, TestOutdatedBase, TestOwnPauseIsNoFaultOfTheNode,
 	)
 }
 

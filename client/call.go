@@ -190,7 +190,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 		if err == nil || wasReceived(err) {
 			received = time.Now()
 		}
-		if result.rules.Has(wire.TryLater | wire.TryElsewhere) {
+		if result.rules.Has(wire.TryLater|wire.TryElsewhere) && !s.excuses(err) {
 			c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
 		}
 		var d decision

@@ -67,7 +67,8 @@ type Config struct {
 
 	// Transport replaces the HTTP transport, for example to trace requests. Wrap the result of
 	// NewTransport to keep its timeouts. A Transport must not retry requests itself, because the
-	// client could then no longer tell whether a write took effect. Default: NewTransport(TLS).
+	// client could then no longer tell whether a write took effect. Renewals use a clone of an
+	// *http.Transport, so that they have their own connections. Default: NewTransport(TLS).
 	Transport http.RoundTripper
 
 	// Dial opens the connections to the nodes, for example through a tunnel. It gets their names
@@ -95,6 +96,10 @@ type Client struct {
 	renewer  renewer
 	plain    plainCalls
 	putting  *putTurns
+
+	// These carry only renewals.
+	reservedLinks *links
+	reservedHTTP  reservedTransports
 
 	mu sync.Mutex // guards the fields below
 
@@ -134,6 +139,7 @@ func New(cfg Config) (*Client, error) {
 		c.plain = make(plainCalls, maxPlainCalls)
 	}
 	c.links = &links{client: c, to: make(map[target]*upgrade)}
+	c.reservedLinks = &links{client: c, to: make(map[target]*upgrade)}
 	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)
 	if isDefault {
 		c.dialer = newDialer(c.endpoints)
@@ -175,6 +181,8 @@ func (e plaintextError) Error() string {
 // Close closes idle connections. It does not interrupt calls, and leases are still renewed.
 func (c *Client) Close() {
 	c.links.close()
+	c.reservedLinks.close()
+	c.reservedHTTP.closeIdleConnections()
 	c.http.CloseIdleConnections()
 	c.dialer.closeIdleConnections()
 }

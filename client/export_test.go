@@ -40,3 +40,12 @@ func (c *Client) DialLinks(dial func(address string) (net.Conn, error)) {
 	c.cfg.PlainHTTP, c.plain = false, nil
 	c.cfg.Transport = &http.Transport{DialContext: connect, DialTLSContext: connect, TLSClientConfig: &tls.Config{}}
 }
+
+// DelayLinkTimers lets the links of c see their deadlines only after d, as if the process were paused.
+func (c *Client) DelayLinkTimers(d time.Duration) {
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	for _, u := range c.links.to {
+		u.conn.expirer.Reset(d)
+	}
+}

@@ -50,12 +50,16 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 	start(node, sent, first)
 	widenAt, pause := sent.Add(l.hedgeAfter()), l.newBackoff()
 	var busyUntil time.Time
+	excused := false // a pause of this process has delayed the copies once
 	for {
 		tried := slices.Collect(maps.Keys(due))
 		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
 		at := due[next]
 		if fresh, _ := l.client.endpoints.next(routing{}, tried); due[fresh].IsZero() && !at.Before(widenAt) {
 			next, at = fresh, widenAt
+		}
+		if at.Before(busyUntil) {
+			at = busyUntil
 		}
 		select {
 		case <-ctx.Done():
@@ -68,7 +72,12 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 				return e.err
 			}
 			due[e.node] = time.Now().Add(pause.NextBackOff())
-		case now := <-time.After(max(time.Until(at), time.Until(busyUntil))):
+		case <-time.After(time.Until(at)):
+			now := time.Now()
+			if !excused && overslept(at) { // the response may be waiting to be read
+				excused, busyUntil = true, now.Add(l.hedgeAfter())
+				continue
+			}
 			if busyUntil = conn.advancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
 				continue
 			}
@@ -76,7 +85,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 				widenAt = now.Add(l.hedgeAfter())
 			}
 			start(next, now, func() error {
-				l.client.links.replaceIfSilent(ctx, next)
+				l.client.renewalLinks(next, l.client.AuthToken()).replaceIfSilent(ctx, next)
 				return l.renewAtNode(ctx, next)
 			})
 		}

@@ -196,7 +196,7 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 	if err == nil {
 		remainingMs, err = decodeRemainingMs(a)
 	}
-	if err != nil && !leaseEnded(err) {
+	if err != nil && !leaseEnded(err) && !errors.Is(err, errPaused) {
 		l.client.endpoints.switchFrom(node)
 	}
 	l.mu.Lock()

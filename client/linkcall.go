@@ -117,7 +117,7 @@ func (call *linkCall) wait(ctx context.Context, flush bool) error {
 	select {
 	case <-call.done:
 	case <-ctx.Done():
-		call.abandon(ctx.Err())
+		call.abandon(blamePause(ctx, ctx.Err()))
 		<-call.done
 	}
 	return call.err

@@ -229,7 +229,7 @@ func (c *linkConn) expireCalls() {
 	c.expireAt = time.Time{}
 	for _, call := range c.calls {
 		if !call.deadline.After(now) {
-			c.abandon(call, context.DeadlineExceeded)
+			c.abandon(call, timeoutAt(call.deadline))
 		} else if !call.over {
 			c.expireBy(call.deadline)
 		}
@@ -338,7 +338,8 @@ func (c *linkConn) abandon(call *linkCall, err error) {
 	if call.over {
 		return
 	}
-	if errors.Is(err, context.DeadlineExceeded) && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
+	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errPaused)
+	if timedOut && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
 		c.retired.Store(true) // the next try must not vanish in the same connection
 	}
 	c.frames.Send(link.Frame{Kind: link.KindCancel, ID: call.id})

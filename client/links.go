@@ -95,6 +95,20 @@ func (op *Call) fitsLink() bool {
 
 // connect returns the link to endpoint. Calls that need a new one at the same time share it.
 func (l *links) connect(ctx context.Context, endpoint target, token string, deadline time.Time) (*linkConn, error) {
+	u := l.open(endpoint, token)
+	if !u.isDone() {
+		if u.background {
+			return nil, errUseHTTP
+		}
+		if err := await(ctx, u.done, deadline); err != nil {
+			return nil, &tryError{err: u.route.Explain(err)}
+		}
+	}
+	return u.conn, u.err
+}
+
+// open begins to open a link to endpoint, unless there is one or a recent attempt.
+func (l *links) open(endpoint target, token string) *upgrade {
 	transport := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint)
 	l.mu.Lock()
 	u := l.to[endpoint]
@@ -109,26 +123,27 @@ func (l *links) connect(ctx context.Context, endpoint target, token string, dead
 		go u.run(l.client, endpoint)
 	}
 	l.mu.Unlock()
-	if !u.isDone() {
-		if u.background {
-			return nil, errUseHTTP
-		}
-		if err := await(ctx, u.done, deadline); err != nil {
-			return nil, &tryError{err: u.route.Explain(err)}
-		}
-	}
-	return u.conn, u.err
+	return u
 }
 
-// current returns the link to endpoint, or nil if connect would have to open one.
+// isRefused reports whether calls to endpoint use plain HTTP, because the last Upgrade has failed.
+func (l *links) isRefused(endpoint target) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	u := l.to[endpoint]
+	return u != nil && u.isDone() && errors.Is(u.err, errUseHTTP)
+}
+
+// current returns the link to endpoint. It is nil if connect would have to open one, or if it leads to another store.
 func (l *links) current(endpoint target, token string) *linkConn {
 	if l.client.cfg.PlainHTTP {
 		return nil
 	}
 	transport := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint)
+	store := l.client.endpoints.ownStore()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if u := l.to[endpoint]; u.isReusable(token, transport) && u.isDone() {
+	if u := l.to[endpoint]; u.isReusable(token, transport) && u.isDone() && u.conn != nil && !differentStores(store, u.conn.store) {
 		return u.conn
 	}
 	return nil
@@ -258,8 +273,8 @@ func await(ctx context.Context, ready <-chan struct{}, deadline time.Time) error
 	case <-ready:
 		return nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return blamePause(ctx, ctx.Err())
 	case <-time.After(time.Until(deadline)):
-		return context.DeadlineExceeded
+		return timeoutAt(deadline)
 	}
 }

@@ -50,7 +50,7 @@ func (c *Client) renewTogether(leases []*Lease) {
 		}
 	}
 	endpoint, token := c.nextEndpoint(), c.AuthToken()
-	conn := c.links.current(endpoint, token)
+	conn := c.renewalLinks(endpoint, token).current(endpoint, token)
 	ids, started := randomid.Many(len(leases)), make([]*renewal, 0, len(leases))
 	for i, l := range leases {
 		if conn != nil && l.ctx.Err() == nil {

@@ -47,7 +47,7 @@ func (r *renewer) add(l *Lease) {
 		c := l.client
 		r.leases, r.checked = make(map[*Lease]struct{}), time.Now()
 		r.wakeAt = r.checked.Add(clockCheckInterval)
-		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c.wallTime) })
+		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c) })
 	}
 	r.leases[l] = struct{}{}
 	r.queue.add(l, l.rest())
@@ -70,7 +70,7 @@ func (r *renewer) remove(l *Lease) {
 }
 
 // run starts the renewals that are due.
-func (r *renewer) run(wall func(time.Time) time.Time) {
+func (r *renewer) run(c *Client) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.leases) == 0 {
@@ -78,8 +78,9 @@ func (r *renewer) run(wall func(time.Time) time.Time) {
 	}
 	now := time.Now()
 	if now.Sub(r.checked) >= clockCheckInterval {
-		r.checkClocks(now, wall)
+		r.checkClocks(now, c.wallTime)
 		r.renewing = 0
+		go c.reserveConnection()
 	}
 	if len(r.queue) > 0 && !r.queue[0].due.After(now) {
 		for len(r.queue) > 0 && r.queue[0].due.Sub(now) < renewEarly {

@@ -41,6 +41,7 @@ type retryState struct {
 	newID   bool // nobody else knows the request ID
 	inDoubt bool // a try may have taken effect, or may still do so
 	queued  bool // a node has said that the acquire still waits
+	excused bool // see excuses
 
 	// In each round, every target is tried once.
 	tried   []target // in this round
@@ -72,6 +73,9 @@ func (s retryState) next(op *Call, r tryResult, endsRound bool, jitter float64) 
 	s.inDoubt = s.inDoubt || op.mutates() && wasReceived(r.err)
 
 	switch {
+	case s.excuses(r.err):
+		s.excused = true
+		return s, decision{cause: r}
 	case r.rules.Has(wire.TryLater):
 		if s.passing = true; CodeOf(r.err) != "" {
 			s.busy, s.report = true, r
@@ -105,6 +109,10 @@ func (s retryState) next(op *Call, r tryResult, endsRound bool, jitter float64) 
 		return s, decision{pause: max(time.Duration(usual*ms), retryAfter(r.answer)), cause: r}
 	}
 }
+
+// excuses reports whether the same target gets another try, because this process was paused. That happens only
+// once, or a process that is always late would never leave a frozen node.
+func (s retryState) excuses(err error) bool { return !s.excused && errors.Is(err, errPaused) }
 
 // weightOf orders lasting faults by how much they tell the user.
 func weightOf(err error) int {

@@ -44,7 +44,8 @@ func newTransport(files TLSFiles, dial dialFunc) (http.RoundTripper, error) {
 // fileTransport uses a new http.Transport when the files have changed. So later requests never use
 // a connection that was made with an old certificate.
 type fileTransport struct {
-	files certs.Files
+	files    certs.Files
+	reserved reservedTransports
 
 	mu      sync.Mutex // guards the fields below
 	read    time.Time  // when the files were last read
@@ -54,11 +55,14 @@ type fileTransport struct {
 
 // RoundTrip implements http.RoundTripper.
 func (t *fileTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return t.latest().RoundTrip(r)
+	return t.reserved.choose(r.Context(), t.latest(), target{}).RoundTrip(r)
 }
 
 // CloseIdleConnections is called by http.Client.
-func (t *fileTransport) CloseIdleConnections() { t.latest().CloseIdleConnections() }
+func (t *fileTransport) CloseIdleConnections() {
+	t.latest().CloseIdleConnections()
+	t.reserved.closeIdleConnections()
+}
 
 func (t *fileTransport) latest() *http.Transport {
 	t.mu.Lock()

@@ -60,7 +60,11 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 	if !sent.Before(deadline) {
 		return nil, &tryError{err: context.DeadlineExceeded}
 	}
-	call, err := c.links.send(ctx, op, endpoint, token, sent, deadline)
+	links := c.links
+	if op.isRenewal() {
+		links, ctx = c.renewalLinks(endpoint, token), withReserved(ctx)
+	}
+	call, err := links.send(ctx, op, endpoint, token, sent, deadline)
 	return c.finishTry(ctx, op, endpoint, token, sent, deadline, call, err)
 }
 
@@ -109,12 +113,15 @@ func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token str
 // finishTry continues a try with what the link has returned.
 func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
 	a, err := c.receive(ctx, op, endpoint, token, sent, deadline, call, err)
-	if err == nil || errors.Is(err, context.Canceled) { // the caller may have given up early
+	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, errPaused) { // no fault of the node
 		return a, err
 	}
 	if _, unanswered := errors.AsType[*tryError](err); unanswered && a == nil || c.isLastingFault(a, err) {
 		c.endpoints.markFaulty(endpoint)
 		c.dialer.resolveAgain(endpoint)
+		if op.isRenewal() {
+			c.reservedHTTP.reconnect(endpoint)
+		}
 	}
 	return a, err
 }
@@ -138,7 +145,8 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		if op.inParts() { // a link is never silent, because it has pings
 			deadline = earlier(time.Now().Add(maxPart), deadline)
 		}
-		ctx, cancel := context.WithDeadline(ctx, deadline)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 		response, err = c.sendHTTP(ctx, op, endpoint, token)
 	}
@@ -184,7 +192,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	}
 	switch {
 	case err != nil:
-		return nil, &tryError{err: fmt.Errorf("read answer: %w", err), sent: true}
+		return nil, &tryError{err: fmt.Errorf("read answer: %w", blamePause(ctx, err)), sent: true}
 	case len(a.Body) > maxAnswer:
 		return nil, &tryError{err: fmt.Errorf("read answer: it is longer than %d bytes", maxAnswer), sent: true, final: true}
 	case op.wantsJSON && op.mutates() && a.Status/100 == 2 && !json.Valid(a.Body): // a proxy may have cut it short
@@ -243,12 +251,10 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 		return nil, err
 	}
 	sender := *c.http
-	if c.dialer != nil {
-		sender.Transport = c.dialer.transport(currentTransport(c.cfg.Transport), endpoint)
-	}
+	sender.Transport = c.reservedHTTP.choose(ctx, c.sharedTransport(endpoint), endpoint)
 	response, err := sender.Do(request)
 	if err != nil {
-		return nil, connectionError(err, &route, connected.Load() || !wanted.Load())
+		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())
 	}
 	return response, nil
 }
