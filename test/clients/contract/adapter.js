@@ -77,6 +77,8 @@ async function fakeFetch(url, { method, headers, body }) {
 const { Client } = await import(pathToFileURL(process.argv[2]).href);
 const calls = {
   get: (kv) => kv.get("k"),
+  stale: (kv) => kv.get("k", { consistency: "stale" }),
+  watch: (kv) => kv.watch({ prefix: "k", after: 1 }).next(),
   put: (kv, { requestId }) => kv.put("k", "", { requestId: requestId || undefined }),
   resend: (kv, _, { requestId, requestBase }) => kv.put("k", "", { requestId, requestBase }),
   txn: (kv) => kv.txn({ resource: "k", ops: [{ op: "delete", key: "other" }] }),

@@ -127,6 +127,8 @@ def call(kv, order, last):
     own = fencekv.Request(order["requestId"]) if order["requestId"] else None
     calls = {
         "get": lambda: kv.get("k"),
+        "stale": lambda: kv.get("k", stale=True),
+        "watch": lambda: next(kv.watch("k", after=1)),
         "put": lambda: kv.put("k", "", request=own),
         "resend": lambda: kv.put("k", "", request=last),
         "txn": lambda: kv.txn("k", [fencekv.Delete("other")]),

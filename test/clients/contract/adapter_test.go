@@ -63,6 +63,12 @@ func (a *goAdapter) call(o order) (err error) {
 	switch ctx := a.t.Context(); o.Call {
 	case "get":
 		_, err = a.client.Get(ctx, "k")
+	case "stale":
+		_, err = a.client.Get(ctx, "k", client.Stale())
+	case "watch":
+		for _, err = range a.client.Watch(ctx, "k", 1) {
+			break
+		}
 	case "put":
 		_, err = a.client.Put(ctx, "k", nil, client.RequestID(o.RequestID))
 	case "resend":

@@ -54,7 +54,7 @@ const (
 )
 
 var requestLines = map[string]string{
-	"get": "GET /v1/kv/k", "put": "PUT /v1/kv/k", "txn": "POST /v1/txn",
+	"get": "GET /v1/kv/k", "put": "PUT /v1/kv/k", "txn": "POST /v1/txn", "watch": "GET /v1/watch",
 	"acquire": "POST /v1/acquire/k", "release": "POST /v1/release/k", "seal": "POST /v1/seal/k", "renew": "POST /v1/renew/k",
 }
 
@@ -144,7 +144,7 @@ func (j *judge) checkRequest(want try, e event, to *url.URL) {
 		fail("is %s", got)
 		return
 	}
-	if want.request == "get" || want.request == "release" || want.request == "renew" {
+	if e.Method == "GET" || want.request == "release" || want.request == "renew" {
 		return
 	}
 	id, base := cmp.Or(e.Headers[wire.HeaderRequestID], to.Query().Get("id")), e.Headers[wire.HeaderRequestBase]

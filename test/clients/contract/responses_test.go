@@ -43,6 +43,7 @@ func (r *reply) playNode(t try, revision, ttlMs int) {
 	case "ok", "half", "damaged": // fits every request
 		body = map[string]any{
 			"revision": revision, "replayed": false,
+			"type": wire.WatchChange, "changes": []wire.WatchedKey{{Key: "k", Value: wire.MakeValue(nil)}},
 			"resource": "k", "token": 1, "leaseId": "lease", "ttlMs": ttlMs, "remainingMs": ttlMs,
 		}
 	case wire.RequestWaiting:
@@ -54,7 +55,7 @@ func (r *reply) playNode(t try, revision, ttlMs int) {
 		r.Status, r.Headers[wire.HeaderOutcome], r.Headers["Content-Type"], body = p.Status, string(p.Outcome), wire.TypeProblem, p
 	}
 	text, _ := json.Marshal(body) // all of these can be encoded
-	r.Body = string(text)
+	r.Body = string(text) + "\n"
 	if t.response == "half" || t.response == "damaged" {
 		r.Body = r.Body[:len(text)/2]
 	}
@@ -64,6 +65,7 @@ func (r *reply) playNode(t try, revision, ttlMs int) {
 	for option, header := range map[string][2]string{
 		"retry-after": {"Retry-After", t.options["retry-after"]}, "other-store": {wire.HeaderStore, "other"},
 		"proxied": {wire.HeaderProxied, "true"}, "via": {"Via", "1.1 proxy"},
+		"leader": {wire.HeaderLeader, endpointPrefix + t.options["leader"]},
 	} {
 		if t.options.has(option) {
 			r.Headers[header[0]] = header[1]

@@ -46,7 +46,7 @@ class Caller:
         if call.method != "GET" and call.request is None:
             seen = self._recent_revision(deadline)
             call.request, state = new_request(seen.revision, seen.store_id), State(new_id=True)
-        endpoint = first or self.nodes.current
+        endpoint = first or self.nodes.first_for(call)
         while True:
             try:
                 self._probe(call, endpoint, state, deadline)

@@ -210,7 +210,8 @@ class Nodes:
     ) -> None:
         self._listed = endpoints
         self.store = OwnStore()
-        self.current = endpoints[0]  # gets the next try
+        self.current = endpoints[0]  # gets the next try, and follows the leader
+        self.home = endpoints[0]  # serves watches and stale reads, until it fails
         self.seen: Seen | None = None  # a recent revision of the store
         self._pool = pool
         self._credential = credential
@@ -231,6 +232,10 @@ class Nodes:
         seen = self.seen
         return seen.store_id if seen else ""
 
+    def first_for(self, call: Call) -> Endpoint:
+        """Return where a call begins. One that needs no leader stays where it was sent."""
+        return self.home if call.query.get("consistency") == "stale" else self.current
+
     def switch_from(self, failed: Endpoint, why: Failure) -> Endpoint:
         """Return the node after failed. Later calls go there, unless they have already moved."""
         endpoints = self.endpoints  # a name may have lost the address of failed
@@ -240,6 +245,8 @@ class Nodes:
             return following
         if self.current == failed:
             self.current = following
+        if self.home == failed:
+            self.home = following
         return following
 
     def reconnect(self, endpoint: Endpoint) -> None:

@@ -36,7 +36,7 @@ class Watch:
         self.store_id = store_id
         self._caller = caller
         self._prefix = prefix
-        self._endpoint = caller.nodes.current
+        self._endpoint = caller.nodes.home
         self._stream: tuple[Connection, HTTPResponse] | None = None
         self._closed = False
 
