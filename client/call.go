@@ -80,8 +80,8 @@ type Call struct {
 	rest restOfWait
 	// wantsJSON means that a success is incomplete unless its body is JSON.
 	wantsJSON bool
-	// asTree means that the call asks for a page in the compact form, see Answer.page.
-	asTree bool
+	// wantsPage means that the call asks for a page in the compact form, see Answer.page.
+	wantsPage bool
 	// compact replaces Path, Query, Header and Body, see newCompact.
 	compact *link.Call
 	// loginToken replaces the credential, because the call is a login.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/keycount"
 )
 
@@ -128,7 +130,12 @@ type ListedKey = wire.ListedKey
 // List returns one page of the keys that begin with prefix, in order. An empty prefix means all
 // keys. Use All if you don't want to deal with pages.
 func (c *Client) List(ctx context.Context, prefix string, options ...ReadOption) (*Page, error) {
-	return send[Page](ctx, c, newList(prefix, options))
+	op := newList(prefix, options)
+	if calltrace.Of(ctx) != nil { // the command line prints the node's JSON
+		return send[Page](ctx, c, op)
+	}
+	page, _, err := c.readPage(ctx, op, link.TypeList)
+	return page.Page, err
 }
 
 func newList(prefix string, options []ReadOption) Call {
@@ -165,7 +172,7 @@ func (c *Client) All(ctx context.Context, prefix string, options ...ReadOption) 
 	}
 }
 
-// storePage is a page with the ID of its store. A page in the compact form has no Keys.
+// storePage is a page with the ID of its store. A compact page of a Tree has no Keys.
 type storePage struct {
 	*Page
 	store string
@@ -176,19 +183,24 @@ type storePage struct {
 // possible. Only that one keeps the revision of the first page until the last one is read.
 func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption, asTree bool) iter.Seq2[storePage, error] {
 	return func(yield func(storePage, error) bool) {
-		for op := newList(prefix, options); ; {
-			if asTree {
-				op.Header, op.asTree = http.Header{"Accept": {link.TypeTree2}}, true
-			}
-			var page storePage
-			answer, err := c.do(ctx, op)
-			if err == nil {
-				page, err = decodePage(answer)
+		op, form := newList(prefix, options), link.TypeList
+		if asTree {
+			form = link.TypeTree2
+		}
+		// Long pages save round trips, but must arrive within a try. So they are only for a fast line.
+		mayGrow, grown := !asTree && !op.Query.Has("limit"), false
+		for {
+			page, answer, err := c.readPage(ctx, op, form)
+			if grown && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+				mayGrow = false
+				op.Query.Del("limit")
+				page, answer, err = c.readPage(ctx, op, form)
 			}
 			if err != nil {
 				yield(storePage{}, err)
 				return
 			}
+			grown = mayGrow && time.Since(answer.Sent) < c.cfg.tryTimeout()/20
 			keycount.Add(ctx, len(page.Keys)+len(page.tree))
 			if !yield(page, nil) || page.Next == "" {
 				return
@@ -197,7 +209,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 			if page.AgeMs == nil { // not a stale read
 				next = append(next, AsOf(page.StoreRevision))
 			}
-			if asTree && page.tree == nil { // an older node, whose pages are short unless it gets a limit
+			if grown || asTree && page.tree == nil { // the pages of an older node are short unless it gets a limit
 				next = append(next, Limit(wire.MaxPage))
 			}
 			op = newList(prefix, next)
@@ -206,12 +218,17 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 	}
 }
 
-func decodePage(a *Answer) (page storePage, err error) {
+// readPage asks for a page in a compact form. The node may respond with JSON instead.
+func (c *Client) readPage(ctx context.Context, op Call, form string) (page storePage, a *Answer, err error) {
+	op.Header, op.wantsPage = http.Header{"Accept": {form}}, true
+	if a, err = c.do(ctx, op); err != nil {
+		return page, nil, err
+	}
 	if a.page != nil {
 		page = *a.page
 	} else {
 		page.Page, err = decodeAnswer[Page](a)
 	}
 	page.store = a.Header.Get(wire.HeaderStore)
-	return page, err
+	return page, a, err
 }

@@ -119,7 +119,7 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token
 	if _, unanswered := errors.AsType[*tryError](err); unanswered && a == nil || c.isLastingFault(a, err) {
 		c.endpoints.markFaulty(endpoint)
 		c.dialer.resolveAgain(endpoint)
-		if op.isRenewal() {
+		if op.isRenewal() && (wasReceived(err) || c.isLastingFault(a, err)) { // after a failed dial, there may be no other
 			c.reservedHTTP.reconnect(endpoint)
 		}
 	}
@@ -185,9 +185,13 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		}
 		return a, op.Sink(response.Body)
 	}
-	if op.asTree && a.Header.Get("Content-Type") == link.TypeTree2 {
+	switch form := a.Header.Get("Content-Type"); {
+	case op.wantsPage && form == link.TypeTree2:
 		a.page, err = readTreePage(response.Body)
-	} else {
+	case op.wantsPage && form == link.TypeList:
+		a.page = new(storePage)
+		a.page.Page, err = link.ReadList(io.LimitReader(response.Body, maxAnswer))
+	default:
 		a.Body, err = readBody(response)
 	}
 	switch {

@@ -118,6 +118,7 @@ paths:
                 format: binary
                 description: The compact form that the Go client asks for with `Accept`.
             application/vnd.fencekv.tree2: *compactTree
+            application/vnd.fencekv.list: *compactTree
         default: {$ref: '#/components/responses/ReadProblem'}
       x-codes: [compacted]
 

@@ -71,15 +71,19 @@ func (h *Handlers) ListKeys(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
+	keepState := func() { h.Lists.keep(source, revision) }
 	if compact {
-		return sendTree(w, c, &page, found, func() { h.Lists.keep(source, revision) })
+		return sendTree(w, c, &page, found, keepState)
+	}
+	if wantsCompactList(c) && len(found) <= link.MaxTreeKeys {
+		return sendCompactList(w, c, &page, found, values, keepState)
 	}
 	list, err := encodeKeys(c, found, values)
 	if err != nil {
 		return err
 	}
 	if page.Next != "" {
-		h.Lists.keep(source, revision)
+		keepState()
 	}
 	list.Send(w, &page)
 	return nil
@@ -123,6 +127,15 @@ type keyAt struct {
 	value *fsm.Value
 }
 
+// listed returns k without its value.
+func (k keyAt) listed() wire.ListedKey {
+	listed := wire.ListedKey{Key: k.entry.Key, ValueMeta: view.Meta(k.value)}
+	if k.entry.CreateRevision <= k.value.Revision {
+		listed.CreateRevision = k.entry.CreateRevision
+	}
+	return listed
+}
+
 // encodeKeys returns the JSON of a page. It asks for the memory of all values first. Otherwise each
 // caller could make the node encode most of a page before it is refused.
 func encodeKeys(c *call.Call, keys []keyAt, values bool) (*call.JsonList, error) {
@@ -137,10 +150,7 @@ func encodeKeys(c *call.Call, keys []keyAt, values bool) (*call.JsonList, error)
 		}
 	}
 	for _, k := range keys {
-		listed := wire.ListedKey{Key: k.entry.Key, ValueMeta: view.Meta(k.value)}
-		if k.entry.CreateRevision <= k.value.Revision {
-			listed.CreateRevision = k.entry.CreateRevision
-		}
+		listed := k.listed()
 		if values {
 			listed.Value = wire.MakeValue(k.value.Data)
 		}

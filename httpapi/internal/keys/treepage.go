@@ -42,17 +42,26 @@ func sendTree(w http.ResponseWriter, c *call.Call, page *wire.List, keys []keyAt
 	if head.Next != "" {
 		keepState()
 	}
+	sendKeys(w, c, head.Append(nil), head.Keys, size, func(to []byte, i int) []byte {
+		key := keys[i].treeKey()
+		if to = key.Append(to); withTraits {
+			to = keys[i].traits().Append(to)
+		}
+		return to
+	})
+	return nil
+}
+
+// sendKeys sends a page in the form that the caller accepts: head, and then count keys with size bytes in all.
+func sendKeys(w http.ResponseWriter, c *call.Call, head []byte, count, size int, appendKey func(to []byte, i int) []byte) {
 	c.Ticket.EndBuilding()
-	piece := head.Append(make([]byte, 0, min(size, 2*call.PieceSize)))
+	accept, _ := call.HeaderValue(c.Header, "Accept")
+	piece := append(make([]byte, 0, min(len(head)+size, 2*call.PieceSize)), head...)
 	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{accept}, []string{strconv.Itoa(len(piece) + size)}
 	w.WriteHeader(http.StatusOK)
 	call.SendParts(w, func(yield func([]byte) bool) {
-		for _, k := range keys[:head.Keys] {
-			key := k.treeKey()
-			if piece = key.Append(piece); withTraits {
-				piece = k.traits().Append(piece)
-			}
-			if len(piece) >= call.PieceSize {
+		for i := range count {
+			if piece = appendKey(piece, i); len(piece) >= call.PieceSize {
 				whole := len(piece) - len(piece)%call.PieceSize
 				if !yield(piece[:whole]) {
 					return
@@ -62,7 +71,6 @@ func sendTree(w http.ResponseWriter, c *call.Call, page *wire.List, keys []keyAt
 		}
 		yield(piece)
 	})
-	return nil
 }
 
 func (k keyAt) treeKey() link.TreeKey {
