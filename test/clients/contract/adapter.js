@@ -95,6 +95,8 @@ for (let order, kv, last; (order = hear()); ) {
     kv = new Client(order.endpoints, { fetch: fakeFetch });
     timers.clear();
   }
+  for (let i = 0; i < order.watches; i++) kv.watch({ prefix: "idle", after: 1 }).next();
+  await new Promise(setImmediate);
   now += order.idleMs;
   const call = calls[order.call](kv, order, last);
   last = await simulate(call.then(() => ({ outcome: "applied" }), (error) => error));

@@ -148,6 +148,8 @@ def main():
         if order["endpoints"]:
             kv = fencekv.Client(order["endpoints"], auth_token="", login_token_file="")
             Turn.waiting.clear()  # the threads of earlier cases never run again
+        for _ in range(order["watches"]):
+            threading.Thread(target=next, args=(kv.watch("idle", after=1),)).start()
         sleep(order["idleMs"] / 1000)
         try:
             call(kv, order, last)

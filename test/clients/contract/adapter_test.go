@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -36,6 +37,10 @@ func (a *goAdapter) run(o order, network func(event) reply) event {
 		}
 		a.t.Cleanup(a.client.Close)
 	}
+	for range o.Watches {
+		go a.client.Watch(a.t.Context(), "idle", 1)(func(*client.Event, error) bool { return false })
+	}
+	synctest.Wait()
 	<-time.After(duration(o.IdleMs))
 	err := a.call(o)
 	a.mu.Lock()

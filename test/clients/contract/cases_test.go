@@ -98,7 +98,7 @@ func parseCase(t *testing.T, name, body string) testCase {
 		case words[0] == "nodes":
 			c.nodes, _ = strconv.Atoi(words[1]) // no client accepts 0
 		case words[0] == "call":
-			next = call{kind: words[1], options: parseOptions(t, words[2:], "id wait idle grace")}
+			next = call{kind: words[1], options: parseOptions(t, words[2:], "id wait idle grace watches")}
 		case words[0] == "...":
 			next.repeats = true
 		case words[0] == "=":

@@ -7,11 +7,12 @@
 //
 // The test begins with a call, always of the key "k" and with the default timeout:
 //
-//	{"call":"put", "endpoints":[…], "idleMs":0, "requestId":"", "waitMs":0, "graceMs":600}
+//	{"call":"put", "endpoints":[…], "idleMs":0, "requestId":"", "waitMs":0, "graceMs":600, "watches":0}
 //
 // It is get, put, txn, lock (with a TTL of one hour), stale, watch, hold (see cases.txt) or resend,
-// which repeats the last put after an unknown outcome. Endpoints ask for a new client. The adapter advances
-// its clock by idleMs, and makes the call. Each of its lines has the time of that clock in "atMs":
+// which repeats the last put after an unknown outcome. Endpoints ask for a new client. The adapter begins
+// the watches of "idle", advances its clock by idleMs, and makes the call.
+// Each of its lines has the time of that clock in "atMs":
 //
 //	adapter                                       test
 //	{"connect":URL}                               {} or {"fault":"down"} or {"fault":"untrusted"}

@@ -22,6 +22,7 @@ type order struct {
 	RequestID string   `json:"requestId"`
 	WaitMs    float64  `json:"waitMs"`
 	GraceMs   float64  `json:"graceMs"`
+	Watches   int      `json:"watches"`
 }
 
 // event is a connection, a request or a verdict.
@@ -77,7 +78,7 @@ func runCase(t *testing.T, c testCase, client adapter) {
 	}
 	for _, next := range c.calls {
 		j.call, j.done, j.began = next, 0, math.NaN()
-		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10)}
+		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches"))}
 		if verdict := client(o, j.respond); !t.Failed() {
 			j.checkVerdict(verdict)
 		}
@@ -99,6 +100,8 @@ func (j *judge) respond(e event) reply {
 		return reply{}
 	case to.Path == wire.RouteStatus || to.Path == "/v1/access/whoami":
 		return play(try{response: "ok"}, e.AtMs, 0)
+	case to.Query().Get("prefix") == "idle":
+		return play(try{response: "silence"}, e.AtMs, 0)
 	case j.t.Failed():
 	case isOver || j.done > 100:
 		j.t.Errorf("got a needless try after %.0f ms: %s %s", e.AtMs-j.end, e.Method, e.URL)
