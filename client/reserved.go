@@ -46,6 +46,13 @@ func (c *Client) reserveConnection() {
 	}
 }
 
+// awaitsReservedHTTP reports whether reserveConnection has yet to open an HTTP connection to endpoint. Until
+// then, renewals use the shared ones, as in renewalLinks.
+func (c *Client) awaitsReservedHTTP(endpoint target) bool {
+	_, canReserve := c.sharedTransport(endpoint).(*http.Transport)
+	return canReserve && !c.reservedHTTP.isOpen(endpoint)
+}
+
 func (c *Client) sharedTransport(endpoint target) http.RoundTripper {
 	if _, ours := c.http.Transport.(*fileTransport); !ours && c.dialer == nil {
 		return c.http.Transport
@@ -69,7 +76,7 @@ type reservedTransports struct {
 
 type reservedTransport struct {
 	ownTransport
-	used time.Time
+	used, answered time.Time
 }
 
 // choose returns shared, or its copy if ctx comes from withReserved. Only an http.Transport can be copied.
@@ -93,8 +100,28 @@ func (r *reservedTransports) choose(ctx context.Context, shared http.RoundTrippe
 	if r.to == nil {
 		r.to = map[target]reservedTransport{}
 	}
-	r.to[endpoint] = reservedTransport{t.ownTransport, time.Now()}
+	t.used = time.Now()
+	r.to[endpoint] = t
 	return t.own
+}
+
+// noteResponse notes that a request under ctx has got a response.
+func (r *reservedTransports) noteResponse(ctx context.Context, endpoint target) {
+	if ctx.Value(reservedKey{}) == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t, ok := r.to[endpoint]; ok {
+		t.answered = time.Now()
+		r.to[endpoint] = t
+	}
+}
+
+func (r *reservedTransports) isOpen(endpoint target) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.to[endpoint].answered) < idleTimeout
 }
 
 // isCold reports whether the connection to endpoint was never opened, or will soon close because it is idle.

@@ -62,7 +62,10 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 	}
 	links := c.links
 	if op.isRenewal() {
-		links, ctx = c.renewalLinks(endpoint, token), withReserved(ctx)
+		links = c.renewalLinks(endpoint, token)
+		if op.compact == nil || !c.awaitsReservedHTTP(endpoint) { // only a Lease has a connection opened for it
+			ctx = withReserved(ctx)
+		}
 	}
 	call, err := links.send(ctx, op, endpoint, token, sent, deadline)
 	return c.finishTry(ctx, op, endpoint, token, sent, deadline, call, err)
@@ -260,6 +263,7 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 	if err != nil {
 		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())
 	}
+	c.reservedHTTP.noteResponse(ctx, endpoint)
 	return response, nil
 }
 

@@ -33,7 +33,8 @@ type Conn struct {
 	// pieces is locked by a Stream while it queues a piece. So bodies wait here, not in the queue.
 	pieces sync.Mutex
 
-	writing sync.Mutex // locked during a write; guards spare
+	// writing is full during a write, and guards spare. Waiting for a mutex would stop simulated time.
+	writing chan struct{}
 	spare   []byte
 
 	mu    sync.Mutex // guards queue
@@ -43,6 +44,7 @@ type Conn struct {
 // NewConn returns a Conn that writes to conn. It reads from in, which may have buffered some of conn.
 func NewConn(conn net.Conn, in io.Reader) *Conn {
 	c := &Conn{conn: conn, in: bufio.NewReaderSize(in, HeaderSize+MaxPayload), wake: make(chan struct{}, 1), closed: make(chan struct{})}
+	c.writing = make(chan struct{}, 1)
 	go c.writeLoop()
 	return c
 }
@@ -92,8 +94,8 @@ func (c *Conn) Pace() {
 
 // Flush writes all queued frames.
 func (c *Conn) Flush() {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
 	c.mu.Lock()
 	out := c.queue
 	c.queue, c.spare = c.spare[:0], nil
