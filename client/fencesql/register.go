@@ -96,7 +96,9 @@ func (db *guarded) register(ctx context.Context, lease *client.Lease, storeID st
 	}
 	switch sqlState(err) {
 	case "FK409":
-		row := db.QueryRowContext(ctx, `SELECT max_token FROM `+db.home+`fencekv_fences WHERE resource = $1`, resource)
+		limited, cancel := context.WithTimeout(ctx, tryTimeout)
+		defer cancel()
+		row := db.QueryRowContext(limited, `SELECT max_token FROM `+db.home+`fencekv_fences WHERE resource = $1`, resource)
 		if stale, ok := errors.AsType[*StaleTokenError](checkToken(resource, token, row)); ok {
 			return "", stale
 		}
