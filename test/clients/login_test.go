@@ -127,7 +127,7 @@ func TestLoginWithFunction(t *testing.T) {
 		Issuers:    []wire.Issuer{{Name: "ci", URL: i.URL, Audience: issuer.Audience, Mappings: []wire.Mapping{{Subject: "job", Principal: "job"}}}},
 		Principals: []wire.Principal{{Name: "job", Grants: []wire.Grant{{Prefix: "job/", Rights: []string{"write"}}}}},
 	}))
-	token := i.Token("job", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 4<<10)})
+	token := i.Token("job", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 47<<10)})
 	for name, program := range map[string][]string{
 		"python": {*python, "-B", "-c", `import fencekv, os, unittest
 kv = fencekv.Client(login_token=lambda: tokens[0])
