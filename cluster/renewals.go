@@ -96,5 +96,5 @@ func (p *proposer) applyRenewals(lead *roster.Leadership, g *renewalGroup) raftf
 	}
 	entry := fsm.JoinRenewals(g.entries)
 	fsm.Restamp(entry, lead.Stamp(p.wall()))
-	return p.members.Running().Apply(entry, raftfix.EnqueueLimit)
+	return p.members.Running().Apply(entry, 0) // see apply
 }

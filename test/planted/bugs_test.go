@@ -107,7 +107,7 @@ var bugs = []bug{
 	},
 	{
 		what: "entries count as stored when they are only under way to a follower",
-		file: "cluster/internal/raftfix/pipeline.go", old: "0, count), newest.last", new: "0, count), p.sent.Index",
+		file: "cluster/internal/raftfix/pipeline.go", old: "0, count), joined.last", new: "0, count), p.sent.Index",
 	},
 	{
 		what: "a leader that was replaced still answers reads",

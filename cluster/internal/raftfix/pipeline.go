@@ -12,8 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxUnconfirmed is how many entries may be on their way to one member. MaxGroupBytes limits their bytes.
-const maxUnconfirmed = 8192
+// maxUnconfirmed is how many entries may be on their way to one member. It keeps so many in memory until it applies
+// them. MaxGroupBytes limits their bytes.
+const maxUnconfirmed = 4096
 
 var (
 	errMemberGone      = errors.New("the member has moved or was removed")
@@ -67,8 +68,9 @@ func (p *pipeline) offer(entries []*raft.Log) {
 	wake(p.work)
 }
 
-// await takes the place of one of Raft's calls. It waits until the member has the first entries of q, and removes the
-// others from q. Raft continues after the last one that it finds there. A call without entries waits for any response.
+// await takes the place of one of Raft's calls. It waits until the member has all of q, or an entry that a commit
+// waits for. It removes the other entries from q, and Raft continues after the last one that it finds there. An earlier
+// return would only make Raft read them again. A call without entries waits for any response.
 //
 // It returns false if q must be sent after all.
 func (p *pipeline) await(q *raft.AppendEntriesRequest) bool {
@@ -84,12 +86,12 @@ func (p *pipeline) await(q *raft.AppendEntriesRequest) bool {
 	if p.probe = len(q.Entries) == 0 && len(p.calls) == 0; p.probe || p.sent.Index < last {
 		wake(p.work)
 	}
-	for before := p.responses; ; {
-		if len(q.Entries) > 0 && p.stored > q.PrevLogEntry || p.responses > before && p.stored >= last {
-			q.Entries = q.Entries[:min(p.stored, last)-q.PrevLogEntry]
-			return true
-		}
+	wanted, before := min(last, max(q.PrevLogEntry, q.LeaderCommitIndex)+1), p.responses
+	for p.stored < wanted || len(q.Entries) == 0 && p.responses == before {
 		if p.ctx.Err() != nil {
+			if p.stored > q.PrevLogEntry && len(q.Entries) > 0 {
+				break
+			}
 			p.connected = false
 			return false
 		}
@@ -100,6 +102,8 @@ func (p *pipeline) await(q *raft.AppendEntriesRequest) bool {
 		}
 		p.mu.Lock()
 	}
+	q.Entries = q.Entries[:min(p.stored, last)-q.PrevLogEntry]
+	return true
 }
 
 // run connects and sends, until something fails.
@@ -183,6 +187,9 @@ func (p *pipeline) nextCall() (q *raft.AppendEntriesRequest, due bool, err error
 		}
 		q.Entries, bytes = append(q.Entries, entry), bytes+len(entry.Data)
 	}
+	if len(q.Entries) > 0 && !hasSpace(entries+len(q.Entries), bytes) {
+		wake(p.work) // a response may have made space meanwhile
+	}
 	q.LeaderCommitIndex = r.CommitIndex()
 	limitCommit(q)
 	return q, probe || len(q.Entries) > 0, nil
@@ -225,30 +232,31 @@ func (p *pipeline) readResponses(conn net.Conn) error {
 			p.node.noteWork(p.to)
 			continue
 		}
-		newest, err := p.confirm(accepted)
+		joined, err := p.confirm(accepted)
 		if err != nil {
 			return err
 		}
 		p.node.timers.noteContact(p.to)
-		p.node.noteStored(p.to, newest)
+		p.node.noteStored(p.to, joined)
 	}
 }
 
-// confirm notes that the member has accepted so many more calls, and returns the last of them.
-func (p *pipeline) confirm(count int) (newest sentCall, err error) {
+// confirm notes that the member has accepted so many more calls, and returns them as one.
+func (p *pipeline) confirm(count int) (joined sentCall, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if count > len(p.calls) {
-		return newest, errors.New("the member has confirmed more calls than it got")
+		return joined, errors.New("the member has confirmed more calls than it got")
 	}
 	if !hasSpace(p.entries, p.bytes) {
 		wake(p.work)
 	}
-	for _, newest = range p.calls[:count] {
-		p.entries, p.bytes = p.entries-newest.entries, p.bytes-newest.bytes
+	for _, call := range p.calls[:count] {
+		joined = sentCall{last: call.last, entries: joined.entries + call.entries, bytes: joined.bytes + call.bytes, at: call.at}
 	}
-	p.calls, p.stored = slices.Delete(p.calls, 0, count), newest.last
+	p.entries, p.bytes = p.entries-joined.entries, p.bytes-joined.bytes
+	p.calls, p.stored = slices.Delete(p.calls, 0, count), joined.last
 	p.responses++
 	wake(p.responded)
-	return newest, nil
+	return joined, nil
 }

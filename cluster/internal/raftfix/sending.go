@@ -43,9 +43,6 @@ func (t *guardedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress
 		t.node.pipelines.open(id, q)
 	}
 	t.node.hooks.Transfers.noteAccepted(id, q, due < MaxGroup && len(q.Entries) == due)
-	if due > 0 {
-		t.node.noteWork(id)
-	}
 	return nil
 }
 
@@ -72,6 +69,7 @@ func (t *guardedTransport) sendEntries(id raft.ServerID, to raft.ServerAddress, 
 func (g *Raft) noteStored(id raft.ServerID, call sentCall) {
 	g.hooks.OnStored(id, call.last)
 	if call.entries > 0 {
+		g.noteWork(id)
 		g.timers.noteWrite(id, time.Since(call.at))
 	}
 }

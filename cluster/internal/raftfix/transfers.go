@@ -113,7 +113,8 @@ func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Se
 	defer look.Stop()
 	for t.leads() {
 		if i := slices.IndexFunc(voters, t.fit); i >= 0 {
-			return voters[i], t.connect(ctx, voters[i], 2*patience)
+			t.connect(ctx, voters[i], 2*patience)
+			return voters[i], ctx.Err()
 		}
 		select {
 		case <-look.C:
@@ -128,15 +129,12 @@ func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Se
 
 // connect opens the stream for the last call of a transfer, while writes still continue. Entries take the pipeline, so
 // there is none. The member refuses a call without a term, and changes nothing.
-func (t *Transfers) connect(ctx context.Context, to raft.Server, patience time.Duration) error {
+func (t *Transfers) connect(ctx context.Context, to raft.Server, patience time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if lifetime.WaitFor(limited, func() error {
+	_ = lifetime.WaitFor(limited, func() error { // after a failure, that call connects by itself
 		return t.node.network.AppendEntries(to.ID, to.Address, &raft.AppendEntriesRequest{RPCHeader: anonymous}, &raft.AppendEntriesResponse{})
-	}) != nil {
-		return cmp.Or(ctx.Err(), fmt.Errorf("leadership was not transferred: %s accepts no new connection", NameOf(to.ID)))
-	}
-	return nil
+	})
 }
 
 // ask asks Raft for the transfer, and waits for the result.
