@@ -53,5 +53,8 @@ func FormatTime(unixMs int64) string {
 	if unixMs == 0 {
 		return ""
 	}
-	return time.UnixMilli(unixMs).UTC().Format("2006-01-02T15:04:05.000Z")
+	// Package time is several times faster with this layout than with one that has milliseconds. A list has a time for each key.
+	t := time.UnixMilli(unixMs).UTC()
+	text, ms := t.AppendFormat(make([]byte, 0, 32), time.RFC3339), t.Nanosecond()/1e6
+	return string(append(text[:len(text)-1], '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z'))
 }

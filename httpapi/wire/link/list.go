@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"math"
@@ -31,7 +32,7 @@ func AppendListedKey(to []byte, k *wire.ListedKey) []byte {
 
 // ReadList reads a page of TypeList while it arrives.
 func ReadList(body io.Reader) (*wire.List, error) {
-	r := NewTreeReader(body)
+	r := &TreeReader{in: bufio.NewReaderSize(body, MaxPayload)}
 	number := func() uint64 { return r.number(math.MaxUint64) }
 	head, pageFlags := r.Page(), number()
 	page := &wire.List{Keys: make([]wire.ListedKey, head.Keys), Next: head.Next}

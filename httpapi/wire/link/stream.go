@@ -22,12 +22,19 @@ type Stream struct {
 
 	mu       sync.Mutex // guards the fields below
 	in       bytes.Buffer
-	missing  int64 // bytes that have not arrived yet
-	consumed int   // bytes that were read since the last credit
-	dropping bool  // nobody reads any more
-	credit   int   // bytes that may be sent
-	err      error // see End
+	borrowed *longBuffer // the memory of in, if it is from longBuffers
+	missing  int64       // bytes that have not arrived yet
+	consumed int         // bytes that were read since the last credit
+	dropping bool        // nobody reads any more
+	credit   int         // bytes that may be sent
+	err      error       // see End
 }
+
+// longBuffer is enough for any body. A bytes.Buffer reuses its space only while it is half empty.
+type longBuffer [2 * Window]byte
+
+// longBuffers saves a third of the garbage of a list, see the row all of make bench-peers.
+var longBuffers = sync.Pool{New: func() any { return new(longBuffer) }}
 
 // NewStream returns the stream of a call. It receives up to length bytes.
 func NewStream(conn *Conn, id uint32, length int64) *Stream {
@@ -85,6 +92,10 @@ func (s *Stream) Read(p []byte) (int, error) {
 		case s.missing == 0:
 			return 0, io.EOF
 		case s.err != nil:
+			if s.borrowed != nil { // nothing arrives any more
+				longBuffers.Put(s.borrowed)
+				s.in, s.borrowed = bytes.Buffer{}, nil
+			}
 			return 0, s.err
 		case !s.await(s.readable, s.ReadDeadline):
 			return 0, os.ErrDeadlineExceeded
@@ -102,7 +113,12 @@ func (s *Stream) Read(p []byte) (int, error) {
 func (s *Stream) Expect(length int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.in.Grow(min(length, 2*Window)) // a bytes.Buffer reuses its space only while it is half empty
+	if length <= Window || s.in.Len() > 0 {
+		s.in.Grow(min(length, Window))
+		return
+	}
+	s.borrowed = longBuffers.Get().(*longBuffer)
+	s.in = *bytes.NewBuffer(s.borrowed[:0])
 }
 
 // ReadShort waits until the incoming body has ended, and returns it without a copy. It sends no credit,
@@ -119,7 +135,7 @@ func (s *Stream) ReadShort() ([]byte, error) {
 		return nil, s.err
 	}
 	body := s.in.Bytes()
-	s.in = bytes.Buffer{}
+	s.in, s.borrowed = bytes.Buffer{}, nil
 	return body, nil
 }
 
