@@ -36,8 +36,9 @@ func (p *peersRun) fixedWork(r *row, on store) work {
 			w.rate, w.route = s.median(perSecond)/2, s.work.route
 		}
 	}
-	// A call finds a free caller unless calls take eight times the limit.
-	w.clients = max(2048, int(8*w.rate*p.delays.limit(w.kind).Seconds()))
+	// A call finds a free caller unless calls take twice the limit. With more, this process stalls while
+	// its garbage collector scans their stacks.
+	w.clients = max(2048, int(2*w.rate*p.delays.limit(w.kind).Seconds()))
 	return w
 }
 
