@@ -54,6 +54,6 @@ func (p *Pace) Overlaps() bool { return p != nil && p.RoundTrip() >= longLine }
 // Gap returns the time from one round to the next, if so many are under way. A few callers hardly wait. With many, the
 // rounds spread evenly over the round trip. A limit on their number alone would be used up in a burst.
 func (p *Pace) Gap(underWay int) time.Duration {
-	const steady = MaxOverlap / 2
-	return p.RoundTrip() * time.Duration(underWay) / (steady * steady)
+	const steady = 16 // rounds under load. Twice as many cost a fifth more processor time, and raise the p99
+	return p.RoundTrip() * time.Duration(underWay*underWay) / (steady * steady * steady)
 }

@@ -44,7 +44,7 @@ func TestRoundsOverlapOnLongLine(t *testing.T) {
 		var answered atomic.Int32
 		for range 2 * MaxOverlap {
 			r.Start(time.Time{}, func(error) { answered.Add(1) })
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 		}
 		if len(r.overlapping) != MaxOverlap {
 			t.Errorf("%d rounds are under way, want %d", len(r.overlapping), MaxOverlap)
