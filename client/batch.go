@@ -144,7 +144,7 @@ func readResults(answers io.Reader, count int, otherNodes bool) ([]Result, error
 			err = json.Unmarshal(line.Answer, &problem)
 		}
 		if err != nil {
-			return nil, Retryable(fmt.Errorf("read answer: %w", err))
+			return nil, Retryable(fmt.Errorf("read response: %w", err))
 		}
 		if problem == nil {
 			mayHaveApplied = true

@@ -357,7 +357,7 @@ func decodeAnswer[T any](a *Answer) (*T, error) {
 		return body, nil
 	}
 	if err := json.Unmarshal(a.Body, body); err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("read response: %w", err)
 	}
 	return body, nil
 }

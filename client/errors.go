@@ -75,7 +75,7 @@ type UnavailableError struct {
 }
 
 func (e *UnavailableError) Error() string {
-	return fmt.Sprintf("no answer from %s: %v", e.Endpoint, e.Err)
+	return fmt.Sprintf("no response from %s: %v", e.Endpoint, e.Err)
 }
 
 // Unwrap returns Err.

@@ -31,7 +31,7 @@ func skipHeartbeats(r *http.Response) (*http.Response, error) {
 	}
 	final, err := http.ReadResponse(body, nil)
 	if err != nil {
-		return nil, &tryError{err: fmt.Errorf("read answer: %w", err), sent: true}
+		return nil, &tryError{err: fmt.Errorf("read response: %w", err), sent: true}
 	}
 	return final, nil
 }

@@ -25,7 +25,7 @@ const (
 	deadlineStep = 10 * time.Millisecond
 )
 
-var errAborted = errors.New("the node did not finish its answer")
+var errAborted = errors.New("the node did not finish its response")
 
 // lane is a share of a link's limits. Calls of one sort can't take the places of the others.
 type lane struct {

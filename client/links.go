@@ -258,7 +258,7 @@ func (u *upgrade) run(c *Client, endpoint target) {
 		}
 	default:
 		response.Body.Close()
-		err = fmt.Errorf("the Upgrade was answered with %s", response.Status)
+		err = fmt.Errorf("the Upgrade got the response %s", response.Status)
 		if response.StatusCode < http.StatusInternalServerError && response.StatusCode != http.StatusTooManyRequests {
 			pause = retryRefusedUpgrade
 		}

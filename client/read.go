@@ -78,7 +78,7 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*E
 		Key: key, Value: a.Body, ContentType: a.Header.Get("Content-Type"), Node: a.Header.Get(wire.HeaderNode),
 	}
 	if e.Revision, err = wire.ParseETag(strings.TrimPrefix(a.Header.Get(wire.HeaderETag), "W/")); err != nil { // a proxy may add W/
-		return nil, fmt.Errorf("read answer: %s: %w", wire.HeaderETag, err)
+		return nil, fmt.Errorf("read response: %s: %w", wire.HeaderETag, err)
 	}
 	var ageMs uint64
 	for name, number := range map[string]*uint64{
@@ -90,7 +90,7 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (*E
 			continue // the value has no token, or the read was not stale
 		}
 		if *number, err = wire.ParseNumber(text); err != nil {
-			return nil, fmt.Errorf("read answer: %s: %w", name, err)
+			return nil, fmt.Errorf("read response: %s: %w", name, err)
 		}
 	}
 	e.Age = time.Duration(ageMs) * time.Millisecond

@@ -80,7 +80,7 @@ func (r *Registration) put(request wire.Acquire, patience time.Duration) (*Lease
 		return nil, err
 	}
 	if granted.LeaseID == "" {
-		return nil, errors.New("client: the key has ended before the store's answer arrived")
+		return nil, errors.New("client: the key has expired before the store's response arrived")
 	}
 	l := newLease(r.open, r.client, granted, a.Sent, LockOptions{TTL: r.pace.horizon})
 	l.horizon, l.remaining = r.pace.horizon, min(l.remaining, r.pace.horizon)

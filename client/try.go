@@ -199,11 +199,11 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	}
 	switch {
 	case err != nil:
-		return nil, &tryError{err: fmt.Errorf("read answer: %w", blamePause(ctx, err)), sent: true}
+		return nil, &tryError{err: fmt.Errorf("read response: %w", blamePause(ctx, err)), sent: true}
 	case len(a.Body) > maxAnswer:
-		return nil, &tryError{err: fmt.Errorf("read answer: it is longer than %d bytes", maxAnswer), sent: true, final: true}
+		return nil, &tryError{err: fmt.Errorf("read response: it is longer than %d bytes", maxAnswer), sent: true, final: true}
 	case op.wantsJSON && op.mutates() && a.Status/100 == 2 && !json.Valid(a.Body): // a proxy may have cut it short
-		return nil, &tryError{err: errors.New("read answer: it is damaged"), sent: true}
+		return nil, &tryError{err: errors.New("read response: it is damaged"), sent: true}
 	}
 	err = c.checkAnswer(op, a, endpoint)
 	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge {

@@ -150,7 +150,7 @@ func (f *formation) greetAll(names []string) ([]Hello, error) {
 		founding := hello.ClusterID != "" && hello.ClusterID == f.members.ClusterID()
 		switch {
 		case hello.Name != name:
-			return nil, fmt.Errorf("%w: %s answers as %q, not %q", ErrNotExpected, f.cfg.Expect[name], hello.Name, name)
+			return nil, fmt.Errorf("%w: %s responds as %q, not %q", ErrNotExpected, f.cfg.Expect[name], hello.Name, name)
 		case hello.Unlisted:
 			return nil, fmt.Errorf("%w: %s is a member of a cluster that does not list %s; if the data directory of %s was lost, remove the old member and start with --join",
 				ErrNotExpected, name, self, f.identity.Name)

@@ -203,7 +203,7 @@ func decodeReply(reply []byte) (*fsm.Decision, error) {
 		failed.Reason, failed.Unknown = Reason(d.String(maxReason)), d.Bool()
 		failed.RetryAfter = time.Duration(d.Int()) * time.Millisecond
 	default:
-		d.Fail(fmt.Errorf("answer of kind %d", tag))
+		d.Fail(fmt.Errorf("response of kind %d", tag))
 	}
 	if err := d.Close(); err != nil {
 		return nil, &Error{Reason: Lost, Unknown: true, Err: err}

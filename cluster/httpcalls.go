@@ -66,12 +66,12 @@ func exchange(client *http.Client, request *http.Request, answer any) error {
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxHello))
 	if err != nil {
-		return fmt.Errorf("read answer of %s: %w", request.URL, err)
+		return fmt.Errorf("read response of %s: %w", request.URL, err)
 	}
 	if response.StatusCode/100 != 2 {
 		problem := struct{ Detail string }{string(bytes.TrimSpace(body))}
 		fromNode := json.Unmarshal(body, &problem) == nil
-		err := fmt.Errorf("%s answered %s: %s", request.URL, response.Status, problem.Detail)
+		err := fmt.Errorf("%s responded with %s: %s", request.URL, response.Status, problem.Detail)
 		if !fromNode {
 			err = route.Explain(err)
 		}
@@ -84,7 +84,7 @@ func exchange(client *http.Client, request *http.Request, answer any) error {
 		return err
 	}
 	if err := json.Unmarshal(body, answer); err != nil {
-		return route.Explain(fmt.Errorf("answer of %s: %w", request.URL, err))
+		return route.Explain(fmt.Errorf("response of %s: %w", request.URL, err))
 	}
 	return nil
 }

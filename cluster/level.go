@@ -18,7 +18,7 @@ func CheckLevel(op fsm.Op, level uint64) error {
 	if needed := fsm.LevelOf(op); needed > level && op.Kind() != fsm.KindRaise {
 		what := op.Kind().String()
 		if op.Kind() == fsm.KindAcquire {
-			what = "a slot, or a key that ends with a lease,"
+			what = "a slot, or a key that expires with a lease,"
 		}
 		if txn, ok := op.(*fsm.Txn); ok && len(txn.Unchanged) > 0 {
 			what = "a rollback, or a condition on a whole tree,"

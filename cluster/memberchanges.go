@@ -274,7 +274,7 @@ func (c *memberChanges) checkRemaining(ctx context.Context, removed raftfix.Serv
 		return nil
 	}
 	return &Error{Reason: Conflict, Err: fmt.Errorf(
-		"without %s there would be %d voters, of which %d answer now: that is no majority, and the cluster could never commit anything again",
+		"without %s there would be %d voters, of which %d respond now: that is no majority, and the cluster could never commit anything again",
 		NameOf(removed), len(remaining), there)}
 }
 

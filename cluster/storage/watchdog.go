@@ -63,7 +63,7 @@ func (w *Watchdog) run() {
 
 func (w *Watchdog) report(call Call) error {
 	if call == MainLoop {
-		return fmt.Errorf("raft stalled: its main loop has not answered for more than %s", w.limit)
+		return fmt.Errorf("raft stalled: its main loop has not responded for more than %s", w.limit)
 	}
 	return fmt.Errorf("disk stalled: %s under %s has not returned for more than %s", call, w.name, w.limit)
 }

@@ -86,7 +86,7 @@ func (e *NotSentError) Unwrap() error { return e.Err }
 type LostError struct{ Err error }
 
 // Error returns the cause.
-func (e *LostError) Error() string { return "answer to the call lost: " + e.Err.Error() }
+func (e *LostError) Error() string { return "response to the call lost: " + e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *LostError) Unwrap() error { return e.Err }

@@ -37,7 +37,7 @@ const (
 
 var (
 	errRefused   = errors.New("refused by the node")
-	errWrongNode = errors.New("another node answers at this address")
+	errWrongNode = errors.New("another node responds at this address")
 )
 
 // ErrRemoved is the answer of a leader to a node that is no member any more.

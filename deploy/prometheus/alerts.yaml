@@ -13,7 +13,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes answers."
+          summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes responds."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNoLeader.md
 
       # A leader of an older release does not report fencekv_can_commit.
@@ -35,7 +35,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus."
+          summary: "{{ $labels.instance }} does not respond to Prometheus."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvNodeDown.md
 
       # With service discovery, a node that is gone has no series, not even "up". A node that keeps
@@ -182,7 +182,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} ends within 30 days."
+          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 30 days."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCertificateEnding.md
 
       - alert: FencekvCertificateEnding

@@ -8,7 +8,7 @@ package wire
 var codes = []CodeInfo{
 	{
 		CodeInvalidRequest, 400, ExitUsage, NoSeal, "Invalid request",
-		"The request breaks a rule of the API. `field` names the part that is wrong. Nothing was changed. Correct that part: the same request will always get this answer.",
+		"The request breaks a rule of the API. `field` names the part that is wrong. Nothing was changed. Correct that part: the same request will always get this response.",
 		"Correct that part of the command, and run it again.",
 	},
 	{
@@ -98,7 +98,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeTokenRetired, 409, ExitStaleOwner, PlainRefusal, "Token retired",
-		"The lock of this token was released, or its lease ended with a key or more than a day ago. Nothing was changed. Acquire the lock again.",
+		"The lock of this token was released, or its lease expired with a key or more than a day ago. Nothing was changed. Acquire the lock again.",
 		"Take the lock again, and write with the new token.",
 	},
 	{
@@ -218,7 +218,7 @@ var codes = []CodeInfo{
 	},
 	{
 		CodeOutcomeUnknown, 504, ExitUnknown, TryLater, "Outcome unknown",
-		"The request reached the cluster, but no answer came back. It may have taken effect, or still may. Send it again with the same request ID: it takes effect at most once, and the answer will be certain. Before you do anything that must not happen twice, seal it with POST /v1/seal.",
+		"The request reached the cluster, but no response came back. It may have taken effect, or still may. Send it again with the same request ID: it takes effect at most once, and the response will be certain. Before you do anything that must not happen twice, seal it with POST /v1/seal.",
 		"Repeat the command with the same --request-id. It takes effect at most once.",
 	},
 	{

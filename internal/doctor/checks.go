@@ -96,7 +96,7 @@ func checkSize(c *Check, f *facts) string {
 }
 
 func checkClock(c *Check, f *facts) string {
-	const advice = "Check the time service (NTP) there. Locks are safe, but secrets and certificates end by this clock."
+	const advice = "Check the time service (NTP) there. Locks are safe, but secrets and certificates expire by this clock."
 	// The clock in the middle counts as right. That of this machine breaks a tie.
 	type clock struct{ ahead, doubt time.Duration }
 	var clocks []clock
@@ -136,9 +136,9 @@ func checkCertificates(c *Check, f *facts) string {
 		switch earlier, again := lives[what]; {
 		case again && earlier == left: // nodes share their CA
 		case left <= 0:
-			c.add(Fail, advice, "%s ended %s ago.", what, span(-left))
+			c.add(Fail, advice, "%s expired %s ago.", what, span(-left))
 		case left < renewSoon:
-			c.add(failIf(left < renewNow), advice, "%s ends in %s.", what, span(left))
+			c.add(failIf(left < renewNow), advice, "%s expires in %s.", what, span(left))
 		}
 		lives[what] = left
 	}
@@ -159,9 +159,9 @@ func checkCertificates(c *Check, f *facts) string {
 		}
 	}
 	if len(lives) == 0 {
-		return "The nodes have no certificates that can end."
+		return "The nodes have no certificates that can expire."
 	}
-	return fmt.Sprintf("The first one ends in %s.", span(slices.Min(slices.Collect(maps.Values(lives)))))
+	return fmt.Sprintf("The first one expires in %s.", span(slices.Min(slices.Collect(maps.Values(lives)))))
 }
 
 func certificateAdvice(refusal error) string {

@@ -81,7 +81,7 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 			if taken(n.Flag("--http")) || taken(n.Flag("--raft")) {
 				return fmt.Errorf("%s: %w; see %s", n.Name, ErrPortTaken, n.Log)
 			}
-			return fmt.Errorf("%s ended before it was ready; see %s", n.Name, n.Log)
+			return fmt.Errorf("%s exited before it was ready; see %s", n.Name, n.Log)
 		case <-ctx.Done():
 			return fmt.Errorf("%s is not ready: %w; see %s", n.Name, ctx.Err(), n.Log)
 		case <-time.After(10 * time.Millisecond):

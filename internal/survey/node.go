@@ -74,7 +74,7 @@ func (n *Node) readStatus(ctx context.Context) error {
 	if a.Code != http.StatusOK {
 		var p wire.Problem
 		_ = json.Unmarshal(a.Body, &p) // otherwise the status code has to do
-		return fmt.Errorf("it answers %d %s", a.Code, p.Code)
+		return fmt.Errorf("it responds with %d %s", a.Code, p.Code)
 	}
 	var status wire.Status
 	if err := json.Unmarshal(a.Body, &status); err != nil {
@@ -90,7 +90,7 @@ func (n *Node) readStatus(ctx context.Context) error {
 
 // Get sends one request to the node. It follows no redirect, and accepts no answer of another node.
 func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, n.timeout, fmt.Errorf("no answer within %s", n.timeout.Round(100*time.Millisecond)))
+	ctx, cancel := context.WithTimeoutCause(ctx, n.timeout, fmt.Errorf("no response within %s", n.timeout.Round(100*time.Millisecond)))
 	defer cancel()
 	var route envproxy.Route
 	request, err := http.NewRequestWithContext(route.Track(ctx), http.MethodGet, n.base+target, nil)
@@ -115,7 +115,7 @@ func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 	case name == "":
 		return nil, route.Explain(fmt.Errorf("got status %d from a server that is not a fencekv node", a.Code))
 	case n.Name != "" && name != n.Name:
-		return nil, fmt.Errorf("another node answers there, named %s", name)
+		return nil, fmt.Errorf("another node responds there, named %s", name)
 	}
 	if tls := response.TLS; tls != nil && len(tls.VerifiedChains) > 0 {
 		a.chain = tls.VerifiedChains[0]

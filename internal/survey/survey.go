@@ -173,7 +173,7 @@ func (s *survey) newestMembers(given []*Node) []wire.Member {
 func (s *survey) nodeOf(m wire.Member, given []*Node) *Node {
 	n := *cmp.Or(s.asked[m.HTTPAddress], &Node{Err: errors.New("its address is not on record")})
 	if n.Err == nil && !n.is(m) {
-		n = Node{Address: n.Address, Err: fmt.Errorf("another node answers there, named %s", n.Name)}
+		n = Node{Address: n.Address, Err: fmt.Errorf("another node responds there, named %s", n.Name)}
 	}
 	for _, other := range given {
 		if other.is(m) && (n.Err != nil || n.Status == nil && other.Status != nil) {

@@ -103,7 +103,7 @@ func TestEachMemberOnce(t *testing.T) {
 	}
 	want := []string{
 		"n1 https://a <nil>", "n2 https://b <nil>", "n3 https://tunnel <nil>",
-		"n4 https://d another node answers there, named n1", "n5 https://e down", " https://typo down",
+		"n4 https://d another node responds there, named n1", "n5 https://e down", " https://typo down",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

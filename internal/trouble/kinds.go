@@ -38,7 +38,7 @@ var (
 		"Check the file system of the data directory.", hclog.Warn, 0,
 	}
 	Expiry = Kind{
-		"expiry", "expired credentials are not removed, because the clock of this node differs from those of most voters by more than an hour, or they don't answer",
+		"expiry", "expired credentials are not removed, because the clock of this node differs from those of most voters by more than an hour, or they don't respond",
 		"Check the time service (NTP) on all nodes.", hclog.Warn, 0,
 	}
 	Certificate = Kind{

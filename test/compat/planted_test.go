@@ -28,8 +28,8 @@ var plantedBuilds = []struct {
 		"raises the format of directories",
 		[]edit{{"cluster/identity.go", "identityFormat  = 10", "identityFormat  = 11"}},
 		map[string][]string{
-			"TestFrozenData": {"n1 ended before it was ready", "format 10"},
-			"TestUpgrade":    {"n1 ended before it was ready", "format 10"},
+			"TestFrozenData": {"n1 exited before it was ready", "format 10"},
+			"TestUpgrade":    {"n1 exited before it was ready", "format 10"},
 		},
 	},
 	{
@@ -51,7 +51,7 @@ var plantedBuilds = []struct {
 		map[string][]string{
 			"TestStoredLog":            {"differs in record 0"},
 			"TestBackupsDuringUpgrade": {"newer format"},
-			"TestUpgrade":              {"n3 ended before it was ready", "newer format"},
+			"TestUpgrade":              {"n3 exited before it was ready", "newer format"},
 		},
 	},
 	{

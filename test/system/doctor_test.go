@@ -53,8 +53,8 @@ func TestDoctorWithoutQuorum(t *testing.T) {
 
 	c.Nodes[1].Kill()
 	c.Nodes[2].Pause()
-	await("debug", wire.ExitOK, "n1: /metrics", "n3: no answer") // n1 is past its revocation limit
-	await("doctor", wire.ExitServer, "No quorum: reached 1 of 3", "Start n2", "no answer within 1s", " 0 pass")
+	await("debug", wire.ExitOK, "n1: /metrics", "n3: no response") // n1 is past its revocation limit
+	await("doctor", wire.ExitServer, "No quorum: reached 1 of 3", "Start n2", "no response within 1s", " 0 pass")
 
 	c.Nodes[2].Kill()
 	n1.Kill()

@@ -68,7 +68,7 @@ var registerStories = map[string]func(*shellStory){
 	},
 	"the check hangs": func(s *shellStory) {
 		s.start(`exec fencekv register $NAME --value v --check 'sleep 1000' --check-timeout 50ms -- worker job`)
-		s.until("log", "it did not end within 50ms")
+		s.until("log", "it did not exit within 50ms")
 		s.pid("job")
 		s.exits(3, "fencekv get $NAME")
 	},

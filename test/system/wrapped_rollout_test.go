@@ -59,9 +59,9 @@ var rolloutStories = map[string]func(*shellStory){
 	"time limits": func(s *shellStory) {
 		s.setValue("one")
 		s.exits(1, renderValue+"template:out --check 'sleep 1000' --check-timeout 50ms")
-		s.until("log", "out was not changed: --check: it was ended after --check-timeout 50ms")
+		s.until("log", "out was not changed: --check: it was stopped after --check-timeout 50ms")
 		s.exits(1, renderValue+"template:out --exec 'sleep 1000' --exec-timeout 50ms")
-		s.until("log", "--exec: it was ended after --exec-timeout 50ms")
+		s.until("log", "--exec: it was stopped after --exec-timeout 50ms")
 		s.until(".out.reload", "has not succeeded")
 	},
 	"SIGTERM during a reload": func(s *shellStory) {

@@ -44,7 +44,7 @@ func TestClusterPage(t *testing.T) {
 
 	other.Pause() // a node that hangs must not hang the page
 	p.see("Needs attention", "cannot lose any")
-	seeOnCard(other, `No answer.*Lag\s+[\d,]+ entr`)
+	seeOnCard(other, `No response.*Lag\s+[\d,]+ entr`)
 	other.Kill()
 	leader.Kill()
 	p.see("No leader", "reaches 1 of 3 voters")

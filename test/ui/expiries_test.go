@@ -31,7 +31,7 @@ func TestExpiriesAndReplicas(t *testing.T) {
 	p.see("Credentials that expire soon", "billing", "Expires in 2 days", "Last used", "1 of 1 replicas are ready")
 	p.checkLooks("cluster-upkeep")
 	replica.Kill()
-	p.see("r1 does not answer", "1 of 1 voters are ready", "0 of 1 replicas")
+	p.see("r1 does not respond", "1 of 1 voters are ready", "0 of 1 replicas")
 	p.await(`document.querySelector('[data-key="r1"]').innerText.includes("Replica")`)
 
 	p.press("Sign out")

@@ -79,7 +79,7 @@ func TestOverview(t *testing.T) {
 	p.press("Refresh")
 	p.see("4 things need attention", "web-1 refuses the last change of shop/", "timeout is not a duration", "The quota of search/ is full",
 		"worker-1 (as dana) came too late for jobs/report", "A secret of billing expires in 2 days", "Add two shards")
-	p.seeNo("does not answer")
+	p.seeNo("does not respond")
 	p.seeNo(fmt.Sprint(edit))
 	eval[bool](p, `!document.activeElement.blur()`)
 	p.checkLooks("overview")

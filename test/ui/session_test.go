@@ -117,7 +117,7 @@ func TestNodeDies(t *testing.T) {
 	p.see("jobs/before")
 
 	n.Kill()
-	p.see("Node "+n.Name+" does not answer", "What you see is from", "jobs/before")
+	p.see("Node "+n.Name+" does not respond", "What you see is from", "jobs/before")
 	p.checkLooks("offline")
 	p.visit("#/keys")
 	p.visit("#/locks")

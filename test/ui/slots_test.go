@@ -26,7 +26,7 @@ func TestSlotsAndKeysOfLeases(t *testing.T) {
 
 	p := open(t, n.URL+"/ui/#/keys?key=web/0/address")
 	p.press("Roll back")
-	p.see("The value will not end with a lease")
+	p.see("The value will not expire with a lease")
 	p.checkLooks("lease-key-rollback")
 	p.press("Cancel")
 
@@ -34,7 +34,7 @@ func TestSlotsAndKeysOfLeases(t *testing.T) {
 	n.Acquire(t, "web/", nil, slot("server-c", 600_000))
 	var waiter sync.WaitGroup
 	waiter.Go(func() { n.Try("POST", "/v1/acquire/web/", nil, slot("server-d", 600_000)) })
-	p.see("server-b:8080", "Ends with its lease in ")
+	p.see("server-b:8080", "Expires with its lease in ")
 	p.checkLooks("lease-key")
 
 	p.visit("#/timeline?resource=web/0/")

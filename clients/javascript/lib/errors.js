@@ -54,22 +54,22 @@ export function failureOf(endpoint, cause, unsent = false) {
   }
   unsent ||= (reason?.errors ?? [reason]).every((error) =>
     ["connect", "getaddrinfo"].includes(error?.syscall));
-  const detail = `${endpoint} does not answer (${why}).\nCheck the network, or use another node.`;
+  const detail = `${endpoint} does not respond (${why}).\nCheck the network, or use another node.`;
   const outcome = unsent ? "not_applied" : "unknown";
-  return errorOf({ code: "unreachable", title: "No answer", detail, outcome }, { cause });
+  return errorOf({ code: "unreachable", title: "No response", detail, outcome }, { cause });
 }
 
 export function replacedError() {
   const detail = "The secret was replaced during the request.\nSend it again.";
-  return errorOf({ code: "unreachable", title: "No answer", detail, outcome: "unknown" });
+  return errorOf({ code: "unreachable", title: "No response", detail, outcome: "unknown" });
 }
 
 // A proxy or another server has answered.
 export function strangerError(endpoint, { ok, status }) {
   return errorOf({
     code: status >= 500 || status === 408 || status === 429 ? "unreachable" : "bad_endpoint",
-    title: "No answer from a node",
-    detail: `${endpoint} answers with status ${status}, but not as a fencekv node.\n` +
+    title: "No response from a node",
+    detail: `${endpoint} responds with status ${status}, but not as a fencekv node.\n` +
       "Check the address, whether it needs https://, and any proxy in between.",
     outcome: ok || status >= 500 ? "unknown" : "not_applied",
   });

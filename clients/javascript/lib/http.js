@@ -48,7 +48,7 @@ export class Exchange {
     for await (const chunk of this.chunks()) {
       chunks.push([chunk, size]);
       size += chunk.length;
-      if (size > MAX_ANSWER) throw new Error("the answer is too long");
+      if (size > MAX_ANSWER) throw new Error("the response is too long");
     }
     const bytes = new Uint8Array(size);
     for (const [chunk, offset] of chunks) bytes.set(chunk, offset);

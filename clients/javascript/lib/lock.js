@@ -166,14 +166,14 @@ export class Lock {
   #endIfExpired() {
     if (this.remainingMs > this.#graceMs || this.signal.reason !== undefined) return;
     const why = this.#renewing
-      ? "no renewal was answered in time"
+      ? "no renewal was confirmed in time"
       : "the event loop was blocked, the process was paused, or the clock was set forward";
     this.#ended.abort(this.#lostError(why, this.#renewalError));
   }
 
   #endByRefusal(refusal) {
     this.#lastsMs = 0;
-    this.#ended.abort(this.#lostError(`the store answered ${refusal.code}`, refusal));
+    this.#ended.abort(this.#lostError(`the store responded with ${refusal.code}`, refusal));
   }
 
   #lostError(why, cause) {

@@ -110,7 +110,7 @@ export class Registration {
   // Repeats a request. While the key is not listed, that needs a turn, except after close.
   async #send(request, { signal }, harmless = false) {
     const detail = "The nodes are silent.\nCheck the network.";
-    let last = errorOf({ code: "unreachable", title: "No answer", detail });
+    let last = errorOf({ code: "unreachable", title: "No response", detail });
     const isFinal = (error) => {
       last = error;
       if (!isRefusal(error)) this.#turns.record(false);

@@ -30,7 +30,7 @@ export function connectionNotice({ failure, status, answeredAt, replacedAt }) {
       h("a", { class: "button", href: `${httpAddress}/ui/${location.hash}` }, `Open ${name}`));
   const node = status ? `Node ${status.name}` : "The node";
   const trouble = {
-    unreachable: "does not answer",
+    unreachable: "does not respond",
     no_leader: "can't reach a leader",
     not_ready: "is not ready",
   };
@@ -44,5 +44,5 @@ export function connectionNotice({ failure, status, answeredAt, replacedAt }) {
 function replacedNotice(at) {
   return h("div", { class: "notice warn", role: "status" },
     h("strong", "The cluster was replaced"),
-    h("p", `Since ${time(at)}, another cluster answers at this address. You see its data now.`));
+    h("p", `Since ${time(at)}, another cluster responds at this address. You see its data now.`));
 }

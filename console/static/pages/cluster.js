@@ -22,7 +22,7 @@ const PLOTS = [
 const UNKNOWN = {
   tone: "",
   title: "Health unknown",
-  text: "The figures below are from this node's last answer.",
+  text: "The figures below are from this node's last response.",
   problems: [],
 };
 

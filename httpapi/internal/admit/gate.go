@@ -81,7 +81,7 @@ func NewGate(draining context.Context, limits Limits) *Gate {
 			small: limits.SmallBody, isShort: memory.IsShort,
 		},
 		answers: memoryLimit{
-			name: "answers", what: "long answers that nobody has read yet", most: limits.Answers, mostOfOne: limits.Answers / 2,
+			name: "answers", what: "long responses that nobody has read yet", most: limits.Answers, mostOfOne: limits.Answers / 2,
 		},
 		builders:     make(semaphore, max(1, runtime.GOMAXPROCS(0)/4)),
 		strangerExit: make(semaphore, 1),

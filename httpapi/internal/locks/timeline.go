@@ -115,7 +115,7 @@ func parsePosition(text string) (position, error) {
 	revision, revisionErr := strconv.ParseUint(first, 16, 64)
 	number, numberErr := strconv.ParseUint(second, 16, 64)
 	if revisionErr != nil || numberErr != nil {
-		return position{}, problem.Invalid("before", "must be the field next of an earlier answer")
+		return position{}, problem.Invalid("before", "must be the field next of an earlier response")
 	}
 	return position{revision, number}, nil
 }

@@ -59,17 +59,17 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 	m := &Set{
 		Registry: prometheus.NewRegistry(),
 		Requests: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "fencekv_request_duration_seconds", Help: "Time to answer a client. Watches, long polls and acquires that may wait are left out.",
+			Name: "fencekv_request_duration_seconds", Help: "Time to respond to a client. Watches, long polls and acquires that may wait are left out.",
 			Buckets: cluster.LatencyBuckets(),
 		}, []string{"method", "route"}),
 		refusals: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_refusals_total", Help: "Changes that were refused. Only one node counts each refusal.",
 		}, []string{"code"}),
 		Replays: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "fencekv_replays_total", Help: "Resent requests that got their first answer again.",
+			Name: "fencekv_replays_total", Help: "Resent requests that got their first response again.",
 		}),
 		problems: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "fencekv_problems_total", Help: "Answers that report a problem.",
+			Name: "fencekv_problems_total", Help: "Responses that report a problem.",
 		}, []string{"code"}),
 		WatchEnds: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_watch_ends_total", Help: "Watches that this node ended.",
@@ -104,7 +104,7 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 	}, func() float64 { return map[bool]float64{true: 1}[cfg.Insecure] }))
 	for port, ends := range cfg.CertificateEnds {
 		m.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "fencekv_certificate_end_timestamp_seconds", Help: "When the certificate of a port ends.",
+			Name: "fencekv_certificate_end_timestamp_seconds", Help: "When the certificate of a port expires.",
 			ConstLabels: prometheus.Labels{"port": port},
 		}, func() float64 { return float64(ends().Unix()) }))
 	}
@@ -268,7 +268,7 @@ type decisionCounter struct{ *prometheus.CounterVec }
 func newDecisionCounter(registry *prometheus.Registry) decisionCounter {
 	counter := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "fencekv_decisions_total",
-		Help: "Deprecated: use fencekv_refusals_total and fencekv_request_duration_seconds. Decisions of the store that this node answered with.",
+		Help: "Deprecated: use fencekv_refusals_total and fencekv_request_duration_seconds. Decisions of the store that this node responded with.",
 	}, []string{"op", "outcome", "code"})
 	registry.MustRegister(counter)
 	return decisionCounter{counter}

@@ -51,7 +51,7 @@ func refusalReason(d *fsm.Decision) string {
 	case fsm.TokenNotIssued:
 		return notIssuedReason(d, subject)
 	case fsm.TokenRetired:
-		return fmt.Sprintf("the lock with token %d on %q was released, or its lease ended with a key or more than a day ago", d.Token, subject)
+		return fmt.Sprintf("the lock with token %d on %q was released, or its lease expired with a key or more than a day ago", d.Token, subject)
 	case fsm.TokenNotYours:
 		return fmt.Sprintf("the lock with token %d on %q belongs to another principal", d.Token, subject)
 	case fsm.Forbidden:
@@ -81,7 +81,7 @@ func refusalReason(d *fsm.Decision) string {
 		if fsm.IsEndless(d.RemainingMs) {
 			return fmt.Sprintf("%s holds the lock %q, which has no end. Wait until that run has finished, or use force-unlock", holderName(d.Holder), subject)
 		}
-		return fmt.Sprintf("%s holds the lock %q. The lease ends in %d ms, unless it is renewed", holderName(d.Holder), subject, d.RemainingMs)
+		return fmt.Sprintf("%s holds the lock %q. The lease expires in %d ms, unless it is renewed", holderName(d.Holder), subject, d.RemainingMs)
 	case fsm.LockChanged:
 		return fmt.Sprintf("nothing was revoked, because the lock %q has changed hands. The newest token is %d, not %d", subject, d.Issued, d.Token)
 	case fsm.NotHolder:

@@ -86,7 +86,7 @@ class Lease(Writer):
         """Whether the work may continue. Once it is False, it stays False."""
         # Read the clocks here, because the renewing thread may hang or not have had its turn.
         if not self._lost and not self._released and self._time_left() <= self._grace:
-            self._lost = self._lost or "no renewal was answered in time; " + (
+            self._lost = self._lost or "no renewal was confirmed in time; " + (
                 self._last_failure() or "the process may have been paused, or the clock set forward"
             )
         return not self._lost and not self._released
@@ -133,7 +133,7 @@ class Lease(Writer):
             held, self._lost = False, self._lost or error.problem["detail"]
         except Error as error:  # the work is done, so don't make it look like a failure
             why = str(error).splitlines()[0]
-            _log.warning("%r may stay locked until its lease ends: %s", self.resource, why)
+            _log.warning("%r may stay locked until its lease expires: %s", self.resource, why)
         if not held and not raised:
             self.check()
 

@@ -271,7 +271,7 @@ class Nodes:
             try:
                 answer.json()  # a proxy may have cut it short
             except ValueError as error:
-                raise Failure(endpoint, "damaged answer", retry=True, received=True) from error
+                raise Failure(endpoint, "damaged response", retry=True, received=True) from error
         return answer
 
     def open(
@@ -396,7 +396,7 @@ class Nodes:
                 body += part
             # With a limit, read doesn't complain if the body ends early.
             if response.length or len(body) > _MAX_ANSWER:
-                raise OSError("the answer is incomplete or too long")
+                raise OSError("the response is incomplete or too long")
         except (*NETWORK_ERRORS, ValueError) as error:
             connection.close()
             raise Failure(connection.endpoint, error, retry=True, received=True) from error

@@ -264,7 +264,7 @@ func access(ctx context.Context, c *cli.Caller) (*accessNow, error) {
 	}
 	date, err := http.ParseTime(trace.Header.Get("Date"))
 	if err != nil {
-		return nil, fmt.Errorf("read the time in the answer: %w", err)
+		return nil, fmt.Errorf("read the time in the response: %w", err)
 	}
 	return &accessNow{*all, date.Add(time.Second)}, nil
 }

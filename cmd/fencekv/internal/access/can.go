@@ -22,7 +22,7 @@ func accessCanCommand(a *accessApp) *cobra.Command {
 is 0 for yes and 3 for no. Without KEY, it is about the whole store. Everybody
 may ask about themselves.
 
-The answer for write includes what else the write needs, such as the right lock
+The result for write includes what else the write needs, such as the right lock
 if the key is fenced.`,
 		Example:           "  fencekv access can bill write app/bill/limits",
 		Args:              cobra.RangeArgs(2, 3),

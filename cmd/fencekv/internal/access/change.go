@@ -155,7 +155,7 @@ func accessUngrantCommand(a *accessApp) *cobra.Command {
 				}
 				p.Grants = withRights(p.Grants, prefix, had&^taken)
 				if isRevoked(&p) { // it would lose its secrets, too, and the next grant would enable it
-					return nil, fmt.Errorf("%s is disabled, and has no other grant\nEnd it with fencekv access revoke, or enable it first with fencekv access apply", name)
+					return nil, fmt.Errorf("%s is disabled, and has no other grant\nRevoke it with fencekv access revoke, or enable it first with fencekv access apply", name)
 				}
 				return &wire.AccessChange{Principals: []wire.Principal{p}}, nil
 			})
@@ -175,8 +175,8 @@ func accessRevokeCommand(a *accessApp) *cobra.Command {
 	var forget bool
 	cmd := &cobra.Command{
 		Use:   "revoke SECRET|NAME",
-		Short: "End a secret, or a principal with all that it has",
-		Long: `End a secret, or a principal with all that it has. It works at once, also for
+		Short: "Revoke a secret, or a principal with all that it has",
+		Long: `Revoke a secret, or a principal with all that it has. It works at once, also for
 connections that are open.
 
 SECRET is the ID of a secret, or all of its text. The principal keeps its

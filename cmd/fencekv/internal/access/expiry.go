@@ -60,7 +60,7 @@ func (a *accessApp) showNodeCertificates(all *listing) error {
 		}
 	}
 	if len(all.UncheckedNodes) > 0 {
-		cli.Notef(a.App, "The certificates of %s were not checked. That needs an answer, and a credential with the right \"metrics\".\n",
+		cli.Notef(a.App, "The certificates of %s were not checked. That needs a response, and a credential with the right \"metrics\".\n",
 			term.Printable(strings.Join(all.UncheckedNodes, ", ")))
 	}
 	return nil

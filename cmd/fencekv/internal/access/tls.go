@@ -46,7 +46,7 @@ HOST is a DNS name or an IP address at which others reach the node.`,
 	initialize.Flags().StringArrayVar(&clients, "client", nil, "make a certificate for the principal `NAME`")
 	renew := &cobra.Command{
 		Use:     "renew DIR",
-		Short:   "Renew the certificates that end within three months",
+		Short:   "Renew the certificates that expire within three months",
 		Example: "  fencekv tls renew tls",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -66,8 +66,8 @@ bench uses the Go client, which sends many calls over one connection. With
 --http it sends plain HTTP requests instead, as curl does. The Go client retries
 until --timeout, so an overloaded node shows as slow operations first.
 
-Each of the --clients waits for the answer before it starts its next operation.
-With --rate, operations start at that rate instead, however long the answers
+Each of the --clients waits for a response before it starts its next operation.
+With --rate, operations start at that rate instead, however long the responses
 take. If one starts late, its time counts from when it should have started. If
 it would start more than a second late, it is not sent, and counts as missed.
 

@@ -44,7 +44,7 @@ started with serve --join does this itself.`,
 	}
 	remove := &cobra.Command{
 		Use:               "remove NAME",
-		Short:             "Remove a node from the cluster, which ends its process",
+		Short:             "Remove a node from the cluster, which stops its process",
 		Example:           "  fencekv members remove n3",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteMembers(a)),
@@ -129,7 +129,7 @@ func confirmRemoval(ctx context.Context, a *cli.App, name string) error {
 	} else if err != nil {
 		return err
 	}
-	effect := fmt.Sprintf("This removes %s for good and ends its process.", name)
+	effect := fmt.Sprintf("This removes %s for good and stops its process.", name)
 	if i := slices.IndexFunc(now.Members, func(m wire.Member) bool { return m.Name == name }); i >= 0 {
 		effect += term.Mark(now.Members[i].Leader, " It is the leader.")
 		left := len(slices.DeleteFunc(now.Members, func(m wire.Member) bool { return m.Name == name || !m.Voter }))

@@ -38,7 +38,7 @@ epoch you know with --min-epoch.
 
 Principals and secrets stay those of the cluster, so a revoked secret does not
 come back. If the cluster is new and replaces one that was lost, --access adds
-those of the backup. End those that were revoked after the backup again.`,
+those of the backup. Revoke those that were revoked after the backup again.`,
 		Example: `  fencekv restore monday.backup --dry-run
   fencekv restore monday.backup`,
 		Args: cobra.ExactArgs(1),

@@ -24,7 +24,7 @@ func StatusCommand(a *cli.App) *cobra.Command {
 		Short: "Show the state of the cluster, or of one node",
 		Long: `Show the state of the cluster, or the details of the node NAME. One address is
 enough to find all members, even without a quorum. The command fails if a node
-does not answer. With -o json there is a line for each node that does.
+does not respond. With -o json there is a line for each node that does.
 
 With access control, you need the right "metrics" to see most of it.`,
 		Example:           "  fencekv status",
@@ -52,11 +52,11 @@ func showStatus(a *cli.App, cmd *cobra.Command, names []string) error {
 	states := make([]wire.Status, len(nodes))
 	for i, n := range nodes {
 		if n.Err != nil {
-			errs = append(errs, fmt.Errorf("no answer from %s: %s", term.Printable(n.String()), term.Printable(n.Err.Error())))
+			errs = append(errs, fmt.Errorf("no response from %s: %s", term.Printable(n.String()), term.Printable(n.Err.Error())))
 			continue
 		}
 		if err := json.Unmarshal(n.Body, &states[i]); err != nil {
-			return fmt.Errorf("read answer: %w", err)
+			return fmt.Errorf("read response: %w", err)
 		}
 		hint = cmp.Or(hint, whyShort(n, states[i]), upgradeHint(&states[i]))
 		if a.Flags.Output == cli.AsJSON {

@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
-const WaitingForCluster = "waiting for the cluster to answer"
+const WaitingForCluster = "waiting for the cluster to respond"
 
 // Caller is the client of one command.
 type Caller struct {

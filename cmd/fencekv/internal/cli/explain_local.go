@@ -150,7 +150,7 @@ func tlsTrouble(f *globalFlags, err error) (reason, advice string) {
 	}
 	own := certs.Files{Cert: f.Tls.Cert, Key: f.Tls.Key}
 	if files, failed := own.Load(nil); failed == nil && files.Pair != nil && time.Now().After(files.Pair.Leaf.NotAfter) {
-		return err.Error(), fmt.Sprintf("Your certificate %s ended at %s. Get a new one.", own.Cert, term.ShownTime(files.Pair.Leaf.NotAfter))
+		return err.Error(), fmt.Sprintf("Your certificate %s expired at %s. Get a new one.", own.Cert, term.ShownTime(files.Pair.Leaf.NotAfter))
 	}
 	if e.Op == "remote error" { // an alert of TLS
 		return fmt.Sprintf("it refused the connection (%v)", e.Err), "Give a client certificate that the node trusts with --cert and --key."

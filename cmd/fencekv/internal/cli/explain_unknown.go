@@ -37,7 +37,7 @@ func describeUnknown(f *globalFlags, err error, unknown *client.UnknownError) ex
 	}
 	repeatable := unknown.RequestID != "" && f.has("request-id") && !hasType[*lockError](err)
 	if repeatable {
-		e.advice = "To get its answer, repeat the command with these flags:\n  --request-id " + ShellWord(unknown.RequestID)
+		e.advice = "To get its response, repeat the command with these flags:\n  --request-id " + ShellWord(unknown.RequestID)
 		if f.has("request-base") {
 			e.advice += base
 		}

@@ -101,7 +101,7 @@ func decode[T any](answer *client.Answer, err error) (*T, error) {
 	}
 	body := new(T)
 	if err := json.Unmarshal(answer.Body, body); err != nil {
-		return nil, fmt.Errorf("read answer: %w", err)
+		return nil, fmt.Errorf("read response: %w", err)
 	}
 	return body, nil
 }

@@ -180,7 +180,7 @@ func (a *App) locked(ctx context.Context, c *Caller, key string, wait time.Durat
 	release := Shown(context.WithoutCancel(ctx), wire.RouteRelease+wire.KeyPath(key), "")
 	defer a.Progress.Show("releasing the lock " + key)()
 	if failed := lease.Release(release); failed != nil && !LeaseOver(failed) {
-		Notef(a, "fencekv: the lock of %s was not released, and ends in %s: %v\n", key, ttl, failed)
+		Notef(a, "fencekv: the lock of %s was not released, and expires in %s: %v\n", key, ttl, failed)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ Otherwise it takes the lock of the prefix, or uses the token you give.
 
 PLAN is a file from fencekv diff --out PLAN. apply makes exactly its changes,
 without a question. If anything under the prefix has changed since, it says who
-changed what, and ends with exit code 4. A plan is never applied twice.
+changed what, and exits with code 4. A plan is never applied twice.
 
 FILE can also be the output of consul kv export, or of etcdctl get --prefix
 -w json. Its keys keep their names, without a leading slash, and must be under

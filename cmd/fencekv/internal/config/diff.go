@@ -42,7 +42,7 @@ func DiffCommand(a *cli.App) *cobra.Command {
 		Use:   "diff FILE|DIR|- PREFIX/  |  diff PLAN  |  diff OLD [NEW]",
 		Short: "Show what apply would change, or how two trees or versions differ",
 		Long: `Show what apply would change. If the store would refuse the changes, diff says
-why and ends with exit code 1, also with --exit-code.
+why and exits with code 1, also with --exit-code.
 
 --out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
 then checks that it can still be applied.
@@ -75,7 +75,7 @@ new ones in plain text, but not the old ones.`,
 		},
 	}
 	f.Define(cmd)
-	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "end with exit code 8 if there are differences")
+	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with code 8 if there are differences")
 	cmd.Flags().StringVar(&f.out, "out", "", "save the plan to this `file`, or with - to standard output")
 	f.mode.Define(cmd)
 	f.backup.Define(cmd)

@@ -126,7 +126,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 
 // runCheck runs --check. If that fails, it prints the end of its output, which stays out of the store.
 func (p *pipeline) runCheck(ctx context.Context) error {
-	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was ended after %s", checkTimeout))
+	limited, cancel := context.WithTimeoutCause(ctx, checkTimeout, fmt.Errorf("it was stopped after %s", checkTimeout))
 	defer cancel()
 	var output masking.Output
 	c := proc.Shell(p.check)

@@ -37,7 +37,7 @@ func Command(a *cli.App) *cobra.Command {
 		Use:   "demo [postgres]",
 		Short: "Show how the store refuses the write of a late worker",
 		Long: `Play the story of a late worker, in about ten seconds. Worker A takes a lock
-and freezes. Its lease ends, and worker B takes over. Then A wakes up and
+and freezes. Its lease expires, and worker B takes over. Then A wakes up and
 writes.
 
 If you name no cluster and none runs on this machine, the demo starts a
@@ -203,7 +203,7 @@ func (d *demo) wakeA(context.Context) error {
 	case err != nil:
 		return err
 	case refused == nil:
-		return d.story.fail("the store accepts A's late write", "it should answer 409 %s", wire.CodeStaleOwner)
+		return d.story.fail("the store accepts A's late write", "it should respond with 409 %s", wire.CodeStaleOwner)
 	case refused.Code != wire.CodeStaleOwner:
 		return fmt.Errorf("write as worker A: %w", refused)
 	}

@@ -93,7 +93,7 @@ func keepUp(ctx context.Context, n *local.Node, stdout io.Writer) {
 			return
 		case <-n.Ended():
 		}
-		fmt.Fprintf(stdout, "%s ended (%s); starting it again in 2 s\n", n.Name, n.State())
+		fmt.Fprintf(stdout, "%s exited (%s); starting it again in 2 s\n", n.Name, n.State())
 		select {
 		case <-ctx.Done():
 			return

@@ -141,7 +141,7 @@ func (p *postgresDemo) cleanUp(ctx context.Context) {
 // tellRefusal tells a step in which psql must fail with a SQLSTATE.
 func (p *postgresDemo) tellRefusal(step, state string, output []byte, err error) error {
 	if err == nil {
-		return p.story.fail("PostgreSQL accepts the write", "it should answer %s", state)
+		return p.story.fail("PostgreSQL accepts the write", "it should respond with %s", state)
 	}
 	refusal := regexp.MustCompile(`(` + state + `: \w+): (.*)`).FindSubmatch(output)
 	if refusal == nil {

@@ -41,8 +41,8 @@ func GetCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get KEY",
 		Short: "Read a key",
-		Long: `Read a key. The answer includes every write acknowledged before. With --stale
-one node answers from its own data, which may be old but works without a
+		Long: `Read a key. The response includes every write acknowledged before. With --stale
+one node responds from its own data, which may be old but works without a
 leader.
 
 KEY@v1 reads a version that fencekv history lists, unless a key has that name.

@@ -36,7 +36,7 @@ Its scope is the key that was written, or the resource of the lock or
 transaction.
 
 The store forgets requests after a while. Give the store's revision from before
-you first sent the request with --request-base. Without it, the answer can only
+you first sent the request with --request-base. Without it, the result can only
 be "unknown" for a request that is not on record.`,
 		Example:           "  fencekv request seal app/web/rps deploy-42",
 		Args:              cobra.ExactArgs(2),

@@ -24,7 +24,7 @@ or with -o json each revision. No change is lost or repeated, even if nodes
 fail.
 
 To continue from an earlier list or watch, give its revision to --after. If the
-store no longer has all changes since then, the command ends with "compacted".
+store no longer has all changes since then, the command exits with "compacted".
 It also does if the cluster is replaced while it runs. List the keys again, and
 watch from the revision of that list.`,
 		Example:           "  fencekv watch app/web/",

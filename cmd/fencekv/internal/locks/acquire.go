@@ -54,7 +54,7 @@ a lock, use fencekv lock, which does both.`,
   fencekv acquire jobs/report --ttl 30s
   fencekv put jobs/report draft --fence-token TOKEN
 
-  # Take it over when the lease ends. The first token is now refused.
+  # Take it over when the lease expires. The first token is now refused.
   fencekv acquire jobs/report --wait 1m
   fencekv put jobs/report late --fence-token TOKEN
   fencekv decisions --late`,

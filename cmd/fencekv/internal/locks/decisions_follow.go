@@ -91,13 +91,13 @@ func awaitDecisions(ctx context.Context, a *cli.App, r *decisionReader, filter c
 			fmt.Fprintln(a.Stderr, "fencekv: the cluster was replaced, so decisions may be missing here")
 			r.store, after = "", 0
 		case err == nil:
-			fmt.Fprint(a.Stderr, term.Mark(away, "fencekv: the cluster answers again\n"))
+			fmt.Fprint(a.Stderr, term.Mark(away, "fencekv: the cluster responds again\n"))
 			return page, nil
 		case ctx.Err() != nil, refused && problem.Status < 500 && problem.Status != http.StatusTooManyRequests:
 			return page, err
 		case !away:
 			away = true
-			fmt.Fprintln(a.Stderr, "fencekv: the cluster does not answer. Still trying.")
+			fmt.Fprintln(a.Stderr, "fencekv: the cluster does not respond. Still trying.")
 		}
 	}
 }

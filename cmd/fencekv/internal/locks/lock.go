@@ -82,11 +82,11 @@ Signals are passed on. The lock is held until the command and all processes that
 it has started have exited, except daemons in their own session.
 
 If the cluster can't be reached, they all get SIGTERM some time (--grace) before
-the lease ends, and SIGKILL when it ends. If the lock is revoked, the next
+the lease expires, and SIGKILL when it expires. If the lock is revoked, the next
 renewal notices it. Then they get SIGTERM at once, and SIGKILL after --grace.
-They also end if fencekv is killed.
+They are also stopped if fencekv is killed.
 
-Exit code: the command's own (128 + N if signal N ended it), else 123 lease
+Exit code: the command's own (128 + N if signal N killed it), else 123 lease
 lost, 124 wait over, 125 fencekv failed, 126 the command cannot run, 127 no
 such command.`,
 		Example: `  fencekv lock jobs/report -- ./report.sh
@@ -112,9 +112,9 @@ such command.`,
 		},
 	}
 	cfg.define(cmd, time.Minute)
-	cmd.Flags().DurationVar(&cfg.grace, "grace", 5*time.Second, "time between SIGTERM and the end of the lease; by default at most a third of the lease")
-	cmd.Flags().StringVar(&cfg.onLost, "on-lost", onLostTerm, "what to do with the command if the lease is lost: term ends it, keep lets it run")
-	cmd.Flags().StringVar(&cfg.leftovers, "leftovers", leftoversWait, "what to do with processes that outlive the command: wait holds the lock for them, term ends them, keep lets them run without it")
+	cmd.Flags().DurationVar(&cfg.grace, "grace", 5*time.Second, "time between SIGTERM and the expiry of the lease; by default at most a third of the lease")
+	cmd.Flags().StringVar(&cfg.onLost, "on-lost", onLostTerm, "what to do with the command if the lease is lost: term stops it, keep lets it run")
+	cmd.Flags().StringVar(&cfg.leftovers, "leftovers", leftoversWait, "what to do with processes that outlive the command: wait holds the lock for them, term stops them, keep lets them run without it")
 	definePostgres(cmd, &cfg.postgres)
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return cli.ExitWith(a, proc.ExitFailed, help.FlagError(cmd, err))

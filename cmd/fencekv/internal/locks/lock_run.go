@@ -30,7 +30,7 @@ func (h *hold) release() error {
 	ctx := cli.Shown(context.Background(), wire.RouteRelease+wire.KeyPath(h.cfg.name), "")
 	err := h.lease.Release(ctx)
 	if err != nil && !cli.LeaseOver(err) {
-		cli.Notef(h.app, "fencekv: lock %s was not released, and ends with its lease: %v\n", h.cfg.name, err)
+		cli.Notef(h.app, "fencekv: lock %s was not released, and expires with its lease: %v\n", h.cfg.name, err)
 		return nil
 	}
 	return err
@@ -59,21 +59,21 @@ func (h *hold) run(ctx context.Context, path string, env []string) (int, error) 
 	code := w.ExitCode()
 	switch {
 	case w.Survivors():
-		return proc.ExitLeaseLost, fmt.Errorf("lock %s was not released, because processes of the command can't be killed\nEnd them yourself. The lock ends with its lease", h.cfg.name)
+		return proc.ExitLeaseLost, fmt.Errorf("lock %s was not released, because processes of the command can't be killed\nStop them yourself. The lock expires with its lease", h.cfg.name)
 	case lost && h.cfg.onLost == onLostTerm:
 		return proc.ExitLeaseLost, nil
 	case lost:
 		return code, nil
 	}
 	if err := h.release(); err != nil && code == 0 {
-		return proc.ExitLeaseLost, fmt.Errorf("lock %s: lost before the command ended: %w", h.cfg.name, err)
+		return proc.ExitLeaseLost, fmt.Errorf("lock %s: lost before the command exited: %w", h.cfg.name, err)
 	}
 	return code, nil
 }
 
 // stopWarning says what Ctrl-Z means for the lock.
 func (h *hold) stopWarning() string {
-	consequence := "the command is ended"
+	consequence := "the command is stopped"
 	if h.cfg.onLost == onLostKeep {
 		consequence = "the lock is lost"
 	}

@@ -170,7 +170,7 @@ func fetchStore(ctx context.Context, output io.Reader) (*format1.Store, error) {
 func decodeBackup(response *http.Response) (*format1.Store, error) {
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("it answers a request for a backup with %s", response.Status)
+		return nil, fmt.Errorf("it responds to a request for a backup with %s", response.Status)
 	}
 	store, _, err := format1.Decode(response.Body, snapshot.NoLimit)
 	return store, err

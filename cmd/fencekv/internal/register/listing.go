@@ -47,7 +47,7 @@ func (l *listing) keep(ctx context.Context) {
 
 // check runs --check. The error has the end of what it printed.
 func (l *listing) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, l.cfg.checkTimeout, fmt.Errorf("it did not end within %s", l.cfg.checkTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, l.cfg.checkTimeout, fmt.Errorf("it did not exit within %s", l.cfg.checkTimeout))
 	defer cancel()
 	var output proc.Tail
 	c := proc.Shell(l.cfg.check)
@@ -84,7 +84,7 @@ func (l *listing) list(ctx context.Context) {
 		}
 	}
 	if err := r.Close(); err != nil {
-		l.notef("was not removed, and ends with its TTL: %v", err)
+		l.notef("was not removed, and expires with its TTL: %v", err)
 	}
 }
 

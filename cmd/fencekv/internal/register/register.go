@@ -54,7 +54,7 @@ exits, the key goes at once. If fencekv is killed, the command ends, too.
 While somebody holds a lock above the key, it can neither come nor go.
 Without a command, the key stays until fencekv gets SIGTERM or SIGINT.
 
-Exit code: the command's own (128 + N if signal N ended it), else 125 fencekv
+Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.`,
 		Example: `  fencekv register web/ --value 10.0.0.7:8080 -- ./server
   fencekv register db/ --value 10.0.0.8:5432 --check pg_isready`,

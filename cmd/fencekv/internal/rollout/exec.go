@@ -81,7 +81,7 @@ stays as it is. The error names the key. This happens if
 The command runs without a shell. It does not see the credential in
 ` + cli.EnvAuthToken + `, except with --keep-credential.
 
-Exit code: the command's own (128 + N if signal N ended it), else 125 fencekv
+Exit code: the command's own (128 + N if signal N killed it), else 125 fencekv
 failed, 126 the command cannot run, 127 no such command.`,
 		Example: "  fencekv exec --prefix app/web/ --watch -- ./server",
 		Args: func(cmd *cobra.Command, args []string) error {

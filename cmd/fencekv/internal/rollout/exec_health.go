@@ -50,7 +50,7 @@ func (x *executor) awaitHealth(ctx context.Context, env []string) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, x.cfg.checkTimeout)
 	defer cancel()
-	failure, said := errors.New("it did not end"), &masking.Output{}
+	failure, said := errors.New("it did not exit"), &masking.Output{}
 	for limited.Err() == nil {
 		output, err := runCheck(limited, x.cfg.check, env)
 		if err == nil {

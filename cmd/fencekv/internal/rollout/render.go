@@ -104,8 +104,8 @@ after another. If --exec fails at one, the others wait until it succeeds there.`
 	cmd.Flags().BoolVar(&cfg.keepNewline, "keep-newline", false, "keep the line ends and the byte order mark of the templates")
 	cmd.Flags().StringVar(&cfg.check, "check", "", "`command` that checks the new file $1, and fails if it must not be used")
 	cmd.Flags().StringVar(&cfg.exec, "exec", "", "`command` to run after a file was replaced")
-	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "end --check after this time; 0 for no limit")
-	cmd.Flags().DurationVar(&cfg.execTimeout, "exec-timeout", 5*time.Minute, "end --exec after this time; 0 for no limit")
+	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "stop --check after this time; 0 for no limit")
+	cmd.Flags().DurationVar(&cfg.execTimeout, "exec-timeout", 5*time.Minute, "stop --exec after this time; 0 for no limit")
 	cmd.Flags().DurationVar(&cfg.limits.timeout, "template-timeout", cfg.limits.timeout, "give a template up after this time; 0 for no limit")
 	return cmd
 }

@@ -133,7 +133,7 @@ func (e *checkError) Unwrap() error { return e.error }
 func (r *renderer) run(ctx context.Context, c proc.Command, mask *masking.Mask, flag string, limit time.Duration) error {
 	if limit > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("it was ended after %s %s", flag, limit))
+		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("it was stopped after %s %s", flag, limit))
 		defer cancel()
 	}
 	for _, output := range []struct {

@@ -186,7 +186,7 @@ func (t *turns) release(lease *client.Lease) {
 		select {
 		case <-time.After(500 * time.Millisecond):
 		case <-ctx.Done():
-			cli.Notef(t.app, "fencekv: the lock %s was not released, and ends with its lease: %v\n", t.lock, err)
+			cli.Notef(t.app, "fencekv: the lock %s was not released, and expires with its lease: %v\n", t.lock, err)
 			return
 		}
 	}

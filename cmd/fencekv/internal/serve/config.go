@@ -198,7 +198,7 @@ func (c *serveConfig) validate() error {
 	case c.revoked < 0:
 		return fmt.Errorf("--revocation-limit %s must not be negative", c.revoked)
 	case c.terraformTTL != 0 && (c.terraformTTL < time.Second || c.terraformTTL > 365*24*time.Hour):
-		return fmt.Errorf("--terraform-lock-ttl %s must be 1s to 8760h, or 0 for no end", c.terraformTTL)
+		return fmt.Errorf("--terraform-lock-ttl %s must be 1s to 8760h, or 0 for no expiry", c.terraformTTL)
 	case n.SnapshotEntries == 0:
 		return errors.New("--snapshot-entries must be above 0")
 	case n.Settings.MaxSize != nil && *n.Settings.MaxSize < cli.LeastMaxSize:

@@ -6,7 +6,7 @@ const LARGE_LAG = 1000; // entries
 const STATES = {
   ready: { tone: "ok", label: "Ready" },
   not_ready: { tone: "danger", label: "Not ready", problem: "cannot serve writes or current reads" },
-  unreachable: { tone: "danger", label: "No answer", problem: "does not answer" },
+  unreachable: { tone: "danger", label: "No response", problem: "does not respond" },
   unknown: {
     tone: "warn",
     label: "Unknown",

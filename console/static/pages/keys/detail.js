@@ -82,7 +82,7 @@ export class KeyDetail {
     return h("header", { class: "row spread" },
       h("div", { class: "row" }, h("h2", breadcrumbs(key, rights)),
         deleted && badge("Deleted", "danger"),
-        lock && badge(`Ends with its lease in ${duration(remainingMs)}`, "warn"),
+        lock && badge(`Expires with its lease in ${duration(remainingMs)}`, "warn"),
         !lock && leased && !deleted && badge("Expires unless renewed", "warn")),
       h("div", { class: "row spread" },
         link("timeline", "Timeline"),

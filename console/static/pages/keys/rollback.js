@@ -33,7 +33,7 @@ export function offerRollback(context, seen, version) {
           ` as a new version, if the key is still at v${seen.version}.`,
           fenced && " The key is fenced, so the console takes its lock for the write."),
         (seen.lock || seen.leased) && h("p", { class: "notice warn" },
-          "The value will not end with a lease. It stays until somebody deletes it."),
+          "The value will not expire with a lease. It stays until somebody deletes it."),
         h("div", { class: "card key-value" }, diffView(current, target, masked.has(key))),
       ],
       change: (text) =>

@@ -54,7 +54,7 @@ export async function revoke(client, lock, show) {
       const record = await client.seal(lock.resource, requestId, { requestBase });
       if (record.state === "applied") return applied(lock, record);
       if (record.state === "sealed") return notApplied("The request is cancelled for good.");
-      if (record.state === "refused") return notApplied(`The store answered ${record.code}.`);
+      if (record.state === "refused") return notApplied(`The store responded with ${record.code}.`);
       return unknown(request, "The store no longer remembers. Look at the timeline.");
     } catch (error) {
       return unknown(request, error.message);

@@ -14,7 +14,7 @@ export function requestLookup(context, holders) {
   const element = h("form", { class: "card padded stack request-lookup", onsubmit, oninput },
     h("div",
       h("h2", "Look up a request"),
-      h("p", { class: "muted" }, "Lost an answer? Find out what happened.")),
+      h("p", { class: "muted" }, "Lost a response? Find out what happened.")),
     field("Request ID", idInput),
     field("Its key, lock or transaction resource", scopeInput),
     h("div", h("button", { type: "submit", class: "primary" }, "Look up"), result));

@@ -8,7 +8,7 @@ export const TONES = { applied: "ok", not_applied: "danger", unknown: "warn" };
 const REASONS = {
   stale_owner: (d) => `Token ${shortNumber(d.token)} came too late: ${whyLate(d)}.`,
   token_retired: (d) =>
-    `The lock with token ${d.token} was released, or its lease ended with a key or over a day ago.`,
+    `The lock with token ${d.token} was released or its lease expired with a key or over a day ago.`,
   token_required: () => "The key is fenced, and the write had no token.",
   token_not_issued: (d) => `Token ${d.token} was not issued for this key, or ended long ago.`,
   token_not_yours: (d) => `Token ${d.token} belongs to another principal.`,
@@ -35,7 +35,7 @@ const REASONS = {
 export function whyRefused(d) {
   // The node leaves out the facts if a transaction failed on a key that the user may not read.
   const hidden = !d.token && /^(stale_|token_(retired|not))/.test(d.code);
-  const reason = (!hidden && REASONS[d.code]?.(d)) || `The store answered ${d.code}.`;
+  const reason = (!hidden && REASONS[d.code]?.(d)) || `The store responded with ${d.code}.`;
   if (d.applied) return `${reason} An earlier copy was applied at revision ${d.applied.revision}.`;
   if (d.horizon) return `${reason} An earlier copy may have been applied.`;
   return reason;
