@@ -84,7 +84,10 @@ func New(c *client.Client, bucket Bucket) *Store {
 
 // WithTimeout returns a store whose calls of the bucket fail with [ErrStalled] after this time without
 // progress. A bucket may buffer an upload, so that gets another second for each 32 KiB read, up to
-// 64 MiB. A timeout that is not positive means [DefaultTimeout].
+// 64 MiB. A timeout below the default shortens that in proportion, unless the bucket ends silent uploads
+// itself, and says so with a method WatchesUploads() bool.
+//
+// A timeout that is not positive means [DefaultTimeout].
 func (s *Store) WithTimeout(timeout time.Duration) *Store {
 	return &Store{s.client, watchedBucket{s.bucket.bucket, cmp.Or(max(timeout, 0), DefaultTimeout)}}
 }

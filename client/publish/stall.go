@@ -17,6 +17,7 @@ var ErrStalled = errors.New("the bucket has made no progress")
 
 const (
 	// A bucket may read this many bytes ahead, and then send them unseen at this many per second.
+	// A timeout below the default expects a rate that is higher in proportion.
 	maxBuffered, slowestRate = 64 << 20, 32 << 10
 	// cancelLimit is how long a cancelled call may take to clean up. One that hangs in a file system
 	// can't be interrupted, so it is left behind.
@@ -64,7 +65,7 @@ func (b watchedBucket) watch(ctx context.Context, call func(*progress) error) er
 		if steps := p.steps.Load(); steps != seen || steps%2 == 1 {
 			seen, quiet = steps, 0
 		}
-		if sending := time.Duration(min(p.buffered.Load(), maxBuffered)/slowestRate) * time.Second; quiet-sending >= b.timeout {
+		if quiet-b.sendingTime(p.buffered.Load()) >= b.timeout {
 			cancel(fmt.Errorf("%w for %s", ErrStalled, quiet))
 		}
 	}
@@ -76,6 +77,15 @@ func (b watchedBucket) watch(ctx context.Context, call func(*progress) error) er
 	case <-time.After(cancelLimit):
 	}
 	return context.Cause(ctx)
+}
+
+// sendingTime returns how long the bucket may take to send the bytes that it has read.
+func (b watchedBucket) sendingTime(buffered int64) time.Duration {
+	timeout := min(b.timeout, DefaultTimeout)
+	if own, ok := b.bucket.(interface{ WatchesUploads() bool }); ok && own.WatchesUploads() {
+		timeout = DefaultTimeout // only in case it hangs itself
+	}
+	return time.Duration(min(buffered, maxBuffered)/slowestRate) * timeout / (DefaultTimeout / time.Second)
 }
 
 // Create implements Bucket.

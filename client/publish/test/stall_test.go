@@ -90,3 +90,39 @@ func TestSilentBucket(t *testing.T) {
 		})
 	}
 }
+
+// bufferingBucket reads a whole upload, and then takes 20 s to send it.
+type bufferingBucket struct {
+	publish.Bucket
+	watches bool
+}
+
+func (b bufferingBucket) WatchesUploads() bool { return b.watches }
+
+func (b bufferingBucket) Create(ctx context.Context, path string, size int64, r io.Reader) error {
+	err := b.Bucket.Create(ctx, path, size, r)
+	select {
+	case <-time.After(20 * time.Second):
+	case <-ctx.Done():
+	}
+	return errors.Join(err, ctx.Err())
+}
+
+// If this fails, a short timeout has no effect on a large upload, or ends one that is known to move.
+func TestBufferedUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := bubble.Start(t, 1).Client(), t.Context()
+		lease := must(c.Lock(ctx, "k", client.LockOptions{}))
+		defer lease.Release(ctx)
+		for _, u := range []struct {
+			timeout time.Duration
+			watches bool
+			want    error
+		}{{5 * time.Second, false, publish.ErrStalled}, {15 * time.Second, false, nil}, {5 * time.Second, true, nil}} {
+			store := publish.New(c, bufferingBucket{&publish.Memory{}, u.watches}).WithTimeout(u.timeout)
+			if _, err := store.Publish(ctx, "k", lease.Token(), strings.NewReader(strings.Repeat("x", 1<<20)), ""); !errors.Is(err, u.want) {
+				t.Errorf("%+v: got %v", u, err)
+			}
+		}
+	})
+}

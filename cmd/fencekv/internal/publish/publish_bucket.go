@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -68,6 +69,10 @@ type helper struct {
 	url     string
 	timeout time.Duration // for an upload without progress, which the helper sees sooner than we do
 }
+
+// WatchesUploads reports whether the helper can tell a slow upload from a stuck one, see
+// publish.Store.WithTimeout.
+func (*helper) WatchesUploads() bool { return runtime.GOOS == "linux" }
 
 // helperGrace is how long the helper may take to give up an upload.
 const helperGrace = 5 * time.Second
