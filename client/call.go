@@ -191,7 +191,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 			received = time.Now()
 		}
 		if result.rules.Has(wire.TryLater|wire.TryElsewhere) && !s.excuses(err) {
-			c.endpoints.switchFrom(endpoint) // also for the next call, if this one ends here
+			c.endpoints.switchFrom(endpoint, err) // also for the next call, if this one ends here
 		}
 		var d decision
 		s, d = s.next(op, result, c.endpoints.isLast(op.routing(), s.tried, endpoint), 0.5+rand.Float64())

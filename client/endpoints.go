@@ -145,8 +145,12 @@ func (e *endpoints) currentListed() target {
 	return e.current
 }
 
-// switchFrom makes later tries use another target. It does nothing if another call has already switched.
-func (e *endpoints) switchFrom(failed target) {
+// switchFrom makes later tries use another target. It does nothing if another call has already switched,
+// or if the try had no token.
+func (e *endpoints) switchFrom(failed target, why error) {
+	if errors.Is(why, errLoginToken) {
+		return
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.leader == failed {

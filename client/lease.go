@@ -197,7 +197,7 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 		remainingMs, err = decodeRemainingMs(a)
 	}
 	if err != nil && !leaseEnded(err) && !errors.Is(err, errPaused) {
-		l.client.endpoints.switchFrom(node)
+		l.client.endpoints.switchFrom(node, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

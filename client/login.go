@@ -15,10 +15,13 @@ import (
 )
 
 const (
-	minLoginPause = 250 * time.Millisecond // between two logins in the background
+	minLoginPause = 250 * time.Millisecond // between two logins in the background, and after a failure of Config.LoginToken
 	tokenReuse    = 2 * time.Second        // for so long, the tries of a login share a result of Config.LoginToken
 	largeToken    = 8000                   // bytes, from which common limits for headers refuse a token
 )
+
+// errLoginToken marks a failure to get a token, which says nothing about a node.
+var errLoginToken = errors.New("read the login token")
 
 // login gets credentials for the tokens of a file or a function. Its state is that of the last success.
 type login struct {
@@ -30,6 +33,8 @@ type login struct {
 	// Owned by the holder of the turn.
 	fetched   string // a token that no node has accepted or refused yet
 	fetchedAt time.Time
+	failure   error // of fetch, which waiting calls share
+	failedAt  time.Time
 }
 
 type loginState struct {
@@ -62,10 +67,16 @@ func (l *login) token(ctx context.Context, deadline time.Time) (string, error) {
 	if l.fetched != "" && time.Since(l.fetchedAt) < tokenReuse {
 		return l.fetched, nil
 	}
+	if l.hasWorked() && time.Since(l.failedAt) < minLoginPause {
+		return "", l.failure
+	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	token, err := l.fetch(ctx)
 	if err != nil {
+		if ctx.Err() == nil {
+			l.failure, l.failedAt = err, time.Now()
+		}
 		return "", err
 	}
 	if token = strings.TrimSpace(token); token == "" || len(token) > maxCredential {
@@ -77,6 +88,9 @@ func (l *login) token(ctx context.Context, deadline time.Time) (string, error) {
 	l.fetched, l.fetchedAt = token, time.Now()
 	return token, nil
 }
+
+// hasWorked reports whether a login has succeeded. Then the settings are right, and a failure may pass.
+func (l *login) hasWorked() bool { return l.state.Load().secret != "" }
 
 func (l *login) readToken() (string, error) {
 	token, err := newCredential("", l.file)
@@ -172,7 +186,7 @@ func (c *Client) tryLogin(ctx context.Context, op *Call, endpoint target) (*Answ
 	deadline := earlier(time.Now().Add(c.cfg.Timeout), op.deadline)
 	token, err := c.login.token(ctx, deadline)
 	if err != nil {
-		return nil, &tryError{err: fmt.Errorf("read the login token: %w", err), final: time.Now().Before(deadline)}
+		return nil, &tryError{err: fmt.Errorf("%w: %w", errLoginToken, err), final: !c.login.hasWorked() && time.Now().Before(deadline)}
 	}
 	call := &Call{Method: http.MethodPost, Path: wire.RouteLogin, Endpoint: op.Endpoint, hasSpare: op.hasSpare, deadline: op.deadline, loginToken: token}
 	if c.cfg.LoginTTL != 0 {

@@ -105,3 +105,34 @@ func TestLoginTokenFunction(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, a short outage of the token service ends a call, or drives the client from its node.
+func TestLoginTokenOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		serve := func(r *http.Request) (*http.Response, error) {
+			if r.URL.Host != "n1" {
+				t.Errorf("%s gets a call", r.URL)
+			}
+			if r.URL.Path != wire.RouteLogin {
+				return script("ok")(r)
+			}
+			return answer(http.StatusOK, wire.LoggedIn{Secret: "secret", RemainingMs: 60_000}), nil
+		}
+		n, calls, errAway := &network{nodes: map[string]node{"n1": serve, "n2": serve}}, 0, errors.New("away")
+		kv, err := connect(t, client.Config{Endpoints: []string{"https://n1", "https://n2"}, Transport: n, LoginToken: func(context.Context) (string, error) {
+			if calls++; calls != 2 && calls < 6 {
+				return "", errAway
+			}
+			return "token", nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []error{errAway, nil, nil} {
+			if _, err := kv.Put(t.Context(), "k", nil); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			<-time.After(time.Minute)
+		}
+	})
+}

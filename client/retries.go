@@ -89,7 +89,7 @@ func (s retryState) next(op *Call, r tryResult, endsRound bool, jitter float64) 
 	default:
 		return s, decision{step: stepFail, cause: r}
 	}
-	if s.tried = append(slices.Clip(s.tried), r.endpoint); !endsRound {
+	if s.tried = append(slices.Clip(s.tried), r.endpoint); !endsRound && !errors.Is(r.err, errLoginToken) {
 		return s, decision{cause: r}
 	}
 

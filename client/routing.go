@@ -43,10 +43,11 @@ func (c *Client) awaitListed(ctx context.Context, prefix string) bool {
 	pause := newBackoff(time.Second, 20*time.Second)
 	for waitFor(ctx, pause.NextBackOff()); ctx.Err() == nil; waitFor(ctx, pause.NextBackOff()) {
 		op, node := newList(prefix, []ReadOption{Limit(1)}), c.endpoints.currentListed()
-		if _, err := c.try(ctx, &op, node); err == nil {
+		_, err := c.try(ctx, &op, node)
+		if err == nil {
 			return true
 		}
-		c.endpoints.switchFrom(node)
+		c.endpoints.switchFrom(node, err)
 	}
 	return false
 }

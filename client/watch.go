@@ -173,7 +173,7 @@ func (w *watch) readStream(ctx context.Context) error {
 	}
 	result := w.client.resultOf(endpoint, a, cmp.Or(err, io.EOF))
 	if w.refusal = w.finalRefusal(op, result); w.refusal == nil {
-		w.client.endpoints.switchFrom(endpoint)
+		w.client.endpoints.switchFrom(endpoint, err)
 		w.noteContact(&UnavailableError{Endpoint: endpoint.url, Err: result.err})
 	}
 	return err

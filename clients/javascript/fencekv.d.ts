@@ -198,7 +198,7 @@ export interface Registration {
 /** A request has failed. */
 export class FencekvError extends Error {
   constructor(problem: Problem, options?: { cause?: unknown; requestBase?: number | null });
-  /** A code of the API, or "unreachable", "bad_endpoint", "aborted" or "lock_lost". */
+  /** A code of the API, or "unreachable", "bad_endpoint", "no_token", "aborted" or "lock_lost". */
   readonly code: string;
   /** The HTTP status, or 0 if no node answered. */
   readonly status: number;

@@ -120,22 +120,34 @@ func TestLoginAgain(t *testing.T) {
 }
 
 // If this fails, a job that gets its token from a call can't log in, or a failure of that call is
-// permanent, leaves a write in doubt or shows the token.
+// permanent, ends a watch, leaves a write in doubt or shows the token. Or each thread logs in by itself.
 func TestLoginWithFunction(t *testing.T) {
 	i, node := issuer.Start(t), harness.StartProtected(t, 1).Nodes[0]
 	harness.Decode[wire.AccessChanged](t, node.Send(t, "POST", wire.RouteAccess, nil, wire.AccessChange{
 		Issuers:    []wire.Issuer{{Name: "ci", URL: i.URL, Audience: issuer.Audience, Mappings: []wire.Mapping{{Subject: "job", Principal: "job"}}}},
-		Principals: []wire.Principal{{Name: "job", Grants: []wire.Grant{{Prefix: "job/", Rights: []string{"write"}}}}},
+		Principals: []wire.Principal{{Name: "job", Grants: []wire.Grant{{Prefix: "job/", Rights: []string{"read", "write"}}}}},
 	}))
 	token := i.Token("job", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 47<<10)})
 	for name, program := range map[string][]string{
-		"python": {*python, "-B", "-c", `import fencekv, os, unittest
+		"python": {*python, "-B", "-c", `import concurrent.futures, fencekv, os, time, unittest
 kv = fencekv.Client(login_token=lambda: tokens[0])
 for tokens in [], [None], [""], ["hidden word"], ["hidden" * 11000]:
     with unittest.TestCase().assertRaisesRegex(fencekv.UnavailableError, "token can't be read(?!.*hidden)"):
         kv.put("job/python", "v", request=fencekv.Request("a"))
 tokens = [os.environ["TOKEN"]]
-kv.put("job/python", "v")`},
+revision = kv.put("job/python", "v").revision
+
+def slow_token():
+    calls.append(None)
+    time.sleep(0.1)
+    return None if len(calls) == 2 else tokens[0]
+calls, kv = [], fencekv.Client(login_token=slow_token)
+kv.get("job/python")
+time.time = lambda real=time.time: real() + 7200  # the login has expired
+next(kv.watch("job/", after=revision - 1))
+time.time = lambda real=time.time: real() + 7200
+list(concurrent.futures.ThreadPoolExecutor(40).map(kv.get, ["job/python"] * 40))
+assert 3 < len(calls) < 12, len(calls)`},
 		"js": {"node", "--input-type=module", "-e", `import { Client } from "../../clients/javascript/fencekv.js";
 import { rejects } from "node:assert";
 let tokens;
@@ -144,7 +156,14 @@ for (tokens of [null, [null], [""], ["hidden word"], ["hidden".repeat(11000)]]) 
   await rejects(kv.put("job/js", "v", { requestId: "a" }), { outcome: "not_applied", message: /token can't be read(?!.*hidden)/ });
 }
 tokens = [process.env.TOKEN];
-await kv.put("job/js", "v");`},
+const { revision } = await kv.put("job/js", "v");
+
+const { now } = Date;
+Date.now = () => now() + 7_200_000; // the login has expired
+tokens = null;
+const onRetry = () => (tokens = [process.env.TOKEN]);
+for await (const _ of kv.watch({ prefix: "job/", after: revision - 1, onRetry })) break;
+if (!tokens) throw new Error("the watch has not logged in");`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), program[0], program[1:]...)

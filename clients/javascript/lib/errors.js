@@ -15,7 +15,7 @@ export class FencekvError extends Error {
   }
 
   get temporary() {
-    return this.code === "unreachable" || [429, 503, 504].includes(this.status);
+    return ["unreachable", "no_token"].includes(this.code) || [429, 503, 504].includes(this.status);
   }
 }
 

@@ -17,6 +17,7 @@ const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for min
 const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
 const MAX_PART_MS = 7000; // of a wait. After a frozen leader, the place is kept for 10 s
 const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that it works
+const LOGIN_PAUSE_MS = 250; // between logins in the background, and after one without a token
 
 // Nodes forward requests to the leader, so the secret never goes to an address that the caller has
 // not listed.
@@ -30,6 +31,7 @@ export class Nodes {
   #secret; // the latest result of readSecret
   #tokenSource; // a file or a function, to log in with
   #session; // of the last login: its secret, a Stopwatch, and lastsMs and renewAfterMs on that
+  #hasLoggedIn = false; // then the settings are right, and a failure to get a token may pass
   #loggingIn; // a promise, while a login is under way
   #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
   storeId; // of the store that the last revision came from
@@ -154,7 +156,7 @@ export class Nodes {
         return await this.#attempt(endpoint, request, attemptMs);
       } catch (/** @type {any} */ error) {
         const lasting = this.#isLasting(error);
-        if (!signal.aborted && (lasting || !isFinal(error)) && !lacksFile(error)) {
+        if (!signal.aborted && (lasting || !isFinal(error)) && !isLocal(error)) {
           await this.#endpoints.leave(endpoint, !error.status || lasting, ttlMs / 24);
         }
         throw error;
@@ -167,7 +169,7 @@ export class Nodes {
   async #afterFailure(state, request, endpoint, error, lookupMs) {
     const { signal } = request;
     const [passing, lasting] = [!signal?.aborted && isPassing(error), this.#isLasting(error)];
-    if (!signal?.aborted && (passing || lasting) && !lacksFile(error)) {
+    if (!signal?.aborted && (passing || lasting) && !isLocal(error)) {
       await this.#endpoints.leave(endpoint, !error.status || lasting, lookupMs);
     }
     const endsRound = this.#endpoints.untried(state.tried).every((other) => other === endpoint);
@@ -319,7 +321,7 @@ export class Nodes {
       return secret;
     }
     if (ageMs >= session.renewAfterMs) {
-      session.renewAfterMs = ageMs + Math.max((session.lastsMs - ageMs) / 8, 250);
+      session.renewAfterMs = ageMs + Math.max((session.lastsMs - ageMs) / 8, LOGIN_PAUSE_MS);
       logIn().catch(() => {}); // the old secret stays in use
     }
     return session.secret;
@@ -327,13 +329,19 @@ export class Nodes {
 
   // A failure counts as that of a request that was never sent.
   async #logIn(endpoint) {
-    const loginToken = await readToken(this.#tokenSource, this.#timeoutMs);
+    const loginToken = await readToken(this.#tokenSource, this.#timeoutMs).catch(async (error) => {
+      if (!this.#hasLoggedIn) throw error;
+      await sleep(LOGIN_PAUSE_MS); // meanwhile all requests share this failure
+      const { problem, cause } = error;
+      throw errorOf({ ...problem, code: "no_token", title: "No login token" }, { cause });
+    });
     try {
       const request = { ...post("/v1/access/login"), loginToken, lane: "renewal" };
       const answer = await this.#attempt(endpoint, request, Math.max(this.#timeoutMs / 3, 1000));
       const { secret, remainingMs: lastsMs } = jsonOf(answer);
-      const renewAfterMs = Math.max(lastsMs / 2, 250);
+      const renewAfterMs = Math.max(lastsMs / 2, LOGIN_PAUSE_MS);
       this.#session = { secret, age: answer.sent, lastsMs, renewAfterMs };
+      this.#hasLoggedIn = true;
       return secret;
     } catch (error) {
       const { problem, cause } = failureOf(endpoint.url, error);
@@ -365,6 +373,11 @@ export class Nodes {
     if (code === "unauthenticated") return !this.#endpoints.storeId;
     return ENDPOINT_CODES.includes(code);
   }
+}
+
+// Reports whether a failure says nothing about the node.
+function isLocal(error) {
+  return lacksFile(error) || error.code === "no_token";
 }
 
 function baseOf({ headers, sent }) {

@@ -61,7 +61,7 @@ export function decide(before, request, attempt, jitter) {
     return then(newId && hasCopies && !settled ? "seal" : "fail");
   }
   state.tried = new Map(state.tried).set(endpoint, passing && error);
-  if (!endsRound) return then("retry");
+  if (!endsRound && error.code !== "no_token") return then("retry");
 
   // A refused secret is final even if some nodes are down. Each further attempt would be a guess.
   const mayPass = [...state.tried.values()].filter(Boolean);
@@ -87,6 +87,7 @@ export function isPassing({ temporary, status, outcome }) {
 // After a silent resend, even the first answer can be about a second copy. The store notices that,
 // but a node that is unavailable can't, and neither can a proxy.
 export function mayHaveApplied({ requestId, requestBase }, error) {
+  if (error.code === "no_token") return false;
   const undecided =
     error.temporary || ["bad_endpoint", "removed_from_cluster"].includes(error.code);
   // A node needs the base to see that the secret has just ended.

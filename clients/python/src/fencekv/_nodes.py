@@ -16,7 +16,7 @@ from http.client import HTTPMessage, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
-from . import _clock
+from . import _cancel, _clock
 from ._errors import describe, typed_refusal
 from ._files import Lane, is_shortage
 from ._store import OwnStore
@@ -27,6 +27,8 @@ _MAX_ANSWER = 64 << 20  # far more than any node sends
 _MAX_CREDENTIAL = 64 << 10
 _AVOID_FAULTY_FOR = 300  # meanwhile the other nodes forward calls to that leader
 _LOGIN_TIMEOUT = 5  # of a login in the background
+_LOGIN_PAUSE = 0.25  # between those, and after a failure to get a token
+_LOGIN_TURN = 1  # for so long, other threads wait for a login
 
 # These refusals are about one node. Another one may serve the call.
 _NODE_FAULTS = {"internal", "removed_from_cluster", "route_not_found", "wrong_host"}
@@ -147,6 +149,10 @@ class Failure(Exception):
         self.proxied = proxied  # a proxy may have sent an earlier copy without telling us
 
 
+class NoToken(Failure):
+    """There is no token for a login. That says nothing about the node."""
+
+
 class Credential:
     """A secret. If it comes from a file, it can change."""
 
@@ -183,8 +189,37 @@ class Login:
         self._file = Credential("", file)
         self._function = function
         self.session: Session | None = None
+        self.has_worked = False  # then the settings are right, and a failure may pass
+        self._turn: tuple[int, int, float] | None = None  # process, thread, and when it lapses
+        self._failed: tuple[Exception, float] | None = None  # why there was no token, and when
 
-    def read_token(self) -> str:
+    def take_turn(self) -> bool:
+        """Report whether this thread should log in, and not wait for another one.
+
+        A turn is no mutex. It lapses, and holds up neither a fork nor a signal handler.
+        """
+        pid, thread, now = os.getpid(), threading.get_ident(), time.monotonic()
+        if (turn := self._turn) and turn[0] == pid and turn[1] != thread and now < turn[2]:
+            return False
+        self._turn = pid, thread, now + _LOGIN_TURN
+        return True
+
+    def end_turn(self) -> None:
+        if (turn := self._turn) and turn[1] == threading.get_ident():
+            self._turn = None
+
+    def token_for(self, endpoint: Endpoint) -> str:
+        """Return a token, or raise NoToken. Threads that have waited share a failure."""
+        failed, retry = self._failed, self.has_worked
+        if not (retry and failed and time.monotonic() - failed[1] < _LOGIN_PAUSE):
+            try:
+                return self._read_token()
+            except Exception as error:  # the user's function may raise anything
+                failed = self._failed = error, time.monotonic()
+        why = f"the login token can't be read: {failed[0]}"
+        raise NoToken(endpoint, why, retry=retry, received=False, lasting=not retry) from failed[0]
+
+    def _read_token(self) -> str:
         self._file.reload()
         text: object = self._function() if self._function else self._file.secret
         if not isinstance(text, str):
@@ -238,6 +273,8 @@ class Nodes:
 
     def switch_from(self, failed: Endpoint, why: Failure) -> Endpoint:
         """Return the node after failed. Later calls go there, unless they have already moved."""
+        if isinstance(why, NoToken):
+            return failed
         endpoints = self.endpoints  # a name may have lost the address of failed
         index = endpoints.index(failed) + 1 if failed in endpoints else 0
         following = endpoints[index % len(endpoints)]
@@ -280,6 +317,8 @@ class Nodes:
         """Like send, but the caller reads the body and closes the connection."""
         try:
             return self._open(call, endpoint, deadline)
+        except NoToken:
+            raise
         except Failure as failure:
             if (failure.lasting or not failure.code) and not is_shortage(failure.__cause__):
                 self._avoid_until[endpoint] = time.monotonic() + _AVOID_FAULTY_FOR
@@ -332,11 +371,17 @@ class Nodes:
         """
         if not (login := self._login):
             return self._credential.secret
-        session = login.session
-        if not session or (age := session.sent.elapsed()) >= session.lasts:
-            return self._log_in(login, endpoint, deadline)
+        while not (session := login.session) or (age := session.sent.elapsed()) >= session.lasts:
+            if login.take_turn():
+                try:
+                    return self._log_in(login, endpoint, deadline)
+                finally:
+                    login.end_turn()
+            if _clock.now() >= deadline:
+                raise Failure(endpoint, "the login has timed out", retry=True, received=False)
+            _cancel.sleep(0.05)
         if age >= session.renew_after:
-            pause = max((session.lasts - age) / 8, 0.25)  # in case it fails
+            pause = max((session.lasts - age) / 8, _LOGIN_PAUSE)  # in case it fails
             login.session = session._replace(renew_after=age + pause)
             with suppress(RuntimeError):  # no thread starts while the program exits
                 threading.Thread(target=self._renew, args=(login, endpoint), daemon=True).start()
@@ -348,11 +393,7 @@ class Nodes:
 
     def _log_in(self, login: Login, endpoint: Endpoint, deadline: float) -> str:
         """Return a new secret. A failure counts as that of a call that was never sent."""
-        try:
-            token = login.read_token()
-        except Exception as error:  # the user's function may raise anything
-            why = f"the login token can't be read: {error}"
-            raise Failure(endpoint, why, retry=False, received=False, lasting=True) from error
+        token = login.token_for(endpoint)
         call = Call("POST", "/v1/access/login", login_token=token, lane=Lane.RENEWAL)
         try:
             answer = self.send(call, endpoint, deadline)
@@ -363,7 +404,8 @@ class Nodes:
             failure.received = failure.proxied = False
             raise
         secret, lasts = str(answer.json()["secret"]), answer.json()["remainingMs"] / 1000
-        login.session = Session(secret, answer.sent, lasts, max(lasts / 2, 0.25))
+        login.has_worked = True
+        login.session = Session(secret, answer.sent, lasts, max(lasts / 2, _LOGIN_PAUSE))
         return secret
 
     def _addresses_of(self, listed: Endpoint) -> list[Endpoint]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
-from ._nodes import Call, Failure
+from ._nodes import Call, Failure, NoToken
 from ._transport import Endpoint
 
 # These are the rules Conclusive or Recorded, NoSeal and EndsWait of httpapi/wire/table.go.
@@ -59,7 +59,7 @@ def decide(
         settled = last.received or applied or last.code in CONCLUSIVE | _NO_SEAL
         return s, Decision("seal" if s.new_id and has_copies and not settled else "fail", last)
     tried = {**s.tried, last.endpoint: last}
-    if any(endpoint not in tried for endpoint in endpoints):
+    if not isinstance(last, NoToken) and any(endpoint not in tried for endpoint in endpoints):
         return s._replace(tried=tried), Decision("retry", last)
 
     # A refused credential counts even if some nodes are down. Each further try would be a guess.
