@@ -25,6 +25,7 @@ const (
 	// What is under rollouts/ belongs to its tree (rollouts.go). Values name the change that they are a
 	// part of (Request.PartOf), and quotas leave room to undo a change (undo.go).
 	// An issuer may allow logins that outlast their token (Issuer.MaxTTLMs), and have a larger CA.
+	// If it allows them, no login pushes out one that ends later.
 	Level3 = 3
 )
 

@@ -120,22 +120,26 @@ func (op *LogIn) apply(b *Batch) Decision {
 		}
 		return b.applied(Recorded) // a resend
 	}
+	l.Expires = min(l.Expires, b.wallMs+cmp.Or(op.TTLMs, MaxLoginMs))
 	if surplus := b.s.surplusLogin(&l); surplus != nil {
+		// Long logins are for programs that can't log in again, so a shorter one has to wait.
+		if b.s.level >= Level3 && i.MaxTTLMs > 0 && surplus.Expires > l.Expires {
+			return *b.refuse(LimitExceeded)
+		}
 		if refusal := b.checkNumbersLeft(); refusal != nil {
 			return *refusal
 		}
 		b.s.removeLogins(surplus)
 		b.s.accessRevision = b.nextRevision() // it ends before its time
 	}
-	l.Expires = min(l.Expires, b.wallMs+cmp.Or(op.TTLMs, MaxLoginMs))
 	b.s.unshareLogins()
 	b.s.putLogin(&l)
 	return b.applied(Recorded)
 }
 
 // surplusLogin returns the login that must make room for next, or nil. It is the one of the same subject
-// that ends first. So no subject can push out another, and none is ever refused. Even a full table
-// takes the first login of each mapping.
+// that ends first. So no subject can push out another. Even a full table takes the first login of
+// each mapping.
 func (t *accessTable) surplusLogin(next *Login) *Login {
 	var first *Login
 	count := 0

@@ -226,3 +226,17 @@ func TestLoginTTL(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// If this fails, a short job ends the login of a program that can't log in again.
+func TestShortLoginLeavesLongOnes(t *testing.T) {
+	w, long := withIssuer(t), ci
+	long.MaxTTLMs = dayMs
+	for n := range fsm.MaxSubjectLogins {
+		w.logIn(fmt.Sprint("long", n), "main", 600_000)
+	}
+	w.is(w.logIn("level2", "main", 500_000), fsm.OutcomeApplied, fsm.Recorded)
+	w.by("", "", &fsm.Raise{Level: fsm.Level3})
+	w.changeAccess("allow", fsm.ChangeAccess{Issuers: []fsm.Issuer{long}})
+	w.is(w.logIn("short", "main", 60_000), fsm.OutcomeRefused, fsm.LimitExceeded)
+	w.is(w.logIn("later", "main", 550_000), fsm.OutcomeApplied, fsm.Recorded)
+}

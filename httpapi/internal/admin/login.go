@@ -68,7 +68,7 @@ func loginProblem(err error) *problem.Problem {
 	if refusal, ok := errors.AsType[login.Refusal](err); ok {
 		return &problem.Problem{Code: wire.CodeUnauthenticated, Detail: refusal.Error()}
 	}
-	if errors.Is(err, login.ErrNoKeys) {
+	if errors.Is(err, login.ErrNoKeys) || errors.Is(err, login.ErrFull) {
 		return &problem.Problem{Code: wire.CodeNotReady, Detail: err.Error()}
 	}
 	if p := problem.Of(err); !p.Unknown && p.Code != wire.CodeInternal {

@@ -40,6 +40,9 @@ var ErrNoKeys = errors.New("the keys of the token's issuer could not be fetched 
 
 var errChanged = errors.New("the issuer or the mapping has changed during the login")
 
+// ErrFull means that a login would push out a longer one.
+var ErrFull = errors.New("there are too many logins, and those of this subject all last longer than the new one. Wait, or revoke one")
+
 // Service serves the logins at one node.
 type Service struct {
 	node     Node
@@ -99,15 +102,21 @@ func (s *Service) logIn(ctx context.Context, text string, ttl time.Duration) (*R
 	if err != nil {
 		return nil, err
 	}
+	var result *Result
 	who, state, err := s.checkToken(ctx, t)
+	if err == nil {
+		result, err = s.credentialFor(ctx, who, state, ttl)
+	}
 	if refusal, ok := errors.AsType[Refusal](err); ok {
 		s.reportRefusal(t, refusal)
+	} else if errors.Is(err, ErrFull) {
+		s.reportRefusal(t, Refusal(err.Error()))
 	}
 	if err != nil {
 		return nil, err
 	}
 	s.troubles.End(trouble.Logins, who.issuer.URL)
-	return s.credentialFor(ctx, who, state, ttl)
+	return result, nil
 }
 
 // reportRefusal tells the operator about a token that names a registered issuer.
@@ -183,6 +192,9 @@ func (s *Service) credentialFor(ctx context.Context, who *identity, state *fsm.S
 	d, err := s.node.Propose(context.WithoutCancel(ctx), proposeTimeout, fsm.NewCommand(fsm.Request{}, &fsm.LogIn{Login: l, IssuerSum: who.issuer.Sum(), TTLMs: wanted.ttlMs}))
 	if err != nil {
 		return nil, err
+	}
+	if d.Code == fsm.LimitExceeded {
+		return nil, ErrFull
 	}
 	if d.Outcome != fsm.OutcomeApplied {
 		return nil, fmt.Errorf("%w (%s)", errChanged, d.Code)

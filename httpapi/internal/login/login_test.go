@@ -409,3 +409,16 @@ func TestLongLogins(t *testing.T) {
 		t.Errorf("%d credentials", n)
 	}
 }
+
+// If this fails, the alert about refused logins fires, and doctor can't say why.
+func TestRefusedTTLIsReported(t *testing.T) {
+	i := issuer.Start(t)
+	db := newStore(t, fsm.Issuer{URL: i.URL, Keys: i.Keys()})
+	s, token := db.node(), i.Token("main", db.now().Add(time.Hour), nil)
+	for _, ttl := range []time.Duration{2 * time.Hour, 0} {
+		_, err := s.LogIn(t.Context(), token, ttl)
+		if troubles := s.troubles.Current(); (len(troubles) > 0) != (ttl > 0) {
+			t.Errorf("TTL %s gets %v, and the troubles are %v", ttl, err, troubles)
+		}
+	}
+}
