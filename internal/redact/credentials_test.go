@@ -11,6 +11,7 @@ func TestCredentials(t *testing.T) {
 		`Put "https://a.example/c/x?se=2030&sig=*&sp=rw": connection refused`,
 		`https://a.example/x?X-Amz-Credential=*&X-Amz-Security-Token=*&X-Amz-Signature=*`,
 		`s3://b?endpoint=https://*@a.example/x@y`,
+		`+ curl -H 'Authorization: bearer *' -H "X-Vault-Token: *"`,
 		`AccountName=a;AccountKey=*;EndpointSuffix=example`,
 		`output: {"SecretAccessKey": "*", "SessionToken":"*"`,
 		`s3://b?region=x&prefix=tokens/: the secret is wrong`,

@@ -16,10 +16,12 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/envproxy"
+	"github.com/fencekv/fencekv/internal/redact"
 )
 
 const (
 	maxToken      = 64 << 10 // bytes, as in the client
+	maxComplaint  = 4 << 10  // bytes of a command's stderr in an error
 	gitHubTries   = 4
 	gitHubTimeout = 5 * time.Second // of one try
 )
@@ -56,7 +58,7 @@ func checked(source, advice string, get func(context.Context) (string, error)) f
 		if err != nil {
 			return "", &tokenError{fmt.Sprintf("got no token from %s: %v", source, err), advice}
 		}
-		return token, nil
+		return strings.TrimSpace(token), nil
 	}
 }
 
@@ -64,7 +66,7 @@ func checked(source, advice string, get func(context.Context) (string, error)) f
 // orphans of the command under a lock.
 func printedToken(ctx context.Context, c proc.Command) (string, error) {
 	var token tokenBuffer
-	var complaint proc.Tail
+	var complaint tokenBuffer // not its end, which may begin in the middle of a secret
 	c.Stdout, c.Stderr = &token, &complaint
 	w, err := proc.Start(c)
 	if err != nil {
@@ -80,7 +82,8 @@ func printedToken(ctx context.Context, c proc.Command) (string, error) {
 	<-w.Gone
 	w.Close()
 	if words := strings.Fields(string(complaint)); err != nil && len(words) > 0 {
-		err = fmt.Errorf("%w: %s", err, strings.Join(words, " "))
+		text := redact.Credentials(strings.Join(words, " "))
+		err = fmt.Errorf("%w: %s", err, text[max(0, len(text)-maxComplaint):])
 	}
 	return string(token), err
 }

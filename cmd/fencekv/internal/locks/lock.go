@@ -140,6 +140,11 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 	}
 	defer databases.close()
 	proc.ReapOrphans()
+	tokens, err := cli.KeepTokenFile(cmd.Context(), a)
+	if err != nil {
+		return cli.ExitWith(a, proc.ExitFailed, err)
+	}
+	defer tokens.Close()
 	// While fencekv waits for the lock, a signal ends it. Later signals go to the command, and the
 	// lease continues.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
@@ -163,7 +168,8 @@ func lock(a *cli.App, cmd *cobra.Command, cfg lockConfig) error {
 		_ = h.release()
 		return cli.ExitWith(a, proc.ExitFailed, fmt.Errorf("lock %s: the command was not started: %w", cfg.name, err))
 	}
-	code, err := h.run(cmd.Context(), path, slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken()), slotVariables(lease), forPostgres, []string{ // the last value of a variable counts
+	environ := tokens.Environ(slices.Concat(a.Environ, a.Flags.Variables(c.AuthToken())))
+	code, err := h.run(cmd.Context(), path, slices.Concat(environ, slotVariables(lease), forPostgres, []string{ // the last value of a variable counts
 		cli.EnvLock + "=" + cfg.name,
 		cli.EnvFenceToken + "=" + wire.FormatNumber(lease.Token()),
 	}))

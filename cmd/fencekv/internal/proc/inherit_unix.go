@@ -38,6 +38,9 @@ func ignore(signals []syscall.Signal) {
 
 // Replace makes this process the command. It only returns if the command can't be started.
 func Replace(path string, argv, env []string) error {
+	if hasAdopted.Load() {
+		adoptOrphans(false) // the command would inherit that, and collect zombies
+	}
 	ignore(ignoredAtStart())
 	return fmt.Errorf("start command: %s: %w", path, syscall.Exec(path, argv, env))
 }

@@ -49,6 +49,9 @@ type Work struct {
 	state  atomic.Pointer[report] // the latest one
 }
 
+// hasAdopted says that Start has made this process adopt orphans.
+var hasAdopted atomic.Bool
+
 // Start starts a command, unless its lease is lost.
 func Start(c Command) (*Work, error) {
 	if err := Supported(); err != nil {
@@ -64,6 +67,7 @@ func Start(c Command) (*Work, error) {
 		}
 		p.Deadline = momentOf(c.Lease.Deadline())
 	}
+	hasAdopted.Store(true)
 	adoptOrphans(true) // in case the keeper is killed
 	keeper, err := startHelper(roleKeeper, p.ShareGroup, c.Stdin, c.Stdout, c.Stderr)
 	if err != nil {
