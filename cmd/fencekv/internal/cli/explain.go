@@ -112,7 +112,7 @@ func exitCodeOf(err error) int {
 // does not: it is the same for all reasons.
 func (a *App) sentCredential(advice string) string {
 	if a.Flags.Login != (Login{}) {
-		return fmt.Sprintf("You logged in with the token %s. An administrator can compare it with fencekv access issuer ls.", a.Flags.Login.origin())
+		return fmt.Sprintf("The login used the token %s. An administrator can see the rules with fencekv access issuer ls.", a.Flags.Login.origin())
 	}
 	from, text := EnvAuthToken, a.Env(EnvAuthToken)
 	if file := a.Flags.AuthTokenFile; file != "" {

@@ -52,7 +52,11 @@ func tokenFunc(a *App) (func(context.Context) (string, error), error) {
 func checked(source, advice string, get func(context.Context) (string, error)) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		token, err := get(ctx)
-		if err == nil && (len(strings.Fields(token)) != 1 || len(strings.TrimSpace(token)) > maxToken) {
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
+			err = errors.New("it timed out")
+		} else if err == nil && strings.TrimSpace(token) == "" {
+			err = errors.New("the result is empty")
+		} else if err == nil && (len(strings.Fields(token)) != 1 || len(strings.TrimSpace(token)) > maxToken) {
 			err = errors.New("the result is not one word of at most 64 KiB")
 		}
 		if err != nil {

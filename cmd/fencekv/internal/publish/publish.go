@@ -229,7 +229,7 @@ still are. The exit code is then that of the first failure.`,
 				}
 			}
 			if len(all.Foreign) > 0 {
-				cli.Notef(a, foreignNote, len(all.Foreign))
+				cli.Notef(a, foreignNote, len(all.Foreign), term.Mark(!o.Adopt, " If no other cluster uses these paths, add --adopt."))
 			}
 			if err := a.ShowAs(all, func() term.Sheet { return collectionSheet(all, o.Dry) }); err != nil || code == wire.ExitOK {
 				return err
@@ -245,7 +245,7 @@ still are. The exit code is then that of the first failure.`,
 }
 
 const foreignNote = `Uploads kept because another cluster or bucket prefix may own them: %d.
-Use the publisher's --bucket. If no other cluster uses these paths, add --adopt.
+Use the publisher's --bucket.%s
 `
 
 // collectKey collects one key. It adds the result to all, even after an error.
