@@ -13,7 +13,7 @@ import (
 // If this fails, an operator takes an outage for a time without changes, or is warned of every election.
 func TestWatchReportsOutage(t *testing.T) {
 	t.Parallel()
-	const reported = `fencekv: cut off from the cluster, still trying: no answer from http.*\nfencekv: in contact with the cluster again, after \w+\n`
+	const reported = `fencekv: cut off from the cluster, still trying: no response from http.*\nfencekv: in contact with the cluster again, after \w+\n`
 	for name, test := range map[string]struct {
 		nodes  int
 		after  time.Duration // the start of the command

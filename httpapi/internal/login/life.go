@@ -28,7 +28,7 @@ func lifeOf(who *identity, nowMs int64, ttl time.Duration) (life, error) {
 	}
 	if l.ttlMs > who.issuer.MaxTTLMs {
 		most := time.Duration(max(usualMs, who.issuer.MaxTTLMs)) * time.Millisecond
-		return life{}, Refusal(fmt.Sprintf("this login may last %s, not %s. An administrator can raise --max-ttl of the issuer %s", most.Truncate(time.Second), ttl, who.issuer.Name))
+		return life{}, Refusal(fmt.Sprintf("this login may last %s, not %s. Ask an administrator to raise --max-ttl of the issuer %s", most.Truncate(time.Second), ttl, who.issuer.Name))
 	}
 	return l, nil
 }
