@@ -18,8 +18,10 @@ import (
 func callAfter(index uint64, sizes ...int) *raft.AppendEntriesRequest {
 	q := &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("id"), Addr: []byte("address")},
-		Leader:    mark{index, 2, 7}.encode(), Term: 3, PrevLogEntry: index, PrevLogTerm: 2, LeaderCommitIndex: index - 1,
+		Term:      3, PrevLogEntry: index, PrevLogTerm: 2, LeaderCommitIndex: index - 1,
 	}
+	//lint:ignore SA1019 see addMark
+	q.Leader = mark{index, 2, 7}.encode()
 	for _, size := range sizes {
 		q.Entries = append(q.Entries, &raft.Log{
 			Index: lastIndex(q) + 1, Term: 2, Type: raft.LogBarrier, Data: bytes.Repeat([]byte{1}, size), Extensions: []byte("sum"), AppendedAt: time.Unix(5, 6),
