@@ -142,7 +142,7 @@ func listSettings(t *testing.T, b build) names {
 	for _, flag := range complete(t, b, []string{"serve"}, "--") {
 		serve.Env = append(serve.Env, "FENCEKV_"+strings.ToUpper(strings.ReplaceAll(flag[2:], "-", "_"))+"=?")
 	}
-	serve.Env = slices.DeleteFunc(serve.Env, regexp.MustCompile(`^FENCEKV_(ADDR|CONTEXT|FENCE_TOKEN|CACERT|CERT|KEY)=`).MatchString)
+	serve.Env = slices.DeleteFunc(serve.Env, regexp.MustCompile(`^FENCEKV_(ADDR|CONTEXT|FENCE_TOKEN|CACERT|CERT|KEY|LOGIN_\w+)=`).MatchString)
 	output, _ := serve.CombinedOutput()
 	found := names{}
 	for _, variable := range regexp.MustCompile(`FENCEKV_\w+`).FindAllString(string(output), -1) {

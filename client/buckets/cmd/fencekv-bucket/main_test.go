@@ -42,8 +42,7 @@ func TestCommand(t *testing.T) {
 	binary := build(t, "github.com/fencekv/fencekv/client/buckets/cmd/fencekv-bucket")
 	for name, story := range map[string]func(*testing.T, string){
 		"verbs": verbs, "list": list, "signalled": signalled, "object only": objectOnly, "lost": lost,
-		"paused publisher": pausedPublisher, "silent store": silentStore, "slow store": slowStore,
-		"conflicts": conflicts, "broken connection": brokenConnection,
+		"paused publisher": pausedPublisher,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -80,3 +80,22 @@ func brokenConnection(t *testing.T, binary string) {
 		t.Errorf("exit %d with %q", code, stderr)
 	}
 }
+
+// TestTrouble builds the command once and runs it against stores that fail.
+func TestTrouble(t *testing.T) {
+	for name, value := range map[string]string{
+		"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+	} {
+		t.Setenv(name, value)
+	}
+	binary := build(t, "github.com/fencekv/fencekv/client/buckets/cmd/fencekv-bucket")
+	for name, story := range map[string]func(*testing.T, string){
+		"silent store": silentStore, "slow store": slowStore, "conflicts": conflicts, "broken connection": brokenConnection,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			story(t, binary)
+		})
+	}
+}
