@@ -124,7 +124,7 @@ func (s *story) addIssuers() {
 	s.issuerKeys = string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: private}, nil)
 	check(s.t, err)
-	for _, i := range []wire.Issuer{{Name: "ci", Keys: s.issuerKeys}, {Name: "fetched"}} {
+	for _, i := range []wire.Issuer{{Name: "ci", Keys: s.issuerKeys, MaxTTLMs: fsm.MaxLoginTTLMs}, {Name: "fetched"}} {
 		i.URL, i.Audience, i.Mappings = "https://"+nowhere+"/"+i.Name, "fencekv", []wire.Mapping{{Subject: "deploy", Principal: "app"}}
 		s.send("POST", wire.RouteAccess, nil, wire.AccessChange{Issuers: []wire.Issuer{i}})
 		claims := jwt.Claims{Issuer: i.URL, Subject: "deploy", Audience: jwt.Audience{i.Audience}, Expiry: jwt.NewNumericDate(farFuture)}
