@@ -111,7 +111,7 @@ func New(cfg Config) *Raft {
 func (g *Raft) Start(hooks Hooks) error {
 	g.hooks = hooks
 	stores, life := g.cfg.Stores, g.cfg.Life
-	over := &guardedTransport{NetworkTransport: g.network, node: g, calls: make(chan raft.RPC), pipelined: make(chan raft.RPC)}
+	over := &guardedTransport{NetworkTransport: g.network, node: g, retries: retries{node: g}, calls: make(chan raft.RPC), pipelined: make(chan raft.RPC)}
 	beats := &heartbeats{node: g, timeout: g.cfg.Heartbeat, down: life.Down, loop: over.calls, answered: make(chan *raft.AppendEntriesRequest, 1)}
 	over.heartbeat, g.pipelines = beats.receive, newPipelines(g)
 	g.timers = newTimers(g, over.calls)

@@ -34,6 +34,12 @@ func (t *guardedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress
 	if isHeartbeat(q) {
 		return t.sendEntries(id, to, q, a)
 	}
+	err := t.replicate(id, to, q, a)
+	return t.retries.delay(raft.Server{ID: id, Address: to}, q.Term, err, func() { q.Entries = nil })
+}
+
+// replicate waits until the member has the entries of q, from its pipeline or from a call.
+func (t *guardedTransport) replicate(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	due := len(q.Entries)
 	if p := t.node.pipelines.of(id, q.Term); p != nil && p.await(q) {
 		*a = raft.AppendEntriesResponse{Term: q.Term, Success: true}
@@ -121,7 +127,12 @@ func (t *guardedTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddre
 	if p := t.node.pipelines.of(id, q.Term); p != nil {
 		p.close(errSendingSnapshot)
 	}
-	return t.checkAnswer(t.NetworkTransport.InstallSnapshot(id, to, q, a, data), &a.Term)
+	err := t.checkAnswer(t.NetworkTransport.InstallSnapshot(id, to, q, a, data), &a.Term)
+	return t.retries.delay(raft.Server{ID: id, Address: to}, q.Term, err, func() {
+		if file, ok := data.(io.Closer); ok {
+			_ = file.Close() // Raft closes it again, and ignores the error
+		}
+	})
 }
 
 // RequestPreVote implements raft.WithPreVote.

@@ -128,13 +128,11 @@ func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Se
 }
 
 // connect opens the stream for the last call of a transfer, while writes still continue. Entries take the pipeline, so
-// there is none. The member refuses a call without a term, and changes nothing.
+// there is none.
 func (t *Transfers) connect(ctx context.Context, to raft.Server, patience time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	_ = lifetime.WaitFor(limited, func() error { // after a failure, that call connects by itself
-		return t.node.network.AppendEntries(to.ID, to.Address, &raft.AppendEntriesRequest{RPCHeader: anonymous}, &raft.AppendEntriesResponse{})
-	})
+	_ = lifetime.WaitFor(limited, func() error { return t.node.ping(to) }) // after a failure, that call connects by itself
 }
 
 // ask asks Raft for the transfer, and waits for the result.

@@ -14,7 +14,8 @@ import (
 // them, because Raft believes all of them. It also controls what this node sends, see sending.go.
 type guardedTransport struct {
 	*raft.NetworkTransport
-	node *Raft
+	node    *Raft
+	retries retries
 
 	pipelined chan raft.RPC  // from the inboxes
 	calls     chan raft.RPC  // that passed the checks, to Raft
