@@ -60,7 +60,7 @@ func imports() map[string][]string {
 		"internal/local":      {},
 		"internal/lossy":      {"httpapi/wire"},
 		"internal/memory":     {},
-		"internal/mysqlguard": {},
+		"internal/mysqlguard": {"internal/certs"},
 		"internal/pgguard":    {"client"},
 		"internal/platform":   {},
 		"internal/randomid":   {},

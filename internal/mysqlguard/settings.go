@@ -2,8 +2,6 @@ package mysqlguard
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/fencekv/fencekv/internal/certs"
 )
 
 // The variables that name a server and an account, for fencekv and for its command.
@@ -87,23 +87,23 @@ func driverConfig(u *url.URL) (*mysql.Config, error) {
 	if options.Has("socket") {
 		config.Net, config.Addr, mode = "unix", options.Get("socket"), "DISABLED"
 	}
-	secure := &tls.Config{ServerName: u.Hostname()}
-	if file := options.Get("ssl-cert"); file != "" || options.Has("ssl-key") {
-		pair, err := tls.LoadX509KeyPair(file, cmp.Or(options.Get("ssl-key"), file))
-		if err != nil {
-			return nil, fmt.Errorf("ssl-cert and ssl-key: %w", err)
-		}
-		secure.Certificates, mode = []tls.Certificate{pair}, "REQUIRED"
+	files := certs.Files{CA: options.Get("ssl-ca"), Cert: options.Get("ssl-cert"), Key: cmp.Or(options.Get("ssl-key"), options.Get("ssl-cert"))}
+	switch {
+	case options.Has("ssl-ca") && files.CA == "":
+		return nil, errors.New("ssl-ca is empty")
+	case options.Has("ssl-key") && files.Cert == "":
+		return nil, errors.New("ssl-key needs ssl-cert")
+	case files.CA != "":
+		mode = "VERIFY_IDENTITY"
+	case files.Cert != "":
+		mode = "REQUIRED"
 	}
-	if options.Has("ssl-ca") {
-		text, err := os.ReadFile(options.Get("ssl-ca"))
-		if err != nil {
-			return nil, fmt.Errorf("ssl-ca: %w", err)
-		}
-		if secure.RootCAs, mode = x509.NewCertPool(), "VERIFY_IDENTITY"; !secure.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("ssl-ca: %s has no certificate", options.Get("ssl-ca"))
-		}
+	content, err := files.Load(nil)
+	if err != nil {
+		return nil, fmt.Errorf("TLS for the database: %w", err)
 	}
+	secure := content.ClientConfig()
+	secure.ServerName = u.Hostname()
 	switch mode = strings.ToUpper(cmp.Or(options.Get("ssl-mode"), mode)); mode {
 	case "DISABLED":
 	case "PREFERRED", "REQUIRED", "VERIFY_IDENTITY":

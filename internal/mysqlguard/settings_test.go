@@ -18,6 +18,8 @@ func TestSettings(t *testing.T) {
 		"mysql://h?ssl-mode=yes":              "refused",
 		"mysql://h?ssl-ca=":                   "refused",
 		"mysql://h?ssl-ca=settings_test.go":   "refused",
+		"mysql://h?ssl-ca=/dev/zero":          "refused",
+		"mysql://h?ssl-key=settings_test.go":  "refused",
 		"mysql://a:12/part-of-the-password@h": "refused",
 		"mysql://a:12#part-of-the-password@h": "refused",
 		"a:b@tcp(h)/shop":                     "refused",
