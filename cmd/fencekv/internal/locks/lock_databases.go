@@ -43,16 +43,25 @@ func checkDatabaseArguments(cmd *cobra.Command, args []string) error {
 // connectDatabases runs before the wait for the lock, so that a wrong URL fails at once.
 func connectDatabases(ctx context.Context, a *cli.App, cfg lockConfig) (d databases, err error) {
 	err = cfg.mysql.validate()
-	add := func(g guard, urls []string) {
+	add := func(g guard, flag, variables string, urls []string) {
 		if len(urls) > 0 {
 			d = append(d, g)
 		}
 		for i := 0; i < len(urls) && err == nil; i++ {
-			err = g.connect(ctx, urls[i])
+			limited, cancel := context.WithTimeout(ctx, a.Flags.Timeout)
+			switch urls[i] {
+			case "":
+				err = fmt.Errorf("the URL of --%s is empty\nLeave out the equals sign to use the %s variables.", flag, variables)
+			case variables:
+				err = g.connect(limited, "")
+			default:
+				err = g.connect(limited, urls[i])
+			}
+			cancel()
 		}
 	}
-	add(&postgresGuard{warner: warner{a}}, cfg.postgres)
-	add(&mysqlGuard{warner: warner{a}, templates: cfg.mysql.variables}, cfg.mysql.urls)
+	add(&postgresGuard{warner: warner{a}}, "postgres", fromVariables, cfg.postgres)
+	add(&mysqlGuard{warner: warner{a}, templates: cfg.mysql.variables}, "mysql", fromMySQLVariables, cfg.mysql.urls)
 	if err != nil {
 		d.close()
 		return nil, err

@@ -53,14 +53,6 @@ type mysqlGuard struct {
 }
 
 func (g *mysqlGuard) connect(ctx context.Context, url string) (err error) {
-	switch url {
-	case "":
-		return errors.New("the URL of --mysql is empty\nLeave out the equals sign to use the MYSQL_* variables.")
-	case fromMySQLVariables:
-		url = ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, g.app.Flags.Timeout)
-	defer cancel()
 	g.db, err = mysqlguard.Connect(ctx, url, g.app.Env, g.warn)
 	return err
 }

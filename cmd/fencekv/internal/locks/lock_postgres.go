@@ -36,14 +36,6 @@ type postgresGuard struct {
 }
 
 func (d *postgresGuard) connect(ctx context.Context, url string) error {
-	switch url {
-	case "":
-		return errors.New("the URL of --postgres is empty\nLeave out the equals sign to use libpq's PG* variables.")
-	case fromVariables:
-		url = ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, d.app.Flags.Timeout)
-	defer cancel()
 	db, err := pgguard.Connect(ctx, url, d.warn)
 	if err != nil {
 		return err
