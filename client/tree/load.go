@@ -62,7 +62,7 @@ func (r Reader) readDir(dir string) (Tree, Kinds, error) {
 			p.section = f.key
 			p.parseFile(f.path, f.format, data)
 		} else if before, twice := p.tree[f.key]; twice {
-			p.report(&textfile.Error{File: f.path, Text: fmt.Sprintf("%s already has a value, at %s", textfile.Quote(f.key), before.Position)})
+			p.report(secondValue(f.path, 0, f.key, before))
 		} else {
 			p.tree[f.key] = Value{Data: r.valueOf(data), Position: f.path}
 		}

@@ -100,7 +100,7 @@ func (p *parser) result() (Tree, Kinds, error) {
 	if len(p.errs) == 0 {
 		return p.tree, p.kinds, nil
 	}
-	joined := &joinedError{first: p.errs[0]}
+	joined := &joinedError{details: p.errs}
 	for _, mistake := range p.errs {
 		joined.all = append(joined.all, newError(mistake))
 	}
@@ -148,6 +148,11 @@ func (p *parser) fail(line int, format string, args ...any) {
 	p.report(&textfile.Error{File: p.file, Line: line, Text: fmt.Sprintf(format, args...)})
 }
 
+func secondValue(file string, line int, key string, first Value) *textfile.Error {
+	text := fmt.Sprintf("%s already has a value, at %s", textfile.Quote(key), first.Position)
+	return &textfile.Error{File: file, Line: line, Text: text, SecondValue: true}
+}
+
 func (p *parser) report(mistake *textfile.Error) {
 	if p.stopped {
 		return
@@ -173,7 +178,7 @@ func (p *parser) add(line int, key string, v Value) {
 	switch p.bytes += int64(len(key) + len(v.Data)); {
 	case p.stopped || !p.checkKey(line, key):
 	case twice:
-		p.fail(line, "%s already has a value, at %s", textfile.Quote(key), before.Position)
+		p.report(secondValue(p.file, line, key, before))
 	case len(p.tree) == p.limits.entries:
 		p.stop(textfile.TooMany(p.file))
 	default:

@@ -74,16 +74,16 @@ func newError(mistake *textfile.Error) *Error {
 	return &Error{mistake.File, mistake.Line, mistake.Text}
 }
 
-// joinedError is like the result of errors.Join. errors.As also finds its first mistake as a
-// *textfile.Error, which has the exceeded limit. A new field in Error would break unkeyed literals.
+// joinedError is like the result of errors.Join. errors.As also finds its mistakes as textfile.Errors,
+// which have more fields. A new field in Error would break unkeyed literals.
 type joinedError struct {
-	all   []error
-	first *textfile.Error
+	all     []error
+	details textfile.Errors // in the same order
 }
 
 func (e *joinedError) Error() string   { return errors.Join(e.all...).Error() }
 func (e *joinedError) Unwrap() []error { return e.all }
-func (e *joinedError) As(to any) bool  { return errors.As(e.first, to) }
+func (e *joinedError) As(to any) bool  { return errors.As(e.details, to) }
 
 func position(file string, line int) string {
 	if line == 0 {

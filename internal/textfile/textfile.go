@@ -30,6 +30,8 @@ type Error struct {
 	Text string
 	// Limit is the number of bytes or entries that the whole file exceeds, or 0 for other mistakes.
 	Limit int
+	// SecondValue is set if the mistake is another value for a key of a tree.
+	SecondValue bool
 }
 
 func (e *Error) Error() string {
@@ -38,6 +40,12 @@ func (e *Error) Error() string {
 	}
 	return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Text)
 }
+
+// Errors are several mistakes, at least one. They stand for the first.
+type Errors []*Error
+
+func (e Errors) Error() string { return e[0].Error() }
+func (e Errors) Unwrap() error { return e[0] }
 
 // Read returns the text of a file of at most limit bytes.
 func Read(path string, limit int) ([]byte, error) {

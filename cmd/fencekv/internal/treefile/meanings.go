@@ -2,6 +2,7 @@ package treefile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -123,10 +124,11 @@ func (t Tree) warnOfMeanings(changes []tree.Change) (warnings []string) {
 
 // explainProfiles adds advice to the first mistake in or after a profile that repeats a key. Profiles
 // usually do, and then there is no plan to warn of them.
-func (t Tree) explainProfiles() {
-	for _, mistake := range t.Mistakes {
+func (t Tree) explainProfiles(err error) {
+	details, _ := errors.AsType[textfile.Errors](err)
+	for i, mistake := range mistakesIn(err) {
 		inProfile := func(m otherMeaning) bool { return m.isProfile && m.file == mistake.File && m.first <= mistake.Line }
-		if strings.Contains(mistake.Text, " already has a value") && slices.ContainsFunc(t.meanings, inProfile) {
+		if i < len(details) && details[i].SecondValue && slices.ContainsFunc(t.meanings, inProfile) {
 			mistake.Text += ". The file has Spring profiles, so use --document to give each document its own prefix"
 			return
 		}

@@ -93,7 +93,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	if t.Mistakes = append(t.Mistakes, mistakesIn(err)...); err != nil && t.Mistakes == nil {
 		return t, err
 	}
-	t.explainProfiles()
+	t.explainProfiles(err)
 	if !t.imported && f.from != "" {
 		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
