@@ -234,7 +234,7 @@ func (p *pipeline) checkSpace(ctx context.Context, plan *plans.Plan) error {
 // lacksSpace reports whether err is the refusal by a quota or a full store.
 func lacksSpace(err error) bool {
 	refusal, ok := errors.AsType[*client.Problem](err)
-	return ok && (refusal.Limit == fsm.LimitSize || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys)
+	return ok && plans.IsAboutSpace(*refusal)
 }
 
 // restoreOp writes the old value of a key again.

@@ -140,9 +140,9 @@ func (r *review) checkParts(ctx context.Context, parts [][]tree.Change, holder s
 			r.divided, r.trees[prefix] = r.divided || r.trees[prefix], true
 		}
 		if r.exceeded {
-			result.Refusals = slices.DeleteFunc(result.Refusals, isAboutSum)
+			result.Refusals = slices.DeleteFunc(result.Refusals, IsAboutSpace)
 		}
-		r.exceeded = r.exceeded || slices.ContainsFunc(result.Refusals, isAboutSum)
+		r.exceeded = r.exceeded || slices.ContainsFunc(result.Refusals, IsAboutSpace)
 		// The write itself reports a refused token, with the right exit code.
 		result.Refusals = slices.DeleteFunc(result.Refusals, func(refusal client.Problem) bool { return refusal.Token != 0 })
 		r.found = append(r.found, locator.Locate(part, len(parts) > 1, result.Refusals)...)
@@ -153,7 +153,8 @@ func (r *review) checkParts(ctx context.Context, parts [][]tree.Change, holder s
 	return nil
 }
 
-func isAboutSum(refusal client.Problem) bool {
+// IsAboutSpace reports whether a refusal comes from a quota or a full store.
+func IsAboutSpace(refusal client.Problem) bool {
 	return refusal.Limit == fsm.LimitSize || refusal.Limit == fsm.LimitQuotaBytes || refusal.Limit == fsm.LimitQuotaKeys
 }
 
