@@ -85,7 +85,7 @@ export function evidence(event) {
     ["Time", moment(event.at)],
     ["Last repeat", event.lastAt && moment(event.lastAt)],
     ["Resource", event.target],
-    ["Answer", refused && event.code],
+    ["Response", refused && event.code],
     ["Token", event.token],
     ["Enforced token", event.maxToken],
     ["Fence raised", fence?.at && `${duration(event.ms - Date.parse(fence.at))} earlier`],
