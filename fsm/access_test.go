@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/everyop"
 )
 
 // randomPrincipals returns a state with random principals that have one credential each, and more
@@ -259,7 +260,7 @@ func TestEveryOpNeedsARight(t *testing.T) {
 			t.Errorf("%s needs %v", kind, fsm.Needs(op))
 		}
 	}
-	for kind := fsm.KindPut; kind.String() != ""; kind++ {
+	for _, kind := range everyop.Kinds() {
 		if !seen[kind] {
 			t.Errorf("the test does not try %s", kind)
 		}

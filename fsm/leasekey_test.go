@@ -300,7 +300,8 @@ func (w *witness) keysFollowLeases(h *history, e entry, changes []fsm.Change, be
 			continue
 		}
 		at := slices.IndexFunc(changes, func(c fsm.Change) bool { return c.Value.Revision == lease.Revision })
-		if lease.Code == fsm.Granted && before.Level() >= fsm.Level3 && (d.Outcome != fsm.OutcomeApplied || d.Code != fsm.Granted || d.Token != lease.Token) {
+		atLevel3 := before.Level() >= fsm.Level3 || after.Level() >= fsm.Level3 && at < 0 // a raise can grant at both levels
+		if lease.Code == fsm.Granted && atLevel3 && (d.Outcome != fsm.OutcomeApplied || d.Code != fsm.Granted || d.Token != lease.Token) {
 			if at >= 0 {
 				h.fatalf("%s appears although nobody knows if the waiter with token %d is alive", changes[at].Key, lease.Token)
 			}

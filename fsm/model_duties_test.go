@@ -24,6 +24,7 @@ func (m *model) raiseLevel(op *fsm.Raise) *fsm.Decision {
 	if m.header.Level = op.Level; m.header.ClusterID != "" {
 		m.administrationEvent(op, fsm.Recorded)
 	}
+	m.serveQueues() // under the new rules, and before the decision takes its revision
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 func (m *model) putWithTTL(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	key, old, e, lock := op.Resource, m.lifetimes[op.Resource], m.entries[op.Resource], m.heldBy(op.Resource)
-	refreshes := old != nil && !e.Now.Deleted && bytes.Equal(e.Now.Data, op.Put.Value) && e.Now.ContentType == op.Put.ContentType &&
+	refreshes := old != nil && e != nil && !e.Now.Deleted && bytes.Equal(e.Now.Data, op.Put.Value) && e.Now.ContentType == op.Put.ContentType &&
 		old.Holder == op.Holder && old.Principal == m.caller && slices.Equal(old.Delegates, op.Delegates)
 	if lock != nil && !refreshes && !m.isReplaceable(key) {
 		return m.lockHeld(key)

@@ -116,6 +116,13 @@ func (w *witness) noteCommand(e entry, before, after *fsm.State, d fsm.Decision)
 	if d.Outcome == fsm.OutcomeApplied && d.Code == fsm.Touched && w.tokens[d.Token] != nil {
 		w.refuseBelow(w.tokens[d.Token].resource, d.Token, w.tokens[d.Token])
 	}
+	if txn, ok := e.c.Op.(*fsm.Txn); ok && d.Outcome == fsm.OutcomeApplied {
+		for _, token := range txn.Tokens { // one that is for none of the keys is for a tree, and counts without a write
+			if t := w.tokens[token]; t != nil && !slices.ContainsFunc(txn.Ops, t.coversKeyOf) {
+				w.refuseBelow(t.resource, token, t)
+			}
+		}
+	}
 	if d.Outcome == fsm.OutcomeReplayed && d.MaxToken > 0 { // a new holder finished an old one's request
 		if t := w.tokens[d.MaxToken]; t != nil && slices.Contains([]fsm.Code{fsm.Written, fsm.Deleted, fsm.Committed, fsm.Touched}, d.Code) {
 			w.refuseBelow(t.resource, d.MaxToken, t)
@@ -186,6 +193,17 @@ func (w *witness) refuseBelow(resource string, token uint64, by *issued) {
 	}
 }
 
+// coversKeyOf is for the operations of a transaction.
+func (t *issued) coversKeyOf(op fsm.Op) bool {
+	switch op := op.(type) {
+	case *fsm.Put:
+		return covers(t.resource, op.Key)
+	case *fsm.Delete:
+		return covers(t.resource, op.Key)
+	}
+	return covers(t.resource, op.(*fsm.Check).Key)
+}
+
 func (t *issued) hasLock() bool { return !t.over && t.endedMs == 0 }
 
 // mayStillWork reports whether the holder of the token may still be at work: it has the lock, or
@@ -205,7 +223,9 @@ func TestPromises(t *testing.T) {
 				return // there is no evidence any more to observe
 			}
 			w.check(h, e, before, after, d)
-			w.tokensCount(h, e.at, after)
+			if e.c.Op.Kind() != fsm.KindAdvanceTokens { // it leaves what has expired to the next entry, such as a try
+				w.tokensCount(h, e.at, after)
+			}
 			w.marksStay(h, e.at, after)
 			if e.at.Index%8 == 0 {
 				survives(h, after)
@@ -227,6 +247,9 @@ func numbersRise(h *history, a, b *fsm.State) {
 		x, y := a.Entry(key), b.Entry(key)
 		if x != nil && x.Now.Deleted && x.Now.Revision <= b.Header().Compacted {
 			continue // deleted and forgotten, so its versions begin again
+		}
+		if x != nil && x.Now.Leased && y != nil && y.Now.Version == 1 && a.Revision() < b.Header().Compacted {
+			continue // this entry has let it expire, and has forgotten it with its last retained value
 		}
 		if x != nil && y != nil && (y.Now.Revision < x.Now.Revision || y.Now.Revision > x.Now.Revision && y.Now.Version <= x.Now.Version) {
 			h.fatalf("%s went from revision %d, version %d to %d, %d", key, x.Now.Revision, x.Now.Version, y.Now.Revision, y.Now.Version)
@@ -374,6 +397,9 @@ func (w *witness) marksStay(h *history, at fsm.Position, after *fsm.State) {
 func refusalsChangeNothing(h *history, before, after *fsm.State, d fsm.Decision) {
 	if d.Outcome != fsm.OutcomeRefused || after.ClockMs() != before.ClockMs() {
 		return
+	}
+	if next, some := before.NextDeadline(); some && next <= before.ClockMs() {
+		return // the last entry has left something to expire
 	}
 	if next, some := before.NextCleanup(); some && next <= before.ClockMs() {
 		return // a shorter retention or a restore has left something to drop

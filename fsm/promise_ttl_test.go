@@ -90,6 +90,9 @@ func (w *witness) keysFollowTTLs(h *history, op fsm.Op, changes []fsm.Change, be
 		}
 		w.notePutWithTTL(h, after, d)
 	}
+	if op.Kind() == fsm.KindAdvanceTokens { // it leaves what has expired to the next entry
+		return revisions
+	}
 	for key, t := range w.ttls {
 		if e := after.Entry(key); !t.replaced && !t.mayLive(clockMs) && e != nil && !e.Now.Deleted {
 			h.fatalf("%s outlives its TTL %+v", key, t)

@@ -40,13 +40,17 @@ func drawLifetime(a *author, s *fsm.State, id string, c *choices) (ops []fsm.Op)
 	}
 	l := pick(c, all...)
 	key, lease, schema := l.Key, a.lease(s, l.Key, c), a.schema(s, l.Key, c)
+	value := ""
+	if e := s.Entry(key); e != nil { // a lifetime can outlast the memory of its deleted key
+		value = string(e.Now.Data)
+	}
 	if c.of(2) == 0 {
 		ops = append(ops, &fsm.Acquire{Resource: pick(c, key, "app/"), Holder: "B", LeaseID: id, TTLMs: 5_000, Mode: fsm.Mode(c.of(2))})
 	}
 	for i := range 1 + c.of(4) {
 		put := &fsm.Put{Key: key, Value: []byte("w"), Schema: schema}
 		ops = append(ops, pick[fsm.Op](c,
-			putWithTTL(key, string(s.Entry(key).Now.Data), fmt.Sprint(id, "-", i)),
+			putWithTTL(key, value, fmt.Sprint(id, "-", i)),
 			&fsm.Renew{Resource: key, LeaseID: lease},
 			&fsm.Release{Resource: key, LeaseID: lease},
 			&fsm.Revoke{Resource: key},

@@ -365,7 +365,7 @@ func revisionsOf(s *fsm.State) []uint64 {
 func valuesOf(s *fsm.State, number func(uint64) uint64) map[string][]fsm.Value {
 	all := map[string][]fsm.Value{}
 	for e := range s.Entries("", "") {
-		for _, v := range append([]*fsm.Value{e.Now}, e.Earlier...) {
+		for v := range s.Values(e) {
 			moved := *v
 			moved.Revision = number(v.Revision)
 			all[e.Key] = append(all[e.Key], moved)
