@@ -308,7 +308,7 @@ func (l *Lease) endIfExpired() {
 		l.timer = time.AfterFunc(left, l.endIfExpired)
 		return
 	}
-	err := errors.New("no renewal was answered")
+	err := errors.New("no renewal was confirmed in time")
 	switch {
 	case time.Since(l.lastSent) < l.remaining-l.grace: // the monotonic clock says that there is time left
 		err = errors.New("the machine was suspended, or its clock was set forward, past the expiry of the lease")

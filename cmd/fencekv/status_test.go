@@ -75,7 +75,7 @@ func TestOneAddressIsEnough(t *testing.T) {
 	if text := await("acquire later", followed); strings.Count(text, "granted  acquire early") != 1 {
 		t.Errorf("a line is repeated:\n%s", text)
 	}
-	says(`n3 +no answer`, "status")
+	says(`n3 +no response`, "status")
 	if text := says(`not checked +.*n3`, "doctor", "--addr", address(0)+","+address(2)); strings.Contains(text, address(2)) {
 		t.Errorf("n3 is listed twice:\n%s", text)
 	}

@@ -19,7 +19,7 @@ func accessLoginCommand(a *accessApp) *cobra.Command {
 		Long: `Log in with a token, and print the secret. Use it for curl or Terraform. The
 commands and clients of fencekv log in by themselves.
 
-The secret ends with the token, which may be in minutes, and after an hour at
+The secret expires with the token, which may be in minutes, and after an hour at
 most. Terraform then can't save its state. So give --ttl more time than the run
 can take. The command fails if the issuer's --max-ttl doesn't allow that.`,
 		Example:           "  TF_HTTP_PASSWORD=$(fencekv access login --ttl 2h --login-github fencekv)",

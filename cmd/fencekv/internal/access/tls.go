@@ -253,7 +253,7 @@ func rotateCA(out io.Writer, dir string, copied bool) error {
 func showIssued(out io.Writer, ca *authority.Authority, state string, all []authority.Issued) error {
 	made := map[bool]string{true: "made", false: "kept"}
 	s := term.Sheet{
-		Head: []string{"", "file", "for", "ends"},
+		Head: []string{"", "file", "for", "expires"},
 		Rows: [][]string{{state, ca.CAKey(), "CA", ca.Ends().Format(time.DateOnly)}},
 	}
 	for _, one := range all {

@@ -116,7 +116,7 @@ func statusSheet(nodes []*survey.Node, states []wire.Status) term.Sheet {
 	for i, n := range states {
 		row := []string{nodes[i].String(), "up", "", "", "", "", "", ""}
 		if nodes[i].Err != nil {
-			row[1] = "no answer"
+			row[1] = "no response"
 		} else if !isShort(n) {
 			row = []string{
 				n.Name, n.Role, cmp.Or(n.LeaderName, "none"), term.Number(n.Term), term.Number(n.AppliedIndex),

@@ -25,7 +25,7 @@ func (h *hold) lossReason() error {
 		return fmt.Errorf("the command was stopped for about %s, so fencekv could not renew it", length.Round(time.Second))
 	}
 	if reason == nil { // the keeper has noticed it first
-		return errors.New("no renewal was answered")
+		return errors.New("no renewal was confirmed in time")
 	}
 	return reason
 }
