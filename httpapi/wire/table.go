@@ -94,7 +94,7 @@ var codes = []CodeInfo{
 	{
 		CodeStaleOwner, 409, ExitStaleOwner, Conclusive, "Stale owner",
 		"Somebody else got the lock after the caller, and the caller's token is too old now. `enforcedBy` says who and when. The write was refused. Stop the old work. Acquire the lock again, and read before writing.",
-		"Stop, take the lock again, and read first. Evidence: fencekv decisions --late",
+		"Stop, take the lock again, and read first.",
 	},
 	{
 		CodeTokenRetired, 409, ExitStaleOwner, PlainRefusal, "Token retired",

@@ -62,8 +62,11 @@ func (a *App) Explain(err error) int {
 		return exitCodeOf(err)
 	default:
 		e = DescribeRefusal(r)
-		if r.Code == wire.CodeUnauthenticated {
+		switch subject := cmp.Or(r.Key, r.Resource); {
+		case r.Code == wire.CodeUnauthenticated:
 			e.advice = a.sentCredential(e.advice)
+		case r.Code == wire.CodeStaleOwner && subject != "": // without --resource, the reader needs a right on the whole store
+			e.advice += " For the evidence, run:\n" + a.Flags.Suggest("decisions --late --resource "+ShellWord(subject))
 		}
 	}
 	if unsent, ok := errors.AsType[*unsentError](err); ok {

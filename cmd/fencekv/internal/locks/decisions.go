@@ -112,7 +112,7 @@ func listDecisions(ctx context.Context, a *cli.App, filter client.DecisionFilter
 		return err
 	}
 	if a.Flags.Output != cli.AsJSON {
-		nameLateHolders(ctx, c, page.Decisions)
+		nameLateHolders(ctx, c, filter.Resource, page.Decisions)
 	}
 	switch screen := a.ScreenOf(a.Stdout); {
 	case a.Flags.Output == cli.AsJSON || !screen.IsTerminal():

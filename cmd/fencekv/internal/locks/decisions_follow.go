@@ -37,7 +37,7 @@ func followDecisions(ctx context.Context, a *cli.App, filter client.DecisionFilt
 	filter.Since = 0 // it would hide what happens during a long outage
 	for err == nil {
 		if a.Flags.Output != cli.AsJSON {
-			nameLateHolders(ctx, c, page.Decisions)
+			nameLateHolders(ctx, c, filter.Resource, page.Decisions)
 		}
 		if err = printFollowed(a, page); err == nil {
 			page, err = awaitDecisions(ctx, a, r, filter, page.Newest)

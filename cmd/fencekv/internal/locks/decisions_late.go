@@ -12,17 +12,21 @@ import (
 
 // nameLateHolders fills in who held the token of each late write. A refusal does not record that, but
 // the grant does. The name stays empty if the grant is no longer kept or can't be read.
-func nameLateHolders(ctx context.Context, c *cli.Caller, decisions []wire.Decision) {
+//
+// The search begins at resource and widens to the prefixes above it, because the caller may have no right
+// to read the whole store.
+func nameLateHolders(ctx context.Context, c *cli.Caller, resource string, decisions []wire.Decision) {
 	unnamed := map[uint64][]*wire.Decision{} // by token
-	var before uint64
+	var newest uint64
 	for i, d := range decisions {
 		if d.Holder == "" && (d.Code == wire.CodeStaleOwner || d.Code == wire.CodeTokenRetired) {
 			unnamed[d.Token] = append(unnamed[d.Token], &decisions[i])
-			before = max(before, d.Seq)
+			newest = max(newest, d.Seq)
 		}
 	}
-	for len(unnamed) > 0 && before != 0 {
-		page, err := readDecisions(ctx, c, client.DecisionFilter{Codes: []string{"granted"}, Before: before}, wire.MaxPage)
+	grants := client.DecisionFilter{Resource: resource, Codes: []string{"granted"}, Before: newest}
+	for len(unnamed) > 0 && grants.Before != 0 {
+		page, err := readDecisions(ctx, c, grants, wire.MaxPage)
 		if err != nil {
 			return // the refusals are still worth showing
 		}
@@ -35,8 +39,16 @@ func nameLateHolders(ctx context.Context, c *cli.Caller, decisions []wire.Decisi
 			}
 			delete(unnamed, grant.Token)
 		}
-		before = page.Next
+		grants.Before = page.Next
+		if page.Next == 0 && grants.Resource != "" {
+			grants.Resource, grants.Before = prefixAbove(grants.Resource), newest
+		}
 	}
+}
+
+// prefixAbove returns the narrowest other prefix that covers a resource, or "" for the whole store.
+func prefixAbove(resource string) string {
+	return resource[:strings.LastIndexByte(strings.TrimSuffix(resource, "/"), '/')+1]
 }
 
 // whyLate says what made the token of a write stale. It returns "" for other decisions.
