@@ -155,6 +155,10 @@ func TestSequenceGoesWithoutRequestRecord(t *testing.T) {
 	if p.Expected != 2 {
 		t.Errorf("problem %+v", p)
 	}
+	p = s.do("PUT", "/v1/kv/k", "other", token, "Fence-Sequence: 1").fails(wire.CodeRequestMismatch)
+	if want := fmt.Sprintf("sequence number 1 of token %d was already used for a different write. Use number 2", g.Token); p.Detail != want {
+		t.Errorf("the detail is %q, want %q", p.Detail, want)
+	}
 	if n := s.node.state.Counts().Requests; n != 1 {
 		t.Errorf("%d request records; only the acquire has one", n)
 	}

@@ -71,6 +71,11 @@ func refusalReason(d *fsm.Decision) string {
 		return DoesNotExist(subject)
 	case fsm.SequenceGap, fsm.SequencePassed:
 		return fmt.Sprintf("the next sequence number of token %d is %d", d.Token, d.Expected)
+	case fsm.RequestMismatch:
+		if d.Expected == 0 { // it is about a request ID
+			return ""
+		}
+		return fmt.Sprintf("sequence number %d of token %d was already used for a different write. Use number %d", d.Expected-1, d.Token, d.Expected)
 	case fsm.LockHeld:
 		if d.Token == 0 && d.RemainingMs == 0 {
 			return fmt.Sprintf("you waited for the lock %q, and did not get it. It may be free now. Ask again", subject)
