@@ -173,7 +173,7 @@ func (d *demo) freezeA(ctx context.Context) (err error) {
 	if d.workerA, err = startLateWorker(ctx, environ, d.key, d.leaseA.Token); err != nil {
 		return err
 	}
-	d.story.tell(term.Red, "A freezes just before it writes, and its lease runs out", "SIGSTOP to process %d", d.workerA.cmd.Process.Pid)
+	d.story.tell(term.Red, "A freezes just before it writes, and its lease expires", "SIGSTOP to process %d", d.workerA.cmd.Process.Pid)
 	return nil
 }
 

@@ -91,7 +91,7 @@ func (p *postgresDemo) freezeA(context.Context) error {
 	if err := p.scriptA.freeze(); err != nil {
 		return fmt.Errorf("stop worker A: %w", err)
 	}
-	p.story.tell(term.Red, "A freezes, and its lease runs out", "SIGSTOP to psql, process %d, and to its fencekv lock", p.scriptA.psql.Pid)
+	p.story.tell(term.Red, "A freezes, and its lease expires", "SIGSTOP to psql, process %d, and to its fencekv lock", p.scriptA.psql.Pid)
 	return nil
 }
 
