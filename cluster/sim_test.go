@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -62,7 +61,7 @@ func simulate(t *testing.T, seed uint64) {
 		w.protect()
 	}
 	time.Sleep(simSettle)
-	goroutines, memory := runtime.NumGoroutine(), heap()
+	goroutines, memory := countGoroutines(), heap()
 	if w.elections(rand.New(rand.NewPCG(seed, 1000))); t.Failed() {
 		return
 	}

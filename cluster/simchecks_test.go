@@ -165,14 +165,30 @@ const (
 	simIdle   = 30 * time.Second // long enough for all timers and connections of past work to end
 )
 
+// census counts the goroutines of all nodes. Those of Raft's streams count apart, because Raft keeps idle
+// streams in pools, which fill up as leaders change.
+type census struct {
+	streams, others int
+	stacks          string
+}
+
+func countGoroutines() census {
+	var stacks strings.Builder
+	_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2)
+	streams := strings.Count(stacks.String(), "(*NetworkTransport).handleConn(")
+	return census{streams, runtime.NumGoroutine() - 2*streams, stacks.String()} // a stream has one at each end
+}
+
 // checkResources checks that an idle cluster has no more goroutines than before the first client,
 // and that a restart frees none of the memory that was added since. An earlier test's may be freed at any time.
-func (w *simWorld) checkResources(goroutines int, memory int64, restart func()) {
+func (w *simWorld) checkResources(before census, memory int64, restart func()) {
 	time.Sleep(simIdle)
-	if now := runtime.NumGoroutine(); now > goroutines+10*len(w.net.names) { // each node that has led keeps its connections
-		var stacks strings.Builder
-		_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
-		w.t.Errorf("%d goroutines at rest, %d before the first client\n%s", now, goroutines, &stacks)
+	now, nodes := countGoroutines(), len(w.net.names)
+	if pooled := 2 * 3 * nodes * (nodes - 1); now.streams > pooled { // a node has two pools of three for each other one
+		w.t.Errorf("%d streams of Raft at rest, but its pools hold only %d\n%s", now.streams, pooled, now.stacks)
+	}
+	if now.others > before.others+10*nodes {
+		w.t.Errorf("%d goroutines at rest, %d before the first client\n%s", now.others, before.others, now.stacks)
 	}
 	used := heap()
 	restart()
