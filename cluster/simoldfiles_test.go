@@ -193,6 +193,7 @@ type forgetting struct {
 	elections int  // that they forget
 	erased    bool // the replica has emptied its log
 	unseen    int  // writes of the voters before they reach the replica again
+	newLeader bool // takes over after those writes, and so sends the replica none of the entries that it has
 }
 
 // forget plays f. The replica must never return a forgotten write in a linearizable read, and must not go on with it.
@@ -235,7 +236,10 @@ func (w *simWorld) forget(f forgetting) {
 		net.start(name)
 	}
 	write("new", 1+f.unseen)
-	time.Sleep(time.Duration(f.unseen) * 100 * time.Millisecond) // the leader then waits long between two calls
+	if f.newLeader {
+		net.node(w.awaitLeader("")).HandOver()
+	}
+	time.Sleep(time.Duration(f.unseen) * 100 * time.Millisecond) // the leader's calls to the replica fail meanwhile
 	net.Heal()
 	replica := net.node("r1")
 	for end := time.Now().Add(simHealLimit); replica.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
@@ -262,6 +266,7 @@ func TestSimulationOfOldFiles(t *testing.T) {
 		{lost: 10, unseen: 9},
 		{lost: 10, unseen: 20},
 		{lost: 10, unseen: 20, erased: true},
+		{lost: 10, unseen: 20, newLeader: true},
 	} {
 		t.Run(fmt.Sprintf("%+v", f), func(t *testing.T) {
 			runStoryOf(t, simNames(2), func(w *simWorld, _ *simNet) bool {
