@@ -450,7 +450,7 @@ func (w *witness) onceOnly(h *history, e entry, before, after *fsm.State, d fsm.
 		}
 		w.applied = append(w.applied, effect{scope, r.ID, revision})
 	}
-	once := []fsm.Code{fsm.Written, fsm.Deleted, fsm.Committed, fsm.Granted, fsm.Released, fsm.Revoked, fsm.Required, fsm.Sealed}
+	once := []fsm.Code{fsm.Written, fsm.Deleted, fsm.Committed, fsm.Granted, fsm.Released, fsm.Revoked, fsm.Required, fsm.Sealed, fsm.Touched, fsm.Erased, fsm.PolicySet}
 	own := d.Outcome == fsm.OutcomeApplied && e.c.Request.ID != "" && slices.Contains(once, d.Code)
 	if own {
 		note(fsm.Scope(e.c.Op), e.c.Request, d.Revision)

@@ -24,9 +24,21 @@ var rareDraws = []draw{
 	drawTTL, drawTTL, drawTTL, drawLifetime, drawLifetime, drawLifetime, drawStandby, drawSlots,
 }
 
-// nextOfAll returns the commands of a step. Unlike next, it draws from every operation. past has the states
-// of the history so far, the newest last.
-func (a *author) nextOfAll(t failer, past []*fsm.State, step choices) (all []entry) {
+// nextOfAll returns the commands of a step. Unlike next, it draws from every operation, and resends some of
+// them. past has the states of the history so far, the newest last.
+func (a *author) nextOfAll(t failer, past []*fsm.State, step choices) []entry {
+	all := a.drawFromAll(t, past, step)
+	if len(all) == 0 || sha512.Sum512_256(step)[0]%4 != 0 {
+		return all
+	}
+	if last := all[len(all)-1].c; last.Request.ID != "" && last.Op.Kind() != fsm.KindRestore { // the model replays no restore
+		a.at.Index++
+		all = append(all, entry{a.at, last})
+	}
+	return all
+}
+
+func (a *author) drawFromAll(t failer, past []*fsm.State, step choices) (all []entry) {
 	s, more := past[len(past)-1], sha512.Sum512(step)
 	c := choices(more[:])
 	if c.of(3) != 2 {
