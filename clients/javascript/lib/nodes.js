@@ -4,8 +4,9 @@
 import { DirectHttp } from "./direct.js";
 import { jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
 import { Endpoints } from "./endpoints.js";
-import { checkNoOptions, errorOf, failureOf, hintsOf, invalid, otherStoreError } from "./errors.js";
-import { problemError, replacedError, strangerError, watchEndError } from "./errors.js";
+import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
+import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
+import { watchEndError } from "./errors.js";
 import { lacksFile } from "./files.js";
 import { hedge } from "./hedge.js";
 import { Exchange, linesOf } from "./http.js";
@@ -66,6 +67,7 @@ export class Nodes {
   }
 
   read(request) {
+    checkNotString(request.query);
     const once = !this.#retryReads && { attemptMs: this.#timeoutMs, once: true };
     const storeId = request.query?.revision ? this.storeId : undefined;
     return this.send({ method: "GET", storeId, ...request, ...once, reads: true });

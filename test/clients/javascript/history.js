@@ -18,4 +18,20 @@ export default {
     await kv.erase(`${prefix}a`);
     await fails(kv.get(`${prefix}a`, { version: 1 }), "FencekvError compacted not_applied");
   },
+
+  async "a prefix in the place of the options is explained"() {
+    const { kv } = await setUp();
+    const prefix = /** @type {any} */ ("app/");
+    for (const mistake of [
+      () => kv.changes(prefix),
+      () => kv.diff(prefix),
+      () => kv.list(prefix),
+      () => kv.listAll(prefix),
+      () => kv.policies(prefix),
+      () => kv.watch(prefix).next(),
+    ]) {
+      const error = await fails(mistake(), "FencekvError invalid_request not_applied");
+      assert.match(error.message, /options must be an object/, String(mistake));
+    }
+  },
 };
