@@ -40,7 +40,7 @@ func TestSlotsAndKeysOfLeases(t *testing.T) {
 	p.visit("#/timeline?resource=web/0/")
 	for _, order := range [][2]string{ // the list has the newest first
 		{"server-a got the lock", "server-a wrote web/0/address"},
-		{"The lease of server-a ran out", "The store deleted web/0/address, because the lease of server-a had ended."},
+		{"The lease of server-a expired", "The store deleted web/0/address, because the lease of server-a had ended."},
 	} {
 		p.see(order[:]...)
 		p.await(fmt.Sprintf("document.body.innerText.indexOf(%q) > document.body.innerText.indexOf(%q)", order[0], order[1]))

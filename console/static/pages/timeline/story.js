@@ -42,7 +42,7 @@ export class Story {
     const a = await client.acquire(key, { holder: "worker A", ttlMs: LEASE_MS });
     await this.#tell(`Worker A takes the lock and gets token ${shortNumber(a.token)}.`);
     await client.put(key, "the draft of A", { token: a.token });
-    await this.#tell("A writes a draft. Then it freezes, and its lease runs out.");
+    await this.#tell("A writes a draft. Then it freezes, and its lease expires.");
     const b = await client.acquire(key, { holder: "worker B", ttlMs: 60_000, waitMs: 30_000 });
     try {
       await this.#tell(`Worker B takes over with a higher token, ${shortNumber(b.token)}.`);

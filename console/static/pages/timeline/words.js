@@ -25,7 +25,7 @@ export function caption(event) {
     case "granted": return `gets token ${shortNumber(event.token)}`;
     case "written": return (event.code === "deleted" && !times ? "deletes" : "writes") + times;
     case "released": return "releases";
-    case "expired": return "lease runs out";
+    case "expired": return "lease expires";
     case "cleared": return "key deleted";
     case "late": return `writes with token ${shortNumber(event.token)}${times}`;
     case "refused": return event.code + times;
@@ -54,7 +54,7 @@ function whatHappened(event) {
     case "released":
       return `${sender} released the lock on ${target}.`;
     case "expired":
-      return `The lease of ${who} ran out after ${duration(event.ttlMs)} without a renewal.`;
+      return `The lease of ${who} expired after ${duration(event.ttlMs)} without a renewal.`;
     case "cleared":
       return `The store deleted ${target}, because the lease of ${who} had ended.`;
     case "revoked":
