@@ -184,6 +184,9 @@ func countGoroutines() census {
 func (w *simWorld) checkResources(before census, memory int64, restart func()) {
 	time.Sleep(simIdle)
 	now, nodes := countGoroutines(), len(w.net.names)
+	if now.streams == 0 {
+		w.t.Errorf("countGoroutines no longer finds the streams of Raft\n%s", now.stacks)
+	}
 	if pooled := 2 * 3 * nodes * (nodes - 1); now.streams > pooled { // a node has two pools of three for each other one
 		w.t.Errorf("%d streams of Raft at rest, but its pools hold only %d\n%s", now.streams, pooled, now.stacks)
 	}
