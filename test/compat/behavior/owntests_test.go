@@ -82,13 +82,23 @@ func TestOwnTests(t *testing.T) {
 				for i, d := range edits {
 					without := maps.Clone(edited)
 					without[name] = slices.Delete(slices.Clone(edits), i, i+1).applyTo(t, text)
-					if output, _ := s.run(t, without, []string{name}); !regexp.MustCompile(s.failure).MatchString(output) {
+					if output, failed := s.canFail(t, without, name); !failed {
 						t.Errorf("this is listed, but no test fails without it:\n@ %s\n%s\n%s", name, strings.Join(d.lines, "\n"), output)
 					}
 				}
 			}
 		})
 	}
+}
+
+// canFail reports whether the tests of a file fail in one of a few runs. A test may accept a second result
+// for a machine that stalls, and never reach the edited one in such a run.
+func (s suite) canFail(t *testing.T, all files, name string) (output string, failed bool) {
+	for run := 0; run < 3 && !failed; run++ {
+		output, _ = s.run(t, all, []string{name})
+		failed = regexp.MustCompile(s.failure).MatchString(output)
+	}
+	return output, failed
 }
 
 // externalTest matches a Go file that tests a package from outside, as its users see it.
