@@ -167,7 +167,7 @@ func (t walTail) rewrite(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	torn := bytes.TrimRight(data[t.end:], "\x00")
+	torn := trimZeros(data[t.end:])
 	clear(torn)
 	_, err = file.WriteAt(data[t.start:t.end+len(torn)], int64(t.start))
 	return errors.Join(err, file.Sync(), file.Close())
@@ -183,8 +183,17 @@ func (t walTail) endsAtDamage(data []byte) bool {
 		}
 	}
 	// … or it still shows where the next batch begins.
-	used := len(bytes.TrimRight(data, "\x00")) + walFrameHeader // a commit frame may end in zeros
+	used := len(trimZeros(data)) + walFrameHeader // a commit frame may end in zeros
 	return findWALBatch(data[:min(used, len(data))], t.end)
+}
+
+// trimZeros cuts the zeros off the end of data. Most of a new segment is zeros, so it skips whole pages first.
+func trimZeros(data []byte) []byte {
+	var page [4096]byte
+	for bytes.HasSuffix(data, page[:]) {
+		data = data[:len(data)-len(page)]
+	}
+	return bytes.TrimRight(data, "\x00")
 }
 
 // readWALBatch reads the batch at start. It returns the end of the batch, the positions of its

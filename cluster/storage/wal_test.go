@@ -153,3 +153,18 @@ func findWALDamage(data []byte) (at int, damaged bool) {
 	tail := readWALTail(data)
 	return tail.end, tail.endsAtDamage(data)
 }
+
+// If this fails, a start overlooks the end of a torn or damaged batch.
+func TestTrimZeros(t *testing.T) {
+	for _, used := range []int{0, 1, 4095, 4096, 4097, 10_000} {
+		for _, zeros := range []int{0, 1, 4095, 4096, 4097, 8192, 10_000} {
+			data := make([]byte, used+zeros)
+			if used > 0 {
+				data[used-1] = 1
+			}
+			if got := len(trimZeros(data)); got != used {
+				t.Errorf("%d bytes before %d zeros are cut to %d", used, zeros, got)
+			}
+		}
+	}
+}
