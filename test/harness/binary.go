@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/fencekv/fencekv/internal/local"
 )
 
 // BinaryVariable is the environment variable with the path of the binary under test. Set it to test
@@ -28,6 +30,7 @@ func Run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+	local.PassOnDefaultSignals()
 	return m.Run()
 }
 

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/page"
 )
@@ -53,7 +52,6 @@ type pageTerminal struct {
 }
 
 func openPageTerminal(t *testing.T, dir string, env []string) *pageTerminal {
-	local.PassOnDefaultSignals()
 	home := t.TempDir() // marks the processes of this terminal
 	env = slices.Concat(env, []string{"HOME=" + home, "TERM=dumb", "NO_COLOR=1", "LC_ALL=C", "HISTFILE="})
 	p := &pageTerminal{shellStory: &shellStory{T: t, dir: home, env: env}}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
@@ -41,7 +40,6 @@ func shellTools(t *testing.T, c *harness.Cluster) []string {
 			t.Skipf("%s is not installed", program)
 		}
 	}
-	local.PassOnDefaultSignals()
 	bin := t.TempDir()
 	binary, err := filepath.Abs(os.Getenv(harness.BinaryVariable))
 	err = errors.Join(err, os.Symlink(binary, filepath.Join(bin, "fencekv")))
