@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -41,8 +42,10 @@ func TestPython(t *testing.T) {
 	run(t, tools, "-m", "build", "--wheel", "--no-isolation", "--outdir", "wheels", "source")
 	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-compile", "--find-links", "wheels", "--target", packages, "fencekv")
 
-	// The stories mostly wait, so run more of them at once than t.Parallel would.
+	// The stories often wait, so run more of them at once than t.Parallel would. But each starts
+	// processes, and all together would hold up each other for longer than their timeouts.
 	var running sync.WaitGroup
+	places := make(chan struct{}, 2*runtime.NumCPU())
 	defer running.Wait()
 	files, err := filepath.Abs(source + "/tests/test_*.py")
 	stories, _ := filepath.Glob(files)
@@ -51,6 +54,8 @@ func TestPython(t *testing.T) {
 	}
 	for _, file := range stories {
 		running.Go(func() {
+			places <- struct{}{}
+			defer func() { <-places }()
 			t.Run(filepath.Base(file), func(t *testing.T) {
 				output := run(t, installed, "-B", "-Wignore::ResourceWarning", "-m", "unittest", "discover", "-s", filepath.Dir(file), "-p", filepath.Base(file))
 				t.Log(output)

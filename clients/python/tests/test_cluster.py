@@ -73,7 +73,14 @@ class Cluster(Story):
 
     def test_no_leader_is_reported(self):
         """Go: TestNoLeaderIsReported."""
-        kv, leader = self.with_leader(timeout=1)
-        self.faults(problem("no_leader", 503, times=-1))
-        leader.do("faults", [fault("lose-request", times=-1)])
-        self.assertIn("no_leader", str(self.raises(fencekv.UnavailableError, kv.get, "k")))
+        errors = []
+
+        def reaches_second_node():  # on a slow machine, the first one may take all the time
+            kv, leader = self.with_leader(timeout=1)
+            self.faults(problem("no_leader", 503, times=-1))
+            leader.do("faults", [fault("lose-request", times=-1)])
+            errors.append(self.raises(fencekv.UnavailableError, kv.get, "k"))
+            return leader.do("requests")
+
+        wait_for(reaches_second_node)
+        self.assertIn("no_leader", str(errors[-1]))
