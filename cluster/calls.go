@@ -56,6 +56,8 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 		return n.reader.indexUnless(n.reader.checkCommits(ctx))
 	case roster.MethodAnnounce:
 		return n.announcer.ServeAnnounce(ctx, from, payload)
+	case roster.MethodAddresses:
+		return n.announcer.ServeAddresses()
 	case roster.MethodRecord:
 		return roster.EncodeMember(n.announcer.OwnRecord()), nil
 	case roster.MethodClock:

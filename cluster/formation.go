@@ -138,9 +138,7 @@ func (f *formation) greetAll(names []string) ([]Hello, error) {
 		if name == f.identity.Name {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(f.life.Ctx, 2*time.Second)
-		hello, err := f.cfg.Greet(ctx, f.cfg.Expect[name], self)
-		cancel()
+		hello, err := f.greet(f.cfg.Expect[name])
 		if err != nil {
 			f.logWait(name, err)
 			continue
@@ -185,6 +183,9 @@ func findFormed(hellos []Hello, self raftfix.ServerID) *Hello {
 // join asks a member to add this node, until there is an answer.
 func (f *formation) join() error {
 	for {
+		if member := f.findJoined(); member != nil {
+			return f.adopt(member.ClusterID, member.Servers)
+		}
 		ctx, cancel := context.WithTimeout(f.life.Ctx, 10*time.Second)
 		joined, err := f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
 			Name: f.identity.Name, ServerID: string(f.members.Self), RaftAddress: string(f.members.LocalAddress()),
@@ -207,6 +208,25 @@ func (f *formation) join() error {
 			return lifetime.ErrStopping
 		}
 	}
+}
+
+// findJoined returns the hello of a member, if an earlier run has joined and the cluster still lists this
+// node. That run has heard no leader, so its address may have been wrong. Joining again can't change it.
+func (f *formation) findJoined() *Hello {
+	if f.identity.ClusterID == "" {
+		return nil
+	}
+	hello, err := f.greet(f.cfg.Join)
+	if err != nil {
+		return nil
+	}
+	return findFormed([]Hello{hello}, f.members.Self)
+}
+
+func (f *formation) greet(url string) (Hello, error) {
+	ctx, cancel := context.WithTimeout(f.life.Ctx, 2*time.Second)
+	defer cancel()
+	return f.cfg.Greet(ctx, url, f.members.Self)
 }
 
 // found writes the first configuration, of this node and its peers. Only one node of a cluster does

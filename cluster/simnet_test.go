@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -45,6 +46,7 @@ type simNode struct {
 	node     *cluster.Node // nil while crashed
 	die      context.CancelFunc
 	join     bool          // it replaces a removed member
+	joinURL  string        // the member that it names in Config.Join, if that matters
 	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
@@ -88,13 +90,13 @@ func (net *simNet) start(name string) {
 	machine := net.nodes[name]
 	expect := map[string]string{}
 	for _, n := range net.names {
-		if !net.nodes[n].replica {
+		if m := net.nodes[n]; !m.replica && m.identity.Name == n { // a copy is no further peer
 			expect[n] = n
 		}
 	}
 	join := ""
 	if machine.join {
-		expect, join = nil, "the leader"
+		expect, join = nil, cmp.Or(machine.joinURL, "the leader")
 	}
 	life, die := context.WithCancel(context.Background())
 	net.logOf(name).Check(func(entries []*raft.Log, log raft.LogStore) {

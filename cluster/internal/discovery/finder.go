@@ -51,14 +51,18 @@ func (f *Finder) Run() {
 }
 
 // lookAt adopts the address of the member that responds at url. With an empty name, any member may.
+// A newcomer also announces itself through that member.
 func (f *Finder) lookAt(url, name string) {
 	ctx, cancel := context.WithTimeout(f.Life.Ctx, 2*time.Second)
 	id, raftAddress, _, err := f.Greet(ctx, url)
 	cancel()
-	if err != nil || id == f.Members.Self || !f.Members.Has(id) || name != "" && name != raftfix.NameOf(id) {
+	if err != nil || id == f.Members.Self || name != "" && name != raftfix.NameOf(id) {
 		return
 	}
-	if string(f.Peers.AddressOf(id)) == raftAddress {
+	if !f.Members.Has(f.Members.Self) && f.Members.Expects(id) {
+		f.Announcer.announceThrough(raftfix.Server{ID: id, Address: raftfix.ServerAddress(raftAddress)})
+	}
+	if !f.Members.Has(id) || string(f.Peers.AddressOf(id)) == raftAddress {
 		return
 	}
 	if found, err := f.Announcer.findMember(f.Life.Ctx, id, raftAddress); err == nil {

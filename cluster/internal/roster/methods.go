@@ -27,6 +27,8 @@ const (
 
 	MethodWitness  = 20 // → whether the node has been current since its start, and its wall clock
 	MethodCallBack = 21 // → how many voters the node reaches if it can't dial the caller, or else 0
+
+	MethodAddresses = 22 // → the address of each member, as JSON
 )
 
 // PresenceLimit is how long a busy member may take to answer that it is there.

@@ -1,0 +1,86 @@
+package cluster_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/test/sim"
+)
+
+// runNewcomerStory runs a story for each way in which a node can be a member without having an entry of the
+// log. It knows no member's address then. The node is down when the story begins.
+func runNewcomerStory(t *testing.T, story func(w *simWorld, net *simNet, name string)) {
+	const name = "n3"
+	for _, c := range []struct{ joins, heardLeader bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprintf("joins=%t,heardLeader=%t", c.joins, c.heardLeader), func(t *testing.T) {
+			runStory(t, func(w *simWorld, net *simNet) bool {
+				release := net.Hold(func(m sim.Message) bool {
+					return m.To == name && (m.Kind != sim.KindHeartbeat || !c.heardLeader)
+				})
+				leader := w.awaitLeader("")
+				if c.joins {
+					if err := net.node(leader).Remove(w.t.Context(), name, operator); err != nil {
+						w.t.Fatal(err)
+					}
+					net.nodes[name].joinURL, _ = w.followers(leader) // which can't commit a new address
+					w.rejoin(name)
+				}
+				time.Sleep(3 * time.Second)
+				net.crash(name)
+				release()
+				if last, _ := net.logOf(name).LastIndex(); last > 0 || net.nodes[name].identity.ClusterID == "" {
+					return false
+				}
+				story(w, net, name)
+				return true
+			})
+		})
+	}
+}
+
+// If this fails, a new node never becomes ready if it gets another address before its first entry. That
+// happens to a container that restarts during its first snapshot, or when a wrong address is corrected.
+func TestNewcomerMoves(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.SetMachines(slices.Insert(slices.Clone(net.names), net.Place(name), "nobody"))
+		net.start(name)
+		if found := w.agree("after the move")[0].Member(name); found.RaftAddress != net.address(name) {
+			w.t.Errorf("%s is recorded at %s, want %s", name, found.RaftAddress, net.address(name))
+		}
+	})
+}
+
+// If this fails, the copy of a new node waits for ever beside the original, and does not say why.
+func TestCopyOfNewcomer(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.copyData(name, "copy")
+		net.nodes["copy"].join, net.nodes["copy"].joinURL = net.nodes[name].join, net.nodes[name].joinURL
+		net.start(name)
+		time.Sleep(3 * time.Second)
+		net.SetLink("copy", name, sim.Link{Lost: true})
+		net.start("copy")
+		w.awaitCopied("copy")
+		net.crash("copy")
+		net.forgetLast()
+		w.agree("with the original")
+	})
+}
+
+// If this fails, a new node never accepts a leader that has joined while it was down.
+func TestNewcomerMeetsLaterLeader(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.mu.Lock()
+		net.setNames(append(slices.Clone(net.names), "n4"))
+		net.nodes["n4"] = &simNode{name: "n4", free: 1 << 40}
+		net.mu.Unlock()
+		w.rejoin("n4")
+		time.Sleep(5 * time.Second)
+		if err := net.node(w.awaitLeader("")).Transfer(w.t.Context(), "n4"); err != nil {
+			w.t.Fatal(err)
+		}
+		net.start(name)
+		w.agree("under the later leader")
+	})
+}
