@@ -16,3 +16,6 @@ func ShortenStrides(t *testing.T, n int, tasks ...Task) {
 
 // Stride returns the most names that a task does in an entry.
 func Stride(task Task) int { return strides[task] }
+
+// ReplayedCode returns the code of a success that leaves a request record, or "" if a kind has none.
+func ReplayedCode(k Kind) Code { return kinds[k].replayed }

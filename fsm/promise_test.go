@@ -450,8 +450,7 @@ func (w *witness) onceOnly(h *history, e entry, before, after *fsm.State, d fsm.
 		}
 		w.applied = append(w.applied, effect{scope, r.ID, revision})
 	}
-	once := []fsm.Code{fsm.Written, fsm.Deleted, fsm.Committed, fsm.Granted, fsm.Released, fsm.Revoked, fsm.Required, fsm.Sealed, fsm.Touched, fsm.Erased, fsm.PolicySet}
-	own := d.Outcome == fsm.OutcomeApplied && e.c.Request.ID != "" && slices.Contains(once, d.Code)
+	own := d.Outcome == fsm.OutcomeApplied && e.c.Request.ID != "" && (d.Code == fsm.Sealed || d.Code == fsm.ReplayedCode(e.c.Op.Kind()))
 	if own {
 		note(fsm.Scope(e.c.Op), e.c.Request, d.Revision)
 	}
