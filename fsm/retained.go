@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"iter"
+	"math"
 
 	"github.com/tidwall/btree"
 )
@@ -12,8 +13,10 @@ type retainedValues struct {
 	byRevision *btree.Map[uint64, *RetainedValue]
 	generation uint64 // of the keyTable that may change byRevision in place
 	bytes      int64
-	dueMs      int64 // of the key in keyTable.expiries
+	dueMs      int64 // of the key in keyTable.expiries, or unscheduled
 }
+
+const unscheduled = math.MinInt64
 
 // Retained yields the retained values of the keys that start with prefix, in order of key and revision.
 func (t *keyTable) Retained(prefix string) iter.Seq[*RetainedValue] {
@@ -58,7 +61,7 @@ func (t *keyTable) newestRetained(key string) (newest *RetainedValue) {
 func (t *keyTable) editRetained(key string) retainedValues {
 	values, found := t.retained.Get(key)
 	if !found {
-		values.byRevision = new(btree.Map[uint64, *RetainedValue])
+		values.byRevision, values.dueMs = new(btree.Map[uint64, *RetainedValue]), unscheduled
 	} else if values.generation != t.generation {
 		values.byRevision = values.byRevision.Copy()
 	}
@@ -122,8 +125,8 @@ func (t *keyTable) scheduleExpiry(key string) {
 		t.expiries.Delete(deadline{atMs: values.dueMs, resource: key})
 		values.dueMs = dueMs
 		t.retained.Set(key, values)
+		t.expiries.Set(deadline{atMs: dueMs, resource: key})
 	}
-	t.expiries.Set(deadline{atMs: dueMs, resource: key})
 }
 
 // scheduleExpiries is scheduleExpiry for the keys in r.

@@ -42,7 +42,14 @@ func (t *keyTable) retentionOf(key string) (ms int64) {
 
 // retains reports whether values are retained that e drops when it replaces the entry of its key.
 func (s *State) retains(e *Entry) bool {
-	return !e.Now.NoPast && (s.retentionOf(e.Key) > 0 || s.oldestRetained(e.Key) != nil)
+	return !e.Now.NoPast && (s.retentionOf(e.Key) > 0 || s.mayHaveOverdue() && s.oldestRetained(e.Key) != nil)
+}
+
+// mayHaveOverdue reports whether any value may be retained although its retention has ended or was removed.
+// That is rare, so most writes need no search (BenchmarkWriteBesidePolicy).
+func (s *State) mayHaveOverdue() bool {
+	next, found := s.expiries.Min()
+	return found && (next.atMs <= s.clockMs || s.isSweeping(TaskReschedule))
 }
 
 // droppedBy returns the values to retain if e replaces the entry of its key, the newest first.
@@ -55,14 +62,17 @@ func (t *keyTable) droppedBy(e *Entry) (dropped []*Value) {
 	if n := len(e.Earlier); n > 0 && !e.Now.Deleted {
 		keptFrom = e.Earlier[n-1].Revision
 	}
-	values := append([]*Value{old.Now}, old.Earlier...)
-	for i, v := range values {
+	for i := range 1 + len(old.Earlier) {
+		v := old.Now
+		if i > 0 {
+			v = old.Earlier[i-1]
+		}
 		if v.Revision >= keptFrom {
 			continue
 		}
 		var before *Value
-		if i+1 < len(values) {
-			before = values[i+1]
+		if i < len(old.Earlier) {
+			before = old.Earlier[i]
 		} else if r := t.newestRetained(e.Key); r != nil {
 			before = r.Value
 		}

@@ -251,6 +251,25 @@ func TestLongerRetentionCountsAtOnce(t *testing.T) {
 	}
 }
 
+// If this fails, a key's history gets a gap if it is written before the sweep of a removed retention reaches it.
+func TestRemovedRetentionLeavesNoGap(t *testing.T) {
+	fsm.ShortenStrides(t, 1, fsm.TaskReschedule)
+	w := newWorld(t)
+	w.do("", &fsm.Raise{Level: fsm.Level3})
+	w.retain("app/", dayMs)
+	w.retain("app/first/", dayMs) // so that the first stride finds nothing overdue
+	for range 12 {
+		w.write("app/first/key", "value")
+		w.write("app/last", "value")
+	}
+	before := len(slices.Collect(w.s.Retained("app/last")))
+	w.retain("app/", 0)
+	w.write("app/last", "value")
+	if got := len(slices.Collect(w.s.Retained("app/last"))); got != before+1 || before == 0 {
+		t.Errorf("%d values are retained after a write, and %d were before it", got, before)
+	}
+}
+
 // If this fails, one tick drops so much that it delays renewals, or the leader waits before it drops the rest.
 func TestTicksCleanUpInSteps(t *testing.T) {
 	const records = 3_000
