@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/fencekv/fencekv/cluster/internal/discovery"
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/records"
@@ -40,12 +39,11 @@ var ErrNotExpected = errors.New("the cluster does not expect this node")
 // formation makes the node part of a cluster before Raft starts: it founds one, alone or with its
 // peers, or it joins one.
 type formation struct {
-	cfg       Config
-	life      *lifetime.Lifetime
-	members   *roster.Membership
-	announcer *discovery.Announcer
-	log       hclog.Logger
-	troubles  *trouble.Set
+	cfg      Config
+	life     *lifetime.Lifetime
+	members  *roster.Membership
+	log      hclog.Logger
+	troubles *trouble.Set
 
 	identity *Identity // the one on disk; only adopt changes it
 }
@@ -66,7 +64,7 @@ func planFormation(cfg Config) (func(*formation) error, error) {
 		return nil, fmt.Errorf("there is raft state but the identity names no cluster: %s", storage.RejoinAdvice)
 	case !exists && cfg.Identity.ClusterID != "" && len(first) == 0:
 		return nil, fmt.Errorf("the identity names cluster %s but the raft state is gone: %s", cfg.Identity.ClusterID, storage.RejoinAdvice)
-	case exists && banned != nil:
+	case banned != nil:
 		return func(*formation) error { return banned }, nil
 	case exists:
 		return (*formation).resume, nil
@@ -92,7 +90,7 @@ func (f *formation) resume() error {
 		return err
 	}
 	f.members.FoundingLevel.Store(min(level, fsm.KnownLevel()))
-	return f.announcer.CheckNoOriginal()
+	return nil
 }
 
 func (f *formation) formAlone() error { return f.found(nil) }
@@ -183,15 +181,7 @@ func findFormed(hellos []Hello, self raftfix.ServerID) *Hello {
 // join asks a member to add this node, until there is an answer.
 func (f *formation) join() error {
 	for {
-		if member := f.findJoined(); member != nil {
-			return f.adopt(member.ClusterID, member.Servers)
-		}
-		ctx, cancel := context.WithTimeout(f.life.Ctx, 10*time.Second)
-		joined, err := f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
-			Name: f.identity.Name, ServerID: string(f.members.Self), RaftAddress: string(f.members.LocalAddress()),
-			KnownLevel: fsm.KnownLevel(), Replica: f.cfg.Replica,
-		})
-		cancel()
+		joined, err := f.askJoin()
 		if err == nil {
 			return f.adopt(joined.ClusterID, joined.Servers)
 		}
@@ -210,17 +200,23 @@ func (f *formation) join() error {
 	}
 }
 
-// findJoined returns the hello of a member, if an earlier run has joined and the cluster still lists this
-// node. That run has heard no leader, so its address may have been wrong. Joining again can't change it.
-func (f *formation) findJoined() *Hello {
-	if f.identity.ClusterID == "" {
-		return nil
+// askJoin makes one attempt to join. A node that the cluster lists since an earlier run only asks for the
+// members. That run has heard no leader, so its address may have been wrong, and a join can't change it.
+func (f *formation) askJoin() (Joined, error) {
+	if f.identity.ClusterID != "" {
+		switch hello, err := f.greet(f.cfg.Join); {
+		case err != nil:
+			return Joined{}, err
+		case slices.Contains(hello.Servers, string(f.members.Self)):
+			return Joined{ClusterID: hello.ClusterID, Servers: hello.Servers}, nil
+		}
 	}
-	hello, err := f.greet(f.cfg.Join)
-	if err != nil {
-		return nil
-	}
-	return findFormed([]Hello{hello}, f.members.Self)
+	ctx, cancel := context.WithTimeout(f.life.Ctx, 10*time.Second)
+	defer cancel()
+	return f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
+		Name: f.identity.Name, ServerID: string(f.members.Self), RaftAddress: string(f.members.LocalAddress()),
+		KnownLevel: fsm.KnownLevel(), Replica: f.cfg.Replica,
+	})
 }
 
 func (f *formation) greet(url string) (Hello, error) {
@@ -241,6 +237,8 @@ func (f *formation) found(peers []Hello) error {
 	id := f.members.ClusterID()
 	if id == "" {
 		id = randomid.New()
+	} else if err := f.checkSameFounders(ids); err != nil {
+		return err
 	}
 	if err := f.adopt(id, ids); err != nil {
 		return err
@@ -250,6 +248,21 @@ func (f *formation) found(peers []Hello) error {
 	}
 	f.log.Info("cluster founded", "cluster", id, "servers", len(servers))
 	return nil
+}
+
+// checkSameFounders lets a node that belongs to a cluster only repeat a founding that it has begun. With other
+// nodes it would found a second cluster with the same ID.
+func (f *formation) checkSameFounders(founders []string) error {
+	var first []string
+	if err := records.Load(f.cfg.Stores.Stable, keyFirstMembers, &first); err != nil {
+		return err
+	}
+	sameName := func(a, b string) bool { return NameOf(raftfix.ServerID(a)) == NameOf(raftfix.ServerID(b)) }
+	if slices.EqualFunc(first, founders, sameName) {
+		return nil
+	}
+	return fmt.Errorf("this node belongs to cluster %s, but has not heard from its leader yet: "+
+		"start it with --join or --peers as before, or with an empty data directory for a new cluster", f.identity.ClusterID)
 }
 
 // adopt records on disk that this node belongs to a cluster, and who its members are now.

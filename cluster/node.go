@@ -146,8 +146,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.announcer.Contradicted = n.finder.Contradicts
 	n.formation = &formation{
-		cfg: cfg, life: life, members: members, announcer: n.announcer,
-		log: log, troubles: n.troubles, identity: onDisk,
+		cfg: cfg, life: life, members: members, log: log, troubles: n.troubles, identity: onDisk,
 	}
 	n.snapshotter = &machine.Snapshotter{
 		Life: life, Raft: members.Raft, Stores: cfg.Stores, Store: store, Elapsed: cfg.Elapsed, Log: log, Troubles: n.troubles,

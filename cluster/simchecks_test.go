@@ -70,8 +70,9 @@ func (w *simWorld) agree(when string) []*fsm.State {
 		if states == nil {
 			continue
 		}
+		first := w.image(states[0])
 		for _, state := range states[1:] {
-			if !bytes.Equal(w.image(states[0]), w.image(state)) {
+			if !bytes.Equal(first, w.image(state)) {
 				w.t.Error("nodes have different states at the same index")
 			}
 		}

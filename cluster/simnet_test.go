@@ -47,10 +47,14 @@ type simNode struct {
 	die      context.CancelFunc
 	join     bool          // it replaces a removed member
 	joinURL  string        // the member that it names in Config.Join, if that matters
+	alone    bool          // it starts with neither Config.Expect nor Config.Join
 	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
 }
+
+// leaderURL reaches whichever node leads.
+const leaderURL = "the leader"
 
 // simDelay is the maximum delay of a message.
 const simDelay = 2 * time.Millisecond
@@ -96,7 +100,10 @@ func (net *simNet) start(name string) {
 	}
 	join := ""
 	if machine.join {
-		expect, join = nil, cmp.Or(machine.joinURL, "the leader")
+		expect, join = nil, cmp.Or(machine.joinURL, leaderURL)
+	}
+	if machine.alone {
+		expect, join = nil, ""
 	}
 	life, die := context.WithCancel(context.Background())
 	net.logOf(name).Check(func(entries []*raft.Log, log raft.LogStore) {
@@ -184,6 +191,9 @@ func (net *simNet) greet(from string) func(context.Context, string, raft.ServerI
 	return func(ctx context.Context, url string, self raft.ServerID) (cluster.Hello, error) {
 		to := strings.TrimPrefix(url, "http://")
 		node := net.node(to)
+		if url == leaderURL {
+			to, node = net.findLeader()
+		}
 		if err := errors.Join(net.Deliver(ctx, sim.Message{From: from, To: to}), net.Deliver(ctx, sim.Message{From: to, To: from, Answer: true})); err != nil || node == nil {
 			return cluster.Hello{}, sim.ErrCut
 		}
@@ -198,17 +208,24 @@ func (net *simNet) greet(from string) func(context.Context, string, raft.ServerI
 // askJoin asks the leader directly. A real node asks any node, which forwards the request.
 func (net *simNet) askJoin(from string) func(context.Context, string, cluster.Joiner) (cluster.Joined, error) {
 	return func(ctx context.Context, _ string, joiner cluster.Joiner) (cluster.Joined, error) {
-		for _, to := range net.currentNames() {
-			node := net.node(to)
-			if node == nil || !node.IsLeader() {
-				continue
-			}
-			if err := net.Deliver(ctx, sim.Message{From: from, To: to}); err != nil {
-				return cluster.Joined{}, err
-			}
-			joined, err := node.Join(ctx, joiner, operator)
-			return joined, errors.Join(err, net.Deliver(ctx, sim.Message{From: to, To: from, Answer: true}))
+		to, node := net.findLeader()
+		if node == nil {
+			return cluster.Joined{}, sim.ErrCut
 		}
-		return cluster.Joined{}, sim.ErrCut
+		if err := net.Deliver(ctx, sim.Message{From: from, To: to}); err != nil {
+			return cluster.Joined{}, err
+		}
+		joined, err := node.Join(ctx, joiner, operator)
+		return joined, errors.Join(err, net.Deliver(ctx, sim.Message{From: to, To: from, Answer: true}))
 	}
+}
+
+// findLeader returns a node that leads, or nil.
+func (net *simNet) findLeader() (string, *cluster.Node) {
+	for _, name := range net.currentNames() {
+		if node := net.node(name); node != nil && node.IsLeader() {
+			return name, node
+		}
+	}
+	return "", nil
 }

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,7 +46,10 @@ func runNewcomerStory(t *testing.T, story func(w *simWorld, net *simNet, name st
 func TestNewcomerMoves(t *testing.T) {
 	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
 		net.SetMachines(slices.Insert(slices.Clone(net.names), net.Place(name), "nobody"))
+		net.SetLink(name, net.nodes[name].joinURL, sim.Link{Lost: true, Reported: true}) // its first greeting fails
 		net.start(name)
+		time.Sleep(time.Second)
+		net.Heal()
 		if found := w.agree("after the move")[0].Member(name); found.RaftAddress != net.address(name) {
 			w.t.Errorf("%s is recorded at %s, want %s", name, found.RaftAddress, net.address(name))
 		}
@@ -56,7 +60,6 @@ func TestNewcomerMoves(t *testing.T) {
 func TestCopyOfNewcomer(t *testing.T) {
 	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
 		net.copyData(name, "copy")
-		net.nodes["copy"].join, net.nodes["copy"].joinURL = net.nodes[name].join, net.nodes[name].joinURL
 		net.start(name)
 		time.Sleep(3 * time.Second)
 		net.SetLink("copy", name, sim.Link{Lost: true})
@@ -82,5 +85,41 @@ func TestNewcomerMeetsLaterLeader(t *testing.T) {
 		}
 		net.start(name)
 		w.agree("under the later leader")
+	})
+}
+
+// If this fails, the copy of a new node waits until the original is down, and takes its vote with an empty log.
+func TestCopyOfNewcomerStaysBanned(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.copyData(name, "copy")
+		net.start(name)
+		time.Sleep(3 * time.Second)
+		net.Isolate(name) // so that only the copy can find the original
+		net.SetLink("copy", name, sim.Link{})
+		net.SetLink(name, "copy", sim.Link{})
+		net.start("copy")
+		w.awaitCopied("copy")
+		net.crash("copy")
+		net.crash(name)
+		net.start("copy")
+		w.awaitCopied("copy")
+	})
+}
+
+// If this fails, a new node that restarts without --join or --peers founds a second cluster with the same
+// ID, and both grant the same locks.
+func TestNewcomerFoundsNoCluster(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.nodes[name].alone = true
+		net.start(name)
+		time.Sleep(5 * time.Second)
+		node := net.node(name)
+		if refused := strings.Contains(fmt.Sprint(node.Err()), "--join"); !refused && len(node.Members()) != 3 {
+			w.t.Fatalf("it has the members %+v, and stops with %v", node.Members(), node.Err())
+		}
+		net.crash(name)
+		net.nodes[name].alone = false
+		net.start(name)
+		w.agree("with its flags")
 	})
 }

@@ -58,6 +58,9 @@ func (n *Node) begin(form func(*formation) error) {
 	if errors.Is(err, lifetime.ErrStopping) {
 		return
 	}
+	if err == nil {
+		err = n.announcer.CheckNoOriginal()
+	}
 	began := time.Now()
 	if err == nil {
 		err = n.startRaft()

@@ -42,7 +42,8 @@ func (b Ban) Error() string {
 		return fmt.Sprintf("this node's log contradicts the leader's at entry %d, as after a start of some nodes from old files; %s, "+
 			"or use `fencekv recover` if most voters say this", b.Index, storage.RejoinAdvice)
 	}
-	return fmt.Sprintf("%v, at %s: only one copy of a data directory may run, and it is that one; %s", ErrCopied, b.Address, storage.RejoinAdvice)
+	return fmt.Sprintf("%v, at %s: only one copy of a data directory may run, so move this one away. "+
+		"A further node needs another name and an empty directory", ErrCopied, b.Address)
 }
 
 // Is makes the ban of a replaced process match ErrCopied.
