@@ -270,6 +270,7 @@ func bubbled() map[string]string {
 		"cluster/simoldfiles_test.go":       "stories told in bubbles",
 		"cluster/simreplicas_test.go":       "stories told in bubbles",
 		"cluster/simcopy_test.go":           "stories told in bubbles",
+		"cluster/simnewcomer_test.go":       "stories told in bubbles",
 		"cluster/simmembers_test.go":        "stories told in bubbles",
 		"cluster/simexpiry_test.go":         "a story told in bubbles",
 		"cluster/simrestore_test.go":        "stories told in bubbles",
