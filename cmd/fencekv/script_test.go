@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,19 +36,19 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"fencekv": main, "terminal": terminalProgram})
 }
 
-// TestScripts runs command lines as people type them. Each script has its own node, which is a
-// process of this binary.
+// TestScripts runs command lines as people type them. Each script has its own node.
 func TestScripts(t *testing.T) {
 	local.PassOnDefaultSignals()
 	examples, err := filepath.Abs("../../examples")
 	if err != nil {
 		t.Fatal(err)
 	}
+	chooser := writeChooser(t)
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Setup: func(env *testscript.Env) error {
 			c, err := local.New(local.Options{
-				Dir: env.WorkDir, Nodes: 1, Binary: "fencekv", Flags: []string{"--raft-rtt", "2ms", "--small-numbers"},
+				Dir: env.WorkDir, Nodes: 1, Binary: cmp.Or(givenBinary(), "fencekv"), Flags: []string{"--raft-rtt", "2ms", "--small-numbers"},
 			})
 			if err != nil {
 				return err
@@ -64,10 +65,10 @@ func TestScripts(t *testing.T) {
 			env.Setenv(cli.EnvAddr, n.Endpoint())
 			env.Setenv("EXAMPLES", examples)
 			env.Setenv("USER", "kim")
-			env.Setenv("GORACE", "atexit_sleep_ms=10") // the default is a second for every command
+			failOnRaces(t, env)
 			env.Defer(n.Kill)
 			env.Defer(func() { killProcesses(env.WorkDir) })
-			return useGivenBinary(env)
+			return useGivenBinary(env, chooser)
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
@@ -89,22 +90,6 @@ func TestScripts(t *testing.T) {
 			"refusing-proxy": refusingProxyScript,
 		},
 	})
-}
-
-// useGivenBinary runs the commands of a script with FENCEKV_BINARY, if that is set. With the race
-// detector, this binary takes a fifth of a second to start. It stays in use for the node, and for
-// scripts that leave something running in the background.
-func useGivenBinary(env *testscript.Env) error {
-	given := os.Getenv("FENCEKV_BINARY")
-	if filepath.Base(given) != "fencekv" {
-		return nil
-	}
-	name := strings.TrimPrefix(filepath.Base(env.WorkDir), "script-")
-	script, err := os.ReadFile(filepath.Join("testdata", "script", name+".txtar"))
-	if !bytes.Contains(script, []byte("&\n")) {
-		env.Setenv("PATH", filepath.Dir(given)+string(filepath.ListSeparator)+env.Getenv("PATH"))
-	}
-	return err
 }
 
 // killProcesses kills what a script has left running, also the children of children. testscript only
