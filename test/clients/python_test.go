@@ -40,7 +40,7 @@ func TestPython(t *testing.T) {
 	run(t, *python, "-m", "venv", "--without-pip", "venv")
 	packages := strings.TrimSpace(run(t, installed, "-c", "import site; print(site.getsitepackages()[0])"))
 	run(t, tools, "-m", "build", "--wheel", "--no-isolation", "--outdir", "wheels", "source")
-	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--no-compile", "--find-links", "wheels", "--target", packages, "fencekv")
+	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--find-links", "wheels", "--target", packages, "fencekv")
 
 	// The stories often wait, so run more of them at once than t.Parallel would. But each starts
 	// processes, and all together would hold up each other for longer than their timeouts.

@@ -46,12 +46,16 @@ func Client(t testing.TB, jars ...string) ClassPath {
 }
 
 // Compile compiles Java files, or folders of them, and returns p with their classes. Warnings fail
-// the test. The classes stay in bin/jvm, so the same sources are compiled only once.
+// the test. The classes stay in the user's cache directory, so the same sources are compiled only once.
 func (p ClassPath) Compile(t testing.TB, sources ...string) ClassPath {
 	t.Helper()
 	compiling.Lock()
 	defer compiling.Unlock()
-	classes, err := p.compile(filepath.Join(root(t), "bin", "jvm"), sources)
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	classes, err := p.compile(filepath.Join(cache, "fencekv", "jvm"), sources)
 	if err != nil {
 		t.Fatal(err)
 	}
