@@ -49,7 +49,8 @@ HELD_GIL = """
     ctypes.PyDLL(None).sleep(4)
     remote.do("release")
     # A slow machine may use up the timeout outside the pause. The pause alone must not.
-    if not put.exception() or time.monotonic() - began < 4 + 2:
+    timed_out = isinstance(put.exception(), (fencekv.UnknownOutcomeError, fencekv.UnavailableError))
+    if not timed_out or time.monotonic() - began < 4 + 2:
         put.result()
 """
 
