@@ -19,7 +19,7 @@ func (net *simNet) copyData(from, to string) {
 	net.mu.Lock()
 	defer net.mu.Unlock()
 	net.setNames(append(slices.Clone(net.names), to))
-	net.nodes[to] = &simNode{name: to, free: old.free, join: old.join, joinURL: old.joinURL, identity: new(*old.identity), stores: stores}
+	net.nodes[to] = &simNode{name: to, copied: true, free: old.free, join: old.join, joinURL: old.joinURL, identity: new(*old.identity), stores: stores}
 }
 
 // forgetLast removes the machine that copyData has added. It must be down.

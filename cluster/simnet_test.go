@@ -48,6 +48,7 @@ type simNode struct {
 	join     bool          // it replaces a removed member
 	joinURL  string        // the member that it names in Config.Join, if that matters
 	alone    bool          // it starts with neither Config.Expect nor Config.Join
+	copied   bool          // it has the data of another machine, and is no further peer
 	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
@@ -94,7 +95,7 @@ func (net *simNet) start(name string) {
 	machine := net.nodes[name]
 	expect := map[string]string{}
 	for _, n := range net.names {
-		if m := net.nodes[n]; !m.replica && m.identity.Name == n { // a copy is no further peer
+		if m := net.nodes[n]; !m.replica && !m.copied {
 			expect[n] = n
 		}
 	}
