@@ -203,14 +203,21 @@ func (f *formation) join() error {
 // askJoin makes one attempt to join. A node that the cluster lists since an earlier run only asks for the
 // members. That run has heard no leader, so its address may have been wrong, and a join can't change it.
 func (f *formation) askJoin() (Joined, error) {
-	if f.identity.ClusterID != "" {
-		switch hello, err := f.greet(f.cfg.Join); {
-		case err != nil:
-			return Joined{}, err
-		case slices.Contains(hello.Servers, string(f.members.Self)):
-			return Joined{ClusterID: hello.ClusterID, Servers: hello.Servers}, nil
-		}
+	if f.identity.ClusterID == "" {
+		return f.sendJoin()
 	}
+	hello, greetErr := f.greet(f.cfg.Join)
+	if greetErr == nil && findFormed([]Hello{hello}, f.members.Self) != nil {
+		return Joined{ClusterID: hello.ClusterID, Servers: hello.Servers}, nil
+	}
+	joined, err := f.sendJoin() // unlike a greeting, it trusts the CA that the join secret names
+	if err != nil && greetErr != nil {
+		return Joined{}, greetErr // a refusal is not final while the cluster may list this node
+	}
+	return joined, err
+}
+
+func (f *formation) sendJoin() (Joined, error) {
 	ctx, cancel := context.WithTimeout(f.life.Ctx, 10*time.Second)
 	defer cancel()
 	return f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{

@@ -36,9 +36,19 @@ func (w *simWorld) awaitCopied(name string) {
 		}
 	case <-time.After(10 * time.Second):
 		w.t.Errorf("%s runs on beside another process with its identity", name)
-		return
 	}
 	w.net.crash(name)
+}
+
+// startWithCopy starts a node that is down, and then a copy of it that can't reach it. The copy must stop.
+func (w *simWorld) startWithCopy(original string) {
+	w.t.Helper()
+	w.net.copyData(original, "copy")
+	w.net.start(original)
+	time.Sleep(3 * time.Second)
+	w.net.SetLink("copy", original, sim.Link{Lost: true})
+	w.net.start("copy")
+	w.awaitCopied("copy")
 }
 
 // If this fails, acknowledged writes are lost and tokens are issued twice after a move. The data of
@@ -84,12 +94,7 @@ func TestCopyBesideOriginal(t *testing.T) {
 		leader := w.awaitLeader("")
 		original, other := w.followers(leader)
 		net.crash(original)
-		net.copyData(original, "copy")
-		net.start(original)
-		time.Sleep(3 * time.Second)
-		net.SetLink("copy", original, sim.Link{Lost: true})
-		net.start("copy")
-		w.awaitCopied("copy")
+		w.startWithCopy(original)
 		net.crash(other) // so that the original is needed
 		if _, err := w.put(leader, "r1"); err != nil {
 			w.t.Errorf("write with the original: %v", err)

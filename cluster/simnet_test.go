@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"flag"
 	"os"
@@ -48,6 +49,7 @@ type simNode struct {
 	join     bool          // it replaces a removed member
 	joinURL  string        // the member that it names in Config.Join, if that matters
 	alone    bool          // it starts with neither Config.Expect nor Config.Join
+	lacksCA  bool          // it trusts the members only for a join, whose secret names their CA
 	copied   bool          // it has the data of another machine, and is no further peer
 	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
@@ -197,6 +199,12 @@ func (net *simNet) greet(from string) func(context.Context, string, raft.ServerI
 		}
 		if err := errors.Join(net.Deliver(ctx, sim.Message{From: from, To: to}), net.Deliver(ctx, sim.Message{From: to, To: from, Answer: true})); err != nil || node == nil {
 			return cluster.Hello{}, sim.ErrCut
+		}
+		net.mu.Lock()
+		lacksCA := net.nodes[from].lacksCA
+		net.mu.Unlock()
+		if lacksCA {
+			return cluster.Hello{}, x509.UnknownAuthorityError{}
 		}
 		hello := node.Hello().For(string(self))
 		if net.oldHellos.Load() {

@@ -56,16 +56,19 @@ func TestNewcomerMoves(t *testing.T) {
 	})
 }
 
+// If this fails, a new node without --tls-ca waits for ever if it restarts before it has heard a leader.
+func TestNewcomerRestartsWithoutCA(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.nodes[name].lacksCA = net.nodes[name].join // --peers needs the CA from the start
+		net.start(name)
+		w.agree("after the restart")
+	})
+}
+
 // If this fails, the copy of a new node waits for ever beside the original, and does not say why.
 func TestCopyOfNewcomer(t *testing.T) {
 	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
-		net.copyData(name, "copy")
-		net.start(name)
-		time.Sleep(3 * time.Second)
-		net.SetLink("copy", name, sim.Link{Lost: true})
-		net.start("copy")
-		w.awaitCopied("copy")
-		net.crash("copy")
+		w.startWithCopy(name)
 		net.forgetLast()
 		w.agree("with the original")
 	})
@@ -99,7 +102,6 @@ func TestCopyOfNewcomerStaysBanned(t *testing.T) {
 		net.SetLink(name, "copy", sim.Link{})
 		net.start("copy")
 		w.awaitCopied("copy")
-		net.crash("copy")
 		net.crash(name)
 		net.start("copy")
 		w.awaitCopied("copy")
