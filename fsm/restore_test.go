@@ -254,6 +254,17 @@ func ordinaryPast(all map[string][]fsm.Value, history int64) map[string][]fsm.Va
 	return past
 }
 
+// mayForget reports whether a restore may forget a key of img: it is deleted afterwards, has no retention, and the
+// deleted keys exceed their share of the store. The same restore into a large store shows how much they take.
+func mayForget(running, img *fsm.State, key string) bool {
+	settings := running.Settings()
+	settings.MaxSize = fsm.New().Settings().MaxSize
+	large, _ := running.Apply(fsm.Position{Index: running.Index() + 1, Term: 99}, fsm.NewCommand(fsm.Request{}, &fsm.Configure{Settings: settings}))
+	large, _ = large.Restored(img, 0, false, fsm.Enforcement{})
+	e := large.Entry(key)
+	return e != nil && e.Now.Deleted && !e.IsRetained() && large.Counts().DeletedBytes > running.Settings().MaxSize/8
+}
+
 func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, least uint64) {
 	t.Helper()
 	h, was, old := after.Header(), running.Header(), img.Header()
@@ -293,6 +304,14 @@ func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, l
 	got := valuesOf(after, func(r uint64) uint64 { return r })
 	if h.Level >= fsm.Level3 {
 		got, values = ordinaryPast(got, h.Settings.History), ordinaryPast(values, h.Settings.History)
+		for key := range values {
+			if after.Entry(key) == nil && mayForget(running, img, key) {
+				if changed := img.TreeChanged(img.Entry(key)).Revision; after.TreeForgotten(key).Revision < number(changed) {
+					t.Fatalf("the past of %s is gone, and its tree does not know", key)
+				}
+				delete(values, key)
+			}
+		}
 	}
 	hist.same("entries", got, values)
 	var records []fsm.Record
