@@ -46,7 +46,7 @@ func (t *keyTable) policiesOf(key string) iter.Seq[Policy] {
 		if t.policies.Len() == 0 {
 			return
 		}
-		for prefix := range covering(key) {
+		for prefix := range covering(folderOf(key)) { // only folders have policies
 			if p, found := t.policies.Get(prefix); found && !yield(p) {
 				return
 			}

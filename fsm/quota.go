@@ -71,6 +71,9 @@ func (s *State) countKeys(prefix string, rest stretch) string {
 
 // charge adds to the usage of all policies that cover key, unless they have yet to count it.
 func (s *State) charge(key string, more Usage) {
+	if more == (Usage{}) {
+		return
+	}
 	s.chargeRollouts(key, more.Bytes)
 	for p := range s.policiesOf(key) {
 		if !s.unswept(TaskCountKeys, p.Prefix).contains(key) {
