@@ -2252,7 +2252,7 @@ components:
               items: {$ref: '#/components/schemas/ValueMeta'}
               description: Newest first.
             lock: {type: string, description: The lock with whose lease the key ends.}
-            remainingMs: {type: integer, format: int64, description: The time until that lease ends.}
+            remainingMs: {type: integer, format: int64, description: The time until that lease expires.}
 
     List:
       description: A page of keys in order.
@@ -2709,7 +2709,7 @@ components:
               type: string
               description: Renews and releases the lock. No other response has it.
             ttlMs: {type: integer, format: int64, description: The length of the lease.}
-            remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
+            remainingMs: {type: integer, format: int64, description: The time until the lease expires.}
             fence: {type: string, x-extensible-enum: [issue, write]}
             maxToken:
               type: integer
@@ -2744,7 +2744,7 @@ components:
             holder: {type: string}
             token: {type: integer, format: int64}
             ttlMs: {type: integer, format: int64, description: The length of the lease.}
-            remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
+            remainingMs: {type: integer, format: int64, description: The time until the lease expires.}
             maxToken:
               type: integer
               format: int64
@@ -2813,7 +2813,7 @@ components:
         token: {type: integer, format: int64}
         fence: {type: string, x-extensible-enum: [issue, write]}
         ttlMs: {type: integer, format: int64, description: The length of the lease.}
-        remainingMs: {type: integer, format: int64, description: The time until the lease ends.}
+        remainingMs: {type: integer, format: int64, description: The time until the lease expires.}
         grantedAt: {type: string, format: date-time}
         issued: {type: integer, format: int64, description: The newest token of the resource.}
         maxToken: {type: integer, format: int64, description: Tokens below this one are refused.}
@@ -2950,7 +2950,7 @@ components:
         remainingMs:
           type: integer
           format: int64
-          description: The time until the lease or the wait ends.
+          description: The time until the lease or the wait expires.
         ahead: {type: integer, format: int64, description: How many callers wait before this one.}
         continuity: {type: boolean, description: The lock was taken with `ifToken`.}
         currentRevision:

@@ -55,7 +55,7 @@ class LeaseLostError(Error):
 
 
 class RefusedError(Error):
-    """The store refused the call. `code` says why, and `problem` is the node's whole answer."""
+    """The store refused the call. `code` says why, and `problem` is the node's whole response."""
 
     _advice = "The page /problems/{code} of any node says what to do."
 
