@@ -19,7 +19,7 @@ func (s *Stores) Scrub(index uint64) (clean bool, err error) {
 }
 
 func scrub(snapshots *sealedSnapshots, log walMeta, index uint64) (clean bool, err error) {
-	newest, err := snapshots.newestReadable()
+	newest, err := confirmDamage(snapshots.dir, snapshots.newestReadable)
 	if err != nil || newest < index {
 		return false, err
 	}

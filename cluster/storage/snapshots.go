@@ -165,7 +165,7 @@ func (s *sealedSnapshots) verifySeal(meta *raft.SnapshotMeta) error {
 	dir := filepath.Join(s.dir, filepath.Base(meta.ID))
 	want, err := os.ReadFile(filepath.Join(dir, snapshotSealFile))
 	if err != nil {
-		return fmt.Errorf("read seal of snapshot: %w: %w", ErrDamaged, err)
+		return fmt.Errorf("read seal of snapshot: %w", err)
 	}
 	got, err := snapshotSeal(meta)
 	if err != nil {

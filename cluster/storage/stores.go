@@ -151,11 +151,13 @@ func Open(cfg Config) (*Stores, error) {
 			return nil, err
 		}
 	}
-	s := &Stores{SegmentBytes: int64(cfg.segmentSize)}
-	if err := s.open(cfg); err != nil {
-		return nil, errors.Join(err, s.Close())
-	}
-	return s, nil
+	return confirmDamage(cfg.raftPath(), func() (*Stores, error) {
+		s := &Stores{SegmentBytes: int64(cfg.segmentSize)}
+		if err := s.open(cfg); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
+		return s, nil
+	})
 }
 
 func (s *Stores) open(cfg Config) error {
@@ -286,6 +288,9 @@ func checkLogReaches(log *checkedLog, stable *checkedStable, snapshots *sealedSn
 	// Raft reads the last entry even if the snapshot covers it.
 	for index := min(base+1, last); index <= last; index++ {
 		if err := log.read(index, &entry); err != nil {
+			if !errors.Is(err, ErrDamaged) {
+				err = fmt.Errorf("%w: %w", ErrDamaged, err)
+			}
 			return fmt.Errorf("read entry %d of log %s (entries %d to %d, snapshot to %d): %w; %s",
 				index, log.name, first, last, base, err, RejoinAdvice)
 		}
