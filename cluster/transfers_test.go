@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 func (w *simWorld) expectRefusal(err error, why string) {
@@ -142,4 +143,32 @@ func TestTransferOnSlowDisks(t *testing.T) {
 			return true
 		})
 	}
+}
+
+// If this fails, one stall of a member passes for a slow disk, because it has delayed several calls. A transfer that
+// fails then blocks all writes for up to 15 seconds.
+func TestFailedTransferAfterStall(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, to, _ := w.settledCluster()
+		release := net.Hold(func(m sim.Message) bool { return m.Kind == sim.KindEntries && m.From == to })
+		for i := range 3 {
+			w.expectWrite(leader, fmt.Sprint(i))
+			time.Sleep(20 * time.Millisecond)
+		}
+		time.Sleep(400 * time.Millisecond)
+		release()
+		time.Sleep(50 * time.Millisecond)
+		accepted := false // the member falls silent once it has accepted the transfer
+		defer net.Hold(func(m sim.Message) bool {
+			accepted = accepted || m.Kind == sim.KindTransfer
+			return accepted && m.From == to && m.Kind != sim.KindTransfer
+		})()
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		if err := net.node(leader).Transfer(ctx, to); err == nil {
+			return false
+		}
+		w.awaitCommit(to)
+		return true
+	})
 }

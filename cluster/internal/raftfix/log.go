@@ -30,7 +30,7 @@ func (l guardedLog) StoreLogs(entries []*raft.Log) error {
 	err := l.LogStore.StoreLogs(entries)
 	took := time.Since(start)
 	l.node.hooks.OnWrite(took)
-	l.node.timers.noteWrite(l.node.Self, took)
+	l.node.timers.noteWrite(l.node.Self, start, took)
 	if err == nil {
 		l.node.history.noteStored(entries)
 		l.node.worked.Store(true)

@@ -76,7 +76,7 @@ func (g *Raft) noteStored(id raft.ServerID, call sentCall) {
 	g.hooks.OnStored(id, call.last)
 	if call.entries > 0 {
 		g.noteWork(id)
-		g.timers.noteWrite(id, time.Since(call.at))
+		g.timers.noteWrite(id, call.at, time.Since(call.at))
 	}
 }
 

@@ -52,9 +52,9 @@ type timers struct {
 
 	// Guarded by mu.
 	mu     sync.Mutex
-	silent map[raft.ServerID]time.Duration    // since each voter has responded, or the leader has called
-	costs  map[votePart]voteCost              // since this node last knew a leader
-	writes map[raft.ServerID][2]time.Duration // how long each voter has needed for the last two writes to its log
+	silent map[raft.ServerID]time.Duration // since each voter has responded, or the leader has called
+	costs  map[votePart]voteCost           // since this node last knew a leader
+	writes map[raft.ServerID]recentWrites  // to each voter's log
 }
 
 // theLeader stands for whoever leads, in timers.silent.
@@ -70,10 +70,16 @@ type voteCost struct {
 	began, took time.Duration
 }
 
+// recentWrites has the durations of the last two writes to a log.
+type recentWrites struct {
+	last, before time.Duration
+	ended        time.Time // the last one
+}
+
 func newTimers(node *Raft, loop chan<- raft.RPC) *timers {
 	return &timers{
 		node: node, loop: loop, silent: map[raft.ServerID]time.Duration{}, costs: map[votePart]voteCost{},
-		writes: map[raft.ServerID][2]time.Duration{},
+		writes: map[raft.ServerID]recentWrites{},
 	}
 }
 
@@ -97,11 +103,18 @@ func (t *timers) noteCost(part votePart, began time.Duration, times int) {
 	}
 }
 
-// noteWrite notes how long a member, or this node, has needed to store entries.
-func (t *timers) noteWrite(id raft.ServerID, took time.Duration) {
+// noteWrite notes how long a member, or this node, has needed to store entries. One stall delays all calls that are
+// under way, so those count as one write.
+func (t *timers) noteWrite(id raft.ServerID, began time.Time, took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.writes[id] = [2]time.Duration{took, t.writes[id][0]}
+	w := t.writes[id]
+	if began.Before(w.ended) {
+		w.last = min(w.last, took)
+	} else {
+		w = recentWrites{last: took, before: w.last, ended: began.Add(took)}
+	}
+	t.writes[id] = w
 }
 
 // WriteTime returns how long this node needs for a write to its log. One slow write does not count.
@@ -113,8 +126,8 @@ func (g *Raft) WriteTime() time.Duration {
 
 // writeTime returns the shorter of a member's last two writes. Callers hold t.mu.
 func (t *timers) writeTime(id raft.ServerID) time.Duration {
-	last := t.writes[id]
-	return min(last[0], last[1])
+	w := t.writes[id]
+	return min(w.last, w.before)
 }
 
 // transferTime returns how long the disks need for a transfer to a member. All writes wait for a transfer that fails,
