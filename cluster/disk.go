@@ -133,9 +133,9 @@ func (g *diskGuard) updateFull() {
 
 // transferLeadership reports whether one of the servers took over.
 func (g *diskGuard) transferLeadership(to []raftfix.Server) bool {
-	ctx, cancel := context.WithTimeout(g.life.Ctx, 4*g.heartbeat)
+	ctx, cancel := context.WithTimeout(g.life.Ctx, 2*g.transfers.Patience(to))
 	defer cancel()
-	if _, err := g.transfers.ToOneOf(ctx, to); err != nil {
+	if _, err := g.transfers.ToOneOf(ctx, to, raftfix.Stays); err != nil {
 		return false
 	}
 	g.log.Info("too little disk space: leadership transferred")

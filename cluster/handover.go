@@ -26,7 +26,7 @@ func (c *memberChanges) transfer(ctx context.Context, name string) error {
 			return &Error{Reason: NoSuchMember}
 		}
 	}
-	return c.transferTo(ctx, to)
+	return c.transferTo(ctx, to, raftfix.Stays)
 }
 
 // handOver does what Node.HandOver promises. It waits for a transfer that is under way, which may fail.
@@ -35,7 +35,7 @@ func (c *memberChanges) handOver() error {
 	defer cancel()
 	c.transfers.AwaitIdle(ctx)
 	if to := c.otherVoters(); c.members.Leads() && len(to) > 0 {
-		return c.transferTo(ctx, to)
+		return c.transferTo(ctx, to, raftfix.Stops)
 	}
 	return nil
 }
@@ -44,8 +44,8 @@ func (c *memberChanges) otherVoters() []raftfix.Server {
 	return slices.DeleteFunc(c.members.Voters(), func(s raftfix.Server) bool { return s.ID == c.members.Self })
 }
 
-func (c *memberChanges) transferTo(ctx context.Context, voters []raftfix.Server) error {
-	switch asked, err := c.transfers.ToOneOf(ctx, voters); {
+func (c *memberChanges) transferTo(ctx context.Context, voters []raftfix.Server, then raftfix.Afterwards) error {
+	switch asked, err := c.transfers.ToOneOf(ctx, voters, then); {
 	case asked:
 		return changeError(err)
 	case errors.Is(err, raftfix.ErrNotLeading):

@@ -158,17 +158,78 @@ func TestFailedTransferAfterStall(t *testing.T) {
 		time.Sleep(400 * time.Millisecond)
 		release()
 		time.Sleep(50 * time.Millisecond)
-		accepted := false // the member falls silent once it has accepted the transfer
-		defer net.Hold(func(m sim.Message) bool {
-			accepted = accepted || m.Kind == sim.KindTransfer
-			return accepted && m.From == to && m.Kind != sim.KindTransfer
-		})()
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		if err := net.node(leader).Transfer(ctx, to); err == nil {
-			return false
-		}
-		w.awaitCommit(to)
-		return true
+		return w.failTransfer(leader, to)
 	})
+}
+
+// If this fails, stalls that are over pass for a slow disk. If the member then hangs, a transfer to it blocks all
+// writes for up to 15 seconds.
+func TestTransferAfterSeveralStalls(t *testing.T) {
+	for name, hangsAtOnce := range map[string]bool{"hangs before": true, "hangs at the last step": false} {
+		t.Run(name, func(t *testing.T) {
+			runStory(t, func(w *simWorld, net *simNet) bool {
+				leader, to, _ := w.settledCluster()
+				for i := range 3 {
+					thaw := net.logOf(to).Hang()
+					w.expectWrite(leader, fmt.Sprint(i))
+					time.Sleep(600 * time.Millisecond)
+					thaw()
+					time.Sleep(50 * time.Millisecond)
+				}
+				if hangsAtOnce {
+					defer net.logOf(to).Hang()()
+				}
+				return w.failTransfer(leader, to)
+			})
+		})
+	}
+}
+
+// failTransfer reports whether it could make a transfer fail. The leader must then soon commit again.
+func (w *simWorld) failTransfer(leader, to string) bool {
+	accepted := false // the member falls silent once it has accepted the transfer
+	defer w.net.Hold(func(m sim.Message) bool {
+		accepted = accepted || m.Kind == sim.KindTransfer
+		return accepted && m.From == to && m.Kind != sim.KindTransfer
+	})()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if err := w.net.node(leader).Transfer(ctx, to); err == nil {
+		return false
+	}
+	w.awaitCommit(to)
+	return true
+}
+
+// If this fails, a leader on slow disks gives up a transfer of its own before it has begun.
+func TestOwnTransfersOnSlowDisks(t *testing.T) {
+	lowSpace := func(net *simNet, leader string) { net.setFree(leader, simStorageLow-1) }
+	shutdown := func(net *simNet, leader string) { net.node(leader).HandOver() }
+	for name, c := range map[string]struct {
+		begin func(net *simNet, leader string)
+		sync  time.Duration
+	}{
+		"low space": {lowSpace, 2500 * time.Millisecond},
+		"shutdown":  {shutdown, time.Second}, // which waits only for six election timeouts
+	} {
+		t.Run(name, func(t *testing.T) {
+			runStory(t, func(w *simWorld, net *simNet) bool {
+				leader, _, _ := w.settledCluster()
+				for _, name := range net.names {
+					net.logOf(name).SetSync(c.sync)
+					defer net.logOf(name).SetSync(0)
+				}
+				for range 2 {
+					_ = w.probe(leader) // is committed later
+					time.Sleep(3 * c.sync)
+				}
+				c.begin(net, leader)
+				time.Sleep(time.Minute)
+				if next, _ := w.raftLeader(); next == leader || next == "" {
+					t.Errorf("%q leads after %s", next, leader)
+				}
+				return true
+			})
+		})
+	}
 }

@@ -23,6 +23,16 @@ const roundsToDrain = 32
 // ErrNotLeading refuses what only the leader may do.
 var ErrNotLeading = errors.New("this node does not lead")
 
+// Afterwards says what a leader does after a transfer, even one that fails.
+type Afterwards int
+
+const (
+	// Stays is for a leader that goes on running.
+	Stays Afterwards = iota
+	// Stops is for a leader that shuts down soon, and so can't block writes for long.
+	Stops
+)
+
 // Transfers moves leadership to another voter. Nothing else may ask Raft for that.
 //
 // Raft refuses all entries during a transfer. It puts a request into a queue with one place, which the
@@ -34,6 +44,8 @@ var ErrNotLeading = errors.New("this node does not lead")
 //  2. The member must have responded to replication since the transfer was asked for, and be nearly up
 //     to date.
 //  3. After a failed transfer, the member must first complete roundsToDrain rounds.
+//  4. If slow writes would give the transfer more time, the member must first store a new entry. That shows
+//     whether the disks are still slow, or hang, while other writes continue. A leader that stops skips this.
 type Transfers struct {
 	life      *lifetime.Lifetime
 	node      *Raft
@@ -44,8 +56,9 @@ type Transfers struct {
 
 	// Guarded by mu.
 	mu        sync.Mutex
-	responded map[raft.ServerID]bool // since the transfer began; nil between transfers
-	draining  map[memberInTerm]int   // rounds left
+	responded map[raft.ServerID]uint64 // the last index that each has accepted since the transfer began; nil between transfers
+	newEntry  uint64                   // the index that rule 4 asks for
+	draining  map[memberInTerm]int     // rounds left
 }
 
 // memberInTerm names one of Raft's queues. Each term has new ones.
@@ -73,7 +86,7 @@ func (t *Transfers) AwaitIdle(ctx context.Context) {
 
 // ToOneOf transfers leadership to the first of the voters that is fit for it. Unless Raft was asked, nothing
 // has happened. The error is then ErrNotLeading, that of ctx, or says why the transfer was refused.
-func (t *Transfers) ToOneOf(ctx context.Context, voters []raft.Server) (asked bool, err error) {
+func (t *Transfers) ToOneOf(ctx context.Context, voters []raft.Server, then Afterwards) (asked bool, err error) {
 	if len(voters) == 0 {
 		return false, errors.New("there is no other voter that could lead")
 	}
@@ -82,7 +95,7 @@ func (t *Transfers) ToOneOf(ctx context.Context, voters []raft.Server) (asked bo
 	default:
 		return false, errors.New("another transfer of leadership is under way")
 	}
-	to, err := t.awaitFit(ctx, voters)
+	to, err := t.awaitFit(ctx, voters, then)
 	if err != nil {
 		<-t.underWay
 		return false, err
@@ -101,20 +114,34 @@ func (t *Transfers) ToOneOf(ctx context.Context, voters []raft.Server) (asked bo
 	return true, err
 }
 
-// awaitFit returns the first of the voters that meets rules 2 and 3. Writes continue meanwhile.
-func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server) (raft.Server, error) {
-	t.setResponded(map[raft.ServerID]bool{})
-	defer t.setResponded(nil)
+// Patience returns how long a transfer waits for one of the voters to be fit.
+func (t *Transfers) Patience(voters []raft.Server) time.Duration {
 	patience := 2 * t.heartbeat
 	for _, s := range voters {
 		patience = max(patience, t.node.timers.transferTime(s.ID))
 	}
+	return patience
+}
+
+// awaitFit returns the first of the voters that meets rules 2 to 4. Writes continue meanwhile.
+func (t *Transfers) awaitFit(ctx context.Context, voters []raft.Server, then Afterwards) (raft.Server, error) {
+	var newEntry uint64
+	if then == Stays {
+		newEntry = t.node.raft.Load().LastIndex() + 1
+	}
+	t.expect(map[raft.ServerID]uint64{}, newEntry)
+	defer t.expect(nil, 0)
+	patience := t.Patience(voters)
+	addEntry := sync.OnceFunc(func() { t.life.Run(func() { t.node.raft.Load().Barrier(patience) }) })
 	look, limit := time.NewTicker(t.heartbeat/100), time.After(patience)
 	defer look.Stop()
 	for t.leads() {
 		if i := slices.IndexFunc(voters, t.fit); i >= 0 {
 			t.connect(ctx, voters[i], 2*patience)
 			return voters[i], ctx.Err()
+		}
+		if then == Stays && slices.ContainsFunc(voters, t.seemsSlow) {
+			addEntry()
 		}
 		select {
 		case <-look.C:
@@ -154,10 +181,15 @@ func (t *Transfers) ask(to raft.Server) error {
 	return err
 }
 
-func (t *Transfers) setResponded(responded map[raft.ServerID]bool) {
+func (t *Transfers) expect(responded map[raft.ServerID]uint64, newEntry uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.responded = responded
+	t.responded, t.newEntry = responded, newEntry
+}
+
+// seemsSlow reports whether a transfer to s would get more than the usual time.
+func (t *Transfers) seemsSlow(s raft.Server) bool {
+	return t.node.timers.transferTime(s.ID) > t.heartbeat
 }
 
 func (t *Transfers) fit(s raft.Server) bool { return t.obstacle(s) == "" }
@@ -167,10 +199,12 @@ func (t *Transfers) obstacle(s raft.Server) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case !t.responded[s.ID]:
+	case t.responded[s.ID] == 0:
 		return NameOf(s.ID) + " does not respond or is far behind"
 	case t.draining[memberInTerm{s.ID, t.node.raft.Load().CurrentTerm()}] > 0:
 		return "a transfer to " + NameOf(s.ID) + " has just failed"
+	case t.responded[s.ID] < t.newEntry && t.seemsSlow(s):
+		return NameOf(s.ID) + " has not stored a new entry in time"
 	}
 	return ""
 }
@@ -189,7 +223,7 @@ func (t *Transfers) noteAccepted(id raft.ServerID, q *raft.AppendEntriesRequest,
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.responded != nil && lastIndex(q)+MaxBehind >= t.node.raft.Load().CommitIndex() {
-		t.responded[id] = true
+		t.responded[id] = lastIndex(q)
 	}
 	if queue := (memberInTerm{id, q.Term}); endsRound && t.draining[queue] > 0 {
 		t.draining[queue]--
