@@ -98,6 +98,27 @@ func TestResendOfValueWithTTL(t *testing.T) {
 	}
 }
 
+// If this fails, a late copy of an acquire registers a dead server again, because its key was written
+// at a later revision than its record has.
+func TestConfirmedGrantHappensOnce(t *testing.T) {
+	w := worldAtLevel2(t)
+	w.do("", &fsm.Raise{Level: fsm.Level3})
+	w.do("a", register("a", 0))
+	request := fsm.Request{ID: "b", HasBase: true, Base: w.s.Revision()}
+	send := func() fsm.Decision { return w.send(fsm.NewCommand(request, register("b", 60_000))) }
+	w.is(send(), fsm.OutcomeWaiting, fsm.Waiting)
+
+	w.sleep(10_000) // the next entry grants the lock and confirms it
+	w.is(send(), fsm.OutcomeReplayed, fsm.Granted)
+	w.has("web/addr", "b")
+
+	w.sleep(10_000)
+	w.is(send(), fsm.OutcomeRefused, fsm.NotHolder)
+	w.sleep(w.s.Settings().RequestRetentionMs)
+	w.is(send(), fsm.OutcomeRefused, fsm.RequestExpired)
+	w.has("web/addr", "")
+}
+
 // If this fails, a waiter that hung up stays registered, or keeps a slot.
 func TestAbsentWaiterLosesKeyAndSlot(t *testing.T) {
 	w := worldAtLevel2(t)

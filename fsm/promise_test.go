@@ -462,7 +462,7 @@ func (w *witness) onceOnly(h *history, e entry, before, after *fsm.State, d fsm.
 					scope = choice.Resource
 				}
 			}
-			note(scope, fsm.Request{ID: l.RequestID}, l.Revision)
+			note(scope, fsm.Request{ID: l.RequestID}, w.tokens[l.Token].from) // l.Revision may be that of its key
 		}
 	}
 }
