@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // expectSuccessor sends one write to a leader that can't commit, and expects another leader soon.
@@ -81,19 +82,36 @@ func TestLeaderWaitsForSnapshot(t *testing.T) {
 	})
 }
 
-// If this fails, a leader gives way while it applies a long entry, such as a large restore.
-func TestLeaderWaitsForLongEntry(t *testing.T) {
+// If this fails, a leader gives way although its followers say that they are writing.
+func TestLeaderWaitsForBusyFollowers(t *testing.T) {
 	runStory(t, func(w *simWorld, net *simNet) bool {
 		leader, a, b := w.settledCluster()
 		defer w.expectNoElection()()
-		release := net.node(leader).HoldApplying()
-		thawA, thawB := net.logOf(a).Hang(), net.logOf(b).Hang() // the followers take even longer
+		thawA, thawB := net.logOf(a).Hang(), net.logOf(b).Hang()
 		go func() { _, _ = w.put(leader, "waits") }()
+		time.Sleep(30 * time.Second)
+		thawA()
+		thawB()
+		w.expectWrite(leader, "after")
+		return true
+	})
+}
+
+// If this fails, a leader gives way while it applies a long entry, such as a large restore.
+func TestLeaderWaitsForLongEntry(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		leader, _, _ := w.settledCluster()
+		defer w.expectNoElection()()
+		// The followers take even longer, and give no sign of work.
+		respond := net.Hold(func(m sim.Message) bool { return m.To == leader && m.Kind == sim.KindEntries })
+		go func() { _, _ = w.put(leader, "waits") }()
+		// Responses that are under way must arrive first. A commit would wait for a mutex, which stops simulated time.
+		time.Sleep(100 * time.Millisecond)
+		release := net.node(leader).HoldApplying()
 		time.Sleep(15 * time.Second)
 		release()
 		time.Sleep(15 * time.Second)
-		thawA()
-		thawB()
+		respond()
 		w.expectWrite(leader, "after")
 		return true
 	})
