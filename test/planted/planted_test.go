@@ -93,13 +93,16 @@ func TestPlantedBugs(t *testing.T) {
 				}
 				passed[l.name+pkg] = true
 			}
-			output, took, _ := l.run(pkg, healthy, planted)
+			output, took, err := l.run(pkg, healthy, planted)
 			if at := regexp.MustCompile(l.finding).FindIndex(output); at != nil {
 				t.Logf("%s: %.400s", l.name, output[at[0]:])
 				row, caught = row+fmt.Sprintf(" %.1f s |", took.Seconds()), true
 				found[l.name]++
 			} else {
 				row += " – |"
+				if err != nil { // a test that hangs or crashes keeps the later ones from running
+					t.Logf("%s failed without a finding: %.400s", l.name, output[max(0, bytes.Index(output, []byte("panic:"))):])
+				}
 			}
 		}
 		_ = os.RemoveAll(planted.dir) // binaries are large
