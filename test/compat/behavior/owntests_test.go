@@ -171,8 +171,8 @@ func runAmong(t *testing.T, given files, pkg, pattern string, directories ...str
 	}
 	given.write(t, tree)
 	check(t, os.MkdirAll(filepath.Join(tree, pkg), 0o700))
-	output, passed := command(filepath.Join(tree, pkg), compile(t, pkg), "-test.run="+pattern)
-	if strings.Contains(output, "no tests to run") {
+	output, passed := command(filepath.Join(tree, pkg), compile(t, pkg), "-test.v", "-test.run="+pattern)
+	if strings.Contains(output, "no tests to run") || strings.Contains(output, "\n--- SKIP") {
 		t.Fatalf("no test has run:\n%s", output)
 	}
 	return output, passed

@@ -37,6 +37,6 @@ stop() {
 # reported PREFIX waits until a consumer has reported, if this build's consumers do.
 reported() {
 	if fencekv rollout status --help 2>&1 | grep -q 'rollout status'; then
-		await sh -c "fencekv rollout status $1 -o json | grep '\"healthy\"'"
+		await sh -c "fencekv rollout status $1 -o json | grep '\"healthy\":[1-9]'"
 	fi
 }
