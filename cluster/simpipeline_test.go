@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // ahead returns how many nodes have more entries on disk than the leader.
@@ -40,6 +41,11 @@ func TestFollowersStoreWhileLeaderDoes(t *testing.T) {
 		if len(done) > 0 {
 			t.Error("the write has ended before the leader's disk had it")
 		}
+		// Raft makes calls without entries meanwhile, and would wait for one that is cut off. This ends them together.
+		respond := net.Hold(func(m sim.Message) bool { return m.To == leader && m.Kind == sim.KindEntries })
+		time.Sleep(100 * time.Millisecond)
+		respond()
+		time.Sleep(cluster.DefaultConfig().RTT) // the responses have arrived, and the next calls are due after two
 		// No entry gets through any more, so only the earlier responses can commit it.
 		net.Isolate(leader)
 		thaw()
