@@ -17,7 +17,7 @@ system/bulk:
 system/%:
 	$(GO_TEST) ./test/$* -skip $(BULK)
 
-compat: ## this build against the data, programs and binaries of all releases; needs the Git history
+compat: ## this build against the data, programs and binaries of all releases; needs the Git history, Node.js, tsc and Python's build tools
 	$(GO) test ./test/compat ./test/compat/behavior -count=1 -vet=off -timeout 30m -args -releases
 
 lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if one is not installed
