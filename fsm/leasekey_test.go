@@ -101,8 +101,7 @@ func TestResendOfValueWithTTL(t *testing.T) {
 // If this fails, a late copy of an acquire registers a dead server again, because its key was written
 // at a later revision than its record has.
 func TestConfirmedGrantHappensOnce(t *testing.T) {
-	w := worldAtLevel2(t)
-	w.do("", &fsm.Raise{Level: fsm.Level3})
+	w := newLevel3(t)
 	w.do("a", register("a", 0))
 	request := fsm.Request{ID: "b", HasBase: true, Base: w.s.Revision()}
 	send := func() fsm.Decision { return w.send(fsm.NewCommand(request, register("b", 60_000))) }
