@@ -3,8 +3,6 @@ package fsm
 import (
 	"iter"
 
-	"github.com/tidwall/btree"
-
 	"github.com/fencekv/fencekv/fsm/codec"
 )
 
@@ -107,10 +105,10 @@ func (d *draft) absenceIsOver(wait Wait) {
 
 // absenceTable holds the marks. Each belongs to a waiter or a lock, and is removed with it.
 type absenceTable struct {
-	absences *btree.Map[string, *Absence] // by recordKey
+	absences sortedMap[string, *Absence] // by recordKey
 }
 
-func newAbsenceTable() absenceTable { return absenceTable{new(btree.Map[string, *Absence])} }
+func newAbsenceTable() absenceTable { return absenceTable{newSortedMap[string, *Absence]()} }
 
 func (t *absenceTable) copy() absenceTable { return absenceTable{t.absences.Copy()} }
 

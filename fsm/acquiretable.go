@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"iter"
-
-	"github.com/tidwall/btree"
-)
+import "iter"
 
 // acquirePart is a pointer to something that belongs to one acquire, and so embeds its Wait.
 type acquirePart interface {
@@ -19,12 +15,12 @@ func (w Wait) tableKey() string { return recordKey(w.Resource, w.RequestID) }
 // waiter or a lock, and is removed with it. Most stores have none, so an empty table saves making the
 // key at each grant and release.
 type acquireTable[P acquirePart] struct {
-	parts *btree.Map[string, P]
+	parts sortedMap[string, P]
 	bytes int64
 }
 
 func newAcquireTable[P acquirePart]() acquireTable[P] {
-	return acquireTable[P]{parts: new(btree.Map[string, P])}
+	return acquireTable[P]{parts: newSortedMap[string, P]()}
 }
 
 func (t *acquireTable[P]) copy() acquireTable[P] { return acquireTable[P]{t.parts.Copy(), t.bytes} }

@@ -3,8 +3,6 @@ package fsm
 import (
 	"cmp"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // deadline is a time on the cluster clock at which something happens to a resource or key.
@@ -26,10 +24,4 @@ func deadlineBefore(a, b deadline) bool {
 	return b.absence && !a.absence || b.lifetime && !a.lifetime
 }
 
-// treeOptions turn off the locks of btree. They would protect nothing, because a tree is only
-// changed by the goroutine that owns it, and readers have copies.
-var treeOptions = btree.Options{NoLocks: true}
-
-func newDeadlines() *btree.BTreeG[deadline] {
-	return btree.NewBTreeGOptions(deadlineBefore, treeOptions)
-}
+func newDeadlines() sortedSet[deadline] { return newSortedSet(deadlineBefore) }

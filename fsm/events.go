@@ -41,13 +41,13 @@ const purged Code = "purged"
 
 // eventTable holds the evidence log.
 type eventTable struct {
-	events   [rings]*btree.Map[uint64, *Event] // by Event.Seq
-	eventSeq uint64                            // of the newest event
+	events   [rings]sortedMap[uint64, *Event] // by Event.Seq
+	eventSeq uint64                           // of the newest event
 }
 
 func newEventTable() (t eventTable) {
 	for i := range t.events {
-		t.events[i] = new(btree.Map[uint64, *Event])
+		t.events[i] = newSortedMap[uint64, *Event]()
 	}
 	return t
 }
@@ -66,7 +66,7 @@ func (t *eventTable) Events(after uint64) iter.Seq[*Event] {
 		var next [rings]btree.MapIter[uint64, *Event]
 		var more [rings]bool
 		for i, ring := range t.events {
-			next[i] = ring.Iter()
+			next[i] = iterate(ring)
 			more[i] = next[i].Seek(after + 1)
 		}
 		for {

@@ -4,31 +4,29 @@ import (
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // fenceTable holds the fences, and the resources that always need a token.
 type fenceTable struct {
-	fences   *btree.Map[string, *Fence]   // by resource; see storedFence
-	required *btree.Map[string, struct{}] // resources marked by a Require
+	fences   sortedMap[string, *Fence]   // by resource; see storedFence
+	required sortedMap[string, struct{}] // resources marked by a Require
 
-	leases    leaseTree                  // all that a renewal changes
-	locked    *btree.Map[string, int]    // slot in leases of each resource that is locked now
-	locksOf   tally                      // locks held, by principal; without access control there is none
-	issuedFor *btree.Map[uint64, string] // resource of each token in Fence.Tokens or a Lifetime
-	idle      *btree.BTreeG[deadline]    // fences to forget, at their KeptUntilMs
+	leases    leaseTree                 // all that a renewal changes
+	locked    sortedMap[string, int]    // slot in leases of each resource that is locked now
+	locksOf   tally                     // locks held, by principal; without access control there is none
+	issuedFor sortedMap[uint64, string] // resource of each token in Fence.Tokens or a Lifetime
+	idle      sortedSet[deadline]       // fences to forget, at their KeptUntilMs
 
 	fenceBytes int64 // of fences and required
 }
 
 func newFenceTable() fenceTable {
 	return fenceTable{
-		fences:    new(btree.Map[string, *Fence]),
-		required:  new(btree.Map[string, struct{}]),
-		locked:    new(btree.Map[string, int]),
+		fences:    newSortedMap[string, *Fence](),
+		required:  newSortedMap[string, struct{}](),
+		locked:    newSortedMap[string, int](),
 		locksOf:   newTally(),
-		issuedFor: new(btree.Map[uint64, string]),
+		issuedFor: newSortedMap[uint64, string](),
 		idle:      newDeadlines(),
 	}
 }

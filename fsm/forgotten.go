@@ -3,8 +3,6 @@ package fsm
 import (
 	"iter"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // Moment is a revision with the leader's wall clock at the time. WallMs is 0 if that is not known.
@@ -30,18 +28,20 @@ type Forgetting struct {
 }
 
 // forgettings holds them by folder.
-type forgettings struct{ *btree.Map[string, Forgetting] }
+type forgettings struct{ sortedMap[string, Forgetting] }
 
-func newForgettings() forgettings { return forgettings{new(btree.Map[string, Forgetting])} }
+func newForgettings() forgettings { return forgettings{newSortedMap[string, Forgetting]()} }
 
 func (t forgettings) copy() forgettings { return forgettings{t.Copy()} }
 
 // Forgettings yields those of trees in order of folder.
-func (t *keyTable) Forgettings() iter.Seq[Forgetting] { return withPrefix(t.forgettings.Map, "", "") }
+func (t *keyTable) Forgettings() iter.Seq[Forgetting] {
+	return withPrefix(t.forgettings.sortedMap, "", "")
+}
 
 // LeasedForgettings yields those of leased keys in order of folder.
 func (t *keyTable) LeasedForgettings() iter.Seq[Forgetting] {
-	return withPrefix(t.leasedForgettings.Map, "", "")
+	return withPrefix(t.leasedForgettings.sortedMap, "", "")
 }
 
 // Forgotten returns a moment from which on the store knows which keys existed that start with prefix.
@@ -74,7 +74,7 @@ func (t forgettings) newest(prefix string) Moment {
 	}
 	around, _ := t.Get(folderOf(prefix))
 	newest = newest.Later(around.Direct)
-	for under := range withPrefix(t.Map, prefix, "") {
+	for under := range withPrefix(t.sortedMap, prefix, "") {
 		newest = newest.Later(under.Direct).Later(under.Deep)
 	}
 	return newest
@@ -122,7 +122,7 @@ func (t forgettings) note(key string, upTo Moment) {
 func (t forgettings) busiestFolder(folder string) string {
 	var busiest, current string
 	most, count := 0, 0
-	for f := range withPrefix(t.Map, folder, "") {
+	for f := range withPrefix(t.sortedMap, folder, "") {
 		slash := strings.IndexByte(f.Folder[len(folder):], '/')
 		if slash < 0 {
 			continue

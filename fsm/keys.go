@@ -9,19 +9,19 @@ import (
 
 // keyTable holds the entries of all keys.
 type keyTable struct {
-	entries   *btree.Map[string, *Entry] // keys that exist
-	deleted   *btree.Map[string, *Entry] // keys that were deleted lately, with their history
-	deletions *btree.BTreeG[deadline]    // the deleted keys that are not retained, by time of deletion
+	entries   sortedMap[string, *Entry] // keys that exist
+	deleted   sortedMap[string, *Entry] // keys that were deleted lately, with their history
+	deletions sortedSet[deadline]       // the deleted keys that are not retained, by time of deletion
 	schemas   schemaIndex
 	compacted uint64 // revision of the newest deletion that was forgotten
 
 	forgettings       forgettings // if there is none, compacted counts for all
 	leasedForgettings forgettings // from Level3 on, of what was no part of a tree
 
-	policies   *btree.Map[string, Policy]         // by prefix
-	retained   *btree.Map[string, retainedValues] // by key
-	expiries   *btree.BTreeG[deadline]            // of the oldest retained value of each key
-	generation uint64                             // rises with each copy
+	policies   sortedMap[string, Policy]         // by prefix
+	retained   sortedMap[string, retainedValues] // by key
+	expiries   sortedSet[deadline]               // of the oldest retained value of each key
+	generation uint64                            // rises with each copy
 
 	entryBytes    int64 // of entries
 	deletedBytes  int64 // of deleted, unless they are retained
@@ -30,13 +30,13 @@ type keyTable struct {
 
 func newKeyTable() keyTable {
 	return keyTable{
-		entries:           new(btree.Map[string, *Entry]),
-		deleted:           new(btree.Map[string, *Entry]),
+		entries:           newSortedMap[string, *Entry](),
+		deleted:           newSortedMap[string, *Entry](),
 		deletions:         newDeadlines(),
 		forgettings:       newForgettings(),
 		leasedForgettings: newForgettings(),
-		policies:          new(btree.Map[string, Policy]),
-		retained:          new(btree.Map[string, retainedValues]),
+		policies:          newSortedMap[string, Policy](),
+		retained:          newSortedMap[string, retainedValues](),
 		expiries:          newDeadlines(),
 		schemas:           newSchemaIndex(),
 	}
@@ -94,8 +94,8 @@ type cursor struct {
 }
 
 // seek returns a cursor at the first key that starts with prefix and is greater than after.
-func seek(tree *btree.Map[string, *Entry], prefix, after string) *cursor {
-	c := &cursor{at: tree.Iter(), prefix: prefix}
+func seek(tree sortedMap[string, *Entry], prefix, after string) *cursor {
+	c := &cursor{at: iterate(tree), prefix: prefix}
 	c.move(c.at.Seek(max(prefix, after)))
 	if c.found && after != "" && c.at.Key() == after {
 		c.move(c.at.Next())

@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"iter"
-
-	"github.com/tidwall/btree"
-)
+import "iter"
 
 // From Level3 on, a key with a TTL is an ordinary key that has a Lifetime. It has no lock and no fence:
 //
@@ -38,12 +34,12 @@ func (l *Lifetime) deadline() deadline {
 
 // lifetimeTable holds the lifetimes. A key that was deleted with its own token still has one.
 type lifetimeTable struct {
-	lifetimes     *btree.Map[string, *Lifetime] // by key
+	lifetimes     sortedMap[string, *Lifetime] // by key
 	lifetimeBytes int64
 }
 
 func newLifetimeTable() lifetimeTable {
-	return lifetimeTable{lifetimes: new(btree.Map[string, *Lifetime])}
+	return lifetimeTable{lifetimes: newSortedMap[string, *Lifetime]()}
 }
 
 func (t *lifetimeTable) copy() lifetimeTable {

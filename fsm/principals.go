@@ -3,33 +3,31 @@ package fsm
 import (
 	"cmp"
 	"iter"
-
-	"github.com/tidwall/btree"
 )
 
 // accessTable holds who may do what.
 type accessTable struct {
 	accessOn       bool
 	accessRevision uint64
-	principals     *btree.Map[string, *Principal]  // by name
-	credentials    *btree.Map[string, *Credential] // by ID
+	principals     sortedMap[string, *Principal]  // by name
+	credentials    sortedMap[string, *Credential] // by ID
 
 	// Copies of the table share these until they change, so that other commands don't pay for them.
-	issuers         *[]*Issuer                 // in order of name; a pointer keeps Access comparable
-	logins          *btree.Map[string, *Login] // by ID
-	loginsBySubject *btree.Map[string, *Login] // by Login.subjectKey and ID
-	uses            *btree.Map[string, *Use]   // by Use.Key
+	issuers         *[]*Issuer                // in order of name; a pointer keeps Access comparable
+	logins          sortedMap[string, *Login] // by ID
+	loginsBySubject sortedMap[string, *Login] // by Login.subjectKey and ID
+	uses            sortedMap[string, *Use]   // by Use.Key
 }
 
 func newAccessTable() accessTable {
 	return accessTable{
-		principals:  new(btree.Map[string, *Principal]),
-		credentials: new(btree.Map[string, *Credential]),
+		principals:  newSortedMap[string, *Principal](),
+		credentials: newSortedMap[string, *Credential](),
 
 		issuers:         new([]*Issuer),
-		logins:          new(btree.Map[string, *Login]),
-		loginsBySubject: new(btree.Map[string, *Login]),
-		uses:            new(btree.Map[string, *Use]),
+		logins:          newSortedMap[string, *Login](),
+		loginsBySubject: newSortedMap[string, *Login](),
+		uses:            newSortedMap[string, *Use](),
 	}
 }
 

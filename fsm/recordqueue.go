@@ -1,18 +1,14 @@
 package fsm
 
-import (
-	"iter"
-
-	"github.com/tidwall/btree"
-)
+import "iter"
 
 // recordQueue holds the request records, oldest first. It keeps them in blocks, so that the
 // garbage collector has to look at one object per block and not at a million records. That works
 // because records are added and dropped in order.
 type recordQueue struct {
-	blocks *btree.Map[uint64, *recordBlock] // by number / len(records)
-	oldest uint64                           // number of the oldest record
-	next   uint64                           // number the next record will get
+	blocks sortedMap[uint64, *recordBlock] // by number / len(records)
+	oldest uint64                          // number of the oldest record
+	next   uint64                          // number the next record will get
 }
 
 // recordBlock is shared by successive states. Each state uses only the records between its oldest
@@ -26,7 +22,7 @@ type recordBlock struct {
 const blockLen = uint64(len(recordBlock{}.records))
 
 func newRecordQueue() recordQueue {
-	return recordQueue{blocks: new(btree.Map[uint64, *recordBlock])}
+	return recordQueue{blocks: newSortedMap[uint64, *recordBlock]()}
 }
 
 func (q recordQueue) copy() recordQueue {

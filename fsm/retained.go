@@ -3,14 +3,12 @@ package fsm
 import (
 	"iter"
 	"math"
-
-	"github.com/tidwall/btree"
 )
 
 // retainedValues are those of one key, at least one. They have their own tree, so that Erase drops any number
 // of them in constant time.
 type retainedValues struct {
-	byRevision *btree.Map[uint64, *RetainedValue]
+	byRevision sortedMap[uint64, *RetainedValue]
 	generation uint64 // of the keyTable that may change byRevision in place
 	bytes      int64
 	dueMs      int64 // of the key in keyTable.expiries, or unscheduled
@@ -61,7 +59,7 @@ func (t *keyTable) newestRetained(key string) (newest *RetainedValue) {
 func (t *keyTable) editRetained(key string) retainedValues {
 	values, found := t.retained.Get(key)
 	if !found {
-		values.byRevision, values.dueMs = new(btree.Map[uint64, *RetainedValue]), unscheduled
+		values.byRevision, values.dueMs = newSortedMap[uint64, *RetainedValue](), unscheduled
 	} else if values.generation != t.generation {
 		values.byRevision = values.byRevision.Copy()
 	}

@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"strings"
-
-	"github.com/tidwall/btree"
-)
+import "strings"
 
 // SchemaPrefix begins the keys of schemas: _schema/P is the schema of the key P and of all keys
 // under P/. The state machine cannot read a schema. It only makes sure that a value is written
@@ -23,12 +19,12 @@ func (h *Head) HasSchema(key string) bool {
 // schemaIndex finds the entries of schemas. It rarely changes, so a Head can share it without
 // making later writes copy anything.
 type schemaIndex struct {
-	byPath *btree.Map[string, *Entry] // without SchemaPrefix
+	byPath sortedMap[string, *Entry] // without SchemaPrefix
 	trees  treeIndex
 }
 
 func newSchemaIndex() schemaIndex {
-	return schemaIndex{new(btree.Map[string, *Entry]), treeIndex{new(btree.Map[string, []string])}}
+	return schemaIndex{newSortedMap[string, *Entry](), treeIndex{newSortedMap[string, []string]()}}
 }
 
 func (s schemaIndex) copy() schemaIndex {

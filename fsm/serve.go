@@ -3,8 +3,6 @@ package fsm
 import (
 	"math"
 	"slices"
-
-	"github.com/tidwall/btree"
 )
 
 // stepsOfWaiter is what it costs to serve a waiter. A look at a waiter or a slot is one step.
@@ -53,12 +51,12 @@ func (d *draft) serveRest(rest stretch) string {
 }
 
 // newHeads returns a tree for the first waiters of queues, in the order in which they joined.
-func newHeads() *btree.BTreeG[*Waiter] {
-	return btree.NewBTreeGOptions(func(x, y *Waiter) bool { return x.Order < y.Order }, treeOptions)
+func newHeads() sortedSet[*Waiter] {
+	return newSortedSet(func(x, y *Waiter) bool { return x.Order < y.Order })
 }
 
 // addHeads adds the heads of the queues that overlap resource, and reports whether there was time for all.
-func (d *draft) addHeads(heads *btree.BTreeG[*Waiter], resource string) bool {
+func (d *draft) addHeads(heads sortedSet[*Waiter], resource string) bool {
 	for w := range d.s.overlappingWaiters(resource) {
 		if !d.mayServe(1) {
 			return false
@@ -70,8 +68,8 @@ func (d *draft) addHeads(heads *btree.BTreeG[*Waiter], resource string) bool {
 
 // serve serves heads and the waiters behind them, and reports whether there was time for all. heads has those
 // of all queues that overlap resources.
-func (d *draft) serve(heads *btree.BTreeG[*Waiter], resources []string) bool {
-	blocked := new(btree.Map[string, struct{}]) // below Level3, resources of waiters that go on waiting
+func (d *draft) serve(heads sortedSet[*Waiter], resources []string) bool {
+	blocked := newSortedMap[string, struct{}]() // below Level3, resources of waiters that go on waiting
 	var found *Waiter                           // by a search, which the next entry would have to repeat
 	for w, more := heads.PopMin(); more; w, more = heads.PopMin() {
 		if w != found && !d.mayServe(stepsOfWaiter) {
@@ -110,7 +108,7 @@ func (d *draft) serve(heads *btree.BTreeG[*Waiter], resources []string) bool {
 
 // freeResourceFor returns the resource whose lock w can have now, or "". blocked has the resources of
 // earlier waiters.
-func (d *draft) freeResourceFor(w *Waiter, blocked *btree.Map[string, struct{}]) string {
+func (d *draft) freeResourceFor(w *Waiter, blocked sortedMap[string, struct{}]) string {
 	if c := d.s.slotChoices.get(w.wait()); c != nil {
 		d.served += int(c.Slots)
 		return d.s.freeSlot(c, w.Order)
@@ -132,7 +130,7 @@ func (d *draft) overtakes(w *Waiter) bool {
 }
 
 // overlapsAny reports whether resource overlaps one of others.
-func overlapsAny(others *btree.Map[string, struct{}], resource string) bool {
+func overlapsAny(others sortedMap[string, struct{}], resource string) bool {
 	for r := range covering(resource) {
 		if _, found := others.Get(r); found {
 			return true

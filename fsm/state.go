@@ -3,8 +3,6 @@ package fsm
 import (
 	"iter"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // State is everything the cluster agrees on. It never changes: Apply returns a new State that
@@ -15,10 +13,10 @@ type State struct {
 	level     uint64
 	clusterID string
 	settings  Settings
-	members   *btree.Map[string, *Member] // by name
+	members   sortedMap[string, *Member] // by name
 
 	clockMs   int64
-	deadlines *btree.BTreeG[deadline] // of waiters, absences and lifetimes
+	deadlines sortedSet[deadline] // of waiters, absences and lifetimes
 
 	revision uint64 // of the newest change
 	token    uint64 // newest token issued for any resource
@@ -53,7 +51,7 @@ func New() *State {
 	return &State{
 		level:         Level1,
 		settings:      DefaultSettings(),
-		members:       new(btree.Map[string, *Member]),
+		members:       newSortedMap[string, *Member](),
 		deadlines:     newDeadlines(),
 		keyTable:      newKeyTable(),
 		fenceTable:    newFenceTable(),
@@ -111,7 +109,7 @@ type Head struct {
 	Access    *Access // see AccessOf
 	Activity  Activity
 
-	members *btree.Map[string, *Member]
+	members sortedMap[string, *Member]
 	schemas schemaIndex
 }
 
@@ -229,7 +227,7 @@ func (s *State) NeedsToken(key string) bool {
 
 // withPrefix yields the values of a tree, in order of key, whose key starts with prefix and is
 // greater than after.
-func withPrefix[V any](m *btree.Map[string, V], prefix, after string) iter.Seq[V] {
+func withPrefix[V any](m sortedMap[string, V], prefix, after string) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		m.Ascend(max(prefix, after), func(key string, v V) bool {
 			if after != "" && key <= after {

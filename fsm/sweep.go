@@ -4,8 +4,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-
-	"github.com/tidwall/btree"
 )
 
 // Sweep is work that is too much for one log entry, from Level3 on. It goes through the names under a prefix
@@ -161,14 +159,14 @@ func under(prefix string) stretch { return stretch{prefix, prefix + "\xff"} }
 func (r stretch) contains(name string) bool { return r.from <= name && name < r.to }
 
 // within yields the items of a tree that are in r, in order.
-func within[V any](m *btree.Map[string, V], r stretch) iter.Seq2[string, V] {
+func within[V any](m sortedMap[string, V], r stretch) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		m.Ascend(r.from, func(name string, v V) bool { return name < r.to && yield(name, v) })
 	}
 }
 
 // shorten returns the beginning of r, with at most so many items of a tree.
-func shorten[V any](r stretch, m *btree.Map[string, V], most int) stretch {
+func shorten[V any](r stretch, m sortedMap[string, V], most int) stretch {
 	if m.Len() <= most {
 		return r
 	}

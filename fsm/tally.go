@@ -1,11 +1,9 @@
 package fsm
 
-import "github.com/tidwall/btree"
-
 // tally counts things by name. It forgets a name whose count is 0.
-type tally struct{ counts *btree.Map[string, int64] }
+type tally struct{ counts sortedMap[string, int64] }
 
-func newTally() tally { return tally{new(btree.Map[string, int64])} }
+func newTally() tally { return tally{newSortedMap[string, int64]()} }
 
 func (t tally) copy() tally { return tally{t.counts.Copy()} }
 

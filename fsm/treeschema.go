@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/fencekv/fencekv/fsm/codec"
 )
 
@@ -160,7 +158,7 @@ func (b *Batch) checkTrees(op Op) *Decision {
 
 // treeIndex holds the keys of the tree schemas, by the part of their pattern before the first *. Its
 // slices never change.
-type treeIndex struct{ byStart *btree.Map[string, []string] }
+type treeIndex struct{ byStart sortedMap[string, []string] }
 
 // update notes the newest entry of a key.
 func (x treeIndex) update(e *Entry) {

@@ -5,24 +5,22 @@ import (
 	"iter"
 	"math"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // waiterTable holds the acquires that wait for a lock. Each resource has its own queue.
 type waiterTable struct {
-	waiters      *btree.Map[string, *Waiter] // by recordKey
-	queues       *btree.BTreeG[*Waiter]      // by resource and, within it, Waiter.Order
-	queueLengths tally                       // by resource
-	waitsOf      tally                       // by principal; without access control there is none
+	waiters      sortedMap[string, *Waiter] // by recordKey
+	queues       sortedSet[*Waiter]         // by resource and, within it, Waiter.Order
+	queueLengths tally                      // by resource
+	waitsOf      tally                      // by principal; without access control there is none
 
 	waiterBytes int64
 }
 
 func newWaiterTable() waiterTable {
 	return waiterTable{
-		waiters:      new(btree.Map[string, *Waiter]),
-		queues:       btree.NewBTreeGOptions(queuedBefore, treeOptions),
+		waiters:      newSortedMap[string, *Waiter](),
+		queues:       newSortedSet(queuedBefore),
 		queueLengths: newTally(),
 		waitsOf:      newTally(),
 	}
