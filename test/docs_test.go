@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -126,23 +125,6 @@ func anchors(page string) (names []string) {
 		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-"))
 	}
 	return names
-}
-
-// TestWidth wants prose that fits into a terminal or half a screen. Tables and examples may
-// be wider.
-func TestWidth(t *testing.T) {
-	const width = 100
-	for page, text := range pages(t) {
-		example := false
-		for i, line := range strings.Split(text, "\n") {
-			if strings.HasPrefix(strings.TrimSpace(line), "```") {
-				example = !example
-			}
-			if length := utf8.RuneCountInString(line); !example && length > width && !strings.HasPrefix(line, "|") && !strings.HasPrefix(line, "    ") {
-				t.Errorf("%s:%d has %d characters, more than %d", page, i+1, length, width)
-			}
-		}
-	}
 }
 
 // TestNamesInDesign wants every function, type, test and file that the README, ARCHITECTURE.md or

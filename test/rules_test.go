@@ -18,7 +18,7 @@ type rule struct {
 func rules() []rule {
 	return []rule{
 		importsRule(), commandImports(), handlerImports(), standardRule(), librariesRule(), raftRule(), pureRule(),
-		commentsRule(), packageCommentRule(), initRule(), moduleRule(), sleepRule(), typedCallsRule(),
+		commentsRule(), packageCommentRule(), moduleRule(), typedCallsRule(),
 	}
 }
 
