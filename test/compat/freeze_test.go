@@ -45,6 +45,6 @@ func freezeData(t *testing.T, r Release) {
 		run(t, Root(t), "cp", "-R", path, to)
 	}
 	t.Log(run(t, source, "env", "FENCEKV_BINARY="+r.Binary(t),
-		"go", "test", "-v", "-run", "^TestFreeze", "./fsm", "./test/compat/freeze", "-freeze.to", data))
+		"go", "test", "-vet=off", "-v", "-run", "^TestFreeze", "./fsm", "./test/compat/freeze", "-freeze.to", data))
 	check(t, os.CopyFS(r.file(""), os.DirFS(data))) // fails if a file exists
 }

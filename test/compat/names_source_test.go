@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -20,8 +21,8 @@ import (
 // their types are private.
 func listSourceNames(t *testing.T, b build) names {
 	found := names{}
-	variable, exit := regexp.MustCompile(`^FENCEKV_[A-Z_]*[A-Z]$`), regexp.MustCompile(`^[Ee]xit[A-Z]`)
-	inspect(t, b, []string{"cmd", "httpapi", "internal"}, func(node ast.Node) {
+	variable, exit := regexp.MustCompile(`^(FENCEKV|MYSQL)_[A-Z_]*[A-Z]$`), regexp.MustCompile(`^[Ee]xit[A-Z]`)
+	inspect(t, b, []string{"client", "cmd", "httpapi", "internal"}, func(node ast.Node) {
 		if text := stringOf(node); variable.MatchString(text) {
 			found.add("variable", text)
 		}
@@ -108,6 +109,17 @@ func listJavaScript(t *testing.T, b build) names {
 	tsc, err := filepath.EvalSymlinks(needTool(t, "tsc"))
 	check(t, err)
 	return lines(run(t, ".", needTool(t, "node"), "testdata/programs/names.cjs", filepath.Join(tsc, "../.."), declarations))
+}
+
+// listAlerts lists the names by which operators route and silence alerts.
+func listAlerts(t *testing.T, b build) names {
+	rules, err := os.ReadFile(filepath.Join(b.source, "deploy/prometheus/alerts.yaml"))
+	check(t, err)
+	found := names{}
+	for _, match := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
+		found.add("alert", match[1])
+	}
+	return found
 }
 
 func lines(text string) names {

@@ -29,6 +29,8 @@ var listers = map[string]func(*testing.T, build) names{
 	"route parameter metric label": listServerNames,
 	"python":                       listPython,
 	"javascript":                   listJavaScript,
+	"java":                         listJava,
+	"alert":                        listAlerts,
 }
 
 func listAllNames(t *testing.T, b build) names {

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -27,6 +29,7 @@ func Releases() []Release {
 		{Version: "0.1.0", Commit: "0fc8240", Format: 1},
 		{Version: "0.2.0", Commit: "70d9d38", Format: 10},
 		{Version: "0.3.0", Commit: "6b4d896f", Format: 10},
+		{Version: "0.4.0", Commit: "145e8b72", Format: 10},
 	}
 }
 
@@ -57,13 +60,14 @@ func (r Release) Source(t testing.TB) string {
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	dir := r.cached(t, "bin", func(dir string) {
-		run(t, r.Source(t), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "fencekv"), "./cmd/fencekv")
+		run(t, r.Source(t), "env", "GOGC=400", "go", "build", "-o", filepath.Join(dir, "fencekv"), "./cmd/fencekv")
 	})
 	return filepath.Join(dir, "fencekv")
 }
 
 // cached returns a directory in the cache. If it is missing, fill writes its contents. The directory
-// gets its name only afterwards, so other test processes never see half of it.
+// gets its name only afterwards, so other test processes never see half of it. They wait for it
+// instead of repeating the work.
 func (r Release) cached(t testing.TB, name string, fill func(dir string)) string {
 	t.Helper()
 	if !*useHistory {
@@ -79,6 +83,15 @@ func (r Release) cached(t testing.TB, name string, fill func(dir string)) string
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		t.Fatal(err)
+	}
+	turn, err := os.Create(dir + ".lock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer turn.Close()
+	_ = syscall.Flock(int(turn.Fd()), syscall.LOCK_EX) // without it, the work is only done twice
+	if exists(dir) {
+		return dir
 	}
 	draft, err := os.MkdirTemp(filepath.Dir(dir), "draft")
 	if err != nil {
@@ -98,12 +111,19 @@ func Root(t testing.TB) string {
 	return filepath.Dir(strings.TrimSpace(run(t, ".", "go", "env", "GOMOD")))
 }
 
+// goFlags makes compiled packages independent of their directory. So all releases, examples and clones
+// share them with the binary under test. Linking is quicker without the tables for debuggers.
+var goFlags = sync.OnceValue(func() string {
+	own, _ := exec.Command("go", "env", "GOFLAGS").Output() // the next command reports a broken Go
+	return "GOFLAGS=-ldflags=-w " + strings.TrimSpace(string(own)) + " -trimpath -buildvcs=false"
+})
+
 // run runs a command in dir and returns its standard output.
 func run(t testing.TB, dir, name string, args ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	command := exec.Command(name, args...)
-	command.Dir, command.Env, command.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), &stderr
+	command.Dir, command.Env, command.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0", goFlags()), &stderr
 	output, err := command.Output()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s%s", command, err, output, &stderr)

@@ -29,9 +29,10 @@ func (r *recorder) removeReplica() {
 
 func (r *recorder) readFeatures() {
 	r.get(wire.RoutePolicies)
-	for _, prefix := range []string{"kept/", "forgotten/", "web/prod/"} {
+	for _, prefix := range []string{"kept/", "forgotten/", "web/prod/", "typed/"} {
 		r.get(wire.RouteHistory + "?prefix=" + prefix)
 	}
+	r.get(wire.RouteDocument + "typed/")
 	r.get(fmt.Sprint(wire.RouteDiff, "?prefix=kept/&values=true&from=", r.firstKept, "&to=", r.treeRevision))
 	r.value(fmt.Sprint(harness.KV("kept/a"), "?revision=", r.firstKept-1))
 	r.ask(wire.CodeCompacted, "GET", fmt.Sprint(harness.KV("kept/password"), "?revision=", r.firstErased), nil, "")
@@ -45,6 +46,7 @@ func (r *recorder) readFeatures() {
 func (r *recorder) readRestoredFeatures() {
 	r.get(wire.RoutePolicies)
 	drop(r.last().Fields, []string{"maxLockBytes"}) // it depends on the size of the new store
+	r.get(wire.RouteDocument + "typed/")
 	r.value(harness.KV("kept/a") + "?version=1")
 	r.value(harness.KV("kept/deleted") + "?version=1")
 	r.get(wire.RouteRollouts + "/web/prod/")

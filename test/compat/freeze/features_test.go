@@ -86,6 +86,18 @@ func unchangedTxn(since uint64, timeout string) string {
 		`"ops":[{"op":"put","key":"web/prod/timeout","value":%q}]}`, since, timeout)
 }
 
+// writeDocument stores values with their kinds, in a change of two parts. It rolls back the next change.
+func (s *story) writeDocument() {
+	put := func(change, name, value, kind string) {
+		s.send("POST", wire.RouteTxn, harness.Header{wire.HeaderChangeID: change},
+			fmt.Sprintf(`{"resource":"typed/","ops":[{"op":"put","key":"typed/%s","value":%q,"kind":%q}]}`, name, value, kind))
+	}
+	put("first", "port", "5432", "number")
+	put("first", "zip", "10115", "string")
+	put("second", "port", "none", "string")
+	s.send("POST", wire.RouteRollback+"typed/", nil, wire.Rollback{})
+}
+
 func (s *story) takeLeaseKeys() {
 	s.leaseKey = s.acquire("services/a", wire.Acquire{TTLMs: day, Value: new("10.0.0.1"), ContentType: "text/plain"})
 	s.acquire("session", wire.Acquire{TTLMs: day, Value: new("first"), Replace: true})

@@ -54,6 +54,7 @@ func (s *story) tell() {
 	s.saveTerraformState()
 	s.setPolicies()
 	s.writeTree()
+	s.writeDocument()
 	s.takeLeaseKeys()
 	s.rollOut()
 	s.addIssuers()
@@ -75,6 +76,7 @@ func (s *story) addAccess() {
 				Limits: wire.PrincipalLimits{Locks: 11, Waiters: 12, InFlight: 13, Watches: 14, Rate: 1500},
 			},
 			{Name: "former", Disabled: true, Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Grants: []wire.Grant{{Rights: []string{"backup"}}}},
+			{Name: "consumer", Grants: []wire.Grant{{Prefix: "web/prod/", Rights: []string{"read", "rollout"}}}},
 		},
 		Credentials: []wire.Credential{credential(s.app), credential(s.revoked)},
 	})

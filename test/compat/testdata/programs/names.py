@@ -1,7 +1,10 @@
 """Prints the public names of the Python client: classes, bases, attributes and parameters."""
 
+import importlib
 import inspect
+import pkgutil
 import re
+from types import ModuleType
 
 import fencekv
 
@@ -32,11 +35,21 @@ def show_class(name: str, cls: type) -> None:
                 show_parameters(f"{name}.{member}", getattr(cls, member, None))
 
 
-PROTOCOLS = ("__init__", "__enter__", "__iter__", "__next__", "__getitem__", "__len__")
+def show_module(prefix: str, module: ModuleType) -> None:
+    for exported in module.__all__:
+        name, value = prefix + exported, getattr(module, exported)
+        print(f"python {name}")
+        if inspect.isclass(value):
+            show_class(name, value)
+        show_parameters(name, value)
 
-for exported in fencekv.__all__:
-    value = getattr(fencekv, exported)
-    print(f"python {exported}")
-    if inspect.isclass(value):
-        show_class(exported, value)
-    show_parameters(exported, value)
+
+PROTOCOLS = (
+    "__init__", "__enter__", "__iter__", "__next__", "__getitem__", "__len__",
+    "__aenter__", "__aiter__", "__anext__", "__await__",
+)
+
+show_module("", fencekv)
+for found in pkgutil.iter_modules(fencekv.__path__):
+    if not found.name.startswith("_"):
+        show_module(found.name + ".", importlib.import_module("fencekv." + found.name))
