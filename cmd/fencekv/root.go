@@ -58,10 +58,10 @@ func execute(ctx context.Context, a *cli.App, args []string) int {
 func rootCommand(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "fencekv",
-		Short: "A key-value store for workers that run under locks",
-		Long: `fencekv is a key-value store for workers that run under locks. Each lock comes
-with a fencing token. If a worker stops and somebody else takes its lock, the
-store refuses the worker's late writes.`,
+		Short: "A key-value store for locks and configuration",
+		Long: `fencekv is a key-value store for locks and configuration. Fencing tokens let it
+refuse the late writes of a worker that has lost its lock. It applies a config
+file as one transaction, rolls it out to your services, and can undo it.`,
 		Example:       help.FirstSteps,
 		Version:       buildVersion(),
 		SilenceUsage:  true,

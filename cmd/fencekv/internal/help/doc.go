@@ -1,2 +1,3 @@
-// Package help lays out --help, and makes man pages, completion scripts and advice on wrong usage.
+// Package help lays out --help, and makes man pages, the reference in the manual, completion scripts
+// and advice on wrong usage.
 package help

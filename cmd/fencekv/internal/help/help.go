@@ -3,9 +3,11 @@ package help
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 )
@@ -133,6 +135,41 @@ func globalFlagsHelp(root *cobra.Command) string {
 }
 
 func description(cmd *cobra.Command) string { return cmp.Or(cmd.Long, cmd.Short+".") }
+
+// hasLayout reports whether a paragraph has indented lines, and so must not be wrapped again.
+func hasLayout(paragraph string) bool { return strings.Contains("\n"+paragraph, "\n ") }
+
+// flagHelp describes a flag for the man pages and the manual.
+type flagHelp struct {
+	name      string // output
+	spellings string // -o, --output
+	value     string // follows the spellings: " format", or "[=URL]" if it is optional
+	usage     string // ends with the default, if there is one
+}
+
+// flagsOf returns the visible flags that cmd itself defines.
+func flagsOf(cmd *cobra.Command) (flags []flagHelp) {
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden || f.Name == "help" {
+			return
+		}
+		spellings := "--" + f.Name
+		if f.Shorthand != "" {
+			spellings = "-" + f.Shorthand + ", " + spellings
+		}
+		value, usage := pflag.UnquoteUsage(f)
+		if value != "" && f.NoOptDefVal != "" {
+			value = "[=" + value + "]"
+		} else if value != "" {
+			value = " " + value
+		}
+		if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
+			usage += " (default " + f.DefValue + ")"
+		}
+		flags = append(flags, flagHelp{f.Name, spellings, value, usage})
+	})
+	return flags
+}
 
 // synopsis returns a line such as "fencekv release NAME LEASE".
 func synopsis(cmd *cobra.Command) string {

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 )
@@ -44,20 +42,9 @@ func manPage(cmd *cobra.Command) string {
 			fmt.Fprintf(&commands, item, roff(manName(sub)), "(1)", roff(sub.Short))
 		}
 	}
-	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" {
-			return
-		}
-		name := "--" + f.Name
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
-		}
-		value, usage := pflag.UnquoteUsage(f)
-		if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
-			usage += " (default " + f.DefValue + ")"
-		}
-		fmt.Fprintf(&flags, item, roff(name), ` \fI`+roff(value)+`\fR`, roff(usage))
-	})
+	for _, f := range flagsOf(cmd) {
+		fmt.Fprintf(&flags, item, roff(f.spellings), `\fI`+roff(f.value)+`\fR`, roff(f.usage))
+	}
 	last := section{"EXIT STATUS", roffParagraphs(exitCodes)}
 	if cmd.HasParent() {
 		last = section{"SEE ALSO", `\fBfencekv\fR(1) has the global flags and the exit codes.`}
@@ -86,7 +73,7 @@ func manPage(cmd *cobra.Command) string {
 func roffParagraphs(text string) string {
 	var all []string
 	for p := range strings.SplitSeq(text, "\n\n") {
-		if strings.Contains("\n"+p, "\n ") {
+		if hasLayout(p) {
 			all = append(all, ".in 0\n.nf\n"+roff(p)+"\n.fi\n.in")
 		} else {
 			all = append(all, roff(p))

@@ -20,7 +20,7 @@ import (
 func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 	var errs []error
 	flags.VisitAll(func(f *pflag.Flag) {
-		variable := "FENCEKV_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+		variable := VariableOf(f.Name)
 		if value := a.Env(variable); value != "" && !f.Changed {
 			if err := flags.Set(f.Name, value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", variable, err))
@@ -43,6 +43,11 @@ func loadServeConfig(a *cli.App, cfg *serveConfig, flags *pflag.FlagSet) error {
 	}
 	cfg.joinText = a.Env("FENCEKV_JOIN_SECRET")
 	return cfg.validate()
+}
+
+// VariableOf returns the environment variable that sets a flag of serve.
+func VariableOf(flag string) string {
+	return "FENCEKV_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
 // paths returns the settings that name a file or a directory, by their flags.

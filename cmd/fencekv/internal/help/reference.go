@@ -1,0 +1,117 @@
+package help
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+)
+
+const commandsIntro = `# Command reference
+
+This page has the help of every command. [Command line](../cli.md) explains what they have in
+common. The [global flags](#global-flags) and [exit codes](#exit-codes) apply to all of them.`
+
+// CommandsPage returns the help of all commands as Markdown, for the manual.
+func CommandsPage(root *cobra.Command) string {
+	index := "| group | commands |\n|---|---|"
+	var details []string
+	for _, group := range CommandGroups {
+		var links []string
+		details = append(details, "## "+group.title)
+		for name := range strings.FieldsSeq(group.Commands) {
+			cmd := Subcommand(root, name)
+			links = append(links, linkTo(cmd))
+			cli.Walk(cmd, func(cmd *cobra.Command) { details = append(details, commandBlocks(cmd)...) })
+		}
+		index += tableRow(group.title, strings.Join(links, ", "))
+	}
+	blocks := []string{commandsIntro, index, "## Global flags", flagTable(flagsOf(root)), "## Exit codes", codeBlock(exitCodes)}
+	return strings.Join(append(blocks, details...), "\n\n") + "\n"
+}
+
+const settingsIntro = `# Node settings
+
+These are the settings of [fencekv serve](commands.md#fencekv-serve). Each is a flag, an environment
+variable, and a key in the YAML file --config. The key is the flag's name without the leading
+dashes. Only --config itself can't be in the file. A flag overrides the environment, which
+overrides the file. [Run a node](../serve.md) explains more.`
+
+// SettingsPage returns the flags of serve as Markdown, each with its environment variable.
+func SettingsPage(serve *cobra.Command, variableOf func(flag string) string) string {
+	table := "| flag | environment variable | meaning |\n|---|---|---|"
+	for _, f := range flagsOf(serve) {
+		table += tableRow(flagCell(f), "`"+variableOf(f.name)+"`", markdown(f.usage))
+	}
+	return flagName.ReplaceAllString(settingsIntro, "`$0`") + "\n\n" + table + "\n"
+}
+
+// commandBlocks returns the heading, paragraphs and tables that describe one command.
+func commandBlocks(cmd *cobra.Command) []string {
+	blocks := []string{"### " + cmd.CommandPath(), codeBlock(synopsis(cmd))}
+	for p := range strings.SplitSeq(description(cmd), "\n\n") {
+		if hasLayout(p) {
+			blocks = append(blocks, codeBlock(p))
+		} else {
+			blocks = append(blocks, markdown(p))
+		}
+	}
+	if len(cmd.Aliases) > 0 {
+		blocks = append(blocks, "Aliases: `"+strings.Join(cmd.Aliases, "`, `")+"`")
+	}
+	if cmd.HasAvailableSubCommands() {
+		table := "| command | purpose |\n|---|---|"
+		for _, sub := range cmd.Commands() {
+			if sub.IsAvailableCommand() {
+				table += tableRow(linkTo(sub), markdown(sub.Short))
+			}
+		}
+		blocks = append(blocks, table)
+	}
+	if cmd.Example != "" {
+		blocks = append(blocks, "Examples:", codeBlock(cmd.Example))
+	}
+	if flags := flagsOf(cmd); len(flags) > 0 {
+		blocks = append(blocks, flagTable(flags))
+	}
+	return blocks
+}
+
+func flagTable(flags []flagHelp) string {
+	table := "| flag | meaning |\n|---|---|"
+	for _, f := range flags {
+		table += tableRow(flagCell(f), markdown(f.usage))
+	}
+	return table
+}
+
+func flagCell(f flagHelp) string { return "`" + f.spellings + f.value + "`" }
+
+func linkTo(cmd *cobra.Command) string { return fmt.Sprintf("[%s](#%s)", cmd.Name(), manName(cmd)) }
+
+func codeBlock(text string) string { return "```text\n" + text + "\n```" }
+
+var cellEscapes = strings.NewReplacer("|", `\|`, "\n", " ")
+
+// tableRow returns a line break and the row.
+func tableRow(cells ...string) string {
+	row := "\n|"
+	for _, cell := range cells {
+		row += " " + cellEscapes.Replace(cell) + " |"
+	}
+	return row
+}
+
+var (
+	flagName = regexp.MustCompile(`--[a-z][a-z0-9-]*(=[A-Za-z]+)?`)
+	// markup matches the characters that Markdown would interpret. An underscore inside a word is none.
+	markup = regexp.MustCompile("(?m)[\\\\`*<[$~]|\\b_|^[#>]")
+)
+
+// markdown escapes plain text, and sets its flags as code.
+func markdown(text string) string {
+	return flagName.ReplaceAllString(markup.ReplaceAllString(text, `\$0`), "`$0`")
+}
