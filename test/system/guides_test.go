@@ -19,6 +19,7 @@ type guide struct {
 	tools []string
 	edits []string // pairs of old and new text, mostly for paths and hosts that a test doesn't own
 	hasGo bool     // TestGuidesInGo runs the Go blocks
+	tour  string   // heading of a section that assumes nothing, so followText runs it instead of the script
 }
 
 var guides = map[string]guide{
@@ -33,6 +34,7 @@ var guides = map[string]guide{
 	"rollouts": {
 		tools: []string{"curl", "nginx"},
 		edits: []string{"/var/cache/", "", "/etc/nginx/", "", "localhost:8080", "localhost:8730"},
+		tour:  "Try a rollout",
 	},
 	"templates":       {},
 	"tls":             {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}},
@@ -53,12 +55,23 @@ func TestGuides(t *testing.T) {
 			t.Parallel()
 			needTools(t, g.tools...)
 			text := strings.ReplaceAll(editedPage(t, name, g.edits...), "localhost:87", "127.0.0.1:87")
+			if g.tour != "" {
+				tour := page.Section(text, g.tour)
+				followText(t, tour, "")
+				text = strings.Replace(text, tour, "", 1)
+			}
 			script := bashArray("commands", g.commands(t, text)...) + bashArray("spans", codeSpans(text)...) +
 				bashArray("page", text) + bashArray("steady", harness.Steady) +
 				guideFile(t, "steps.sh") + guideFile(t, name+".sh") + "finish\n"
 			runPage(t, t.TempDir(), withFreePorts(t, script))
 		})
 	}
+}
+
+// If TestFilesPage fails, a file becomes other keys or types than the manual shows.
+func TestFilesPage(t *testing.T) {
+	t.Parallel()
+	followPage(t, "files", "")
 }
 
 // commands returns the commands in the sh blocks of a page.
