@@ -53,6 +53,7 @@ func (p *production) followPage() {
 	p.admin.run(remote)
 	p.startBucket()
 	p.operate(p.step("access grant"))
+	p.operate(p.step("--retention"))
 	for _, n := range p.nodes {
 		p.lend(n, "rclone")
 		n.run(remote + "\n" + p.step("audit-log") + p.step("backup-command") + p.step("restart"))
