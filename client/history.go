@@ -3,11 +3,14 @@ package client
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/compat"
 )
 
 // AtVersion makes a Get return the value with that Entry.Version. It returns a [CompactedError] if the
@@ -25,6 +28,32 @@ func AfterRevision(revision uint64) ReadOption { return withNumber("after", revi
 // BeforeRevision limits Changes to those below a revision. Pass Changes.Next to get the next page.
 func BeforeRevision(revision uint64) ReadOption { return withNumber("before", revision) }
 
+// IncludeLeased says whether Changes and Diff include the keys that expire, see [TreeKey.Leased]. By default
+// they don't, unless the program or the node runs with FENCEKV_COMPAT=0.3. With nodes before 0.5.0, true is
+// refused and false has no effect.
+func IncludeLeased(include bool) ReadOption {
+	return func(q url.Values) { q.Set(leasedParameter, strconv.FormatBool(include)) }
+}
+
+const leasedParameter = "leased"
+
+// readPast calls read with a query for the past of a tree. If a node is too old for IncludeLeased, it accepts
+// that node's default, unless the caller has asked for the keys that expire.
+func readPast[T any](prefix string, options []ReadOption, read func(url.Values) (*T, error)) (*T, error) {
+	q := readQuery(options)
+	q.Set("prefix", prefix)
+	required := q.Get(leasedParameter) == "true"
+	if !q.Has(leasedParameter) && compat.LeasedHistory.On() {
+		IncludeLeased(true)(q)
+	}
+	result, err := read(maps.Clone(q))
+	if refusal, ok := errors.AsType[*Problem](err); ok && refusal.Field == leasedParameter && !required {
+		q.Del(leasedParameter)
+		return read(q)
+	}
+	return result, err
+}
+
 func withNumber(name string, n uint64) ReadOption {
 	return func(q url.Values) { q.Set(name, wire.FormatNumber(n)) }
 }
@@ -34,11 +63,9 @@ func withNumber(name string, n uint64) ReadOption {
 type Changes = wire.Changes
 
 // Changes returns who changed the keys that begin with prefix, when and why. It accepts Since,
-// AfterRevision, BeforeRevision, Limit and Stale.
+// AfterRevision, BeforeRevision, IncludeLeased, Limit and Stale.
 func (c *Client) Changes(ctx context.Context, prefix string, options ...ReadOption) (*Changes, error) {
-	q := readQuery(options)
-	q.Set("prefix", prefix)
-	return get[Changes](ctx, c, wire.RouteHistory, q)
+	return readPast(prefix, options, func(q url.Values) (*Changes, error) { return get[Changes](ctx, c, wire.RouteHistory, q) })
 }
 
 // TreeAt is Tree for an earlier revision. It returns a [CompactedError] unless the store still has
@@ -52,13 +79,17 @@ type Diff = wire.Diff
 
 // Diff compares the keys that begin with prefix at two revisions. If to is 0, it compares from with now.
 // Pass Values to get the old and new values. It returns a [CompactedError], whose problem names the
-// keys, unless the store still has both trees.
+// keys, unless the store still has both trees. It also accepts IncludeLeased.
 func (c *Client) Diff(ctx context.Context, prefix string, from, to uint64, options ...ReadOption) (*Diff, error) {
-	q := readQuery(append([]ReadOption{Limit(wire.MaxPage), withNumber("from", from)}, options...))
-	q.Set("prefix", prefix)
+	options = append([]ReadOption{Limit(wire.MaxPage), withNumber("from", from)}, options...)
 	if to != 0 {
-		withNumber("to", to)(q)
+		options = append(options, withNumber("to", to))
 	}
+	return readPast(prefix, options, func(q url.Values) (*Diff, error) { return c.readDiff(ctx, q) })
+}
+
+// readDiff reads all pages of a diff. It changes q.
+func (c *Client) readDiff(ctx context.Context, q url.Values) (*Diff, error) {
 	op := Call{Method: http.MethodGet, Path: wire.RouteDiff, Query: q}
 	keys := []wire.KeyDiff{}
 	for {

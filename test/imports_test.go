@@ -26,7 +26,7 @@ func imports() map[string][]string {
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
 
-		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/document", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/trouble"},
+		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/compat", "internal/document", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/trouble"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},

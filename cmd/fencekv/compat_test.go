@@ -35,12 +35,14 @@ func TestUpgradeGuideListsTheSwitch(t *testing.T) {
 	}
 	var want, got []string
 	for _, c := range compat.Cases() {
-		want = append(want, c.Result)
+		want = append(want, c.Until+": "+c.Result)
 	}
-	_, table, _ := strings.Cut(string(guide), "| With `FENCEKV_COMPAT=0.2` |")
-	table, _, _ = strings.Cut(table, "\n\n")
-	for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \|`).FindAllStringSubmatch(table, -1) {
-		got = append(got, row[1])
+	for _, table := range strings.Split(string(guide), "| With `FENCEKV_COMPAT=")[1:] {
+		release, _, _ := strings.Cut(table, "`")
+		table, _, _ = strings.Cut(table, "\n\n")
+		for _, row := range regexp.MustCompile(`(?m)^\| (.*?) \|`).FindAllStringSubmatch(table, -1) {
+			got = append(got, release+": "+row[1])
+		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the table in docs/upgrade.md (-cases +rows):\n%s", diff)

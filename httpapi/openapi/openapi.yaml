@@ -323,6 +323,7 @@ paths:
           in: query
           description: Only changes below this revision. Send the `next` of the page before.
           schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/Leased'
         - $ref: '#/components/parameters/Limit'
         - $ref: '#/components/parameters/Consistency'
       responses:
@@ -355,6 +356,7 @@ paths:
           in: query
           description: The revision of the new values, by default the newest. Send it with later pages.
           schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/Leased'
         - name: values
           in: query
           description: Include the values.
@@ -1927,6 +1929,13 @@ components:
       in: query
       description: With `stale`, the node responds with what it has, and does not ask the leader.
       schema: {type: string, enum: [linearizable, stale], default: linearizable}
+    Leased:
+      name: leased
+      in: query
+      description: >-
+        Include the keys that expire, with a TTL or with a lease. The default is false, unless the
+        node runs with `FENCEKV_COMPAT` set to 0.3 or lower. Nodes before 0.5.0 refuse the parameter.
+      schema: {type: boolean}
     DryRun:
       name: dry-run
       in: query

@@ -70,6 +70,14 @@ var (
 		Result:   "`lock` releases when the command exits, although its background processes still run",
 		Defaults: []Default{{"lock", "leftovers", "keep"}},
 	}
+	LeasedHistory = &Case{
+		Name: "leased-history", Until: "0.3",
+		Result: "The history of a tree, and a diff of stored trees, include the keys that expire",
+	}
+	RolloutTable = &Case{
+		Name: "rollout-table", Until: "0.3",
+		Result: "`rollout status` without a prefix prints one table, without the followed prefixes",
+	}
 )
 
 // Cases returns all cases, in the order of the upgrade guide.
@@ -78,5 +86,6 @@ func Cases() []*Case {
 		DirectoryBytes, DirectoryBackups, RepeatedSections, CopiedText, CarriageReturns,
 		PutBytes, FullPlans, EnvQuotes, VersionNames,
 		NullText, LastPrefix, CapitalNames, TemplateBytes, RenderTimeouts, RenderHangup, LockLeftovers,
+		LeasedHistory, RolloutTable,
 	}
 }

@@ -1,6 +1,7 @@
 // Package history reads the past of a tree of keys from a state: its changes, the difference between
 // two revisions, and the transaction that leads back to one of them. The state keeps values by key,
-// and this package joins them by revision. Keys that expire are no part of a tree.
+// and this package joins them by revision. Keys that expire are no part of a tree, but a Scope
+// can include them.
 package history
 
 import (
@@ -25,21 +26,21 @@ type Write struct {
 
 // CompleteFrom returns the moment from which on the state knows the whole tree at every revision. It is
 // zero if the state knows all of its past.
-func CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
-	from := s.TreeForgotten(prefix)
+func (in Scope) CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
+	from := in.forgotten(s, prefix)
 	for e := range s.Entries(prefix, "") {
-		from = from.Later(s.TreeKnownFrom(e))
+		from = from.Later(in.knownFrom(s, e))
 	}
 	return from
 }
 
 // Changes yields the kept changes of a tree up to a revision, the newest first. Each has the writes of one
 // revision in order of key. It takes time for each key and each yielded write, but none for older ones.
-func Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
+func (in Scope) Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var next cursors
 		for e := range s.Entries(prefix, "") {
-			if v, _ := s.TreeValueAt(e, upTo); v != nil {
+			if v, _ := in.keptAt(s, e, upTo); v != nil {
 				next = append(next, cursor{e, v})
 			}
 		}
@@ -48,7 +49,7 @@ func Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 			var writes []Write
 			for revision := next[0].value.Revision; len(next) > 0 && next[0].value.Revision == revision; {
 				at := &next[0]
-				before, known := s.TreeValueAt(at.entry, revision-1)
+				before, known := in.keptAt(s, at.entry, revision-1)
 				writes = append(writes, Write{at.entry.Key, at.value, known && existing(before) == nil})
 				if before == nil {
 					heap.Pop(&next)

@@ -36,8 +36,8 @@ func (e *GoneError) add(key string) {
 }
 
 // orNil returns e if anything is gone of the tree.
-func (e *GoneError) orNil(s *fsm.State, prefix string) error {
-	if e.Count == 0 && s.TreeForgotten(prefix).Revision <= e.Revision {
+func (e *GoneError) orNil(forgotten fsm.Moment) error {
+	if e.Count == 0 && forgotten.Revision <= e.Revision {
 		return nil
 	}
 	return e
@@ -45,12 +45,12 @@ func (e *GoneError) orNil(s *fsm.State, prefix string) error {
 
 // Diff returns the first limit keys above after that differ between two revisions. It returns a *GoneError
 // if one of all keys above after is not known, so that the first page fails and not a later one.
-func Diff(s *fsm.State, prefix, after string, from, to uint64, limit int) ([]KeyChange, error) {
+func (in Scope) Diff(s *fsm.State, prefix, after string, from, to uint64, limit int) ([]KeyChange, error) {
 	var changes []KeyChange
 	gone := &GoneError{Revision: min(from, to)}
 	for e := range s.Entries(prefix, after) {
-		old, oldKnown := valueAt(s, prefix, e, from)
-		next, nextKnown := valueAt(s, prefix, e, to)
+		old, oldKnown := in.valueAt(s, prefix, e, from)
+		next, nextKnown := in.valueAt(s, prefix, e, to)
 		change := KeyChange{e.Key, existing(old), existing(next)}
 		if !oldKnown || !nextKnown {
 			gone.add(e.Key)
@@ -58,7 +58,7 @@ func Diff(s *fsm.State, prefix, after string, from, to uint64, limit int) ([]Key
 			changes = append(changes, change)
 		}
 	}
-	return changes, gone.orNil(s, prefix)
+	return changes, gone.orNil(in.forgotten(s, prefix))
 }
 
 // noKind means the same as an empty kind. But a put with it doesn't keep the names of the value before.

@@ -28,10 +28,10 @@ func idOf(text string) uint64 {
 
 // WholeChanges is like Changes, but joins the parts of a change that follow each other and have the same
 // author. The writes of the newest part come first.
-func WholeChanges(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
+func (in Scope) WholeChanges(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var whole []Write
-		for part := range Changes(s, prefix, upTo) {
+		for part := range in.Changes(s, prefix, upTo) {
 			if whole != nil && !isSameChange(whole[0].Value, part[0].Value) {
 				if !yield(whole) {
 					return

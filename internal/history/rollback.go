@@ -42,7 +42,7 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 		if e.Now.Revision <= to {
 			continue
 		}
-		target, known := valueAt(s, prefix, e, to)
+		target, known := Tree.valueAt(s, prefix, e, to)
 		now, _ := s.TreeValueAt(e, fsm.MaxNumber)
 		if !known {
 			gone.add(e.Key)
@@ -50,7 +50,7 @@ func Rollback(s *fsm.State, prefix string, to uint64) ([]KeyChange, error) {
 			changes = append(changes, change)
 		}
 	}
-	return changes, gone.orNil(s, prefix)
+	return changes, gone.orNil(Tree.forgotten(s, prefix))
 }
 
 // Empties reports whether the changes of a Rollback delete all keys of a tree.

@@ -32,7 +32,7 @@ func FindUndo(s *fsm.State, prefix string) (Undo, bool) {
 	if !u.IsOfRollbackInParts() {
 		return u, true
 	}
-	for part := range Changes(s, prefix, u.To) {
+	for part := range Tree.Changes(s, prefix, u.To) {
 		if v := part[0].Value; v.PartOf != u.Last.PartOf { // otherwise somebody else has begun this rollback
 			if to := undoAt(s, prefix, v.Revision).To; u.Last.PartOf == RollbackID(prefix, to) {
 				return Undo{To: to, Last: u.Last}, true
@@ -52,7 +52,7 @@ func (u Undo) IsOfRollbackInParts() bool {
 func undoAt(s *fsm.State, prefix string, upTo uint64) (u Undo) {
 	var first, before *fsm.Value // of its first part, and of the change before that
 	puts := false
-	for part := range Changes(s, prefix, upTo) {
+	for part := range Tree.Changes(s, prefix, upTo) {
 		v := part[0].Value
 		if u.Last == nil {
 			u.Last = v
@@ -98,10 +98,10 @@ func SkipParts(s *fsm.State, prefix string, since, id uint64) uint64 {
 	return last
 }
 
-// valueAt is fsm.State.TreeValueAt for the tree under prefix. A part of a rollback to the revision may have
+// valueAt is keptAt for the tree under prefix. A part of a rollback to the revision may have
 // pushed the value out of the key's history. But then it has written the same one.
-func valueAt(s *fsm.State, prefix string, e *fsm.Entry, revision uint64) (*fsm.Value, bool) {
-	v, known := s.TreeValueAt(e, revision)
+func (in Scope) valueAt(s *fsm.State, prefix string, e *fsm.Entry, revision uint64) (*fsm.Value, bool) {
+	v, known := in.keptAt(s, e, revision)
 	if !known && e.Now.PartOf == RollbackID(prefix, revision) {
 		return e.Now, true
 	}

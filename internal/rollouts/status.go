@@ -62,7 +62,7 @@ func findSuspect(s *fsm.State, status *wire.RolloutStatus) *wire.SuspectChange {
 	}
 	var first *fsm.Value
 	changes := 0
-	for writes := range history.WholeChanges(s, status.Prefix, fsm.MaxNumber) {
+	for writes := range history.Tree.WholeChanges(s, status.Prefix, fsm.MaxNumber) {
 		if writes[0].Value.Revision <= healthy {
 			break
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/history"
 )
 
@@ -25,7 +26,8 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 	before, paged, beforeErr := c.QueryNumber("before")
 	sinceMs, sinceErr := c.QueryTime("since")
 	limit, limitErr := c.QueryLimit()
-	if err := cmp.Or(prefixErr, afterErr, beforeErr, sinceErr, limitErr); err != nil {
+	scope, scopeErr := queryScope(c)
+	if err := cmp.Or(prefixErr, afterErr, beforeErr, sinceErr, limitErr, scopeErr); err != nil {
 		return err
 	}
 	state, read, err := h.States.Read(w, c)
@@ -35,7 +37,7 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 	if err := c.StartBuilding(); err != nil {
 		return err
 	}
-	from := history.CompleteFrom(state, prefix)
+	from := scope.CompleteFrom(state, prefix)
 	page := wire.Changes{
 		Changes: []wire.TreeChange{}, CompleteFrom: from.Revision, CompleteFromAt: wire.FormatTime(from.WallMs), Read: read,
 	}
@@ -48,7 +50,7 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 		upTo = max(before, 1) - 1
 	}
 	list, keys := call.JsonList{Call: c}, 0
-	for writes := range history.WholeChanges(state, prefix, upTo) {
+	for writes := range scope.WholeChanges(state, prefix, upTo) {
 		first := writes[0].Value
 		if first.Revision <= after || first.WallMs < sinceMs {
 			break
@@ -64,6 +66,15 @@ func (h *Handlers) ListChanges(w http.ResponseWriter, c *call.Call) error {
 	}
 	list.Send(w, &page)
 	return nil
+}
+
+// queryScope reads the parameter leased. The node's switch sets its default.
+func queryScope(c *call.Call) (history.Scope, error) {
+	leased, err := c.QueryFlag("leased")
+	if leased || !c.Query.Has("leased") && compat.LeasedHistory.On() {
+		return history.WithLeased, err
+	}
+	return history.Tree, err
 }
 
 // treeChange describes a change. It lists the keys that were written after a revision.
@@ -110,7 +121,8 @@ func (h *Handlers) GetDiff(w http.ResponseWriter, c *call.Call) error {
 	from, hasFrom, fromErr := c.QueryNumber("from")
 	to, hasTo, toErr := c.QueryNumber("to")
 	values, valuesErr := c.QueryFlag("values")
-	if err := cmp.Or(pageErr, fromErr, toErr, valuesErr); err != nil {
+	scope, scopeErr := queryScope(c)
+	if err := cmp.Or(pageErr, fromErr, toErr, valuesErr, scopeErr); err != nil {
 		return err
 	}
 	if !hasFrom {
@@ -129,9 +141,9 @@ func (h *Handlers) GetDiff(w http.ResponseWriter, c *call.Call) error {
 	if err := c.StartBuilding(); err != nil {
 		return err
 	}
-	changes, err := history.Diff(state, prefix, after, from, to, limit+1)
+	changes, err := scope.Diff(state, prefix, after, from, to, limit+1)
 	if err != nil {
-		return goneProblem(err, state, prefix)
+		return goneProblem(err, scope, state, prefix)
 	}
 	page, list := wire.Diff{Keys: []wire.KeyDiff{}, From: from, To: to, Read: read}, call.JsonList{Call: c}
 	for i, change := range changes {
@@ -156,14 +168,14 @@ func checkRevisionIn(field string, state *fsm.State, revision uint64) error {
 }
 
 // goneProblem explains a *history.GoneError. Its revision is the oldest one that would work.
-func goneProblem(err error, state *fsm.State, prefix string) error {
+func goneProblem(err error, scope history.Scope, state *fsm.State, prefix string) error {
 	gone, ok := errors.AsType[*history.GoneError](err)
 	if !ok {
 		return err
 	}
 	return &problem.Problem{
 		Code: wire.CodeCompacted, Detail: gone.Error(),
-		Facts: wire.Facts{Resource: prefix, Keys: gone.Keys, Revision: history.CompleteFrom(state, prefix).Revision},
+		Facts: wire.Facts{Resource: prefix, Keys: gone.Keys, Revision: scope.CompleteFrom(state, prefix).Revision},
 	}
 }
 

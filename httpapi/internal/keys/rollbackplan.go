@@ -33,7 +33,7 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 		return nil, err
 	}
 	if p.changes, err = history.Rollback(state, prefix, p.to); err != nil {
-		return nil, goneProblem(err, state, prefix)
+		return nil, goneProblem(err, history.Tree, state, prefix)
 	}
 	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == history.RollbackID(prefix, p.to)
 	if revision == nil {

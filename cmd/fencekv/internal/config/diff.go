@@ -34,6 +34,7 @@ type diffFlags struct {
 	out      string
 	mode     safefile.Mode
 	backup   trees.Backup
+	leased   trees.LeasedFlag
 }
 
 func DiffCommand(a *cli.App) *cobra.Command {
@@ -79,6 +80,7 @@ new ones in plain text, but not the old ones.`,
 	cmd.Flags().StringVar(&f.out, "out", "", "save the plan to this `file`, or with - to standard output")
 	f.mode.Define(cmd)
 	f.backup.Define(cmd)
+	f.leased.Define(cmd)
 	return cmd
 }
 
@@ -93,6 +95,8 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 	switch _, version := cli.CutVersion(args[0]); {
 	case f.backup.IsGiven() || namesStoredTree(args[0]) && !isPlan:
 		return diffTrees(a, cmd, c.Client, args, f)
+	case cmd.Flags().Changed("leased"):
+		return nil, errors.New("--leased is for trees in the store\nGive PREFIX/@REVISION or two prefixes, or leave it out")
 	case version != "" && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
 		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode"); err != nil {
 			return nil, err
@@ -167,9 +171,9 @@ func diffTrees(a *cli.App, cmd *cobra.Command, c *client.Client, args []string, 
 	defer hide()
 	var found *plans.Comparison
 	if f.backup.IsGiven() {
-		found, err = compareBackup(ctx, a, c, f.backup, args)
+		found, err = compareBackup(ctx, a, c, f.backup, args, &f.leased)
 	} else {
-		found, err = compareTrees(ctx, c, args)
+		found, err = compareTrees(ctx, c, args, &f.leased)
 	}
 	if err != nil {
 		return nil, err

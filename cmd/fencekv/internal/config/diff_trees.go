@@ -47,7 +47,7 @@ func parseTreeName(arg string) (name treeName, err error) {
 }
 
 // compareTrees compares two trees of the store. If there is only one, it compares it with the present.
-func compareTrees(ctx context.Context, c *client.Client, args []string) (*plans.Comparison, error) {
+func compareTrees(ctx context.Context, c *client.Client, args []string, leased *trees.LeasedFlag) (*plans.Comparison, error) {
 	from, err := parseTreeName(args[0])
 	if err != nil {
 		return nil, err
@@ -62,12 +62,12 @@ func compareTrees(ctx context.Context, c *client.Client, args []string) (*plans.
 	case from == to && from.revision == 0:
 		return nil, fmt.Errorf("there is no directory %s, and diff needs two trees\nGive a second prefix, or a revision as in PREFIX/@REVISION", args[0])
 	case from.prefix == to.prefix && from.revision != 0: // the store sends only what differs
-		diff, err := c.Diff(ctx, from.prefix, from.revision, to.revision, client.Values())
+		diff, err := c.Diff(ctx, from.prefix, from.revision, to.revision, append(leased.Options(), client.Values())...)
 		if err != nil {
 			return nil, trees.AsRefusal(err)
 		}
 		if len(diff.Keys) == 0 { // a wrong prefix or revision must not look like an unchanged tree
-			if then, err := trees.ReadAt(ctx, c, from.prefix, from.revision); err == nil && len(then.Values) == 0 {
+			if then, err := trees.ReadAt(ctx, c, from.prefix, from.revision); err == nil && len(leased.Extend(then).Values) == 0 {
 				return nil, noKeysAt(from.prefix, from.revision)
 			}
 		}
@@ -78,6 +78,7 @@ func compareTrees(ctx context.Context, c *client.Client, args []string) (*plans.
 		if sides[i], err = trees.ReadAt(ctx, c, name.prefix, name.revision); err != nil {
 			return nil, err
 		}
+		leased.Extend(sides[i])
 		switch empty := len(sides[i].Values) == 0; {
 		case empty && args[0] == name.prefix:
 			return nil, fmt.Errorf("%s is no directory, and the store has no keys under it\nCheck the path. A relative path starts in the current directory", args[0])
@@ -94,7 +95,7 @@ func noKeysAt(prefix string, revision uint64) error {
 }
 
 // compareBackup compares a tree in a backup with the present.
-func compareBackup(ctx context.Context, a *cli.App, c *client.Client, backup trees.Backup, args []string) (*plans.Comparison, error) {
+func compareBackup(ctx context.Context, a *cli.App, c *client.Client, backup trees.Backup, args []string, leased *trees.LeasedFlag) (*plans.Comparison, error) {
 	if len(args) != 1 {
 		return nil, errors.New("--from-backup compares one prefix in the backup with the store\nGive only the prefix")
 	}
@@ -109,6 +110,7 @@ func compareBackup(ctx context.Context, a *cli.App, c *client.Client, backup tre
 	if err != nil {
 		return nil, err
 	}
+	leased.Extend(now) // a backup has such keys only for their past
 	if len(then.Values)+len(now.Values) == 0 {
 		return nil, &client.NoKeysError{Prefix: args[0]}
 	}

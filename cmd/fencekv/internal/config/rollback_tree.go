@@ -158,7 +158,7 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 // show prints the changes of the plan with their values.
 func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) error {
 	// Ask in this direction, because plan.To can be 0, which means now as the end of a diff.
-	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values())
+	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values(), client.IncludeLeased(false))
 	if err != nil {
 		return cli.AsRefusal(err)
 	}

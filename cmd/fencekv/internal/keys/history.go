@@ -19,10 +19,11 @@ import (
 
 // historyFlags are the flags of history.
 type historyFlags struct {
-	stale bool
-	since moment
-	limit int
-	view  trees.HistoryView
+	stale  bool
+	since  moment
+	limit  int
+	leased trees.LeasedFlag
+	view   trees.HistoryView
 }
 
 func HistoryCommand(a *cli.App) *cobra.Command {
@@ -50,6 +51,9 @@ with fencekv rollback PREFIX/ REVISION.`,
 			if slices.ContainsFunc([]string{"since", "limit", "full"}, cmd.Flags().Changed) {
 				return errors.New("--since, --limit and --full are for a tree\nGive a prefix that ends in a slash, or leave them out")
 			}
+			if err := cli.RefuseFlags(cmd, "a key", "leased"); err != nil {
+				return err
+			}
 			return showEntry(a, cmd, args[0], cli.ReadOptions(f.stale), func(e wire.Entry) term.Sheet { return historySheet(e, f.view.Tokens) })
 		},
 	}
@@ -58,6 +62,7 @@ with fencekv rollback PREFIX/ REVISION.`,
 	cmd.Flags().Var(&f.since, "since", "show all changes of a tree since this `time`, such as 24h, 7d or 2026-01-31 (UTC)")
 	cmd.Flags().IntVar(&f.limit, "limit", wire.DefaultPage, "`number` of changes of a tree to show at most; 0 for all")
 	cmd.Flags().BoolVar(&f.view.AllKeys, "full", false, "name every key of a large change")
+	f.leased.Define(cmd)
 	return cmd
 }
 

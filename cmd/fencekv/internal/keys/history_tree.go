@@ -23,11 +23,12 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 		return err
 	}
 	defer a.Progress.Show("reading the history of " + prefix)()
-	options := cli.ReadOptions(f.stale)
+	anyTime := append(cli.ReadOptions(f.stale), f.leased.Options()...)
+	options := anyTime
 	if !f.since.IsZero() {
 		options = append(options, client.Since(f.since.Time))
 	}
-	found, err := trees.ReadChanges(ctx, c.Client, prefix, f.limit, options...)
+	found, err := trees.ReadHistory(ctx, c.Client, prefix, f.limit, options...)
 	if err != nil {
 		return err
 	}
@@ -35,7 +36,7 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 		cli.Notef(a, "A backup was restored at revision %d%s.\nThat may have changed any key, and the changes that it discarded are not listed.\n", found.Restored, term.Mark(found.RestoredAt != "", " ("+found.RestoredAt+")"))
 	}
 	if len(found.Changes) == 0 { // a misspelled prefix must not look like a quiet day
-		ever, err := trees.ReadChanges(ctx, c.Client, prefix, 1, cli.ReadOptions(f.stale)...)
+		ever, err := trees.ReadHistory(ctx, c.Client, prefix, 1, anyTime...)
 		if err != nil {
 			return err
 		}
@@ -45,7 +46,7 @@ func showTreeHistory(ctx context.Context, a *cli.App, prefix string, f *historyF
 				return &client.NoKeysError{Prefix: prefix}
 			}
 			if a.Flags.Output != cli.AsJSON {
-				cli.Notef(a, "Keys that expire are no part of a tree's history.\n")
+				cli.Notef(a, "Keys that expire are no part of a tree's history. --leased lists them.\n")
 			}
 		}
 	}

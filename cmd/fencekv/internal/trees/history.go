@@ -14,8 +14,14 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// ReadChanges returns the newest changes of a tree, at most limit of them. A limit of 0 means all.
+// ReadChanges is ReadHistory for commands that act on the result. It leaves out the keys that expire, as plans
+// and rollbacks do, whatever FENCEKV_COMPAT says here or on the node.
 func ReadChanges(ctx context.Context, c *client.Client, prefix string, limit int, options ...client.ReadOption) (*client.Changes, error) {
+	return ReadHistory(ctx, c, prefix, limit, append(slices.Clip(options), client.IncludeLeased(false))...)
+}
+
+// ReadHistory returns the newest changes of a tree, at most limit of them. A limit of 0 means all.
+func ReadHistory(ctx context.Context, c *client.Client, prefix string, limit int, options ...client.ReadOption) (*client.Changes, error) {
 	all := &client.Changes{Changes: []wire.TreeChange{}}
 	err := cli.Pages(limit, func(size int) (string, int, error) {
 		options := append(slices.Clip(options), client.Limit(size))
@@ -38,6 +44,9 @@ func ReadChanges(ctx context.Context, c *client.Client, prefix string, limit int
 func AsRefusal(err error) error {
 	if client.CodeOf(err) == wire.CodeRouteNotFound {
 		return errors.New("this node is too old to know the history of a tree\nUpgrade the cluster. Nothing was changed")
+	}
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "leased" {
+		return errors.New("this node is too old for --leased\nUpgrade the cluster, or leave the flag out")
 	}
 	return cli.AsRefusal(err)
 }

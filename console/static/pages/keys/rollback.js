@@ -6,7 +6,7 @@ import { count, plural } from "../../lib/format.js";
 import { covers } from "../../lib/rights.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
-import { goneNotice, treeDiff } from "./treediff.js";
+import { goneNotice, readPast, treeDiff } from "./treediff.js";
 import { diffView, maskedKeys, readVersion } from "./value.js";
 import { applyChange, checkReason, keyChange } from "./write.js";
 
@@ -82,7 +82,7 @@ export function offerTreeRollback(context, prefix, to, wholeLast = false) {
     const seen = plan.storeRevision;
     const range = { prefix, after: to, before: seen + 1, limit: MAX_UNDONE };
     const [undone, diff, fenced] = await Promise.all([
-      client.read("/v1/history", range),
+      readPast(client, "/v1/history", range),
       treeDiff(client, prefix, seen, to),
       isTreeFenced(client, prefix, plan.keys),
     ]);
@@ -139,7 +139,7 @@ function undoneList({ changes, next }) {
 function treeChange(client, prefix, { to, keys, parts, storeRevision: seen }, reason) {
   checkReason(reason);
   const changesSince = async (limit) =>
-    (await client.read("/v1/history", { prefix, after: seen, limit })).changes;
+    (await readPast(client, "/v1/history", { prefix, after: seen, limit })).changes;
   return {
     resource: prefix,
     unfinished: parts > 1 && UNFINISHED,

@@ -7,6 +7,16 @@ import { ABSENT, decodeVersion, diffView, maskedKeys, note } from "./value.js";
 
 const PAGE = 10;
 
+/** Reads a history or diff as a rollback sees it, also from a node with FENCEKV_COMPAT=0.3. */
+export async function readPast(client, path, query) {
+  try {
+    return await client.read(path, { ...query, leased: "false" }); // a boolean false is not sent
+  } catch (/** @type {any} */ error) {
+    if (error.problem?.field !== "leased") throw error;
+    return client.read(path, query); // the node is older than 0.5.0
+  }
+}
+
 /** Resolves to an element with the first keys, which reads the others when the user asks. */
 export async function treeDiff(client, prefix, from, to) {
   const element = h("div", { class: "card tree-diff" });
@@ -18,7 +28,7 @@ export async function treeDiff(client, prefix, from, to) {
   async function read() {
     const after = pages.cursor;
     const query = { prefix, from, to, after, values: true, limit: PAGE };
-    const { keys, next } = await client.read("/v1/diff", query);
+    const { keys, next } = await readPast(client, "/v1/diff", query);
     const masked = await maskedKeys(client, keys.map(({ key }) => key));
     if (after !== pages.cursor) return;
     render(element,

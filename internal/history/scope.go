@@ -1,0 +1,55 @@
+package history
+
+import "github.com/fencekv/fencekv/fsm"
+
+// Scope says which values count as the past of a prefix.
+type Scope int
+
+// The scopes.
+const (
+	Tree       Scope = iota // without the keys that expire, as plans and rollbacks see it
+	WithLeased              // all values
+)
+
+// forgotten returns the moment up to which deleted keys may be gone without a trace.
+func (in Scope) forgotten(s *fsm.State, prefix string) fsm.Moment {
+	if in == Tree {
+		return s.TreeForgotten(prefix)
+	}
+	return s.Forgotten(prefix)
+}
+
+// knownFrom returns the moment from which on no value of a key is missing. It is zero if all are kept.
+func (in Scope) knownFrom(s *fsm.State, e *fsm.Entry) fsm.Moment {
+	if in == Tree {
+		return s.TreeKnownFrom(e)
+	}
+	first := e.Now
+	for v := range s.Values(e) {
+		if v.Leased && v.Version+1 < first.Version {
+			break
+		}
+		first = v
+	}
+	if first.Version == 1 {
+		return fsm.Moment{}
+	}
+	return fsm.Moment{Revision: first.Revision, WallMs: first.WallMs}
+}
+
+// keptAt returns the newest kept value of a key up to a revision, or nil. known says that the key had
+// exactly that value then.
+func (in Scope) keptAt(s *fsm.State, e *fsm.Entry, revision uint64) (v *fsm.Value, known bool) {
+	if in == Tree {
+		return s.TreeValueAt(e, revision)
+	}
+	if v, known = s.ValueAt(e, revision); known || revision < s.Oldest(e).Revision {
+		return v, known
+	}
+	for v = range s.Values(e) { // leased values are dropped first, so there are older ones behind the gap
+		if v.Revision <= revision {
+			break
+		}
+	}
+	return v, false
+}
