@@ -15,15 +15,25 @@ type Change struct {
 // not if a key that was deleted later has been forgotten, or if a restore has replaced that past.
 func (t *keyTable) KnowsChangesSince(revision uint64) bool { return revision >= t.compacted }
 
+// knowsChangesUnder is KnowsChangesSince for the keys that start with prefix. Keys that were forgotten
+// elsewhere don't count. A restore does, because it leaves no trace of what it has changed.
+func (s *State) knowsChangesUnder(prefix string, revision uint64) bool {
+	if s.KnowsChangesSince(revision) {
+		return true
+	}
+	restoredSince := s.floorSet != nil && s.floorSet.Revision > revision
+	return !restoredSince && s.Forgotten(prefix).Revision <= revision
+}
+
 // Changes returns all changes after a revision to keys that start with prefix, in order of
 // revision and key. If some of them are not known any more, it returns none, and complete is
 // false.
-func (t *keyTable) Changes(prefix string, after uint64) (changes []Change, complete bool) {
-	if !t.KnowsChangesSince(after) {
+func (s *State) Changes(prefix string, after uint64) (changes []Change, complete bool) {
+	if !s.knowsChangesUnder(prefix, after) {
 		return nil, false
 	}
-	for e := range t.Entries(prefix, "") {
-		if changes, complete = t.appendChanges(changes, e, after); !complete {
+	for e := range s.Entries(prefix, "") {
+		if changes, complete = s.appendChanges(changes, e, after); !complete {
 			return nil, false
 		}
 	}

@@ -121,6 +121,27 @@ func TestChangesReach(t *testing.T) {
 	w.knowsChanges("app/", d.Revision, 1)
 }
 
+// If this fails, one server that leaves its list keeps the watchers of all other trees from resuming.
+func TestChangesOutlastOtherPrefixes(t *testing.T) {
+	for level := uint64(fsm.Level2); level <= fsm.KnownLevel(); level++ {
+		w := newWorld(t)
+		w.do("", &fsm.Raise{Level: level})
+		seen := w.write("app/k", "old").Revision
+		w.write("app/k", "new")
+		w.beat("live/a", "up")
+		w.write("jobs/1", "done")
+		w.next(&fsm.Delete{Key: "jobs/1"})
+		w.pass(2_000)
+		w.pass(fsm.DeletedKeptMs)
+		w.knowsChanges("app/", seen, 1)
+		for _, prefix := range []string{"", "li", "live/", "live/a", "jobs/"} {
+			w.forgotChangesSince(prefix, seen)
+		}
+		w.restore("r", backupOf(t, w.s), 0)
+		w.forgotChangesSince("app/", seen)
+	}
+}
+
 func (w *world) knowsChanges(prefix string, since uint64, want int) {
 	w.t.Helper()
 	if got, complete := w.s.Changes(prefix, since); !complete || len(got) != want {

@@ -98,6 +98,17 @@ func TestTimelineSaysWhatIsForgotten(t *testing.T) {
 	equal(t, "lease without its grant", []string{"A held"}, leaseLines(page))
 }
 
+// If this fails, a key that has expired elsewhere makes a complete timeline look partial.
+func TestTimelineOutlastsOtherPrefixes(t *testing.T) {
+	s := newSiteAtLevel3(t)
+	s.acquire("app/", "A")
+	s.mustPutTTL("live/a", "up")
+	s.node.pass(time.Minute)
+	s.node.pass(time.Hour)
+	s.acquire("app/", "B")
+	equal(t, "reach", wire.Reach{}, s.timeline("app/").Reach)
+}
+
 // If this fails, the timeline of a key reveals locks and restores beyond the caller's prefix.
 func TestTimelineKeepsToRights(t *testing.T) {
 	g := newGuarded(t)

@@ -211,7 +211,7 @@ func (t *timeline) noteLease(d *fsm.Decision) {
 const maxTimelineVersions = 64
 
 func (t *timeline) addWrites() {
-	compacted := t.state.Header().Compacted // deleted keys up to here may be gone without a trace
+	compacted := t.state.Forgotten(t.resource).Revision // deleted keys up to here may be gone without a trace
 	if _, restore := t.state.Floor(); restore != nil {
 		t.writesSince = restore.Revision
 	}
