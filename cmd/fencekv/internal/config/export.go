@@ -82,7 +82,7 @@ keys that expire.`,
 			}
 			if len(t.Leased) > 0 && !backup.IsGiven() { // a backup has them only for their past
 				maps.Copy(t.Values, t.Leased)
-				cli.Notef(a, "warning: the export has %s with a TTL or a lease, such as %s. apply would keep such keys for ever\n",
+				cli.Notef(a, "warning: the export has %s with a TTL or a lease, such as %s. apply would keep such keys for ever if they have expired or changed by then\n",
 					term.CountOf(len(t.Leased), "key"), term.Printable(args[0]+t.Leased.Keys()[0]))
 			}
 			if len(t.Values) == 0 && revision != 0 {

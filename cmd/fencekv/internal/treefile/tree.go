@@ -119,7 +119,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 // notes for their review.
 func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kinds, notes []string) {
 	want := w.withContentTypes(have.Values)
-	changes := tree.Compare(have.Values, want, prune)
+	changes, ofLeased := w.keepLeased(have, tree.Compare(have.Values, want, prune))
 	if !prune {
 		changes = append(changes, w.filledPlaces(have, changes)...)
 	}
@@ -128,7 +128,7 @@ func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kin
 	kinds, updates, ofKinds := w.compareKinds(have, want)
 	changes = append(changes, updates...)
 	trees.SortChanges(changes)
-	notes = slices.Concat(w.Notes, warnings, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))
+	notes = slices.Concat(w.Notes, warnings, ofLeased, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))
 	if !prune {
 		notes = append(notes, w.warnOfLeftovers(have, changes)...)
 	}
