@@ -28,6 +28,9 @@ func (l *Lease) Slot() int {
 // lock that covers the key, a new value gets a [LockHeldError]. Below cluster level 3, the key has a lock of
 // its own, so other writes need that token. PutWithTTL takes the options of Put, except for Fence and
 // Sequence. If the key has expired or was replaced before a resend, the answer has no LeaseID and no time left.
+//
+// With a condition on the revision, even the same value gets a new revision and token, so only one of several
+// callers wins. At cluster level 3 alone, that takes a value that differs from the stored one.
 func (c *Client) PutWithTTL(ctx context.Context, key string, value []byte, ttl time.Duration, options ...WriteOption) (*Granted, error) {
 	opts := collectOptions(options)
 	if len(opts.tokens) > 0 || opts.sequence != 0 {

@@ -112,7 +112,7 @@ func (b *Builder) AddWaiter(w *Waiter) { b.s.enqueue(w) }
 func (b *Builder) AddAbsence(a *Absence) { b.s.addAbsence(a) }
 
 // AddLeaseKey adds k, which must not be changed afterwards.
-func (b *Builder) AddLeaseKey(k *LeaseKey) { b.s.leaseKeys.set(k) }
+func (b *Builder) AddLeaseKey(k *LeaseKey) { b.s.putLeaseKey(k) }
 
 // AddLifetime adds l, which must not be changed afterwards.
 func (b *Builder) AddLifetime(l *Lifetime) { b.s.putLifetime(l) }

@@ -40,14 +40,17 @@ func (w *logWriter) sweeps() {
 	w.do("", &fsm.Tick{})
 }
 
-// raise lifts the level, first with a member whose build is too old.
+// raise lifts the level, first with a member whose build is too old. A key with a TTL loses its lock.
 func (w *logWriter) raise() {
 	w.do("", &fsm.SetMember{Member: fsm.Member{Name: "old", ServerID: "old-0", Format: fsm.Level1}})
 	w.do("", &fsm.Raise{Level: fsm.KnownLevel()})
 	for _, m := range slices.Collect(w.s.Members()) {
 		w.do("", &fsm.RemoveMember{Name: m.Name})
 	}
+	w.do("", &fsm.Raise{Level: fsm.Level2})
+	w.do("converted", putWithTTL("live/old", "up", "converted"))
 	w.do("", &fsm.Raise{Level: fsm.KnownLevel()})
+	w.do("converts", &fsm.Renew{Resource: "live/old", LeaseID: "converted"})
 }
 
 // keepingOp returns a random operation about what the store keeps of the random author's keys.

@@ -27,10 +27,14 @@ const (
 	// An issuer may allow logins that outlast their token (Issuer.MaxTTLMs), and have a larger CA.
 	// If it allows them, no login pushes out one that ends later.
 	Level3 = 3
+
+	// Level4 makes a put with a TTL a write if it has a condition on the revision (isRefresh). Keys with a TTL
+	// from Level2 lose their locks when they are renewed (convert.go).
+	Level4 = 4
 )
 
 // KnownLevel returns the highest level that this build knows.
-func KnownLevel() uint64 { return Level3 }
+func KnownLevel() uint64 { return Level4 }
 
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }

@@ -52,6 +52,33 @@ func TestStaleTokenOfTTLStaysStale(t *testing.T) {
 	}
 }
 
+// If this fails, two programs that race for a key both believe that they have won, and share a token.
+func TestConditionalPutWithTTLHasOneWinner(t *testing.T) {
+	for level, want := range map[uint64]fsm.Code{
+		fsm.Level2: fsm.RevisionMismatch,
+		fsm.Level3: fsm.Granted, // wrong, but its logs must give the same state for ever
+		fsm.Level4: fsm.RevisionMismatch,
+	} {
+		w := newWorld(t)
+		w.do("", &fsm.Raise{Level: level})
+		seen := w.beat("job", "taken")
+		claim := func(id string) fsm.Decision {
+			op := putWithTTL("job", "taken", id)
+			op.Put.If.Revision = seen.Revision
+			return w.do(id, op)
+		}
+		first := claim("first")
+		w.is(first, fsm.OutcomeApplied, fsm.Granted)
+		if got := claim("second").Code; got != want {
+			t.Errorf("level %d: the second put gets %s, want %s", level, got, want)
+		}
+		w.is(claim("first"), fsm.OutcomeReplayed, fsm.Granted)
+		if level != fsm.Level3 {
+			w.is(w.put("late", "job", "late", seen.Token), fsm.OutcomeRefused, fsm.StaleOwner)
+		}
+	}
+}
+
 // If this fails, keys that have expired keep a store full, or refuse plain writes.
 func TestExpiredKeysFreeTheStore(t *testing.T) {
 	w := newLevel3(t)

@@ -77,13 +77,24 @@ func (k *LeaseKey) pendingSize() int64 {
 func (s *State) setLeaseKey(k *LeaseKey) {
 	if k != nil {
 		s.chargeLocks(k.Resource, k.pendingSize()-s.leaseKeys.get(k.Wait).pendingSize())
-		s.leaseKeys.set(k)
+		s.putLeaseKey(k)
 	}
+}
+
+// putLeaseKey is setLeaseKey without the quotas.
+func (s *State) putLeaseKey(k *LeaseKey) {
+	if k.Replace && s.leaseKeys.get(k.Wait) == nil {
+		s.ttlLocks++
+	}
+	s.leaseKeys.set(k)
 }
 
 // removeLeaseKey removes the key of an acquire and returns it, or nil if there is none.
 func (s *State) removeLeaseKey(w Wait) *LeaseKey {
 	k := s.leaseKeys.remove(w)
+	if k != nil && k.Replace {
+		s.ttlLocks--
+	}
 	s.chargeLocks(w.Resource, -k.pendingSize())
 	return k
 }

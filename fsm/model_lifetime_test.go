@@ -14,6 +14,9 @@ func (m *model) putWithTTL(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	key, old, e, lock := op.Resource, m.lifetimes[op.Resource], m.entries[op.Resource], m.heldBy(op.Resource)
 	refreshes := old != nil && e != nil && !e.Now.Deleted && bytes.Equal(e.Now.Data, op.Put.Value) && e.Now.ContentType == op.Put.ContentType &&
 		old.Holder == op.Holder && old.Principal == m.caller && slices.Equal(old.Delegates, op.Delegates)
+	if m.header.Level >= fsm.Level4 && op.Put.If.Revision != 0 {
+		refreshes = false
+	}
 	if lock != nil && !refreshes && !m.isReplaceable(key) {
 		return m.lockHeld(key)
 	}
@@ -179,4 +182,17 @@ func (m *model) explainByValues(key string, d *fsm.Decision) {
 		d.Code, d.MaxToken = fsm.StaleOwner, v.Token
 		d.EnforcedBy = &fsm.Enforcement{Resource: key, Token: v.Token, Holder: v.Holder, Revision: v.Revision, WallMs: v.WallMs, Cause: fsm.CauseIssue}
 	}
+}
+
+const convertedReason = "a key with a TTL needs no lock any more"
+
+// convertTTL moves the token of a put with a TTL from the lock that level 2 gave it to a lifetime.
+func (m *model) convertTTL(f *fsm.Fence) {
+	l := &fsm.Lifetime{Key: f.Resource, IssuedToken: f.Tokens[0], LeaseID: f.Lock.LeaseID, TTLMs: f.Lock.TTLMs, DeadlineMs: f.Lock.DeadlineMs}
+	if f.Sequence != nil && f.Sequence.Token == l.Token {
+		l.Sequence, f.Sequence = f.Sequence, nil
+	}
+	delete(m.leaseKeys, nameOf(l.Key, f.Lock.RequestID))
+	m.displace(f, convertedReason)
+	m.lifetimes[l.Key], f.Tokens = l, nil
 }

@@ -417,6 +417,9 @@ func (m *model) renew(c *fsm.Command, op *fsm.Renew) fsm.Decision {
 	d.TTLMs, d.DeadlineMs = f.Lock.RenewTTLMs, f.Lock.RenewDeadlineMs
 	d.RemainingMs = d.DeadlineMs - m.header.ClockMs
 	d.MaxToken = m.fences[op.Resource].MaxToken
+	if d.Outcome == fsm.OutcomeApplied && m.header.Level >= fsm.Level4 && m.isReplaceable(op.Resource) {
+		m.convertTTL(f)
+	}
 	return d
 }
 
@@ -482,7 +485,7 @@ func (m *model) withdraw(c *fsm.Command, op *fsm.Withdraw) fsm.Decision {
 func (m *model) revoke(c *fsm.Command, op *fsm.Revoke) fsm.Decision {
 	return m.administer(c, func() fsm.Decision {
 		f := m.fences[op.Resource]
-		if l := m.lifetimes[op.Resource]; l != nil && (f == nil || f.Issued < l.Token) {
+		if l := m.lifetimes[op.Resource]; l != nil && (f == nil || f.Issued <= l.Token) {
 			return m.revokeLifetime(l, op)
 		}
 		if f == nil || f.Issued == 0 {

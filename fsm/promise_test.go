@@ -79,6 +79,7 @@ func (w *witness) check(h *history, e entry, before, after *fsm.State, d fsm.Dec
 	for event := range after.Events(before.Header().EventSeq) { // time may have granted a lock just before
 		w.grantsExclude(h, event.Decision)
 		w.noteEvent(event.Decision, after)
+		w.noteConversion(event.Decision, before)
 	}
 	var changes []fsm.Change
 	if after.Level() >= fsm.Level2 {

@@ -85,6 +85,9 @@ func (w *witness) keysFollowTTLs(h *history, op fsm.Op, changes []fsm.Change, be
 		revisions = append(revisions, v.Revision)
 	}
 	if isPut { // a refresh
+		if op.(*fsm.Acquire).Put.If.Revision != 0 && before.Level() >= fsm.Level4 {
+			h.fatalf("%s keeps its revision, so the same condition can pass again", d.Resource)
+		}
 		if t, e := w.ttls[d.Resource], after.Entry(d.Resource); !t.mayLive(clockMs) || !bytes.Equal(e.Now.Data, op.(*fsm.Acquire).Put.Value) {
 			h.fatalf("a refresh keeps %+v, with the TTL %+v", e.Now, t)
 		}
@@ -127,6 +130,14 @@ func (w *witness) notePutWithTTL(h *history, after *fsm.State, d fsm.Decision) {
 			newest.byTTL = newest.byTTL || newest.token == d.Token
 			w.newest[key] = newest
 		}
+	}
+}
+
+// noteConversion holds a key from level 2 to the promises of a TTL, if event says that it has lost its lock.
+func (w *witness) noteConversion(event *fsm.Decision, before *fsm.State) {
+	if event.Reason == convertedReason {
+		delete(w.tokens, event.Token)
+		w.ttls[event.Resource] = ttl{token: event.Token, deadlineMs: before.Fence(event.Resource).Lock.DeadlineMs}
 	}
 }
 

@@ -68,6 +68,9 @@ func (b *Batch) checkPutWithTTL(put *Put, old, l *Lifetime, e *Entry) *Decision 
 
 // isRefresh reports whether a put that asks for l says nothing new but the time. old may be nil.
 func (s *State) isRefresh(old, l *Lifetime, put *Put) bool {
+	if put.If.Revision != 0 && s.level >= Level4 { // a refresh keeps the revision, so a rival would win too
+		return false
+	}
 	if old == nil || old.Holder != l.Holder || old.Principal != l.Principal || !slices.Equal(old.Delegates, l.Delegates) {
 		return false
 	}

@@ -15,7 +15,7 @@ func putWithTTL(key, value, lease string) *fsm.Acquire {
 }
 
 // drawTTL gives a key several values with a TTL, of which some are refreshes. An ordinary value may come
-// first, and the last level in between.
+// first, and a later level in between.
 func drawTTL(a *author, s *fsm.State, id string, c *choices) (ops []fsm.Op) {
 	key := pick(c, "app/db/x", "app/y", "app/db/z")
 	schema := a.schema(s, key, c)
@@ -25,8 +25,11 @@ func drawTTL(a *author, s *fsm.State, id string, c *choices) (ops []fsm.Op) {
 	for i := range 1 + c.of(5) {
 		op := putWithTTL(key, pick(c, "a", "b", "c"), fmt.Sprint(id, "-", i))
 		op.Put.Schema, op.TTLMs = schema, pick(c, int64(1_000), 5_000, fsm.MaxTTLMs)
-		if ops = append(ops, op); s.Level() == fsm.Level2 && c.of(8) == 0 {
-			ops = append(ops, &fsm.Raise{Level: fsm.Level3})
+		if ops = append(ops, op); s.Level() == fsm.Level2 && c.of(4) == 0 {
+			ops = append(ops, &fsm.Raise{Level: pick(c, fsm.KnownLevel(), fsm.Level3)})
+			if c.of(2) == 0 {
+				return append(ops, &fsm.Renew{Resource: key, LeaseID: op.LeaseID})
+			}
 		}
 	}
 	return ops
@@ -40,17 +43,20 @@ func drawLifetime(a *author, s *fsm.State, id string, c *choices) (ops []fsm.Op)
 	}
 	l := pick(c, all...)
 	key, lease, schema := l.Key, a.lease(s, l.Key, c), a.schema(s, l.Key, c)
-	value := ""
+	value, revision := "", uint64(0)
 	if e := s.Entry(key); e != nil { // a lifetime can outlast the memory of its deleted key
-		value = string(e.Now.Data)
+		value, revision = string(e.Now.Data), e.Now.Revision
 	}
 	if c.of(2) == 0 {
 		ops = append(ops, &fsm.Acquire{Resource: pick(c, key, "app/"), Holder: "B", LeaseID: id, TTLMs: 5_000, Mode: fsm.Mode(c.of(2))})
 	}
 	for i := range 1 + c.of(4) {
 		put := &fsm.Put{Key: key, Value: []byte("w"), Schema: schema}
+		conditional := putWithTTL(key, value, fmt.Sprint(id, "-", i))
+		conditional.Put.Schema, conditional.Put.If = schema, fsm.Condition{Revision: revision}
 		ops = append(ops, pick[fsm.Op](c,
 			putWithTTL(key, value, fmt.Sprint(id, "-", i)),
+			conditional,
 			&fsm.Renew{Resource: key, LeaseID: lease},
 			&fsm.Release{Resource: key, LeaseID: lease},
 			&fsm.Revoke{Resource: key},

@@ -92,7 +92,7 @@ type author struct {
 func start(t failer, c *choices) *fsm.State {
 	t.Helper()
 	h := fsm.New().Header()
-	h.Level = uint64(fsm.Level1 + (*c)[stepBytes-1]%3)
+	h.Level = fsm.Level1 + uint64((*c)[stepBytes-1])%fsm.KnownLevel()
 	switch c.of(8) {
 	case 6:
 		const margin = 2 * (fsm.MaxLocks + fsm.MaxWaitersTotal)

@@ -69,7 +69,11 @@ func (op *Renew) apply(b *Batch) Decision {
 	l.deadlineMs = max(l.deadlineMs, b.s.clockMs+l.ttlMs)
 	l.renewID, l.renewTTLMs, l.renewDeadlineMs = b.id, l.ttlMs, l.deadlineMs
 	b.nextRevision()
-	return b.renewalDecision(l, OutcomeApplied)
+	d := b.renewalDecision(l, OutcomeApplied)
+	if b.s.ttlLocks > 0 && b.s.level >= Level4 && b.s.isReplaceable(l.fence, op.Resource) {
+		b.convertTTL(l.view(nil))
+	}
+	return d
 }
 
 // renewalDecision returns the decision on the newest renewal of l.

@@ -43,7 +43,7 @@ func (op *Revoke) apply(b *Batch) Decision {
 		return *known
 	}
 	f := b.s.Fence(op.Resource)
-	if l := b.s.Lifetime(op.Resource); l != nil && (f == nil || f.Issued < l.Token) {
+	if l := b.s.Lifetime(op.Resource); l != nil && (f == nil || f.Issued <= l.Token) { // equal only after convertTTL
 		return b.revokeLifetime(l, op)
 	}
 	if f == nil || f.Issued == 0 {

@@ -34,6 +34,7 @@ type State struct {
 	accessTable
 
 	leaseKeys   acquireTable[*LeaseKey]
+	ttlLocks    int // how many of leaseKeys have Replace; without any, a renewal needs no search
 	slotChoices acquireTable[*SlotChoice]
 
 	lost   []Span  // see Lost

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/test/seed"
 )
 
-// checkSweeps gives the tasks the shortest strides, and shows random histories at level 3 to new observers:
+// checkSweeps gives the tasks the shortest strides, and shows random histories from level 3 on to new observers:
 // the usual ones, and crowded ones. Ticks must have continued each task.
 func checkSweeps(t *testing.T, newObserver func() observer, tasks ...fsm.Task) {
 	t.Helper()
@@ -22,7 +22,7 @@ func checkSweeps(t *testing.T, newObserver func() observer, tasks ...fsm.Task) {
 	seed.Check(t, func(t *rapid.T) {
 		s := scripts().Draw(t, "history")
 		if len(s) > 0 && rapid.Bool().Draw(t, "usual") {
-			s[stepBytes-1] = fsm.Level3 - fsm.Level1
+			s[stepBytes-1] = byte(rapid.Uint64Range(fsm.Level3, fsm.KnownLevel()).Draw(t, "level") - fsm.Level1)
 			run(t, s, newObserver())
 		} else {
 			runCrowded(t, s[:min(len(s), 30*stepBytes)], newObserver())

@@ -2698,7 +2698,8 @@ components:
           description: >-
             Writes a key with a TTL, as `fencekv put --ttl` does. The key must be the resource. From
             cluster level 3 on it takes no lock, and the same value again only resets the time. A
-            retry succeeds even if the key is gone by then, with an empty `leaseId`.
+            retry succeeds even if the key is gone by then, with an empty `leaseId`. From level 4
+            on, one with `ifRevision` always writes, and gets a new revision and token.
         adopt: {type: boolean, deprecated: true, description: Has no effect.}
 
     Granted:

@@ -50,6 +50,31 @@ func atBothLevels(t *testing.T, story func(*site)) {
 	}
 }
 
+// If this fails, nobody can change a tree until all servers under it have restarted after an upgrade.
+func TestRegistrationsFromBeforeFinalize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, amongOlderPeers)
+		s.startServers()
+		ctx, c := t.Context(), s.connect(client.Config{})
+		before, err := c.Tree(ctx, "web/")
+		s.check(err)
+		if _, err := c.Lock(ctx, "web/", client.LockOptions{}); client.CodeOf(err) != wire.CodeLockHeld {
+			t.Fatalf("at level 2, the lock of the tree gets %v", err)
+		}
+		_, err = s.Connect(client.Config{Endpoints: []string{s.Leader().URL}}).FinalizeUpgrade(ctx)
+		s.check(err)
+		lease, err := c.Lock(ctx, "web/", client.LockOptions{Wait: 2 * time.Second})
+		s.check(err)
+		s.check(lease.Release(ctx))
+		time.Sleep(20 * time.Second)
+		after, err := c.Tree(ctx, "web/")
+		s.check(err)
+		if diff := cmp.Diff(before.Keys, after.Keys); diff != "" {
+			t.Errorf("the list (-before +after):\n%s", diff)
+		}
+	})
+}
+
 // amongOlderPeers makes a node believe that its peers know only level 2.
 func amongOlderPeers(o *server.Options) { o.Node.HTTP = olderPeers{o.Node.HTTP} }
 
