@@ -1,14 +1,13 @@
 package answer
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"net/http"
 	"sync/atomic"
 
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/storeid"
 )
 
 // StoreID tells callers which store they talk to, so that they never compare its revisions with those
@@ -32,8 +31,7 @@ func (s *StoreID) Value() []string {
 	if cluster == "" {
 		return nil
 	}
-	sum := sha256.Sum256([]byte("fencekv store " + cluster))
-	header := []string{hex.EncodeToString(sum[:8])}
+	header := []string{storeid.Of(cluster)}
 	s.header.Store(&header)
 	return header
 }

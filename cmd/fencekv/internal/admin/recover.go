@@ -32,7 +32,10 @@ a majority of them would continue as the old cluster. The node may be a replica.
 
 If several nodes are left, run recover without --yes on each. Choose the one
 with the highest term, and among equal terms the one with the highest entry.
-Delete the data of the others and start them with --join.`,
+Delete the data of the others and start them with --join.
+
+Protected databases refuse the new cluster until you run fencekv postgres adopt
+or fencekv mysql adopt. recover prints both commands.`,
 		Example:           "  fencekv recover --name n1 --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -80,7 +83,11 @@ func recoverNode(a *cli.App, o cluster.RecoverOptions, sure bool) error {
 	if sure {
 		done.Cluster = r.Cluster
 	}
-	return a.ShowAs(done, done.sheet)
+	if err := a.ShowAs(done, done.sheet); err != nil || !sure || a.Flags.Output == cli.AsJSON {
+		return err
+	}
+	adviseAdoption(a, "Once the node is ready", r.Facts.ImageCluster)
+	return nil
 }
 
 func (r recovered) sheet() term.Sheet {

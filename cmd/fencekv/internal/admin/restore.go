@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/storeid"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -78,9 +79,29 @@ func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, m
 	if err := confirmRestore(cli.Shown(cmd.Context(), "", "@"+path), a, from); err != nil {
 		return err
 	}
-	return cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Restored, error) {
-		return upload(ctx, c, c.Restore, from, options...)
+	var replaced string
+	err = cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Restored, error) {
+		done, err := upload(ctx, c, c.Restore, from, options...)
+		if err == nil && a.Flags.Output != cli.AsJSON { // JSON is the last response, so no call may follow
+			replaced = otherCluster(ctx, c, done.Restoration)
+		}
+		return done, err
 	}, func(done *wire.Restored) term.Sheet { return did("restored", done.Restoration) })
+	if replaced != "" {
+		adviseAdoption(a, "If it replaces the cluster of the backup", replaced)
+	}
+	return err
+}
+
+// otherCluster returns the ID of the cluster that made a backup, unless that is known to be this one.
+func otherCluster(ctx context.Context, c *cli.Caller, r *wire.Restoration) string {
+	if r == nil {
+		return ""
+	}
+	if own, err := c.StoreID(ctx); err == nil && own == storeid.Of(r.ImageCluster) {
+		return ""
+	}
+	return r.ImageCluster
 }
 
 // upload calls send, and shows how much of the backup it has sent.

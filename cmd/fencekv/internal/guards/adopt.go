@@ -2,39 +2,66 @@ package guards
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/storeid"
 )
 
 func (e engine) adoptCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:   "adopt LOCK...",
+	var all bool
+	var from string
+	cmd := &cobra.Command{
+		Use:   "adopt LOCK...  |  adopt --all",
 		Short: "Move the fences of locks to this cluster",
 		Long: `A fence belongs to the first cluster that registers a token, and refuses all
 others. Move it if the database is a copy, or if the cluster was replaced.
 
 adopt takes each lock for a moment, and sets the fence to its token, even if
-that is lower. From then on, holders from the previous cluster are refused.`,
-		Example:           "  fencekv " + e.name + " adopt reports/daily --url " + e.name + "://app@staging/shop",
-		Args:              cobra.MinimumNArgs(1),
+that is lower. From then on, holders from the previous cluster are refused.
+
+After fencekv recover or a restore into a new cluster, use --all. It adopts all
+locks of the store that --from names, and never lowers a fence. Those commands
+print the ID. Without --from, it lists the stores, and asks if there is one.`,
+		Example: "  fencekv " + e.name + " adopt reports/daily --url " + e.name + "://app@staging/shop\n" +
+			"  fencekv " + e.name + " adopt --all --from 5d1c0e7a9b3f2c48",
+		Args: func(cmd *cobra.Command, locks []string) error {
+			if all {
+				return nil
+			}
+			return cobra.MinimumNArgs(1)(cmd, locks)
+		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, locks []string) error {
 			if err := checkNames("lock", locks); err != nil {
 				return err
+			}
+			switch hasFrom := cmd.Flags().Changed("from"); {
+			case len(locks) > 0 && (all || hasFrom):
+				return errors.New("--all and --from take no names of locks\nLeave out the names, or these flags.")
+			case hasFrom && !storeid.IsValid(from):
+				return errors.New("--from needs the ID of a store, which has 16 hexadecimal digits\nLeave it out to see the stores of the database.")
 			}
 			c, err := a.Caller()
 			if err != nil {
 				return err
 			}
 			return e.withDatabase(a, cmd, func(ctx context.Context, db database) error {
+				if all {
+					s := succession{app: a, store: c.Client, db: db, holder: cmd.CommandPath(), previous: from}
+					return s.run(cmd.Context())
+				}
 				return e.adopt(ctx, a, c.Client, db, locks)
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "adopt all locks of the cluster that this one replaces")
+	cmd.Flags().StringVar(&from, "from", "", "`ID` of the replaced store, for --all")
+	return cmd
 }
 
 // adopt moves all fences with one script, while it holds their locks.

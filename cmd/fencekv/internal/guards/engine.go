@@ -25,6 +25,8 @@ type engine struct {
 type database interface {
 	io.Closer
 	Run(ctx context.Context, script string) error
+	Fences(ctx context.Context, found func(lock, storeID string, token uint64)) error
+	Inherit(ctx context.Context, lock, previous, storeID string, token uint64) error
 	report(ctx context.Context) (report, error)
 }
 
@@ -72,10 +74,15 @@ func runAndShow(ctx context.Context, a *cli.App, db database, script string) err
 	if err := db.Run(ctx, script); err != nil {
 		return err
 	}
+	showChanged(ctx, a, db)
+	return nil
+}
+
+// showChanged shows the status after a change.
+func showChanged(ctx context.Context, a *cli.App, db database) {
 	if err := showStatus(ctx, a, db, false); err != nil {
 		cli.Notef(a, "fencekv: the change was made, but the status can't be shown: %q\n", err.Error())
 	}
-	return nil
 }
 
 func (e engine) withDatabase(a *cli.App, cmd *cobra.Command, use func(context.Context, database) error) error {
