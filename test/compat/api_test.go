@@ -5,6 +5,7 @@ package compat
 import (
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -17,16 +18,16 @@ const (
 // TestGoAPI compares every importable package with each release. If this fails, somebody's program
 // does not compile any more. Keep the old name or signature, and add the new one beside it.
 func TestGoAPI(t *testing.T) {
-	Last().Source(t) // skips a quick run
-	tools := t.TempDir()
-	run(t, ".", "env", "GOBIN="+tools, "go", "install", apidiff)
+	tools := Last().cached(t, filepath.Join(filepath.Base(apidiff), runtime.Version()), func(dir string) {
+		run(t, ".", "env", "GOBIN="+dir, "go", "install", apidiff)
+	})
 	tool := filepath.Join(tools, "apidiff")
 	export := func(source, dir, into string) {
 		run(t, filepath.Join(source, dir), tool, "-m", "-w", filepath.Join(into, "api"), filepath.Join(module, dir))
 	}
 	today := map[string]string{} // the directory with the export of each module
 	notForUsers := regexp.MustCompile(`^(\./|package ` + module + `/)(test|cmd|examples)[/.:]`)
-	for _, r := range Releases() {
+	for _, r := range toBuild(Releases()) {
 		for _, dir := range libraryModules(r, r.Source(t)) {
 			// An export compiles the module with all its dependencies, so those of releases are kept.
 			released := r.cached(t, filepath.Join(filepath.Base(apidiff), filepath.Base(filepath.Join(module, dir))), func(into string) {

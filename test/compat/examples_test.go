@@ -17,7 +17,7 @@ import (
 // a module of their own then, like the programs that users have made from them.
 func TestExamples(t *testing.T) {
 	tried := map[string]string{} // the first release that has each text of an example
-	for _, r := range Releases() {
+	for _, r := range toBuild(Releases()) {
 		t.Run(r.Version, func(t *testing.T) {
 			source := r.Source(t)
 			for _, example := range findExamples(t, source) {
@@ -25,17 +25,9 @@ func TestExamples(t *testing.T) {
 					continue
 				}
 				t.Run(example, func(t *testing.T) {
-					if example == "examples/publish" {
-						runPublishScripts(t, filepath.Join(source, example))
-						return
-					}
 					dir := copyExample(t, source, example)
 					for _, e := range conflictEdits[r.Version+" "+example] {
 						e.apply(t, dir)
-					}
-					if example == "examples/postgres" {
-						runPostgresExample(t, r, dir)
-						return
 					}
 					sums := run(t, dir, "sh", "-c", "find . -type f -exec sha256sum {} + | sort")
 					if earlier, same := tried[sums]; same {
@@ -43,6 +35,14 @@ func TestExamples(t *testing.T) {
 						return
 					}
 					tried[sums] = r.Version
+					if example == "examples/publish" {
+						runPublishScripts(t, filepath.Join(source, example))
+						return
+					}
+					if example == "examples/postgres" {
+						runPostgresExample(t, r, dir)
+						return
+					}
 					if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") && canRun(t, source, example) {
 						t.Errorf("no test runs it:\n%s", output)
 					}
@@ -64,7 +64,7 @@ func canRun(t *testing.T, source, example string) bool {
 
 // findExamples returns the directories with examples, and the files with those of go doc.
 func findExamples(t *testing.T, source string) (all []string) {
-	for _, pattern := range []string{"examples/*", "client/*/example", "client/example_test.go", "client/*/example_test.go"} {
+	for _, pattern := range []string{"examples/*", "client/*/example", "client/example_test.go", "client/*/example*_test.go"} {
 		found, err := fs.Glob(os.DirFS(source), pattern)
 		check(t, err)
 		all = append(all, found...)
@@ -112,7 +112,7 @@ func runPublishScripts(t *testing.T, scripts string) {
 
 func runPostgresExample(t *testing.T, r Release, dir string) {
 	run(t, dir, "go", "build", "-o", "report", ".")
-	_, url := startPostgres(t)
+	_, url := newPostgres(t)
 	psql := needTool(t, "psql")
 	n := harness.Start(t, 1).Nodes[0]
 	if r == First() { // it tells a story, and fails if that goes differently

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -56,6 +57,19 @@ func (f *fleet) start(name, binary string, args ...string) *local.Process {
 		harness.Await(f.t, name+" to end", func() bool { return !p.Runs() })
 	})
 	return p
+}
+
+// register lists a server. The result checks that its key has been there ever since.
+func (f *fleet) register(binary string) (checkListed func()) {
+	const key = "servers/a"
+	p, n := f.start("register", binary, "register", key, "--value", "192.0.2.1", "--ttl", "30s"), f.Nodes[0]
+	harness.Await(f.t, "a registration", func() bool { return n.Get(f.t, key).Status == http.StatusOK })
+	created := n.Entry(f.t, key).CreateRevision
+	return func() {
+		if now := n.Entry(f.t, key).CreateRevision; now != created || !p.Runs() {
+			f.t.Fatalf("the registration of revision %d has ended. The key is now of revision %d", created, now)
+		}
+	}
 }
 
 func (f *fleet) status() wire.RolloutStatus {

@@ -130,3 +130,66 @@ func usePublished(d *desk) {
 	d.fencekv("publish", "report", "reports/daily")
 	d.same("the next one", d.fencekv("fetch", "reports/daily", "-"), "third")
 }
+
+// writeUploads leaves a file that nothing names any more. It drops the record of the uploads, which
+// most publishers may not write.
+func writeUploads(d *desk) {
+	d.start("--history", "0")
+	check(d.t, os.Mkdir(d.path("bucket"), 0o700))
+	for _, text := range []string{"first", "second"} {
+		d.write("report", text)
+		d.fencekv("publish", "report", "reports/daily", "--bucket", "file://"+d.path("bucket"))
+	}
+	for _, k := range harness.Decode[wire.List](d.t, d.node.Send(d.t, "GET", wire.RouteKV+"?prefix=_uploads/", nil, nil)).Keys {
+		d.fencekv("delete", k.Key)
+	}
+}
+
+// useUploads needs gc to see from the name of an upload which cluster has made it.
+func useUploads(d *desk) {
+	d.start()
+	d.env = append(d.env, "FENCEKV_BUCKET=file://"+d.path("bucket"))
+	collect := func(n *harness.Node) string {
+		d.fencekv("gc", "reports/daily", "--grace", "0s", "--addr", n.Endpoint())
+		return d.run("sh", "-c", "grep -rh . bucket | sort | xargs")
+	}
+	d.same("the bucket after another cluster's gc", collect(harness.Start(d.t, 1).Nodes[0]), "first second\n")
+	d.same("the bucket after gc", collect(d.node), "second\n")
+}
+
+var (
+	typedFormats = []string{"yaml", "json", "toml"}
+	renderTyped  = []string{"render", "--prefix", "app/", "--cache", "typed.cache", "typed.tmpl:typed.conf"}
+)
+
+// writeTyped writes the files that know the kinds of values, and which keys expire.
+func writeTyped(d *desk) {
+	d.start()
+	d.write("app.yaml", "port: 5432\nzip: \"10115\"\ndebug: true\nanswer: \"true\"\nhosts: [a, b]\ntypes: {text/html: 1.5}\n")
+	d.fencekv("apply", "app.yaml", "app/")
+	d.write("document.json", d.document("app/"))
+	d.fencekv("diff", "app.yaml", "planned/", "--out", "typed.plan")
+	for _, format := range typedFormats {
+		d.fencekv("export", "app/", "typed."+format, "--typed")
+	}
+	d.fencekv("put", "app/servers/a", "192.0.2.1", "--ttl", "1h")
+	d.write("typed.tmpl", `{{document | toJSON}} {{keyJSON "port"}} {{keyJSON "zip"}} {{key "servers/a"}}`)
+	d.fencekv(renderTyped...)
+	check(d.t, os.Rename(d.path("typed.conf"), d.path("render.out")))
+}
+
+func useTyped(d *desk) {
+	d.fencekv(append(renderTyped, "--timeout", "100ms")...)
+	d.same("the file from the cache", d.read("typed.conf"), d.read("render.out"))
+	d.start()
+	d.fencekv("apply", "typed.plan")
+	d.same("the planned document", d.document("planned/"), d.read("document.json"))
+	for _, format := range typedFormats {
+		d.fencekv("apply", "typed."+format, format+"/")
+		d.same("the document from "+format, d.document(format+"/"), d.read("document.json"))
+	}
+}
+
+func (d *desk) document(prefix string) string {
+	return string(d.node.Send(d.t, "GET", wire.RouteDocument+prefix, nil, nil).Body)
+}

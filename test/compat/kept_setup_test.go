@@ -16,6 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/issuer"
 )
 
 // writeContexts also writes the files that go with access control: secrets, and the grants.
@@ -50,6 +51,42 @@ func useContexts(d *desk) {
 	d.fencekv(append(admin, "access", "apply", "access.json")...)
 	d.refused("forbidden", d.binary, "get", "other/key")
 	d.same("the greeting", strings.TrimSpace(d.fencekv("get", "app/greeting")), "hello")
+}
+
+// writeLogins writes a context for each source of tokens, and a file of grants with an issuer.
+func writeLogins(d *desk) {
+	d.write("admin.secret", wire.NewSecret().Text+"\n")
+	d.start("--admin-secret-file", d.path("admin.secret"))
+	asAdmin := func(args ...string) string { return d.fencekv(append(args, "--auth-token-file", "admin.secret")...) }
+	const url = "https://127.0.0.1:0"
+	i := issuer.Start(d.t)
+	d.write("keys", i.Keys())
+	d.write("token", i.Token("job", time.Now().AddDate(150, 0, 0), map[string]any{"iss": url}))
+	asAdmin("put", "app/greeting", "hello")
+	asAdmin("access", "grant", "deploy", "app/", "read,rollout")
+	asAdmin("access", "issuer", "set", "ci", url, "--audience", issuer.Audience, "--keys", "keys", "--max-ttl", "6h")
+	asAdmin("access", "issuer", "map", "ci", "job", "deploy")
+	d.write("access.json", asAdmin("access", "ls", "-o", "json"))
+	asAdmin("access", "issuer", "rm", "ci")
+
+	d.env = []string{"FENCEKV_CONTEXT_FILE=" + d.path("contexts.yaml")}
+	for source, value := range map[string]string{"token-file": "token", "token-command": "cat token", "github": issuer.Audience} {
+		d.fencekv("context", "set", source, "--addr", noCluster, "--login-"+source, value)
+	}
+	d.write("contexts.json", d.fencekv("context", "ls", "-o", "json"))
+}
+
+func useLogins(d *desk) {
+	d.start()
+	d.fencekv("access", "apply", "access.json", "--auth-token-file", "admin.secret")
+	d.fencekv("access", "login", "--login-token-file", "token", "--ttl", "5h")
+	d.relocate("contexts.yaml", "contexts.json")
+	d.env = []string{"FENCEKV_CONTEXT_FILE=" + d.path("contexts.yaml")}
+	d.sameFields(d.fencekv("context", "ls", "-o", "json"), "contexts.json")
+	for _, source := range []string{"token-file", "token-command"} {
+		d.fencekv("context", "set", source, "--addr", d.node.Endpoint())
+		d.same("the greeting with "+source, strings.TrimSpace(d.fencekv("get", "app/greeting", "--context", source)), "hello")
+	}
 }
 
 // sampleSettings has a value for the settings of a node. The others are texts, and stay empty.

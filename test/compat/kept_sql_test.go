@@ -4,14 +4,12 @@ package compat
 
 import (
 	"errors"
-	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/internal/pgguard"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/servers"
 )
 
 func writeFenceSQL(d *desk) {
@@ -20,12 +18,12 @@ func writeFenceSQL(d *desk) {
 import "os"
 import "github.com/fencekv/fencekv/client/fencesql"
 func main() { os.Stdout.WriteString(fencesql.PostgreSQL.Schema()) }`)
-	d.write("schema.sql", run(d.t, d.source, "go", "run", program.path("main.go")))
+	d.write("schema.sql", run(d.t, d.release.Source(d.t), "go", "run", program.path("main.go")))
 }
 
 // useFenceSQL guards transactions with the release's table, and again after this build's schema has run.
 func useFenceSQL(d *desk) {
-	db, _ := startPostgres(d.t)
+	db, _ := newPostgres(d.t)
 	check(d.t, db.Run(d.t.Context(), d.read("schema.sql")))
 	wantGuard(d.t, db, 7, 0)
 	wantGuard(d.t, db, 6, 7)
@@ -57,7 +55,7 @@ func writeGuard(d *desk) { d.write("protect.sql", d.fencekv(append(protectReport
 
 // useGuard works with a table that the release has protected, and again after this build has done so.
 func useGuard(d *desk) {
-	db, url := startPostgres(d.t)
+	db, url := newPostgres(d.t)
 	check(d.t, db.Run(d.t.Context(), "CREATE TABLE reports (body text)"))
 	check(d.t, db.Run(d.t.Context(), d.read("protect.sql")))
 	d.start()
@@ -82,22 +80,50 @@ func useGuard(d *desk) {
 	work()
 }
 
-// startPostgres starts a server, and returns a superuser's connection and its URL.
-func startPostgres(t *testing.T) (db *pgguard.Database, url string) {
-	if !*useHistory {
-		t.Skip("needs PostgreSQL: run make suite NAME=compat")
+// writeRules protects a table in each way. The role must exist, and a predefined one needs no setup.
+func writeRules(d *desk) {
+	var script strings.Builder
+	for _, rule := range [][]string{{"reports"}, {"warned", "--warn"}, {"shared", "--shared-with", "pg_write_all_data"}} {
+		script.WriteString(d.fencekv(append([]string{"postgres", "protect", "--lock", guardedLock, "--print"}, rule...)...))
 	}
-	data, err := os.MkdirTemp("", "postgres") // not t.TempDir, which the server's user can't enter
-	check(t, err)
-	t.Cleanup(func() { os.RemoveAll(data) })
-	server, err := servers.PostgreSQL(data)
-	check(t, err)
-	t.Cleanup(func() { server.Stop() })
-	url = "postgres://postgres@" + server.Address + "/postgres"
-	harness.Await(t, "PostgreSQL", func() bool {
-		db, err = pgguard.Connect(t.Context(), url, nil)
-		return err == nil
+	d.write("protect.sql", script.String())
+}
+
+func useRules(d *desk) {
+	db, url := newPostgres(d.t)
+	check(d.t, db.Run(d.t.Context(), "CREATE TABLE reports (body text); CREATE TABLE warned (); CREATE TABLE shared ()"))
+	d.run(needTool(d.t, "psql"), url, "-X", "-v", "ON_ERROR_STOP=1", "-f", "protect.sql")
+	upgradeGuard(guard{
+		desk: d, command: "postgres", admin: url, runner: url, upgrade: []string{"repair"},
+		jdbc:   "jdbc:postgresql://" + strings.TrimPrefix(url, "postgres://postgres@") + "?user=postgres",
+		client: "psql " + url + " -Xc", identity: "PGAPPNAME=$PGAPPNAME", refusal: "stale_owner",
 	})
-	t.Cleanup(func() { db.Close() })
-	return db, url
+	d.run("psql", url, "-Xc", "DELETE FROM warned; SET ROLE pg_write_all_data; DELETE FROM shared")
+	d.refused("token_required", "psql", url, "-Xc", "SET ROLE pg_write_all_data; DELETE FROM reports")
+	d.run("psql", url, "-Xc", "SELECT fencekv_override('"+guardedLock+"', 'wrong totals'); DELETE FROM reports")
+}
+
+var protectInMySQL = []string{"protect", "shop.reports", "--lock", guardedLock, "--runner", "jobs@%"}
+
+func writeMySQLGuard(d *desk) {
+	d.write("protect.sql", d.fencekv(slices.Concat([]string{"mysql"}, protectInMySQL, []string{"--print"})...))
+}
+
+// useMySQLGuard also grants the holders' role a right, by the name that the manual shows.
+func useMySQLGuard(d *desk) {
+	address := startMariaDB(d.t)
+	host, port, _ := strings.Cut(address, ":")
+	client := "mariadb --no-defaults -h " + host + " -P " + port
+	d.env = append(d.env, "MYSQL_PWD=")
+	d.write("setup.sql", "CREATE DATABASE shop; CREATE TABLE shop.reports (body TEXT); CREATE TABLE shop.other (n INT);\n"+
+		"CREATE USER jobs IDENTIFIED BY 'secret'; GRANT SELECT ON shop.* TO jobs;\n"+
+		d.read("protect.sql")+"\nGRANT SELECT ON shop.other TO fencekv_0aa37d396834;\n")
+	d.run("sh", "-c", client+" -u root <setup.sql")
+	g := guard{
+		desk: d, command: "mysql", admin: "mysql://root@" + address, runner: "mysql://jobs:secret@" + address, upgrade: protectInMySQL,
+		jdbc:   "jdbc:mariadb://" + address + "/shop?user=jobs&password=secret",
+		client: client + ` -u "$MYSQL_USER" shop -e`, identity: "MYSQL_USER=$MYSQL_USER MYSQL_PWD=$MYSQL_PWD", refusal: "Access denied",
+	}
+	upgradeGuard(g)
+	d.fencekv(g.locked(g.client + " 'SELECT * FROM other'")...)
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -32,10 +31,12 @@ var keptKinds = []keptKind{
 	{"tls", "0.2.0", writeTLS, useTLS},
 	{"fencesql", "0.2.0", writeFenceSQL, useFenceSQL},
 	{"pgguard", "0.3.0", writeGuard, useGuard},
-}
-
-func (k keptKind) releases() []Release {
-	return Releases()[slices.IndexFunc(Releases(), func(r Release) bool { return r.Version == k.since }):]
+	{"pgrules", "0.4.0", writeRules, useRules},
+	{"mysqlguard", "0.4.0", writeMySQLGuard, useMySQLGuard},
+	{"typed", "0.4.0", writeTyped, useTyped},
+	{"uploads", "0.4.0", writeUploads, useUploads},
+	{"logins", "0.4.0", writeLogins, useLogins},
+	{"java", "0.4.0", writeJavaRequest, useJavaRequest},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }
@@ -44,10 +45,11 @@ func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + "
 // makes a reviewed plan useless, keeps a service from starting during an outage, or stops a database.
 func TestKeptFiles(t *testing.T) {
 	for _, k := range keptKinds {
-		for _, r := range k.releases() {
+		for _, r := range releasesSince(k.since) {
 			t.Run(r.Version+"/"+k.name, func(t *testing.T) {
 				t.Parallel()
 				d := newDesk(t, thisBuild())
+				d.release = r
 				frozen.Unpack(t, k.archive(r), d.dir)
 				k.use(d)
 			})
@@ -68,14 +70,14 @@ func TestPlansForLastRelease(t *testing.T) {
 // freezeKeptFiles lets each release write the archives that it lacks, and returns their number.
 func freezeKeptFiles(t *testing.T) (written int) {
 	for _, k := range keptKinds {
-		for _, r := range k.releases() {
+		for _, r := range releasesSince(k.since) {
 			if exists(k.archive(r)) {
 				continue
 			}
 			written++
 			t.Run(r.Version+"/"+k.name, func(t *testing.T) {
 				d := newDesk(t, r.Binary(t))
-				d.source = r.Source(t)
+				d.release = r
 				k.write(d)
 				if d.node != nil {
 					d.node.Stop()
@@ -96,12 +98,12 @@ const (
 
 // desk is a directory in which a user works with one build.
 type desk struct {
-	t      *testing.T
-	dir    string
-	binary string
-	source string        // of a release that writes
-	node   *harness.Node // nil until start
-	env    []string      // for commands
+	t       *testing.T
+	dir     string
+	binary  string
+	release Release       // whose files these are
+	node    *harness.Node // nil until start
+	env     []string      // for commands
 }
 
 func newDesk(t *testing.T, binary string) *desk {
@@ -134,9 +136,15 @@ func (d *desk) try(program string, args ...string) (stdout, stderr string, err e
 // fencekv runs a command that must succeed, and returns its standard output.
 func (d *desk) fencekv(args ...string) string {
 	d.t.Helper()
-	stdout, stderr, err := d.try(d.binary, args...)
+	return d.run(d.binary, args...)
+}
+
+// run is like fencekv, for any program.
+func (d *desk) run(program string, args ...string) string {
+	d.t.Helper()
+	stdout, stderr, err := d.try(program, args...)
 	if err != nil {
-		d.t.Fatalf("fencekv %q: %v\n%s%s", args, err, stdout, stderr)
+		d.t.Fatalf("%s %q: %v\n%s%s", program, args, err, stdout, stderr)
 	}
 	return stdout
 }

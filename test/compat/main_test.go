@@ -3,16 +3,40 @@
 package compat
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
+// needEarlierBinaries matches the tests that are only about the binaries of releases before the last.
+const needEarlierBinaries = "^Test(UpgradeFromEarlierReleases|Format1(RestoreDuringAnUpgrade|NodeIsBackedUp|" +
+	"DirectoriesAreMigrated|MigrationIsFinishedByTheNode|ClusterIsUpgraded))$"
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if leftOut := flag.Lookup("test.skip").Value; testing.Short() {
+		_ = leftOut.Set(strings.TrimSuffix(needEarlierBinaries+"|"+leftOut.String(), "|")) // it takes any text
+	}
+	code := harness.Run(m)
+	stopPostgres()
+	os.Exit(code)
+}
+
+// toBuild returns those of the releases that this run builds from the history. With -short, that is the last.
+func toBuild(releases []Release) []Release {
+	return slices.DeleteFunc(releases, func(r Release) bool { return testing.Short() && r != Last() })
+}
+
+// releasesSince returns a release and all later ones.
+func releasesSince(version string) []Release {
+	return Releases()[slices.IndexFunc(Releases(), func(r Release) bool { return r.Version == version }):]
+}
 
 // sameFormat returns the releases whose data directories open without a migration.
 func sameFormat() []Release {

@@ -29,10 +29,12 @@ func TestUpgrade(t *testing.T) {
 	u.load = startLoad(t, u.connect())
 	u.load.addLeaseKeys()
 	fleet := u.startFleet()
+	checkRegistered := fleet.register(u.old)
 	rollout := fleet.startRollout(u.old, "2")
 	checkAll := func() {
 		u.load.check(u.Nodes)
 		rollout.checkUnderWay()
+		checkRegistered()
 	}
 
 	u.replace(n1, thisBuild())
@@ -94,7 +96,7 @@ func TestUpgradeFromEarlierReleases(t *testing.T) {
 // TestBackupsDuringUpgrade makes backups of an upgraded node with both builds, and restores them
 // through it. The old nodes must understand them, too.
 func TestBackupsDuringUpgrade(t *testing.T) {
-	for _, r := range sameFormat() {
+	for _, r := range toBuild(sameFormat()) {
 		t.Run(r.Version, func(t *testing.T) { startUpgrade(t, r).tryBackups() })
 	}
 }
@@ -304,25 +306,4 @@ func (u *upgrade) mustRun(binary string, args ...string) {
 func (u *upgrade) runOldPrograms(when string) {
 	trust := []string{"SSL_CERT_FILE=" + u.caFile(), "NODE_EXTRA_CA_CERTS=" + u.caFile()} // for those that read no FENCEKV_CACERT
 	u.t.Run("old programs "+when+" finalizing", func(t *testing.T) { runPrograms(t, u.from, append(u.variables(), trust...), when) })
-}
-
-// runPrograms runs programs that use the command line and the three clients of a release. Each works
-// under its own prefix, and must print the same.
-func runPrograms(t *testing.T, r Release, variables []string, prefix string) {
-	const want = "held by first\nstale_owner\nrevision_mismatch\nkey_not_found\nsecond\na b\n"
-	source := r.Source(t)
-	dir, err := filepath.Abs("testdata/programs")
-	check(t, err)
-	for name, command := range map[string][]string{
-		"cli":        {"PATH=" + filepath.Dir(r.Binary(t)) + ":" + os.Getenv("PATH"), "sh", dir + "/worker.sh"},
-		"go":         {"go", "run", dir + "/worker.go"},
-		"python":     {"PYTHONPATH=clients/python/src", needTool(t, "python3"), "-B", dir + "/worker.py"},
-		"javascript": {"CLIENT=" + source + "/clients/javascript/fencekv.js", needTool(t, "node"), dir + "/worker.mjs"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			if got := run(t, source, "env", slices.Concat(variables, command, []string{prefix + "/" + name + "/"})...); got != want {
-				t.Errorf("it prints\n%swant\n%s", got, want)
-			}
-		})
-	}
 }
