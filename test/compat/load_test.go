@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +25,7 @@ type load struct {
 	leases    []*client.Lease // all must last until stop
 	leaseKeys []string
 	stop      func()
+	hurried   atomic.Int32 // calls of hurry that have not ended
 
 	mu      sync.Mutex
 	written map[string]uint64 // the revision of each key, whose value is its name; guarded by mu
@@ -91,7 +93,11 @@ func (l *load) write(ctx context.Context, c *client.Client, lease *client.Lease,
 	pace := time.NewTicker(25 * time.Millisecond)
 	defer pace.Stop()
 	for i := 0; ; i++ {
-		<-pace.C
+		for range 20 {
+			if <-pace.C; l.hurried.Load() > 0 {
+				break
+			}
+		}
 		key := fmt.Sprintf("load/%d/%d", worker, i)
 		done, err := c.Put(ctx, key, []byte(key), lease.Fence())
 		if ctx.Err() != nil {
@@ -107,6 +113,16 @@ func (l *load) write(ctx context.Context, c *client.Client, lease *client.Lease,
 	}
 }
 
+// hurry lets the workers write at each tick, for as long as the cluster changes. At other times they write
+// less often, because their writes take most of a test's processor time. l may be nil.
+func (l *load) hurry() (end func()) {
+	if l == nil {
+		return func() {}
+	}
+	l.hurried.Add(1)
+	return func() { l.hurried.Add(-1) }
+}
+
 func (l *load) acknowledged() map[string]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,6 +131,7 @@ func (l *load) acknowledged() map[string]uint64 {
 
 func (l *load) awaitMore() {
 	l.t.Helper()
+	defer l.hurry()()
 	enough := len(l.acknowledged()) + 20
 	harness.Await(l.t, "more writes", func() bool { return len(l.acknowledged()) >= enough || l.t.Failed() })
 	if l.t.Failed() {

@@ -166,6 +166,7 @@ func (u *upgrade) connect() *client.Client {
 // replace restarts a node with another binary, and waits until the workers have written some more.
 func (u *upgrade) replace(n *harness.Node, binary string) {
 	u.t.Helper()
+	defer u.load.hurry()()
 	if n.Runs() {
 		n.Stop()
 	}
@@ -179,6 +180,7 @@ func (u *upgrade) replace(n *harness.Node, binary string) {
 
 func (u *upgrade) lead(n *harness.Node) {
 	u.t.Helper()
+	defer u.load.hurry()()
 	harness.Await(u.t, n.Name+" to lead", func() bool {
 		leader := u.Leader()
 		if leader != n {
@@ -245,6 +247,7 @@ func (u *upgrade) refuseToFinalize() {
 
 func (u *upgrade) finalize() {
 	u.t.Helper()
+	defer u.load.hurry()()
 	u.raised = u.canRaise()
 	harness.Await(u.t, "the upgrade to be finalized", func() bool { // each node must first announce its build
 		_, err := u.command(thisBuild(), "upgrade", "finalize", "--yes")
