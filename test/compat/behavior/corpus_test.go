@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/compat"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
@@ -24,16 +25,21 @@ type comparison struct {
 
 // If TestCorpus fails, a script that was written for a release gets another result from this build.
 func TestCorpus(t *testing.T) {
-	for _, r := range releases() {
+	for _, r := range selected(releases()) {
 		r.Binary(t)
 	}
 	listed := readDifferences(t)
 	for _, c := range readCorpus(t) {
+		if testing.Short() && slices.Contains(c.needs, compat.First().Version) {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			comparisons := comparisonsOf(t, c, listed)
 			results := runAll(t, c, comparisons)
-			checkSteps(t, c, results[comparisons[0].released])
+			if oldest := comparisons[0]; oldest.name == c.releases[0].Version {
+				checkSteps(t, c, results[oldest.released])
+			}
 			for _, pair := range comparisons {
 				checkRun(t, c, pair, results, listed)
 			}
@@ -44,9 +50,17 @@ func TestCorpus(t *testing.T) {
 	}
 }
 
+// selected returns all releases, or with -short only the newest.
+func selected(all []compat.Release) []compat.Release {
+	if testing.Short() {
+		return all[len(all)-1:]
+	}
+	return all
+}
+
 func comparisonsOf(t *testing.T, c corpusCase, listed differences) (all []comparison) {
 	today := os.Getenv(harness.BinaryVariable)
-	for _, r := range c.releases {
+	for _, r := range selected(c.releases) {
 		old, mixed := r.Binary(t), ""
 		if c.mixesBuilds() {
 			mixed = old
@@ -69,6 +83,10 @@ func runAll(t *testing.T, c corpusCase, comparisons []comparison) map[builds][]r
 	for _, pair := range comparisons {
 		needed[pair.released], needed[pair.now] = true, true
 	}
+	var variables []string
+	for _, name := range c.needs {
+		variables = append(variables, fixtures[name](t)...)
+	}
 	var running sync.WaitGroup
 	var mu sync.Mutex
 	all := map[builds][]result{}
@@ -77,7 +95,7 @@ func runAll(t *testing.T, c corpusCase, comparisons []comparison) map[builds][]r
 		check(t, err)
 		running.Go(func() {
 			defer os.RemoveAll(dir)
-			results, err := runCase(c, b, dir)
+			results, err := runCase(c, b, dir, variables)
 			if err != nil {
 				t.Errorf("with %+v: %v", b, err)
 			}
@@ -85,6 +103,9 @@ func runAll(t *testing.T, c corpusCase, comparisons []comparison) map[builds][]r
 			defer mu.Unlock()
 			all[b] = results
 		})
+		if len(c.needs) > 0 {
+			running.Wait() // the runs share the fixtures
+		}
 	}
 	if running.Wait(); t.Failed() {
 		t.FailNow()

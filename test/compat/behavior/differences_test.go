@@ -18,7 +18,7 @@ const differencesFile = "testdata/differences.txt"
 
 // difference is an entry of that file, for one place.
 type difference struct {
-	kind    string   // addition, corrected or switch
+	kind    string   // addition, corrected, changed, broken or switch
 	name    string   // of the case of the switch
 	against []string // the runs that have it
 	place   string   // a step, or a file with tests of a release
@@ -27,7 +27,7 @@ type difference struct {
 
 type differences []difference
 
-var heading = regexp.MustCompile(`^== (?:(addition|corrected)|(switch) (\S+)) against (.+)$`)
+var heading = regexp.MustCompile(`^== (?:(addition|corrected|changed|broken)|(switch) (\S+)) against (.+)$`)
 
 func readDifferences(t *testing.T) differences {
 	text, err := os.ReadFile(differencesFile)

@@ -32,7 +32,8 @@ func TestSwitchIsExercised(t *testing.T) {
 	}
 }
 
-// If this fails, the list has an entry that is never checked, or calls a change an addition.
+// If this fails, the list has an entry that is never checked, calls a change an addition, or excuses
+// a new break.
 func TestListFitsCorpus(t *testing.T) {
 	places := map[[2]string]bool{} // by run and place
 	for _, c := range readCorpus(t) {
@@ -52,6 +53,8 @@ func TestListFitsCorpus(t *testing.T) {
 		switch isTest := strings.HasSuffix(d.against[0], "-tests"); {
 		case len(d.lines) == 0:
 			t.Errorf("%s has no lines", d.place)
+		case (d.kind == "changed" || d.kind == "broken") && strings.Contains(strings.Join(d.against, " "), compat.Last().Version):
+			t.Errorf("%s: no release has this break yet, so change the product", d.place)
 		case d.kind == "addition" && removes && !isTest && !slices.Contains(d.lines, "+ exit 0"):
 			t.Errorf("%s: an addition only adds lines, unless the release has refused the step", d.place)
 		}

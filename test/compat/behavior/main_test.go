@@ -3,7 +3,6 @@
 package behavior
 
 import (
-	"flag"
 	"os"
 	"testing"
 
@@ -12,10 +11,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if flag.Lookup("releases").Value.String() == "false" {
-		os.Exit(m.Run()) // the tests that need a binary are skipped
-	}
 	os.Exit(harness.Run(m))
 }
 

@@ -29,6 +29,7 @@ var masks = []struct {
 	with    string
 }{
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?Z?`), "<time>"},
+	{regexp.MustCompile(`\b\d{4}-\d\d-\d\d$`), "<date>"},
 	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "<address>"},
 	{regexp.MustCompile(`\bkim@[\w.-]+:\d+`), "<process>"},
 	{regexp.MustCompile(`\b[0-9a-f]{32}\b`), "<id>"},
@@ -157,6 +158,9 @@ func (r *run) readKeys() error {
 			return fmt.Errorf("list the keys: %w", err)
 		}
 		for _, k := range page.Keys {
+			if strings.HasSuffix(k.Key, "/@rollout") {
+				continue // its revisions depend on when the consumers report
+			}
 			data, err := k.Value.Bytes()
 			if err != nil {
 				return err
@@ -176,9 +180,9 @@ func (r *run) get(path string, into any) error {
 	if err != nil {
 		return err
 	}
-	secret, _ := os.ReadFile(filepath.Join(r.node.Data(), "admin.secret")) // none without access control
-	if request.Close = true; len(secret) > 0 {
-		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(secret)))
+	request.Close = true
+	if secret := r.adminSecret(); secret != "" {
+		request.Header.Set("Authorization", "Bearer "+secret)
 	}
 	response, err := (&http.Client{Timeout: patience}).Do(request)
 	if err != nil {
@@ -189,6 +193,12 @@ func (r *run) get(path string, into any) error {
 		return fmt.Errorf("status %s", response.Status)
 	}
 	return json.NewDecoder(response.Body).Decode(into)
+}
+
+// adminSecret returns the administrator's credential, which is empty without access control.
+func (r *run) adminSecret() string {
+	secret, _ := os.ReadFile(filepath.Join(r.node.Data(), "admin.secret"))
+	return strings.TrimSpace(string(secret))
 }
 
 // describe returns the contents of a file or a key for one line.

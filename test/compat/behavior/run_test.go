@@ -16,7 +16,6 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/local"
 )
 
@@ -43,15 +42,16 @@ type run struct {
 	state   map[string]string // the files and keys after the last step
 }
 
-// runCase runs a case in an empty directory, and returns a result for each step.
-func runCase(c corpusCase, b builds, dir string) (results []result, err error) {
-	r := &run{dir: dir}
+// runCase runs a case in an empty directory, and returns a result for each step. The variables are
+// those of its fixtures.
+func runCase(c corpusCase, b builds, dir string, variables []string) (results []result, err error) {
+	r := &run{dir: dir, environ: slices.Clone(variables)}
 	if err := r.prepare(c, b); err != nil {
 		return nil, err
 	}
-	err = r.startNode(b)
+	err = r.bootstrap()
 	for tries := 1; errors.Is(err, local.ErrPortTaken) && tries < 5; tries++ {
-		err = r.startNode(b)
+		err = r.bootstrap()
 	}
 	if err != nil {
 		return nil, err
@@ -60,7 +60,12 @@ func runCase(c corpusCase, b builds, dir string) (results []result, err error) {
 	if _, err := r.changes(); err != nil {
 		return nil, err
 	}
-	for _, s := range c.steps {
+	for i, s := range c.steps {
+		if i > 0 && s.phase != c.steps[i-1].phase {
+			if err := r.enter(s.phase, b); err != nil {
+				return nil, fmt.Errorf("before %s: %w", s.place, err)
+			}
+		}
 		result, err := r.step(s)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w\n%s", s.place, err, result.stderr)
@@ -80,79 +85,46 @@ func (r *run) prepare(c corpusCase, b builds) error {
 	}
 	helpers, err := filepath.Abs("testdata/helpers.sh")
 	// Nothing else is inherited, so a case never reaches a cluster of whoever runs it.
-	r.environ = []string{
-		"PATH=" + r.path("bin") + ":" + os.Getenv("PATH"), "HOME=" + r.path("home"), "TMPDIR=" + r.path("tmp"),
-		"USER=kim", "LC_ALL=C", "TZ=UTC", "HELPERS=" + helpers,
-	}
+	r.environ = append(r.environ,
+		"PATH="+r.path("bin")+":"+os.Getenv("PATH"), "HOME="+r.path("home"), "TMPDIR="+r.path("tmp"),
+		"USER=kim", "LC_ALL=C", "TZ=UTC", "HELPERS="+helpers,
+		"GOGC=400", // most commands then exit before their first garbage collection
+	)
 	if b.setting != "" {
 		r.environ = append(r.environ, b.setting)
 	}
 	if b.released != "" {
 		err = errors.Join(err, os.Symlink(b.released, r.path("bin/released")))
 	}
-	return errors.Join(err, os.Symlink(b.cli, r.path("bin/fencekv")), txtar.Write(c.files, r.path("work")))
-}
-
-func (r *run) startNode(b builds) error {
-	dir, err := os.MkdirTemp(r.dir, "")
-	if err != nil {
-		return err
+	if c.isSequence() {
+		b.cli, b.node = b.released, b.released
 	}
-	c, err := local.New(local.Options{Dir: dir, Nodes: 1, Binary: "env", Flags: []string{"--raft-rtt", "2ms", "--small-numbers"}})
-	if err != nil {
-		return err
-	}
-	r.node = c.Nodes[0]
-	r.node.Args = slices.Concat([]string{"-i"}, r.environ, []string{b.node}, r.node.Args)
-	if err := r.node.Start(); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err = r.node.AwaitReady(ctx); err == nil {
-		err = r.awaitOwnRecord(ctx)
-	}
-	if err != nil {
-		r.node.Kill()
-		return fmt.Errorf("%w\n%s", err, r.node.LogEnd())
-	}
-	return nil
-}
-
-// awaitOwnRecord waits for the entry in which a new node records itself. The node is ready before that, so
-// the entry would otherwise appear anywhere among the decisions of the first steps.
-func (r *run) awaitOwnRecord(ctx context.Context) error {
-	for {
-		var log struct{ Decisions []struct{ Op string } }
-		if err := r.get(wire.RouteDecisions, &log); err != nil {
-			return err
-		}
-		for _, d := range log.Decisions {
-			if d.Op == "set_member" {
-				return nil
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return errors.New("the node has not recorded itself")
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+	return errors.Join(err, r.install(b.cli, b.node), txtar.Write(c.files, r.path("work")))
 }
 
 func (r *run) step(s step) (result, error) {
+	if s.offline {
+		if err := r.stopNode(); err != nil {
+			return result{}, err
+		}
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	// The output goes to files, because a pipe would stay open as long as a background process runs.
 	shell := exec.CommandContext(ctx, "sh", "-c", `umask 022; exec >../stdout 2>../stderr; . "$HELPERS"; `+s.script)
 	shell.Dir, shell.SysProcAttr = r.path("work"), local.ChildAttributes()
-	shell.Env = append(slices.Clip(r.environ), "FENCEKV_ADDR="+r.node.Endpoint(), "DATA="+r.node.Data())
+	shell.Env = append(slices.Clip(r.environ), "FENCEKV_ADDR="+r.node.Endpoint(), "DATA="+r.node.Data(), "PHASE="+string(s.phase))
 	if err := shell.Run(); shell.ProcessState == nil {
 		return result{}, err
 	}
 	_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // fails if the step has left nothing running
 	stdout, outErr := os.ReadFile(r.path("stdout"))
 	stderr, errErr := os.ReadFile(r.path("stderr"))
+	if s.offline {
+		if err := r.startNode(); err != nil {
+			return result{stderr: string(stderr)}, err
+		}
+	}
 	changes, err := r.changes()
 	exit := fmt.Sprint("exit ", shell.ProcessState.ExitCode())
 	lines := slices.Concat([]string{exit}, r.outputLines(string(stdout)), changes)

@@ -10,7 +10,7 @@ await() {
 			echo "waited in vain for: $*"
 			return 1
 		fi
-		sleep 0.05
+		sleep 0.1
 	done
 }
 
@@ -39,4 +39,42 @@ reported() {
 	if fencekv rollout status --help 2>&1 | grep -q 'rollout status'; then
 		await sh -c "fencekv rollout status $1 -o json | grep '\"healthy\":[1-9]'"
 	fi
+}
+
+# edited SCRIPT COMMAND... runs a command, and passes its output through sed -E to remove what differs
+# from run to run. Unlike a pipe, it returns the command's exit code.
+edited() (
+	script=$1
+	shift
+	"$@" >"$TMPDIR/unedited"
+	code=$?
+	sed -E "$script" "$TMPDIR/unedited"
+	exit $code
+)
+
+# uncounted COMMAND... runs a command, and prints N for each number, time and ID in its output.
+uncounted() {
+	edited "s|${TMPDIR%/*}|<dir>|g; "'s/kim@[^ :]+://g; s/[-0-9]+T[:.0-9]+Z|\b[0-9a-f]{7,}\b|[0-9]+(\.[0-9]+)*/N/g; s/  +/  /g' "$@"
+}
+
+# shape COMMAND... runs a command that prints JSON, and keeps only the names and types of its fields.
+shape() {
+	edited 's/":"([^"\\]|\\.)*"/":"text"/g; s/":[-0-9][-+.e0-9]*/":0/g' "$@"
+}
+
+# field NAME prints a field of the JSON on its standard input.
+field() {
+	sed -nE 's/.*"'"$1"'":"?([^",}]*).*/\1/p'
+}
+
+# gone KEY succeeds if the key does not exist.
+gone() {
+	[ "$(curl -s -o /dev/null -w '%{http_code}' "$FENCEKV_ADDR/v1/kv/$1")" = 404 ]
+}
+
+# new_postgres replaces the database with one that has the empty tables reports and totals.
+new_postgres() {
+	await psql -d postgres -c '' &&
+		psql -q -d postgres -c 'DROP DATABASE IF EXISTS shop (FORCE)' -c 'CREATE DATABASE shop' -c '\c shop' \
+			-c 'CREATE TABLE reports (body text); CREATE TABLE totals (n int)'
 }
