@@ -154,14 +154,6 @@ func (s *State) fenceInUse(f *Fence) bool {
 		_, exists := s.entries.Get(f.Resource)
 		return exists
 	}
-	for range withPrefix(s.lifetimes, f.Resource, "") {
-		return true
-	}
-	for range withPrefix(s.entries, f.Resource, "") {
-		return true
-	}
-	for range withPrefix(s.fences, f.Resource, f.Resource) {
-		return true
-	}
-	return false
+	return hasPrefix(s.lifetimes, f.Resource, "") || hasPrefix(s.entries, f.Resource, "") ||
+		hasPrefix(s.fences, f.Resource, f.Resource)
 }

@@ -66,7 +66,7 @@ func (t *eventTable) Events(after uint64) iter.Seq[*Event] {
 		var next [rings]btree.MapIter[uint64, *Event]
 		var more [rings]bool
 		for i, ring := range t.events {
-			next[i] = iterate(ring)
+			next[i] = walkMap(ring).Iter()
 			more[i] = next[i].Seek(after + 1)
 		}
 		for {
@@ -93,7 +93,7 @@ func (t *eventTable) EventsDownFrom(seq uint64) iter.Seq[*Event] {
 		for top := seq; top > 0; {
 			var newest *Event
 			for _, ring := range t.events {
-				ring.Descend(top, func(_ uint64, e *Event) bool {
+				walkMap(ring).Descend(top, func(_ uint64, e *Event) bool {
 					if newest == nil || e.Seq > newest.Seq {
 						newest = e
 					}

@@ -113,7 +113,7 @@ func (t *fenceTable) IsRequired(resource string) bool {
 // greater than after.
 func (t *fenceTable) Required(prefix, after string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		t.required.Ascend(max(prefix, after), func(resource string, _ struct{}) bool {
+		walkMap(t.required).Ascend(max(prefix, after), func(resource string, _ struct{}) bool {
 			if after != "" && resource <= after {
 				return true
 			}

@@ -95,7 +95,7 @@ type cursor struct {
 
 // seek returns a cursor at the first key that starts with prefix and is greater than after.
 func seek(tree sortedMap[string, *Entry], prefix, after string) *cursor {
-	c := &cursor{at: iterate(tree), prefix: prefix}
+	c := &cursor{at: walkMap(tree).Iter(), prefix: prefix}
 	c.move(c.at.Seek(max(prefix, after)))
 	if c.found && after != "" && c.at.Key() == after {
 		c.move(c.at.Next())

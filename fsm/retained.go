@@ -21,7 +21,7 @@ func (t *keyTable) Retained(prefix string) iter.Seq[*RetainedValue] {
 	return func(yield func(*RetainedValue) bool) {
 		for values := range withPrefix(t.retained, prefix, "") {
 			more := true
-			values.byRevision.Scan(func(_ uint64, r *RetainedValue) bool {
+			walkMap(values.byRevision).Scan(func(_ uint64, r *RetainedValue) bool {
 				more = yield(r)
 				return more
 			})
@@ -35,7 +35,7 @@ func (t *keyTable) Retained(prefix string) iter.Seq[*RetainedValue] {
 // descendRetained yields the retained values of key up to a revision, the newest first.
 func (t *keyTable) descendRetained(key string, upTo uint64, yield func(*Value) bool) {
 	if values, found := t.retained.Get(key); found {
-		values.byRevision.Descend(upTo, func(_ uint64, r *RetainedValue) bool { return yield(r.Value) })
+		walkMap(values.byRevision).Descend(upTo, func(_ uint64, r *RetainedValue) bool { return yield(r.Value) })
 	}
 }
 

@@ -138,7 +138,7 @@ func overlapsAny(others sortedMap[string, struct{}], resource string) bool {
 	}
 	found := false
 	if isPrefix(resource) {
-		others.Ascend(resource, func(r string, _ struct{}) bool {
+		walkMap(others).Ascend(resource, func(r string, _ struct{}) bool {
 			found = Covers(resource, r)
 			return false
 		})

@@ -100,7 +100,7 @@ func (d *draft) waiterForMoreSlots(w *Waiter) (found *Waiter) {
 		d.served++
 		free++
 	}
-	d.s.queues.Ascend(w, func(next *Waiter) bool {
+	walkSet(d.s.queues).Ascend(w, func(next *Waiter) bool {
 		d.served++
 		c := d.s.slotChoices.get(next.wait())
 		if next.Resource != w.Resource || c == nil { // nobody overtakes a waiter for the whole prefix

@@ -16,9 +16,7 @@ type sortedMap[K cmp.Ordered, V any] interface {
 	Min() (K, V, bool)
 	Max() (K, V, bool)
 	Values() []V
-	Scan(yield func(K, V) bool)
 	Ascend(from K, yield func(K, V) bool)
-	Descend(from K, yield func(K, V) bool)
 
 	Set(key K, value V) (old V, replaced bool)
 	Load(key K, value V) (old V, replaced bool) // a quicker Set for keys that come in order
@@ -35,16 +33,14 @@ func newSortedMap[K cmp.Ordered, V any]() sortedMap[K, V] {
 
 func (m btreeMap[K, V]) Copy() sortedMap[K, V] { return btreeMap[K, V]{m.Map.Copy()} }
 
-// iterate returns an iterator of m. It is no method, because its result is a type of package btree.
-func iterate[K cmp.Ordered, V any](m sortedMap[K, V]) btree.MapIter[K, V] {
-	return m.(btreeMap[K, V]).Iter()
-}
+// walkMap returns the tree of m, to iterate over it. Through the interface, each loop would move its
+// variables to the heap (BenchmarkApply). withPrefix does without it, because other packages inline it.
+func walkMap[K cmp.Ordered, V any](m sortedMap[K, V]) *btree.Map[K, V] { return m.(btreeMap[K, V]).Map }
 
 // sortedSet is like sortedMap, for items that are their own keys.
 type sortedSet[T any] interface {
 	Len() int
 	Min() (T, bool)
-	Ascend(from T, yield func(T) bool)
 
 	Set(item T) (old T, replaced bool)
 	Delete(item T) (T, bool)
@@ -60,3 +56,6 @@ func newSortedSet[T any](before func(a, b T) bool) sortedSet[T] {
 }
 
 func (s btreeSet[T]) Copy() sortedSet[T] { return btreeSet[T]{s.BTreeG.Copy()} }
+
+// walkSet is walkMap for a set.
+func walkSet[T any](s sortedSet[T]) *btree.BTreeG[T] { return s.(btreeSet[T]).BTreeG }

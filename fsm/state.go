@@ -238,3 +238,11 @@ func withPrefix[V any](m sortedMap[string, V], prefix, after string) iter.Seq[V]
 		})
 	}
 }
+
+// hasPrefix reports whether withPrefix would yield anything.
+func hasPrefix[V any](m sortedMap[string, V], prefix, after string) bool {
+	for range withPrefix(m, prefix, after) {
+		return true
+	}
+	return false
+}

@@ -161,7 +161,7 @@ func (r stretch) contains(name string) bool { return r.from <= name && name < r.
 // within yields the items of a tree that are in r, in order.
 func within[V any](m sortedMap[string, V], r stretch) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
-		m.Ascend(r.from, func(name string, v V) bool { return name < r.to && yield(name, v) })
+		walkMap(m).Ascend(r.from, func(name string, v V) bool { return name < r.to && yield(name, v) })
 	}
 }
 

@@ -49,7 +49,7 @@ func (t *waiterTable) Waiters() iter.Seq[*Waiter] { return withPrefix(t.waiters,
 // Queue yields the waiters for exactly this resource. The first is served next.
 func (t *waiterTable) Queue(resource string) iter.Seq[*Waiter] {
 	return func(yield func(*Waiter) bool) {
-		t.queues.Ascend(&Waiter{Resource: resource}, func(w *Waiter) bool {
+		walkSet(t.queues).Ascend(&Waiter{Resource: resource}, func(w *Waiter) bool {
 			return w.Resource == resource && yield(w)
 		})
 	}
@@ -110,7 +110,7 @@ func (s *State) firstWaiterFor(resource string) (first *Waiter) {
 // firstWaiterFrom returns the first waiter at or after this place in the queues, or nil.
 func (t *waiterTable) firstWaiterFrom(resource string, order uint64) *Waiter {
 	var found *Waiter
-	t.queues.Ascend(&Waiter{Resource: resource, Order: order}, func(w *Waiter) bool {
+	walkSet(t.queues).Ascend(&Waiter{Resource: resource, Order: order}, func(w *Waiter) bool {
 		found = w
 		return false
 	})
