@@ -13,6 +13,8 @@ import (
 const (
 	module  = "github.com/fencekv/fencekv"
 	apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f"
+
+	newVersion = "./client.Version: value changed" // as it must in each release
 )
 
 // TestGoAPI compares every importable package with each release. If this fails, somebody's program
@@ -29,6 +31,9 @@ func TestGoAPI(t *testing.T) {
 	notForUsers := regexp.MustCompile(`^(\./|package ` + module + `/)(test|cmd|examples)[/.:]`)
 	for _, r := range toBuild(Releases()) {
 		for _, dir := range libraryModules(r, r.Source(t)) {
+			if dir != "." && sumOfFiles(t, filepath.Join(r.Source(t), dir)) == sumOfFiles(t, filepath.Join(Root(t), dir)) {
+				continue // it could only differ in the types of the main module
+			}
 			// An export compiles the module with all its dependencies, so those of releases are kept.
 			released := r.cached(t, filepath.Join(filepath.Base(apidiff), filepath.Base(filepath.Join(module, dir))), func(into string) {
 				export(r.Source(t), dir, into)
@@ -39,7 +44,7 @@ func TestGoAPI(t *testing.T) {
 			}
 			for line := range strings.Lines(run(t, ".", tool, "-m", "-incompatible", released+"/api", today[dir]+"/api")) {
 				change, listed := strings.CutPrefix(strings.TrimSpace(line), "- ") // other lines are remarks
-				if listed && !notForUsers.MatchString(change) && !excepted(r, change) {
+				if listed && !notForUsers.MatchString(change) && !strings.HasPrefix(change, newVersion) && !excepted(r, change) {
 					t.Errorf("since %s: %s", r.Version, change)
 				}
 			}

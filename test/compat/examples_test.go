@@ -29,7 +29,7 @@ func TestExamples(t *testing.T) {
 					for _, e := range conflictEdits[r.Version+" "+example] {
 						e.apply(t, dir)
 					}
-					sums := run(t, dir, "sh", "-c", "find . -type f -exec sha256sum {} + | sort")
+					sums := sumOfFiles(t, dir)
 					if earlier, same := tried[sums]; same {
 						t.Logf("it is the same as in %s", earlier)
 						return
@@ -50,6 +50,11 @@ func TestExamples(t *testing.T) {
 			}
 		})
 	}
+}
+
+// sumOfFiles returns a text that is equal for directories with the same files.
+func sumOfFiles(t *testing.T, dir string) string {
+	return run(t, dir, "sh", "-c", "find . -type f -exec sha256sum {} + | sort")
 }
 
 // canRun reports whether go test can run an example. It only compiles those of go doc that have no output.

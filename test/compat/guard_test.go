@@ -52,7 +52,7 @@ func upgradeGuard(g guard) {
 	former := []string{"--addr", harness.Start(g.t, 1).Nodes[0].Endpoint()}
 	g.run(old, slices.Concat(former, g.locked(g.insert()))...)
 	g.start()
-	g.refused("adopt", thisBuild(), g.locked("true")...)
+	g.refused("wrong_cluster", thisBuild(), g.locked("true")...)
 	g.administer(thisBuild(), "adopt", guardedLock)
 	takeTurns()
 
@@ -61,7 +61,7 @@ func upgradeGuard(g guard) {
 	g.sameFields(g.tables(thisBuild()), "tables.json")
 	g.administer(thisBuild(), g.upgrade...)
 	g.sameFields(g.tables(thisBuild()), "tables.json")
-	g.refused("adopt", thisBuild(), slices.Concat(former, g.locked("true"))...)
+	g.refused("wrong_cluster", thisBuild(), slices.Concat(former, g.locked("true"))...)
 	g.takeOver(holder, append([]string{thisBuild()}, g.locked(g.insert())...)...)
 	takeTurns()
 }

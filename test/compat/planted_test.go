@@ -17,6 +17,8 @@ var plant = flag.Bool("plant", false, "plant incompatible builds, and run the ga
 // edit replaces a text that occurs once in a file.
 type edit struct{ file, old, with string }
 
+const javaSources = "clients/java/src/main/java/io/fencekv/"
+
 // plantedBuilds are mistakes that a later build could make. Each must fail some tests of the gate,
 // with output that matches the patterns. So a test that fails for another reason has found nothing.
 var plantedBuilds = []struct {
@@ -64,6 +66,43 @@ var plantedBuilds = []struct {
 		map[string][]string{
 			"TestKeptFiles":           {"parts.plan is damaged", "values of another prefix", "field production not found"},
 			"TestPlansForLastRelease": {"parts.plan is damaged"},
+		},
+	},
+	{
+		"changes what 0.4.0 has stored",
+		[]edit{
+			{"client/publish/owner.go", "hex.EncodeToString(sum[:])", "hex.EncodeToString(sum[1:])"},
+			{"cmd/fencekv/internal/cli/login.go", `yaml:"login-token-command,`, `yaml:"login-command,`},
+			{"cmd/fencekv/internal/follow/cache.go", `json:"kind,`, `json:"type,`},
+			{"internal/mysqlguard/script.go", "sum[:6]", "sum[1:7]"},
+			{"internal/pgguard/sql/holders.sql", "WHERE resource = '/fencekv/cluster/'", "WHERE resource = '/fencekv/store/'"},
+			{"snapshot/records.go", `if a.Kind = in.string(d); a.Kind == "" {`, `if in.string(d) == "" {`},
+			{javaSources + "Request.java", "serialVersionUID = 1;", "serialVersionUID = 2;"},
+		},
+		map[string][]string{
+			"TestFrozenData/0.4.0/backup": {`/v1/document/typed/: .zip was "10115" and is 10115`},
+			"TestKeptFiles/0.4.0": {
+				`the bucket after gc is "first second`, "field login-token-command not found", "the file from the cache is",
+				`--mysql=.* want a failure with "wrong_cluster"`, `--postgres=.* want a failure with "wrong_cluster"`, "InvalidClassException",
+			},
+		},
+	},
+	{
+		"breaks the programs of 0.4.0",
+		[]edit{
+			{javaSources + "LockOptions.java", "withHolder(String holder)", "withHolder(String holder, String... more)"}, // still compiles
+			{javaSources + "Fencekv.java", "getStale(String key)", "getStale(String key) throws Exception"},              // still links
+			{javaSources + "MysqlGuard.java", "formatHex(digest, 0, 6)", "formatHex(digest, 1, 7)"},
+			{"clients/python/src/fencekv/postgres.py", "def register(lease:", "def register(held:"},
+			{"deploy/prometheus/alerts.yaml", "alert: FencekvIssuerFailing", "alert: FencekvIssuerDown"},
+			{"httpapi/routes.go", "h.route(m, wire.RouteDocument+", `h.route(m, "/v1/typed/"+`},
+		},
+		map[string][]string{
+			"TestNames/(java|python|alert)": {
+				"java LockOptions.withHolder", "java Fencekv.getStale", "python postgres.register takes lease", "alert FencekvIssuerFailing",
+			},
+			"TestKeptFiles/0.4.0/mysqlguard": {"SQLException: the lock protects no table"},
+			"TestUpgrade$/before/java.*":     {"NoSuchMethodError.*withHolder", "at io.fencekv.Fencekv.load"},
 		},
 	},
 	{
