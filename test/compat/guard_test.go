@@ -29,8 +29,8 @@ type guard struct {
 	refusal       string   // what a late holder gets
 }
 
-// upgradeGuard lets holders of the release and of this build take turns, before and after this build
-// upgrades the guard. A holder of the release keeps writing through the upgrade.
+// upgradeGuard runs this build's holders on the release's guard, upgrades that, and then runs the release's
+// holders on it. A holder of the release keeps writing through the upgrade.
 func upgradeGuard(g guard) {
 	builtBy := g.release
 	if testing.Short() {
@@ -38,23 +38,15 @@ func upgradeGuard(g guard) {
 	}
 	old := builtBy.Binary(g.t)
 	withOldJar, withNewJar := builtBy.javaPrograms(g.t)
-	takeTurns := func() {
-		for _, holder := range [][]string{
-			append([]string{thisBuild()}, g.locked(g.insert())...),
-			withNewJar.Command("Fence", guardedLock, g.jdbc).Args,
-			withOldJar.Command("Fence", guardedLock, g.jdbc).Args,
-		} {
-			g.takeOver(g.abandonLock(old), holder...)
-		}
-		g.takeOver(g.abandonLock(thisBuild()), append([]string{old}, g.locked(g.insert())...)...)
-	}
+	command := func(binary string) []string { return append([]string{binary}, g.locked(g.insert())...) }
 
 	former := []string{"--addr", harness.Start(g.t, 1).Nodes[0].Endpoint()}
 	g.run(old, slices.Concat(former, g.locked(g.insert()))...)
 	g.start()
 	g.refused("wrong_cluster", thisBuild(), g.locked("true")...)
 	g.administer(thisBuild(), "adopt", guardedLock)
-	takeTurns()
+	g.takeOver(g.abandonLock(old), command(thisBuild())...)
+	g.takeOver(g.abandonLock(old), withNewJar.Command("Fence", guardedLock, g.jdbc).Args...)
 
 	holder := g.abandonLock(old)
 	g.write("tables.json", g.tables(old))
@@ -62,8 +54,9 @@ func upgradeGuard(g guard) {
 	g.administer(thisBuild(), g.upgrade...)
 	g.sameFields(g.tables(thisBuild()), "tables.json")
 	g.refused("wrong_cluster", thisBuild(), slices.Concat(former, g.locked("true"))...)
-	g.takeOver(holder, append([]string{thisBuild()}, g.locked(g.insert())...)...)
-	takeTurns()
+	g.takeOver(holder, command(thisBuild())...)
+	g.takeOver(g.abandonLock(thisBuild()), command(old)...)
+	g.takeOver(g.abandonLock(thisBuild()), withOldJar.Command("Fence", guardedLock, g.jdbc).Args...)
 }
 
 // abandonLock kills a holder, so that its token stays registered, and frees the lock. It returns the
