@@ -5,6 +5,7 @@ package behavior
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -35,18 +36,46 @@ func TestCorpus(t *testing.T) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			comparisons := comparisonsOf(t, c, listed)
-			results := runAll(t, c, comparisons)
-			if oldest := comparisons[0]; oldest.name == c.releases[0].Version {
-				checkSteps(t, c, results[oldest.released])
-			}
-			for _, pair := range comparisons {
-				checkRun(t, c, pair, results, listed)
-			}
-			if *show {
-				showResults(t, c, results[comparisons[0].now])
-			}
+			checkCase(t, c, listed)
 		})
+	}
+}
+
+// checkCase runs this build, and then each release whose recorded results don't agree with it. So a
+// failure never rests on a recording.
+func checkCase(t *testing.T, c corpusCase, listed differences) {
+	var variables []string
+	for _, name := range c.needs {
+		variables = append(variables, fixtures[name](t)...)
+	}
+	comparisons := comparisonsOf(t, c, listed)
+	current, released := map[builds]bool{}, map[builds]bool{}
+	for _, pair := range comparisons {
+		current[pair.now] = true
+	}
+	results := runAll(t, c, current, variables)
+	for _, pair := range comparisons {
+		results[pair.released] = recordingOf(t, c, pair.released.node).read()
+		if results[pair.released] == nil || mismatches(c, pair, results, listed) != nil {
+			released[pair.released] = true
+		}
+	}
+	maps.Copy(results, runAll(t, c, released, variables))
+	if oldest := comparisons[0]; oldest.name == c.releases[0].Version {
+		checkSteps(t, c, results[oldest.released])
+	}
+	for _, pair := range comparisons {
+		for _, text := range mismatches(c, pair, results, listed) {
+			t.Error(text)
+		}
+	}
+	if *show {
+		showResults(t, c, results[comparisons[0].now])
+	}
+	if !t.Failed() {
+		for b := range released {
+			recordingOf(t, c, b.node).write(t, results[b])
+		}
 	}
 }
 
@@ -67,7 +96,7 @@ func comparisonsOf(t *testing.T, c corpusCase, listed differences) (all []compar
 		}
 		released := builds{old, old, mixed, ""}
 		all = append(all, comparison{r.Version, released, builds{today, today, mixed, ""}})
-		if c.oldCLI {
+		if c.oldCLI && !testing.Short() {
 			all = append(all, comparison{r.Version + "-cli", released, builds{old, today, mixed, ""}})
 		}
 		if slices.ContainsFunc(listed, func(d difference) bool { return d.kind == "switch" && slices.Contains(d.against, r.Version) }) {
@@ -77,16 +106,8 @@ func comparisonsOf(t *testing.T, c corpusCase, listed differences) (all []compar
 	return all
 }
 
-// runAll makes the runs that the comparisons need, each only once.
-func runAll(t *testing.T, c corpusCase, comparisons []comparison) map[builds][]result {
-	needed := map[builds]bool{}
-	for _, pair := range comparisons {
-		needed[pair.released], needed[pair.now] = true, true
-	}
-	var variables []string
-	for _, name := range c.needs {
-		variables = append(variables, fixtures[name](t)...)
-	}
+// runAll runs a case with each of the needed builds.
+func runAll(t *testing.T, c corpusCase, needed map[builds]bool, variables []string) map[builds][]result {
 	var running sync.WaitGroup
 	var mu sync.Mutex
 	all := map[builds][]result{}
@@ -122,8 +143,8 @@ func checkSteps(t *testing.T, c corpusCase, oldest []result) {
 	}
 }
 
-// checkRun prints what is wrong in the form that the list of differences has.
-func checkRun(t *testing.T, c corpusCase, pair comparison, results map[builds][]result, listed differences) {
+// mismatches returns what is wrong in the form that the list of differences has.
+func mismatches(c corpusCase, pair comparison, results map[builds][]result, listed differences) (wrong []string) {
 	title := pair.name
 	if pair.now.setting != "" {
 		title, listed = title+" with "+pair.now.setting, listed.withSwitch()
@@ -132,12 +153,13 @@ func checkRun(t *testing.T, c corpusCase, pair comparison, results map[builds][]
 		released, now := results[pair.released][i], results[pair.now][i]
 		unlisted, gone := listed.at(pair.name, s.place).compare(released.lines, now.lines)
 		if len(unlisted) > 0 {
-			t.Errorf("against %s, this is not in %s:\n@ %s\n%s%s", title, differencesFile, s.place, strings.Join(unlisted, "\n"), stderrOf(released, now))
+			wrong = append(wrong, fmt.Sprintf("against %s, this is not in %s:\n@ %s\n%s%s", title, differencesFile, s.place, strings.Join(unlisted, "\n"), stderrOf(released, now)))
 		}
 		if len(gone) > 0 {
-			t.Errorf("against %s, this is listed but does not occur:\n@ %s\n%s", title, s.place, strings.Join(gone, "\n"))
+			wrong = append(wrong, fmt.Sprintf("against %s, this is listed but does not occur:\n@ %s\n%s", title, s.place, strings.Join(gone, "\n")))
 		}
 	}
+	return wrong
 }
 
 func stderrOf(released, now result) string {

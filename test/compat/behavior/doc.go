@@ -50,6 +50,9 @@
 // If the switch has cases for the release, the first run is repeated with it, as in
 // FENCEKV_COMPAT=0.2. These differences must then be gone, and all others must remain.
 //
-// With -short, only the newest release is built and compared with. That leaves out the case of
-// migrate, which needs the first.
+// A release's results are recorded beside its binary. It runs again if the case or the gate has
+// changed, or if this build disagrees with the recording.
+//
+// With -short, only the newest release is built and compared with, and its command line doesn't run
+// with this build's node. That leaves out the case of migrate, which needs the first release.
 package behavior
