@@ -151,7 +151,7 @@ func useUploads(d *desk) {
 	d.env = append(d.env, "FENCEKV_BUCKET=file://"+d.path("bucket"))
 	collect := func(n *harness.Node) string {
 		d.fencekv("gc", "reports/daily", "--grace", "0s", "--addr", n.Endpoint())
-		return d.run("sh", "-c", "grep -rh . bucket | sort | xargs")
+		return d.run("sh", "-c", "echo $(grep -rh . bucket | sort)")
 	}
 	d.same("the bucket after another cluster's gc", collect(harness.Start(d.t, 1).Nodes[0]), "first second\n")
 	d.same("the bucket after gc", collect(d.node), "second\n")
