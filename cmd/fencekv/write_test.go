@@ -13,9 +13,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/sim"
 )
 
 // puppet is a fake node that answers writes as the test wants, and records their headers.
@@ -90,8 +92,20 @@ func TestWriteOutcomes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPuppet(t, c.next...)
-			code, _, stderr := runLine(t, nil, "put", "k", "v", "--no-lock", "--timeout", "2s", "--addr", p.URL)
+			p := &puppet{next: c.next}
+			var code int
+			var stderr string
+			synctest.Test(t, func(t *testing.T) { // in real time, the timeout may fall into a try
+				network := sim.NewNetwork(1, 0, "host")
+				listener := network.Listen("host", 80)
+				server := &http.Server{Handler: p}
+				go func() { _ = server.Serve(listener) }() // until it is closed
+				defer server.Close()
+				var errs strings.Builder
+				app := &cli.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: &errs, Dial: network.Dial(t.Context(), "host")}
+				code = execute(t.Context(), app, []string{"put", "k", "v", "--no-lock", "--timeout", "2s", "--addr", "http://" + listener.Addr().String()})
+				stderr = errs.String()
+			})
 			if code != c.code || !strings.Contains(stderr, c.stderr) {
 				t.Errorf("exit code %d, want %d; stderr:\n%s", code, c.code, stderr)
 			}
