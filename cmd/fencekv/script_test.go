@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -33,7 +34,7 @@ import (
 const patience = time.Minute
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"fencekv": main, "terminal": terminalProgram})
+	testscript.Main(m, map[string]func(){"fencekv": main, "fencekv-resident": residentProgram, "terminal": terminalProgram})
 }
 
 // TestScripts runs command lines as people type them. Each script has its own node.
@@ -45,7 +46,7 @@ func TestScripts(t *testing.T) {
 	}
 	chooser := writeChooser(t)
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata/script",
+		Dir: scriptsDir(t),
 		Setup: func(env *testscript.Env) error {
 			c, err := local.New(local.Options{
 				Dir: env.WorkDir, Nodes: 1, Binary: cmp.Or(givenBinary(), "fencekv"), Flags: []string{"--raft-rtt", "2ms", "--small-numbers"},
@@ -68,7 +69,11 @@ func TestScripts(t *testing.T) {
 			failOnRaces(t, env)
 			env.Defer(n.Kill)
 			env.Defer(func() { killProcesses(env.WorkDir) })
-			return useGivenBinary(env, chooser)
+			err = useGivenBinary(env, chooser)
+			r := &resident{environ: slices.Clone(env.Vars)}
+			env.Values["resident"] = r
+			env.Defer(r.stop)
+			return err
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
@@ -88,6 +93,8 @@ func TestScripts(t *testing.T) {
 			"windows": windowsScript,
 
 			"refusing-proxy": refusingProxyScript,
+			"resident":       residentScript,
+			"setenv":         setenvScript,
 		},
 	})
 }

@@ -34,7 +34,7 @@ type suite struct {
 }
 
 var suites = []suite{
-	{"scripts", []string{"cmd/fencekv/testdata/script/*.txtar"}, `FAIL: testdata/`, runScripts},
+	{"scripts", []string{"cmd/fencekv/testdata/script/*.txtar"}, `FAIL: \S+\.txtar:`, runScripts},
 	{"go", []string{"client/*_test.go", "client/*/*_test.go", "client/*/*/*_test.go", "client/*/*/*/*_test.go"}, `--- FAIL|_test\.go:\d+:\d+: `, runGoTests},
 	{"python", []string{"clients/python/tests/*.py"}, `FAILED \((failures|errors)=`, runPythonTests},
 	{"javascript", []string{"test/clients/javascript/*.js"}, `not ok \d|✖`, runJavaScriptTests},
