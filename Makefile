@@ -7,10 +7,16 @@ export CGO_ENABLED ?= 0
 # go.mod names a version of Go without known vulnerabilities. Some installations don't download it unless told.
 export GOTOOLCHAIN ?= auto
 
+# With the same flags everywhere, each package is compiled once. Linking is quicker without tables for debuggers.
+export GOFLAGS := -trimpath -ldflags=-w $(filter-out -trimpath -ldflags=-w,$(shell go env GOFLAGS 2>/dev/null))
+
+# Compilers and analysers are quicker if they collect less often.
+QUICK_GO = GOGC=400 $(GO)
+
 .PHONY: build jar demo cluster test check suite campaign chaos bench bench-peers release image clean help
 
 build: ## the binary, static, in bin/
-	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
+	$(QUICK_GO) build -o $(BIN) ./cmd/fencekv
 
 # With the same JDK, the same sources and variables give the same bytes.
 JAR := bin/fencekv.jar
@@ -32,41 +38,53 @@ demo: build ## three temporary nodes refuse the write of a late worker
 cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops them
 	$(BIN) dev --nodes 3
 
-# Two packages run at a time, because clusters often wait for timers. make check runs go vet.
-TEST_FLAGS := -count=1 -p 2 -timeout 15m -vet=off
-PLAIN_TEST = $(GO) test $(TEST_FLAGS)
+# All tests share the binary of make build, unless the caller names another.
+BUILT := $(if $(FENCEKV_BINARY),,build)
+WITH_BINARY = FENCEKV_BINARY='$(or $(FENCEKV_BINARY),$(CURDIR)/$(BIN))'
+
+# The tests themselves keep the default GOGC, because some measure memory. make check runs go vet.
+TEST_FLAGS = -timeout 20m -vet=off -exec 'env -u GOGC' $(if $(COUNT),-count=$(COUNT))
+PLAIN_TEST = $(WITH_BINARY) $(QUICK_GO) test $(TEST_FLAGS)
 
 # Go 1.26 gives all timers of a synctest bubble one context in the race detector, which crashes if two
 # threads use it at once (go.dev/issue/78156). So each package runs its goroutines on one thread.
-GO_TEST = CGO_ENABLED=$(if $(RACE),1,0) $(GO) test $(if $(RACE),-race -cpu 1) $(TEST_FLAGS)
+RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(PLAIN_TEST) -race -cpu 1
+GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
 # The slowest packages start first.
-SLOWEST := ./cmd/fencekv ./cluster ./httpapi
+SLOWEST := ./cmd/fencekv ./cluster ./fsm ./internal/server ./httpapi
 SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract
+PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
+
+# These tests run the binary or the go command. Go's cache of results doesn't know what those read.
+UNCACHED := ./cmd/fencekv ./test/compat ./test/compat/freeze ./test/compat/behavior ./test
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
 SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/textfile ./internal/yamlfile \
 	./test ./test/compat/behavior ./test/compat/freeze ./test/lint ./test/planted ./test/strictgo ./test/yaml
-OTHERS = $(filter-out $(SLOWEST) $(SYSTEM) $(SEQUENTIAL),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 
-test: ## the tests that need only Go; RACE=1 adds the race detector, which needs a C compiler
+test: $(BUILT) ## the tests that need only Go; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
 ifdef RACE
-	$(GO_TEST) $(SLOWEST) $(OTHERS); first=$$?; $(PLAIN_TEST) $(SEQUENTIAL) && exit $$first
+	$(RACE_TEST) -count=1 $(filter-out $(SEQUENTIAL),$(PACKAGES)); first=$$?; $(PLAIN_TEST) -count=1 $(SEQUENTIAL) && exit $$first
 else
-	$(PLAIN_TEST) $(SLOWEST) $(SEQUENTIAL) $(OTHERS)
+	@$(MAKE) --no-print-directory -k -j 2 test/uncached test/cached
 endif
 
-check: ## format, vet, static analysis, module file, other platforms, known vulnerabilities
-	@unformatted=$$($(GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
-	$(GO) run ./test/lint go
+test/uncached:
+	@$(PLAIN_TEST) -count=1 $(UNCACHED)
+
+test/cached:
+	@$(PLAIN_TEST) $(filter-out $(UNCACHED),$(PACKAGES))
+
+check: build ## format, vet, static analysis, module file, generated files, known vulnerabilities
+	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
+	$(QUICK_GO) run ./test/lint go
 	$(GO) mod tidy -diff
 	cd deploy/release && $(GO) test .
 	$(RELEASE) -licences >/dev/null
-	$(GO) test ./test
-	GOOS=darwin $(GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
-	GOOS=windows $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/fencekv/... ./client/...
-	$(GO) build -trimpath -o $(BIN) ./cmd/fencekv
-	$(GO) run ./test/vulnerabilities $(BIN)
+	$(PLAIN_TEST) ./test
+	$(PLAIN_TEST) ./cmd/fencekv -run TestReference
+	$(QUICK_GO) run ./test/vulnerabilities $(BIN)
 
 suite: ## further tests, most of which need other programs; NAME=system, compat, sql and so on. Without NAME, a list
 campaign: ## long runs; NAME=simulations, soak, fuzz and so on. Without NAME, a list
@@ -99,7 +117,7 @@ release: ## archives, packages, the jar, SBOMs and checksums in dist/; PLATFORMS
 	@$(RELEASE) -version '$(VERSION)' $(if $(PLATFORMS),-platforms '$(PLATFORMS)') $(if $(DIST),-out '$(DIST)') $(if $(APACHE),-apache '$(APACHE)')
 
 image: ## the container image fencekv, or IMAGE
-	GOOS=linux $(GO) build -trimpath -o bin/image/fencekv ./cmd/fencekv
+	GOOS=linux $(GO) build -o bin/image/fencekv ./cmd/fencekv
 	docker build -t $(or $(IMAGE),fencekv) -f deploy/docker/Dockerfile bin/image
 
 clean: ## removes bin/ and dist/

@@ -61,13 +61,31 @@ func TestStagesOfCI(t *testing.T) {
 		"make check":     "check",   // in the background
 		"*newest token*": "planted", // not the last command of its stage
 	} {
-		output, code := runCI(t, failing)
+		output, code := runCI(t, failing, "full")
 		if diff := cmp.Diff(want, stagesThat("FAILED", output)); diff != "" || (code == 0) != (want == "") {
 			t.Errorf("if %s fails: exit code %d, failed stages:\n%s\n%s", failing, code, diff, output)
 		}
 		for _, later := range []string{"called make suite NAME=modules", "test ./test/yaml"} {
 			if !strings.Contains(output, later) {
 				t.Errorf("if %s fails, the output lacks %q:\n%s", failing, later, output)
+			}
+		}
+	}
+}
+
+// If this fails, a stage has dropped out of CI, or the full run uses a short form.
+func TestQuickAndFullCI(t *testing.T) {
+	for form, want := range map[string]struct{ stages, race, short string }{
+		"":     {"packages build test system sql ui modules compat races check lint", "", "1"},
+		"full": {"packages build test system sql ui modules compat conformance deploy soak check lint platforms planted yaml explore", "1", ""},
+	} {
+		output, _ := runCI(t, "nothing", strings.Fields(form)...)
+		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
+			t.Errorf("stages of .ci/run %s:\n%s", form, diff)
+		}
+		for _, call := range []string{"make test COUNT=1 RACE=" + want.race, "NAME=system RACE=" + want.race, "NAME=compat SHORT=" + want.short} {
+			if !strings.Contains(output, call+"\n") {
+				t.Errorf(".ci/run %s doesn't call %q:\n%s", form, call, output)
 			}
 		}
 	}

@@ -1,7 +1,7 @@
-# For make suite NAME=…. CI runs all but the last five.
-.PHONY: system compat lint deploy sql ui modules conformance openapi tofu telegraf otelcol traefik
+# For make suite NAME=…. .ci/run full runs all but the last five.
+.PHONY: system races platforms compat lint deploy sql ui modules conformance openapi tofu telegraf otelcol traefik
 
-system: ## real processes with real programs: pages, proxies, disks, faults, Java, Python and JavaScript
+system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Python and JavaScript
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
 
 # Nodes are processes without the race detector. It can only check the Go client inside a test, which
@@ -9,16 +9,25 @@ system: ## real processes with real programs: pages, proxies, disks, faults, Jav
 BULK := '^Test(WaitersKeepNoHolderOut|TerraformLargestState)$$'
 
 system/durability system/fault:
-	$(PLAIN_TEST) ./test/$(@F)
+	$(PLAIN_TEST) -count=1 ./test/$(@F)
 
 system/bulk:
-	$(PLAIN_TEST) ./test/system -run $(BULK)
+	$(PLAIN_TEST) -count=1 ./test/system -run $(BULK)
 
 system/%:
-	$(GO_TEST) ./test/$* -skip $(BULK)
+	$(GO_TEST) -count=1 ./test/$* -skip $(BULK)
 
-compat: ## this build against the data, programs and binaries of all releases; needs the Git history, Node.js, tsc and Python's build tools
-	$(GO) test ./test/compat ./test/compat/behavior -count=1 -vet=off -timeout 30m -args -releases
+races: ## a short selection of tests under the race detector; make test RACE=1 runs all
+	$(RACE_TEST) ./client ./cluster/transport ./cluster/watch ./cluster/internal/...
+	$(RACE_TEST) ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
+	$(RACE_TEST) ./test/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
+
+platforms: ## compiles for macOS and Windows
+	GOOS=darwin $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
+	GOOS=windows $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/fencekv/... ./client/...
+
+compat: $(BUILT) ## this build against the data, programs and binaries of all releases, or with SHORT=1 the last; needs the Git history and the packages in .ci/run
+	$(PLAIN_TEST) ./test/compat ./test/compat/behavior -count=1 -timeout 40m $(if $(SHORT),-short) -args -releases
 
 lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if one is not installed
 	$(GO) run ./test/lint scripts
@@ -28,15 +37,15 @@ lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if o
 deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
 	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
 
-sql: ## the guards on SQLite, and where they are installed on MariaDB and PostgreSQL, with their drivers, Java and PgBouncer
-	cd test/sql && $(GO) test -count=1 ./...
+sql: $(BUILT) ## the guards on SQLite, and where they are installed on MariaDB and PostgreSQL, with their drivers, Java and PgBouncer
+	cd test/sql && $(PLAIN_TEST) -count=1 ./...
 
-ui: ## the console in Chromium; SCREENSHOTS=dir saves pictures in three sizes and both themes
-	cd test/ui && $(GO) test -count=1 . $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')
+ui: $(BUILT) ## the console in Chromium; SCREENSHOTS=dir saves pictures in three sizes and both themes
+	cd test/ui && $(PLAIN_TEST) -count=1 . $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')
 
-modules: ## client/buckets on mock servers, and client/koanf
-	cd client/buckets && $(GO) test -count=1 ./...
-	cd client/koanf && $(GO) test -count=1 ./...
+modules: $(BUILT) ## client/buckets on mock servers, and client/koanf
+	cd client/buckets && $(PLAIN_TEST) -count=1 ./...
+	cd client/koanf && $(PLAIN_TEST) -count=1 ./...
 
 conformance: build ## does every installed store still answer late writes as docs/comparison.md says?
 	cd conformance && $(GO) run . check
