@@ -78,6 +78,10 @@ var (
 		Name: "rollout-table", Until: "0.3",
 		Result: "`rollout status` without a prefix prints one table, without the followed prefixes",
 	}
+	TLSHeading = &Case{
+		Name: "tls-heading", Until: "0.3",
+		Result: "The tables of `tls` have the heading `ENDS` instead of `EXPIRES`",
+	}
 )
 
 // Cases returns all cases, in the order of the upgrade guide.
@@ -86,6 +90,6 @@ func Cases() []*Case {
 		DirectoryBytes, DirectoryBackups, RepeatedSections, CopiedText, CarriageReturns,
 		PutBytes, FullPlans, EnvQuotes, VersionNames,
 		NullText, LastPrefix, CapitalNames, TemplateBytes, RenderTimeouts, RenderHangup, LockLeftovers,
-		LeasedHistory, RolloutTable,
+		LeasedHistory, RolloutTable, TLSHeading,
 	}
 }
