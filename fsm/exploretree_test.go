@@ -105,7 +105,7 @@ func (p *treePlace) before(changes int) string {
 // checkPast checks the history of the tree, and the rollback of each change in it.
 func (p *treePlace) checkPast() {
 	listed := 0
-	for writes := range pasts.Changes(p.s, thePrefix, fsm.MaxNumber) {
+	for writes := range pasts.Tree.Changes(p.s, thePrefix, fsm.MaxNumber) {
 		if got := string(writes[0].Value.Data); listed >= len(p.changes) || got != p.before(listed) {
 			p.fail("change %d of the history is %q", listed, got)
 		}
@@ -121,7 +121,7 @@ func (p *treePlace) checkPast() {
 			p.fail("a rollback of %d changes gives %q, %v", listed, got, err)
 		}
 	}
-	complete := pasts.CompleteFrom(p.s, thePrefix).Revision == 0
+	complete := pasts.Tree.CompleteFrom(p.s, thePrefix).Revision == 0
 	if listed < len(p.changes) && (p.retained || complete) {
 		p.fail("the history has only %d changes", listed)
 	}

@@ -71,10 +71,10 @@ func (j journal) check(h *history, s *fsm.State) {
 	revision := max(j.from, j.writes[int(s.Index())*7%len(j.writes)].Value.Revision)
 	for _, prefix := range []string{"app/", "app/db/"} {
 		want, now := j.treeAt(prefix, revision), j.treeAt(prefix, fsm.MaxNumber)
-		changes, err := pasts.Diff(s, prefix, "", s.Revision(), revision, len(j.writes))
+		changes, err := pasts.Tree.Diff(s, prefix, "", s.Revision(), revision, len(j.writes))
 		if err == nil {
 			h.same("tree by a diff", texts(afterChanges(now, changes), j.isVague), texts(want, j.isVague))
-		} else if pasts.CompleteFrom(s, prefix).Revision <= revision {
+		} else if pasts.Tree.CompleteFrom(s, prefix).Revision <= revision {
 			h.fatalf("the past of %s is said to be complete at revision %d, but %v", prefix, revision, err)
 		}
 		if changes, err = pasts.Rollback(s, prefix, revision); err == nil {
@@ -92,7 +92,7 @@ func (j journal) check(h *history, s *fsm.State) {
 // checkChanges compares the history of a tree with the journal. It may lack only what is said to be gone, and
 // keys that were never part of the tree are no reason to say so.
 func (j journal) checkChanges(h *history, s *fsm.State, prefix string) {
-	from := pasts.CompleteFrom(s, prefix).Revision
+	from := pasts.Tree.CompleteFrom(s, prefix).Revision
 	text := func(key string, v *fsm.Value) string {
 		if v.Deleted || v.Leased {
 			return fmt.Sprint(v.Revision, " deletes ", key)
@@ -116,7 +116,7 @@ func (j journal) checkChanges(h *history, s *fsm.State, prefix string) {
 	if from > excused {
 		h.fatalf("leased keys have made the past of %s incomplete up to revision %d", prefix, from)
 	}
-	for writes := range pasts.Changes(s, prefix, s.Revision()) {
+	for writes := range pasts.Tree.Changes(s, prefix, s.Revision()) {
 		for _, w := range writes {
 			if missing[text(w.Key, w.Value)] == 0 && w.Value.Revision > j.from && !j.isVague(w.Key) {
 				h.fatalf("the history says that revision %s", text(w.Key, w.Value))

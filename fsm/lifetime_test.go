@@ -136,7 +136,7 @@ func TestLeaseEventIsNoChangeOfTree(t *testing.T) {
 	w.next(&fsm.Acquire{Resource: "web/leader", Holder: "h", LeaseID: "l", TTLMs: 1_000, Put: &fsm.Put{Key: "web/leader"}})
 	for _, ms := range []int64{0, 2_000, 2 * dayMs} { // the keys live, have ended, and are forgotten
 		w.pass(ms)
-		if last, from := pasts.LastChange(w.s, "web/"), pasts.CompleteFrom(w.s, "web/"); last != undone || from.Revision != 0 {
+		if last, from := pasts.LastChange(w.s, "web/"), pasts.Tree.CompleteFrom(w.s, "web/"); last != undone || from.Revision != 0 {
 			t.Errorf("after %d ms the last change is %d, want %d. The past is complete from %d on", ms, last, undone, from.Revision)
 		}
 	}
@@ -177,7 +177,7 @@ func TestRetainedHeartbeatsOfLevel2(t *testing.T) {
 	}
 	w.pass(2_000)
 	w.pass(5_000)
-	if from := pasts.CompleteFrom(w.s, "web/"); from.Revision != 0 {
+	if from := pasts.Tree.CompleteFrom(w.s, "web/"); from.Revision != 0 {
 		t.Errorf("the past is only complete from revision %d on", from.Revision)
 	}
 }

@@ -32,7 +32,7 @@ var bugs = []bug{
 	},
 	{
 		what: "the fence of a prefix is forgotten before those under it",
-		file: "fsm/draft.go", old: "for range withPrefix(s.fences, f.Resource, f.Resource) {", new: "for range 0 {",
+		file: "fsm/draft.go", old: "hasPrefix(s.fences, f.Resource, f.Resource)", new: "false",
 	},
 	{
 		what: "a late copy of an old renewal shortens the lease",
