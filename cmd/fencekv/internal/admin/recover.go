@@ -34,8 +34,8 @@ If several nodes are left, run recover without --yes on each. Choose the one
 with the highest term, and among equal terms the one with the highest entry.
 Delete the data of the others and start them with --join.
 
-Protected databases refuse the new cluster until you run fencekv postgres adopt
-or fencekv mysql adopt. recover prints both commands.`,
+Protected databases refuse the new cluster until it adopts their locks. recover
+prints the commands for PostgreSQL and MySQL.`,
 		Example:           "  fencekv recover --name n1 --data /var/lib/fencekv",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
