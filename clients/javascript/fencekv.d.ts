@@ -45,7 +45,8 @@ export class Client {
   changes(options?: ChangesOptions): Promise<Changes>;
   /** Returns all keys that differ between two revisions. Throws "compacted" if values are gone. */
   diff(
-    options: Omit<PageOptions, "after"> & { from: number; to?: number; values?: boolean },
+    options: Omit<PageOptions, "after"> & Pick<ChangesOptions, "leased"> &
+      { from: number; to?: number; values?: boolean },
   ): Promise<Diff>;
   /** Drops all earlier values of a key. The current one stays, and backups keep the others. */
   erase(key: string, options?: WriteOptions): Promise<Changed>;
@@ -536,6 +537,8 @@ export interface ChangesOptions extends Omit<PageOptions, "after"> {
   after?: number;
   /** `next` from the previous page. */
   before?: number;
+  /** Includes the keys that expire. */
+  leased?: true;
 }
 
 export interface Changes extends Read {

@@ -257,6 +257,7 @@ class Client(Writer):
         after: int | None = None,
         before: int | None = None,
         limit: int = 100,
+        leased: bool | None = None,
     ) -> History:
         """List who changed the keys that begin with prefix, the newest change first.
 
@@ -264,14 +265,19 @@ class Client(Writer):
             since: Only the changes of the last so many seconds.
             after: Only those above this revision.
             before: Only those below this revision. Pass History.next to get the next page.
+            leased: Whether to include the keys that expire. By default, the node decides.
         """
         query = {"prefix": prefix or None, "after": after, "before": before, "limit": limit}
+        query["leased"] = None if leased is None else str(leased).lower()
         query["since"] = None if since is None else f"{since:f}s"
         return parse_history(self._caller.run(Call("GET", "/v1/history", query)).json())
 
-    def diff(self, prefix: str, old: int, new: int | None = None) -> list[Difference]:
+    def diff(
+        self, prefix: str, old: int, new: int | None = None, *, leased: bool | None = None
+    ) -> list[Difference]:
         """Compare a tree at the revision old with new, or with now. May raise CompactedError."""
         query = {"prefix": prefix or None, "from": old, "to": new, "values": "true", "limit": 1000}
+        query["leased"] = None if leased is None else str(leased).lower()
         found: list[Difference] = []
         store_id = self._caller.nodes.latest_store()
         while True:
