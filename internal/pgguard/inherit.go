@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// Fences calls found for each lock that protects a table and belongs to a store, in order of name. A table
-// that is missing for the moment counts, too.
+// Fences calls found for each lock that protects a table and has had a holder, in order of name. A table
+// that is missing for the moment counts, too. storeID is empty if no holder has named its store.
 func (d *Database) Fences(ctx context.Context, found func(lock, storeID string, token uint64)) error {
 	if _, err := d.ExecContext(ctx, trust(nil)); err != nil {
 		return WithHint(err)
@@ -22,9 +22,9 @@ func (d *Database) Fences(ctx context.Context, found func(lock, storeID string, 
 	}
 	rows, err := d.QueryContext(ctx, expand(`WITH triggers AS ({{triggers}}
 		), rules AS ({{rules}}
-		) SELECT f.resource, lpad(to_hex(c.retired_token), 16, '0'), f.max_token
-		FROM {{table}} f JOIN {{table}} c ON c.resource = '/fencekv/cluster/' || f.resource
-		WHERE c.retired_token IS NOT NULL AND f.resource IN (SELECT rule[1] FROM triggers UNION SELECT rule[1] FROM rules)
+		) SELECT f.resource, coalesce(lpad(to_hex(c.retired_token), 16, '0'), ''), f.max_token
+		FROM {{table}} f LEFT JOIN {{table}} c ON c.resource = '/fencekv/cluster/' || f.resource
+		WHERE (c.retired_token IS NOT NULL OR f.max_token > 0) AND f.resource IN (SELECT rule[1] FROM triggers UNION SELECT rule[1] FROM rules)
 		ORDER BY 1`, "{{table}}", home.String+".fencekv_fences"))
 	if err != nil {
 		return WithHint(err)

@@ -41,6 +41,10 @@ func TestAdoptAfterRecover(t *testing.T) {
 		defer db.Close()
 		run := func(code int, part string, args ...string) string { return s.fencekv(s.place, code, part, args...) }
 		guarded{"postgres", s.url(), "psql -Xc", run, db}.loseCluster(t)
+
+		// Holders of guard 1 leave such fences.
+		s.owner.must(`DELETE FROM fencekv_fences WHERE resource LIKE '/fencekv/cluster/%'`)
+		run(0, "the fence of neighbor names no cluster", "postgres", "adopt", "--all")
 	})
 	t.Run("mysql", func(t *testing.T) {
 		t.Parallel()
@@ -104,7 +108,7 @@ func (g guarded) loseCluster(t *testing.T) {
 	g.job(addr, "b", 0, "")
 
 	// A second run disturbs neither a holder nor the neighbor.
-	g.fencekv(0, "0 locks adopted", append([]string{"--addr", addr, "lock", lockOfTable["a"], "--ttl=1h", "--", "fencekv"}, step...)...)
+	g.fencekv(1, "adopted already, or the ID is wrong", append([]string{"--addr", addr, "lock", lockOfTable["a"], "--ttl=1h", "--", "fencekv"}, step...)...)
 	g.adopt(addr, 1, "several clusters", "--yes")
 	g.job(neighbor, "c", 0, "")
 

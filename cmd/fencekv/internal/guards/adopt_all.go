@@ -72,6 +72,11 @@ func (s *succession) readFences(ctx context.Context) (err error) {
 	}
 	s.fences = map[string][]fence{}
 	return s.db.Fences(ctx, func(lock, storeID string, token uint64) {
+		if storeID == "" { // it may be that of a neighbor
+			cli.Notef(s.app, "warning: the fence of %s names no cluster, so its last holder can still write. If that was of the replaced cluster, adopt this lock by name\n",
+				term.Printable(lock))
+			return
+		}
 		s.fences[storeID] = append(s.fences[storeID], fence{lock, token})
 	})
 }
@@ -85,8 +90,8 @@ func (s *succession) choosePrevious(ctx context.Context) error {
 	case others == "":
 		return nil
 	case s.previous != "":
-		if s.fences[s.previous] == nil && s.fences[s.own] == nil { // otherwise the command may have run before
-			return fmt.Errorf("nothing was changed, because no lock belongs to the store %s\nThe database has these:%s", s.previous, others)
+		if s.fences[s.previous] == nil {
+			return fmt.Errorf("nothing was changed, because no lock belongs to the store %s\nEither they are adopted already, or the ID is wrong. These belong to other clusters:%s", s.previous, others)
 		}
 		return nil
 	case len(s.fences) > 1: // this cluster counts, or a second run would take the locks of a neighbor
