@@ -36,7 +36,8 @@ var smallStores = []smallStore{
 	{name: "two workers and access control", workers: 2, deeper: 1, access: true},
 	{name: "two workers, keys of leases and restores", workers: 2, deeper: 1, restores: true, level: fsm.Level2},
 	{name: "two workers and keys with a TTL", workers: 2, deeper: 1, level: fsm.Level3},
-	{name: "two workers, keys with a TTL and restores", workers: 2, restores: true, level: fsm.KnownLevel()},
+	{name: "two workers, keys with a TTL and restores", workers: 2, restores: true, level: fsm.Level3},
+	{name: "the same at the newest level", workers: 2, restores: true, level: fsm.KnownLevel()},
 	{name: "everything", workers: 3, restores: true, access: true},
 }
 

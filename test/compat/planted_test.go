@@ -102,7 +102,7 @@ var plantedBuilds = []struct {
 				"java LockOptions.withHolder", "java Fencekv.getStale", "python postgres.register takes lease", "alert FencekvIssuerFailing",
 			},
 			"TestKeptFiles/0.4.0/mysqlguard": {"SQLException: the lock protects no table"},
-			"TestUpgrade$/before/java.*":     {"NoSuchMethodError.*withHolder", "at io.fencekv.Fencekv.load"},
+			"TestUpgrade$/.*/before/java.*":  {"NoSuchMethodError.*withHolder", "at io.fencekv.Fencekv.load"},
 		},
 	},
 	{

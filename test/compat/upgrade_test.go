@@ -19,17 +19,30 @@ import (
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-// TestUpgrade follows docs/upgrade.md with the real binary of the last release. It upgrades node by node,
+// TestUpgrade follows docs/upgrade.md with the real binaries of releases. It upgrades node by node,
 // goes back, upgrades again and finalizes. All that time, workers write under a lock, leases have keys, and a
 // rollout is under way. No write may fail or get lost, no lease may end, and the rollout must succeed.
 func TestUpgrade(t *testing.T) {
-	u := startUpgrade(t, Last())
+	for _, r := range toBuild(slices.DeleteFunc(sameFormat(), lacksFleets)) {
+		t.Run(r.Version, func(t *testing.T) { upgradeUnderLoad(t, r) })
+	}
+}
+
+// lacksFleets reports whether a release has no replicas, keys of leases and rollouts.
+func lacksFleets(r Release) bool { return r.Version == "0.2.0" }
+
+func upgradeUnderLoad(t *testing.T, from Release) {
+	u := startUpgrade(t, from)
 	n1, n2, n3, replica := u.Nodes[0], u.Nodes[1], u.Nodes[2], u.add("r1", u.old, "--role", "replica")
 	u.AwaitReady()
 	u.load = startLoad(t, u.connect())
 	u.load.addLeaseKeys()
 	fleet := u.startFleet()
-	checkRegistered := fleet.register(u.old)
+	registrant := u.old
+	if !isCommand(build{binary: u.old}, []string{"register"}) {
+		registrant = Last().Binary(t)
+	}
+	checkRegistered := fleet.register(registrant)
 	rollout := fleet.startRollout(u.old, "2")
 	checkAll := func() {
 		u.load.check(u.Nodes)
@@ -71,7 +84,7 @@ func TestUpgrade(t *testing.T) {
 
 // TestUpgradeFromEarlierReleases is a short TestUpgrade, for users who skip releases.
 func TestUpgradeFromEarlierReleases(t *testing.T) {
-	for _, r := range slices.DeleteFunc(sameFormat(), func(r Release) bool { return r == Last() }) {
+	for _, r := range slices.DeleteFunc(sameFormat(), func(r Release) bool { return !lacksFleets(r) }) {
 		t.Run(r.Version, func(t *testing.T) {
 			u := startUpgrade(t, r)
 			n1, n2, n3 := u.Nodes[0], u.Nodes[1], u.Nodes[2]
