@@ -42,13 +42,14 @@ cluster: build ## three nodes on localhost:8700, 8710 and 8720; Ctrl-C stops the
 BUILT := $(if $(FENCEKV_BINARY),,build)
 WITH_BINARY = FENCEKV_BINARY='$(or $(FENCEKV_BINARY),$(CURDIR)/$(BIN))'
 
-# The tests themselves keep the default GOGC, because some measure memory. make check runs go vet.
-TEST_FLAGS = -timeout 20m -vet=off -exec 'env -u GOGC' $(if $(COUNT),-count=$(COUNT))
-PLAIN_TEST = $(WITH_BINARY) $(QUICK_GO) test $(TEST_FLAGS)
+# Only the compiler and the linker get that setting, because some tests measure memory. make check runs go vet.
+TEST_FLAGS = -timeout 20m -vet=off -toolexec 'env GOGC=400' $(if $(COUNT),-count=$(COUNT))
+PLAIN_TEST = $(WITH_BINARY) $(GO) test $(TEST_FLAGS)
 
 # Go 1.26 gives all timers of a synctest bubble one context in the race detector, which crashes if two
 # threads use it at once (go.dev/issue/78156). So each package runs its goroutines on one thread.
-RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(PLAIN_TEST) -race -cpu 1
+# Unless the caller names a binary, the nodes and commands of scripts have the race detector, too.
+RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test $(TEST_FLAGS) -race -cpu 1
 GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
 # The slowest packages start first.
@@ -70,8 +71,9 @@ else
 	@$(MAKE) --no-print-directory -k -j 2 test/uncached test/cached
 endif
 
+# Scripts often wait for timers, so more of them run at once than there are cores.
 test/uncached:
-	@$(PLAIN_TEST) -count=1 $(UNCACHED)
+	@$(PLAIN_TEST) -count=1 -parallel $$((2 * $$(getconf _NPROCESSORS_ONLN))) $(UNCACHED)
 
 test/cached:
 	@$(PLAIN_TEST) $(filter-out $(UNCACHED),$(PACKAGES))

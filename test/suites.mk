@@ -18,9 +18,9 @@ system/%:
 	$(GO_TEST) -count=1 ./test/$* -skip $(BULK)
 
 races: ## a short selection of tests under the race detector; make test RACE=1 runs all
-	$(RACE_TEST) ./client ./cluster/transport ./cluster/watch ./cluster/internal/...
-	$(RACE_TEST) ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
-	$(RACE_TEST) ./test/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
+	$(RACE_TEST) -count=1 ./client ./cluster/transport ./cluster/watch ./cluster/internal/...
+	$(RACE_TEST) -count=1 ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
+	$(RACE_TEST) -count=1 ./test/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
 
 platforms: ## compiles for macOS and Windows
 	GOOS=darwin $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
