@@ -25,10 +25,10 @@ var simpleCommands = strings.Fields(`access apply backup context decisions delet
 	inspect list locks members policy put release renew request restore rollback rollout status terraform tls txn verify`)
 
 var (
-	commandLine    = regexp.MustCompile(`^(! )?(?:exec|exits (\d+)) fencekv ((\S+).*)$`)
+	commandLine    = regexp.MustCompile(`^(! )?(?:exec |exits (\d+) )?fencekv ((\S+).*)$`)
 	backgroundLine = regexp.MustCompile(` &(\w+&)?$`)
 	envLine        = regexp.MustCompile(`^((?:\[\S+\] )*)env `)
-	programLine    = regexp.MustCompile(`^(! )?(exec|exits) `)
+	programLine    = regexp.MustCompile(`^(! )?(exec|exits|fencekv) `)
 )
 
 // scriptsDir returns the directory of the scripts to run. Their names and line numbers are those of testdata.
