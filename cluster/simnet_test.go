@@ -54,6 +54,7 @@ type simNode struct {
 	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
+	trailing uint64        // entries that it keeps behind a snapshot; 0 for a few
 }
 
 // leaderURL reaches whichever node leads.
@@ -129,7 +130,7 @@ func (net *simNet) start(name string) {
 			Identity: machine.identity, Stores: machine.stores, Port: port, Greet: net.greet(name), AskJoin: net.askJoin(name),
 			FreeSpace:       func() (uint64, error) { net.mu.Lock(); defer net.mu.Unlock(); return machine.free, nil },
 			Wall:            func() time.Time { net.mu.Lock(); defer net.mu.Unlock(); return time.Now().Add(machine.ahead) },
-			TrailingEntries: 16, After: net.After,
+			TrailingEntries: cmp.Or(machine.trailing, 16), After: net.After,
 		},
 	})
 	if err != nil {

@@ -43,9 +43,13 @@ func (t *guardedTransport) replicate(id raft.ServerID, to raft.ServerAddress, q 
 	due := len(q.Entries)
 	if p := t.node.pipelines.of(id, q.Term); p != nil && p.await(q) {
 		*a = raft.AppendEntriesResponse{Term: q.Term, Success: true}
-	} else if err := t.sendEntries(id, to, q, a); err != nil || !a.Success {
+	} else if err := t.sendEntries(id, to, q, a); err != nil {
 		return err
+	} else if !a.Success {
+		t.search.stepBack(id, q, a, t.node.cfg.Stores.Log)
+		return nil
 	} else {
+		t.search.end(id)
 		t.node.pipelines.open(id, q)
 	}
 	t.node.hooks.Transfers.noteAccepted(id, q, due < MaxGroup && len(q.Entries) == due)

@@ -16,6 +16,7 @@ type guardedTransport struct {
 	*raft.NetworkTransport
 	node    *Raft
 	retries retries
+	search  backtracking
 
 	pipelined chan raft.RPC  // from the inboxes
 	calls     chan raft.RPC  // that passed the checks, to Raft
