@@ -42,6 +42,15 @@ func (p BackupPlan) validate() error {
 	if p.Interval < time.Second || p.Keep < 1 {
 		return fmt.Errorf("backups every %s of which %d are kept: must be at least 1s and 1", p.Interval, p.Keep)
 	}
+	return nil
+}
+
+// checkDir finds a misspelled directory. It is only for a new node. One with data must serve even if a mount
+// is missing, and reports its failed backups instead.
+func (p BackupPlan) checkDir() error {
+	if p.Dir == "" {
+		return nil
+	}
 	info, err := os.Stat(p.Dir)
 	if err != nil {
 		return fmt.Errorf("backup directory: %w", err)

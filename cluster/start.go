@@ -38,6 +38,11 @@ func Start(cfg Config) (*Node, error) {
 	if err := cfg.openParts(); err != nil {
 		return nil, errors.Join(err, cfg.closeParts())
 	}
+	if cfg.Identity.ClusterID == "" {
+		if err := cfg.Backups.checkDir(); err != nil {
+			return nil, errors.Join(fmt.Errorf("cluster config: %w", err), cfg.closeParts())
+		}
+	}
 	form, err := planFormation(cfg)
 	if err != nil {
 		return nil, errors.Join(err, cfg.closeParts())

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -55,19 +56,14 @@ those of the backup. Revoke those that were revoked after the backup again.`,
 }
 
 func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, request *cli.WriteFlags) error {
-	checked, err := os.Stat(path)
+	from, err := verifiedSource(a.Progress, path)
 	if err != nil {
 		return err
 	}
-	if err := verifyFile(a.Progress, path); err != nil {
-		return err
-	}
+	from.Access, from.MinEpoch = access, minEpoch
 	options, err := request.Options(cmd, 0)
 	if err != nil {
 		return err
-	}
-	from := client.RestoreSource{
-		Open: func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) }, Access: access, MinEpoch: minEpoch,
 	}
 	if dryRun {
 		return cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Forecast, error) {
@@ -160,19 +156,31 @@ func openUnchanged(path string, checked os.FileInfo) (io.ReadCloser, int64, erro
 	return f, info.Size(), nil
 }
 
-// verifyFile checks a backup before it is sent.
-func verifyFile(p *term.Progress, path string) error {
+// verifiedSource checks a backup before it is sent. A pipe can be read only once, so its contents stay in memory.
+func verifiedSource(p *term.Progress, path string) (from client.RestoreSource, err error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return err
+		return from, err
 	}
 	defer file.Close()
+	checked, err := file.Stat()
+	if err != nil {
+		return from, err
+	}
 	r, done := p.ShowFile("checking the backup", file)
 	defer done()
-	if _, err := format1.Verify(r, snapshot.NoLimit); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+	from.Open = func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) }
+	if !checked.Mode().IsRegular() {
+		var kept bytes.Buffer
+		r = io.TeeReader(r, &kept)
+		from.Open = func() (io.ReadCloser, int64, error) {
+			return io.NopCloser(bytes.NewReader(kept.Bytes())), int64(kept.Len()), nil
+		}
 	}
-	return nil
+	if _, err := format1.Verify(r, snapshot.NoLimit); err != nil {
+		return from, fmt.Errorf("%s: %w", path, err)
+	}
+	return from, nil
 }
 
 func did(what string, r *wire.Restoration) term.Sheet {
