@@ -78,7 +78,7 @@ func TestBackups(t *testing.T) {
 	if s := b.status.Load(); s.Failures != 1 || !strings.Contains(s.Failed, "gone") || !s.Last.Equal(last) {
 		t.Fatalf("after a failure the status says %+v", s)
 	}
-	if err := b.plan.validate(); err == nil {
+	if err := b.plan.checkDir(); err == nil {
 		t.Fatal("a plan for a missing directory was accepted")
 	}
 }
