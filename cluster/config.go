@@ -38,7 +38,8 @@ type Config struct {
 	Replica bool
 
 	// JoinSecret returns the secret with which the node joins, and the CA of the servers that may see it.
-	// Without a CA, HTTP decides. It is only called to join. Default: none.
+	// Without a CA, HTTP decides. It is only called to join. With a secret, a node also joins
+	// the cluster that the nodes of Expect have already. Default: none.
 	JoinSecret func() (string, *certs.Pin, error)
 
 	HTTP http.RoundTripper // for requests to other nodes' base URLs; default http.DefaultTransport

@@ -97,11 +97,12 @@ func (f *formation) formAlone() error { return f.found(nil) }
 
 // formWithPeers waits until every expected peer has answered and is as fresh as this node. Then the
 // first by name founds the cluster. The others see that it lists exactly their instances, and take
-// part. If some peers belong to a cluster already, this node may be a wiped one, and is refused
-// unless that cluster lists it.
+// part. If some peers belong to a cluster already, and it does not list this node, then this node
+// may be a wiped one. It can only join as a new member.
 func (f *formation) formWithPeers() error {
 	names := slices.Sorted(maps.Keys(f.cfg.Expect))
 	first := names[0] == f.identity.Name
+	joining := false // from then on only the leader's response counts: a peer may list an uncommitted join
 	for {
 		hellos, err := f.greetAll(names)
 		if err != nil {
@@ -115,23 +116,58 @@ func (f *formation) formWithPeers() error {
 			level = min(level, h.Level())
 		}
 		f.members.FoundingLevel.Store(level)
-		if formed := findFormed(hellos, f.members.Self); formed != nil {
+		pause := 200 * time.Millisecond
+		switch formed := findFormed(hellos, f.members.Self); {
+		case formed != nil && !joining:
 			return f.adopt(formed.ClusterID, formed.Servers)
-		}
-		if first && len(hellos) == len(names)-1 {
+		case joining || slices.ContainsFunc(hellos, func(h Hello) bool { return h.Unlisted }):
+			if done, err := f.joinPeers(hellos); done {
+				return err
+			}
+			joining, pause = true, time.Second
+		case first && len(hellos) == len(names)-1:
 			return f.found(hellos)
 		}
-		if !f.life.Pause(200 * time.Millisecond) {
+		if !f.life.Pause(pause) {
 			return lifetime.ErrStopping
 		}
 	}
 }
 
-// greetAll returns the hellos of the peers that answered. An error is final: a peer belongs to a
-// cluster that does not expect this node.
+// joinPeers asks each peer that has a cluster to add this node. It is done if one does, or all refuse.
+//
+// It takes a join secret even if the cluster needs none. Otherwise a mistake in the list of peers would
+// add a voter to somebody else's cluster.
+func (f *formation) joinPeers(hellos []Hello) (done bool, err error) {
+	members := slices.DeleteFunc(hellos, func(h Hello) bool { return h.Fresh })
+	if len(members) == 0 {
+		return false, nil
+	}
+	if secret, _, err := f.cfg.JoinSecret(); err != nil || secret == "" {
+		return true, errors.Join(fmt.Errorf("%w: %s is a member of a cluster that does not list %s; if the data directory of %s was lost, "+
+			"remove the old member and start with --join-secret-file, from fencekv access join-secret %[4]s FILE",
+			ErrNotExpected, members[0].Name, f.members.Self, f.identity.Name), err)
+	}
+	var refusals []error
+	for _, member := range members {
+		url := f.cfg.Expect[member.Name]
+		joined, err := f.sendJoin(url)
+		if err == nil {
+			return true, f.adopt(joined.ClusterID, joined.Servers)
+		}
+		if refusal := f.explainRefusal(url, err); refusal != nil {
+			refusals = append(refusals, refusal)
+		} else {
+			f.logWait(url, err)
+		}
+	}
+	return len(refusals) == len(members), errors.Join(refusals...)
+}
+
+// greetAll returns the hellos of the peers that answered. An error is final: a peer has another name
+// than expected.
 func (f *formation) greetAll(names []string) ([]Hello, error) {
 	var hellos []Hello
-	self := f.members.Self
 	for _, name := range names {
 		if name == f.identity.Name {
 			continue
@@ -147,10 +183,7 @@ func (f *formation) greetAll(names []string) ([]Hello, error) {
 		switch {
 		case hello.Name != name:
 			return nil, fmt.Errorf("%w: %s responds as %q, not %q", ErrNotExpected, f.cfg.Expect[name], hello.Name, name)
-		case hello.Unlisted:
-			return nil, fmt.Errorf("%w: %s is a member of a cluster that does not list %s; if the data directory of %s was lost, remove the old member and start with --join",
-				ErrNotExpected, name, self, f.identity.Name)
-		case !hello.Fresh && len(hello.Servers) == 0 && !founding:
+		case !hello.Fresh && !hello.Unlisted && len(hello.Servers) == 0 && !founding:
 			f.log.Debug("peer is between states", "peer", name)
 			continue
 		}
@@ -185,13 +218,8 @@ func (f *formation) join() error {
 		if err == nil {
 			return f.adopt(joined.ClusterID, joined.Servers)
 		}
-		refused, ok := errors.AsType[*Error](err)
-		switch {
-		case ok && refused.Reason == Unauthenticated:
-			return fmt.Errorf("%s refuses the join secret of this node, which is missing, expired or used: make a new one with fencekv access join-secret %s FILE, and start with --join-secret-file FILE",
-				f.cfg.Join, f.identity.Name)
-		case ok && refused.Reason == Conflict:
-			return fmt.Errorf("join %s: %w", f.cfg.Join, refused.Err)
+		if refusal := f.explainRefusal(f.cfg.Join, err); refusal != nil {
+			return refusal
 		}
 		f.logWait(f.cfg.Join, err)
 		if !f.life.Pause(time.Second) {
@@ -200,27 +228,39 @@ func (f *formation) join() error {
 	}
 }
 
+// explainRefusal returns why the member at url will not add this node, or nil if another attempt may work.
+func (f *formation) explainRefusal(url string, err error) error {
+	switch refused, ok := errors.AsType[*Error](err); {
+	case ok && refused.Reason == Unauthenticated:
+		return fmt.Errorf("%s refuses the join secret of this node, which is missing, expired or used: make a new one with fencekv access join-secret %s FILE, and start with --join-secret-file FILE",
+			url, f.identity.Name)
+	case ok && refused.Reason == Conflict:
+		return fmt.Errorf("join %s: %w", url, refused.Err)
+	}
+	return nil
+}
+
 // askJoin makes one attempt to join. A node that the cluster lists since an earlier run only asks for the
 // members. That run has heard no leader, so its address may have been wrong, and a join can't change it.
 func (f *formation) askJoin() (Joined, error) {
 	if f.identity.ClusterID == "" {
-		return f.sendJoin()
+		return f.sendJoin(f.cfg.Join)
 	}
 	hello, greetErr := f.greet(f.cfg.Join)
 	if greetErr == nil && findFormed([]Hello{hello}, f.members.Self) != nil {
 		return Joined{ClusterID: hello.ClusterID, Servers: hello.Servers}, nil
 	}
-	joined, err := f.sendJoin() // unlike a greeting, it trusts the CA that the join secret names
+	joined, err := f.sendJoin(f.cfg.Join) // unlike a greeting, it trusts the CA that the join secret names
 	if err != nil && greetErr != nil {
 		return Joined{}, greetErr // a refusal is not final while the cluster may list this node
 	}
 	return joined, err
 }
 
-func (f *formation) sendJoin() (Joined, error) {
+func (f *formation) sendJoin(url string) (Joined, error) {
 	ctx, cancel := context.WithTimeout(f.life.Ctx, 10*time.Second)
 	defer cancel()
-	return f.cfg.AskJoin(ctx, f.cfg.Join, Joiner{
+	return f.cfg.AskJoin(ctx, url, Joiner{
 		Name: f.identity.Name, ServerID: string(f.members.Self), RaftAddress: string(f.members.LocalAddress()),
 		KnownLevel: fsm.KnownLevel(), Replica: f.cfg.Replica,
 	})

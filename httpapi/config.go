@@ -76,6 +76,11 @@ type Config struct {
 	// Hosts are more names under which clients reach the node, such as that of a load balancer.
 	// Default: only loopback and the addresses of the members.
 	Hosts []string
+	// OwnHosts are more names of this node alone, beside the one in its URL. Default: none.
+	OwnHosts []string
+	// IsCertified reports whether the node's certificate has a name, which then counts like one of Hosts.
+	// Default: there is no certificate.
+	IsCertified func(host string) bool
 
 	// TrustedProxies are the networks of proxies that name their client in X-Forwarded-For. Limits and logs
 	// then use that address. Default: none.
@@ -121,6 +126,9 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
+	}
+	if c.IsCertified == nil {
+		c.IsCertified = func(string) bool { return false }
 	}
 	if c.DroppedLogLines == nil {
 		c.DroppedLogLines = func() uint64 { return 0 }

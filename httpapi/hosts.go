@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"net"
+	"net/http"
 	"net/netip"
+	"slices"
 
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
@@ -16,6 +19,8 @@ import (
 type hostCheck struct {
 	advertised string   // host of the node's own URL
 	allowed    []string // Config.Hosts
+	own        []string // Config.OwnHosts
+	certified  func(host string) bool
 	voterURLs  func() []string
 }
 
@@ -27,16 +32,8 @@ func (c hostCheck) check(r *call.Call) error {
 		return nil // that node has checked it
 	}
 	host := call.HostOnly(r.Host)
-	if host == "localhost" || host == c.advertised {
+	if c.isOwn(r.Request, host) || c.mayBeShared(r.Request, host) {
 		return nil
-	}
-	if ip, err := netip.ParseAddr(host); err == nil && ip.IsLoopback() {
-		return nil
-	}
-	for _, allowed := range c.allowed {
-		if call.HostOnly(allowed) == host {
-			return nil
-		}
 	}
 	for _, address := range c.voterURLs() {
 		if hostOfURL(address) == host {
@@ -44,6 +41,25 @@ func (c hostCheck) check(r *call.Call) error {
 		}
 	}
 	return problem.New(wire.CodeWrongHost)
+}
+
+// isOwn reports whether host means this node: by its settings, or as the IP address at which r has arrived.
+func (c hostCheck) isOwn(r *http.Request, host string) bool {
+	if host == "localhost" || host == c.advertised || hasHost(c.own, host) {
+		return true
+	}
+	ip, err := netip.ParseAddr(host)
+	local, isTCP := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return err == nil && (ip.IsLoopback() || isTCP && local.IP.Equal(ip.AsSlice()))
+}
+
+// mayBeShared reports whether host is an accepted name that may belong to a load balancer.
+func (c hostCheck) mayBeShared(r *http.Request, host string) bool {
+	return host != c.advertised && (hasHost(c.allowed, host) || !c.isOwn(r, host) && c.certified(host))
+}
+
+func hasHost(names []string, host string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return call.HostOnly(name) == host })
 }
 
 // hostOfURL returns the host in a URL, normalized by HostOnly.

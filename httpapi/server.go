@@ -63,7 +63,7 @@ func New(cfg Config) (*Handler, error) {
 	draining, drain := context.WithCancel(context.Background())
 	h := &Handler{
 		node: node, name: self.Name, log: cfg.Logger.Named("http"), bodyTimeout: cfg.BodyTimeout,
-		hosts:    hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, voterURLs: node.VoterURLs},
+		hosts:    hostCheck{advertised: hostOfURL(self.HTTPAddress), allowed: cfg.Hosts, own: cfg.OwnHosts, certified: cfg.IsCertified, voterURLs: node.VoterURLs},
 		access:   access.New(draining, node, cfg.RequireAccess, cfg.RevocationLimit),
 		gate:     admit.NewGate(draining, cfg.limits()),
 		schemas:  schema.NewChecker(),
@@ -74,7 +74,7 @@ func New(cfg Config) (*Handler, error) {
 	}, h.gate)
 	h.metrics.Registry.MustRegister(expiry.Collector(node.Access))
 	h.metrics.Registry.MustRegister(cfg.Metrics...)
-	h.answers = answer.NewSender(node, h.log, cfg.AuditLog, h.metrics, h.gate, answer.NewProxies(cfg.TrustedProxies, cfg.Hosts, self.HTTPAddress))
+	h.answers = answer.NewSender(node, h.log, cfg.AuditLog, h.metrics, h.gate, answer.NewProxies(cfg.TrustedProxies, h.hosts.mayBeShared, self.HTTPAddress))
 	h.states = store.Reader{Node: node, Store: h.answers.Store, Name: h.name, Access: h.access}
 	h.forwarder = store.NewForwarder(node, h.name, h.log, h.answers)
 	h.submitter = store.NewSubmitter(draining, node, h.access, h.schemas, h.forwarder)

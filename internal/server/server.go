@@ -43,7 +43,7 @@ type Options struct {
 	Insecure         bool                            // serve clients on a network without TLS or access control, too
 	TerraformLockTTL time.Duration                   // see httpapi.Config
 	RevocationLimit  time.Duration                   // see httpapi.Config
-	Node             cluster.Config                  // HTTPAddress is that of the listener if it is empty
+	Node             cluster.Config                  // HTTPAddress follows from HTTP if it is empty
 	DroppedLogLines  func() uint64                   // nil for none
 	AuditLog         httpapi.AuditLog                // nil for none
 	Wrap             func(http.Handler) http.Handler // goes around the API; nil for nothing
@@ -77,7 +77,7 @@ func Start(o Options) (_ *Server, err error) {
 		scheme = "https"
 	}
 	if o.Node.HTTPAddress == "" {
-		o.Node.HTTPAddress = scheme + "://" + listener.Addr().String()
+		o.Node.HTTPAddress = scheme + "://" + ownAddress(o.HTTP, listener.Addr())
 	}
 	if o.Node.Logger == nil {
 		o.Node.Logger = hclog.NewNullLogger()
@@ -85,7 +85,8 @@ func Start(o Options) (_ *Server, err error) {
 	s := &Server{URL: o.Node.HTTPAddress, log: o.Node.Logger, served: make(chan error, 3)}
 	log := s.log.Named("http")
 	cfg := httpapi.Config{
-		Logger: s.log, Hosts: o.Hosts, DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog,
+		Logger: s.log, Hosts: o.Hosts, OwnHosts: hostNames(o.HTTP, o.Node.RaftBind, o.Node.RaftAdvertise),
+		DroppedLogLines: o.DroppedLogLines, AuditLog: o.AuditLog,
 		RevocationLimit: o.RevocationLimit, TerraformLockTTL: o.TerraformLockTTL, TrustedProxies: o.TrustedProxies,
 	}
 	cfg.CertificateEnds = make(map[string]func() time.Time)
@@ -94,7 +95,7 @@ func Start(o Options) (_ *Server, err error) {
 		if s.certificates, err = loadCertificates(o.TLS, s.URL, log); err != nil {
 			return nil, errors.Join(err, listener.Close())
 		}
-		cfg.CertificateEnds["http"] = s.certificates.ends
+		cfg.CertificateEnds["http"], cfg.IsCertified = s.certificates.ends, s.certificates.hasName
 	}
 	var issued *nodeCertificate
 	if o.NodeTLS.Cert != "" {
@@ -145,6 +146,7 @@ func Start(o Options) (_ *Server, err error) {
 	} else {
 		go func() { s.served <- s.admin.Serve(socket) }()
 	}
+	go s.reportLoopbackNames(o)
 	go admin.checkFile(s.Node, s.log)
 	if cfg.Insecure {
 		go warnInsecure(s.Node.Done(), s.log)

@@ -29,6 +29,10 @@ var (
 		"formation", "waiting for another node",
 		"Start the nodes of --peers or --join, and check the network to them.", hclog.Info, 0,
 	}
+	LoopbackName = Kind{
+		"loopback-name", "no other machine can reach this node, because the name in --http or --raft is a loopback address here; see /etc/hosts",
+		"Give the name this machine's network address in /etc/hosts, and restart the node.", hclog.Warn, 0,
+	}
 	Snapshot = Kind{
 		"snapshot", "no snapshot taken: the log grows until there is one",
 		"Check the space and permissions of the data directory.", hclog.Error, 0,
@@ -57,5 +61,5 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Member, Formation, Snapshot, FreeSpace, Expiry, Certificate, Logins, Issuer}
+	return []Kind{Connections, Member, Formation, LoopbackName, Snapshot, FreeSpace, Expiry, Certificate, Logins, Issuer}
 }

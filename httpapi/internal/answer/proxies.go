@@ -23,15 +23,15 @@ const (
 
 // proxies knows what stands between a client and this node.
 type proxies struct {
-	trusted    []netip.Prefix // Config.TrustedProxies
-	hosts      []string       // Config.Hosts
-	advertised *url.URL       // of the node
+	trusted     []netip.Prefix                          // Config.TrustedProxies
+	mayBeShared func(r *http.Request, host string) bool // whether host may be a load balancer's name
+	advertised  *url.URL                                // of the node
 }
 
 // NewProxies returns what a node with this URL knows about proxies.
-func NewProxies(trusted []netip.Prefix, hosts []string, advertised string) *proxies {
+func NewProxies(trusted []netip.Prefix, mayBeShared func(*http.Request, string) bool, advertised string) *proxies {
 	own, _ := wire.ParseEndpoint(advertised)
-	return &proxies{trusted: trusted, hosts: hosts, advertised: cmp.Or(own, new(url.URL))}
+	return &proxies{trusted: trusted, mayBeShared: mayBeShared, advertised: cmp.Or(own, new(url.URL))}
 }
 
 // WithClientAddress returns r with the address of the client in place of that of a trusted proxy.
@@ -87,8 +87,7 @@ func (p *proxies) namesOtherAddress(r *http.Request) bool {
 	if port := called.Port(); isTCP && port != p.advertised.Port() && port != strconv.Itoa(local.Port) {
 		return true
 	}
-	host := call.HostOnly(r.Host)
-	return host != call.HostOnly(p.advertised.Host) && slices.ContainsFunc(p.hosts, func(name string) bool { return call.HostOnly(name) == host })
+	return p.mayBeShared(r, call.HostOnly(r.Host))
 }
 
 // SetHeader tells the caller of a write that it may have been sent twice. Clients can't see all proxies.

@@ -61,13 +61,13 @@ refused
 fencekv members remove n3 --yes
 rm -r n3
 fencekv access join-secret n3 n3.secret
-join=(--join https://127.0.0.1:8700 --join-secret-file n3.secret)
-run n3 "${join[@]}"
+run n3 --peers "$peers" --admin-secret-file deleted.secret --join-secret-file n3.secret
 serves
 
 echo '== Move to another machine, without the join secret'
 stop
 rm n3.secret
+join=(--join https://127.0.0.1:8700 --join-secret-file n3.secret)
 cp -a n3 moved
 address=127.0.0.1:8720 raft=127.0.0.1:8721
 run moved "${join[@]}"

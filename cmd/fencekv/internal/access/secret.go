@@ -129,6 +129,8 @@ once. Copy FILE to the machine of the node, and start it there with:
 
   fencekv serve --name NODE --join URL --join-secret-file FILE
 
+A node that has --peers needs no --join.
+
 If you trust the nodes because of --cacert, the secret names their CA. So the
 new node can trust them without --tls-ca.`,
 		Example:           "  fencekv access join-secret n4 n4.secret",

@@ -72,10 +72,10 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	f.StringVar(&c.node.RaftAdvertise, "advertise-raft", "", "`address` where others reach --raft (default: --raft itself)")
 	f.StringVar(&c.nodeTLS.Cert, "peer-cert", "", "`file` with a certificate for --raft, if your company must issue it; see fencekv tls request")
 	f.StringVar(&c.nodeTLS.CA, "peer-ca", "", "`file` with the CAs that other nodes' --peer-cert must come from")
-	f.Func("peers", "all nodes of a new or moved cluster, as a `list` n1=URL,n2=URL,n3=URL", c.setPeers)
+	f.Func("peers", "all nodes of the cluster, as a `list` n1=URL,n2=URL,n3=URL", c.setPeers)
 	f.StringVar(&c.node.Join, "join", "", "`URL` of any node of the cluster to join")
 	f.Func("role", "`role` in which the node joins: voter (default), or replica, which never votes", c.setRole)
-	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret for --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
+	f.StringVar(&c.joinFile, "join-secret-file", "", "`file` with the secret to join the cluster of --peers or --join, from fencekv access join-secret; or FENCEKV_JOIN_SECRET")
 	f.StringVar(&c.secret, "admin-secret-file", "", "`file` with the first secret of a new cluster, the same for all nodes (default: DATA/admin.secret gets a new one)")
 	f.DurationVar(&c.revoked, "revocation-limit", 5*time.Minute, "how long a node that is out of date still accepts credentials; 0 for no limit")
 	f.DurationVar(&c.terraformTTL, "terraform-lock-ttl", 0, "how long the lock of a Terraform state lasts (default: until it is unlocked)")
@@ -206,7 +206,7 @@ func (c *serveConfig) validate() error {
 	case hclog.LevelFromString(c.logLevel) == hclog.NoLevel:
 		return fmt.Errorf("--log-level %q must be trace, debug, info, warn, error or off", c.logLevel)
 	case len(n.Expect) > 0 && n.Join != "":
-		return errors.New("--peers bootstraps a cluster and --join joins an existing one; give only one of them")
+		return errors.New("give only one of --peers and --join\nWith a join secret, --peers also joins an existing cluster")
 	}
 	if err := c.validateBackupCommand(); err != nil {
 		return err
@@ -243,14 +243,32 @@ Make certificates, and start the node with its own:
 If something else encrypts the traffic, or to try things out:
   fencekv serve … --insecure-allow-plaintext`, c.http, c.node.Name, host)
 	}
-	u, err := wire.ParseEndpoint(c.node.Join)
-	if err == nil && u.Scheme == "http" && !server.IsLoopback(net.JoinHostPort(u.Hostname(), "0")) && c.joinFile+c.joinText != "" {
+	for name, url := range c.node.Expect {
+		if name != c.node.Name && isPlainNetwork(url) && c.joinFile+c.joinText != "" {
+			return fmt.Errorf("--peers would send the join secret to %s without TLS: give https URLs, or --insecure-allow-plaintext", url)
+		}
+	}
+	if isPlainNetwork(c.node.Join) && c.joinFile+c.joinText != "" {
 		return fmt.Errorf("--join %s would send the join secret over the network without TLS: give an https URL, or --insecure-allow-plaintext", c.node.Join)
 	}
+	u, err := wire.ParseEndpoint(c.node.Join)
 	if err == nil && u.Scheme == "https" && c.tls.Cert == "" && !strings.HasPrefix(c.node.HTTPAddress, "https://") {
 		return fmt.Errorf("the cluster at --join %s speaks TLS with clients, and this node would not\nGive --tls-cert and --tls-key, too, or --insecure-allow-plaintext", c.node.Join)
 	}
 	return nil
+}
+
+// isPlainNetwork reports whether requests to url leave this machine without TLS.
+func isPlainNetwork(url string) bool {
+	u, err := wire.ParseEndpoint(url)
+	return err == nil && u.Scheme == "http" && !server.IsLoopback(net.JoinHostPort(u.Hostname(), "0"))
+}
+
+// hasJoinSecret reports whether the node was given a join secret. Settings may name its file long before
+// there is one.
+func (c *serveConfig) hasJoinSecret() bool {
+	_, err := os.Stat(c.joinFile)
+	return c.joinText != "" || !errors.Is(err, fs.ErrNotExist)
 }
 
 // validateAdminSecret checks the file for the first secret of a new cluster. Without this, the first leader
@@ -264,8 +282,11 @@ func (c *serveConfig) validateAdminSecret() error {
 	if _, none := os.Stat(filepath.Join(c.node.Dir, "identity.json")); errors.Is(err, fs.ErrNotExist) && none == nil {
 		return nil // the node has run before
 	}
+	if errors.Is(err, fs.ErrNotExist) && len(c.node.Expect) > 1 && c.hasJoinSecret() {
+		return nil // the node replaces a member
+	}
 	if err != nil {
-		err = fmt.Errorf("%w\nMake one with: fencekv access new-secret FILE", err)
+		err = fmt.Errorf("%w\nMake one with: fencekv access new-secret FILE\nIf the cluster exists already, this node needs a join secret instead: fencekv access join-secret %s FILE", err, c.node.Name)
 	}
 	return err
 }

@@ -30,7 +30,8 @@ func Command(a *cli.App) *cobra.Command {
 		Use:   "serve",
 		Short: "Run a node",
 		Long: `Run a node. Give every node of a new cluster the same --peers. To add a node to
-a cluster, give it --join. With neither, the node is a cluster by itself.
+a cluster, give it --join, or --peers and a join secret. With neither flag, the
+node is a cluster by itself.
 
 Each flag can also be set by an environment variable, such as FENCEKV_RAFT_RTT
 for --raft-rtt, or by a key in the YAML file --config, such as raft-rtt. A flag
