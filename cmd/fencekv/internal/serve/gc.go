@@ -34,6 +34,20 @@ func growthFor(live int64) int {
 	return int(min(max(percent, minGrowth), maxGrowth))
 }
 
+// A node that allocates slowly gains little from so much garbage. It keeps that of garbageTime, which is
+// long compared with a collection. The row memory of make bench-peers shows the effect.
+const (
+	garbageTime  = 5 * time.Second
+	leastGarbage = 64 << 20 // bytes; enough for the start of a burst
+	calmGrowth   = 20       // percent, however slowly it allocates
+)
+
+// growthAt is growthFor for a node that allocates so many bytes in paceEvery.
+func growthAt(live, allocated int64) int {
+	percent := max(leastGarbage, allocated*int64(garbageTime/paceEvery)) * 100 / max(live, 1)
+	return int(min(max(percent, calmGrowth), int64(growthFor(live))))
+}
+
 // adviseOnce guards adviseHugePages. A second call would touch all the memory of the first.
 var adviseOnce sync.Once
 
@@ -57,13 +71,16 @@ func paceCollector(ctx context.Context, memory int64) (replayed func()) {
 	return func() { time.AfterFunc(time.Since(begin)/4, started) }
 }
 
-// pace keeps the percentage at what growthFor returns, until ctx ends.
+// pace keeps the percentage at what growthAt returns, until ctx ends. It follows a rising rate of
+// allocations at once, and a falling one slowly. A start allocates much.
 func pace(ctx context.Context) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	current := 0
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	current, rate, before := 0, int64(garbage), int64(0)
 	for tick := time.Tick(paceEvery); ; {
-		metrics.Read(live)
-		if percent := growthFor(int64(live[0].Value.Uint64())); percent != current {
+		metrics.Read(heap)
+		live, total := int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())
+		rate, before = max(total-before, rate/4*3), total
+		if percent := growthAt(live, rate); percent != current {
 			debug.SetGCPercent(percent)
 			current = percent
 		}

@@ -27,3 +27,11 @@ func TestGrowthForAMillionKeys(t *testing.T) {
 		t.Errorf("the heap grows to %d bytes", heap)
 	}
 }
+
+// If this fails, a calm node takes twice the memory of its contents, or a busy one collects too often.
+func TestGrowthFollowsAllocations(t *testing.T) {
+	const live = 400 << 20
+	if calm, busy := growthAt(live, 10<<20), growthAt(live, 200<<20); calm != calmGrowth || busy != growthFor(live) {
+		t.Errorf("calm: %d %%, busy: %d %%", calm, busy)
+	}
+}
