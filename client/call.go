@@ -19,6 +19,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/briefid"
 	"github.com/fencekv/fencekv/internal/calltrace"
 	"github.com/fencekv/fencekv/internal/randomid"
 )
@@ -151,7 +152,7 @@ func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 		return nil, fmt.Errorf("client: %w", err)
 	}
 	if c.plain.limits(&op) {
-		if err := c.plain.begin(ctx, op.deadline); err != nil {
+		if err := c.plain.begin(ctx, op.deadline, c.allowedCalls); err != nil {
 			return nil, op.finalError(c.nextEndpoint().url, &tryError{err: err}, true, op.resent)
 		}
 		defer c.plain.end()
@@ -304,6 +305,18 @@ func retryAfter(a *Answer) time.Duration {
 // before you send the call.
 func NewRequestID() string { return randomid.New() }
 
+// newBriefID returns a request ID that the store may forget early if its principal writes fast.
+func newBriefID() string { return briefid.From(randomid.New()) }
+
+// newRequestID returns an ID for op, which must get a base too. It is brief, unless op may take long to
+// reach the store, like a batch or a restore. The store never forgets an acquire while it waits.
+func (op *Call) newRequestID() string {
+	if op.Wait > 0 && !strings.HasPrefix(op.Path, wire.RouteAcquire) {
+		return NewRequestID()
+	}
+	return newBriefID()
+}
+
 // assignRequestID gives op a new request ID and its Request-Base if it needs them. It changes
 // nothing if the caller chose the ID: that request may have been sent before, and only the caller
 // can know its base.
@@ -315,7 +328,7 @@ func (c *Client) assignRequestID(ctx context.Context, op *Call) error {
 	if err != nil {
 		return err
 	}
-	op.RequestID, op.RequestBase, op.store = NewRequestID(), new(seen.revision), seen.store
+	op.RequestID, op.RequestBase, op.store = op.newRequestID(), new(seen.revision), seen.store
 	return nil
 }
 

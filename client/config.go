@@ -77,7 +77,8 @@ type Config struct {
 
 	// PlainHTTP sends each call as an HTTP request. Set it if a proxy must see every call. By default,
 	// all calls to a node share one connection, which is several times faster. Setting Transport
-	// implies PlainHTTP. Then 256 reads, writes and locks of single keys run at once, and others wait.
+	// implies PlainHTTP. Then reads, writes and locks of single keys wait for a turn if there are more than
+	// the principal's limit inFlight, which is 256 by default.
 	PlainHTTP bool
 }
 
@@ -94,7 +95,7 @@ type Client struct {
 	// suspend the machine.
 	wallTime func(t time.Time) time.Time
 	renewer  renewer
-	plain    plainCalls
+	plain    *plainCalls
 	putting  *putTurns
 
 	// These carry only renewals.
@@ -136,7 +137,7 @@ func New(cfg Config) (*Client, error) {
 		wallTime: func(t time.Time) time.Time { return t.Round(0) }, // drops the monotonic reading
 	}
 	if cfg.PlainHTTP {
-		c.plain = make(plainCalls, maxPlainCalls)
+		c.plain = newPlainCalls()
 	}
 	c.links = &links{client: c, to: make(map[target]*upgrade)}
 	c.reservedLinks = &links{client: c, to: make(map[target]*upgrade)}
@@ -280,7 +281,7 @@ type seenRevision struct {
 }
 
 // maxBaseAge is the age up to which a seen revision is used for new requests. The store refuses a
-// request whose base is older than its request records, which it keeps for minutes.
+// request whose base is older than its request records, which it keeps for at least 15 s.
 const maxBaseAge = 5 * time.Second
 
 func (s seenRevision) isFresh() bool { return s.known && time.Since(s.at) <= maxBaseAge }

@@ -50,7 +50,7 @@ type Lease struct {
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
 func newLease(ctx context.Context, c *Client, granted *Granted, sent time.Time, o LockOptions) *Lease {
 	l := &Lease{
-		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, isSlot: o.Slots > 0, releaseID: NewRequestID(),
+		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, isSlot: o.Slots > 0, releaseID: newBriefID(),
 		lastSent: sent, remaining: time.Duration(granted.RemainingMs) * time.Millisecond,
 	}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)

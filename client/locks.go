@@ -36,7 +36,7 @@ func (c *Client) Renew(ctx context.Context, resource, leaseID string, ttl time.D
 
 // Release ends a lease from Acquire. It returns a [NotHolderError] if the lease has ended.
 func (c *Client) Release(ctx context.Context, resource, leaseID string) (*Changed, error) {
-	op := Call{Path: wire.RouteRelease + wire.KeyPath(resource), WithRequestID: true, RequestID: NewRequestID(), scope: resource}
+	op := Call{Path: wire.RouteRelease + wire.KeyPath(resource), WithRequestID: true, RequestID: newBriefID(), scope: resource}
 	return post[Changed](ctx, c, op, wire.Release{LeaseID: leaseID})
 }
 

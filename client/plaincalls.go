@@ -2,34 +2,55 @@ package client
 
 import (
 	"context"
+	"net/http"
+	"sync"
 	"time"
 
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 )
 
-// maxPlainCalls is how many short calls a client with Config.PlainHTTP makes at once. Each needs its own
-// connection over HTTP/1.1, and more of those only cost both ends time. It is as many as a principal may
-// have by default.
-const maxPlainCalls = 256
+const (
+	// usualPlainCalls is how many requests a principal may have at once by default.
+	usualPlainCalls = 256
+	// askLimitEvery is how often a client whose callers have to wait asks whether it may have more.
+	askLimitEvery = time.Minute
+)
 
-// plainCalls has a value for each such call. It is nil if the client uses links.
-type plainCalls chan struct{}
+// plainCalls limits the short calls of a client with Config.PlainHTTP to as many as a node accepts. It is
+// nil if the client uses links.
+type plainCalls struct {
+	turns chan struct{} // has a value for each call, and for each turn above allowed
+
+	mu      sync.Mutex // guards the fields below; nobody waits for it
+	allowed int
+	asked   time.Time
+}
+
+func newPlainCalls() *plainCalls {
+	p := &plainCalls{turns: make(chan struct{}, maxIdleConnections), allowed: usualPlainCalls}
+	for range cap(p.turns) - p.allowed {
+		p.turns <- struct{}{}
+	}
+	return p
+}
 
 // limits reports whether op needs a turn. Renewals and releases don't, nor do calls that may take long,
 // because they would keep the others waiting.
-func (p plainCalls) limits(op *Call) bool {
+func (p *plainCalls) limits(op *Call) bool {
 	return p != nil && op.compact != nil && op.compact.Op != link.Renew && op.compact.Op != link.Release
 }
 
 // begin waits for a turn, which lasts for all tries of a call. Callers get theirs in order.
-func (p plainCalls) begin(ctx context.Context, deadline time.Time) error {
+func (p *plainCalls) begin(ctx context.Context, deadline time.Time, askLimit func(context.Context, time.Time) int) error {
 	select {
-	case p <- struct{}{}:
+	case p.turns <- struct{}{}:
 		return nil // without a timer
 	default:
 	}
 	select {
-	case p <- struct{}{}:
+	case p.turns <- struct{}{}:
+		p.widen(func() int { return askLimit(ctx, deadline) }) // the question needs a turn, too
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -38,4 +59,34 @@ func (p plainCalls) begin(ctx context.Context, deadline time.Time) error {
 	}
 }
 
-func (p plainCalls) end() { <-p }
+func (p *plainCalls) end() { <-p.turns }
+
+// widen allows as many calls as askLimit returns, unless it was asked lately.
+func (p *plainCalls) widen(askLimit func() int) {
+	if !p.mu.TryLock() {
+		return
+	}
+	defer p.mu.Unlock()
+	if time.Since(p.asked) < askLimitEvery {
+		return
+	}
+	p.asked = time.Now()
+	for most := min(askLimit(), cap(p.turns)); p.allowed < most; p.allowed++ {
+		<-p.turns
+	}
+}
+
+// allowedCalls asks a node how many requests the client's principal may have at once. It returns 0 for the
+// default, or if it gets no answer in a quarter of the time until deadline.
+func (c *Client) allowedCalls(ctx context.Context, deadline time.Time) int {
+	me, err := send[wire.Caller](ctx, c, Call{
+		Method: http.MethodGet, Path: wire.RouteWhoami, deadline: time.Now().Add(time.Until(deadline) / 4),
+	})
+	switch {
+	case err != nil:
+		return 0
+	case !me.AccessControl:
+		return maxIdleConnections
+	}
+	return int(min(me.Limits.InFlight, maxIdleConnections))
+}

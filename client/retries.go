@@ -187,5 +187,5 @@ func (op *Call) hasOutdatedBase(a *Answer, err error) bool {
 // may know the request ID.
 func (op *Call) restart(a *Answer, err error) {
 	p, _ := errors.AsType[*Problem](err)
-	op.RequestID, op.RequestBase, op.store = NewRequestID(), new(max(p.Horizon, p.Revision)), a.Header.Get(wire.HeaderStore)
+	op.RequestID, op.RequestBase, op.store = op.newRequestID(), new(max(p.Horizon, p.Revision)), a.Header.Get(wire.HeaderStore)
 }

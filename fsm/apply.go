@@ -53,10 +53,10 @@ func (b *Batch) Head() Head {
 	deadline, _ := b.s.NextDeadline()
 	cleanup, _ := b.s.NextCleanup()
 	access := AccessOf(b.s)
-	access.accessTable = b.s.accessTable.copy()
+	access.accessTable, access.throttles = b.s.accessTable.copy(), b.s.findThrottles(access.rate)
 	return Head{
 		Index: b.s.index, Revision: b.s.revision, ClockMs: b.s.clockMs, Deadline: deadline, CleanupMs: cleanup,
-		Settings: b.s.settings, Held: int64(b.s.entries.Len() + b.s.deleted.Len() + b.s.fences.Len() + b.s.byAge.len()),
+		Settings: b.s.settings, Held: int64(b.s.entries.Len()+b.s.deleted.Len()+b.s.fences.Len()) + b.s.recordUse().count,
 		RequestWindowMs: b.s.requestWindow(b.s.clockMs, &b.s.settings),
 		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, schemas: b.s.schemas.copy(), members: b.s.members.Copy(),
 		Locks: int64(b.s.locked.Len()), Activity: b.activity, Level: b.s.level, ErasedIndex: b.s.erasedIndex,

@@ -42,7 +42,7 @@ func (b *Batch) addToSum(d *Decision) {
 	}
 	for _, n := range [...]int{
 		b.s.entries.Len(), b.s.deleted.Len(), b.s.fences.Len(), b.s.required.Len(),
-		b.s.byAge.len(), b.s.waiters.Len(), b.s.locked.Len(),
+		b.s.lasting.byAge.len(), b.s.waiters.Len(), b.s.locked.Len(),
 		b.s.principals.Len(), b.s.credentials.Len(),
 	} {
 		e.Uint(uint64(n))
@@ -59,6 +59,10 @@ func (b *Batch) addToSum(d *Decision) {
 	}
 	if b.s.level >= Level3 {
 		e.Uint(uint64(b.s.lifetimes.Len()))
+	}
+	if b.s.level >= Level4 {
+		e.Int(b.s.brief.total.count)
+		e.Uint(uint64(b.s.gaps.Len()))
 	}
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))

@@ -100,10 +100,13 @@ func (b *Builder) AddFence(f *Fence) {
 func (b *Builder) AddRequired(resource string) { b.s.markRequired(resource) }
 
 // AddRecord adds a copy of r, which must be newer than all records before it.
-func (b *Builder) AddRecord(r *Record) {
-	b.s.recordBytes += r.Size()
-	b.s.byAge.push(*r)
-}
+func (b *Builder) AddRecord(r *Record) { b.s.lasting.push(*r) }
+
+// AddBriefRecord is AddRecord for one of State.BriefRecords.
+func (b *Builder) AddBriefRecord(r *Record) { b.s.brief.push(*r) }
+
+// AddRecordGap adds gap.
+func (b *Builder) AddRecordGap(gap RecordGap) { b.s.putGap(gap) }
 
 // AddWaiter adds w, which must not be changed afterwards.
 func (b *Builder) AddWaiter(w *Waiter) { b.s.enqueue(w) }
@@ -158,8 +161,14 @@ var ErrRecordTwice = errors.New("one request has two records")
 
 // State returns the finished state. The builder must not be used afterwards.
 func (b *Builder) State() (*State, error) {
-	if !b.s.byKey.load(&b.s.byAge) {
+	lasting, brief := &b.s.lasting, &b.s.brief
+	if !lasting.byKey.load(&lasting.byAge) || !brief.byKey.load(&brief.byAge) {
 		return nil, ErrRecordTwice
+	}
+	for r := range brief.byAge.all() {
+		if lasting.find(r.Key) != nil {
+			return nil, ErrRecordTwice
+		}
 	}
 	for f := range withPrefix(b.s.fences, "", "") {
 		if !b.s.fenceInUse(f) {

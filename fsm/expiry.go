@@ -123,8 +123,10 @@ func (s *State) NextCleanup() (int64, bool) {
 	if d, ok := s.deletions.Min(); ok {
 		earliest(d.atMs + DeletedKeptMs)
 	}
-	if r := s.byAge.first(); r != nil {
-		earliest(r.AtMs + s.settings.RequestRetentionMs)
+	for _, r := range [...]*Record{s.lasting.byAge.first(), s.brief.byAge.first()} {
+		if r != nil {
+			earliest(r.AtMs + s.settings.RequestRetentionMs)
+		}
 	}
 	return next, found
 }

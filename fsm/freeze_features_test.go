@@ -40,6 +40,24 @@ func (w *logWriter) sweeps() {
 	w.do("", &fsm.Tick{})
 }
 
+// flood ends a history with a fast writer, which gives up its records and is then refused.
+func (w *logWriter) flood() {
+	w.do("", &fsm.Configure{Settings: fsm.Settings{RequestRetentionMs: 600_000, MaxRequests: 300, MaxValue: 4, MaxSize: 1 << 30}})
+	put := func(id string, base uint64) {
+		w.send(fsm.NewCommand(fsm.Request{ID: id, HasBase: true, Base: base, Author: "root", Credential: "of-root"}, &fsm.Put{Key: "flood"}))
+	}
+	before := w.s.Revision()
+	for i := range uint64(60) {
+		w.author.clock += 1_000
+		put(briefID(i), w.s.Revision())
+	}
+	put(briefID(30), before)
+	w.snapshot()
+	for i := range 300 {
+		put(fmt.Sprint("own", i), w.s.Revision())
+	}
+}
+
 // raise lifts the level, first with a member whose build is too old. A key with a TTL loses its lock.
 func (w *logWriter) raise() {
 	w.do("", &fsm.SetMember{Member: fsm.Member{Name: "old", ServerID: "old-0", Format: fsm.Level1}})

@@ -49,6 +49,9 @@ func TestFreezeLog(t *testing.T) {
 		if number == 1 {
 			w.sweeps()
 		}
+		if number == 2 {
+			w.flood()
+		}
 		w.snapshot()
 		log, w.foreign = append(log, w.steps), backup
 	}

@@ -29,7 +29,8 @@ const (
 	Level3 = 3
 
 	// Level4 makes a put with a TTL a write if it has a condition on the revision (isRefresh). Keys with a TTL
-	// from Level2 lose their locks when they are renewed (convert.go).
+	// from Level2 lose their locks when they are renewed (convert.go). A fast writer gives up its own request
+	// records early (brief.go), and is slowed only if it would push out others (throttle.go).
 	Level4 = 4
 )
 

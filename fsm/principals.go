@@ -211,16 +211,18 @@ type Access struct {
 	accessTable
 	rate  int64 // default of PrincipalLimits.Rate
 	level uint64
+
+	throttles *throttles // nil for none
 }
 
 // AccessOf returns the part of s that says who may do what, and how much.
 //
 // Each write leaves a request record. If one principal could fill the store with its own, those of the
 // others would be forgotten too early. So the default rates of all nodes together take as long for that
-// as a record is kept.
+// as a record is kept. From Level4 on, WriteRate replaces that default.
 func AccessOf(s *State) *Access {
 	perSecond := s.settings.MaxRequests * 1000 / max(1, s.settings.RequestRetentionMs)
-	return &Access{s.accessTable, max(1, perSecond/max(1, int64(s.members.Len()))), s.level}
+	return &Access{accessTable: s.accessTable, rate: max(1, perSecond/max(1, int64(s.members.Len()))), level: s.level}
 }
 
 // LimitsOf returns the limits of a principal, with the defaults for those that are not set.

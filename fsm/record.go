@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"iter"
-	"strings"
-)
+import "strings"
 
 // Record is what the store remembers about a request: enough to give every resend the same
 // answer as the first time. There are up to Settings.MaxRequests of them, a million by default.
@@ -113,80 +110,4 @@ func (r *Record) code() Code {
 		return kinds[r.Op].replayed
 	}
 	return Written
-}
-
-// recordTable holds the request records.
-type recordTable struct {
-	byAge   recordQueue
-	byKey   recordMap // the records in byAge
-	horizon uint64    // revision of the newest record that was dropped
-
-	recordBytes int64
-}
-
-func newRecordTable() recordTable {
-	return recordTable{byAge: newRecordQueue(), byKey: recordMap{hash: hashRecordKey}}
-}
-
-func (t *recordTable) copy() recordTable {
-	next := *t
-	next.byAge, next.byKey = t.byAge.copy(), t.byKey.copy()
-	return next
-}
-
-// Horizon returns the revision of the newest request record that was dropped. A request that was
-// first sent before this revision may have taken effect and been forgotten.
-func (t *recordTable) Horizon() uint64 { return t.horizon }
-
-// Records yields the request records, the oldest first.
-func (t *recordTable) Records() iter.Seq[*Record] { return t.byAge.all() }
-
-// findRecord returns the record with a Record.Key, or nil.
-func (t *recordTable) findRecord(key string) *Record { return t.byKey.get(key, &t.byAge) }
-
-// addRecord adds r, which must be newer than all others.
-func (t *recordTable) addRecord(r Record) {
-	t.recordBytes += r.Size()
-	t.byKey.add(r.Key, t.byAge.next)
-	t.byAge.push(r)
-}
-
-// dropRecord drops the oldest record if its time is over or there are too many. It reports
-// whether it did.
-func (t *recordTable) dropRecord(clockMs int64, limits *Settings) bool {
-	oldest := t.byAge.first()
-	if oldest == nil {
-		return false
-	}
-	due := oldest.AtMs+limits.RequestRetentionMs <= clockMs
-	if !due && int64(t.byAge.len()) <= limits.MaxRequests && t.recordBytes <= limits.recordShare() {
-		return false
-	}
-	t.byAge.pop()
-	t.byKey.removeOldest(oldest.Key)
-	t.recordBytes -= oldest.Size()
-	t.horizon = max(t.horizon, oldest.Revision)
-	return true
-}
-
-// rateSample is how many of the newest records show the current rate of writes. A store that
-// may keep only a few records uses fewer.
-const rateSample = 10_000
-
-// requestWindow returns for how many milliseconds a record written now will be kept. That is as
-// long as the settings say, or less if new records will push it out before that at the current
-// rate of writes.
-func (t *recordTable) requestWindow(clockMs int64, limits *Settings) int64 {
-	kept := limits.RequestRetentionMs
-	n := int64(t.byAge.len())
-	if n == 0 {
-		return kept
-	}
-	most := min(limits.MaxRequests, limits.recordShare()/(t.recordBytes/n))
-	sample := max(1, min(rateSample, most/2))
-	if n < sample {
-		return kept
-	}
-	span := max(1, clockMs-t.byAge.at(t.byAge.next-uint64(sample)).AtMs)
-	return min(kept, most*span/sample)
 }

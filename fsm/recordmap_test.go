@@ -17,39 +17,42 @@ func TestRecordMap(t *testing.T) {
 	}
 	for name, hash := range hashes {
 		t.Run(name, func(t *testing.T) {
-			check := func(table recordTable) {
+			check := func(table recordList) {
 				t.Helper()
 				want := map[string]*Record{}
-				for r := range table.Records() {
+				for r := range table.byAge.all() {
 					want[r.Key] = r
 				}
 				for i := range 40 {
-					if key := fmt.Sprint(i); table.findRecord(key) != want[key] {
-						t.Fatalf("key %q has %v, want %v", key, table.findRecord(key), want[key])
+					if key := fmt.Sprint(i); table.find(key) != want[key] {
+						t.Fatalf("key %q has %v, want %v", key, table.find(key), want[key])
 					}
 				}
 			}
-			rng, table := rand.New(rand.NewPCG(1, 2)), newRecordTable()
+			rng, table := rand.New(rand.NewPCG(1, 2)), newRecordList()
 			table.byKey.hash = hash
 			table.byAge.oldest, table.byAge.next = math.MaxUint32-500, math.MaxUint32-500 // a recordRef overflows
 			for range 1_000 {
 				before := table
 				table = before.copy()
 				for range rng.IntN(8) {
-					if key := fmt.Sprint(rng.IntN(40)); table.findRecord(key) == nil {
-						table.addRecord(Record{Key: key})
+					if key := fmt.Sprint(rng.IntN(40)); table.find(key) == nil {
+						table.add(Record{Key: key})
 					} else {
-						table.dropRecord(0, &Settings{})
+						table.pop()
 					}
 				}
 				check(table)
 				check(before)
 
-				loaded := recordTable{byAge: table.byAge.copy(), byKey: recordMap{hash: hash}}
+				loaded := table.copy()
+				loaded.byKey = recordMap{hash: hash}
 				if !loaded.byKey.load(&loaded.byAge) {
 					t.Fatal("load found a key twice")
 				}
-				loaded.dropRecord(0, &Settings{})
+				if loaded.byAge.len() > 0 {
+					loaded.pop()
+				}
 				check(loaded)
 				if first := loaded.byAge.first(); first != nil {
 					loaded.byAge.push(*first)

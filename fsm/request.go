@@ -13,7 +13,7 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 	case record == nil && b.mayBeForgotten():
 		return nil, b.refuseExpired()
 	case record == nil:
-		return nil, nil
+		return nil, b.checkRecordShare()
 	case record.isSealed():
 		refusal := b.refuse(RequestSealed)
 		refusal.Horizon = record.horizon()
@@ -48,16 +48,16 @@ func (b *Batch) isLockRequest() bool {
 }
 
 // mayBeForgotten reports whether the request may have taken effect before, with a record that was
-// dropped since. A request that doesn't say when it was first sent is taken for a new one.
+// dropped since. A release needs no base, because its lease ID works only once.
 func (b *Batch) mayBeForgotten() bool {
 	r := &b.cmd.Request
-	return r.HasBase && r.Base < b.s.horizon
+	return (r.HasBase || b.cmd.Op.Kind() != KindRelease) && b.s.MayHaveForgotten(Scope(b.cmd.Op), r)
 }
 
 // refuseExpired refuses a request that may be forgotten.
 func (b *Batch) refuseExpired() *Decision {
 	refusal := b.refuse(RequestExpired)
-	refusal.Horizon = b.s.horizon
+	refusal.Horizon = b.s.HorizonOf(Scope(b.cmd.Op), b.id)
 	return refusal
 }
 
@@ -77,7 +77,7 @@ func (b *Batch) findOutcome(refusal *Decision) {
 	case r != nil:
 		refusal.Horizon = r.horizon()
 	case b.mayBeForgotten():
-		refusal.Horizon = b.s.horizon
+		refusal.Horizon = b.s.HorizonOf(Scope(b.cmd.Op), b.id)
 	}
 }
 

@@ -211,12 +211,7 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 			leased = append(leased, e.Key)
 		}
 	}
-	for r := range image.Records() {
-		next := *r
-		next.AtMs += laterMs
-		next.Revision = numbers.image.newNumber(r.Revision)
-		b.AddRecord(&next)
-	}
+	b.addRecordsOf(image, &numbers.image, laterMs)
 	b.addFencesOf(s, image, laterMs)
 	if s.level >= Level2 {
 		b.addHistoryOf(s, image, numbers.image, laterMs)

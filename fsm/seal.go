@@ -39,8 +39,12 @@ func (op *Seal) apply(b *Batch) Decision {
 	if w != nil && !b.mayActFor(w.Principal, op.Scope) {
 		return *b.refuseNotAdmin(op.Scope)
 	}
-	if w == nil && b.mayBeForgotten() {
+	if w == nil && b.cmd.Request.HasBase && b.mayBeForgotten() {
 		return *b.refuseExpired()
+	}
+	if refusal := b.checkRecordShare(); w == nil && refusal != nil {
+		b.findOutcome(refusal)
+		return *refusal
 	}
 	if refusal := b.checkNumbersLeft(); refusal != nil {
 		return *refusal
@@ -50,7 +54,7 @@ func (op *Seal) apply(b *Batch) Decision {
 	}
 	d := Decision{Op: KindSeal, Outcome: OutcomeApplied, Code: Sealed, Resource: op.Scope, Revision: b.nextRevision()}
 	record := Record{Verdict: VerdictSealed, Revision: d.Revision}
-	if w == nil && !b.cmd.Request.HasBase && b.s.horizon > 0 {
+	if w == nil && !b.cmd.Request.HasBase && b.s.HorizonOf(op.Scope, b.id) > 0 {
 		record.Verdict = VerdictSealedLate // an earlier copy may have been forgotten
 	}
 	d.Horizon = record.horizon()

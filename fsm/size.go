@@ -32,7 +32,7 @@ func (s *State) lockSizeLimit(resource string) int64 {
 // ImageLimit returns the largest size of an image that may be restored over s. It is above what
 // any store with the same MaxSize can hold, so that its backup fits into a new cluster.
 func (s *State) ImageLimit() int64 {
-	return max(s.settings.MaxSize/2*5, s.size()+s.deletedBytes+s.recordBytes)
+	return max(s.settings.MaxSize/2*5, s.size()+s.deletedBytes+s.recordUse().bytes)
 }
 
 // Size returns how much the entry adds to the size of the store.

@@ -172,14 +172,14 @@ func (s *State) Counts() Counts {
 		Fences:       int64(s.fences.Len()),
 		Locks:        int64(s.locked.Len()),
 		Waiters:      int64(s.waiters.Len()),
-		Requests:     int64(s.byAge.len()),
+		Requests:     s.recordUse().count,
 		Members:      int64(s.members.Len()),
 		Principals:   int64(s.principals.Len()),
 		Credentials:  int64(s.credentials.Len()),
 		Lifetimes:    int64(s.lifetimes.Len()),
 		Bytes:        s.size(),
 		DeletedBytes: s.deletedBytes,
-		RequestBytes: s.recordBytes,
+		RequestBytes: s.recordUse().bytes,
 	}
 	for _, ring := range s.events {
 		c.Events += int64(ring.Len())

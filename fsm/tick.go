@@ -20,8 +20,9 @@ func (*Tick) decode(*codec.Decoder) {}
 
 func (*Tick) fingerprint(e *codec.Encoder) { e.String("") }
 
-// apply only continues a sweep. Batch.Apply has moved the clock.
+// apply only continues a sweep, and closes gaps. Batch.Apply has moved the clock.
 func (op *Tick) apply(b *Batch) Decision {
 	b.continueSweeps()
+	b.s.closeGaps()
 	return b.applied(Ticked)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/login"
 	"github.com/fencekv/fencekv/httpapi/internal/metrics"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
+	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/schema"
 )
@@ -72,7 +73,7 @@ func New(cfg Config) (*Handler, error) {
 	h.metrics = metrics.New(&metrics.Config{
 		Node: node, DroppedLogLines: cfg.DroppedLogLines, AuditLog: cfg.AuditLog, CertificateEnds: cfg.CertificateEnds, Insecure: cfg.Insecure,
 	}, h.gate)
-	h.metrics.Registry.MustRegister(expiry.Collector(node.Access))
+	h.metrics.Registry.MustRegister(expiry.Collector(node.Access), h.gate.ThrottlingMetrics())
 	h.metrics.Registry.MustRegister(cfg.Metrics...)
 	h.answers = answer.NewSender(node, h.log, cfg.AuditLog, h.metrics, h.gate, answer.NewProxies(cfg.TrustedProxies, h.hosts.mayBeShared, self.HTTPAddress))
 	h.states = store.Reader{Node: node, Store: h.answers.Store, Name: h.name, Access: h.access}
@@ -99,6 +100,9 @@ func (h *Handler) newGroups(cfg *Config) groups {
 	if node, ok := h.node.(admin.Troubled); ok {
 		troubles = node.Troubles()
 	}
+	h.gate.ReportThrottling(func(principal string, t wire.Throttled) {
+		troubles.Report(h.log, trouble.Throttled, principal, "principal", principal, "limit", t.Limit)
+	})
 	logins := login.New(h.node, h.access.Newest.Read, h.log, troubles)
 	h.metrics.Registry.MustRegister(logins.Metrics()...)
 	return groups{
@@ -108,7 +112,7 @@ func (h *Handler) newGroups(cfg *Config) groups {
 			Watches: &keys.Watches{Node: h.node, Access: h.access, States: h.states, Gate: h.gate, Metrics: h.metrics, Draining: h.draining},
 		},
 		&admin.Members{Node: h.node, Name: h.name, Access: h.access, Answers: h.answers, Forwarder: h.forwarder},
-		&admin.Principals{Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Logins: logins},
+		&admin.Principals{Access: h.access, States: h.states, Submitter: h.submitter, Answers: h.answers, Logins: logins, Throttled: h.gate.Throttled},
 		&admin.Backups{Node: h.node, Name: h.name, Access: h.access, States: h.states, Answers: h.answers, Gate: h.gate, Log: h.log},
 		&admin.Health{
 			Node: h.node, Name: h.name, Insecure: cfg.Insecure, Certificates: cfg.CertificateEnds,

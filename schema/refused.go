@@ -82,7 +82,7 @@ func isTokenRefused(s *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
 // forgotten its request ID, or expects another sequence number.
 func mayBeResend(s *fsm.State, command *fsm.Command) bool {
 	r := &command.Request
-	if r.ID != "" && (s.Record(fsm.Scope(command.Op), r.ID) != nil || r.HasBase && r.Base < s.Horizon()) {
+	if r.ID != "" && (s.Record(fsm.Scope(command.Op), r.ID) != nil || s.MayHaveForgotten(fsm.Scope(command.Op), &command.Request)) {
 		return true
 	}
 	token, sequence := tokenAndSequence(command.Op)

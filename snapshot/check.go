@@ -28,6 +28,7 @@ type checker struct {
 
 	lastRequest uint64 // its revision
 	lastEvent   uint64 // its number
+	gaps        int    // so far
 	policies    int    // so far
 	forgettings int    // so far
 	parts       uint64 // of the upload so far
@@ -92,7 +93,9 @@ func (c *checker) checkRecord(k kind, record any) error {
 	case required:
 		err = c.checkOrder(k, string(record))
 	case *fsm.Record:
-		err = errors.Join(c.checkRequestOrder(record), c.checkRequest(record))
+		err = errors.Join(c.checkRequestOrder(k, record), c.checkRequest(record))
+	case fsm.RecordGap:
+		err = c.checkRecordGap(record)
 	case *fsm.Waiter:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkWaiter(record))
 	case *fsm.Member:
@@ -137,11 +140,11 @@ func (c *checker) checkRecord(k kind, record any) error {
 }
 
 // checkRequestOrder is checkOrder for request records, which are in order of revision.
-func (c *checker) checkRequestOrder(r *fsm.Record) error {
-	if c.kind > kindRequest || c.kind == kindRequest && r.Revision <= c.lastRequest {
+func (c *checker) checkRequestOrder(k kind, r *fsm.Record) error {
+	if c.kind > k || c.kind == k && r.Revision <= c.lastRequest {
 		return errOrder
 	}
-	c.kind, c.lastRequest = kindRequest, r.Revision
+	c.kind, c.lastRequest = k, r.Revision
 	return nil
 }
 

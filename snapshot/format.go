@@ -76,6 +76,10 @@ const (
 	kindLifetime
 	kindLoginLimit
 
+	// From format 4 on.
+	kindBriefRequest
+	kindRecordGap
+
 	kinds // one more than the highest
 )
 
@@ -88,7 +92,7 @@ var kindNames = [...]string{
 	kindIssuer: "issuer", kindLogin: "login", kindUse: "use of a credential",
 	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
 	kindSweep: "sweep", kindLeasedForgetting: "forgotten folder of leased keys", kindLifetime: "lifetime of a key",
-	kindLoginLimit: "limit of logins",
+	kindLoginLimit: "limit of logins", kindBriefRequest: "brief request record", kindRecordGap: "gap in the request records",
 }
 
 func (k kind) String() string {
@@ -106,7 +110,10 @@ func (k kind) format() uint64 {
 	if k <= kindErasure {
 		return fsm.Level2
 	}
-	return fsm.Level3
+	if k <= kindLoginLimit {
+		return fsm.Level3
+	}
+	return fsm.Level4
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the

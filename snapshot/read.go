@@ -51,6 +51,10 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddRequired(string(record))
 		case *fsm.Record:
 			builder.AddRecord(record)
+		case briefRecord:
+			builder.AddBriefRecord(record.Record)
+		case fsm.RecordGap:
+			builder.AddRecordGap(record)
 		case *fsm.Waiter:
 			builder.AddWaiter(record)
 		case *fsm.Member:
@@ -98,6 +102,9 @@ func Verify(r io.Reader, limit int64) (Info, error) {
 	seed := maphash.MakeSeed()
 	var keys []uint64
 	info, err := read(r, limit, &interner{discard: true}, func(fsm.Header) {}, func(record any) {
+		if brief, ok := record.(briefRecord); ok {
+			record = brief.Record
+		}
 		if record, ok := record.(*fsm.Record); ok {
 			if len(keys) == cap(keys) {
 				keys = slices.Grow(keys, 2*len(keys)) // append grows in small steps, with much garbage
@@ -314,7 +321,9 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeFence(d, r.intern)
 	case kindRequired:
 		record = required(d.String(maxText))
-	case kindRequest:
+	case kindRecordGap:
+		record = decodeRecordGap(d)
+	case kindRequest, kindBriefRequest:
 		record = decodeRequest(d, r.intern)
 	case kindWaiter:
 		record = decodeWaiter(d, r.intern)
@@ -356,6 +365,9 @@ func (r *reader) decode(fields []byte) error {
 	}
 	if err := r.check.checkRecord(r.kind, record); err != nil {
 		return err
+	}
+	if r.kind == kindBriefRequest {
+		record = briefRecord{record.(*fsm.Record)}
 	}
 	r.add(record)
 	return nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"iter"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -97,14 +98,7 @@ func (w *writer) writeState(s *fsm.State) {
 		w.record.String(resource)
 		w.writeRecord(kindRequired, required(resource))
 	}
-	for r := range s.Records() {
-		if w.backup && r.Op == fsm.KindAcquire {
-			continue
-		}
-		w.startRecord()
-		encodeRequest(&w.record, r)
-		w.writeRecord(kindRequest, r)
-	}
+	w.writeRequests(kindRequest, s.LastingRecords())
 	if !w.backup {
 		for one := range s.Waiters() {
 			w.startRecord()
@@ -177,6 +171,18 @@ func (w *writer) writeState(s *fsm.State) {
 	}
 	w.writeLeased(s)
 	w.writeLoginLimits(s)
+	w.writeBrief(s)
+}
+
+func (w *writer) writeRequests(k kind, records iter.Seq[*fsm.Record]) {
+	for r := range records {
+		if w.backup && r.Op == fsm.KindAcquire {
+			continue
+		}
+		w.startRecord()
+		encodeRequest(&w.record, r)
+		w.writeRecord(k, r)
+	}
 }
 
 // writeEnd writes the last record.

@@ -26,7 +26,7 @@ func imports() map[string][]string {
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},
 
-		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/compat", "internal/document", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/storeid", "internal/trouble"},
+		"httpapi":            {"cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/accessjson", "internal/briefid", "internal/compat", "internal/document", "internal/envproxy", "internal/history", "internal/randomid", "internal/memory", "internal/rollouts", "internal/storeid", "internal/trouble"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/randomid"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
@@ -36,8 +36,8 @@ func imports() map[string][]string {
 		"cluster/transport":  {"internal/certs", "internal/socket", "internal/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/document", "internal/textfile"},
 		"snapshot":           {"fsm"},
-		"fsm":                {},
-		"client":             {"httpapi/wire", "internal/calltrace", "internal/certs", "internal/compat", "internal/document", "internal/envproxy", "internal/keycount", "internal/randomid", "internal/redact", "internal/textfile", "internal/version", "internal/yamlfile"},
+		"fsm":                {"internal/briefid"},
+		"client":             {"httpapi/wire", "internal/briefid", "internal/calltrace", "internal/certs", "internal/compat", "internal/document", "internal/envproxy", "internal/keycount", "internal/randomid", "internal/redact", "internal/textfile", "internal/version", "internal/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":   {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":            {"client", "httpapi/wire"},
@@ -55,6 +55,7 @@ func imports() map[string][]string {
 		"internal/load":       {"client", "fsm", "httpapi/wire", "internal/platform"},
 		"internal/storeid":    {},
 		"internal/compat":     {},
+		"internal/briefid":    {},
 		"internal/calltrace":  {},
 		"internal/envproxy":   {},
 		"internal/keycount":   {},

@@ -3618,6 +3618,16 @@ components:
             issuer: {type: string, description: "Its name, if the secret comes from a login."}
             subject: {type: string, description: Of the token of that login.}
             accessControl: {type: boolean, description: Whether access control is on.}
+            throttled: {$ref: '#/components/schemas/Throttled'}
+
+    Throttled:
+      description: How this node has last slowed the principal, if that was in the last hour.
+      type: object
+      required: [limit, bound, agoMs]
+      properties:
+        limit: {type: string, description: "The limit to raise: `rate` or `inFlight`."}
+        bound: {type: integer, format: int64, description: Its value at the time.}
+        agoMs: {type: integer, format: int64}
 
     Cluster:
       description: The members of a cluster.

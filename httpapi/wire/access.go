@@ -74,4 +74,13 @@ type Caller struct {
 	Subject       string    `json:"subject,omitempty"`    // of the token of that login
 	AccessControl bool      `json:"accessControl"`        // while it is off, everybody may do everything
 	Read
+
+	Throttled *Throttled `json:"throttled,omitempty"` // if this node has slowed the principal in the last hour
+}
+
+// Throttled says which limit has last delayed or refused a request of a principal.
+type Throttled struct {
+	Limit string `json:"limit"` // the one to raise: rate or inFlight
+	Bound int64  `json:"bound"` // its value at the time
+	AgoMs int64  `json:"agoMs"`
 }

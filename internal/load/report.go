@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // Report is what a run prints. Times are milliseconds.
@@ -29,6 +31,8 @@ type Report struct {
 	Missed           int64            `json:"missed"`           // due but never sent: the generator's own limit
 	ClientCPUSeconds float64          `json:"clientCpuSeconds"` // of this process while it measured
 	Histogram        []Bar            `json:"histogram"`        // of latency
+
+	Throttled *wire.Throttled `json:"throttled,omitempty"` // if a limit of the principal has slowed the run
 }
 
 // Times are the mean and the percentiles of how long operations took.
@@ -104,6 +108,9 @@ func (r *Report) Rows() [][]string {
 		[]string{"latency", r.Latency.String()})
 	if r.Rate > 0 {
 		rows = append(rows, []string{"service", r.Service.String()})
+	}
+	if t := r.Throttled; t != nil {
+		rows = append(rows, []string{"throttled", fmt.Sprintf("to %d by your principal's limit %q: see --help", t.Bound, t.Limit)})
 	}
 	if r.Missed > 0 {
 		rows = append(rows, []string{"missed", fmt.Sprint(r.Missed)})

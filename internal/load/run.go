@@ -3,8 +3,10 @@ package load
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/fencekv/fencekv/client"
@@ -75,12 +77,28 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, errors.Join(err, finish())
 	}
 	name, operate := b.operation()
+	began := time.Now()
 	report := o.Run(ctx, operate)
+	report.Throttled = throttledSince(ctx, control, nodes, began)
 	report.Work, report.Nodes, report.ValueSize = name, nodes, o.ValueSize
 	if err = ctx.Err(); err != nil {
 		report = nil
 	}
 	return report, errors.Join(err, finish())
+}
+
+// throttledSince returns how one of the nodes has throttled the client's principal, or nil.
+func throttledSince(ctx context.Context, c *client.Client, nodes []string, began time.Time) *wire.Throttled {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the report must not wait for a node that is down
+	defer cancel()
+	for _, node := range nodes {
+		var me wire.Caller
+		a, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteWhoami, Endpoint: node})
+		if err == nil && json.Unmarshal(a.Body, &me) == nil && me.Throttled != nil && me.Throttled.AgoMs <= time.Since(began).Milliseconds() {
+			return me.Throttled
+		}
+	}
+	return nil
 }
 
 // targets asks the cluster for its members and returns those to send to. A

@@ -21,6 +21,10 @@ var (
 		"connections", "new connections are refused",
 		"Look for a client that leaks connections, or raise the limit.", hclog.Warn, 0,
 	}
+	Throttled = Kind{
+		"throttled", "a principal is throttled",
+		"Raise that limit of the principal with `fencekv access apply`. If it has no `rate` of its own, it uses most request records: raise --max-requests, and --max-size if that is small.", hclog.Warn, 0,
+	}
 	Member = Kind{
 		"member", "this leader can't reach a member",
 		"Start the member, and check the network to its --raft port.", hclog.Warn, 0,
@@ -61,5 +65,5 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Member, Formation, LoopbackName, Snapshot, FreeSpace, Expiry, Certificate, Logins, Issuer}
+	return []Kind{Connections, Throttled, Member, Formation, LoopbackName, Snapshot, FreeSpace, Expiry, Certificate, Logins, Issuer}
 }

@@ -72,6 +72,11 @@ export async function randomId() {
   return hexOf((await webCrypto()).getRandomValues(new Uint8Array(16)));
 }
 
+// The store may forget a request with such an ID early. It needs a base, unless it is a release.
+export async function briefId() {
+  return `fe9ceb41ef${(await randomId()).slice(10)}`;
+}
+
 export function hexOf(bytes) {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }

@@ -1,5 +1,5 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
-import { jsonOf, pathOf, post, randomId } from "./encoding.js";
+import { briefId, jsonOf, pathOf, post } from "./encoding.js";
 import { errorOf, LockLostError } from "./errors.js";
 import { Deadline, onAbort, pauseSince, startTimer, within } from "./time.js";
 
@@ -77,7 +77,7 @@ export class Lock {
   async release(options) {
     this.#lastsMs = 0;
     this.#ended.abort(new DOMException("The lock was released.", "AbortError"));
-    const requestId = await (this.#releaseId ??= randomId());
+    const requestId = await (this.#releaseId ??= briefId());
     this.#released ??= await this.#client.release(this.#lease, { ...options, requestId });
   }
 

@@ -2,7 +2,7 @@
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { DirectHttp } from "./direct.js";
-import { jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
+import { briefId, jsonOf, pathOf, post, present, storeIdOf } from "./encoding.js";
 import { Endpoints } from "./endpoints.js";
 import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
 import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
@@ -14,7 +14,7 @@ import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./
 import { mayHaveApplied, RESENDS_SILENTLY } from "./retries.js";
 import { Deadline, pauseSince, sleep, Stopwatch, until } from "./time.js";
 
-const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for minutes
+const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for at least 15 s
 const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
 const MAX_PART_MS = 7000; // of a wait. After a frozen leader, the place is kept for 10 s
 const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that it works
@@ -87,7 +87,7 @@ export class Nodes {
       this.#base = baseOf(await this.read({ path: "/v1/access/whoami", deadline, signal }));
     }
     const { revision: requestBase, storeId } = this.#base;
-    const identity = { requestId: await randomId(), requestBase, storeId, newId: true };
+    const identity = { requestId: await briefId(), requestBase, storeId, newId: true };
     return this.send({ ...request, ...identity, deadline });
   }
 
@@ -124,7 +124,7 @@ export class Nodes {
         if (until(deadline) <= 0) throw errorOf({ ...error.problem, outcome: "not_applied" });
         const { horizon, revision = 0 } = error.problem;
         const base = { requestBase: Math.max(horizon, revision), storeId: this.storeId };
-        request = { ...request, ...base, requestId: await randomId() };
+        request = { ...request, ...base, requestId: await briefId() };
         continue;
       }
       if (signal?.aborted) break;

@@ -294,7 +294,13 @@ func (a *Checker) Admit(c *call.Call, checkRights func(*call.Call) error) (time.
 	if err := checkRights(c); err != nil {
 		return 0, err
 	}
-	return c.Ticket.Admit(c.CountsFor(), call.Mutates(c.Method))
+	caller, write := c.CountsFor(), call.Mutates(c.Method)
+	if write && caller.Principal != "" {
+		if rate, fixed := a.node.Access().WriteRate(caller.Principal, c.RequestID); !fixed {
+			caller.Limits.Rate, caller.OnlyForRecords = rate, true
+		}
+	}
+	return c.Ticket.Admit(caller, write)
 }
 
 // AwaitAdmission is Admit for a call that has a goroutine, and so can wait.

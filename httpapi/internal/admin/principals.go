@@ -27,6 +27,7 @@ type Principals struct {
 	Submitter *store.Submitter
 	Answers   *answer.Sender
 	Logins    *login.Service
+	Throttled func(principal string) *wire.Throttled
 }
 
 // GetAccess lists all principals and credentials.
@@ -118,6 +119,7 @@ func (h *Principals) Whoami(w http.ResponseWriter, c *call.Call) error {
 	caller := &wire.Caller{
 		Principal:  wire.Principal{Name: who.Principal, Grants: []wire.Grant{}},
 		Credential: who.Credential, Expires: until, AccessControl: state.AccessControl(), Read: read,
+		Throttled: h.Throttled(who.Principal),
 	}
 	if p := state.Principal(who.Principal); p != nil {
 		caller.Principal = principalOf(p)

@@ -58,6 +58,8 @@ type Gate struct {
 	renewals        pacers // and releases
 	scans           oneAtATime
 	quotaRefusals   *prometheus.CounterVec // also by limit
+	throttled       *prometheus.CounterVec // likewise
+	throttlings     throttlings
 
 	// By address.
 	strangers inUse[netip.Prefix] // requests without a principal
@@ -88,6 +90,9 @@ func NewGate(draining context.Context, limits Limits) *Gate {
 		quotaRefusals: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fencekv_principal_refusals_total", Help: "Requests refused because their principal is at one of its limits.",
 		}, []string{"principal", "limit"}),
+		throttled: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "fencekv_principal_throttled_total", Help: "Requests delayed or refused because their principal sends too fast.",
+		}, []string{"principal", "limit"}),
 	}
 }
 
@@ -107,6 +112,9 @@ func (g *Gate) Usage() Usage {
 
 // Metrics returns the count of requests that exceeded a quota of their principal.
 func (g *Gate) Metrics() prometheus.Collector { return g.quotaRefusals }
+
+// ThrottlingMetrics returns the count of NoteThrottled.
+func (g *Gate) ThrottlingMetrics() prometheus.Collector { return g.throttled }
 
 // StartBackup counts a backup until EndBackup.
 func (g *Gate) StartBackup() error {

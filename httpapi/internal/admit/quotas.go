@@ -27,6 +27,9 @@ type Caller struct {
 	Principal string
 	Limits    fsm.PrincipalLimits // of Principal
 	Stranger  netip.Prefix        // the caller's network, if the request needs no right
+
+	// OnlyForRecords says that Limits.Rate only saves request records. Renewals and releases then pass.
+	OnlyForRecords bool
 }
 
 // Admit counts the request for the node and for its caller. If it is a write, Admit returns how long
@@ -43,7 +46,7 @@ func (t *Ticket) Admit(caller Caller, write bool) (time.Duration, error) {
 		}
 		t.admitted = true
 	}
-	if !write || t.principal == "" || caller.Limits.Rate == 0 {
+	if !write || t.principal == "" || caller.Limits.Rate == 0 || caller.OnlyForRecords && t.class == Holder {
 		return 0, nil
 	}
 	return t.paceWrite(caller.Limits.Rate)
@@ -59,6 +62,7 @@ func (t *Ticket) countFor(caller Caller) error {
 		most *= 2
 	}
 	if t.startInFlight(caller.Principal) > most {
+		t.gate.NoteThrottled(caller.Principal, "inFlight", most)
 		return t.gate.refuseQuota(caller.Principal, "inFlight", most, "requests at once")
 	}
 	return nil
@@ -72,6 +76,9 @@ func (t *Ticket) paceWrite(rate int64) (time.Duration, error) {
 	}
 	pace := Pace{Interval: time.Second / time.Duration(rate), Burst: writeBurst, MaxDelay: maxWriteDelay}
 	delay, ok := writes.reserve(t.principal, pace, time.Now())
+	if delay > 0 || !ok {
+		t.gate.NoteThrottled(t.principal, "rate", rate)
+	}
 	if !ok {
 		return 0, t.gate.refuseQuota(t.principal, "rate", rate, what)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/briefid"
 	"github.com/fencekv/fencekv/internal/rollouts"
 )
 
@@ -145,7 +146,11 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 		c.AnswerHeaders.SetNumber(header, wire.HeaderMaxToken, d.MaxToken)
 	}
 	if c.RequestID != "" {
-		c.AnswerHeaders.SetNumber(header, wire.HeaderRequestWindowMs, uint64(a.node.RequestWindow().Milliseconds()))
+		windowMs := a.node.RequestWindow().Milliseconds()
+		if briefid.Is(c.RequestID) {
+			windowMs = min(windowMs, fsm.BriefRecordMs)
+		}
+		c.AnswerHeaders.SetNumber(header, wire.HeaderRequestWindowMs, uint64(windowMs))
 	}
 	replayed := d.Outcome == fsm.OutcomeReplayed
 	switch {
@@ -154,6 +159,9 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 	case replayed:
 		a.Metrics.Replays.Inc()
 		header[wire.HeaderOutcome] = call.Outcomes[wire.Replayed]
+	case d.Limit == fsm.LimitRequests:
+		a.gate.NoteThrottled(c.Who.Principal, "rate", 0)
+		return problem.OfRefusal(d)
 	case d.Horizon != 0: // an earlier copy of the request may have taken effect
 		header[wire.HeaderOutcome] = call.Outcomes[wire.Unknown]
 		return problem.OfRefusal(d)

@@ -141,10 +141,13 @@ func (a *Sender) DoubtAccessRefusal(c *call.Call, err error) error {
 // since the request was first sent.
 func mayHaveApplied(c *call.Call, state *fsm.State) bool {
 	principal := c.Who.Principal
+	base, given, _ := call.HeaderNumber(c.Header, wire.HeaderRequestBase, 0)
 	if principal != "" && principal != fsm.Anonymous && c.Scope != "" {
 		record := state.Record(c.Scope, c.RequestID)
-		return record != nil && record.Verdict == fsm.VerdictApplied && (record.Principal == principal || record.Principal == "")
+		if record == nil {
+			return given && base < state.AccessRevision() && base < state.HorizonOf(c.Scope, c.RequestID)
+		}
+		return record.Verdict == fsm.VerdictApplied && (record.Principal == principal || record.Principal == "")
 	}
-	base, given, _ := call.HeaderNumber(c.Header, wire.HeaderRequestBase, 0)
 	return given && base < state.AccessRevision()
 }

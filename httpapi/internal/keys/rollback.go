@@ -248,5 +248,5 @@ func isDecided(state *fsm.State, r fsm.Request, txn *fsm.Txn) bool {
 
 // isResend reports whether the store knows a request, or may have forgotten it.
 func isResend(state *fsm.State, r fsm.Request, resource string) bool {
-	return state.Record(resource, r.ID) != nil || r.HasBase && r.Base < state.Horizon()
+	return state.Record(resource, r.ID) != nil || state.MayHaveForgotten(resource, &r)
 }

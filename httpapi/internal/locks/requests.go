@@ -28,7 +28,7 @@ func (h *Handlers) GetRequest(w http.ResponseWriter, c *call.Call) error {
 	if record := state.Record(scope, id); record != nil {
 		decision := record.Decision()
 		fate := view.Fate(&decision, state, c.Who, read)
-		fate.RemainingMs = max(0, record.AtMs+state.Settings().RequestRetentionMs-state.ClockMs())
+		fate.RemainingMs = max(0, state.KeptUntilMs(record)-state.ClockMs())
 		if scope != fsm.AccessScope || state.Allows(c.Who, fsm.RightAccess, "") {
 			fate.Author = record.Principal
 		}
@@ -46,7 +46,7 @@ func (h *Handlers) GetRequest(w http.ResponseWriter, c *call.Call) error {
 		Code:   wire.CodeRequestNotFound,
 		Detail: "there is no record of the request " + strconv.Quote(id) + " in the scope " + strconv.Quote(scope),
 		Facts: wire.Facts{
-			Resource: scope, RequestID: id, Horizon: state.Horizon(),
+			Resource: scope, RequestID: id, Horizon: state.HorizonOf(scope, id),
 			Revision: state.Revision(), ClockMs: state.ClockMs(),
 		},
 	}

@@ -14,6 +14,9 @@ import (
 // OfRefusal returns the problem that explains a refusal of the store.
 func OfRefusal(d *fsm.Decision) *Problem {
 	p := &Problem{Code: wire.Code(d.Code), Detail: explain(d), Facts: view.Facts(d), Unknown: d.Horizon != 0}
+	if d.Limit == fsm.LimitRequests { // unlike other limits, it passes by itself, so clients should retry
+		p.Code, p.RetryAfter = wire.CodeTooManyRequests, time.Second
+	}
 	if d.Code == fsm.LockHeld {
 		p.Facts.Token = 0 // scripts would take the holder's token for their own, and write with it
 		p.RetryAfter = max(time.Duration(d.RemainingMs)*time.Millisecond, time.Second)
@@ -93,6 +96,8 @@ func refusalReason(d *fsm.Decision) string {
 		return fmt.Sprintf("the lease on %q has ended, or belongs to somebody else. The lock is held by %s", subject, holderName(d.Holder))
 	case fsm.LimitExceeded:
 		switch d.Limit {
+		case fsm.LimitRequests:
+			return fmt.Sprintf("the store remembers %d requests, and most are from this principal. Wait as long as Retry-After says, or have an administrator raise --max-requests or set its limit \"rate\"", d.Bound)
 		case fsm.LimitSize:
 			return fmt.Sprintf("the store is full. Its size is limited to %d bytes. Delete keys, or raise --max-size; under a retention, shorten that instead of deleting", d.Bound)
 		case fsm.LimitQuotaKeys:

@@ -36,8 +36,8 @@ func TestFreezeData(t *testing.T) {
 	}
 	frozen.Pack(t, file(frozen.LogDirectory), s.n.Data())
 
-	// A running node finishes a sweep at once. TestFreezeLog has a snapshot with one.
-	frozen.NeedAllRecords(t, [][]byte{takeSnapshot(t, s.n)}, "sweep")
+	// A running node finishes a sweep at once, and nobody writes fast here. TestFreezeLog has snapshots with both.
+	frozen.NeedAllRecords(t, [][]byte{takeSnapshot(t, s.n)}, "sweep", "brief request record", "gap in the request records")
 	s.n.Start()
 	s.n.AwaitReady()
 	check(t, os.WriteFile(file(frozen.BackupFile), s.send("GET", wire.RouteBackup, nil, nil).Body, 0o644))

@@ -17,7 +17,8 @@ from ._types import Fate, Request
 
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
 _MAX_PART = 7  # of a wait, at an old or frozen node. A new leader keeps the place for 10 s
-_MAX_BASE_AGE = 5  # the store keeps its records of requests for minutes
+_MAX_BASE_AGE = 5  # the store keeps its records of requests for at least 15 s
+_BRIEF = "fe9ceb41ef"
 
 
 class Caller:
@@ -131,8 +132,10 @@ def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
     return error
 
 
-def new_request(base: int | None = None, store_id: str = "") -> Request:
-    return Request(secrets.token_hex(16), base, store_id=store_id)
+def new_request(base: int | None = None, store_id: str = "", *, brief: bool = False) -> Request:
+    """A request with a base is brief: the store may forget it early, and then refuses a resend."""
+    prefix = _BRIEF if brief or base is not None else ""
+    return Request(prefix + secrets.token_hex(16 - len(prefix) // 2), base, store_id=store_id)
 
 
 def parse_fate(answer: Answer) -> Fate:

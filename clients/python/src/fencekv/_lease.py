@@ -264,4 +264,5 @@ def release_call(answer: Answer) -> Call:
     # A release needs no base, because a lease can end only once.
     granted = answer.json()
     body = {"leaseId": granted["leaseId"]}
-    return Call("POST", "/v1/release/" + granted["resource"], body=body, request=new_request())
+    request = new_request(brief=True)
+    return Call("POST", "/v1/release/" + granted["resource"], body=body, request=request)

@@ -74,9 +74,9 @@ it would start more than a second late, it is not sent, and counts as missed.
 If you run bench on the same machine as a node, the two compete for the
 processor. So bench also prints how much processor time it used itself.
 
-With access control, a node accepts only so many writes per second from one
-principal. To measure the cluster, first raise the limit "rate" of your
-principal.`,
+With access control, the row "throttled" says if a limit of your principal has
+slowed the run: "inFlight" for requests at once, or "rate" for writes a second.
+To raise one, set it under "limits" in the file of fencekv access apply.`,
 		Example:   "  fencekv bench put --clients 16 --duration 30s",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: kinds,

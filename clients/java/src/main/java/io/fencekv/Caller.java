@@ -99,7 +99,7 @@ record Caller(Nodes nodes, long timeout) {
     }
     if (decision.step() == Retries.Step.RESTART) {
       long base = Math.max(cause.problem().number("horizon"), cause.problem().number("revision"));
-      call.as(Request.random(base, cause.head().storeId()));
+      call.as(Request.brief(base, cause.head().storeId()));
     }
     platform().sleep(decision.pause());
   }
@@ -148,6 +148,6 @@ record Caller(Nodes nodes, long timeout) {
     Response status = run(Call.status(), null, deadline);
     routes().setRevision(status.json().number("revision"), status.head().storeId());
     routes().prefer(status.endpoint()); // it responds, and the leader's address may not
-    return Request.random(status.json().number("revision"), status.head().storeId());
+    return Request.brief(status.json().number("revision"), status.head().storeId());
   }
 }

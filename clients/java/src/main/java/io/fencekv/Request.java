@@ -64,8 +64,15 @@ public final class Request implements Serializable {
     return "Request[" + id() + "]";
   }
 
-  static Request random(long base, String storeId) {
-    return new Request(UUID.randomUUID().toString(), base, storeId, false);
+  static Request random() {
+    return new Request(UUID.randomUUID().toString(), NO_BASE, "", false);
+  }
+
+  /** The store may forget such a request early. It needs a base, unless it is a release. */
+  static Request brief(long base, String storeId) {
+    String prefix = "fe9ceb41-ef";
+    String id = prefix + UUID.randomUUID().toString().substring(prefix.length());
+    return new Request(id, base, storeId, false);
   }
 
   boolean hasBase() {

@@ -1,0 +1,140 @@
+package fsm
+
+import (
+	"iter"
+
+	"github.com/fencekv/fencekv/internal/briefid"
+)
+
+// From Level4 on, a fast writer gives up its own request records early, instead of pushing out those of
+// others. That concerns only requests whose ID declares it, see package briefid.
+//
+//  1. Such a record is an ordinary, lasting one while its principal has few of those. Otherwise it is brief.
+//  2. A brief record is dropped after BriefRecordMs, unless there are only few.
+//  3. That leaves a RecordGap, which refuses every resend. So no request runs twice that a lasting record
+//     would have replayed, even if the resend has no base or comes from another principal.
+
+const (
+	// BriefRecordMs is how long a brief record stays. Clients retry for 10 s, with a base that is up to 5 s old.
+	BriefRecordMs = 15_000
+
+	// MaxRecordGaps limits the principals with their own RecordGap. All others share one more.
+	MaxRecordGaps = 1_000
+)
+
+// RecordGap stands for the brief records of one principal that were dropped early. It names their scopes, so
+// that it refuses no late requests of those who work elsewhere.
+type RecordGap struct {
+	Principal   string
+	First, Last string // the lowest and the highest scope
+	Horizon     uint64 // revision of the newest record
+	AtMs        int64  // when that was recorded
+}
+
+// BriefRecords yields those of Records that may be dropped after BriefRecordMs.
+func (t *recordTable) BriefRecords() iter.Seq[*Record] { return t.brief.byAge.all() }
+
+// RecordGaps yields the gaps in order of principal.
+func (t *recordTable) RecordGaps() iter.Seq[RecordGap] { return withPrefix(t.gaps, "", "") }
+
+// HorizonOf is Horizon for one request.
+func (t *recordTable) HorizonOf(scope, id string) uint64 {
+	return max(t.horizon, t.gapAfter(scope, id, t.horizon))
+}
+
+// MayHaveForgotten reports whether a request without a record may have had one. One without a base is
+// taken for a new one, unless it falls into a gap.
+func (t *recordTable) MayHaveForgotten(scope string, r *Request) bool {
+	if !r.HasBase {
+		return t.gapAfter(scope, r.ID, 0) != 0
+	}
+	return r.Base < t.horizon || t.gapAfter(scope, r.ID, r.Base) != 0
+}
+
+// KeptUntilMs returns until when a record of s stays, unless there are too many.
+func (s *State) KeptUntilMs(r *Record) int64 {
+	if s.brief.find(r.Key) != nil {
+		return r.AtMs + s.settings.briefMs()
+	}
+	return r.AtMs + s.settings.RequestRetentionMs
+}
+
+func (s *Settings) briefMs() int64 { return min(BriefRecordMs, s.RequestRetentionMs) }
+
+// staysBriefly reports whether a new record is brief. A seal never is, because its caller relies on it.
+func (s *State) staysBriefly(r *Record) bool {
+	return s.level >= Level4 && briefid.Is(r.RequestID()) && !r.isSealed() &&
+		s.lasting.useOf(r.Principal).load(&s.settings) >= s.allowance(&s.settings)
+}
+
+// allowance returns the load up to which records are few. It shrinks with the free space, so that many fast
+// writers together don't fill the store either.
+func (t *recordTable) allowance(limits *Settings) int64 {
+	return max((fullLoad-t.lasting.total.load(limits))/16, fullLoad/1024)
+}
+
+// gapAfter returns the highest horizon above base of the gaps that a request may be in, or 0.
+func (t *recordTable) gapAfter(scope, id string, base uint64) uint64 {
+	if base >= t.gapHorizon || !briefid.Is(id) {
+		return 0
+	}
+	var horizon uint64
+	for gap := range t.RecordGaps() {
+		if gap.Horizon > base && gap.First <= scope && scope <= gap.Last {
+			horizon = max(horizon, gap.Horizon)
+		}
+	}
+	return horizon
+}
+
+// widenGap notes that r was dropped early.
+func (t *recordTable) widenGap(r *Record) {
+	principal, scope := r.Principal, r.Scope()
+	gap, found := t.gaps.Get(principal)
+	if !found && t.gaps.Len() >= MaxRecordGaps {
+		principal = ""
+		gap, found = t.gaps.Get(principal)
+	}
+	if !found {
+		gap = RecordGap{Principal: principal, First: scope, Last: scope}
+	}
+	gap.First, gap.Last = min(gap.First, scope), max(gap.Last, scope)
+	gap.Horizon, gap.AtMs = max(gap.Horizon, r.Revision), r.AtMs
+	t.putGap(gap)
+}
+
+func (t *recordTable) putGap(gap RecordGap) {
+	t.gaps.Set(gap.Principal, gap)
+	t.gapHorizon = max(t.gapHorizon, gap.Horizon)
+}
+
+// closeGaps drops the gaps whose records would all have expired by now. Only ticks do that, because a gap
+// that stays longer does no harm.
+func (s *State) closeGaps() {
+	for _, gap := range s.gaps.Values() {
+		if gap.AtMs+s.settings.RequestRetentionMs <= s.clockMs {
+			s.horizon = max(s.horizon, gap.Horizon)
+			s.gaps.Delete(gap.Principal)
+		}
+	}
+}
+
+// addRecordsOf adds the request records and gaps of an image that is restored. They keep their age.
+func (b *Builder) addRecordsOf(image *State, numbers *renumbering, laterMs int64) {
+	for r := range image.Records() {
+		next := *r
+		next.AtMs += laterMs
+		next.Revision = numbers.newNumber(r.Revision)
+		if b.s.level >= Level4 && image.brief.find(r.Key) != nil {
+			b.AddBriefRecord(&next)
+		} else {
+			b.AddRecord(&next)
+		}
+	}
+	if b.s.level >= Level4 {
+		for gap := range image.RecordGaps() {
+			gap.Horizon, gap.AtMs = b.s.horizon, gap.AtMs+laterMs
+			b.AddRecordGap(gap)
+		}
+	}
+}

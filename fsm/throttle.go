@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"math"
+
+	"github.com/fencekv/fencekv/internal/briefid"
+)
+
+// From Level4 on, a principal without a rate of its own is slowed only if its records would push out others
+// before their time. The state says who that is and how fast it may write, and the nodes delay its writes.
+// If that is not enough, checkRecordShare refuses them in the log.
+
+// LimitRequests is the Decision.Limit of a principal that has too many request records. It passes by itself.
+const LimitRequests = "requests"
+
+// throttles has the writes a second to one node, for each principal that is slowed.
+type throttles struct{ lasting, brief map[string]int64 }
+
+// WriteRate returns how many writes a second a principal may send to one node, or 0 for any number. fixed
+// says that this is always so. Otherwise it holds only for now, and for requests with this kind of ID.
+//
+// Only the Access of a Head knows rates that are not fixed.
+func (a *Access) WriteRate(principal, requestID string) (rate int64, fixed bool) {
+	switch p := a.Principal(principal); {
+	case p != nil && p.Limits.Rate != 0:
+		return p.Limits.Rate, true
+	case a.level < Level4:
+		return a.rate, true
+	case a.throttles == nil:
+		return 0, false
+	case briefid.Is(requestID):
+		return a.throttles.brief[principal], false
+	}
+	return a.throttles.lasting[principal], false
+}
+
+// findThrottles decides who is slowed. evenRate is the rate at which all nodes together would fill
+// Settings.MaxRequests in the time that a record stays.
+//
+// Lasting records leave a sixteenth of the space free, and brief ones a quarter of what lasting ones leave.
+// That is for slow writers, and for writes that are under way.
+func (s *State) findThrottles(evenRate int64) *throttles {
+	if s.level < Level4 || !s.accessOn {
+		return nil
+	}
+	var t throttles
+	limits, nodes := &s.settings, max(1, int64(s.members.Len()))
+	if keptMs := limits.RequestRetentionMs; s.lasting.isRunningOut(s.lasting.capacity(limits)*15/16, keptMs, s.clockMs) {
+		// A small MaxSize doesn't lower the rate, but shortens the time. Else a small node would accept few writes.
+		rate := s.lasting.steadyRate(limits.MaxRequests*15/16, keptMs, s.clockMs)
+		t.lasting = s.lasting.divideAmongLargest(rate/nodes, evenRate/4, limits)
+	}
+	free := max(fullLoad-s.lasting.total.load(limits), fullLoad/16)
+	if space := s.brief.capacity(limits) * free / fullLoad * 3 / 4; s.brief.isRunningOut(space, limits.briefMs(), s.clockMs) {
+		t.brief = s.brief.divideAmongLargest(s.brief.steadyRate(space, limits.briefMs(), s.clockMs)/nodes, evenRate, limits)
+	}
+	if t.lasting == nil && t.brief == nil {
+		return nil
+	}
+	return new(t)
+}
+
+// isRunningOut reports whether less than half of an empty list's steadyRate is left. Waiting until the list
+// is full would stop a writer altogether, until its first records expire.
+func (l *recordList) isRunningOut(space, keptMs, clockMs int64) bool {
+	return l.total.count > space/2 && l.steadyRate(space, keptMs, clockMs) <= space*1000/keptMs/2
+}
+
+// steadyRate returns how many records a second can be added from now on, if each stays for keptMs and there
+// is space for so many. It divides the list into parts, and lets each expire with its newest record.
+func (l *recordList) steadyRate(space, keptMs, clockMs int64) int64 {
+	const parts = 32
+	rate, count := int64(math.MaxInt64), l.total.count
+	step := count/parts + 1
+	for expired := int64(0); expired < count; expired += step {
+		newest := l.byAge.at(l.byAge.oldest + uint64(min(expired+step, count)-1))
+		if leftMs := newest.AtMs + keptMs - clockMs; leftMs > 0 {
+			rate = min(rate, max(0, space-count+expired)*1000/leftMs)
+		}
+	}
+	return rate
+}
+
+// divideAmongLargest divides a rate among the principals that use at least half as much as the largest one.
+func (l *recordList) divideAmongLargest(rate, least int64, limits *Settings) map[string]int64 {
+	var largest int64
+	for use := range withPrefix(l.byPrincipal, "", "") {
+		largest = max(largest, use.load(limits))
+	}
+	var names []string
+	l.byPrincipal.Ascend("", func(name string, use recordUse) bool {
+		if 2*use.load(limits) >= largest {
+			names = append(names, name)
+		}
+		return true
+	})
+	rates := make(map[string]int64, len(names))
+	for _, name := range names {
+		rates[name] = max(1, least, rate/int64(len(names)))
+	}
+	return rates
+}
+
+// checkRecordShare refuses a new request if nearly all records are taken, and most of them by its principal.
+// That may always have one for each request under way, end locks, and change access to lift the limit.
+func (b *Batch) checkRecordShare() *Decision {
+	most, name := b.s.settings.MaxRequests, b.caller.Name
+	if b.s.level < Level4 || b.s.recordUse().count < most-most/64 || name == "" || b.caller.Limits.Rate != 0 {
+		return nil
+	}
+	if kind := b.cmd.Op.Kind(); kind == KindRelease || kind == KindRevoke || kind == KindChangeAccess {
+		return nil
+	}
+	if b.s.lasting.useOf(name).count+b.s.brief.useOf(name).count <= max(most/2, DefaultPrincipalInFlight) {
+		return nil
+	}
+	return b.refuseLimit(LimitRequests, most)
+}

@@ -1,0 +1,107 @@
+package fsm_test
+
+import (
+	"testing"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// If this fails, a writer is slowed although there is space, stands still, or pushes out the records of others.
+// The store has space for 120 lasting records a second.
+func TestThrottle(t *testing.T) {
+	const retentionMs, stepMs = 60_000, 100
+	for name, c := range map[string]struct {
+		writers           []string
+		brief             bool
+		offered, nodes    int64 // writes a second of each writer, and over how many nodes it spreads them
+		throttled         bool
+		leastInTwoSeconds int64
+	}{
+		"steady":           {[]string{"ann"}, false, 100, 1, false, 200},
+		"fast with bases":  {[]string{"ann"}, true, 300, 1, false, 600},
+		"flood":            {[]string{"ann"}, false, 600, 1, true, 20},
+		"flood everywhere": {[]string{"ann"}, false, 600, 3, true, 60},
+		"two floods":       {[]string{"ann", "root"}, false, 600, 1, true, 18},
+		"flood with bases": {[]string{"ann"}, true, 600, 3, true, 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := protectedWorld(t, fsm.Level4, 7_200, retentionMs)
+			b := w.s.Begin()
+			write := func(principal string, brief bool) {
+				command := w.newPut(principal, "app/"+principal, brief)
+				w.at.Index++
+				command.Request.Base, command.Stamp = w.at.Index-1, fsm.Stamp{Term: 1, ClockMs: w.clock}
+				if d := b.Apply(w.at, command); d.Outcome != fsm.OutcomeApplied {
+					t.Fatalf("at %d ms, %s got %s", w.clock, principal, d.Code)
+				}
+			}
+			credit, written, throttled := map[string]int64{}, map[string]int64{}, false
+			var slow []string
+			for w.clock = stepMs; w.clock <= 130_000; w.clock += stepMs {
+				access := b.Head().Access
+				for _, name := range c.writers {
+					rate := c.offered
+					if most, _ := access.WriteRate(name, w.newPut(name, "k", c.brief).Request.ID); most > 0 {
+						rate, throttled = min(rate, most*c.nodes), true
+					}
+					for credit[name] += rate * stepMs; credit[name] >= 1000; credit[name] -= 1000 {
+						write(name, c.brief)
+						written[name]++
+					}
+				}
+				if w.clock%2_000 != 0 {
+					continue
+				}
+				for _, name := range c.writers {
+					if written[name] < c.leastInTwoSeconds {
+						t.Fatalf("at %d ms, %s wrote only %d times in two seconds", w.clock, name, written[name])
+					}
+				}
+				clear(written)
+				slow = append(slow, w.newPut("bob", "k", false).Request.ID)
+				write("bob", false)
+				if rate, _ := access.WriteRate("bob", ""); rate != 0 {
+					t.Fatalf("at %d ms, the slow writer is limited to %d", w.clock, rate)
+				}
+				if b.State().Record("app/bob", slow[max(0, len(slow)-retentionMs/2_000)]) == nil {
+					t.Fatalf("at %d ms, a record of the slow writer is gone", w.clock)
+				}
+			}
+			if throttled != c.throttled {
+				t.Errorf("throttled: %v", throttled)
+			}
+		})
+	}
+}
+
+// If this fails, the records of others depend on each node keeping the pace, or nobody can lift the limit.
+func TestFloodIsRefusedInTheLog(t *testing.T) {
+	w := protectedWorld(t, fsm.Level4, 640, 600_000)
+	slow := w.newPut("bob", "app/slow", false)
+	w.send(slow)
+	w.as = "root"
+	lock := w.lock("held", "A", fsm.ModeIssue)
+	first := w.newPut("root", "k", false)
+	d := w.send(first)
+	for range 1_000 {
+		d = w.send(w.newPut("root", "k", false))
+	}
+	w.is(d, fsm.OutcomeRefused, fsm.LimitExceeded)
+	w.is(w.do("seal", &fsm.Seal{Scope: "k"}), fsm.OutcomeRefused, fsm.LimitExceeded)
+	w.is(w.send(first), fsm.OutcomeReplayed, fsm.Written)
+	w.is(w.send(slow), fsm.OutcomeReplayed, fsm.Written)
+	w.is(w.send(w.newPut("bob", "app/slow", false)), fsm.OutcomeApplied, fsm.Written)
+	w.is(w.do("renew", &fsm.Renew{Resource: "held", LeaseID: lock.LeaseID}), fsm.OutcomeApplied, fsm.Renewed)
+	w.is(w.do("release", &fsm.Release{Resource: "held", LeaseID: lock.LeaseID}), fsm.OutcomeApplied, fsm.Released)
+
+	root := everybody[0]
+	root.Limits.Rate = 5_000
+	w.do("lift", &fsm.ChangeAccess{Principals: []fsm.Principal{root}})
+	w.is(w.send(w.newPut("root", "k", false)), fsm.OutcomeApplied, fsm.Written)
+	if rate, fixed := w.s.Begin().Head().Access.WriteRate("root", ""); rate != 5_000 || !fixed {
+		t.Errorf("its rate is %d, fixed: %v", rate, fixed)
+	}
+	if rate, fixed := fsm.AccessOf(protectedWorld(t, fsm.Level3, 1e6, 600_000).s).WriteRate("ann", ""); rate != 555 || !fixed {
+		t.Errorf("the rate of level 3 is %d, fixed: %v", rate, fixed)
+	}
+}
