@@ -5,18 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/backupdir"
+	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -64,7 +63,7 @@ func (p BackupPlan) checkDir() error {
 // BackupStatus is the state of a node's own backups.
 type BackupStatus struct {
 	Interval time.Duration
-	Last     time.Time // when the newest backup that counts was made; zero if there is none
+	Last     time.Time // when the newest backup that counts was current; zero if there is none
 	Revision uint64    // of that backup
 	Bytes    int64     // of its file
 	Failures uint64    // since the process started
@@ -73,45 +72,46 @@ type BackupStatus struct {
 
 // backups saves the contents of the store to files, as the plan says.
 type backups struct {
-	plan   BackupPlan
-	node   string // its name
-	state  func() *fsm.State
-	wall   func() time.Time
-	log    hclog.Logger
-	status atomic.Pointer[BackupStatus]
+	plan     BackupPlan
+	node     string                             // its name
+	state    func() (*fsm.State, time.Duration) // Node.Stale
+	wall     func() time.Time
+	log      hclog.Logger
+	troubles *trouble.Set
+	status   atomic.Pointer[BackupStatus]
 
 	// Owned by the goroutine of run.
-	newest  backupFile // zero if there is none
-	counted bool       // newest is in the status
+	started bool           // the directory was searched for newest
+	newest  backupdir.File // verified, and of this cluster; zero if there is none
+	counted bool           // newest is in the status
+	foreign string         // the path of a backup that a node with this name made of another cluster
 }
 
-// backupFile is a backup that was verified and is on disk.
-type backupFile struct {
-	path     string
-	made     time.Time
-	revision uint64
-	bytes    int64
-}
+// outdatedAge is the age at which a node counts as cut off.
+const outdatedAge = 5 * time.Second
 
-// backupTime is the layout of the time in the name of a backup.
-const backupTime = "20060102T150405.000Z"
+// The reasons why a backup would mislead.
+var (
+	errStoreUnused   = errors.New("the store is still empty")
+	errStoreOutdated = errors.New("this node is not up to date")
+)
 
-func newBackups(plan BackupPlan, node string, state func() *fsm.State, wall func() time.Time, log hclog.Logger) *backups {
-	b := &backups{plan: plan, node: node, state: state, wall: wall, log: log}
+func newBackups(plan BackupPlan, node string, state func() (*fsm.State, time.Duration), wall func() time.Time, log hclog.Logger, troubles *trouble.Set) *backups {
+	b := &backups{plan: plan, node: node, state: state, wall: wall, log: log, troubles: troubles}
 	b.status.Store(&BackupStatus{Interval: plan.Interval})
 	return b
 }
 
-// run makes a backup whenever the newest one is older than the interval. It begins with the files in
-// the directory, so a restart of the node does not change the schedule.
+// run makes a backup whenever the newest one is older than the interval, or than a restore. It begins with
+// the files in the directory, so a restart of the node does not change the schedule.
 func (b *backups) run(ctx context.Context) {
-	b.newest = b.findNewest()
 	for {
+		if state, age := b.state(); state.ClusterID() != "" {
+			b.step(ctx, state, age)
+		}
 		pause := min(max(b.plan.Interval/10, 100*time.Millisecond), time.Minute)
-		if state := b.state(); state.ClusterID() != "" {
-			b.step(ctx, state)
-		} else {
-			pause = min(pause, time.Second) // the node is still starting
+		if b.status.Load().Failed == "" {
+			pause = min(pause, time.Second)
 		}
 		select {
 		case <-ctx.Done():
@@ -122,23 +122,33 @@ func (b *backups) run(ctx context.Context) {
 }
 
 // step makes a backup if one is due, and copies the newest one unless that was done.
-func (b *backups) step(ctx context.Context, state *fsm.State) {
-	due := b.wall().Sub(b.newest.made).Abs() >= b.plan.Interval // Abs, because the clock may have been set back
+func (b *backups) step(ctx context.Context, state *fsm.State, age time.Duration) {
+	now := b.wall()
+	if !b.started {
+		b.newest, b.started = b.findNewest(state.ClusterID()), true
+	}
+	b.troubles.Check(b.log, trouble.Unrestored, "", b.checkRestored(state))
+	due := now.Sub(b.newest.At).Abs() >= b.plan.Interval || b.restoredSinceNewest(state) // Abs, because the clock may have been set back
+	if due {
+		misleading := b.checkWorthSaving(state, now, age)
+		b.troubles.Check(b.log, trouble.Backup, "", misleading)
+		due = misleading == nil
+	}
 	if !due && b.counted {
 		return
 	}
 	var err error
 	if due {
-		err = b.save(state)
+		err = b.save(state, now.Add(-age))
 	}
 	next := *b.status.Load()
-	if b.newest.path != "" && !b.counted {
+	if b.newest.Path != "" && !b.counted {
 		failed := b.copyNewest(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if b.counted = failed == nil; b.counted {
-			next.Last, next.Revision, next.Bytes = b.newest.made, b.newest.revision, b.newest.bytes
+			next.Last, next.Revision, next.Bytes = b.newest.At, b.newest.Revision, b.newest.Bytes
 		}
 		err = errors.Join(err, failed)
 	}
@@ -158,84 +168,79 @@ func (b *backups) copyNewest(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(b.plan.Interval, time.Minute))
 	defer cancel()
-	return b.plan.Copy(ctx, b.newest.path)
+	return b.plan.Copy(ctx, b.newest.Path)
 }
 
-// findNewest returns the newest backup in the directory. It returns none if that file is damaged, so
-// that the file neither counts nor replaces its good copy elsewhere.
-func (b *backups) findNewest() backupFile {
-	files, _ := b.files()
-	if len(files) == 0 {
-		return backupFile{}
-	}
-	path := files[len(files)-1]
-	name := strings.TrimPrefix(filepath.Base(path), "fencekv-"+b.node+"-")
-	at, _, _ := strings.Cut(name, "-r")
-	made, badTime := time.Parse(backupTime, at)
-	info, damage := verifyBackup(path)
-	if err := errors.Join(badTime, damage); err != nil {
-		b.log.Warn("the newest backup can't be read, so a new one is due", "file", path, "error", err)
-		return backupFile{}
-	}
-	return backupFile{path, made, info.Revision, info.Bytes}
-}
-
-func verifyBackup(path string) (snapshot.Info, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return snapshot.Info{}, err
-	}
-	defer file.Close()
-	return format1.Verify(file, snapshot.NoLimit)
-}
-
-// files returns this node's backups, the oldest first. The names sort by time, which follows the
-// node's name. The pattern spells out the time, because another node's name may begin with this
-// one's: db must not touch the files of db-new. The T of the time tells them apart, because names
-// have no capital letters.
-func (b *backups) files() ([]string, error) {
-	files, err := filepath.Glob(filepath.Join(b.plan.Dir, "fencekv-"+b.node+"-????????T??????.???Z-r*.fksnap"))
-	slices.Sort(files)
-	return files, err
-}
-
-func (b *backups) save(state *fsm.State) error {
-	now := b.wall().UTC()
-	path := filepath.Join(b.plan.Dir, fmt.Sprintf("fencekv-%s-%s-r%d.fksnap", b.node, now.Format(backupTime), state.Revision()))
+// save makes a backup of a state that has every write acknowledged before the time current.
+func (b *backups) save(state *fsm.State, current time.Time) error {
+	path := filepath.Join(b.plan.Dir, backupdir.Name(b.node, current, state.Revision()))
 	info, err := saveBackup(path, state)
 	if err != nil {
 		return err
 	}
-	b.newest, b.counted = backupFile{path, now, info.Revision, info.Bytes}, false
-	b.log.Info("backup", "file", path, "bytes", info.Bytes)
-	return b.removeOld()
-}
-
-// removeOld never removes the backup that was made last, even if others have later times in their names.
-func (b *backups) removeOld() error {
-	files, err := b.files()
-	files = slices.DeleteFunc(files, func(path string) bool { return path == b.newest.path })
-	for _, path := range files[:max(0, len(files)+1-b.plan.Keep)] {
-		err = errors.Join(err, os.Remove(path))
+	keep := b.plan.Keep
+	if b.restoredSinceNewest(state) {
+		keep = max(keep, 2*keep) // the operator may want to try an older file next. The product can overflow
 	}
-	return err
+	b.newest, b.counted = backupdir.File{Path: path, Node: b.node, At: current.UTC(), Info: info}, false
+	b.log.Info("backup", "file", path, "bytes", info.Bytes)
+	return b.removeOld(keep)
 }
 
-// saveBackup writes the state to a file and reads it again before the file gets its name. So a
-// backup that cannot be read is noticed now, and not when it is needed.
-func saveBackup(path string, state *fsm.State) (info snapshot.Info, err error) {
-	err = durable.WriteFile(path, 0o600, func(file *os.File) error {
-		wrote, err := WriteBackup(file, state)
-		if err == nil {
-			_, err = file.Seek(0, io.SeekStart)
+func (b *backups) restoredSinceNewest(state *fsm.State) bool {
+	return b.newest.Path != "" && state.Epoch() > b.newest.Epoch
+}
+
+// checkWorthSaving refuses a backup that would look better than it is. A node that is cut off still saves its
+// last state once, because it may be the only survivor.
+func (b *backups) checkWorthSaving(state *fsm.State, now time.Time, age time.Duration) error {
+	saved := state.Revision() <= b.newest.Revision
+	switch {
+	case age == UnknownAge, age >= min(outdatedAge, b.plan.Interval) && (saved || now.Add(-age).Sub(b.newest.At) < time.Second):
+		return errStoreOutdated
+	case b.newest.Path == "" && isUnused(state):
+		return errStoreUnused
+	}
+	return nil
+}
+
+// isUnused reports whether a backup would hold no more than a bootstrap creates. Keys that expire don't
+// count, because running programs put them into a new cluster by themselves.
+func isUnused(state *fsm.State) bool {
+	if counts := state.Counts(); wasRestored(state) || counts.Fences > 0 || counts.Principals > 1 {
+		return false
+	}
+	for e := range state.Entries("", "") {
+		if !state.LeavesOut(e, state.Level()) {
+			return false
 		}
-		if err == nil {
-			info, err = snapshot.Verify(file, snapshot.NoLimit)
-		}
-		if err == nil && info != wrote {
-			err = fmt.Errorf("%s does not contain what was written", file.Name())
-		}
-		return err
-	})
-	return info, err
+	}
+	return yieldsNothing(state.Policies()) && yieldsNothing(state.Issuers()) && yieldsNothing(state.Required("", ""))
+}
+
+func yieldsNothing[T any](all iter.Seq[T]) bool {
+	for range all {
+		return false
+	}
+	return true
+}
+
+// checkRestored notices a cluster that has replaced another one, but has not got its data.
+func (b *backups) checkRestored(state *fsm.State) error {
+	if b.foreign == "" || wasRestored(state) {
+		return nil
+	}
+	if _, err := os.Stat(b.foreign); err != nil {
+		b.foreign = ""
+		_, _ = b.listFiles(state.ClusterID()) // the next backup reports a missing directory
+	}
+	if b.foreign == "" {
+		return nil
+	}
+	return fmt.Errorf("found %s", b.foreign)
+}
+
+func wasRestored(state *fsm.State) bool {
+	_, restore := state.Floor()
+	return restore != nil
 }

@@ -23,11 +23,7 @@ import (
 func TestBackups(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()
-	b := &backups{
-		plan: BackupPlan{Dir: dir, Interval: time.Hour, Keep: 3},
-		node: "n1", wall: func() time.Time { return now }, log: hclog.NewNullLogger(),
-	}
-	b.status.Store(&BackupStatus{})
+	b := testBackups(t, BackupPlan{Dir: dir, Interval: time.Hour, Keep: 3}, &now)
 	others := []string{
 		filepath.Join(dir, "fencekv-n10-20000101T000000.000Z-r1.fksnap"),
 		filepath.Join(dir, "fencekv-n1-new-20000101T000000.000Z-r1.fksnap"),
@@ -41,12 +37,12 @@ func TestBackups(t *testing.T) {
 	for i := range uint64(6) {
 		command := fsm.NewCommand(fsm.Request{ID: "r" + string(rune('a'+i))}, &fsm.Put{Key: "k", Value: []byte("v")})
 		state, _ = state.Apply(fsm.Position{Index: i + 1, Term: 1}, command)
-		b.step(t.Context(), state)
-		own, err := b.files()
+		b.step(t.Context(), state, 0)
+		own, err := b.listFiles("")
 		if err != nil || len(own) != int(min(i+1, 3)) {
-			t.Fatalf("after %d backups there are %q, %v", i+1, own, err)
+			t.Fatalf("after %d backups there are %v, %v", i+1, own, err)
 		}
-		newest := own[len(own)-1]
+		newest := own[len(own)-1].Path
 		file, err := os.Open(newest)
 		if err != nil {
 			t.Fatal(err)
@@ -57,7 +53,7 @@ func TestBackups(t *testing.T) {
 			t.Fatalf("%s contains %+v (%v), the status says %+v", newest, info, err, s)
 		}
 		now = now.Add(time.Minute)
-		if b.step(t.Context(), state); b.newest.path != newest {
+		if b.step(t.Context(), state, 0); b.newest.Path != newest {
 			t.Fatal("another backup was made after a minute")
 		}
 		now = now.Add(time.Hour)
@@ -74,7 +70,7 @@ func TestBackups(t *testing.T) {
 
 	last := b.status.Load().Last
 	b.plan.Dir = filepath.Join(dir, "gone")
-	b.step(t.Context(), state)
+	b.step(t.Context(), state, 0)
 	if s := b.status.Load(); s.Failures != 1 || !strings.Contains(s.Failed, "gone") || !s.Last.Equal(last) {
 		t.Fatalf("after a failure the status says %+v", s)
 	}
@@ -95,10 +91,8 @@ func TestBackupCountsWhenCopied(t *testing.T) {
 		return errors.Join(err, failure)
 	}}
 	var b *backups
-	restart := func() {
-		b = newBackups(plan, "n1", nil, func() time.Time { return now }, hclog.NewNullLogger())
-		b.newest = b.findNewest()
-	}
+	restart := func() { b = testBackups(t, plan, &now) }
+	state, _ := fsm.New().Apply(fsm.Position{Index: 1, Term: 1}, fsm.NewCommand(fsm.Request{ID: "r"}, &fsm.Put{Key: "k"}))
 	type result struct {
 		Last   time.Time
 		Failed string
@@ -113,16 +107,16 @@ func TestBackupCountsWhenCopied(t *testing.T) {
 	}{
 		{"the first backup", 0, func() {}, result{start, "", 1}},
 		{"a restart", 1, restart, result{start, "", 1}},
-		{"the file was moved away", 2, func() { os.Remove(b.newest.path) }, result{start, "", 0}},
+		{"the file was moved away", 2, func() { os.Remove(b.newest.Path) }, result{start, "", 0}},
 		{"the copy fails", 60, func() { failure = errors.New("no route") }, result{start, "no route", 1}},
 		{"a restart while it fails", 61, restart, result{time.Time{}, "no route", 1}},
 		{"it works again", 62, func() { failure = nil }, result{start.Add(time.Hour), "", 1}},
-		{"a restart with a damaged file", 63, func() { os.Truncate(b.newest.path, 10); restart() }, result{start.Add(63 * time.Minute), "", 1}},
+		{"a restart with a damaged file", 63, func() { os.Truncate(b.newest.Path, 10); restart() }, result{start.Add(63 * time.Minute), "", 1}},
 		{"the clock was set back", -60, func() {}, result{start.Add(-time.Hour), "", 1}},
 	} {
 		now, copies = start.Add(step.minute*time.Minute), 0
 		step.before()
-		b.step(t.Context(), fsm.New())
+		b.step(t.Context(), state, 0)
 		s := b.status.Load()
 		if diff := cmp.Diff(step.want, result{s.Last, s.Failed, copies}); diff != "" {
 			t.Fatalf("%s (-want +got):\n%s", step.name, diff)
@@ -149,7 +143,7 @@ func TestBackupsWaitForReplay(t *testing.T) {
 		cfg.Backups.Dir = dir
 		cfg.OnReplayed = func() { replayed.Store(true) }
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Exclude: func(_ hclog.Level, message string, _ ...any) bool {
-			if strings.Contains(message, "the newest backup can't be read") {
+			if strings.Contains(message, "backup can't be read") {
 				if !replayed.Load() {
 					t.Error("the backup was read before the log was applied")
 				}

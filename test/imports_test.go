@@ -19,7 +19,7 @@ func imports() map[string][]string {
 	return map[string][]string{
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
-			"internal/authority", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
+			"internal/authority", "internal/backupdir", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
 			"internal/accessjson", "internal/calltrace", "internal/datadir", "internal/envproxy", "internal/format1", "internal/keycount", "cmd/fencekv/internal/migrate",
 			"internal/doctor", "internal/document", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
 			"internal/history", "internal/mysqlguard", "internal/pgguard", "internal/redact", "internal/rollouts", "internal/storeid", "internal/compat", "internal/version",
@@ -31,7 +31,7 @@ func imports() map[string][]string {
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
 		"httpapi/wire":       {},
-		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/certs", "internal/datadir", "internal/envproxy", "internal/epoch", "internal/format1", "internal/durable", "internal/randomid", "internal/memory", "internal/platform", "internal/trouble"},
+		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/backupdir", "internal/certs", "internal/datadir", "internal/envproxy", "internal/epoch", "internal/format1", "internal/durable", "internal/randomid", "internal/memory", "internal/platform", "internal/trouble"},
 		"cluster/storage":    {"internal/durable", "internal/memory", "internal/platform"},
 		"cluster/transport":  {"internal/certs", "internal/socket", "internal/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/document", "internal/textfile"},
@@ -43,6 +43,7 @@ func imports() map[string][]string {
 		"examples":            {"client", "httpapi/wire"},
 		"internal/accessjson": {},
 		"internal/authority":  {"fsm", "internal/certs", "internal/durable"},
+		"internal/backupdir":  {"snapshot"},
 		"internal/certs":      {"internal/textfile"},
 		"internal/doctor":     {"httpapi/wire", "internal/epoch", "internal/survey", "internal/platform", "internal/trouble", "internal/version"},
 		"internal/survey":     {"client", "httpapi/wire", "internal/envproxy"},

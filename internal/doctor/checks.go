@@ -191,7 +191,7 @@ func checkBackups(c *Check, f *facts) string {
 		case b.LastAt != "":
 			c.add(failIf(!covered), advice, "The newest backup of %s is %s old. One is due every %s.", n, span(age), span(millis(b.IntervalMs)))
 		case b.Failed == "":
-			c.add(Warn, "Check again in a minute.", "%s has made no backup yet.", n)
+			c.add(Warn, "Check again in a minute. An empty store gets no backup.", "%s has made no backup yet.", n)
 		}
 		if b.Failed != "" {
 			c.add(failIf(!covered), advice, "The last backup of %s failed: %s.", n, b.Failed)

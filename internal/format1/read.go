@@ -91,6 +91,15 @@ func Verify(r io.Reader, limit int64) (snapshot.Info, error) {
 	return info, err
 }
 
+// Peek is snapshot.Peek for a backup of any release. It reads the whole file if that has format 1.
+func Peek(r io.Reader) (snapshot.Info, error) {
+	r, old := Detect(r)
+	if !old {
+		return snapshot.Peek(r)
+	}
+	return Scan(r, func(*fsm.Entry) {})
+}
+
 // Scan is snapshot.Scan for a backup of any release. The entries of format 1 are not converted.
 func Scan(r io.Reader, visit func(*fsm.Entry)) (snapshot.Info, error) {
 	r, old := Detect(r)

@@ -41,6 +41,14 @@ var (
 		"snapshot", "no snapshot taken: the log grows until there is one",
 		"Check the space and permissions of the data directory.", hclog.Error, 0,
 	}
+	Backup = Kind{
+		"backup", "a backup is due, but is put off",
+		"If this cluster replaces a lost one, restore its backup. Backups begin once the store has data and the node is up to date.", hclog.Info, 0,
+	}
+	Unrestored = Kind{
+		"unrestored", "this node has backups of another cluster, and none was restored",
+		"If this cluster replaces that one, run `fencekv restore DIR`. Otherwise move those files out of --backup-dir.", hclog.Warn, 0,
+	}
 	FreeSpace = Kind{
 		"free-space", "can't measure the free space",
 		"Check the file system of the data directory.", hclog.Warn, 0,
@@ -65,5 +73,5 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Throttled, Member, Formation, LoopbackName, Snapshot, FreeSpace, Expiry, Certificate, Logins, Issuer}
+	return []Kind{Connections, Throttled, Member, Formation, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, Logins, Issuer}
 }

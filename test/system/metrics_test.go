@@ -23,6 +23,7 @@ func TestMetrics(t *testing.T) {
 	remote := filepath.Join(t.TempDir(), "remote")
 	c := harness.Start(t, 3, harness.Steady, "--audit-log", "-", "--allow-hosts", "kv.example",
 		"--backup-dir", t.TempDir(), "--backup-interval", "5s", "--backup-command", "cp {} '"+remote+"/'")
+	c.Leader().Send(t, "PUT", "/v1/kv/worth-a-backup", nil, nil)
 	t.Run("a backup counts once it is copied", func(t *testing.T) { checkBackupMetrics(t, c.Nodes[0], remote) })
 	t.Run("a scraper may use an allowed name", func(t *testing.T) { checkAllowedHosts(t, c.Nodes[0]) })
 	t.Run("each event counts once in the cluster", func(t *testing.T) { checkCounters(t, c) })

@@ -48,6 +48,9 @@ func TestCompose(t *testing.T) {
 	harness.Await(t, "the audit log to show the strangers", func() bool {
 		return strings.Contains(o.run("docker compose logs"), `"code":"unauthenticated"`)
 	})
+	harness.Await(t, "the backups that follow the first write", func() bool {
+		return strings.Count(o.run("fencekv status -o json"), `"lastAt"`) >= 3
+	})
 	o.follow("Find a problem")
 	if !strings.Contains(o.run("fencekv status -o json"), `"maxSize":306783378`) {
 		t.Error("the size limit of the store is not a seventh of the container's memory")

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"fmt"
 	"os"
 
@@ -29,7 +30,8 @@ type imageInfo struct {
 	Unpacked int64  `json:"unpacked"` // what a restore compares with --max-size
 	Checksum string `json:"checksum"` // CRC32C of the content, hexadecimal
 
-	Unverified bool `json:"unverified,omitempty"` // its format is too new, so only File and Bytes are known
+	At         string `json:"at,omitempty"`         // only for the choice from a directory
+	Unverified bool   `json:"unverified,omitempty"` // its format is too new, so only File and Bytes are known
 }
 
 func infoOf(file string, i snapshot.Info) imageInfo {
@@ -117,27 +119,46 @@ func backup(a *cli.App, cmd *cobra.Command, path string, stale bool) error {
 }
 
 func VerifyCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:     "verify FILE",
-		Short:   "Check that a backup is complete and undamaged",
-		Example: "  fencekv verify monday.backup",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := os.Open(args[0])
+	choice := backupChoice{app: a, checkAll: true}
+	cmd := &cobra.Command{
+		Use:   "verify FILE|DIR",
+		Short: "Check that a backup is complete and undamaged",
+		Long: `Check that a backup is complete and undamaged. No node is needed.
+
+For a directory, it checks and lists all backups, and describes the newest good
+one, which restore would choose. It fails if there is none. If the backups come
+from several clusters, name one with --cluster.`,
+		Example: `  fencekv verify monday.backup
+  fencekv verify /var/backups/fencekv`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			shown, err := verify(cmd.Context(), &choice, args[0])
 			if err != nil {
 				return err
 			}
-			defer file.Close()
-			r, done := a.Progress.ShowFile("checking the backup", file)
-			info, err := format1.Verify(r, snapshot.NoLimit)
-			done()
-			if err != nil {
-				return fmt.Errorf("%s: %w", args[0], err)
-			}
-			shown := infoOf(args[0], info)
 			return a.ShowAs(shown, shown.sheet)
 		},
 	}
+	choice.define(cmd)
+	return cmd
+}
+
+func verify(ctx context.Context, choice *backupChoice, path string) (imageInfo, error) {
+	if isDir(path) {
+		newest, err := choice.choose(ctx, path)
+		shown := infoOf(newest.Path, newest.Info)
+		shown.At = wire.FormatTime(newest.At.UnixMilli())
+		return shown, err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return imageInfo{}, err
+	}
+	defer file.Close()
+	r, done := choice.app.Progress.ShowFile("checking the backup", file)
+	defer done()
+	info, err := choice.checkFile(path, r)
+	return infoOf(path, info), err
 }
 
 func InspectCommand(a *cli.App) *cobra.Command {

@@ -15,21 +15,23 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/format1"
 	"github.com/fencekv/fencekv/internal/storeid"
-	"github.com/fencekv/fencekv/snapshot"
 )
 
 func RestoreCommand(a *cli.App) *cobra.Command {
 	var dryRun, access bool
 	var minEpoch uint64
 	var request cli.WriteFlags
+	choice := backupChoice{app: a}
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
+		Use:   "restore FILE|DIR",
 		Short: "Replace the store's contents with a backup",
 		Long: `Replace the store's contents with a backup. The cluster may be running, or new
 after the old one was lost. Everything written after the backup is lost. All
 locks end, and all tokens issued before become stale.
+
+From a directory, it takes the newest good backup. If the backups there come
+from several clusters, name one with --cluster.
 
 The command shows what will change, and asks. Scripts must pass --yes.
 With --dry-run it changes nothing.
@@ -42,25 +44,42 @@ Principals and secrets stay those of the cluster, so a revoked secret does not
 come back. If the cluster is new and replaces one that was lost, --access adds
 those of the backup. Revoke those that were revoked after the backup again.`,
 		Example: `  fencekv restore monday.backup --dry-run
-  fencekv restore monday.backup`,
+  fencekv restore monday.backup
+  fencekv restore /var/backups/fencekv`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return restore(a, cmd, args[0], dryRun, access, minEpoch, &request)
+			path, err := fileToRestore(cmd.Context(), &choice, args[0], request.RequestID != "")
+			if err != nil {
+				return err
+			}
+			from, err := verifiedSource(&choice, path)
+			if err != nil {
+				return err
+			}
+			from.Access, from.MinEpoch = access, minEpoch
+			return restore(a, cmd, path, from, dryRun, &request)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would change")
 	cmd.Flags().BoolVar(&access, "access", false, "also add the principals and secrets of the backup")
 	cmd.Flags().Uint64Var(&minEpoch, "min-epoch", 0, "start with a higher epoch than this `epoch`")
+	choice.define(cmd)
 	request.DefineRepeat(cmd)
 	return cmd
 }
 
-func restore(a *cli.App, cmd *cobra.Command, path string, dryRun, access bool, minEpoch uint64, request *cli.WriteFlags) error {
-	from, err := verifiedSource(a.Progress, path)
-	if err != nil {
-		return err
+func fileToRestore(ctx context.Context, choice *backupChoice, path string, repeats bool) (string, error) {
+	if !isDir(path) {
+		return path, nil
 	}
-	from.Access, from.MinEpoch = access, minEpoch
+	if repeats {
+		return "", errors.New("--request-id needs a file, because the newest backup in a directory changes\nName the file that the first attempt showed.")
+	}
+	newest, err := choice.choose(ctx, path)
+	return newest.Path, err
+}
+
+func restore(a *cli.App, cmd *cobra.Command, path string, from client.RestoreSource, dryRun bool, request *cli.WriteFlags) error {
 	options, err := request.Options(cmd, 0)
 	if err != nil {
 		return err
@@ -157,7 +176,7 @@ func openUnchanged(path string, checked os.FileInfo) (io.ReadCloser, int64, erro
 }
 
 // verifiedSource checks a backup before it is sent. A pipe can be read only once, so its contents stay in memory.
-func verifiedSource(p *term.Progress, path string) (from client.RestoreSource, err error) {
+func verifiedSource(choice *backupChoice, path string) (from client.RestoreSource, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return from, err
@@ -167,7 +186,7 @@ func verifiedSource(p *term.Progress, path string) (from client.RestoreSource, e
 	if err != nil {
 		return from, err
 	}
-	r, done := p.ShowFile("checking the backup", file)
+	r, done := choice.app.Progress.ShowFile("checking the backup", file)
 	defer done()
 	from.Open = func() (io.ReadCloser, int64, error) { return openUnchanged(path, checked) }
 	if !checked.Mode().IsRegular() {
@@ -177,10 +196,8 @@ func verifiedSource(p *term.Progress, path string) (from client.RestoreSource, e
 			return io.NopCloser(bytes.NewReader(kept.Bytes())), int64(kept.Len()), nil
 		}
 	}
-	if _, err := format1.Verify(r, snapshot.NoLimit); err != nil {
-		return from, fmt.Errorf("%s: %w", path, err)
-	}
-	return from, nil
+	_, err = choice.checkFile(path, r)
+	return from, err
 }
 
 func did(what string, r *wire.Restoration) term.Sheet {
