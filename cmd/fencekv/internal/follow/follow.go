@@ -93,7 +93,8 @@ func (f *ConsumerFlags) FirstFromStore(ctx context.Context, a *cli.App, c *cli.C
 	return f.start(t, saved, use)
 }
 
-// read returns the current keys, and those of the cache if there are any.
+// read returns the current keys, and those of the cache if there are any. A new cluster that lacks the keys
+// counts as an outage, because it probably waits for its restore.
 func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t, saved *client.Tree, err error) {
 	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
 	t, err = f.Prefix.Read(counted, c.Client)
@@ -106,6 +107,11 @@ func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t,
 	}
 	if err != nil {
 		return nil, nil, cli.AsRefusal(err)
+	}
+	if saved != nil && fromAnotherStore(t, saved) {
+		if err := f.checkKeys(t, saved); err != nil {
+			return nil, nil, fmt.Errorf("the cluster was replaced, and %w", err)
+		}
 	}
 	return t, saved, nil
 }

@@ -67,8 +67,8 @@ is compared with the key without the prefix. * stands for any text, also with
 slashes, ? for one character, and [a-z] for one of a range.
 
 With --cache the values are kept in a file, and used if the cluster can't be
-reached at the start, or with --watch if the command does not work with the
-current ones.
+reached at the start, or was replaced by one that lacks the keys. With --watch
+they are also used if the command does not work with the current ones.
 
 If a key can't be a variable, the command is not started, and a running one
 stays as it is. The error names the key. This happens if
