@@ -56,8 +56,7 @@ func installCluster(t *testing.T) *installedCluster {
 		n.upload(files+".deb", sums, outbox)
 		n.run(step("sha256sum") + step("apt-get"))
 		n.expect(unitProperty+"ActiveState", "inactive")
-		_, configure, _ := strings.Cut(step("NAME="), "\n")
-		n.run(fmt.Sprintf("NAME=n%d ADDRESS=%s\n%s", i+1, n.address, configure))
+		n.run(step("systemctl enable"))
 		if i == 0 {
 			n.expect(unitProperty+"StatusText", "waiting for the other nodes")
 		}

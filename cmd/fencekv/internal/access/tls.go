@@ -30,21 +30,27 @@ func TlsCommand(a *cli.App) *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	var nodes, clients []string
+	var settings bool
 	initialize := &cobra.Command{
 		Use:   "init DIR --node NAME=HOST[,HOST] [--client NAME]",
 		Short: "Make a CA and certificates in DIR, or add certificates",
 		Long: `Make a CA in DIR, and a certificate for each node and client. If DIR has a CA,
 use that one, and make only the certificates that are missing or lack a HOST.
 
-HOST is a DNS name or an IP address at which others reach the node.`,
+HOST is a DNS name or an IP address at which others reach the node.
+
+With --settings, name all nodes of the cluster. Each also gets a fencekv.yaml
+for a machine with the fencekv package. Other nodes use its first HOST. It
+listens there if that is an IP address, and otherwise on all addresses.`,
 		Example: "  fencekv tls init tls --node n1=10.0.0.1,n1.example --node n2=10.0.0.2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return initTLS(a.Stdout, args[0], nodes, clients)
+			return initTLS(a.Stdout, args[0], nodes, clients, settings)
 		},
 	}
 	initialize.Flags().StringArrayVar(&nodes, "node", nil, "make a certificate for this node; `NAME=HOST,HOST`")
 	initialize.Flags().StringArrayVar(&clients, "client", nil, "make a certificate for the principal `NAME`")
+	initialize.Flags().BoolVar(&settings, "settings", false, "also write each node's settings file, unless it has one")
 	renew := &cobra.Command{
 		Use:     "renew DIR",
 		Short:   "Renew the certificates that expire within three months",
@@ -119,7 +125,7 @@ gets its key now, so run this as the user of the node. Start the node with:
 	return cmd
 }
 
-func initTLS(out io.Writer, dir string, nodes, clients []string) error {
+func initTLS(out io.Writer, dir string, nodes, clients []string, settings bool) error {
 	hosts := map[string][]string{}
 	var names []string
 	for _, node := range nodes {
@@ -131,6 +137,12 @@ func initTLS(out io.Writer, dir string, nodes, clients []string) error {
 			return fmt.Errorf("--node %q must be NAME=HOST or NAME=HOST,HOST", node)
 		}
 		names = append(names, name)
+	}
+	installed := machines{dir, names, hosts}
+	if settings {
+		if err := installed.check(); err != nil {
+			return err
+		}
 	}
 	ca, err := authority.Open(dir)
 	created := errors.Is(err, authority.ErrNone)
@@ -157,6 +169,9 @@ func initTLS(out io.Writer, dir string, nodes, clients []string) error {
 	}
 	if err := showIssued(out, ca, map[bool]string{true: "made", false: "kept"}[created], all); err != nil || len(names) == 0 {
 		return err
+	}
+	if settings {
+		return installed.writeSettings(out, ca)
 	}
 	known, err := ca.Nodes()
 	if err != nil {
