@@ -195,9 +195,10 @@ func (c *Cluster) end() {
 		if n.Runs() {
 			n.Crash()
 		}
-		n.Proxy.Close()
-		if n.Peers != nil {
-			n.Peers.Close()
+		for _, p := range []*Proxy{n.Proxy, n.Peers} {
+			if p != nil {
+				p.Close()
+			}
 		}
 		n.CloseIdle()
 		if c.t.Failed() {

@@ -5,6 +5,7 @@ package harness
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,13 +37,21 @@ type host struct {
 // nodes and proxies have the secret of the administrator. StartOnNetwork skips the test without root.
 func StartOnNetwork(t *testing.T, size int, flags ...string) *Cluster {
 	t.Helper()
+	return (&Cluster{t: t, network: newNetwork(t, size), admin: newAdmin(t)}).start(size, append(flags, "--insecure-allow-plaintext"))
+}
+
+// newNetwork makes a network of size hosts, which have no route to any other network.
+func newNetwork(t *testing.T, size int) *network {
+	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
-	pid := os.Getpid()
-	w := &network{
-		t: t, name: fmt.Sprintf("fk%d", pid), prefix: fmt.Sprintf("10.%d.%d.", 64+pid>>8&63, pid&255),
+	claimed, err := local.FreeAddresses(1) // no other test on this machine gets the same port
+	if err != nil {
+		t.Fatal(err)
 	}
+	id := netip.MustParseAddrPort(claimed[0]).Port()
+	w := &network{t: t, name: fmt.Sprint("fk", id), prefix: fmt.Sprintf("10.%d.%d.", 32+id>>8, id&255)}
 	t.Cleanup(w.end)
 	// The switch is in a namespace, too. Otherwise the firewall of this machine could drop packets.
 	w.must("ip", "netns", "add", w.space(0))
@@ -60,7 +69,7 @@ func StartOnNetwork(t *testing.T, size int, flags ...string) *Cluster {
 		w.must("ip", "-n", w.space(i), "link", "set", "e0", "up")
 		w.plug(i)
 	}
-	return (&Cluster{t: t, network: w, admin: newAdmin(t)}).start(size, append(flags, "--insecure-allow-plaintext"))
+	return w
 }
 
 // OwnAddress returns the IP address at which the nodes of StartOnNetwork reach the test.

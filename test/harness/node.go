@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,13 +25,14 @@ import (
 // Node is one fencekv process with its data directory, and the proxies in front of it. Kill and
 // Start bring it back with the same data at the same addresses.
 type Node struct {
-	*local.Node        // its methods that return errors are hidden by those that fail the test
-	Client             // speaks to the process itself
-	Proxy       *Proxy // in front of the port for clients
-	Peers       *Proxy // in front of the port for nodes; nil unless the cluster is one of StartApart
+	*local.Node          // its methods that return errors are hidden by those that fail the test
+	Client               // speaks to the process itself
+	Proxy       *Proxy   // in front of the port for clients; nil in a cluster of StartProduction
+	Peers       *Proxy   // in front of the port for nodes; nil unless the cluster is one of StartApart
+	Machine     *Machine // nil unless the cluster is one of StartProduction
 
 	t     *testing.T
-	host  *host // nil unless the cluster is one of StartOnNetwork
+	host  *host // nil unless the cluster is one of StartOnNetwork or StartProduction
 	admin *admin
 }
 
@@ -39,15 +41,20 @@ func (n *Node) connect() {
 	n.t.Helper()
 	n.Client, n.Proxy = NewClient(n.t, n.Endpoint()), newProxy(n.t, n.Flag("--http"))
 	if file := n.Flag("--tls-ca"); file != "" {
-		roots := x509.NewCertPool()
-		if text, err := os.ReadFile(file); err != nil || !roots.AppendCertsFromPEM(text) {
-			n.t.Fatalf("%s has no certificate: %v", file, err)
-		}
-		n.Client.Trust(roots)
+		n.Client.Trust(readCAs(n.t, file))
 	}
 	if n.admin != nil {
 		n.Client.Secret, n.Proxy.Secret = n.admin.secret.Text, n.admin.secret.Text
 	}
+}
+
+func readCAs(t *testing.T, file string) *x509.CertPool {
+	t.Helper()
+	roots := x509.NewCertPool()
+	if text, err := os.ReadFile(file); err != nil || !roots.AppendCertsFromPEM(text) {
+		t.Fatalf("%s has no certificate: %v", file, err)
+	}
+	return roots
 }
 
 // Start starts the process. It does not wait for it.
@@ -161,12 +168,40 @@ func (n *Node) gone() {
 	}
 }
 
+// Endpoint returns the base URL for clients.
+func (n *Node) Endpoint() string {
+	if n.Machine != nil {
+		return n.URL
+	}
+	return n.Node.Endpoint()
+}
+
+// Data returns the path under which the test finds the data directory.
+func (n *Node) Data() string {
+	if n.Machine != nil {
+		return n.Machine.Path(DataDir)
+	}
+	return n.Node.Data()
+}
+
+// Ready reports whether the node says that it is ready.
+func (n *Node) Ready() bool {
+	if n.Machine == nil {
+		return n.Node.Ready()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	a, err := n.Do(ctx, "GET", "/readyz", nil, nil)
+	return err == nil && a.Status == http.StatusOK
+}
+
 // AwaitReady waits until the node is ready, and fails the test at once when the process ends.
 func (n *Node) AwaitReady() {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
-	defer cancel()
-	if err := n.Node.AwaitReady(ctx); err != nil {
-		n.t.Fatal(err)
-	}
+	Await(n.t, n.Name+" to be ready", func() bool {
+		if !n.Runs() {
+			n.t.Fatalf("%s exited before it was ready", n.Name)
+		}
+		return n.Ready()
+	})
 }

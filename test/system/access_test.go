@@ -24,33 +24,13 @@ import (
 	"github.com/fencekv/fencekv/test/harness"
 )
 
-// If this fails, nodes that found a cluster together can't do so under access control, or anybody can
-// use the new cluster.
-func TestFoundWithAccessControl(t *testing.T) {
-	c, admin := startGuarded(t)
-	for _, n := range c.Nodes {
-		if a := n.Put(t, "k", n.Name, nil); a.Status != http.StatusUnauthorized {
-			t.Errorf("without a credential, %s says %s", n.Name, a)
-		}
-		if a := n.Put(t, "k", n.Name, bearer(admin)); a.Status/100 != 2 {
-			t.Errorf("to the administrator, %s says %s", n.Name, a)
-		}
-	}
-}
-
-// startGuarded starts a cluster with access control. It returns the secret of its administrator.
-func startGuarded(t *testing.T, flags ...string) (*harness.Cluster, wire.Secret) {
-	t.Helper()
-	admin, file := harness.SaveSecret(t)
-	return harness.Start(t, 3, append(flags, "--admin-secret-file", file)...), admin
-}
-
 func bearer(s wire.Secret) harness.Header { return harness.Header{"Authorization": "Bearer " + s.Text} }
 
 // If this fails, strangers can become members and see everything, or a new node with a valid secret stays
 // outside.
 func TestJoinSecret(t *testing.T) {
-	c, admin := startGuarded(t, harness.Steady)
+	admin, adminFile := harness.SaveSecret(t)
+	c := harness.Start(t, 3, harness.Steady, "--admin-secret-file", adminFile)
 	addSecret := func(s wire.Secret, name string, expires time.Time) {
 		t.Helper()
 		change := wire.AccessChange{Credentials: []wire.Credential{{ID: s.ID, Sum: s.Sum[:], Join: name, Expires: expires}}}
@@ -118,21 +98,19 @@ func TestJoinSecret(t *testing.T) {
 
 // If this fails, a cluster that was recovered is open to everybody, or closed to its administrator.
 func TestRecoverWithAccessControl(t *testing.T) {
-	c, admin := startGuarded(t)
-	for _, n := range c.Nodes {
+	t.Parallel()
+	p := harness.StartProduction(t)
+	for _, n := range p.Nodes {
 		n.Kill()
 	}
-	n1 := c.Nodes[0]
-	if printed, err := harness.Command("recover", "--name", n1.Name, "--data", n1.Data(), "--yes"); err != nil {
-		t.Fatalf("%v, %s", err, printed)
-	}
-	n1.SetFlag("--admin-secret-file", "")
+	n1 := p.Nodes[0]
+	n1.Machine.Run("sudo -u fencekv fencekv recover --yes --name n1 --data " + harness.DataDir)
 	n1.Start()
 	n1.AwaitReady()
-	if a := n1.Put(t, "k", "v", nil); a.Status != http.StatusUnauthorized {
-		t.Errorf("without a credential: %s", a)
+	if a, err := p.Caller(n1, "").Call("PUT", harness.KV("k"), nil, "v"); a.Status != http.StatusUnauthorized {
+		t.Errorf("without a credential: %s, %v", a, err)
 	}
-	if a := n1.Put(t, "k", "v", bearer(admin)); a.Status/100 != 2 {
+	if a := n1.Put(t, "k", "v", nil); a.Status/100 != 2 {
 		t.Errorf("the administrator: %s", a)
 	}
 }

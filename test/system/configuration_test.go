@@ -3,21 +3,19 @@
 package system
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
 // story runs the command line against a cluster, through one node after another.
 type story struct {
 	*testing.T
-	cluster *harness.Cluster
+	cluster *harness.Production
 	turn    int
 }
 
@@ -34,16 +32,7 @@ func (s *story) next() *harness.Node {
 // says runs a command through the next node, and checks its exit code and output.
 func (s *story) says(code int, part string, args ...string) string {
 	s.Helper()
-	printed, err := harness.Command(append([]string{"--addr", s.next().URL, "--timeout", harness.Patience.String()}, args...)...)
-	got := 0
-	if exit, ended := errors.AsType[interface {
-		error
-		ExitCode() int
-	}](err); ended {
-		got = exit.ExitCode()
-	} else if err != nil {
-		s.Fatal(err)
-	}
+	printed, got := s.cluster.Operator.Exec(append([]string{"fencekv", "--addr", s.next().URL, "--timeout", harness.Patience.String()}, args...)...)
 	if got != code || !strings.Contains(printed, part) {
 		s.Errorf("fencekv %s: exit code %d, want %d, and %q in\n%s", strings.Join(args, " "), got, code, part, printed)
 	}
@@ -62,7 +51,8 @@ func (s *story) file(name, text string) string {
 // nodes, and kills the leader in between. A schema refuses one change. If this fails, a change is
 // lost, or the nodes disagree about who made it and why.
 func TestConfiguration(t *testing.T) {
-	s := &story{T: t, cluster: harness.Start(t, 3)}
+	t.Parallel()
+	s := &story{T: t, cluster: harness.StartProduction(t)}
 	first := s.file("web.yaml", "name: web\nlimits:\n  rps: 100\n")
 	second := s.file("web.yaml", "limits:\n  rps: 250\nfeature: new\n")
 	s.says(0, "2 changes applied", "apply", first, "app/web/", "--reason", "first rollout")
@@ -73,7 +63,7 @@ func TestConfiguration(t *testing.T) {
 	// The schema was written through one node and must apply on the next.
 	for i := range 6 {
 		s.says(0, "_schema/app/web/limits", "put", "_schema/app/web/limits", fmt.Sprintf(`{"type":"integer","maximum":%d}`, 300+i))
-		s.says(1, "schema_violation", "lock", "app/web/", "--", os.Getenv(harness.BinaryVariable), "put", "app/web/limits/rps", fmt.Sprint(301+i))
+		s.says(1, "schema_violation", "lock", "app/web/", "--", "fencekv", "put", "app/web/limits/rps", fmt.Sprint(301+i))
 		s.says(1, "is above the maximum", "apply", s.file("bad.yaml", fmt.Sprintf("name: bad\nlimits:\n  rps: %d\n", 301+i)), "app/web/")
 	}
 	s.says(0, "no changes", "diff", first, "app/web/", "--prune", "--exit-code")
@@ -90,7 +80,7 @@ func TestConfiguration(t *testing.T) {
 	s.says(0, "app/web/limits/rps", "rollback", "app/web/limits/rps", "v1", "--reason", "too fast")
 	for range 3 {
 		s.says(0, "rollback to v1: too fast", "history", "app/web/limits/rps")
-		s.says(0, wire.Anonymous, "history", "app/web/limits/rps")
+		s.says(0, "admin", "history", "app/web/limits/rps")
 		s.says(0, "feature: new\nlimits:\n  rps: \"100\"\n", "export", "app/web/")
 		s.says(5, "stale_owner", "put", "app/web/name", "late", "--fence-token", "1")
 	}

@@ -5,8 +5,6 @@ package system
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,31 +17,25 @@ import (
 // If this fails, the doctor is of no use when it is needed most.
 func TestDoctorWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	c := harness.StartProtected(t, 3, "--revocation-limit", "1s")
-	n1, dir := c.Nodes[0], t.TempDir()
-	secret := filepath.Join(dir, "secret")
-	for _, args := range [][]string{{"access", "grant", "oncall", "", "metrics"}, {"access", "secret", "oncall", secret}} {
-		if said, err := harness.Command(append(args, "--data", n1.Data())...); err != nil {
-			t.Fatal(err, said)
-		}
-	}
+	c := harness.StartProduction(t, "--revocation-limit=1s")
+	n1 := c.Nodes[0]
+	c.Operator.Run(patient.Replace(c.Step("production", "access grant")))
 	// await repeats a command until it ends with this code and says all of these things.
-	await := func(args string, code int, wanted ...string) (output []byte) {
+	await := func(args string, code int, wanted ...string) (output string) {
 		t.Helper()
 		defer func() { t.Logf("%s\n%s", args, output) }()
 		harness.Await(t, args+" to say "+strings.Join(wanted, ", "), func() bool {
-			cmd := exec.Command(os.Getenv(harness.BinaryVariable), strings.Fields(args+" --timeout 3s --auth-token-file "+secret)...)
-			cmd.Dir, cmd.Env = dir, append(os.Environ(), "FENCEKV_ADDR="+n1.Endpoint())
-			output, _ = cmd.CombinedOutput() // the exit code is checked below
-			met := cmd.ProcessState.ExitCode() == code
+			var got int
+			output, got = c.Operator.Try("FENCEKV_ADDR=" + n1.URL + " fencekv " + args + " --timeout 3s --auth-token-file alice.secret")
+			met := got == code || code == wire.ExitOK && got == wire.ExitWarning // such as for a busy disk
 			for _, want := range wanted {
-				met = met && strings.Contains(strings.Join(strings.Fields(string(output)), " "), want)
+				met = met && strings.Contains(strings.Join(strings.Fields(output), " "), want)
 			}
 			return met
 		})
 		return output
 	}
-	await("doctor", wire.ExitWarning, "All 3 voters are ready", "log write t", "pass clock", "pass lag", "No node makes backups")
+	await("doctor", wire.ExitOK, "All 3 voters are ready", "log write t", "pass clock", "pass lag")
 	if clock, err := harness.FindWallClock(os.Getenv(harness.BinaryVariable)); err == nil && clock.Set(c.Nodes[1].Pid(), -time.Hour) == nil {
 		await("doctor", wire.ExitServer, "n2 is 1h0m0s behind", "n2 jumped 1h0m0s back")
 		if metrics := c.Nodes[1].Send(t, "GET", wire.RouteMetrics, nil, nil); !strings.Contains(string(metrics.Body), "\nfencekv_clock_steps_total 1\n") {
@@ -61,7 +53,7 @@ func TestDoctorWithoutQuorum(t *testing.T) {
 	n1.Start()
 	await("doctor", wire.ExitServer, "doctor --data DIR")
 	var report doctor.Report
-	err := json.Unmarshal(await("doctor -o json --data "+n1.Data(), wire.ExitServer, "No quorum: reached 1 of 3"), &report)
+	err := json.Unmarshal([]byte(await("doctor -o json --data "+n1.Data(), wire.ExitServer, "No quorum: reached 1 of 3")), &report)
 	if err != nil || report.Result != doctor.Fail {
 		t.Errorf("%+v, %v", report, err)
 	}

@@ -20,6 +20,7 @@ type guide struct {
 	edits []string // pairs of old and new text, mostly for paths and hosts that a test doesn't own
 	hasGo bool     // TestGuidesInGo runs the Go blocks
 	tour  string   // heading of a section that assumes nothing, so followText runs it instead of the script
+	until string   // heading from which the page assumes installed nodes, so tests on harness.Production run the rest
 }
 
 var guides = map[string]guide{
@@ -37,7 +38,7 @@ var guides = map[string]guide{
 		tour:  "Try a rollout",
 	},
 	"templates":       {},
-	"tls":             {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}},
+	"tls":             {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}, until: "Renew"},
 	"troubleshooting": {tools: []string{"curl"}, edits: []string{"DIR/", "n1/"}},
 }
 
@@ -55,6 +56,7 @@ func TestGuides(t *testing.T) {
 			t.Parallel()
 			needTools(t, g.tools...)
 			text := strings.ReplaceAll(editedPage(t, name, g.edits...), "localhost:87", "127.0.0.1:87")
+			text, _, _ = strings.Cut(text, "\n## "+g.until+"\n")
 			if g.tour != "" {
 				tour := page.Section(text, g.tour)
 				followText(t, tour, "")

@@ -63,7 +63,7 @@ func TestLiveServers(t *testing.T) {
 	s.areListed(a, b)
 
 	s.enter("a restore")
-	s.run("restore", `sh -c 'fencekv backup saved && fencekv restore saved --yes'`)
+	c.Operator.Run("fencekv backup saved; fencekv restore saved --yes")
 	s.areListed(a, b)
 	s.serves("a", "b")
 
@@ -89,7 +89,7 @@ func TestLiveServers(t *testing.T) {
 // site is a cluster, a load balancer and servers, which run the commands of the page.
 type site struct {
 	*testing.T
-	cluster *harness.Cluster
+	cluster *harness.Production
 	dir     string
 	address string // of the load balancer
 	page    string
@@ -99,13 +99,11 @@ type site struct {
 }
 
 func startSite(t *testing.T) *site {
-	s := &site{T: t, cluster: harness.Start(t, 3), dir: t.TempDir()}
+	p := harness.StartProduction(t)
+	s := &site{T: t, cluster: p, dir: p.Operator.Home}
 	s.address = s.freeAddress()
 	s.page = strings.ReplaceAll(readPage(t, "how-to/live-servers"), "127.0.0.1:8000", s.address)
-	if err := os.Symlink(os.Getenv(harness.BinaryVariable), filepath.Join(s.dir, "fencekv")); err != nil {
-		t.Fatal(err)
-	}
-	s.write("haproxy.tmpl", s.fromPage("(?s)```text\n(.*?)```"))
+	s.cluster.Operator.Write("haproxy.tmpl", s.fromPage("(?s)```text\n(.*?)```"))
 	s.start("render", s.fromPage(`(fencekv render (?:.*\\\n)*.*)`))
 	harness.Await(t, "render has made the file", func() bool {
 		_, err := os.Stat(filepath.Join(s.dir, "haproxy.cfg"))
@@ -129,15 +127,9 @@ func (s *site) freeAddress() string {
 	return free[0]
 }
 
-func (s *site) write(file, text string) {
-	if err := os.WriteFile(filepath.Join(s.dir, file), []byte(text), 0o600); err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *site) start(name, command string) *local.Process {
-	setup := fmt.Sprintf("cd '%s'; export FENCEKV_ADDR=%s PATH=$PWD:$PATH; exec ", s.dir, strings.Join(endpoints(s.cluster), ","))
-	p := &local.Process{Binary: "bash", Args: []string{"-ec", setup + command}, Log: filepath.Join(s.dir, name+".log")}
+	argv := s.cluster.Operator.Argv("bash", "-ec", "exec "+command)
+	p := &local.Process{Binary: argv[0], Args: argv[1:], Log: filepath.Join(s.dir, name+".log")}
 	if err := p.Start(); err != nil {
 		s.Fatal(err)
 	}
@@ -153,13 +145,6 @@ func (s *site) start(name, command string) *local.Process {
 	return p
 }
 
-func (s *site) run(name, command string) {
-	<-s.start(name, `sh -c '"$@" && touch done' sh `+command).Ended()
-	if err := os.Remove(filepath.Join(s.dir, "done")); err != nil {
-		s.Fatalf("%s has failed", command)
-	}
-}
-
 // liveServer is fencekv register with its server.
 type liveServer struct {
 	*local.Process
@@ -169,7 +154,7 @@ type liveServer struct {
 // register starts a server that responds with its name, and drops its connections at SIGTERM.
 func (s *site) register(name string) liveServer {
 	address := s.freeAddress()
-	s.write(name+".cfg", fmt.Sprintf("frontend f\n mode http\n timeout client 1m\n bind %s\n"+
+	s.cluster.Operator.Write(name+".cfg", fmt.Sprintf("frontend f\n mode http\n timeout client 1m\n bind %s\n"+
 		" http-request return status 200 content-type text/plain string %s\n", address, name))
 	command := strings.NewReplacer(
 		"10.0.0.7:8080", address, "localhost:8080", address,

@@ -5,7 +5,6 @@ package system
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -18,9 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/authority"
 	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/local"
 	"github.com/fencekv/fencekv/test/harness"
 )
 
@@ -78,57 +75,39 @@ func TestShippedProxies(t *testing.T) {
 // shipped is a configuration from deploy in front of three nodes with TLS.
 type shipped struct {
 	t       *testing.T
-	cluster *local.Cluster
+	cluster *harness.Production
 	url     string
-	ca      string // file
 	web     *http.Transport
 }
 
 func startShipped(t *testing.T, program, file string) *shipped {
 	needPrograms(t, program)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+	cluster := harness.StartProduction(t, "--allow-hosts=kv.example,127.0.0.77", "--trusted-proxies=10.0.0.0/8")
+	certify := "fencekv tls init tls --node proxy=127.0.0.77"
+	edits := []string{
+		"listen 443", "listen LISTEN", "bind :443", "bind LISTEN",
+		"/etc/fencekv/proxy", filepath.Join(cluster.Operator.Home, "tls/nodes/proxy"),
 	}
-	read := func(file string) []byte {
-		text, err := os.ReadFile(file)
-		must(err)
-		return text
-	}
-	dir := t.TempDir()
-	ca, err := authority.Create(filepath.Join(dir, "tls"))
-	must(err)
-	issued, err := ca.Node("n1", []string{"127.0.0.1", "127.0.0.77", "kv.example"})
-	must(err)
-	files := issued.Files()
-	must(os.WriteFile(filepath.Join(filepath.Dir(files.Cert), "cert-and-key.pem"), append(read(files.Cert), read(files.Key)...), 0o600))
-	cluster, err := local.New(local.Options{Dir: dir, Nodes: 3, Binary: os.Getenv(harness.BinaryVariable), Flags: []string{
-		"--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA,
-		"--trusted-proxies", "127.0.0.1", "--audit-log", "-",
-	}})
-	must(err)
-	t.Cleanup(func() {
-		if cluster.Kill(); t.Failed() {
-			cluster.ShowLogs(t.Output())
-		}
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-	defer cancel()
-	must(cluster.Start(ctx))
-
-	edits := []string{"listen 443", "listen LISTEN", "bind :443", "bind LISTEN", "/etc/fencekv/proxy", filepath.Dir(files.Cert)}
 	for i, n := range cluster.Nodes {
-		edits = append(edits, fmt.Sprintf("10.0.0.%d:8700", i+1), n.Flag("--http"))
+		certify += fmt.Sprintf(" --node %s=%s,kv.example", n.Name, n.Machine.HostName)
+		edits = append(edits, fmt.Sprint("10.0.0.", i+1), n.Machine.Address)
 	}
-	b := startBalancer(t, program, strings.NewReplacer(edits...).Replace(string(read(file))))
-	trust, err := certs.Files{CA: files.CA}.Load(nil)
-	must(err)
+	cluster.Operator.Run(certify + "; cd tls/nodes/proxy; cat cert.pem key.pem >cert-and-key.pem")
+	installCertificates(t, cluster)
+
+	config, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := startBalancer(t, program, strings.NewReplacer(edits...).Replace(string(config)))
+	trust, err := certs.Files{CA: cluster.CA()}.Load(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 79)}}
 	web := &http.Transport{TLSClientConfig: trust.ClientConfig(), DialContext: dialer.DialContext, ForceAttemptHTTP2: true}
 	t.Cleanup(web.CloseIdleConnections)
-	return &shipped{t, cluster, "https://" + b.address, files.CA, web}
+	return &shipped{t, cluster, "https://" + b.address, web}
 }
 
 // open sends a request. headers are "Name: value" lines.
@@ -138,6 +117,7 @@ func (p *shipped) open(method, path, body string, headers ...string) *http.Respo
 	if err != nil {
 		p.t.Fatal(err)
 	}
+	r.Header.Set("Authorization", "Bearer "+p.cluster.Secret("admin"))
 	for _, line := range headers {
 		name, value, _ := strings.Cut(line, ": ")
 		r.Header.Set(name, value)
@@ -196,7 +176,10 @@ func (p *shipped) checkBodies() {
 
 func (p *shipped) checkStreams() {
 	t := p.t
-	c := dialWith(t, client.Config{Endpoints: []string{p.url}, OnlyEndpoints: true, TLS: client.TLSFiles{CA: p.ca}, Timeout: harness.Patience})
+	c := dialWith(t, client.Config{
+		Endpoints: []string{p.url}, OnlyEndpoints: true, Timeout: harness.Patience,
+		TLS: client.TLSFiles{CA: p.cluster.CA()}, AuthToken: p.cluster.Secret("admin"),
+	})
 	harness.Await(t, "a link", func() bool {
 		a, err := c.Do(t.Context(), client.Call{Method: "GET", Path: wire.RouteStatus})
 		return err == nil && a.Header.Get("Date") == "" // only answers over HTTP have one
@@ -218,7 +201,7 @@ func (p *shipped) checkClientAddress() {
 	p.want("", "POST", "/v1/require/audited", "", "X-Forwarded-For: 192.0.2.1")
 	harness.Await(p.t, "the client's address in the audit log", func() bool {
 		for _, n := range p.cluster.Nodes {
-			if log, _ := os.ReadFile(n.Log); bytes.Contains(log, []byte(`"address":"127.0.0.79"`)) {
+			if log, _ := os.ReadFile(n.Machine.Path("/var/log/fencekv/audit.log")); bytes.Contains(log, []byte(`"address":"127.0.0.79"`)) {
 				return true
 			}
 		}

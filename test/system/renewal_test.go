@@ -5,7 +5,6 @@ package system
 import (
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -28,20 +27,18 @@ export FENCEKV_ADDR=%[1]s FENCEKV_AUTH_TOKEN=$(cat %[2]s/admin.secret)
 
 // If this fails, only the node that a service calls knows that its secret is in use.
 func TestLastUseIsShared(t *testing.T) {
-	cluster := harness.StartProtected(t, 3, harness.Steady)
-	leader := cluster.Leader()
-	follower, secret := cluster.Others(leader)[0], filepath.Join(t.TempDir(), "secret")
-	run := func(args ...string) string {
-		printed, _ := harness.Command(append(args, "--timeout", harness.Patience.String())...)
-		return printed
-	}
-	run("access", "grant", "web", "web/", "read", "--data", leader.Data())
-	run("access", "secret", "web", secret, "--ttl", "2d", "--data", leader.Data())
+	t.Parallel()
+	p := harness.StartProduction(t, harness.Steady)
+	leader := p.Leader()
+	follower := p.Others(leader)[0]
+	p.Operator.Run(patient.Replace("fencekv access grant web web/ read; fencekv access secret web web.secret --ttl 2d"))
+	follower.Secret = p.Secret("web")
 	harness.Await(t, "the use at another node", func() bool {
-		run("access", "whoami", "--addr", follower.URL, "--auth-token-file", secret)
-		return regexp.MustCompile(`secret +web .* \d\d:\d\d +expiring`).MatchString(run("access", "ls", "--expiries", "--data", leader.Data()))
+		follower.Send(t, "GET", wire.RouteWhoami, nil, nil)
+		list, _ := leader.Machine.Try("fencekv access ls --expiries --data " + harness.DataDir)
+		return regexp.MustCompile(`secret +web .* \d\d:\d\d +expiring`).MatchString(list)
 	})
-	if report := run("doctor", "--data", leader.Data()); !regexp.MustCompile(`(?si)fail +credentials.*A secret of web expires in`).MatchString(report) {
+	if report, _ := p.Operator.Try("fencekv doctor --timeout 1m"); !regexp.MustCompile(`(?si)fail +credentials.*A secret of web expires in`).MatchString(report) {
 		t.Errorf("the doctor says:\n%s", report)
 	}
 	if metrics := leader.Send(t, http.MethodGet, wire.RouteMetrics, nil, nil); !strings.Contains(string(metrics.Body), `_expiry_timestamp_seconds{kind="secret",principal="web"}`) {

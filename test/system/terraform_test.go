@@ -50,7 +50,7 @@ func sendAsTool(t *testing.T, n *harness.Node, method, state, body string, statu
 // story that TestTofu runs with the real tool.
 func TestTerraformReplay(t *testing.T) {
 	t.Parallel()
-	c := harness.StartProtected(t, 3)
+	c := harness.StartProduction(t)
 	alice, bob := fmt.Sprintf(runDocument, aliceID, "alice"), fmt.Sprintf(runDocument, bobID, "bob")
 	const late, newer = `{"version":4,"serial":1,"resources":["a"]}`, `{"version":4,"serial":1,"resources":["b"]}`
 	for tool, forceUnlock := range map[string]string{"tofu": fmt.Sprintf(forceUnlockDocument, aliceID), "terraform": ""} {
@@ -89,7 +89,7 @@ func TestTerraformReplay(t *testing.T) {
 
 // If this fails, the largest state is refused, or a crash during its upload loses the state or the lock.
 func TestTerraformLargestState(t *testing.T) {
-	c := harness.Start(t, 3)
+	c := harness.StartProduction(t)
 	noise := make([]byte, 12<<20)
 	rand.Read(noise)
 	state := `{"serial":2,"noise":"` + base64.StdEncoding.EncodeToString(noise) + `"}`

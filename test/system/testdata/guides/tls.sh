@@ -14,27 +14,6 @@ flags="--tls-cert n1.pem --tls-key n1-key.pem --tls-ca company.pem $(span '--pee
 flags+=" --peers n1=$FENCEKV_ADDR,n2=https://127.0.0.1:8710"
 eval "node 1 $flags; node 2 ${flags/n1-peer/n2-peer}"
 fencekv ready --timeout 1m
-stop
-rm -r n1 n2
 
-# A directory plays the node's machine.
-program bin/scp <<<'exec cp "$@"'
-machine=10.0.0.1:tls
-mkdir $machine
 try "$(span 'fencekv tls init') tls $(span --node),127.0.0.1"
 test -f "$(span tls/ca-key)"
-ls -R tls
-next 'fencekv tls renew'
-next scp
-copy=$command
-export FENCEKV_CACERT=$machine/ca.pem
-cluster 1 --tls-cert $machine/cert.pem --tls-key $machine/key.pem --tls-ca $machine/ca.pem
-cp $machine/ca.pem old-ca.pem
-for authorities in 2 2 1; do
-  next 'fencekv tls rotate-ca'
-  try "$copy"
-  kill -HUP $!
-  same "$(grep -c BEGIN $machine/ca.pem)" $authorities
-  await 'fencekv ready && echo connected' connected
-done
-try "openssl verify -CAfile old-ca.pem $machine/cert.pem" 2
