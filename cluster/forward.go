@@ -50,11 +50,16 @@ func (p *proposer) checkForward(c *fsm.Command) error {
 	if err := fsm.Validate(c); err != nil {
 		return err
 	}
-	if op, ok := c.Op.(*fsm.Acquire); ok && op.WaitMs > 0 {
+	if mayWaitForLock(c) {
 		// The leader must notice when the caller hangs up, so the caller has to connect to it.
 		return noLeader(p.members)
 	}
 	return CheckLevel(c.Op, p.store.Head.Load().Level) // the leader may have an older build
+}
+
+func mayWaitForLock(c *fsm.Command) bool {
+	op, ok := c.Op.(*fsm.Acquire)
+	return ok && op.WaitMs > 0
 }
 
 func (p *proposer) forwardTo(tenure context.Context, leader raftfix.Server, deadline time.Time, c *fsm.Command, done decided) lifetime.Call {

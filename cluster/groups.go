@@ -14,7 +14,7 @@ const maxUnderWay = 2_500
 
 // group is the proposals that Raft gets together, so that they share an fsync.
 type group struct {
-	lead     *roster.Leadership
+	lead     *roster.Leadership // nil refuses them all
 	writes   []*proposal
 	futures  []raftfix.ApplyFuture // of writes; nil if there is no answer to wait for
 	renewals renewalGroup
@@ -109,7 +109,9 @@ func (p *proposer) beginGroup(g *group, space int) {
 	g.renewals.fill(p.queue.renewals)
 	renewals, bytes := len(g.renewals.claimed), g.renewals.size()
 	g.writes = p.queue.fillGroup(g.writes, raftfix.MaxGroup-min(1, renewals), space-bytes)
-	g.lead = p.members.Lead.Load()
+	if !p.members.Transferring() {
+		g.lead = p.members.Lead.Load()
+	}
 	g.renewed = p.applyRenewals(g.lead, &g.renewals)
 	g.futures = make([]raftfix.ApplyFuture, len(g.writes))
 	for i, waiting := range g.writes {

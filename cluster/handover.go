@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 )
@@ -33,11 +34,28 @@ func (c *memberChanges) transfer(ctx context.Context, name string) error {
 func (c *memberChanges) handOver() error {
 	ctx, cancel := context.WithTimeout(c.life.Ctx, 6*c.heartbeat)
 	defer cancel()
+	defer c.linger(ctx)
 	c.transfers.AwaitIdle(ctx)
 	if to := c.otherVoters(); c.members.Leads() && len(to) > 0 {
 		return c.transferTo(ctx, to, raftfix.Stops)
 	}
 	return nil
+}
+
+// linger keeps a node running that has just transferred leadership. The others forward writes to it until they
+// hear of the change. It must refuse those, because a closed connection would leave their outcome unknown.
+func (c *memberChanges) linger(ctx context.Context) {
+	at := c.transferred.Swap(nil)
+	if at == nil || time.Since(*at) > c.heartbeat {
+		return
+	}
+	for ctx.Err() == nil && !c.members.HasLeader() && time.Since(*at) < c.heartbeat {
+		c.life.Pause(c.rtt)
+	}
+	select {
+	case <-time.After(lastWords * c.rtt):
+	case <-ctx.Done():
+	}
 }
 
 func (c *memberChanges) otherVoters() []raftfix.Server {
@@ -46,6 +64,9 @@ func (c *memberChanges) otherVoters() []raftfix.Server {
 
 func (c *memberChanges) transferTo(ctx context.Context, voters []raftfix.Server, then raftfix.Afterwards) error {
 	switch asked, err := c.transfers.ToOneOf(ctx, voters, then); {
+	case asked && err == nil:
+		c.transferred.Store(new(time.Now()))
+		return nil
 	case asked:
 		return changeError(err)
 	case errors.Is(err, raftfix.ErrNotLeading):

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -27,7 +28,10 @@ type memberChanges struct {
 	proposer  *proposer
 	transfers *raftfix.Transfers
 	heartbeat time.Duration
+	rtt       time.Duration
 	log       hclog.Logger
+
+	transferred atomic.Pointer[time.Time] // when this node last transferred leadership; see linger
 
 	// underWay holds a value while a member is added or removed. Two removals at once could leave no majority,
 	// and a node could join while it is removed.

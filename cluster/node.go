@@ -41,6 +41,7 @@ type Node struct {
 	succession *succession
 	proposer   *proposer
 	reader     *reader
+	held       *heldRequests
 	waiters    *waiters
 	restorer   *restorer
 	changes    *memberChanges
@@ -103,6 +104,7 @@ func newNode(cfg Config) *Node {
 		proposer: n.proposer, succession: n.succession, rtt: cfg.RTT, forked: n.forked,
 		poll: &roster.TermPoll{Life: life, Peers: peers, Self: members.Self, Late: cfg.RTT / 5},
 	}
+	n.held = newHeldRequests(life, n.Age, heartbeat, n.metrics)
 	n.waiters = &waiters{
 		members: members, store: store, proposer: n.proposer, absent: newAbsentCallers(), elapsed: cfg.Elapsed,
 	}
@@ -113,7 +115,7 @@ func newNode(cfg Config) *Node {
 	n.changes = &memberChanges{
 		underWay: make(chan struct{}, 1),
 		life:     life, members: members, peers: peers, store: store, proposer: n.proposer,
-		transfers: n.transfers, heartbeat: heartbeat, log: log,
+		transfers: n.transfers, heartbeat: heartbeat, rtt: cfg.RTT, log: log,
 	}
 
 	n.commits = &duties.CommitWatch{
@@ -167,17 +169,29 @@ func newNode(cfg Config) *Node {
 // leader, except for an acquire that may wait, which only the leader itself accepts.
 //
 // The error is an *fsm.InvalidError if nothing was proposed. Otherwise it is an *Error that says
-// whether the outcome is not_applied or unknown. Propose waits no longer than patience, and never
-// tries again by itself.
+// whether the outcome is not_applied or unknown. Propose waits no longer than patience. It tries
+// again only while the leader changes, and only if c was not applied, see Hold.
 func (n *Node) Propose(ctx context.Context, patience time.Duration, c *fsm.Command) (fsm.Decision, error) {
-	d, err := n.proposer.propose(ctx, patience, c)
+	deadline, holdFor := time.Now().Add(patience), patience/2 // the rest is for an outcome that is known
+	var d fsm.Decision
+	try := func() (err error) {
+		d, err = n.proposer.propose(ctx, time.Until(deadline), c)
+		return err
+	}
+	var err error
+	if mayWaitForLock(c) { // its caller must take it to the next leader
+		err = try()
+	} else {
+		err = n.held.run(ctx, holdFor, try)
+	}
 	if failed, ok := errors.AsType[*Error](err); ok && failed.Unknown {
 		n.waiters.gaveUp(c)
 	}
 	return d, err
 }
 
-// StartPropose is Propose for a caller that does not wait. It needs no goroutine and no timer.
+// StartPropose is Propose for a caller that does not wait. It needs no goroutine and no timer, and
+// never tries again.
 //
 // It calls done exactly once, at the deadline at the latest, with a decision or with an error. That
 // may happen on any goroutine, even before StartPropose returns. done must not block, because
@@ -201,7 +215,14 @@ func (n *Node) Await(ctx context.Context, resource, requestID string) (fsm.Decis
 
 // Read returns a state that includes every write acknowledged before the call. The error is an
 // *Error.
-func (n *Node) Read(ctx context.Context) (*fsm.State, error) { return n.reader.read(ctx) }
+func (n *Node) Read(ctx context.Context) (*fsm.State, error) {
+	var state *fsm.State
+	err := n.Hold(ctx, func() (err error) {
+		state, err = n.reader.read(ctx)
+		return err
+	})
+	return state, err
+}
 
 // Ready returns nil if the cluster can commit writes and this node has applied those acknowledged
 // before the call. The error is an *Error.
@@ -261,8 +282,8 @@ func (n *Node) FinalizeUpgrade(ctx context.Context, by fsm.Who) (before uint64, 
 	return n.changes.finalize(ctx, by)
 }
 
-// HandOver transfers leadership to another voter, if this node leads and one responds. It takes no
-// longer than six of Raft's election timeouts.
+// HandOver transfers leadership to another voter, if this node leads and one responds. It returns when
+// the others have had time to notice, and takes no longer than six of Raft's election timeouts.
 func (n *Node) HandOver() {
 	if err := n.changes.handOver(); err != nil {
 		n.log.Warn("leadership not transferred", "error", err)

@@ -78,8 +78,8 @@ func loseLeader(t *testing.T, leader *bubble.Node, healthy []*bubble.Node) time.
 			ask("GET", harness.KV("k"), nil, func(a harness.Answer) bool { return a.Status == http.StatusOK })
 		})
 		waiting.Go(func() {
-			ask("POST", "/v1/acquire/k", wire.Acquire{Holder: n.Name, TTLMs: 1_000, WaitMs: 60_000},
-				func(a harness.Answer) bool { return a.Outcome() == wire.Unknown || a.Outcome() == wire.NotApplied })
+			ask("POST", "/v1/acquire/"+n.Name, wire.Acquire{Holder: n.Name, TTLMs: 1_000, WaitMs: 60_000},
+				func(a harness.Answer) bool { return a.Outcome() != wire.Refused }) // applied if it had not left the node
 		})
 	}
 	waiting.Wait()

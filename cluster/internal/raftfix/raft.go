@@ -45,6 +45,8 @@ type Raft struct {
 	// the newest outside its main loop, even if it has installed a later one meanwhile.
 	busyWithSnapshot atomic.Bool
 
+	transferring atomic.Bool // see Transferring
+
 	// See SawWork and GiveWay.
 	worked     atomic.Bool
 	givenUp    atomic.Uint64 // the newest term in which this node gave way

@@ -171,7 +171,17 @@ func (t *guardedTransport) askVoter(part votePart, term *uint64, call func() err
 func (t *guardedTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
 	ctx, cancel := context.WithTimeout(context.Background(), t.node.cfg.Heartbeat)
 	defer cancel()
+	t.node.awaitCommits()
 	return lifetime.WaitFor(ctx, func() error { return t.NetworkTransport.TimeoutNow(id, to, q, &raft.TimeoutNowResponse{}) })
+}
+
+// awaitCommits gives the last entries of a leader a moment to be committed. Raft only waits until the successor
+// has them, and their outcome would be unknown.
+func (g *Raft) awaitCommits() {
+	r := g.raft.Load()
+	for began := time.Now(); r.CommitIndex() < r.LastIndex() && time.Since(began) < g.cfg.Heartbeat/4; {
+		time.Sleep(g.cfg.RTT / 10)
+	}
 }
 
 // GiveWay ends this node's leadership in term, and leaves elections to the others until resume is called.

@@ -167,6 +167,8 @@ func (t *Transfers) ask(to raft.Server) error {
 	r := t.node.raft.Load()
 	t.node.timers.transfer.Store(int64(t.node.timers.transferTime(to.ID)))
 	t.node.timers.apply(r)
+	t.node.transferring.Store(true)
+	defer t.node.transferring.Store(false)
 	var err error
 	if !t.life.UntilDown(func() { err = r.LeadershipTransferToServer(to.ID, to.Address).Error() }) {
 		return raft.ErrRaftShutdown
@@ -180,6 +182,10 @@ func (t *Transfers) ask(to raft.Server) error {
 	}
 	return err
 }
+
+// Transferring reports whether Raft refuses entries because of a transfer. Its own refusal can come too late for a
+// forwarded write, because it first stores its vote for the successor.
+func (g *Raft) Transferring() bool { return g.transferring.Load() }
 
 func (t *Transfers) expect(responded map[raft.ServerID]uint64, newEntry uint64) {
 	t.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -66,8 +67,9 @@ func NewForwarder(node ForwardNode, name string, log hclog.Logger, answers *answ
 			IdleConnTimeout:    call.IdleTimeout / 2, // shorter than the leader's, so it never closes one that is about to be used
 			DisableCompression: true,
 		},
-		ErrorHandler: f.sendFailure,
-		ErrorLog:     log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		ModifyResponse: checkLeads,
+		ErrorHandler:   f.sendFailure,
+		ErrorLog:       log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	return f
 }
@@ -78,6 +80,7 @@ type forwarding struct {
 	caller    string // HeaderCaller
 	call      *call.Call
 	maybeSent atomic.Bool // the leader may have received something
+	noLeader  bool        // the request has reached no leader, and has no answer yet
 }
 
 type forwardingKey struct{}
@@ -86,11 +89,11 @@ type forwardingKey struct{}
 var forwardedHeaders = []string{wire.HeaderRequestBase, wire.HeaderReason, "Content-Type", cluster.HeaderKnownLevel}
 
 // ToLeader forwards a request to the leader, once, and answers with the leader's answer. ctx is that of c,
-// or ends sooner.
+// or ends sooner. If the request reaches no leader, it answers nothing and returns errNoLeader.
 func (f *Forwarder) ToLeader(ctx context.Context, w http.ResponseWriter, c *call.Call, patience time.Duration) error {
 	leader, _ := f.node.Leader() // its name is enough, and is known before its address
 	if leader.Name == "" || call.ForwardedBy(c.Request) != "" || leader.Name == f.name {
-		return problem.New(wire.CodeNoLeader)
+		return errNoLeader
 	}
 	caller, err := json.Marshal(c.Who)
 	if err != nil {
@@ -116,7 +119,27 @@ func (f *Forwarder) ToLeader(ctx context.Context, w http.ResponseWriter, c *call
 	call.ExtendAnswerTime(w, patience)
 	clear(w.Header()) // the leader's answer has all headers
 	f.proxy.ServeHTTP(w, r)
+	if request.noLeader {
+		return errNoLeader
+	}
 	return nil
+}
+
+var errNoLeader = &cluster.Error{Reason: cluster.NoLeader, RetryAfter: time.Second}
+
+// checkLeads returns errNoLeader for the response of a node that does not lead.
+func checkLeads(response *http.Response) error {
+	if response.StatusCode != http.StatusServiceUnavailable {
+		return nil
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, call.MaxJSONBody))
+	response.Body = io.NopCloser(bytes.NewReader(body))
+	var refusal wire.Problem
+	if json.Unmarshal(body, &refusal) == nil && refusal.Code == wire.CodeNoLeader {
+		return errNoLeader
+	}
+	return err
 }
 
 // rewrite builds the request to the leader.
@@ -151,7 +174,7 @@ func (f *Forwarder) rewrite(p *httputil.ProxyRequest) {
 	p.Out.Header = header
 }
 
-// sendFailure answers if the leader did not.
+// sendFailure answers if the leader may have got the request, but did not answer.
 func (f *Forwarder) sendFailure(w http.ResponseWriter, r *http.Request, err error) {
 	request := r.Context().Value(forwardingKey{}).(*forwarding)
 	f.answers.SetCommonHeaders(w, r.Method)
@@ -159,10 +182,10 @@ func (f *Forwarder) sendFailure(w http.ResponseWriter, r *http.Request, err erro
 		w.Header().Set(wire.HeaderIdempotencyKey, wire.FormatRequestID(request.call.RequestID))
 	}
 	f.log.Debug("forward", "leader", request.leader, "sent", request.maybeSent.Load(), "error", err)
-	p := problem.New(wire.CodeNoLeader)
-	if request.maybeSent.Load() {
-		p = &problem.Problem{Code: wire.CodeOutcomeUnknown, Unknown: true}
+	if request.noLeader = errors.Is(err, errNoLeader) || !request.maybeSent.Load(); request.noLeader {
+		return
 	}
+	p := &problem.Problem{Code: wire.CodeOutcomeUnknown, Unknown: true}
 	f.answers.Audit.AddProblem(request.call, p) // the leader may have died before it wrote its line
 	f.answers.SendProblem(w, request.call, p)
 }

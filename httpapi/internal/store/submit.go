@@ -123,6 +123,20 @@ func (h *Submitter) submitWaiting(w http.ResponseWriter, c *call.Call, acquire *
 	ctx, stop := context.WithCancel(c.Context())
 	defer stop()
 	defer context.AfterFunc(h.draining, func() { time.AfterFunc(drainGrace, stop) })()
+	try := func() error { return h.tryWaiting(ctx, w, c, acquire, wait) }
+	if node, ok := h.node.(holdingNode); ok && call.ForwardedBy(c.Request) == "" { // only the first node can forward it again
+		return node.Hold(ctx, try)
+	}
+	return try()
+}
+
+// holdingNode is a node that can carry a request over a change of leaders.
+type holdingNode interface {
+	Hold(ctx context.Context, try func() error) error
+}
+
+// tryWaiting is submitWaiting with the current leader.
+func (h *Submitter) tryWaiting(ctx context.Context, w http.ResponseWriter, c *call.Call, acquire *fsm.Command, wait time.Duration) error {
 	patience := wait + call.ProposeTimeout
 	if until := c.Permission.Until; !until.IsZero() {
 		patience = min(patience, time.Until(until))
