@@ -5,6 +5,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/segment"
+
 	"github.com/fencekv/fencekv/internal/durable"
 )
 
@@ -18,7 +21,7 @@ func (s *Stores) Scrub(index uint64) (clean bool, err error) {
 	return s.scrub(index)
 }
 
-func scrub(snapshots *sealedSnapshots, log walMeta, index uint64) (clean bool, err error) {
+func scrub(snapshots *sealedSnapshots, logDir string, index uint64) (clean bool, err error) {
 	newest, err := confirmDamage(snapshots.dir, snapshots.newestReadable)
 	if err != nil || newest < index {
 		return false, err
@@ -26,8 +29,18 @@ func scrub(snapshots *sealedSnapshots, log walMeta, index uint64) (clean bool, e
 	if err := snapshots.removeBefore(index); err != nil {
 		return false, fmt.Errorf("remove old snapshots: %w", err)
 	}
-	list, err := log.Load("the log")
-	return err == nil && (len(list.Segments) == 0 || list.Segments[0].BaseIndex > index), err
+	// raft-wal deletes a file some time after it has left the list of segments, and ignores a failure.
+	firstIndexes, err := segment.NewFiler(logDir, fs.New()).List()
+	if err != nil {
+		return false, err
+	}
+	for _, first := range firstIndexes {
+		if first <= index {
+			return false, nil
+		}
+	}
+	err = durable.SyncDir(logDir) // see walFiles.Delete
+	return err == nil, err
 }
 
 // removeBefore removes the snapshots that end before index, damaged ones too.

@@ -174,7 +174,8 @@ func (s *Stores) open(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg)
+	watch := newWatchdog(cfg.raftPath(), cfg.StallLimit, fault.raise)
+	wal, err := openWAL(cfg.raftPath("wal"), stable, cfg, &watch.logSteps)
 	if err != nil {
 		return fmt.Errorf("open log store: %w", err)
 	}
@@ -207,13 +208,13 @@ func (s *Stores) open(cfg Config) error {
 		return fmt.Errorf("void record of log end: %w", err)
 	}
 
-	watch := StartWatchdog(cfg.raftPath(), cfg.StallLimit, fault.raise)
+	go watch.run()
 	s.recent.LogStore = watchedLog{inner: log, watch: watch}
 	s.Log = s.recent
 	s.Stable = watchedStable{inner: stable, watch: watch}
 	s.Snapshots = snapshots
 	s.Watch = watch
-	s.scrub = func(index uint64) (bool, error) { return scrub(snapshots, walMeta{stable}, index) }
+	s.scrub = func(index uint64) (bool, error) { return scrub(snapshots, log.name, index) }
 	s.close = append(s.close, func() error {
 		watch.Stop()
 		if fault.disarm() {

@@ -33,13 +33,21 @@ type Watchdog struct {
 	slots [stallSlots]atomic.Uint64 // 0: free, else the tick of the start << 8 | Call
 	quit  chan struct{}
 	once  sync.Once
+
+	// logSteps counts the steps that changes of the log have completed since the last tick. A step has two syncs
+	// at most. A change may take several, and wait for those of another change, so each step restarts its time.
+	logSteps atomic.Uint64
 }
 
 // StartWatchdog starts to watch. It calls raise at most once.
 func StartWatchdog(name string, limit time.Duration, raise func(error)) *Watchdog {
-	w := &Watchdog{name: name, limit: limit, raise: raise, quit: make(chan struct{})}
+	w := newWatchdog(name, limit, raise)
 	go w.run()
 	return w
+}
+
+func newWatchdog(name string, limit time.Duration, raise func(error)) *Watchdog {
+	return &Watchdog{name: name, limit: limit, raise: raise, quit: make(chan struct{})}
 }
 
 // Stop ends the watch. It does not wait for raise, which may be the reason for the stop.
@@ -70,7 +78,7 @@ func (w *Watchdog) report(call Call) error {
 
 // tick begins the next tick. It returns a call that has stalled, if there is one.
 func (w *Watchdog) tick() (call Call, stalled bool) {
-	now := w.ticks.Add(1)
+	now, logMoves := w.ticks.Add(1), w.logSteps.Swap(0) > 0
 	var question *atomic.Uint64 // the slot of MainLoop
 	var asked uint64            // what it holds
 	busy := false               // something is under way that the main loop may wait for
@@ -82,6 +90,9 @@ func (w *Watchdog) tick() (call Call, stalled bool) {
 		case mark == 0:
 		case call == MainLoop:
 			question, asked = &w.slots[i], mark
+		case logMoves && (call == callStoreLogs || call == callDeleteRange):
+			w.slots[i].CompareAndSwap(mark, max(now-1, mark>>8)<<8|uint64(call))
+			busy = true
 		case old && call != Unlimited:
 			return call, true
 		default:

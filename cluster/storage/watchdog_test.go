@@ -200,3 +200,25 @@ func TestMainLoopStall(t *testing.T) {
 		})
 	}
 }
+
+// If this fails, a node with a slow disk exits when a write meets a compaction or a new segment.
+func TestStepsOfTheLogAreNoStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		faults := &faultRecorder{}
+		watch := StartWatchdog("data/raft", 5*time.Second, faults.fatal)
+		defer watch.Stop()
+		watch.Begin(callDeleteRange)
+		watch.Begin(callStoreLogs)
+		for range 4 {
+			time.Sleep(4900 * time.Millisecond)
+			watch.logSteps.Add(1)
+		}
+		if all := faults.all(); len(all) != 0 {
+			t.Fatalf("while the log makes progress: %v", all)
+		}
+		time.Sleep(5500 * time.Millisecond)
+		if len(faults.all()) == 0 {
+			t.Error("the stall after the last step was not reported")
+		}
+	})
+}
