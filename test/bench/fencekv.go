@@ -33,6 +33,7 @@ type fencekv struct {
 	client   *http.Client
 	secret   string   // of a principal with all rights; empty if the cluster is open
 	env      []string // gives `fencekv bench` its credential
+	inFlight int      // see allowCallers; 0 for the default
 }
 
 // newFencekv lays out a cluster; extra are flags for every member.
@@ -124,6 +125,9 @@ func (s *fencekv) leader(ctx context.Context) (found *local.Process, term uint64
 var benchCommands = map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
 
 func (s *fencekv) run(ctx context.Context, w work) (result, error) {
+	if err := s.allowCallers(ctx, w.clients); err != nil {
+		return result{}, err
+	}
 	switch {
 	case w.rate > 0:
 		return s.runFixed(ctx, w)

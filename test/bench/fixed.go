@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -21,25 +22,37 @@ func (p *peersRun) measureFixedRates(ctx context.Context, chosen []*row, stores 
 	earlier := len(p.series)
 	for _, r := range chosen {
 		if r.fixed {
-			p.fixed = append(p.fixed, p.newComparison(r, stores, func(s store) work { return p.fixedWork(r, s) }))
+			p.fixed = append(p.fixed, p.newComparison(r, stores, func(s store) work { return p.fixedWork(r, s, stores) }))
 		}
 	}
 	return p.runRounds(ctx, p.series[earlier:])
 }
 
-// fixedWork returns the work at the rate of -rate, or else at half of the store's highest rate.
-func (p *peersRun) fixedWork(r *row, on store) work {
+// fixedWork returns the work at the rate of -rate, or else at half of the slowest store's highest rate.
+func (p *peersRun) fixedWork(r *row, on store, stores []store) work {
 	w := p.workOf(r, 0)
-	w.rate = p.rate
-	for _, c := range p.comparisons {
-		if s := c.on(on.name()); p.rate == 0 && c.row.work == r.work && s != nil && s.median(perSecond)/2 > w.rate {
-			w.rate, w.route = s.median(perSecond)/2, s.work.route
+	if w.rate = p.rate; w.rate == 0 {
+		w.rate, w.route = math.Inf(1), p.fastest(r, on).work.route
+		for _, s := range stores {
+			if fastest := p.fastest(r, s); fastest.runs != nil {
+				w.rate = min(w.rate, fastest.median(perSecond)/2)
+			}
 		}
 	}
-	// A call finds a free caller unless calls take twice the limit. With more, this process stalls while
-	// its garbage collector scans their stacks.
-	w.clients = max(2048, int(2*w.rate*p.delays.limit(w.kind).Seconds()))
+	// A call finds a free caller unless calls take four times the limit.
+	w.clients = max(usualInFlight, int(4*w.rate*p.delays.limit(w.kind).Seconds()))
 	return w
+}
+
+// fastest returns the closed loop of a row in which a store had its highest rate. It may have no runs.
+func (p *peersRun) fastest(r *row, on store) *series {
+	best := new(series)
+	for _, c := range p.comparisons {
+		if s := c.on(on.name()); c.row.work == r.work && s != nil && (best.runs == nil || s.median(perSecond) > best.median(perSecond)) {
+			best = s
+		}
+	}
+	return best
 }
 
 // runFixed does the work of fencekv bench in this process, because that command spaces calls evenly.
@@ -70,7 +83,7 @@ func (p *peersRun) writeFixedRates(t *table) {
 				verdict(fmt.Sprint("p99 ≤ ", fixedP99Target), c.ours.median(slow) <= fixedP99Target),
 			}
 		}
-		t.row(c.row.label, p.cell(c, func(s *series) string { return fmt.Sprintf("%.0f", s.work.rate) }), fmt.Sprintf("%.2f", limit),
+		t.row(p.labelOf(c), p.cell(c, func(s *series) string { return fmt.Sprintf("%.0f", s.work.rate) }), fmt.Sprintf("%.2f", limit),
 			p.medians(c, 1, p50), p.medians(c, 1, p99), p.medians(c, 2, typical), p.medians(c, 2, slow),
 			p.medians(c, 1, func(r result) float64 { return r.ServiceP50 }), p.cell(c, failures), p.cell(c, elections),
 			strings.Join(slices.Concat(verdicts, c.failureVerdict()), ", "))

@@ -50,6 +50,7 @@ type options struct {
 	callers  []int         // of peers, protection and registrations; nil for those of each row
 	partial  bool          // settings, rows, peers or callers were chosen, or a row was skipped
 	quick    bool
+	open     bool // no TLS or credentials between zones and regions
 	pprof    bool // start the nodes with --pprof, which slows them down a little
 }
 
@@ -97,11 +98,12 @@ func run(ctx context.Context, args []string) error {
 	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
-	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of each store's highest rate)")
+	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of the slowest store's highest rate)")
 	f.Func("rows", "`list` of the rows of peers: "+strings.Join(rowNames(), ", "), o.setList(&o.rows, rowNames()))
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers, protection and registrations, such as 1,64", o.setCallers)
 	f.IntVar(&o.watchers, "watchers", 40_000, "`number` of watchers on all replicas together")
+	f.BoolVar(&o.open, "open", false, "use no TLS or credentials between zones and regions, except in the long rows")
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	if err := f.Parse(args[1:]); err != nil {
 		return err

@@ -34,6 +34,7 @@ type peersRun struct {
 	comparisons []*comparison
 	series      []*series            // each once, although rows share them
 	failover    map[string][]float64 // seconds, by store
+	long        table                // of the long rows
 }
 
 // peers runs the same work on fencekv and its peers in turn. If a setting fails, it still reports
@@ -65,7 +66,7 @@ func (p *peersRun) run(ctx context.Context) (err error) {
 	}
 	fmt.Fprintf(os.Stderr, "%s: round trip %.2f ms, sync %.2f ms\n", p.setting.name, millis(p.delays.roundTrip), millis(p.delays.sync))
 	open, protected := p.chooseRows(ctx)
-	if err := p.compare(ctx, open, nil); err != nil || protected == nil {
+	if err := p.compare(ctx, open, nil); err != nil {
 		return err
 	}
 	dir, err := scratch(p.data, "credentials")
@@ -77,7 +78,27 @@ func (p *peersRun) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return p.compare(ctx, protected, keys)
+	if err := p.compare(ctx, protected, keys); err != nil {
+		return err
+	}
+	return p.measureLong(ctx, keys)
+}
+
+// protects reports whether both stores have TLS and credentials in a row. Clusters on a network always do.
+// The programs for wrk and Python have no credentials.
+func (p *peersRun) protects(r *row) bool {
+	return r.name == "tls" || p.setting != loopback && !p.open && !r.work.wrk && !r.work.python
+}
+
+// labelOf names a row, and how its cluster differs from a protected one with default settings.
+func (p *peersRun) labelOf(c *comparison) string {
+	switch {
+	case !p.protects(c.row):
+		return c.row.label + " (no TLS or credentials)"
+	case c.ours.work.clients > usualInFlight:
+		return c.row.label + " (`inFlight` raised)"
+	}
+	return c.row.label
 }
 
 // wants reports whether to measure a row.
@@ -102,7 +123,7 @@ func (p *peersRun) chooseRows(ctx context.Context) (open, protected []*row) {
 		if err := r.checkTools(ctx, &p.options); err != nil {
 			fmt.Fprintf(os.Stderr, "skipped the row %s: %v\n", r.name, err)
 			p.partial = true
-		} else if r.name == "tls" {
+		} else if p.protects(r) {
 			protected = append(protected, r)
 		} else {
 			open = append(open, r)
@@ -138,63 +159,6 @@ func (p *peersRun) compare(ctx context.Context, chosen []*row, keys *credentials
 		return err
 	}
 	return p.measureFixedRates(ctx, chosen, stores)
-}
-
-// startStores starts fencekv and the chosen peers. The caller must discard them, also after an error.
-func (p *peersRun) startStores(ctx context.Context, keys *credentials, withNATS bool) (stores []store, err error) {
-	for _, version := range []struct{ name, binary string }{{"fencekv", p.fencekv}, {beforeName, p.before}} {
-		if version.binary == "" {
-			continue
-		}
-		f, err := p.newFencekv(version.binary, keys)
-		if err != nil {
-			return stores, err
-		}
-		f.label, stores = version.name, append(stores, f)
-		if err := p.setting.apply(&f.trio, f.advertise); err != nil {
-			return stores, err
-		}
-		if err = f.start(ctx); err == nil && keys != nil {
-			err = f.liftRate(ctx)
-		}
-		if err != nil {
-			return stores, err
-		}
-	}
-	if slices.Contains(p.peers, "etcd") {
-		e, err := newEtcd(&p.options)
-		if err != nil {
-			return stores, err
-		}
-		if stores = append(stores, e); keys != nil {
-			e.useTLS(keys)
-		}
-		if err := p.setting.apply(&e.trio, e.advertise); err != nil {
-			return stores, err
-		}
-		if err = e.start(ctx); err == nil && keys != nil {
-			err = e.requirePassword(ctx, keys.secret)
-		}
-		if err != nil {
-			return stores, err
-		}
-	}
-	if !withNATS || !slices.Contains(p.peers, "nats") {
-		return stores, nil
-	}
-	n, err := newNATS(p.nats, p.data)
-	if err != nil {
-		return stores, err
-	}
-	return append(stores, n), n.start(ctx)
-}
-
-func (p *peersRun) newFencekv(binary string, keys *credentials) (*fencekv, error) {
-	o := p.options
-	if o.fencekv = binary; keys != nil {
-		return keys.newFencekv(&o, true)
-	}
-	return newFencekv(&o)
 }
 
 func (p *peersRun) workOf(r *row, callers int) work {

@@ -17,7 +17,7 @@ func reportPeers(runs []*peersRun, dir string) error {
 	fmt.Fprintln(t, machine())
 	for _, p := range runs {
 		p.write(t)
-		if p.partial || p.quick || p.rate > 0 {
+		if p.partial || p.quick || p.open || p.rate > 0 {
 			dir = ""
 		}
 	}
@@ -44,6 +44,7 @@ func (p *peersRun) write(t *table) {
 	if len(p.failover) > 0 {
 		p.writeFailover(t)
 	}
+	t.Write(p.long.Bytes())
 }
 
 // storeNames returns the stores that were measured.
@@ -65,7 +66,7 @@ func (p *peersRun) writeRates(t *table) {
 	t.WriteString("\n")
 	t.head(append(head, "p99 ms", "failed", "targets")...)
 	for _, c := range p.comparisons {
-		cells := []string{c.row.label, strconv.Itoa(c.ours.work.clients), p.medians(c, 0, perSecond)}
+		cells := []string{p.labelOf(c), strconv.Itoa(c.ours.work.clients), p.medians(c, 0, perSecond)}
 		for _, name := range others {
 			cells = append(cells, ratio(c.ours, c.on(name)))
 		}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
 )
@@ -37,11 +38,6 @@ func protection(ctx context.Context, o *options) error {
 		}
 		if err := s.start(ctx); err != nil {
 			return err
-		}
-		if s.secret != "" {
-			if err := s.liftRate(ctx); err != nil {
-				return fmt.Errorf("%s: raise the limit of writes: %w", s.name(), err)
-			}
 		}
 	}
 	var all []*series
@@ -76,11 +72,21 @@ func protection(ctx context.Context, o *options) error {
 	return t.publish(o.reports, "protection")
 }
 
-// liftRate lets admin write faster than a principal may by default.
-func (s *fencekv) liftRate(ctx context.Context) error {
+// usualInFlight is how many requests a principal may have at a node by default.
+const usualInFlight = fsm.DefaultPrincipalInFlight
+
+// allowCallers raises admin's limit inFlight if it is too low for so many callers, or else resets it.
+func (s *fencekv) allowCallers(ctx context.Context, callers int) error {
+	if callers <= usualInFlight {
+		callers = 0
+	}
+	if s.secret == "" || callers == s.inFlight {
+		return nil
+	}
+	s.inFlight = callers
 	change, err := json.Marshal(wire.AccessChange{Principals: []wire.Principal{{
 		Name: "admin", Grants: []wire.Grant{{Rights: []string{"read", "write", "lock", "access", "metrics"}}},
-		Limits: wire.PrincipalLimits{Rate: 1_000_000},
+		Limits: wire.PrincipalLimits{InFlight: int64(callers)},
 	}}})
 	if err != nil {
 		return err

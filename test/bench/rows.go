@@ -41,7 +41,7 @@ const (
 var rows = []*row{
 	{
 		name: "write", label: fencedWrite, work: work{kind: fencedWrite},
-		targets: targets{zones: {1: 1.1, 16: 2.1, 64: 3, 256: 4.5}, regions: {16: 1, 256: 1.1, 2048: 3}, loopback: {1: 1.8, 16: 4, 64: 5, 256: 6, 2048: 6}},
+		targets: targets{zones: {1: 1.1, 16: 2.1, 64: 3, 256: 4}, regions: {16: 1, 256: 1.1, 2048: 3}, loopback: {1: 1.8, 16: 4, 64: 5, 256: 6, 2048: 6}},
 		maxP99:  targets{regions: {16: 70, 256: 80}},
 	},
 	{
@@ -50,7 +50,7 @@ var rows = []*row{
 	},
 	{
 		name: "http", label: "fenced write, `PlainHTTP`", work: work{kind: fencedWrite, route: route{http: true}},
-		targets: targets{loopback: {256: 1.7, 2048: 1.3}},
+		targets: targets{zones: {64: 1.8, 256: 2}, regions: {2048: 1.2}, loopback: {256: 1.7, 2048: 1.3}},
 	},
 	{
 		name: "followers", label: followersWrites, work: work{kind: followersWrites, route: route{to: load.ToFollowers}},
@@ -62,7 +62,7 @@ var rows = []*row{
 	},
 	{
 		name: "http", label: "linearizable read, `PlainHTTP`", work: work{kind: linearizable, route: route{http: true}},
-		targets: targets{loopback: {64: 1.2, 256: 1.2}},
+		targets: targets{zones: {256: 1.1}, loopback: {64: 1.2, 256: 1.1}},
 	},
 	{name: "tree", label: "read a tree of 10,000 keys", work: treeWork(viaTree), targets: targets{loopback: {1: 2}}},
 	{name: "document", label: "read 10,000 keys as a JSON document", work: treeWork(viaDocument), targets: targets{loopback: {1: 1}}},
@@ -104,7 +104,7 @@ func treeWork(via treeCall) work { return work{kind: treeRead, prefix: "tree", k
 
 // rowNames returns the values of -rows.
 func rowNames() []string {
-	names := []string{"failover"}
+	names := []string{"failover", "held", "memory"}
 	for _, r := range rows {
 		if !slices.Contains(names, r.name) {
 			names = append(names, r.name)
@@ -152,19 +152,26 @@ func (r *row) fill(ctx context.Context, stores []store) error {
 	if r.work.kind != linearizable && r.work.kind != treeRead {
 		return nil
 	}
-	w := r.workOf(64, time.Hour)
-	w.kind, w.count, w.inOrder, w.route = fencedWrite, w.keys, true, route{}
 	for _, s := range stores {
 		if _, skipped := s.(*natsKV); skipped {
 			continue
 		}
-		found, err := s.run(ctx, w)
-		if err == nil && found.Errors > 0 {
-			err = fmt.Errorf("writes failed: %v", found.Codes)
+		if err := fillKeys(ctx, s, r.workOf(64, 0)); err != nil {
+			return err
 		}
-		if err != nil {
-			return fmt.Errorf("fill %s: %w", s.name(), err)
-		}
+	}
+	return nil
+}
+
+// fillKeys writes each key of w once.
+func fillKeys(ctx context.Context, s store, w work) error {
+	w.kind, w.count, w.inOrder, w.route, w.warmup, w.duration = fencedWrite, w.keys, true, route{}, 0, time.Hour
+	found, err := s.run(ctx, w)
+	if err == nil && found.Errors > 0 {
+		err = fmt.Errorf("writes failed: %v", found.Codes)
+	}
+	if err != nil {
+		return fmt.Errorf("fill %s: %w", s.name(), err)
 	}
 	return nil
 }

@@ -80,6 +80,9 @@ func (s *series) addRun(ctx context.Context, profiles string) error {
 	}
 	fmt.Fprintf(os.Stderr, "%-8s %-32s %-6s %7.0f/s  p99 %6.2f ms  CPU %4.0f + %3.0f µs  %d errors\n",
 		s.store.name(), s.work.cell(), s.work.describe(), found.PerSecond, found.P99, serverMicros(found), clientMicros(found), found.Errors)
+	if found.Throttled {
+		fmt.Fprintln(os.Stderr, "         a limit of the principal has slowed that run")
+	}
 	s.runs = append(s.runs, found)
 	return nil
 }

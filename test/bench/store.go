@@ -138,6 +138,8 @@ type result struct {
 	ServerCPU  float64 // of the three members
 	Elections  uint64  // terms that began
 
+	Throttled bool // by a limit of the principal
+
 	Codes map[string]int64 // errors by code
 }
 
@@ -146,6 +148,7 @@ func resultOf(r *load.Report) result {
 		Operations: r.Operations, Sent: r.Sent, Seconds: r.Seconds, PerSecond: r.PerSecond,
 		P50: r.Latency.P50, P99: r.Latency.P99, Max: r.Latency.Max,
 		ServiceP50: r.Service.P50, ServiceP99: r.Service.P99, Missed: r.Missed, Codes: r.Errors, ClientCPU: r.ClientCPUSeconds,
+		Throttled: r.Throttled != nil,
 	}
 	for _, n := range r.Errors {
 		found.Errors += n
