@@ -96,6 +96,7 @@ type Client struct {
 	wallTime func(t time.Time) time.Time
 	renewer  renewer
 	plain    *plainCalls
+	dials    dialTurns
 	putting  *putTurns
 
 	// These carry only renewals.

@@ -249,9 +249,23 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 	// transport does not report its connections, assume that the request was sent.
 	var wanted, connected atomic.Bool
 	var route envproxy.Route
+	short, endDial := c.plain.limits(op), func() {}
+	if short {
+		endDial = c.dials.begin(ctx, endpoint)
+		defer endDial()
+		if err := ctx.Err(); err != nil {
+			return nil, &tryError{err: blamePause(ctx, err)}
+		}
+	}
 	ctx = httptrace.WithClientTrace(route.Track(ctx), &httptrace.ClientTrace{
 		GetConn: func(string) { wanted.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+		GotConn: func(got httptrace.GotConnInfo) {
+			connected.Store(true)
+			if short {
+				endDial()
+				coalesceHTTP2(got.Conn)
+			}
+		},
 	})
 	request, err := c.request(ctx, op, endpoint.url, token)
 	if err != nil {
@@ -264,6 +278,7 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())
 	}
 	c.reservedHTTP.noteResponse(ctx, endpoint)
+	c.dials.noteProtocol(endpoint, connected.Load() && response.ProtoMajor == 2) // a custom transport may not report connections
 	return response, nil
 }
 

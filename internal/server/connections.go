@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/httpapi"
+	"github.com/fencekv/fencekv/internal/coalesce"
 	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/socket"
 )
@@ -102,7 +103,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
-	counted := &countedConn{Conn: socket.Direct(conn), closed: make(chan struct{})}
+	counted := &countedConn{Conn: coalesce.Conn{Conn: socket.Direct(conn)}, closed: make(chan struct{})}
 	counted.leave = sync.OnceFunc(func() { l.leave(counted) })
 	limit, displaced := l.enter(counted, remote.Addr().Unmap().WithZone(""))
 	if displaced != nil {
@@ -166,7 +167,7 @@ func (l *boundedListener) leave(conn *countedConn) {
 
 // countedConn tells the listener when it closes.
 type countedConn struct {
-	net.Conn
+	coalesce.Conn
 	from    *client
 	surplus bool
 	leave   func()

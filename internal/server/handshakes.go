@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -58,6 +59,9 @@ func limitingHandshakes(config *tls.Config) *tls.Config {
 		conn := hello.Conn.(*countedConn)
 		if err := conn.permit.begin(conn.from.handshakes, conn.closed); err != nil {
 			return nil, err
+		}
+		if slices.Contains(hello.SupportedProtos, "h2") { // which the node prefers
+			conn.Conn.Start()
 		}
 		return choose(hello)
 	}
