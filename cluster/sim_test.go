@@ -105,6 +105,9 @@ func simulate(t *testing.T, seed uint64) {
 	w.checkElections(invariants.terms())
 	w.checkResources(goroutines, memory, w.restart)
 	w.checkFollowers(followers, reported)
+	if seed%2 == 1 { // these have no replica, and so have time to spare
+		w.randomBursts(rand.New(rand.NewPCG(seed, 1200)))
+	}
 	w.end(seed)
 }
 

@@ -54,7 +54,7 @@ type simNode struct {
 	replica  bool          // it joins without a vote
 	free     uint64        // free bytes on its disk
 	ahead    time.Duration // of its wall clock
-	trailing uint64        // entries that it keeps behind a snapshot; 0 for a few
+	interval time.Duration // between its snapshots; 0 for simSnapshotInterval
 }
 
 // leaderURL reaches whichever node leads.
@@ -125,12 +125,12 @@ func (net *simNet) start(name string) {
 	node, err := cluster.Start(cluster.Config{
 		Name: name, HTTPAddress: "http://" + name, Build: "sim", Expect: expect, Join: join, Replica: machine.replica, StorageLow: simStorageLow,
 		Settings:        cluster.SettingsChange{History: &history, RequestRetentionMs: &retention},
-		SnapshotEntries: simSnapshotEntries, SnapshotInterval: simSnapshotInterval, Logger: net.log.Named(name),
+		SnapshotEntries: simSnapshotEntries, SnapshotInterval: cmp.Or(machine.interval, simSnapshotInterval), Logger: net.log.Named(name),
 		Parts: cluster.Parts{
 			Identity: machine.identity, Stores: machine.stores, Port: port, Greet: net.greet(name), AskJoin: net.askJoin(name),
 			FreeSpace:       func() (uint64, error) { net.mu.Lock(); defer net.mu.Unlock(); return machine.free, nil },
 			Wall:            func() time.Time { net.mu.Lock(); defer net.mu.Unlock(); return time.Now().Add(machine.ahead) },
-			TrailingEntries: cmp.Or(machine.trailing, 16), After: net.After,
+			TrailingEntries: 16, After: net.After,
 		},
 	})
 	if err != nil {

@@ -139,6 +139,10 @@ var bugs = []bug{
 		file: "cluster/internal/raftfix/timers.go", old: `state != raft.Follower && leader != ""`, new: `state == raft.Leader && leader != ""`,
 	},
 	{
+		what: "no progress: a former leader with many uncommitted entries never catches up",
+		file: "cluster/internal/raftfix/backtrack.go", old: "maxStep = 1 << 16", new: "maxStep = 1",
+	},
+	{
 		what: "no progress: nobody is elected on slow disks",
 		file: "cluster/internal/raftfix/timers.go", old: "voteMargin = 3", new: "voteMargin = 0",
 	},
