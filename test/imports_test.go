@@ -21,7 +21,7 @@ func imports() map[string][]string {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
 			"internal/authority", "internal/backupdir", "internal/certs", "internal/durable", "internal/load", "internal/local", "internal/memory",
 			"internal/accessjson", "internal/calltrace", "internal/datadir", "internal/envproxy", "internal/format1", "internal/keycount", "cmd/fencekv/internal/migrate",
-			"internal/doctor", "internal/document", "internal/server", "internal/survey", "internal/textfile", "internal/yamlfile", "internal/platform",
+			"internal/doctor", "internal/document", "internal/server", "internal/survey", "internal/textfile", "internal/trouble", "internal/yamlfile", "internal/platform",
 			"internal/history", "internal/mysqlguard", "internal/pgguard", "internal/redact", "internal/rollouts", "internal/storeid", "internal/compat", "internal/version",
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/datadir", "internal/durable", "internal/epoch", "internal/format1", "internal/local", "internal/randomid", "internal/platform"},

@@ -61,6 +61,14 @@ var (
 		"certificate", "cannot use the new certificate; keeping the old one",
 		"Correct the files. The node would not start with them.", hclog.Error, 0,
 	}
+	AuditLog = Kind{
+		"audit-log", "can't open the audit log, so its lines are dropped",
+		"Check the directory of --audit-log, its mount and its permissions. The node needs no restart.", hclog.Error, 0,
+	}
+	Profiles = Kind{
+		"profiles", "can't serve profiles",
+		"Free the port of --pprof, or choose another one.", hclog.Warn, 0,
+	}
 	Logins = Kind{
 		"logins", "logins are refused",
 		"Compare the token with `fencekv access issuer ls`. Keys that were given with --keys don't follow a rotation.", hclog.Warn, time.Hour,
@@ -73,5 +81,5 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Throttled, Member, Formation, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, Logins, Issuer}
+	return []Kind{Connections, Throttled, Member, Formation, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, AuditLog, Profiles, Logins, Issuer}
 }

@@ -10,22 +10,35 @@ import (
 
 // auditLog is the file of --audit-log. Refusals have a queue of their own. So however many there are,
 // they push out no line about a change.
-type auditLog struct{ changes, refusals *logQueue }
+type auditLog struct {
+	changes, refusals *logQueue
+	out               *lockedWriter
+}
 
-// openAuditLog opens the audit log at path, or on stdout if path is "-".
-func openAuditLog(path string, stdout io.Writer) (*auditLog, error) {
+// newAuditLog returns the audit log at path, or on stdout if path is "-".
+func newAuditLog(path string, stdout io.Writer) *auditLog {
 	out := &lockedWriter{out: stdout}
 	if path != "-" {
-		file := &rotatedFile{path: path}
-		if err := file.reopen(); err != nil {
-			return nil, fmt.Errorf("--audit-log: %w", err)
-		}
-		out.out = file
+		out.out = &rotatedFile{path: path}
 	}
 	notice := func(dropped uint64) []byte {
 		return fmt.Appendf(nil, `{"at":%q,"code":"lines_dropped","lines":%d}`+"\n", time.Now().UTC().Format(time.RFC3339Nano), dropped)
 	}
-	return &auditLog{changes: newLogQueue(out, notice), refusals: newLogQueue(out, notice)}, nil
+	return &auditLog{changes: newLogQueue(out, notice), refusals: newLogQueue(out, notice), out: out}
+}
+
+// open opens the file, unless it is open. Each write does that, too.
+func (l *auditLog) open() error {
+	file, ok := l.out.out.(*rotatedFile)
+	if !ok {
+		return nil
+	}
+	l.out.mu.Lock()
+	defer l.out.mu.Unlock()
+	if err := file.reopen(); err != nil {
+		return fmt.Errorf("--audit-log: %w", err)
+	}
+	return nil
 }
 
 // Change implements httpapi.AuditLog.

@@ -14,10 +14,7 @@ import (
 // If this fails, others can read the audit log, or lines are lost when it is rotated.
 func TestAuditLogRotates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	l, err := openAuditLog(path, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := newAuditLog(path, nil)
 	has := func(file, want string) {
 		t.Helper()
 		read := func() string {
@@ -44,7 +41,9 @@ func TestAuditLogRotates(t *testing.T) {
 	l.Close()
 	has(path, "2\n3\n")
 	has(path+".1", "1\n")
-	if _, err := openAuditLog(filepath.Join(path, "x"), nil); err == nil || !strings.Contains(err.Error(), "--audit-log") {
+	l = newAuditLog(filepath.Join(path, "x"), nil)
+	defer l.Close()
+	if err := l.open(); err == nil || !strings.Contains(err.Error(), "--audit-log") {
 		t.Errorf("a path that can't be: %v", err)
 	}
 }
@@ -53,10 +52,7 @@ func TestAuditLogRotates(t *testing.T) {
 func TestAuditLogKeepsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader, writer := io.Pipe()
-		l, err := openAuditLog("-", writer)
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := newAuditLog("-", writer)
 		const refusals = 4 * maxQueuedLog >> 10
 		for range refusals { // nobody reads
 			l.Refusal(fmt.Appendf(nil, "%01023d\n", 0))

@@ -41,6 +41,9 @@ func (c *serveConfig) validateBackupCommand() error {
 	}
 	shell, _ := backupShell()
 	if _, err := os.Stat(shell); err != nil {
+		if c.isMember() {
+			return nil // it serves, and reports its failed backups
+		}
 		return fmt.Errorf("--backup-command needs a shell: %w\nIn a container, use an image with a shell and your tool", err)
 	}
 	if said, err := exec.Command(shell, "-n", "-c", c.backupCommand).CombinedOutput(); err != nil {

@@ -274,7 +274,7 @@ func (c *serveConfig) hasJoinSecret() bool {
 // validateAdminSecret checks the file for the first secret of a new cluster. Without this, the first leader
 // would notice a mistake only when it has founded the cluster. Later the file may be gone.
 func (c *serveConfig) validateAdminSecret() error {
-	if c.secret == "" || c.node.Join != "" {
+	if c.secret == "" || c.node.Join != "" || c.isMember() {
 		return nil
 	}
 	_, err := readSecret("--admin-secret-file", c.secret)

@@ -1,12 +1,17 @@
 package serve
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/pprof"
 	"runtime"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 // How many waits are sampled while profiles are served. This is cheap enough for production.
@@ -14,6 +19,22 @@ const (
 	blockProfileRate     = 10_000 // ns: a wait of this length is sampled every time, shorter ones in proportion
 	mutexProfileFraction = 100    // one of as many contended unlocks
 )
+
+// profilesDuty serves profiles until ctx ends.
+func profilesDuty(ctx context.Context, address string, log hclog.Logger) *sideDuty {
+	serving := false
+	return &sideDuty{kind: trouble.Profiles, open: func() error {
+		if serving {
+			return nil
+		}
+		bound, stop, err := serveProfiles(address)
+		if serving = err == nil; serving {
+			context.AfterFunc(ctx, func() { _ = stop() })
+			log.Info("profiles", "address", bound)
+		}
+		return err
+	}}
+}
 
 // serveProfiles serves Go profiles below /debug/pprof/. They show keys, so they have their own
 // loopback address. It returns the address that it listens on, and a function that stops it.

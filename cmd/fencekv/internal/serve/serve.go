@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/internal/memory"
 	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 func Command(a *cli.App) *cobra.Command {
@@ -110,13 +111,11 @@ func noteHangups(logger hclog.Logger) (stop func()) {
 }
 
 func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *logQueue, stdout io.Writer) error {
+	var duties []*sideDuty
 	if cfg.pprof != "" {
-		bound, stop, err := serveProfiles(cfg.pprof)
-		if err != nil {
-			return err
-		}
+		running, stop := context.WithCancel(context.Background()) // also while the node shuts down
 		defer stop()
-		logger.Info("profiles", "address", bound)
+		duties = append(duties, profilesDuty(running, cfg.pprof, logger))
 	}
 	for flag, path := range cfg.paths() {
 		if cli.BeginsWithTilde(*path) {
@@ -155,16 +154,22 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 		Node: o, DroppedLogLines: queue.dropped.Load,
 	}
 	if cfg.auditLog != "" {
-		audit, err := openAuditLog(cfg.auditLog, stdout)
-		if err != nil {
-			return err
-		}
+		audit := newAuditLog(cfg.auditLog, stdout)
 		defer audit.Close()
 		options.AuditLog = audit
+		duties = append(duties, &sideDuty{kind: trouble.AuditLog, open: audit.open})
+	}
+	for _, duty := range duties {
+		if err := duty.start(cfg.isMember()); err != nil {
+			return err
+		}
 	}
 	node, err := server.Start(options)
 	if err != nil {
 		return err
+	}
+	for _, duty := range duties {
+		go duty.supervise(node.Node.Done(), node.Node.Troubles(), logger)
 	}
 	go reportToSystemd(node.Node, o.Dir, logger)
 	return node.Run(ctx)
