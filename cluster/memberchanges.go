@@ -273,13 +273,24 @@ func (c *memberChanges) checkRemaining(ctx context.Context, removed raftfix.Serv
 	ctx, cancel := context.WithTimeout(ctx, roster.PresenceLimit)
 	defer cancel()
 	remaining := slices.DeleteFunc(c.members.Voters(), func(s raftfix.Server) bool { return s.ID == removed })
-	there, enough := raftfix.Majority(remaining, func(s raftfix.Server) bool { return c.peers.TermOf(ctx, s) != 0 })
+	silent := make([]string, len(remaining)) // complete unless there are enough
+	there, enough := raftfix.Majority(remaining, func(s raftfix.Server) bool {
+		responds := c.peers.TermOf(ctx, s) != 0
+		if !responds {
+			silent[slices.Index(remaining, s)] = NameOf(s.ID)
+		}
+		return responds
+	})
 	if enough {
 		return nil
 	}
-	return &Error{Reason: Conflict, Err: fmt.Errorf(
+	err := fmt.Errorf(
 		"without %s there would be %d voters, of which %d respond now: that is no majority, and the cluster could never commit anything again",
-		NameOf(removed), len(remaining), there)}
+		NameOf(removed), len(remaining), there)
+	if silent = slices.DeleteFunc(silent, func(name string) bool { return name == "" }); len(silent) > 0 {
+		err = fmt.Errorf("%w. No response from %s", err, strings.Join(silent, ", "))
+	}
+	return &Error{Reason: Conflict, Err: err}
 }
 
 // awaitChange waits until Raft has responded, or ctx ends.

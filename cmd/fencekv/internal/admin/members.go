@@ -134,6 +134,7 @@ func confirmRemoval(ctx context.Context, a *cli.App, name string) error {
 		effect += term.Mark(now.Members[i].Leader, " It is the leader.")
 		left := len(slices.DeleteFunc(now.Members, func(m wire.Member) bool { return m.Name == name || !m.Voter }))
 		effect += fmt.Sprintf("\nVoters left: %d, and writes need %d.", left, left/2+1) + term.Mark(left < 3, " Any failure then stops all writes.")
+		effect += silentVotersWarning(ctx, a, c, name)
 	} else if err == nil && !a.Flags.Yes {
 		return cli.ExitWith(a, wire.ExitNotFound, fmt.Errorf("no member is named %s\nRun fencekv members ls to see the names.", name))
 	}
