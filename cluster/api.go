@@ -76,6 +76,7 @@ type Status struct {
 	StorageMark  uint64        // that mark, in bytes
 	RecentWrites LogWrites
 	ClockSteps   ClockSteps
+	FoundsAlone  bool // without its data, the node would found a new cluster by itself
 
 	// Since the process started.
 	AppliedBytes     int64 // of all log entries that the node has applied
@@ -141,6 +142,9 @@ type Hello struct {
 	Fresh       bool     `json:"fresh"`                // it has no state and belongs to no cluster yet
 	Unlisted    bool     `json:"unlisted,omitempty"`   // it belongs to a cluster, and the asker does not
 	Replica     bool     `json:"replica,omitempty"`    // it is fresh, and wants to join as a replica
+
+	// Store is the ID of its store, from the header that even strangers get. Only Parts.Greet sets it.
+	Store string `json:"-"`
 }
 
 // Level returns the highest level that the node knows. Builds of level 1 don't say it.

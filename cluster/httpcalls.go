@@ -16,7 +16,10 @@ import (
 
 // A node that is no member yet reaches the others over HTTP, at the URLs in its configuration.
 
-const maxHello = 1 << 20 // bytes of an answer
+const (
+	maxHello    = 1 << 20 // bytes of an answer
+	headerStore = "Fence-Store"
+)
 
 func greetHTTP(client *http.Client) func(context.Context, string, raftfix.ServerID) (Hello, error) {
 	return func(ctx context.Context, url string, self raftfix.ServerID) (hello Hello, err error) {
@@ -24,7 +27,8 @@ func greetHTTP(client *http.Client) func(context.Context, string, raftfix.Server
 		if err != nil {
 			return hello, err
 		}
-		return hello, exchange(client, request, &hello)
+		err = exchange(client, request, &hello)
+		return hello, err
 	}
 }
 
@@ -64,6 +68,9 @@ func exchange(client *http.Client, request *http.Request, answer any) error {
 		return route.Explain(err)
 	}
 	defer response.Body.Close()
+	if hello, ok := answer.(*Hello); ok {
+		hello.Store = response.Header.Get(headerStore)
+	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxHello))
 	if err != nil {
 		return fmt.Errorf("read response of %s: %w", request.URL, err)

@@ -168,7 +168,7 @@ func (l *leader) nextUpdate() time.Duration {
 		return idle
 	}
 	next := nextTick(l.store.Head.Load())
-	if next == 0 {
+	if next == 0 || checkStanding(l.proposer.rivals) != nil { // the tick would be refused
 		return idle
 	}
 	return min(idle, max(time.Millisecond, time.Duration(next-lead.Now())*time.Millisecond))

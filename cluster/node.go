@@ -54,6 +54,7 @@ type Node struct {
 	comparer    *duties.Comparer
 	announcer   *discovery.Announcer
 	finder      *discovery.Finder
+	rivals      *discovery.Rivals
 	snapshotter *machine.Snapshotter
 	disk        *diskGuard
 	writes      *recentWrites
@@ -94,9 +95,13 @@ func newNode(cfg Config) *Node {
 		life: life, members: members, peers: peers, transfers: n.transfers,
 		heartbeat: heartbeat, log: log, troubles: n.troubles, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
 	}
+	n.rivals = &discovery.Rivals{
+		Life: life, Members: members, Store: store, Stable: cfg.Stores.Stable, StoreAt: n.storeAt, URLs: cfg.otherURLs(),
+		Log: log, Troubles: n.troubles,
+	}
 	n.proposer = &proposer{
 		life: life, members: members, peers: peers, store: store,
-		disk: n.disk, succession: n.succession, durations: n.metrics.Proposals,
+		disk: n.disk, rivals: n.rivals, succession: n.succession, durations: n.metrics.Proposals,
 		wall: cfg.Wall, pace: new(lifetime.Pace), log: log, queue: newProposalQueue(maxPending, maxPendingBytes),
 	}
 	n.reader = &reader{

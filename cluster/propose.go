@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/fencekv/fencekv/cluster/internal/discovery"
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/measure"
@@ -24,6 +25,7 @@ type proposer struct {
 	peers      *roster.Peers
 	store      *machine.Store
 	disk       *diskGuard
+	rivals     *discovery.Rivals
 	succession *succession
 	pace       *lifetime.Pace // of the way to a majority
 	wall       func() time.Time
@@ -74,6 +76,9 @@ func (p *proposer) checkCommit(c *fsm.Command) error {
 	}
 	if !p.members.Leads() {
 		return noLeader(p.members)
+	}
+	if err := checkStanding(p.rivals); err != nil {
+		return err
 	}
 	if err := CheckLevel(c.Op, p.store.Head.Load().Level); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/discovery"
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/measure"
@@ -68,7 +69,7 @@ func TestAnswerOf(t *testing.T) {
 func leading(maxPending int, maxBytes int64) *proposer {
 	p := &proposer{
 		life: lifetime.New(), members: roster.NewMembership(&raftfix.Raft{Self: "n0-0"}, "c1"), store: machine.NewStore(nil, nil), disk: &diskGuard{},
-		durations: measure.New(nil).Proposals,
+		durations: measure.New(nil).Proposals, rivals: new(discovery.Rivals),
 		queue:     newProposalQueue(maxPending, maxBytes),
 	}
 	p.members.Lead.Store(&roster.Leadership{Ended: make(chan struct{})})

@@ -28,6 +28,9 @@ func (r *reader) ready(ctx context.Context) error {
 
 // checkCommits returns nil on a leader that has committed something recently, or does so now.
 func (r *reader) checkCommits(ctx context.Context) error {
+	if err := checkStanding(r.proposer.rivals); err != nil {
+		return err
+	}
 	if !r.committedRecently() {
 		if err := r.commits.Join(ctx); err != nil {
 			return err

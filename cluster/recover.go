@@ -182,6 +182,10 @@ func replaceCluster(dir string, s *storage.Stores, identity Identity, cluster st
 		if err := writeIdentity(dir, identity); err != nil {
 			return fmt.Errorf("record cluster ID: %w", err)
 		}
+		rivals := records.Rivals{Recovered: true} // its settings still name the lost nodes
+		if err := rivals.Save(s.Stable); err != nil {
+			return err
+		}
 		return raftfix.ResetStores(s, self, state.Index(), func(w io.Writer) error { _, err := snapshot.Write(w, state); return err })
 	})
 }

@@ -66,6 +66,9 @@ func (n *Node) begin(form func(*formation) error) {
 	if err == nil {
 		err = n.announcer.CheckNoOriginal()
 	}
+	if err == nil {
+		err = n.rivals.Open()
+	}
 	began := time.Now()
 	if err == nil {
 		err = n.startRaft()
@@ -79,6 +82,8 @@ func (n *Node) begin(form func(*formation) error) {
 	n.life.Run(n.commits.Run)
 	n.life.Run(n.announcer.Run)
 	n.life.Run(n.finder.Run)
+	n.life.Run(n.rivals.Run)
+	n.life.Run(n.rivals.WatchMembers)
 	n.life.Run(n.voterURLs.Run)
 	n.life.Run(func() { n.clock.run(n.life) })
 	n.life.Run(n.members.WatchLog)

@@ -35,7 +35,7 @@ func (n *Node) Status() Status {
 		AppliedBytes: n.store.Backlog.Written.Load(),
 	}
 	s.StorageMark, s.RecentWrites, s.ClockSteps = n.disk.mark, n.writes.summary(), n.clock.steps()
-	s.LastContact = n.sinceContact()
+	s.LastContact, s.FoundsAlone = n.sinceContact(), len(n.rivals.URLs) == 0 && !n.cfg.Replica
 	r := n.members.Running()
 	if r == nil {
 		return s

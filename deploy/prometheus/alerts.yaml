@@ -29,6 +29,18 @@ groups:
           summary: "No node of cluster {{ $labels.cluster }} can commit writes."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvCannotCommit.md
 
+      # Nodes that each were bootstrapped alone may know nothing of each other. But they all lead.
+      - alert: FencekvTwoClusters
+        expr: |
+          sum by (cluster) (fencekv_troubles{kind=~"stray|other-cluster"}) > 0
+          or sum by (cluster) (fencekv_raft_leads) > 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The nodes of cluster {{ $labels.cluster }} are several clusters, which may grant the same locks."
+          runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvTwoClusters.md
+
       - alert: FencekvNodeDown
         expr: up{job=~"fencekv.*"} == 0
         for: 3m

@@ -3788,6 +3788,7 @@ components:
           additionalProperties: {type: integer, format: int64}
           description: Unix times, for the ports `http` and `raft`.
         troubles: {type: array, items: {$ref: '#/components/schemas/Trouble'}}
+        foundsAlone: {type: boolean, description: The node is one of several members and would found a new cluster if it lost its data.}
         logStore: {type: string, deprecated: true, description: Always `wal`.}
 
     Trouble:

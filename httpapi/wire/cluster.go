@@ -76,6 +76,9 @@ type Status struct {
 
 	Troubles []Trouble `json:"troubles,omitempty"`
 
+	// FoundsAlone is set on one of several members that would found a new cluster if it lost its data.
+	FoundsAlone bool `json:"foundsAlone,omitempty"`
+
 	// Deprecated: LogStore is always wal.
 	LogStore string `json:"logStore,omitempty"`
 }

@@ -266,7 +266,7 @@ func checkTroubles(c *Check, f *facts) string {
 	for _, n := range f.seen {
 		for _, t := range n.Status.Troubles {
 			if t.Kind != trouble.Member.Name { // quorum and lag have asked the member itself
-				c.add(Warn, t.Advice, "On %s, for %s: %s.", n, span(millis(t.AgeMs)), t.Message)
+				c.add(failIf(trouble.IsSplit(t.Kind)), t.Advice, "On %s, for %s: %s.", n, span(millis(t.AgeMs)), t.Message)
 			}
 		}
 	}

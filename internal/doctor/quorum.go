@@ -35,6 +35,8 @@ func checkQuorum(c *Check, f *facts) string {
 		for _, finding := range missed {
 			c.add(Fail, moveAdvice, "No leader: %s.", finding)
 		}
+	case !f.commits() && slices.ContainsFunc(f.seen, func(n node) bool { return n.Split() != "" }):
+		c.add(Fail, "", "The cluster commits no writes: see troubles.")
 	case voters == 0:
 		c.add(Fail, "", "The members are unknown, because no node lists them.")
 	case !f.commits() && answer < majority:
@@ -56,6 +58,7 @@ func checkQuorum(c *Check, f *facts) string {
 	for _, n := range f.asked() {
 		explainNode(c, f, n)
 	}
+	checkOneCluster(c, f)
 	return fmt.Sprintf("All %d voters are ready, and %s leads.", voters, leader)
 }
 
@@ -113,7 +116,7 @@ func explainNode(c *Check, f *facts, n node) {
 	case !hasFormed(n.Status):
 		c.add(Warn, "Its log says what it waits for.", "%s has not formed or joined a cluster yet.", who)
 	case n.Member == nil && slices.ContainsFunc(f.seen, func(o node) bool { return o.Member != nil && o.Status.ClusterID != n.Status.ClusterID }):
-		c.add(Fail, "Clients that use both can hold the same lock twice. Give them the addresses of one cluster only.", "%s belongs to another cluster.", who)
+		c.add(Fail, twoClustersAdvice, "%s belongs to another cluster.", who)
 	case n.Member == nil:
 		c.add(Warn, "Take it out of --addr, or let it join.", "%s is not a member.", who)
 	case !n.Member.Voter && !n.Member.Replica:

@@ -32,6 +32,7 @@ type Node struct {
 
 	Err    error               // why it did not answer
 	Status *wire.Status        // nil if it did not answer, or only with a wire.ShortStatus
+	Store  string              // ID of the store that has responded at Address, even with a refusal
 	Body   []byte              // the status as it was sent, even a short one
 	Chain  []*x509.Certificate // from its certificate to the CA; nil without TLS
 
@@ -50,6 +51,7 @@ type Answer struct {
 	Body []byte
 
 	chain []*x509.Certificate
+	store string
 }
 
 func (n *Node) String() string { return cmp.Or(n.Name, n.Address) }
@@ -71,9 +73,13 @@ func (n *Node) readStatus(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	n.Store = a.store
 	if a.Code != http.StatusOK {
 		var p wire.Problem
 		_ = json.Unmarshal(a.Body, &p) // otherwise the status code has to do
+		if p.Code == wire.CodeNotReady {
+			return fmt.Errorf("it is not ready: %s", p.Detail)
+		}
 		return fmt.Errorf("it responds with %d %s", a.Code, p.Code)
 	}
 	var status wire.Status
@@ -105,7 +111,7 @@ func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 		return nil, route.Explain(cmp.Or(context.Cause(ctx), err))
 	}
 	defer response.Body.Close()
-	a := &Answer{Code: response.StatusCode}
+	a := &Answer{Code: response.StatusCode, store: response.Header.Get(wire.HeaderStore)}
 	if a.Body, err = io.ReadAll(io.LimitReader(response.Body, maxAnswer)); err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}

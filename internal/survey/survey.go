@@ -117,7 +117,7 @@ func (s *survey) result(ctx context.Context, given []*Node) (nodes []*Node) {
 		nodes = append(nodes, s.nodeOf(m, given))
 	}
 	for _, n := range given {
-		if n.Err == nil && n.Status == nil && slices.ContainsFunc(nodes, func(o *Node) bool { return o.Name == n.Name }) {
+		if n.Err == nil && n.Status == nil && slices.ContainsFunc(nodes, func(o *Node) bool { return o.Name == n.Name && o.Store == n.Store }) {
 			continue // a second way to the same node
 		}
 		if !slices.ContainsFunc(members, func(m wire.Member) bool { return n.is(m) || n.Address == m.HTTPAddress || s.isSilentAlias(ctx, n, m) }) {
@@ -173,7 +173,7 @@ func (s *survey) newestMembers(given []*Node) []wire.Member {
 func (s *survey) nodeOf(m wire.Member, given []*Node) *Node {
 	n := *cmp.Or(s.asked[m.HTTPAddress], &Node{Err: errors.New("its address is not on record")})
 	if n.Err == nil && !n.is(m) {
-		n = Node{Address: n.Address, Err: fmt.Errorf("another node responds there, named %s", n.Name)}
+		n = Node{Address: n.Address, Store: n.Store, Err: fmt.Errorf("another node responds there, named %s", n.Name)}
 	}
 	for _, other := range given {
 		if other.is(m) && (n.Err != nil || n.Status == nil && other.Status != nil) {

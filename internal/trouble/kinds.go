@@ -33,6 +33,15 @@ var (
 		"formation", "waiting for another node",
 		"Start the nodes of --peers or --join, and check the network to them.", hclog.Info, 0,
 	}
+	Stray = Kind{
+		"stray", "this node serves nobody: it is a cluster by itself, and another cluster has responded at its --peers or --join",
+		"To keep this node's data, stop the other cluster and start this node without --peers and --join. " +
+			"Otherwise move its data directory away, and start it with a join secret of the other cluster.", hclog.Error, 0,
+	}
+	OtherCluster = Kind{
+		"other-cluster", "another cluster responds at the URL of a member, and may grant the same locks",
+		"Stop the node there. Remove the member, and let it join with an empty data directory.", hclog.Error, 0,
+	}
 	LoopbackName = Kind{
 		"loopback-name", "no other machine can reach this node, because the name in --http or --raft is a loopback address here; see /etc/hosts",
 		"Give the name this machine's network address in /etc/hosts, and restart the node.", hclog.Warn, 0,
@@ -81,5 +90,8 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Throttled, Member, Formation, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, AuditLog, Profiles, Logins, Issuer}
+	return []Kind{Connections, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, AuditLog, Profiles, Logins, Issuer}
 }
+
+// IsSplit reports whether the named kind means that there are two clusters in the place of one.
+func IsSplit(name string) bool { return name == Stray.Name || name == OtherCluster.Name }

@@ -92,6 +92,13 @@ func (n *Node) Start() {
 	}
 }
 
+// Wipe deletes the data of a node that is down.
+func (n *Node) Wipe() {
+	n.dying.Wait()
+	empty := newNode(n.cluster, n.Name, nil)
+	n.dir, n.stores = empty.dir, empty.stores
+}
+
 // AwaitReady waits until the node knows a leader and has caught up with it.
 func (n *Node) AwaitReady() {
 	n.cluster.t.Helper()

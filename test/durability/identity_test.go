@@ -132,7 +132,6 @@ func foreignNode(t *testing.T, c *harness.Cluster) {
 	foreign.Stop()
 	n.Stop()
 	foreign.SetFlag("--raft", n.Flag("--raft"))
-	foreign.SetFlag("--join", c.Leader().URL)
 	foreign.Start()
 	foreign.AwaitReady()
 	if s := foreign.Status(t); s.ClusterID != own || s.Role != "leader" || len(foreign.Members(t)) != 1 {

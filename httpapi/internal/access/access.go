@@ -26,8 +26,9 @@ import (
 // are made from, and writes with the state at their log entry.
 type Checker struct {
 	node     Node
-	required bool          // Config.RequireAccess
-	limit    time.Duration // Config.RevocationLimit
+	serving  servingChecker // node, or nil
+	required bool           // Config.RequireAccess
+	limit    time.Duration  // Config.RevocationLimit
 	Newest   pacedReader
 	subjects subjects
 	uses     *expiry.Recorder
@@ -45,6 +46,7 @@ type Node interface {
 // New returns a Checker, which works in the background until ctx ends.
 func New(ctx context.Context, node Node, required bool, limit time.Duration) *Checker {
 	a := &Checker{node: node, required: required, limit: limit, Newest: pacedReader{node: node}, uses: expiry.NewRecorder(ctx, node)}
+	a.serving, _ = node.(servingChecker)
 	go a.catchUp(ctx)
 	return a
 }
@@ -64,6 +66,9 @@ func (a *Checker) catchUp(ctx context.Context) {
 func (a *Checker) Require(c *call.Call) error {
 	if a.allowsAtOnce(c) {
 		return nil
+	}
+	if err := a.checkServes(c); err != nil {
+		return err
 	}
 	if !c.Permission.Granted {
 		if err := c.Ticket.StartStranger(c.Network()); err != nil {
@@ -160,6 +165,9 @@ func (a *Checker) RequireOps(c *call.Call, txn *fsm.Txn, dryRun bool) error {
 
 // Check returns nil if the caller of c may do what c needs, according to rules.
 func (a *Checker) Check(c *call.Call, rules *fsm.Access) error {
+	if err := a.checkServes(c); err != nil {
+		return err
+	}
 	now := time.Now()
 	if c.Needs == nil || c.Permission.Holds(rules, now) && now.Sub(c.Permission.Checked) < expiry.Interval { // a long watch is a use, too
 		return nil

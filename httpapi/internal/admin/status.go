@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -63,6 +64,9 @@ func limitsOf(state *fsm.State) wire.Limits {
 func (h *Health) GetStatus(w http.ResponseWriter, c *call.Call) error {
 	state, _ := h.Node.Stale()
 	if !h.Access.MayDiagnose(c, fsm.AccessOf(state)) {
+		if err := h.Access.CheckServing(); errors.Is(err, cluster.ErrStray) {
+			return err // a client would stay with the store that has given it a revision
+		}
 		floor, _ := state.Floor()
 		call.SendOK(w, &wire.ShortStatus{
 			Name: h.Name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state), Level: state.Level(),
@@ -115,6 +119,7 @@ func (h *Health) fullStatus(state *fsm.State) *wire.Status {
 			status.Troubles = append(status.Troubles, wire.Trouble{Kind: c.Name, Message: message, Advice: c.Advice, AgeMs: c.Age.Milliseconds()})
 		}
 	}
+	status.FoundsAlone = s.FoundsAlone && len(status.Members) > 1
 	addExpiring(status, state)
 	view.AddDeprecatedToStatus(status)
 	return status
@@ -172,6 +177,9 @@ func (h *Health) GetReady(w http.ResponseWriter, c *call.Call) error {
 	ready := failure == nil && !starting
 	verbose = verbose && h.Access.MayDiagnose(c, h.Node.Access())
 	if !ready && !verbose {
+		if errors.Is(failure, cluster.ErrStray) {
+			return failure
+		}
 		return problem.New(wire.CodeNotReady)
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -97,6 +97,10 @@ func OfCluster(e *cluster.Error) *Problem {
 		if e.Err != nil { // here the cause is meant for the caller
 			p.Detail = e.Err.Error()
 		}
+	case cluster.NotReady:
+		if errors.Is(e, cluster.ErrStray) {
+			p.Detail = cluster.ErrStray.Error()
+		}
 	}
 	return p
 }

@@ -45,6 +45,8 @@ func faults() map[string]fault {
 		"older leader":        {"", 3, "can_commit", func(s *series) { s.absent = s.start == 1 }},
 		"no metrics":          {"NoLeader critical", 3, "fencekv_", remove},
 		"node down":           {"NodeDown warning", 1, `"up"`, set(0)},
+		"second cluster":      {"TwoClusters critical", 1, "troubles", set(1)},
+		"two leaders":         {"TwoClusters critical", 1, "raft_leads", set(1)},
 		"partition":           {"NodeCutOff warning", 1, "has_leader", set(0)},
 		"many elections":      {"LeaderFlapping warning", 3, "leader_changes", rise(1)},
 		"rolling restarts":    {"", 3, "leader_changes", rise(0.2)},

@@ -34,7 +34,10 @@ func MembersCommand(a *cli.App) *cobra.Command {
 		Short: "Add the node at URL to the cluster",
 		Long: `Add the node at URL to the cluster. It must be running and belong to no cluster
 yet. Unless it is a replica, it gets a vote once it has caught up. A node
-started with serve --join does this itself.`,
+started with serve --join does this itself.
+
+The node trusts only the cluster at its --join or --peers, so it becomes ready
+only when it reaches a member there.`,
 		Example:           "  fencekv members join https://10.0.0.4:8700",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -103,7 +106,17 @@ func join(a *cli.App, cmd *cobra.Command, address string) error {
 	if !hello.Fresh {
 		return fmt.Errorf("%s at %s already belongs to a cluster", hello.Name, nodes[0])
 	}
-	return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.Join(ctx, hello) }, membersSheet)
+	return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) {
+		joined, err := c.Join(ctx, hello)
+		if err != nil || a.Flags.Output == cli.AsJSON {
+			return joined, err
+		}
+		// The response has only server IDs. The node is added even if the list can't be read.
+		if now, err := c.Cluster(ctx); err == nil {
+			return now, nil
+		}
+		return joined, nil
+	}, membersSheet)
 }
 
 func membersSheet(c *wire.Cluster) term.Sheet {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/internal/survey"
 )
 
 func ReadyCommand(a *cli.App) *cobra.Command {
@@ -17,7 +18,7 @@ func ReadyCommand(a *cli.App) *cobra.Command {
 node can serve reads. You need no credential.
 
 If a node is not ready after --timeout, the exit code is 1, as Docker expects
-from a health check.`,
+from a health check. It is also 1 if the nodes belong to several clusters.`,
 		Example:           "  fencekv ready --timeout 1m",
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -26,12 +27,18 @@ from a health check.`,
 			if err != nil {
 				return err
 			}
+			var nodes []*survey.Node
 			for _, endpoint := range a.Flags.Endpoints {
-				if err := c.Run(cmd.Context(), func(ctx context.Context) error { return c.Ready(ctx, endpoint) }); err != nil {
+				store, err := cli.Call(cmd.Context(), c, func(ctx context.Context) (string, error) { return c.ReadyStore(ctx, endpoint) })
+				if err != nil {
 					fmt.Fprintln(a.Stdout, endpoint, "is not ready")
 					return cli.ExitWith(a, 1, err)
 				}
 				fmt.Fprintln(a.Stdout, endpoint, "is ready")
+				nodes = append(nodes, &survey.Node{Address: endpoint, Store: store})
+			}
+			if err := survey.CheckOneCluster(nodes); err != nil {
+				return cli.ExitWith(a, 1, fmt.Errorf("%w\nRun fencekv doctor to see what to do.", err))
 			}
 			return nil
 		},

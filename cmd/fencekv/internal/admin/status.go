@@ -24,7 +24,8 @@ func StatusCommand(a *cli.App) *cobra.Command {
 		Short: "Show the state of the cluster, or of one node",
 		Long: `Show the state of the cluster, or the details of the node NAME. One address is
 enough to find all members, even without a quorum. The command fails if a node
-does not respond. With -o json there is a line for each node that does.
+does not respond, or if it finds several clusters. With -o json there is a line
+for each node that responds.
 
 With access control, you need the right "metrics" to see most of it.`,
 		Example:           "  fencekv status",
@@ -41,13 +42,16 @@ func showStatus(a *cli.App, cmd *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
+	var errs []error
+	if err := survey.CheckOneCluster(nodes); err != nil {
+		errs = append(errs, errors.New(term.Printable(err.Error())))
+	}
 	if len(names) > 0 {
 		nodes = slices.DeleteFunc(nodes, func(n *survey.Node) bool { return n.Name != names[0] })
 		if len(nodes) == 0 {
 			return fmt.Errorf("found no node named %s\nRun fencekv status to see the nodes.", names[0])
 		}
 	}
-	var errs []error
 	var hint string
 	states := make([]wire.Status, len(nodes))
 	for i, n := range nodes {
@@ -57,6 +61,9 @@ func showStatus(a *cli.App, cmd *cobra.Command, names []string) error {
 		}
 		if err := json.Unmarshal(n.Body, &states[i]); err != nil {
 			return fmt.Errorf("read response: %w", err)
+		}
+		if split := n.Split(); split != "" {
+			errs = append(errs, errors.New(term.Printable(n.String()+": "+split)))
 		}
 		hint = cmp.Or(hint, whyShort(n, states[i]), upgradeHint(&states[i]))
 		if a.Flags.Output == cli.AsJSON {

@@ -53,6 +53,15 @@ func (c *Caller) Join(ctx context.Context, hello *cluster.Hello) (*wire.Cluster,
 	}))
 }
 
+// ReadyStore is like Ready, and returns the ID of the node's store.
+func (c *Caller) ReadyStore(ctx context.Context, endpoint string) (string, error) {
+	a, err := c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteReady, Endpoint: endpoint})
+	if err != nil {
+		return "", err
+	}
+	return a.Header.Get(wire.HeaderStore), nil
+}
+
 // TerraformState reads a state. Its route follows Terraform's protocol, whose client is Terraform.
 func (c *Caller) TerraformState(ctx context.Context, name string, query url.Values) (*client.Answer, error) {
 	return c.Do(ctx, client.Call{Method: http.MethodGet, Path: wire.RouteTerraform + wire.KeyPath(name), Query: query})

@@ -1,0 +1,122 @@
+package bubble_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/test/bubble"
+)
+
+// withoutPeers says which nodes have no --peers at their next start.
+type withoutPeers map[string]bool
+
+func (w withoutPeers) apply(o *server.Options) {
+	if w[o.Node.Name] {
+		o.Node.Expect = nil
+	}
+}
+
+func (w withoutPeers) restart(n *bubble.Node, alone bool) {
+	n.Kill()
+	w[n.Name] = alone
+	n.Start()
+}
+
+// reinstall makes a node found a new cluster.
+func (w withoutPeers) reinstall(n *bubble.Node) {
+	n.Kill()
+	n.Wipe()
+	w.restart(n, true)
+	n.AwaitReady()
+}
+
+// checkRefuses checks that a node serves nothing for five seconds.
+func checkRefuses(t *testing.T, c *bubble.Cluster, n *bubble.Node) {
+	t.Helper()
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		for _, request := range []string{"PUT /v1/kv/k", "GET /v1/kv/k", "GET /v1/kv/k?consistency=stale", "GET /readyz"} {
+			method, path, _ := strings.Cut(request, " ")
+			r, _ := http.NewRequest(method, n.URL+path, nil)
+			r.Close = true
+			a, err := c.Transport().RoundTrip(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if a.Body.Close(); a.StatusCode != http.StatusServiceUnavailable {
+				t.Fatalf("%s responds to %s with %d", n.Name, request, a.StatusCode)
+			}
+		}
+	}
+}
+
+func reports(t *testing.T, n *bubble.Node, kind string) bool {
+	return slices.ContainsFunc(n.Status(t).Troubles, func(found wire.Trouble) bool { return found.Kind == kind })
+}
+
+// If this fails, nodes that each ran alone before they got --peers all grant the same lock.
+func TestClustersOfOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := withoutPeers{"n1": true, "n2": true, "n3": true}
+		c := bubble.Start(t, 3, settings.apply)
+		n1, n2 := c.Nodes[0], c.Nodes[1]
+		n2.Kill()
+		c.Nodes[2].Kill()
+		settings.restart(n1, false)
+		time.Sleep(5 * time.Second)
+		n1.Put(t, "k", "while the peers are down", nil)
+
+		n1.Pause(1800 * time.Millisecond) // n2 leads before it has a response
+		settings.restart(n2, false)
+		checkRefuses(t, c, n2)
+		checkRefuses(t, c, n1)
+
+		n2.Kill()
+		settings.restart(n1, false)
+		checkRefuses(t, c, n1)
+		if !reports(t, n1, "stray") {
+			t.Error("n1 doesn't say why it refuses")
+		}
+		for _, path := range []string{wire.RouteBackup, wire.RouteMetrics} {
+			if a := n1.Send(t, "GET", path, nil, nil); a.Status != http.StatusOK {
+				t.Errorf("%s: %d", path, a.Status)
+			}
+		}
+
+		for _, alone := range []bool{true, false} {
+			settings.restart(n1, alone)
+			time.Sleep(5 * time.Second)
+			if a := n1.Send(t, "GET", "/v1/kv/k", nil, nil); a.Status != http.StatusOK {
+				t.Errorf("after the remedy, the key has status %d", a.Status)
+			}
+		}
+	})
+}
+
+// If this fails, a machine that was installed again goes unnoticed, or stops the real cluster.
+func TestForeignNodeStopsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := withoutPeers{}
+		c := bubble.Start(t, 3, settings.apply)
+		leader := c.Leader()
+		odd, third := c.Others(leader)[0], c.Others(leader)[1]
+		settings.reinstall(odd)
+		time.Sleep(15 * time.Second)
+		leader.Put(t, "k", "beside another cluster", nil)
+		if !reports(t, leader, "other-cluster") {
+			t.Error("the leader doesn't report the other cluster")
+		}
+
+		leader.Remove(t, odd.Name)
+		leader.Remove(t, third.Name)
+		third.Kill()
+		settings.restart(leader, false)
+		time.Sleep(15 * time.Second)
+		leader.Put(t, "k", "as the last member", nil)
+	})
+}
