@@ -157,6 +157,11 @@ func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		defer c.plain.end()
 	}
+	if op.takesLock() && op.Endpoint == "" {
+		if err := c.chooseCluster(ctx, &op); err != nil {
+			return nil, err
+		}
+	}
 	state := retryState{newID: op.WithRequestID && op.RequestID == "", inDoubt: op.resent}
 	if err := c.assignRequestID(ctx, &op); err != nil {
 		return nil, err

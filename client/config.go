@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
@@ -99,6 +100,9 @@ type Client struct {
 	dials    dialTurns
 	putting  *putTurns
 
+	census   atomic.Pointer[census] // nil before the first lock
+	counting chan struct{}          // holds a value while a call updates census
+
 	// These carry only renewals.
 	reservedLinks *links
 	reservedHTTP  reservedTransports
@@ -140,6 +144,7 @@ func New(cfg Config) (*Client, error) {
 	if cfg.PlainHTTP {
 		c.plain = newPlainCalls()
 	}
+	c.counting = make(chan struct{}, 1)
 	c.links = &links{client: c, to: make(map[target]*upgrade)}
 	c.reservedLinks = &links{client: c, to: make(map[target]*upgrade)}
 	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)

@@ -70,6 +70,20 @@ func (e *endpoints) setAddresses(url string, count int) {
 	}
 }
 
+// all returns the listed targets. The caller must not change them.
+func (e *endpoints) all() []target {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.listed
+}
+
+// mayHaveSeveral reports whether there are several targets, or a name that is not resolved yet.
+func (e *endpoints) mayHaveSeveral() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.listed) > 1 || e.addresses[e.urls[0]] == 0
+}
+
 // targetsOf needs e.mu.
 func (e *endpoints) targetsOf(urls ...string) (all []target) {
 	for _, url := range urls {
@@ -211,10 +225,25 @@ func (e *endpoints) checkStore(t target, store string) error {
 	if !e.isReplacedBy(store) {
 		return &tryError{err: errOtherStore}
 	}
+	e.moveToLocked(store)
+	return nil
+}
+
+// moveTo makes store the client's, and reports whether that is a change.
+func (e *endpoints) moveTo(store string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	moves := store != "" && store != e.store
+	if moves {
+		e.moveToLocked(store)
+	}
+	return moves
+}
+
+func (e *endpoints) moveToLocked(store string) {
 	e.store, e.leader = store, target{}
 	clear(e.health)
 	clear(e.missing)
-	return nil
 }
 
 // isReplacedBy reports whether the client's store is gone from all listed targets, and the other store

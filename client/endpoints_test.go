@@ -163,7 +163,11 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 				return other(r)
 			}
 			return problem(wire.CodeNotHolder, wire.Facts{}), nil
-		}), "n3": ours}}
+		}), "n3": func(r *http.Request) (*http.Response, error) {
+			a, err := ours(r)
+			a.Header.Set(wire.HeaderNode, "n3")
+			return a, err
+		}}}
 		c := n.newClient(t, "n1", "n2", "n3")
 		lease, err := c.Lock(t.Context(), "k", client.LockOptions{TTL: 3 * time.Second})
 		if err != nil {

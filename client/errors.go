@@ -75,6 +75,9 @@ type UnavailableError struct {
 }
 
 func (e *UnavailableError) Error() string {
+	if errors.Is(e.Err, errSplit) {
+		return e.Err.Error()
+	}
 	return fmt.Sprintf("no response from %s: %v", e.Endpoint, e.Err)
 }
 

@@ -70,7 +70,7 @@ func leading(maxPending int, maxBytes int64) *proposer {
 	p := &proposer{
 		life: lifetime.New(), members: roster.NewMembership(&raftfix.Raft{Self: "n0-0"}, "c1"), store: machine.NewStore(nil, nil), disk: &diskGuard{},
 		durations: measure.New(nil).Proposals, rivals: new(discovery.Rivals),
-		queue:     newProposalQueue(maxPending, maxBytes),
+		queue: newProposalQueue(maxPending, maxBytes),
 	}
 	p.members.Lead.Store(&roster.Leadership{Ended: make(chan struct{})})
 	return p

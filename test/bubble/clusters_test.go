@@ -1,6 +1,7 @@
 package bubble_test
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/bubble"
@@ -118,5 +120,44 @@ func TestForeignNodeStopsNobody(t *testing.T) {
 		settings.restart(leader, false)
 		time.Sleep(15 * time.Second)
 		leader.Put(t, "k", "as the last member", nil)
+	})
+}
+
+// If this fails, jobs run beside the real holder, because the first of their endpoints was installed again.
+func TestNoLockFromTheOddCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := withoutPeers{}
+		c := bubble.Start(t, 3, settings.apply)
+		all := c.Endpoints()
+		settings.reinstall(c.Nodes[0])
+		lock := func(kv *client.Client, resource string) error {
+			_, err := kv.Lock(t.Context(), resource, client.LockOptions{TTL: time.Hour})
+			return err
+		}
+		if err := lock(c.Connect(client.Config{Endpoints: all[1:]}), "job"); err != nil {
+			t.Fatal(err)
+		}
+		for _, plain := range []bool{false, true} {
+			if err := lock(c.Connect(client.Config{PlainHTTP: plain}), "job"); client.CodeOf(err) != wire.CodeLockHeld {
+				t.Errorf("one against two, PlainHTTP %t: %v", plain, err)
+			}
+		}
+		twice := []string{all[0], c.Serve(c.Nodes[0].Proxy()), all[1]}
+		if err := lock(c.Connect(client.Config{Endpoints: twice}), "job"); !errors.As(err, new(*client.UnavailableError)) {
+			t.Errorf("one node with two addresses against one: %v", err)
+		}
+
+		c.Nodes[1].Kill()
+		c.Nodes[2].Kill()
+		misled := c.Connect(client.Config{})
+		if err := lock(misled, "other"); err != nil {
+			t.Fatalf("from the only node that responds: %v", err)
+		}
+		c.Nodes[1].Start()
+		c.Nodes[2].Start()
+		time.Sleep(time.Minute)
+		if err := lock(misled, "job"); client.CodeOf(err) != wire.CodeLockHeld {
+			t.Errorf("after the real cluster is back: %v", err)
+		}
 	})
 }

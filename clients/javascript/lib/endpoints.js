@@ -71,6 +71,12 @@ export class Endpoints {
     for (const other of this.#all) other.confirmed = other.served = other === endpoint;
   }
 
+  moveTo(storeId) {
+    if (storeId === this.storeId) return;
+    this.storeId = undefined;
+    this.learn(undefined, storeId);
+  }
+
   #isReplacedBy(storeId) {
     if (!this.#all.every((endpoint) => this.#missing.has(endpoint))) return false;
     const votes = this.#all.filter((endpoint) => this.#missing.get(endpoint) === storeId);

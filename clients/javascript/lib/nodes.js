@@ -1,6 +1,7 @@
 // Sends and resends requests with a credential, and works out what became of them.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { Census } from "./census.js";
 import { DirectHttp } from "./direct.js";
 import { briefId, jsonOf, pathOf, post, present, storeIdOf } from "./encoding.js";
 import { Endpoints } from "./endpoints.js";
@@ -24,6 +25,7 @@ const LOGIN_PAUSE_MS = 250; // between logins in the background, and after one w
 // not listed.
 export class Nodes {
   #endpoints;
+  #census;
   #fetch;
   #direct; // replaces fetch in Node.js
   #timeoutMs;
@@ -48,6 +50,7 @@ export class Nodes {
     if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
     const urls = [...new Set(endpoints.map(parseEndpoint))];
     this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
+    this.#census = new Census(this.#endpoints, this.#identify.bind(this));
     this.#direct = new DirectHttp({ ca: cacert, cert, key });
     if (secret && loginTokenFile) {
       throw invalid("There are two credentials.\nPass secret or loginTokenFile.");
@@ -81,10 +84,15 @@ export class Nodes {
       if (!request.requestId) throw invalid("requestId is empty.\nLeave it out to get a new one.");
       return this.send({ ...request, deadline, inDoubt: request.requestBase !== undefined });
     }
+    const readBase = async () =>
+      baseOf(await this.read({ path: "/v1/access/whoami", deadline, signal: request.signal }));
     // A browser can't begin again with a new base, so it needs a fresher one.
     if (!(this.#base?.age.elapsedMs <= (RESENDS_SILENTLY ? 1000 : MAX_BASE_AGE_MS))) {
-      const { signal } = request;
-      this.#base = baseOf(await this.read({ path: "/v1/access/whoami", deadline, signal }));
+      this.#base = await readBase();
+    }
+    if (request.path.startsWith("/v1/acquire/")) {
+      await this.#census.chooseCluster(deadline);
+      if (this.#base.storeId !== this.#endpoints.storeId) this.#base = await readBase();
     }
     const { revision: requestBase, storeId } = this.#base;
     const identity = { requestId: await briefId(), requestBase, storeId, newId: true };
@@ -244,6 +252,20 @@ export class Nodes {
       if (error.status && !this.#isLasting(error)) return; // a node of the store has answered
       throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
     }
+  }
+
+  // Sends no secret, because everybody gets the status.
+  async #identify(endpoint, limitMs, signal) {
+    const exchange = new Exchange(signal);
+    const ask = async () => {
+      const send = this.#fetch ?? this.#direct.fetchFor(endpoint, "call", exchange) ?? fetch;
+      const init = { method: "GET", headers: {}, signal: exchange.signal, redirect: "manual" };
+      const response = await send(`${endpoint.url}/v1/status`, init);
+      exchange.adopt(response);
+      await exchange.bytes();
+      return response.ok ? response.headers : undefined;
+    };
+    return exchange.limit(limitMs, ask()).catch(() => undefined).finally(() => exchange.close());
   }
 
   async #attempt(endpoint, request, limitMs) {

@@ -8,7 +8,7 @@ from typing import Any
 from unittest import mock
 
 import fencekv
-from support import PATIENCE, Remote, Story, fault, problem, wait_for
+from support import PATIENCE, Remote, Story, fault, problem, start_cluster, wait_for
 
 
 def always(status: int, **more: Any) -> Any:
@@ -80,6 +80,13 @@ class Endpoints(Story):
         first.do("faults", [fault("lose-request")])
         self.assertEqual(kv.get(self.key).text, "2")
         self.assertEqual(self.requests("PUT"), [])
+
+    def test_no_lock_from_the_odd_cluster(self) -> None:
+        """Go: TestNoLockFromTheOddCluster."""
+        (odd,), real = self.cluster.endpoints[:1], start_cluster(nodes=3).endpoints
+        with self.connect(*real).lock(self.key, ttl=60):
+            self.raises(fencekv.LockHeldError, self.connect(odd, *real[1:]).lock, self.key)
+            self.raises(fencekv.UnavailableError, self.connect(odd, real[1]).lock, self.key)
 
     def test_name_with_several_addresses(self) -> None:
         """Go: TestNameWithSeveralAddresses."""

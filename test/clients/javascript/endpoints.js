@@ -5,7 +5,7 @@ import dns from "node:dns";
 import { once } from "node:events";
 import net from "node:net";
 import { Client } from "fencekv";
-import { fails, other, problem, setUp, shared } from "./driver.js";
+import { fails, other, problem, setUp, shared, startCluster } from "./driver.js";
 import { valuesOf } from "./watches.js";
 
 const PATIENT = { timeoutMs: 45_000 }; // the machine may be busy
@@ -39,6 +39,14 @@ export default {
       const events = connect().watch({ prefix: key, after: revision - 1 });
       assert.deepEqual(await valuesOf(events, 1).finally(() => events.return()), ["v"]);
     }
+  },
+
+  async "no lock comes from the odd cluster"() {
+    const [[odd], [, ...real]] = [(await startCluster()).endpoints, shared.endpoints];
+    const acquire = (urls) => new Client(urls, PATIENT).acquire("odd-cluster", { ttlMs: 600_000 });
+    await acquire(real);
+    await fails(acquire([odd, ...real]), "LockHeldError lock_held not_applied");
+    await fails(acquire([odd, real[0]]), "FencekvError unreachable not_applied");
   },
 
   async "the most useful error is reported when no endpoint serves"() {

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from . import _cancel, _clock
+from ._census import Census
 from ._errors import Error, UnavailableError, UnknownOutcomeError
 from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
 from ._retries import CONCLUSIVE, State, decide
@@ -26,6 +27,7 @@ class Caller:
 
     def __init__(self, nodes: Nodes, timeout: float) -> None:
         self.nodes = nodes
+        self._census = Census(nodes)
         self._timeout = timeout
         self.try_timeout = max(timeout / 3, 1)
 
@@ -45,6 +47,9 @@ class Caller:
     def _repeat(self, call: Call, deadline: float, first: Endpoint | None = None) -> Answer:
         state = State(in_doubt=call.request is not None and call.request.sent)
         if call.method != "GET" and call.request is None:
+            if call.path.startswith("/v1/acquire/"):
+                self._recent_revision(deadline)  # waits for a node, and resolves its name
+                self._census.choose_cluster(deadline)
             seen = self._recent_revision(deadline)
             call.request, state = new_request(seen.revision, seen.store_id), State(new_id=True)
         endpoint = first or self.nodes.first_for(call)

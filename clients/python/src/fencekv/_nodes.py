@@ -299,6 +299,18 @@ class Nodes:
             if not failure.code or failure.lasting:
                 raise
 
+    def identify(self, endpoint: Endpoint, deadline: float) -> tuple[str, str]:
+        """Return the store and the name of the node at endpoint, or empty strings."""
+        try:
+            connection, response = self._exchange(Call("GET", "/v1/status"), "", endpoint, deadline)
+        except Failure:
+            return "", ""
+        with suppress(Failure):
+            self._read(connection, response)
+        if response.status != 200:
+            return "", ""
+        return response.headers.get("Fence-Store", ""), response.headers.get("Fencekv-Node", "")
+
     def send(self, call: Call, endpoint: Endpoint, deadline: float) -> Answer:
         """Return the complete answer to a successful try, or raise Failure."""
         sent = Moment.now()

@@ -28,13 +28,16 @@ class OwnStore:
             self._missing[endpoint] = named
             if not self._is_replaced_by(named, listed):
                 return False
-            self.id, self.confirmed, self._served, self._missing = named, set(), set(), {}
+            self.move_to(named)
         if named == self.id:
             missing, self._missing = self._missing.copy(), {}
             self._served.difference_update([e for e, other in missing.items() if other])
             self.confirmed.add(endpoint)
             self._served.add(endpoint)
         return True
+
+    def move_to(self, store: str) -> None:
+        self.id, self.confirmed, self._served, self._missing = store, set(), set(), {}
 
     def learn(self, endpoint: Endpoint, named: str) -> None:
         """Note that a node has served a call."""

@@ -29,9 +29,12 @@ record Caller(Nodes nodes, long timeout) {
 
   private Response run(Call call, Endpoint first, long deadline) {
     boolean ownId = call.isWrite() && call.request() == null;
+    if (ownId && call.takesLock()) {
+      newRequest(call, deadline); // waits for a node, and resolves its name
+      routes().census().chooseCluster(nodes, deadline);
+    }
     if (ownId) {
-      // The status gets no share of a wait, so that a wrong address doesn't block for a day.
-      call.as(routes().newRequest().orElseGet(() -> fetchBase(deadline - call.waitMillis())));
+      call.as(newRequest(call, deadline));
     }
     boolean resent = call.isWrite() && call.request().sent();
     var state = new Retries.State(ownId, resent, false, Retries.Round.FIRST);
@@ -142,6 +145,11 @@ record Caller(Nodes nodes, long timeout) {
         }
       }
     }
+  }
+
+  // The status gets no share of a wait, so that a wrong address doesn't block for a day.
+  private Request newRequest(Call call, long deadline) {
+    return routes().newRequest().orElseGet(() -> fetchBase(deadline - call.waitMillis()));
   }
 
   private Request fetchBase(long deadline) {

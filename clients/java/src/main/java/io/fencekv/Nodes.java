@@ -40,6 +40,25 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential)
     }
   }
 
+  /** Asks who responds at an endpoint. That needs no secret, and may be another cluster. */
+  Head identify(Endpoint endpoint, long deadline) {
+    var lane = new Pool.Lane(endpoint, false);
+    Connection connection = null;
+    try {
+      connection = pool.connect(lane, deadline);
+      connection.setDeadline(deadline);
+      Head head = connection.exchange(Call.status().encode(endpoint, ""));
+      connection.readBody();
+      pool.putBack(lane, connection);
+      return head.status() == 200 ? head : Head.NONE;
+    } catch (IOException e) {
+      if (connection != null) {
+        connection.close();
+      }
+      return Head.NONE;
+    }
+  }
+
   private Opened exchange(Call call, String secret, Endpoint endpoint, long deadline)
       throws Failure {
     byte[] request = call.encode(endpoint, secret);

@@ -20,6 +20,17 @@ final class OwnStore {
     return !one.isEmpty() && !other.isEmpty() && !one.equals(other);
   }
 
+  synchronized String id() {
+    return id;
+  }
+
+  synchronized void moveTo(String store) {
+    id = store;
+    confirmed.clear();
+    served.clear();
+    missing.clear();
+  }
+
   synchronized boolean isKnown() {
     return !id.isEmpty();
   }
@@ -57,9 +68,7 @@ final class OwnStore {
   }
 
   private void adopt(Endpoint endpoint, String named) {
-    id = named;
-    confirmed.clear();
-    served.clear();
+    moveTo(named);
     confirm(endpoint);
   }
 

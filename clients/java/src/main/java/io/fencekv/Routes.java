@@ -16,6 +16,7 @@ final class Routes {
   private final List<Endpoint> listed;
   private final Pool pool;
   private final OwnStore store = new OwnStore();
+  private final Census census = new Census();
 
   // Guarded by this.
   private final Map<Endpoint, Long> avoidUntil = new HashMap<>();
@@ -35,6 +36,18 @@ final class Routes {
 
   OwnStore store() {
     return store;
+  }
+
+  Census census() {
+    return census;
+  }
+
+  /** Makes the client use a store, and forget the revision of another one. */
+  synchronized void moveTo(String storeId) {
+    if (!storeId.isEmpty() && !storeId.equals(store.id())) {
+      store.moveTo(storeId);
+      revisionSeen = null;
+    }
   }
 
   /** Returns the listed endpoints, once for each address of their names. */

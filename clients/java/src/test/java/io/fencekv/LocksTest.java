@@ -43,6 +43,20 @@ class LocksTest extends Story {
   }
 
   @Test
+  void noLockComesFromTheOddCluster() {
+    String odd = NODE.endpoints()[0];
+    Remote cluster = Remote.startCluster(Map.of("nodes", 2));
+    String[] real = cluster.endpoints();
+    try (Fencekv holder = cluster.client().build();
+        Fencekv mixed = cluster.client().endpoints(odd, real[0], real[1]).build();
+        Fencekv tied = cluster.client().endpoints(odd, real[1]).build()) {
+      holder.lock(key, HOUR);
+      assertEquals(Optional.empty(), mixed.tryLock(key));
+      assertThrows(UnavailableException.class, () -> tied.tryLock(key));
+    }
+  }
+
+  @Test
   void revokeIsSignaledAtTheNextRenewal() throws Exception {
     Lease lease = kv.lock(key, HOUR);
     var signal = new CompletableFuture<LeaseLostException>();
