@@ -66,6 +66,12 @@ func (m *Machine) Path(path string) string { return filepath.Join(m.root, path) 
 // an rclone.conf in its home directory.
 func (m *Machine) Reinstall() {
 	m.t.Helper()
+	m.erase()
+	m.Run(m.production.packageScript())
+}
+
+func (m *Machine) erase() {
+	m.t.Helper()
 	m.process.Kill()
 	m.stopSystemd()
 	must(m.t, os.RemoveAll(m.root))
@@ -81,9 +87,13 @@ func (m *Machine) Reinstall() {
 	}
 	must(m.t, os.Mkdir(m.Path("/var/shared"), 0o755))
 	m.startSystemd()
-	m.Run("chmod -R a+rX \"$ROOT/etc\"; chmod a+rx \"$ROOT/var\"\n" + // whatever the test's umask is
-		m.production.source("deploy/systemd/postinstall") +
-		"install -d -m 700 -o fencekv -g fencekv /var/log/fencekv /var/cache/fencekv") // as the unit does
+}
+
+// packageScript makes the directories of the package and of the unit, whatever the test's umask is.
+func (p *Production) packageScript() string {
+	return `chmod a+rX "$ROOT/var" "$ROOT/etc" "$ROOT"/etc/*
+install -d -m 700 -o fencekv -g fencekv /var/log/fencekv /var/cache/fencekv
+` + p.source("deploy/systemd/postinstall")
 }
 
 // startSystemd serves the calls of programs/systemctl.

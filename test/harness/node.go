@@ -198,6 +198,12 @@ func (n *Node) Ready() bool {
 // AwaitReady waits until the node is ready, and fails the test at once when the process ends.
 func (n *Node) AwaitReady() {
 	n.t.Helper()
+	if n.Machine == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), Patience)
+		defer cancel()
+		must(n.t, n.Node.AwaitReady(ctx))
+		return
+	}
 	Await(n.t, n.Name+" to be ready", func() bool {
 		if !n.Runs() {
 			n.t.Fatalf("%s exited before it was ready", n.Name)

@@ -4,12 +4,14 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/fencekv/fencekv/test/page"
@@ -64,9 +66,10 @@ func StartProduction(t *testing.T, flags ...string) *Production {
 	p.Operator.Write(".profile", p.Step("install", "export FENCEKV_ADDR"))
 	for _, n := range p.Nodes {
 		n.Client = p.newClient(n, p.Secret("admin"))
-		n.Machine.Reinstall()
+		n.Machine.erase()
 	}
 	t.Cleanup(p.end)
+	p.OnMachines(p.packageScript())
 	p.Bootstrap()
 	return p
 }
@@ -92,13 +95,21 @@ func (p *Production) setUpOperator() {
 func (p *Production) Bootstrap() {
 	p.t.Helper()
 	p.Operator.Run(p.Step("install", "scp"))
-	for _, n := range p.Nodes {
-		n.Machine.Run(p.WithSettings(p.Step("install", "systemctl enable")))
-	}
+	p.OnMachines(p.WithSettings(p.Step("install", "systemctl enable")))
 	p.AwaitReady()
-	for _, n := range p.Nodes {
-		n.Machine.Run(p.Step("install", "sudo rm"))
+	p.OnMachines(p.Step("install", "sudo rm"))
+}
+
+// OnMachines runs a script on all nodes' machines at once. It must succeed.
+func (p *Production) OnMachines(script string) {
+	p.t.Helper()
+	failures := make([]error, len(p.Nodes))
+	var all sync.WaitGroup
+	for i, n := range p.Nodes {
+		all.Go(func() { _, failures[i] = n.Machine.run(script) })
 	}
+	all.Wait()
+	must(p.t, errors.Join(failures...))
 }
 
 // WithSettings takes commands that install and start a node. It adds the settings of docs/production.md

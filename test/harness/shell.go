@@ -4,6 +4,7 @@ package harness
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,7 +30,6 @@ func (s *Shell) Argv(program ...string) []string { return slices.Concat(s.enter,
 
 // Exec runs a program to its end, and returns its output and exit code.
 func (s *Shell) Exec(program ...string) (printed string, code int) {
-	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*Patience)
 	defer cancel()
 	argv := s.Argv(program...)
@@ -38,25 +38,30 @@ func (s *Shell) Exec(program ...string) (printed string, code int) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
-		s.t.Fatal(err)
+		return err.Error(), -1
 	}
 	return string(output), cmd.ProcessState.ExitCode()
 }
 
 // Try runs a script up to the first command that fails.
 func (s *Shell) Try(script string) (printed string, code int) {
-	s.t.Helper()
 	return s.Exec("bash", "-eo", "pipefail", "-c", script)
 }
 
 // Run is Try for a script that must succeed.
 func (s *Shell) Run(script string) string {
 	s.t.Helper()
+	printed, err := s.run(script)
+	must(s.t, err)
+	return printed
+}
+
+func (s *Shell) run(script string) (string, error) {
 	printed, code := s.Try(script)
 	if code != 0 {
-		s.t.Fatalf("exit code %d from\n%s\nafter this output:\n%s", code, script, printed)
+		return "", fmt.Errorf("exit code %d in %s from\n%s\nafter this output:\n%s", code, s.Home, script, printed)
 	}
-	return printed
+	return printed, nil
 }
 
 // Read returns a file in the home directory.

@@ -29,6 +29,7 @@ func bearer(s wire.Secret) harness.Header { return harness.Header{"Authorization
 // If this fails, strangers can become members and see everything, or a new node with a valid secret stays
 // outside.
 func TestJoinSecret(t *testing.T) {
+	t.Parallel()
 	admin, adminFile := harness.SaveSecret(t)
 	c := harness.Start(t, 3, harness.Steady, "--admin-secret-file", adminFile)
 	addSecret := func(s wire.Secret, name string, expires time.Time) {

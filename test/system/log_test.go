@@ -13,6 +13,7 @@ import (
 // follower restarts, so that the leader has something to log. If this test fails, a broken log
 // collector stops the cluster. The leader must continue, and still stop when asked to.
 func TestStuckLog(t *testing.T) {
+	t.Parallel()
 	c := harness.StartProduction(t, harness.Steady).Cluster
 	leader := c.Nodes[0]
 	leader.Stop()

@@ -73,6 +73,7 @@ func (c *company) sign(template *x509.Certificate, public any, file string) stri
 // If this fails, a company that must issue the certificates between nodes can't switch that on without an
 // interruption, the nodes don't demand them, or a new one needs a restart.
 func TestOwnAuthorityBetweenNodes(t *testing.T) {
+	t.Parallel()
 	authority := newCompany(t)
 	c := harness.Start(t, 3)
 	restart := func(n *harness.Node, flag, value string) {

@@ -43,6 +43,7 @@ func TestClientsThatOfferAnUpgrade(t *testing.T) {
 // If this fails, somebody who copies a configuration from deploy can't use a part of the API through it, or
 // loses the service with one node.
 func TestShippedProxies(t *testing.T) {
+	t.Parallel()
 	for program, file := range map[string]string{"nginx": "nginx/fencekv.conf", "haproxy": "haproxy/haproxy.cfg"} {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()

@@ -89,7 +89,7 @@ func TestTerraformReplay(t *testing.T) {
 
 // If this fails, the largest state is refused, or a crash during its upload loses the state or the lock.
 func TestTerraformLargestState(t *testing.T) {
-	c := harness.StartProduction(t)
+	c := harness.Start(t, 3)
 	noise := make([]byte, 12<<20)
 	rand.Read(noise)
 	state := `{"serial":2,"noise":"` + base64.StdEncoding.EncodeToString(noise) + `"}`

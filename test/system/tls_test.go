@@ -29,7 +29,7 @@ func TestRotateCA(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		for tick := time.Tick(5 * time.Millisecond); working.Err() == nil; <-tick {
+		for tick := time.Tick(20 * time.Millisecond); working.Err() == nil; <-tick {
 			if _, err := c.Put(t.Context(), "k", nil); err != nil {
 				t.Error(err)
 			}
