@@ -189,6 +189,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 			a.resent = s.inDoubt
 			return a, nil
 		}
+		c.plain.noteRefusal(err)
 		result := c.resultOf(endpoint, a, err)
 		if err != nil && a != nil && a.Status/100 == 2 && !result.rules.Has(wire.TryLater) {
 			return a, err // the call succeeded, but Sink failed
@@ -313,10 +314,11 @@ func NewRequestID() string { return randomid.New() }
 // newBriefID returns a request ID that the store may forget early if its principal writes fast.
 func newBriefID() string { return briefid.From(randomid.New()) }
 
-// newRequestID returns an ID for op, which must get a base too. It is brief, unless op may take long to
-// reach the store, like a batch or a restore. The store never forgets an acquire while it waits.
+// newRequestID returns an ID for op, which must get a base too. It is brief only if all tries end before the
+// store may forget it.
 func (op *Call) newRequestID() string {
-	if op.Wait > 0 && !strings.HasPrefix(op.Path, wire.RouteAcquire) {
+	oneEntry := op.compact != nil || op.Path == wire.RouteTxn
+	if !oneEntry || op.Wait > 0 || time.Until(op.deadline) > DefaultTimeout {
 		return NewRequestID()
 	}
 	return newBriefID()

@@ -236,6 +236,10 @@ func (cfg *Config) normalize() error {
 	if cfg.Transport == nil {
 		var err error
 		cfg.Transport, err = newTransport(cfg.TLS, cfg.Dial)
+		if err == nil && cfg.PlainHTTP {
+			own := currentTransport(cfg.Transport)
+			own.DialContext = coalescing(own.DialContext)
+		}
 		return err
 	}
 	return nil
@@ -287,7 +291,7 @@ type seenRevision struct {
 }
 
 // maxBaseAge is the age up to which a seen revision is used for new requests. The store refuses a
-// request whose base is older than its request records, which it keeps for at least 15 s.
+// request whose base is older than its request records, which it keeps for 15 s or for minutes.
 const maxBaseAge = 5 * time.Second
 
 func (s seenRevision) isFresh() bool { return s.known && time.Since(s.at) <= maxBaseAge }

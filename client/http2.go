@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/fencekv/fencekv/internal/coalesce"
 )
@@ -14,6 +15,9 @@ import (
 // maxDials is how many short calls may look for a connection to one target that speaks HTTP/2. When all
 // streams are taken, net/http dials for each further call, although one connection serves a hundred.
 const maxDials = 4
+
+// dialTurnTime ends the turn of a dial that hangs, so that calls can use the streams that become free.
+const dialTurnTime = 250 * time.Millisecond
 
 // dialTurns limits that. The zero value is ready for use.
 type dialTurns struct {
@@ -27,7 +31,12 @@ func (d *dialTurns) begin(ctx context.Context, endpoint target) (end func()) {
 		turns := found.(chan struct{})
 		select {
 		case turns <- struct{}{}:
-			return sync.OnceFunc(func() { <-turns })
+			late := time.AfterFunc(dialTurnTime, func() { <-turns })
+			return func() {
+				if late.Stop() {
+					<-turns
+				}
+			}
 		case <-ctx.Done():
 		}
 	}

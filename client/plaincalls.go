@@ -22,13 +22,14 @@ const (
 type plainCalls struct {
 	turns chan struct{} // has a value for each call, and for each turn above allowed
 
-	mu      sync.Mutex // guards the fields below; nobody waits for it
+	mu      sync.Mutex // guards the fields below
 	allowed int
+	wanted  int // allowed falls to this as calls end
 	asked   time.Time
 }
 
 func newPlainCalls() *plainCalls {
-	p := &plainCalls{turns: make(chan struct{}, maxIdleConnections), allowed: usualPlainCalls}
+	p := &plainCalls{turns: make(chan struct{}, maxIdleConnections), allowed: usualPlainCalls, wanted: usualPlainCalls}
 	for range cap(p.turns) - p.allowed {
 		p.turns <- struct{}{}
 	}
@@ -59,19 +60,41 @@ func (p *plainCalls) begin(ctx context.Context, deadline time.Time, askLimit fun
 	}
 }
 
-func (p *plainCalls) end() { <-p.turns }
+func (p *plainCalls) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.allowed > p.wanted {
+		p.allowed--
+	} else {
+		<-p.turns
+	}
+}
 
 // widen allows as many calls as askLimit returns, unless it was asked lately.
 func (p *plainCalls) widen(askLimit func() int) {
-	if !p.mu.TryLock() {
-		return
+	p.mu.Lock()
+	due := time.Since(p.asked) >= askLimitEvery
+	if due {
+		p.asked = time.Now()
 	}
+	p.mu.Unlock()
+	if due {
+		p.allow(askLimit())
+	}
+}
+
+// noteRefusal returns to the usual limit if a node has too many calls. p may be nil.
+func (p *plainCalls) noteRefusal(err error) {
+	if code := CodeOf(err); p != nil && (code == wire.CodeTooManyRequests || code == wire.CodeOverloaded) {
+		p.allow(usualPlainCalls)
+	}
+}
+
+func (p *plainCalls) allow(calls int) {
+	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.asked) < askLimitEvery {
-		return
-	}
-	p.asked = time.Now()
-	for most := min(askLimit(), cap(p.turns)); p.allowed < most; p.allowed++ {
+	p.wanted, p.asked = max(calls, usualPlainCalls), time.Now()
+	for ; p.allowed < p.wanted; p.allowed++ {
 		<-p.turns
 	}
 }

@@ -124,9 +124,9 @@ func newHTTPTransport(content *certs.Content) *http.Transport {
 		IdleConnTimeout:     idleTimeout,
 		// Keep-alive probes notice within 4 s that a node has vanished. That is soon enough to ask
 		// another one before an acquire loses its place in the queue: see fsm.AbsenceMs.
-		DialContext: coalescing((&net.Dialer{
+		DialContext: (&net.Dialer{
 			Timeout:         3 * time.Second,
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3},
-		}).DialContext),
+		}).DialContext,
 	}
 }

@@ -278,7 +278,8 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())
 	}
 	c.reservedHTTP.noteResponse(ctx, endpoint)
-	c.dials.noteProtocol(endpoint, connected.Load() && response.ProtoMajor == 2) // a custom transport may not report connections
+	_, unwrapped := sender.Transport.(*http.Transport) // a wrapper may do anything before it connects
+	c.dials.noteProtocol(endpoint, unwrapped && response.ProtoMajor == 2)
 	return response, nil
 }
 

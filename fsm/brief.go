@@ -12,7 +12,7 @@ import (
 //  1. Such a record is an ordinary, lasting one while its principal has few of those. Otherwise it is brief.
 //  2. A brief record is dropped after BriefRecordMs, unless there are only few.
 //  3. That leaves a RecordGap, which refuses every resend. So no request runs twice that a lasting record
-//     would have replayed, even if the resend has no base or comes from another principal.
+//     would have replayed, even if the resend has no base.
 
 const (
 	// BriefRecordMs is how long a brief record stays. Clients retry for 10 s, with a base that is up to 5 s old.
@@ -23,7 +23,7 @@ const (
 )
 
 // RecordGap stands for the brief records of one principal that were dropped early. It names their scopes, so
-// that it refuses no late requests of those who work elsewhere.
+// that the seals of those who work elsewhere still give a verdict.
 type RecordGap struct {
 	Principal   string
 	First, Last string // the lowest and the highest scope
@@ -37,18 +37,22 @@ func (t *recordTable) BriefRecords() iter.Seq[*Record] { return t.brief.byAge.al
 // RecordGaps yields the gaps in order of principal.
 func (t *recordTable) RecordGaps() iter.Seq[RecordGap] { return withPrefix(t.gaps, "", "") }
 
-// HorizonOf is Horizon for one request.
+// HorizonOf is Horizon for one request, whoever has sent it.
 func (t *recordTable) HorizonOf(scope, id string) uint64 {
-	return max(t.horizon, t.gapAfter(scope, id, t.horizon))
+	return max(t.horizon, t.gapAfter("", scope, id, t.horizon))
 }
 
 // MayHaveForgotten reports whether a request without a record may have had one. One without a base is
-// taken for a new one, unless it falls into a gap.
+// taken for a new one, unless it falls into a gap of its author. Without an author, every gap counts.
 func (t *recordTable) MayHaveForgotten(scope string, r *Request) bool {
-	if !r.HasBase {
-		return t.gapAfter(scope, r.ID, 0) != 0
+	author := r.Author
+	if r.Credential == SocketCredential {
+		author = ""
 	}
-	return r.Base < t.horizon || t.gapAfter(scope, r.ID, r.Base) != 0
+	if !r.HasBase {
+		return t.gapAfter(author, scope, r.ID, 0) != 0
+	}
+	return r.Base < t.horizon || t.gapAfter(author, scope, r.ID, r.Base) != 0
 }
 
 // KeptUntilMs returns until when a record of s stays, unless there are too many.
@@ -74,12 +78,18 @@ func (t *recordTable) allowance(limits *Settings) int64 {
 }
 
 // gapAfter returns the highest horizon above base of the gaps that a request may be in, or 0.
-func (t *recordTable) gapAfter(scope, id string, base uint64) uint64 {
+func (t *recordTable) gapAfter(author, scope, id string, base uint64) uint64 {
 	if base >= t.gapHorizon || !briefid.Is(id) {
 		return 0
 	}
+	own, _ := t.gaps.Get(author)
+	shared, _ := t.gaps.Get("")
+	gaps := []RecordGap{own, shared}
+	if author == "" {
+		gaps = t.gaps.Values()
+	}
 	var horizon uint64
-	for gap := range t.RecordGaps() {
+	for _, gap := range gaps {
 		if gap.Horizon > base && gap.First <= scope && scope <= gap.Last {
 			horizon = max(horizon, gap.Horizon)
 		}

@@ -105,25 +105,21 @@ func TestNoRequestRunsTwice(t *testing.T) {
 			if reliedOn && w.s.Record(scope, r.ID) == nil {
 				t.Fatalf("seed %d: %+v is forgotten after %d ms", seed, r, w.clock-first.Stamp.ClockMs)
 			}
-			switch random.IntN(4) {
-			case 0:
+			if random.IntN(4) == 0 {
 				r.HasBase, r.Base = false, 0
-			case 1:
-				r.Author, r.Credential = "root", "of-root"
 			}
 			if random.IntN(4) == 0 {
-				op = &fsm.Seal{Scope: scope}
+				op, r.Author, r.Credential = &fsm.Seal{Scope: scope}, "root", "of-root"
 			}
 			trial := *w
 			d := trial.send(fsm.NewCommand(r, op))
 			seen[d.Code]++
-			known := d.Outcome == fsm.OutcomeReplayed || d.Code == fsm.RequestMismatch
-			if !known && (d.Code == fsm.Written || earlierCopy(d) != "unknown") {
+			if d.Outcome != fsm.OutcomeReplayed && (d.Code == fsm.Written || earlierCopy(d) != "unknown") {
 				t.Fatalf("seed %d: %T of %+v got %s %s, although it took effect before", seed, op, r, d.Outcome, d.Code)
 			}
 		}
 	}
-	for _, code := range []fsm.Code{fsm.Written, fsm.RequestExpired, fsm.RequestMismatch, fsm.Sealed} {
+	for _, code := range []fsm.Code{fsm.Written, fsm.RequestExpired, fsm.Sealed} {
 		if seen[code] == 0 {
 			t.Errorf("no resend got %s", code)
 		}
@@ -136,7 +132,7 @@ func TestGapConcernsOnlyItsWriter(t *testing.T) {
 	w := protectedWorld(t, fsm.Level4, 100, 600_000)
 	w.as = "ann"
 	lock := w.do("lock", &fsm.Acquire{Resource: "fast/1/lock", Holder: "A", LeaseID: "a", TTLMs: 600_000})
-	late := w.newPut("bob", "app/slow", true)
+	late := w.newPut("root", "fast/1", true)
 	var sent []*fsm.Command
 	for i := range 100 {
 		w.sleep(1_000)
@@ -146,6 +142,13 @@ func TestGapConcernsOnlyItsWriter(t *testing.T) {
 	w.is(w.send(sent[50]), fsm.OutcomeRefused, fsm.RequestExpired)
 	w.is(w.send(late), fsm.OutcomeApplied, fsm.Written)
 	w.is(w.do(briefID(0), &fsm.Release{Resource: "fast/1/lock", LeaseID: lock.LeaseID}), fsm.OutcomeApplied, fsm.Released)
+	for range 30 {
+		w.sleep(1_000)
+		w.send(w.newPut("ann", "fast/1", true))
+	}
+	if d := w.do(briefID(0), &fsm.Release{Resource: "fast/1/lock", LeaseID: lock.LeaseID}); earlierCopy(d) != "unknown" {
+		t.Errorf("the release took effect, but its resend got %s, %s", d.Code, earlierCopy(d))
+	}
 	w.sleep(fsm.BriefRecordMs)
 	w.send(late)
 	w.sleep(581_000) // only the newest records are left

@@ -70,8 +70,8 @@ func (s *State) addRecord(r Record) {
 	}
 }
 
-// dropRecord drops one record whose time is over, or the oldest of the larger list if there are too
-// many. It reports whether it did.
+// dropRecord drops one record whose time is over, or an old one if there are too many. It reports
+// whether it did. Brief ones above their reserve go first, because their requests still can't run twice.
 func (t *recordTable) dropRecord(clockMs int64, limits *Settings) bool {
 	use, expiredMs := t.recordUse(), clockMs-limits.RequestRetentionMs
 	tooMany := use.count > limits.MaxRequests || use.bytes > limits.recordShare()
@@ -81,7 +81,7 @@ func (t *recordTable) dropRecord(clockMs int64, limits *Settings) bool {
 	case t.brief.reachesBack(expiredMs):
 		t.horizon = max(t.horizon, t.brief.pop().Revision)
 	case t.brief.reachesBack(clockMs-BriefRecordMs) && (tooMany || t.brief.total.load(limits) > t.allowance(limits)),
-		tooMany && t.brief.total.load(limits) > t.lasting.total.load(limits):
+		tooMany && t.brief.total.load(limits) > briefReserve:
 		t.widenGap(t.brief.pop())
 	case tooMany:
 		t.horizon = max(t.horizon, t.lasting.pop().Revision)

@@ -41,7 +41,11 @@ func (op *Release) apply(b *Batch) Decision {
 	}
 	f := b.s.Fence(op.Resource)
 	if f == nil || f.Lock == nil || f.Lock.LeaseID != op.LeaseID {
-		return *b.refuseNotHolder(f)
+		refusal := b.refuseNotHolder(f)
+		if b.id != "" && b.mayBeForgotten() { // an earlier copy may have ended the lease
+			refusal.Horizon = b.s.HorizonOf(op.Resource, b.id)
+		}
+		return *refusal
 	}
 	if refusal := b.checkLeaseOwner(f); refusal != nil {
 		return *refusal

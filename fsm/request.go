@@ -10,6 +10,8 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 	switch {
 	case record == nil && b.isLockRequest():
 		return nil, b.refuse(RequestMismatch)
+	case record == nil && !b.cmd.Request.HasBase && b.cmd.Op.Kind() == KindRelease: // its lease ID works only once
+		return nil, nil
 	case record == nil && b.mayBeForgotten():
 		return nil, b.refuseExpired()
 	case record == nil:
@@ -48,10 +50,13 @@ func (b *Batch) isLockRequest() bool {
 }
 
 // mayBeForgotten reports whether the request may have taken effect before, with a record that was
-// dropped since. A release needs no base, because its lease ID works only once.
+// dropped since.
 func (b *Batch) mayBeForgotten() bool {
-	r := &b.cmd.Request
-	return (r.HasBase || b.cmd.Op.Kind() != KindRelease) && b.s.MayHaveForgotten(Scope(b.cmd.Op), r)
+	r := b.cmd.Request
+	if b.cmd.Op.Kind() == KindSeal { // an administrator may seal anybody's request
+		r.Author = ""
+	}
+	return b.s.MayHaveForgotten(Scope(b.cmd.Op), &r)
 }
 
 // refuseExpired refuses a request that may be forgotten.

@@ -13,6 +13,9 @@ import (
 // LimitRequests is the Decision.Limit of a principal that has too many request records. It passes by itself.
 const LimitRequests = "requests"
 
+// briefReserve is the load of brief records for which lasting ones leave space.
+const briefReserve = fullLoad / 16
+
 // throttles has the writes a second to one node, for each principal that is slowed.
 type throttles struct{ lasting, brief map[string]int64 }
 
@@ -34,36 +37,47 @@ func (a *Access) WriteRate(principal, requestID string) (rate int64, fixed bool)
 	return a.throttles.lasting[principal], false
 }
 
-// findThrottles decides who is slowed. evenRate is the rate at which all nodes together would fill
-// Settings.MaxRequests in the time that a record stays.
+// findThrottles decides who is slowed. evenRate is the fixed rate of the levels before.
 //
-// Lasting records leave a sixteenth of the space free, and brief ones a quarter of what lasting ones leave.
-// That is for slow writers, and for writes that are under way.
+// Lasting records leave briefReserve free, and brief ones a quarter of what lasting ones leave. That is for
+// slow writers, and for writes that are under way.
 func (s *State) findThrottles(evenRate int64) *throttles {
 	if s.level < Level4 || !s.accessOn {
 		return nil
 	}
-	var t throttles
-	limits, nodes := &s.settings, max(1, int64(s.members.Len()))
-	if keptMs := limits.RequestRetentionMs; s.lasting.isRunningOut(s.lasting.capacity(limits)*15/16, keptMs, s.clockMs) {
-		// A small MaxSize doesn't lower the rate, but shortens the time. Else a small node would accept few writes.
-		rate := s.lasting.steadyRate(limits.MaxRequests*15/16, keptMs, s.clockMs)
-		t.lasting = s.lasting.divideAmongLargest(rate/nodes, evenRate/4, limits)
-	}
-	free := max(fullLoad-s.lasting.total.load(limits), fullLoad/16)
-	if space := s.brief.capacity(limits) * free / fullLoad * 3 / 4; s.brief.isRunningOut(space, limits.briefMs(), s.clockMs) {
-		t.brief = s.brief.divideAmongLargest(s.brief.steadyRate(space, limits.briefMs(), s.clockMs)/nodes, evenRate, limits)
-	}
-	if t.lasting == nil && t.brief == nil {
+	free := max(fullLoad-s.lasting.total.load(&s.settings), briefReserve)
+	lasting := s.throttleList(&s.lasting, fullLoad-briefReserve, s.settings.RequestRetentionMs, evenRate)
+	brief := s.throttleList(&s.brief, free*3/4, s.settings.briefMs(), evenRate)
+	if lasting == nil && brief == nil {
 		return nil
 	}
-	return new(t)
+	return &throttles{lasting, brief}
 }
 
-// isRunningOut reports whether less than half of an empty list's steadyRate is left. Waiting until the list
-// is full would stop a writer altogether, until its first records expire.
-func (l *recordList) isRunningOut(space, keptMs, clockMs int64) bool {
-	return l.total.count > space/2 && l.steadyRate(space, keptMs, clockMs) <= space*1000/keptMs/2
+// throttleList returns the rates with which a list stays within a load, or nil if nobody needs one.
+//
+//  1. Its largest writers are slowed once half of its steadyRate is used up. Waiting until it is full would stop
+//     them altogether, until their first records expire.
+//  2. If the store is too small for all of them to write at evenRate, records stay only as long as they would
+//     at that rate. So neither the time nor the average rate is much below that of the levels before.
+func (s *State) throttleList(l *recordList, load, keptMs, evenRate int64) map[string]int64 {
+	capacity := l.capacity(&s.settings)
+	space := capacity * load / fullLoad
+	if l.total.count <= space/2 {
+		return nil
+	}
+	names := l.largestWriters(&s.settings)
+	writers, nodes := int64(len(names)), max(1, int64(s.members.Len()))
+	keptMs = max(1, min(keptMs, capacity*1000/evenRate/writers))
+	rate := l.steadyRate(space, keptMs, s.clockMs)
+	if rate > space*1000/keptMs/2 {
+		return nil
+	}
+	rates := make(map[string]int64, writers)
+	for _, name := range names {
+		rates[name] = max(1, evenRate/8, rate/writers/nodes)
+	}
+	return rates
 }
 
 // steadyRate returns how many records a second can be added from now on, if each stays for keptMs and there
@@ -81,8 +95,8 @@ func (l *recordList) steadyRate(space, keptMs, clockMs int64) int64 {
 	return rate
 }
 
-// divideAmongLargest divides a rate among the principals that use at least half as much as the largest one.
-func (l *recordList) divideAmongLargest(rate, least int64, limits *Settings) map[string]int64 {
+// largestWriters returns the principals that use at least half as much as the largest one.
+func (l *recordList) largestWriters(limits *Settings) []string {
 	var largest int64
 	for use := range withPrefix(l.byPrincipal, "", "") {
 		largest = max(largest, use.load(limits))
@@ -94,11 +108,7 @@ func (l *recordList) divideAmongLargest(rate, least int64, limits *Settings) map
 		}
 		return true
 	})
-	rates := make(map[string]int64, len(names))
-	for _, name := range names {
-		rates[name] = max(1, least, rate/int64(len(names)))
-	}
-	return rates
+	return names
 }
 
 // checkRecordShare refuses a new request if nearly all records are taken, and most of them by its principal.

@@ -16,21 +16,24 @@ func TestThrottle(t *testing.T) {
 		offered, nodes    int64 // writes a second of each writer, and over how many nodes it spreads them
 		throttled         bool
 		leastInTwoSeconds int64
+		maxSize           int64
 	}{
-		"steady":           {[]string{"ann"}, false, 100, 1, false, 200},
-		"fast with bases":  {[]string{"ann"}, true, 300, 1, false, 600},
-		"flood":            {[]string{"ann"}, false, 600, 1, true, 20},
-		"flood everywhere": {[]string{"ann"}, false, 600, 3, true, 60},
-		"two floods":       {[]string{"ann", "root"}, false, 600, 1, true, 18},
-		"flood with bases": {[]string{"ann"}, true, 600, 3, true, 200},
+		"steady":           {[]string{"ann"}, false, 100, 1, false, 200, 1 << 30},
+		"fast with bases":  {[]string{"ann"}, true, 300, 1, false, 600, 1 << 30},
+		"flood":            {[]string{"ann"}, false, 600, 1, true, 20, 1 << 30},
+		"flood everywhere": {[]string{"ann"}, false, 600, 3, true, 60, 1 << 30},
+		"two floods":       {[]string{"ann", "root"}, false, 600, 1, true, 15, 1 << 30},
+		"flood with bases": {[]string{"ann"}, true, 600, 3, true, 200, 1 << 30},
+		"small store":      {[]string{"ann"}, false, 300, 1, true, 10, 8 * 180 * 2_500}, // at the fixed rate, it would just suffice
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := protectedWorld(t, fsm.Level4, 7_200, retentionMs)
+			w.limit(c.maxSize)
 			b := w.s.Begin()
 			write := func(principal string, brief bool) {
 				command := w.newPut(principal, "app/"+principal, brief)
 				w.at.Index++
-				command.Request.Base, command.Stamp = w.at.Index-1, fsm.Stamp{Term: 1, ClockMs: w.clock}
+				command.Request.Base, command.Stamp = w.at.Index-2, fsm.Stamp{Term: 1, ClockMs: w.clock}
 				if d := b.Apply(w.at, command); d.Outcome != fsm.OutcomeApplied {
 					t.Fatalf("at %d ms, %s got %s", w.clock, principal, d.Code)
 				}

@@ -112,8 +112,9 @@ func (c *Conn) send() {
 		}
 		if _, err := c.Conn.Write(*next); err != nil {
 			c.mu.Lock()
-			c.err, c.pending, c.closed = err, nil, true // closing tells those who only wait for a response
+			c.err, c.pending = err, nil
 			c.mu.Unlock()
+			_ = c.SetReadDeadline(time.Now().Add(closeTime)) // the reader gets the peer's last words, and then an error
 		}
 		*next = (*next)[:0]
 		buffers.Put(next)
@@ -150,6 +151,7 @@ func (c *Conn) Close() error {
 	if !sending {
 		return c.Conn.Close()
 	}
-	_ = c.Conn.SetWriteDeadline(time.Now().Add(closeTime)) // fails only if send has closed it meanwhile
+	_ = c.SetReadDeadline(time.Now()) // these fail only if send has closed it meanwhile
+	_ = c.Conn.SetWriteDeadline(time.Now().Add(closeTime))
 	return nil
 }

@@ -110,7 +110,7 @@ func (r *Report) Rows() [][]string {
 		rows = append(rows, []string{"service", r.Service.String()})
 	}
 	if t := r.Throttled; t != nil {
-		rows = append(rows, []string{"throttled", fmt.Sprintf("to %d by your principal's limit %q: see --help", t.Bound, t.Limit)})
+		rows = append(rows, []string{"throttled", fmt.Sprintf("by your principal's limit %q: see --help", t.Limit)})
 	}
 	if r.Missed > 0 {
 		rows = append(rows, []string{"missed", fmt.Sprint(r.Missed)})

@@ -119,6 +119,9 @@ func (c *comparison) verdicts(in setting) string {
 }
 
 func (c *comparison) failureVerdict() []string {
+	if slices.ContainsFunc(c.ours.runs, func(r result) bool { return r.Throttled }) {
+		return []string{verdict("not throttled", false)}
+	}
 	if c.ours.total().Errors == 0 {
 		return nil
 	}

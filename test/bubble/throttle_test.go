@@ -102,17 +102,34 @@ func TestPlainCallsFollowTheLimit(t *testing.T) {
 				}
 			})
 			kv := limitedAdmin(t, c, admin, wire.PrincipalLimits{InFlight: limit})
-			var callers sync.WaitGroup
-			for range 600 {
-				callers.Go(func() {
-					if _, err := kv.Put(t.Context(), "k", nil); err != nil {
-						t.Error(err)
-					}
-				})
+			burst := func(want int64) {
+				most.Store(0)
+				var callers sync.WaitGroup
+				for range 600 {
+					callers.Go(func() {
+						if _, err := kv.Put(t.Context(), "k", nil); err != nil {
+							t.Error(err)
+						}
+					})
+				}
+				callers.Wait()
+				if most.Load() != want {
+					t.Errorf("%d calls at once, want %d", most.Load(), want)
+				}
 			}
-			callers.Wait()
-			if most.Load() != want {
-				t.Errorf("%d calls at once, want %d", most.Load(), want)
+			burst(want)
+			if limit > 0 { // a refusal ends the wider limit
+				limitedAdmin(t, c, admin, wire.PrincipalLimits{Rate: 1})
+				var few sync.WaitGroup
+				for range 3 {
+					few.Go(func() { _, _ = kv.Put(t.Context(), "k", nil) })
+				}
+				few.Wait()
+				limitedAdmin(t, c, admin, wire.PrincipalLimits{})
+				for range limit - 256 {
+					_, _ = kv.Get(t.Context(), "k")
+				}
+				burst(256)
 			}
 		})
 	}
@@ -133,7 +150,7 @@ func TestBenchNamesTheLimit(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if rows := fmt.Sprint(report.Rows()); strings.Contains(rows, `to 20 by your principal's limit "rate"`) != (rate > 0) {
+			if rows := fmt.Sprint(report.Rows()); strings.Contains(rows, `by your principal's limit "rate"`) != (rate > 0) {
 				t.Errorf("with the rate %d: %s", rate, rows)
 			}
 		}

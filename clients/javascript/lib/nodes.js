@@ -3,7 +3,7 @@
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { Census } from "./census.js";
 import { DirectHttp } from "./direct.js";
-import { briefId, jsonOf, pathOf, post, present, storeIdOf } from "./encoding.js";
+import { briefId, jsonOf, pathOf, post, present, randomId, storeIdOf } from "./encoding.js";
 import { Endpoints } from "./endpoints.js";
 import { checkNoOptions, checkNotString, errorOf, failureOf, hintsOf, invalid } from "./errors.js";
 import { otherStoreError, problemError, replacedError, strangerError } from "./errors.js";
@@ -15,6 +15,7 @@ import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./
 import { mayHaveApplied, RESENDS_SILENTLY } from "./retries.js";
 import { Deadline, pauseSince, sleep, Stopwatch, until } from "./time.js";
 
+const MAX_BRIEF_TIMEOUT_MS = 10_000; // later attempts would find no record
 const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for at least 15 s
 const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
 const MAX_PART_MS = 7000; // of a wait. After a frozen leader, the place is kept for 10 s
@@ -95,7 +96,10 @@ export class Nodes {
       if (this.#base.storeId !== this.#endpoints.storeId) this.#base = await readBase();
     }
     const { revision: requestBase, storeId } = this.#base;
-    const identity = { requestId: await briefId(), requestBase, storeId, newId: true };
+    const slow = request.waitEnd || request.path.startsWith("/v1/rollback/");
+    const brief = this.#timeoutMs <= MAX_BRIEF_TIMEOUT_MS && !slow;
+    const requestId = await (brief ? briefId() : randomId());
+    const identity = { requestId, requestBase, storeId, newId: true };
     return this.send({ ...request, ...identity, deadline });
   }
 
@@ -132,7 +136,7 @@ export class Nodes {
         if (until(deadline) <= 0) throw errorOf({ ...error.problem, outcome: "not_applied" });
         const { horizon, revision = 0 } = error.problem;
         const base = { requestBase: Math.max(horizon, revision), storeId: this.storeId };
-        request = { ...request, ...base, requestId: await briefId() };
+        request = { ...request, ...base, requestId: await randomId() };
         continue;
       }
       if (signal?.aborted) break;

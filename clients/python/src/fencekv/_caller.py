@@ -19,6 +19,7 @@ from ._types import Fate, Request
 _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it works
 _MAX_PART = 7  # of a wait, at an old or frozen node. A new leader keeps the place for 10 s
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for at least 15 s
+_MAX_BRIEF_TIMEOUT = 10  # later tries would find no record
 _BRIEF = "fe9ceb41ef"
 
 
@@ -51,7 +52,10 @@ class Caller:
                 self._recent_revision(deadline)  # waits for a node, and resolves its name
                 self._census.choose_cluster(deadline)
             seen = self._recent_revision(deadline)
-            call.request, state = new_request(seen.revision, seen.store_id), State(new_id=True)
+            slow = call.wait() or call.path.startswith("/v1/rollback/")
+            brief = self._timeout <= _MAX_BRIEF_TIMEOUT and not slow
+            call.request = new_request(seen.revision, seen.store_id, brief=brief)
+            state = State(new_id=True)
         endpoint = first or self.nodes.first_for(call)
         while True:
             try:
@@ -138,8 +142,8 @@ def final_error(last: Failure, in_doubt: Request | None = None) -> Error:
 
 
 def new_request(base: int | None = None, store_id: str = "", *, brief: bool = False) -> Request:
-    """A request with a base is brief: the store may forget it early, and then refuses a resend."""
-    prefix = _BRIEF if brief or base is not None else ""
+    """The store may forget a brief request after 15 s. It needs a base, except for a release."""
+    prefix = _BRIEF if brief else ""
     return Request(prefix + secrets.token_hex(16 - len(prefix) // 2), base, store_id=store_id)
 
 

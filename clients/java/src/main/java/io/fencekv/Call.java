@@ -39,17 +39,18 @@ final class Call {
 
   /** Each renewal is a new request, because a replayed response would name the old expiry. */
   static Call renewal(Json grant) {
-    return ofLease("renew/", grant).as(Request.random()).reserved(true);
+    return ofLease("renew/", grant).reserved(true);
   }
 
   static Call release(Json grant) {
-    return ofLease("release/", grant).as(Request.brief(Request.NO_BASE, ""));
+    Call call = ofLease("release/", grant);
+    return call.as(call.request().brief());
   }
 
   // These need no base, because a lease ends only once.
   private static Call ofLease(String route, Json grant) {
     return new Call("POST", route, grant.text("resource"))
-        .json(Map.of("leaseId", grant.text("leaseId")));
+        .json(Map.of("leaseId", grant.text("leaseId"))).as(Request.random(Request.NO_BASE, ""));
   }
 
   Call segment(String name) {

@@ -3,6 +3,7 @@ package io.fencekv;
 /** Repeats a call until a node decides on it or its time is over, and reports its outcome. */
 record Caller(Nodes nodes, long timeout) {
   private static final long MIN_CONTACT = 250; // for an endpoint to show that it works
+  private static final long MAX_BRIEF_TIMEOUT = 10_000; // later tries would find no record
   private static final long MAX_PART = 7000; // of a wait. A new leader keeps the place for 10 s
 
   Platform platform() {
@@ -35,6 +36,9 @@ record Caller(Nodes nodes, long timeout) {
     }
     if (ownId) {
       call.as(newRequest(call, deadline));
+      if (timeout <= MAX_BRIEF_TIMEOUT && !call.waits()) {
+        call.as(call.request().brief());
+      }
     }
     boolean resent = call.isWrite() && call.request().sent();
     var state = new Retries.State(ownId, resent, false, Retries.Round.FIRST);
@@ -102,7 +106,7 @@ record Caller(Nodes nodes, long timeout) {
     }
     if (decision.step() == Retries.Step.RESTART) {
       long base = Math.max(cause.problem().number("horizon"), cause.problem().number("revision"));
-      call.as(Request.brief(base, cause.head().storeId()));
+      call.as(Request.random(base, cause.head().storeId()));
     }
     platform().sleep(decision.pause());
   }
@@ -156,6 +160,6 @@ record Caller(Nodes nodes, long timeout) {
     Response status = run(Call.status(), null, deadline);
     routes().setRevision(status.json().number("revision"), status.head().storeId());
     routes().prefer(status.endpoint()); // it responds, and the leader's address may not
-    return Request.brief(status.json().number("revision"), status.head().storeId());
+    return Request.random(status.json().number("revision"), status.head().storeId());
   }
 }

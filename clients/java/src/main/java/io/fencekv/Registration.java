@@ -44,7 +44,7 @@ public final class Registration implements AutoCloseable {
     var body = Map.of("holder", "put with a TTL", "ttlMs", ttl, "replace", true, "key", key,
         "valueBase64", Text.utf8(value));
     this.puts = () -> new Call("POST", "acquire/", key).json(body).reserved(true)
-        .as(Request.random());
+        .as(Request.random(Request.NO_BASE, ""));
   }
 
   /** Returns the key that is listed. */

@@ -64,15 +64,15 @@ public final class Request implements Serializable {
     return "Request[" + id() + "]";
   }
 
-  static Request random() {
-    return new Request(UUID.randomUUID().toString(), NO_BASE, "", false);
+  static Request random(long base, String storeId) {
+    return new Request(UUID.randomUUID().toString(), base, storeId, false);
   }
 
-  /** The store may forget such a request early. It needs a base, unless it is a release. */
-  static Request brief(long base, String storeId) {
+  /** Turns a random request into one that the store may forget after 15 s. */
+  Request brief() {
     String prefix = "fe9ceb41-ef";
-    String id = prefix + UUID.randomUUID().toString().substring(prefix.length());
-    return new Request(id, base, storeId, false);
+    String id = prefix + id().substring(prefix.length());
+    return new Request(id, facts.base(), facts.storeId(), false);
   }
 
   boolean hasBase() {

@@ -10,7 +10,7 @@ import java.util.stream.Stream;
 /** Remembers what responses say about the cluster, and chooses the node for a try. */
 final class Routes {
   private static final long AVOID_FAULTY_FOR = 300_000; // meanwhile the others forward calls
-  private static final long MAX_BASE_AGE = 5000; // the store keeps its records for at least 15 s
+  private static final long MAX_BASE_AGE = 5000; // the store keeps its records for 15 s or more
 
   private final Platform platform;
   private final List<Endpoint> listed;
@@ -122,6 +122,6 @@ final class Routes {
   synchronized Optional<Request> newRequest() {
     return Optional.ofNullable(revisionSeen)
         .filter(seen -> platform.since(seen) <= MAX_BASE_AGE)
-        .map(seen -> Request.brief(revision, revisionStore));
+        .map(seen -> Request.random(revision, revisionStore));
   }
 }
