@@ -22,7 +22,7 @@ func TestThrottle(t *testing.T) {
 		"fast with bases":  {[]string{"ann"}, true, 300, 1, false, 600, 1 << 30},
 		"flood":            {[]string{"ann"}, false, 600, 1, true, 20, 1 << 30},
 		"flood everywhere": {[]string{"ann"}, false, 600, 3, true, 60, 1 << 30},
-		"two floods":       {[]string{"ann", "root"}, false, 600, 1, true, 15, 1 << 30},
+		"two floods":       {[]string{"ann", "root"}, false, 600, 1, true, 10, 1 << 30},
 		"flood with bases": {[]string{"ann"}, true, 600, 3, true, 200, 1 << 30},
 		"small store":      {[]string{"ann"}, false, 300, 1, true, 10, 8 * 180 * 2_500}, // at the fixed rate, it would just suffice
 	} {

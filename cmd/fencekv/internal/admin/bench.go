@@ -76,7 +76,10 @@ processor. So bench also prints how much processor time it used itself.
 
 With access control, the row "throttled" says if a limit of your principal has
 slowed the run: "inFlight" for requests at once, or "rate" for writes a second.
-To raise one, set it under "limits" in the file of fencekv access apply.`,
+To raise one, set it under "limits" in the file of fencekv access apply.
+Without a "rate" of its own, a principal is slowed only if it uses up the
+request records. It is better then to raise --max-requests and --max-size of the
+nodes. bench needs the right metrics or members to find the nodes.`,
 		Example:   "  fencekv bench put --clients 16 --duration 30s",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: kinds,

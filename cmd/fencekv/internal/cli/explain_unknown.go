@@ -31,6 +31,10 @@ func describeUnknown(f *globalFlags, err error, unknown *client.UnknownError) ex
 			{"outcome", string(wire.Unknown)},
 		},
 	}
+	if client.CodeOf(unknown.Err) == wire.CodeRequestExpired { // neither a resend nor a seal can find out
+		e.advice = "Read the current state. If the change is missing, send it as a new request."
+		return e
+	}
 	base := ""
 	if unknown.RequestBase != nil {
 		base = " --request-base " + wire.FormatNumber(*unknown.RequestBase)
