@@ -48,7 +48,11 @@ var bugs = []bug{
 	},
 	{
 		what: "a request takes effect twice if its record was the last to be forgotten",
-		file: "fsm/request.go", old: "return r.HasBase && r.Base < b.s.horizon", new: "return r.HasBase && r.Base+1 < b.s.horizon",
+		file: "fsm/brief.go", old: "return r.Base < t.horizon", new: "return r.Base+1 < t.horizon",
+	},
+	{
+		what: "a brief request takes effect twice if it is sent again without its base",
+		file: "fsm/brief.go", old: "return t.gapAfter(author, scope, r.ID, 0) != 0", new: "return false",
 	},
 	{
 		what: "an acquire that was sealed gets its lock later",
@@ -56,7 +60,7 @@ var bugs = []bug{
 	},
 	{
 		what: "the horizon is one too low after a record was forgotten",
-		file: "fsm/record.go", old: "t.horizon = max(t.horizon, oldest.Revision)", new: "t.horizon = max(t.horizon, oldest.Revision-1)",
+		file: "fsm/recordtable.go", old: "t.lasting.pop().Revision)\n\tcase", new: "t.lasting.pop().Revision-1)\n\tcase",
 	},
 	{
 		what: "a late command of an old leader moves the clock, and leases end early",
