@@ -69,9 +69,11 @@ func TestLiveServers(t *testing.T) {
 
 	s.enter("a rolling restart")
 	newA := s.register("new-a")
+	s.serves("a", "b", "new-a") // --drain covers one reload, and not a second one before it
 	a.stop()
 	s.serves("b", "new-a")
 	newB := s.register("new-b")
+	s.serves("b", "new-a", "new-b")
 	b.stop()
 	s.serves("new-a", "new-b")
 
