@@ -59,7 +59,7 @@ func TestWatch(t *testing.T) {
 	s := newSite(t)
 	s.do("PUT", "/v1/kv/app/a", "1").is(201, wire.Applied)
 	s.do("PUT", "/v1/kv/other", "x").is(201, wire.Applied)
-	for _, form := range []string{lines, "Accept: text/event-stream"} {
+	for _, form := range []string{lines, "Accept: text/event-stream; charset=utf-8"} {
 		f := s.follow("?prefix=app/&after=0", form)
 		if kind := f.answer.Header.Get("Content-Type"); f.status != 200 || !strings.HasSuffix(form, kind) {
 			t.Fatalf("%d, %q", f.status, kind)

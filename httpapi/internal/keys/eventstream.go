@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"bytes"
 	"net/http"
 	"slices"
 	"strconv"
@@ -42,6 +43,18 @@ func streamType(c *call.Call) (string, error) {
 	return "", problem.Invalid("Accept", "must include %s or %s", wire.TypeEvents, wire.TypeLines)
 }
 
+// withCharset names the encoding of server-sent events. They are always UTF-8, but Python's requests reads
+// every text type as Latin-1 by default.
+func withCharset(contentType string) string {
+	if contentType == wire.TypeEvents {
+		return contentType + "; charset=utf-8"
+	}
+	return contentType
+}
+
+// nextLine is the only character that ends a line in Python, and that encoding/json doesn't escape.
+var nextLine = []byte("\u0085")
+
 // add adds an event. Its JSON is one line with a newline.
 func (s *eventStream) add(kind wire.WatchType, revision uint64, json []byte) {
 	if s.sse {
@@ -49,6 +62,9 @@ func (s *eventStream) add(kind wire.WatchType, revision uint64, json []byte) {
 			s.buffer = append(strconv.AppendUint(append(s.buffer, "id: "...), revision, 10), '\n')
 		}
 		s.buffer = append(append(append(s.buffer, "event: "...), kind...), "\ndata: "...)
+	}
+	if bytes.Contains(json, nextLine) {
+		json = bytes.ReplaceAll(json, nextLine, []byte(`\u0085`))
 	}
 	s.buffer = append(s.buffer, json...)
 	if s.sse {

@@ -94,7 +94,7 @@ func (s *Watches) Watch(w http.ResponseWriter, c *call.Call) error {
 		return err
 	}
 	header := w.Header()
-	header["Content-Type"] = []string{contentType}
+	header["Content-Type"] = []string{withCharset(contentType)}
 	header["X-Accel-Buffering"] = []string{"no"} // nginx would collect events before it sends them
 	w.WriteHeader(http.StatusOK)
 	if c.Method == http.MethodHead {
