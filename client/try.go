@@ -351,7 +351,7 @@ func (c *Client) request(ctx context.Context, op *Call, endpoint, token string) 
 	// retries by itself and does not report it. If the first copy took effect and the hidden second
 	// one was refused, the client would wrongly conclude that nothing changed.
 	if op.RequestID != "" {
-		request.Header.Set(wire.HeaderRequestID, wire.FormatRequestID(op.RequestID))
+		request.Header.Set(wire.HeaderRequestID, requestIDHeader(op.RequestID))
 	}
 	if op.mayBeSlow() {
 		request.Header.Set(wire.HeaderPrefer, preferHeartbeat)

@@ -70,7 +70,6 @@ func badHeaders() []bad {
 		put("Idempotency-Key", "Idempotency-Key: "+id)
 		put("Request-Id", "Request-Id: "+id)
 	}
-	put("Request-Id", "Idempotency-Key: a", "Request-Id: a")
 	for _, name := range []string{"Fence-Token", "Idempotency-Key", "Request-Id", "Request-Base", "Fence-Sequence", "If-Match", "If-None-Match", "Change-Reason", "Content-Type"} {
 		put(name, name+": 5", name+": 5")
 	}

@@ -1981,7 +1981,9 @@ components:
     RequestId:
       name: Request-Id
       in: header
-      description: Another name for `Idempotency-Key`. Never send both.
+      description: >-
+        The request ID, if there is no `Idempotency-Key`. A tracer's ID, such as `|4bf9.1.`, is
+        ignored unless it is in quotes or comes with `Request-Base`.
       schema: {type: string}
     RequestBase:
       name: Request-Base

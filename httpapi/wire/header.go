@@ -4,7 +4,7 @@ package wire
 const (
 	HeaderToken          = "Fence-Token"     // fencing token of a write
 	HeaderIdempotencyKey = "Idempotency-Key" // request ID; see ParseRequestID
-	HeaderRequestID      = "Request-Id"      // another name for Idempotency-Key; never send both
+	HeaderRequestID      = "Request-Id"      // used if there is no Idempotency-Key, unless it is a tracer's ID
 	HeaderRequestBase    = "Request-Base"    // revision of the store that the caller knew when it first sent the request
 	HeaderSequence       = "Fence-Sequence"  // position of the write among those with the same token
 	HeaderIfMatch        = "If-Match"        // "<revision>" of the key, or * if it must exist

@@ -455,7 +455,8 @@ export function isConfidential(endpoint) {
 function headersOf({ headers, requestId, requestBase, storeId }, secret) {
   const fields = present({
     ...headers,
-    "Request-Id": requestId,
+    // Without quotes, a node ignores an ID that looks like a tracer's.
+    "Request-Id": /^(\||00-)/.test(requestId ?? "") ? JSON.stringify(requestId) : requestId,
     "Request-Base": requestBase,
     "Fence-Store": storeId,
     Authorization: secret && `Bearer ${secret}`,

@@ -9,13 +9,12 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/randomid"
 )
 
 // protocolHeaders change what a request does. Each is refused where the endpoint doesn't
-// accept it.
+// accept it. Request-Id is not among them, because tracers add it to every request.
 var protocolHeaders = []string{
-	wire.HeaderToken, wire.HeaderIdempotencyKey, wire.HeaderRequestID, wire.HeaderRequestBase,
+	wire.HeaderToken, wire.HeaderIdempotencyKey, wire.HeaderRequestBase,
 	wire.HeaderSequence, wire.HeaderIfMatch, wire.HeaderIfNoneMatch, wire.HeaderReason, wire.HeaderChangeID, wire.HeaderLastEventID,
 	"If-Unmodified-Since", // no endpoint accepts it, because two values can have the same date
 }
@@ -83,32 +82,6 @@ func HeaderNumber(header http.Header, name string, least uint64) (n uint64, give
 		return 0, false, problem.Invalid(name, "must be at least %d", least)
 	}
 	return n, true, nil
-}
-
-// setRequestID reads the request ID, or generates one. It also puts the ID on the answer,
-// because a caller that doesn't know the outcome needs it. A write with a sequence number
-// needs no ID, and without one the store saves the record of the request.
-func (c *Call) setRequestID(w http.ResponseWriter) error {
-	id, hasKey := HeaderValue(c.Header, wire.HeaderIdempotencyKey)
-	alias, hasAlias := HeaderValue(c.Header, wire.HeaderRequestID)
-	_, hasSequence := HeaderValue(c.Header, wire.HeaderSequence)
-	name := wire.HeaderIdempotencyKey
-	switch {
-	case hasKey && hasAlias:
-		return problem.Invalid(wire.HeaderRequestID, "means the same as %s. Send only one of them", wire.HeaderIdempotencyKey)
-	case hasAlias:
-		name, id = wire.HeaderRequestID, alias
-	case !hasKey && hasSequence:
-		return nil
-	case !hasKey:
-		id = randomid.New()
-	}
-	var err error
-	if c.RequestID, err = wire.ParseRequestID(id); err != nil {
-		return problem.Invalid(name, "%v", err)
-	}
-	c.AnswerHeaders.Set(w.Header(), wire.HeaderIdempotencyKey, wire.FormatRequestID(c.RequestID))
-	return nil
 }
 
 // StoreRequest returns the headers that every mutation can have.

@@ -528,7 +528,8 @@ def _decode_text(data: bytes) -> str:
 def _format_id(request_id: str) -> str:
     if not re.fullmatch("[!-~]{1,128}", request_id):
         raise ValueError(f"{request_id!r} is no request ID\nUse 1 to 128 visible ASCII characters.")
-    return json.dumps(request_id) if request_id.startswith('"') else request_id
+    # A node removes quotes, and ignores an ID without them that looks like a tracer's.
+    return json.dumps(request_id) if request_id.startswith(('"', "|", "00-")) else request_id
 
 
 def _parse_problem(response: HTTPResponse, body: bytes) -> dict[str, Any] | None:

@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.StringJoiner;
 import java.util.function.LongSupplier;
+import java.util.stream.Stream;
 
 /** A call of the HTTP API. Parameters and headers that are null or empty are left out. */
 final class Call {
@@ -144,7 +145,9 @@ final class Call {
     var lines = new LinkedHashMap<>(headers);
     if (request != null) {
       // A node unquotes an ID. It is no Idempotency-Key, because proxies resend such requests.
-      String id = request.id().startsWith("\"") ? Json.quote(request.id()) : request.id();
+      // Without quotes, a node ignores an ID that looks like a tracer's.
+      boolean quoted = Stream.of("\"", "|", "00-").anyMatch(request.id()::startsWith);
+      String id = quoted ? Json.quote(request.id()) : request.id();
       if ("seal/".equals(route)) {
         target.add("id=" + Text.escape(id));
       } else {
