@@ -123,7 +123,7 @@ func checkCounters(t *testing.T, c *harness.Cluster) {
 	rose("a late resend, a read, a dry run and a release", counts{})
 
 	for labels, want := range (counts{
-		`{method="PUT",route="/v1/kv/"}`:       5,
+		`{method="PUT",route="/v1/kv/"}`:       6, // one was for the backup
 		`{method="POST",route="/v1/acquire/"}`: 1, // two more asked to wait
 		`{method="GET",route="/v1/kv/"}`:       0, // a long poll
 	}) {
