@@ -98,9 +98,10 @@ func (c *Client) countNodes(ctx context.Context, limit time.Duration) *census {
 	for _, t := range targets {
 		go func() { votes <- c.askStore(ctx, t) }()
 	}
-	seen, nodes := map[vote]bool{}, map[string]int{}
-	for left := len(targets); left > 0 && 2*result.nodes <= len(targets); left-- {
+	seen, nodes, addresses := map[vote]bool{}, map[string]int{}, map[string]int{}
+	for left := len(targets); left > 0 && (result.nodes < 2 || 2*addresses[result.store] <= len(targets)); left-- {
 		v := <-votes
+		addresses[v.store]++
 		if v.store == "" || seen[v] {
 			continue
 		}

@@ -161,3 +161,21 @@ func TestNoLockFromTheOddCluster(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, each job waits for a machine that is off, because every node has two addresses.
+func TestFirstLockNeedsOnlyMostAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 3)
+		nodes := append([]*bubble.Node{c.Leader()}, c.Others(c.Leader())...)
+		var endpoints []string
+		for _, n := range nodes {
+			endpoints = append(endpoints, c.Serve(n.Proxy()), c.Serve(n.Proxy()))
+		}
+		nodes[2].Pause(5 * time.Second)
+		began := time.Now()
+		_, err := c.Connect(client.Config{Endpoints: endpoints}).Lock(t.Context(), "job", client.LockOptions{})
+		if took := time.Since(began); err != nil || took > time.Second {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
+}

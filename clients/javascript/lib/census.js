@@ -56,10 +56,10 @@ export class Census {
       const headers = await this.#identify(endpoint, limitMs, decided.signal);
       const storeId = headers?.get("Fence-Store");
       if (!storeId) return;
-      const named = (names.get(storeId) ?? new Set()).add(headers.get("Fencekv-Node"));
+      const named = [...(names.get(storeId) ?? []), headers.get("Fencekv-Node")];
       names.set(storeId, named);
-      nodes.set(storeId, named.size);
-      if (2 * named.size > all.length) decided.abort();
+      nodes.set(storeId, new Set(named).size);
+      if (nodes.get(storeId) > 1 && 2 * named.length > all.length) decided.abort();
     }));
     return nodes;
   }

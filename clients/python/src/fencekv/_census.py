@@ -70,7 +70,7 @@ class Census:
         end = _clock.now() + limit
         votes: list[tuple[str, str]] = []
         nodes = Counter([own] if own else [])  # a node of it has served the client
-        while len(votes) < len(endpoints) and 2 * max(nodes.values(), default=0) <= len(endpoints):
+        while len(votes) < len(endpoints):
             _cancel.check()
             try:
                 votes.append(responses.get(timeout=_clock.announce(_POLL)))
@@ -78,4 +78,7 @@ class Census:
                 if _clock.now() >= end:
                     break
             nodes |= Counter(store for store, _ in set(votes) if store)
+            addresses = Counter(store for store, _ in votes if nodes[store] > 1)
+            if 2 * max(addresses.values(), default=0) > len(endpoints):
+                break
         return nodes

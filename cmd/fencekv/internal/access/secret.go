@@ -131,8 +131,8 @@ once. Copy FILE to the machine of the node, and start it there with:
 
 A node that has --peers needs no --join.
 
-If you trust the nodes because of --cacert, the secret names their CA. So the
-new node can trust them without --tls-ca.`,
+If you trust the nodes because of --cacert, the secret names their CA. So a
+node with --join can trust them without --tls-ca.`,
 		Example:           "  fencekv access join-secret n4 n4.secret",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cobra.NoFileCompletions, cli.CompleteFiles),

@@ -76,6 +76,9 @@ func (c *backupChoice) choose(ctx context.Context, dir string) (backupdir.File, 
 			return none, fmt.Errorf("%s has backups of %d clusters: %s\nWhich one do you want? Name it with --cluster ID.",
 				dir, len(clusters), strings.Join(clusters, ", "))
 		}
+		if good[0].Counts.Keys == 0 && c.cluster == "" && !c.checkAll {
+			return none, fmt.Errorf("the newest backup in %s has no keys\nIt may be of a new cluster, so look for older files. To use it, add --cluster %s.", dir, good[0].ClusterID)
+		}
 		return good[0], nil
 	})
 }

@@ -244,7 +244,7 @@ If something else encrypts the traffic, or to try things out:
   fencekv serve … --insecure-allow-plaintext`, c.http, c.node.Name, host)
 	}
 	for name, url := range c.node.Expect {
-		if name != c.node.Name && isPlainNetwork(url) && c.joinFile+c.joinText != "" {
+		if name != c.node.Name && isPlainNetwork(url) && c.hasJoinSecret() && !c.isMember() {
 			return fmt.Errorf("--peers would send the join secret to %s without TLS: give https URLs, or --insecure-allow-plaintext", url)
 		}
 	}

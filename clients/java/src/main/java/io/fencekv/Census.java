@@ -1,8 +1,8 @@
 package io.fencekv;
 
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -67,19 +67,21 @@ final class Census {
     all.forEach(each -> platform.start("census", () -> heads.add(nodes.identify(each, end))));
     String own = nodes.routes().store().id(); // a node of it has served the client
     var counts = new HashMap<>(Map.of(own, own.isEmpty() ? 0 : 1));
-    var names = new HashMap<String, Set<String>>();
+    var names = new HashMap<String, List<String>>();
     int left = all.size();
-    while (left > 0 && 2 * Collections.max(counts.values()) <= all.size()
-        && platform.running() < end && !Platform.isInterrupted()) {
+    while (left > 0 && platform.running() < end && !Platform.isInterrupted()) {
       Head head = platform.poll(heads, end - platform.running());
       if (head == null) {
         continue;
       }
       left--;
       if (!head.storeId().isEmpty()) {
-        Set<String> named = names.computeIfAbsent(head.storeId(), store -> new HashSet<>());
+        List<String> named = names.computeIfAbsent(head.storeId(), store -> new ArrayList<>());
         named.add(head.text("Fencekv-Node"));
-        counts.put(head.storeId(), named.size());
+        counts.put(head.storeId(), Set.copyOf(named).size());
+        if (counts.get(head.storeId()) > 1 && 2 * named.size() > all.size()) {
+          break;
+        }
       }
     }
     return counts;
