@@ -58,8 +58,9 @@ export class Census {
       if (!storeId) return;
       const named = [...(names.get(storeId) ?? []), headers.get("Fencekv-Node")];
       names.set(storeId, named);
-      nodes.set(storeId, new Set(named).size);
-      if (nodes.get(storeId) > 1 && 2 * named.length > all.length) decided.abort();
+      const { size } = new Set(named);
+      nodes.set(storeId, size);
+      if (size > 1 && 2 * named.length > all.length) decided.abort();
     }));
     return nodes;
   }
