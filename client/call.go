@@ -157,7 +157,7 @@ func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 		}
 		defer c.plain.end()
 	}
-	if op.takesLock() && op.Endpoint == "" {
+	if op.needsCensus(ctx) {
 		if err := c.chooseCluster(ctx, &op); err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 	recountAfter = time.Minute     // if only one node has responded
 )
 
-var errSplit = errors.New("the endpoints belong to different clusters, and none has the most nodes, so a lock would exclude nobody\nRun fencekv status, and list the nodes of one cluster only")
+var errSplit = errors.New("the endpoints belong to different clusters, and none has the most nodes\nRun fencekv status, and list the nodes of one cluster only")
 
 // census is the result of asking all endpoints for their store. It never changes.
 type census struct {
@@ -32,8 +33,11 @@ func (c *census) allows(store string) bool {
 	return c != nil && !c.tied && c.store == store && (c.nodes > 1 || time.Since(c.at) < recountAfter)
 }
 
-func (op *Call) takesLock() bool {
-	return op.compact != nil && op.compact.Op == link.Acquire || strings.HasPrefix(op.Path, wire.RouteAcquire)
+func (op *Call) needsCensus(ctx context.Context) bool {
+	if op.Endpoint != "" || op.Path == wire.RouteStatus || op.Path == wire.RouteLogin { // a census needs those
+		return false
+	}
+	return calltrace.WantsCensus(ctx) || op.compact != nil && op.compact.Op == link.Acquire || strings.HasPrefix(op.Path, wire.RouteAcquire)
 }
 
 // chooseCluster moves the client to the cluster that most of its endpoints belong to, before op takes a lock.

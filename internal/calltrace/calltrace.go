@@ -45,3 +45,13 @@ func ContactOf(ctx context.Context) func(error) {
 	report, _ := ctx.Value(contactKey{}).(func(error))
 	return report
 }
+
+type censusKey struct{}
+
+// WithCensus returns a context under which every call goes to the cluster that a lock would come from.
+func WithCensus(ctx context.Context) context.Context {
+	return context.WithValue(ctx, censusKey{}, true)
+}
+
+// WantsCensus reports whether ctx comes from WithCensus.
+func WantsCensus(ctx context.Context) bool { return ctx.Value(censusKey{}) != nil }

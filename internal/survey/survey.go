@@ -153,10 +153,15 @@ func resolve(ctx context.Context, endpoint string) []string {
 	return addresses
 }
 
-// newestMembers returns the members of the first cluster among given. A node that was cut off may have
-// an old list, so the node that has committed most decides.
+// newestMembers returns the members of the largest cluster among given, or else of the first. A node that was cut off
+// may have an old list, so the node that has committed most decides.
 func (s *survey) newestMembers(given []*Node) []wire.Member {
 	newest := new(wire.Status)
+	for _, n := range given {
+		if n.Status != nil && len(n.Status.Members) > len(newest.Members) {
+			newest = n.Status
+		}
+	}
 	for _, n := range slices.AppendSeq(slices.Clone(given), maps.Values(s.asked)) {
 		if n.Status == nil {
 			continue

@@ -35,8 +35,8 @@ var (
 	}
 	Stray = Kind{
 		"stray", "this node serves nobody: it is a cluster by itself, and another cluster has responded at its --peers or --join",
-		"To keep this node's data, stop the other cluster and start this node without --peers and --join. " +
-			"Otherwise move its data directory away, and start it with a join secret of the other cluster.", hclog.Error, 0,
+		"To join the other cluster, move this node's data directory away, and start it with a join secret. " +
+			"To keep this node's data instead, stop the other cluster and start this node without --peers and --join.", hclog.Error, 0,
 	}
 	OtherCluster = Kind{
 		"other-cluster", "another cluster responds at the URL of a member, and may grant the same locks",
@@ -56,7 +56,7 @@ var (
 	}
 	Unrestored = Kind{
 		"unrestored", "this node has backups of another cluster, and none was restored",
-		"If this cluster replaces that one, run `fencekv restore DIR`. Otherwise move those files out of --backup-dir.", hclog.Warn, 0,
+		"If this cluster replaces that one, run `fencekv restore --access DIR`. Otherwise move those files out of --backup-dir.", hclog.Warn, 0,
 	}
 	FreeSpace = Kind{
 		"free-space", "can't measure the free space",

@@ -104,6 +104,7 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	if err := selectContext(a, cmd); err != nil {
 		return err
 	}
+	followLocks(a, cmd)
 	if err := selectLogin(a, cmd); err != nil {
 		return err
 	}
