@@ -126,8 +126,8 @@ class Calls(Story):
         kv = fencekv.Client(start_cluster(flags=["--max-requests", "10"]).endpoints)
         request = Request("old", kv.tree("").revision)
         kv.put("k", "first", request=request)
-        for _ in range(20):
-            kv.put("k", "newer")
+        for i in range(20):
+            kv.put("k", "newer", request=Request(str(i)))
         error = self.raises(UnknownOutcomeError, kv.put, "k", "first", request=request)
         self.assertEqual((error.refusal.code, kv.get("k").text), ("request_expired", "newer"))
         self.raises(UnknownOutcomeError, kv.seal, "k", request)
