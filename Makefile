@@ -61,7 +61,7 @@ PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fe
 UNCACHED := ./cmd/fencekv ./test/compat ./test/compat/freeze ./test/compat/behavior ./test
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
-SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/textfile ./internal/yamlfile \
+SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/text/textfile ./internal/text/yamlfile \
 	./test ./test/compat/behavior ./test/compat/freeze ./test/lint ./test/planted ./test/strictgo ./test/yaml
 
 test: $(BUILT) ## the tests that need only Go; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler

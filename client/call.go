@@ -19,9 +19,9 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/briefid"
 	"github.com/fencekv/fencekv/internal/calltrace"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/state/briefid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // Call describes one call of the HTTP API, for Client.Do. You only need it for routes without a

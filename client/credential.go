@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // credential is what the client presents to the nodes.

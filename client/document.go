@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // JSON returns the keys of t under prefix as one typed document, the same as GET /v1/document/. Each slash of a

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/coalesce"
+	"github.com/fencekv/fencekv/internal/sys/coalesce"
 )
 
 // This file makes many short calls over HTTP/2 cheaper.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/envproxy"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 
 const (

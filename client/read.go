@@ -15,8 +15,6 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/calltrace"
-	"github.com/fencekv/fencekv/internal/keycount"
-)
 
 // Entry is a key with its value, as Get returns it.
 type Entry struct {
@@ -201,7 +199,7 @@ func (c *Client) pages(ctx context.Context, prefix string, options []ReadOption,
 				return
 			}
 			grown = mayGrow && time.Since(answer.Sent) < c.cfg.tryTimeout()/20
-			keycount.Add(ctx, len(page.Keys)+len(page.tree))
+			calltrace.AddKeys(ctx, len(page.Keys)+len(page.tree))
 			if !yield(page, nil) || page.Next == "" {
 				return
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // sharedWait returns how long renewals that are sent together share a goroutine and a timer. After

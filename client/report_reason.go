@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/fencekv/fencekv/internal/redact"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // maxReason limits the characters of a reason in a report.

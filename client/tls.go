@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/envproxy"
+	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 
 // TLSFiles are the PEM files for https endpoints. The client notices when they change, so a program

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/authority"
+	"github.com/fencekv/fencekv/internal/ops/authority"
 )
 
 // If this fails, a program must restart whenever its certificate or its CA is replaced, or some of

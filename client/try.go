@@ -17,7 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/internal/envproxy"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 
 // maxAnswer is the largest answer in bytes that the client reads. The server sends at most 4 MiB of

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/backupdir"
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/state/backupdir"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

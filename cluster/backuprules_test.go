@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/backupdir"
+	"github.com/fencekv/fencekv/internal/state/backupdir"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

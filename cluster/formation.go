@@ -17,7 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
-	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/envproxy"
+	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 
 // A node that is no member yet reaches the others over HTTP, at the URLs in its configuration.

@@ -12,7 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 )
 
 // Limits of the proposals that wait for Raft. A refused caller pauses for a second, so the queue has

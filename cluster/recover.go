@@ -15,9 +15,9 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/records"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/datadir"
-	"github.com/fencekv/fencekv/internal/epoch"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/state/epoch"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // A replica is a member that gets no vote until an operator promotes it. It follows the log like any other

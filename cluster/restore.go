@@ -16,9 +16,9 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/epoch"
-	"github.com/fencekv/fencekv/internal/format1"
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/state/epoch"
+	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // TestLeastNumber: the lowest number after a restore must be above all tokens issued before. So it

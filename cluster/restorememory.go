@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

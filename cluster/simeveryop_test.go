@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/test/everyop"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // toToday sets the wall clocks to a time that has an epoch. A bubble begins in the year 2000.

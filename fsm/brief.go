@@ -3,7 +3,7 @@ package fsm
 import (
 	"iter"
 
-	"github.com/fencekv/fencekv/internal/briefid"
+	"github.com/fencekv/fencekv/internal/state/briefid"
 )
 
 // From Level4 on, a fast writer gives up its own request records early, instead of pushing out those of

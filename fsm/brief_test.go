@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/briefid"
+	"github.com/fencekv/fencekv/internal/state/briefid"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

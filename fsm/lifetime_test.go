@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 
-	pasts "github.com/fencekv/fencekv/internal/history"
+	pasts "github.com/fencekv/fencekv/internal/state/history"
 )
 
 func newLevel3(t *testing.T) *world {

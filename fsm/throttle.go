@@ -3,7 +3,7 @@ package fsm
 import (
 	"math"
 
-	"github.com/fencekv/fencekv/internal/briefid"
+	"github.com/fencekv/fencekv/internal/state/briefid"
 )
 
 // From Level4 on, a principal without a rate of its own is slowed only if its records would push out others

@@ -17,7 +17,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 )
 
 // Node is the part of *cluster.Node that this package uses. Its errors are an

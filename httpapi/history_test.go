@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // commit applies "key=value" and "-key" under app/ in one transaction, and returns its revision.

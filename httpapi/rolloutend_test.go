@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // If this fails, a program that resends an abort or an accept is told that it has failed, or ends the wrong rollout.

@@ -14,7 +14,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/fencekv/fencekv/fsm"
-	doc "github.com/fencekv/fencekv/internal/document"
+	doc "github.com/fencekv/fencekv/internal/text/document"
 )
 
 const (

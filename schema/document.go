@@ -9,7 +9,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 
-	doc "github.com/fencekv/fencekv/internal/document"
+	doc "github.com/fencekv/fencekv/internal/text/document"
 )
 
 // document is a tree that is compared with its schema.

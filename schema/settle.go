@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
-	doc "github.com/fencekv/fencekv/internal/document"
+	doc "github.com/fencekv/fencekv/internal/text/document"
 )
 
 // Many writers can't say whether 1.10 is a number or a string, or whether a/b is one name or two. So the schema

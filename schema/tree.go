@@ -12,7 +12,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/fencekv/fencekv/fsm"
-	doc "github.com/fencekv/fencekv/internal/document"
+	doc "github.com/fencekv/fencekv/internal/text/document"
 )
 
 // A tree with a schema is always valid or empty. These limits let one transaction fill or delete it.

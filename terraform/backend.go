@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // The limits of one Terraform state.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 	"github.com/fencekv/fencekv/schema"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // maxRevokes is how often a force-unlock tries while other programs keep taking the lock.

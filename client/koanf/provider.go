@@ -29,7 +29,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // Options say what is read.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // envSlash stands for a slash in a name.

@@ -10,7 +10,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // fuzzFormat checks that any input gives located mistakes, or a tree that survives being written. Compare

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // Load reads a tree from a file or a directory. The name of a file says its format.

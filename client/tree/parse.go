@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/document"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 var formatsByEnding = map[string]Format{

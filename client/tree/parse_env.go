@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // parseEnv reads lines of the form NAME=value. Text in single quotes is taken literally, and text in

@@ -7,8 +7,8 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/fencekv/fencekv/internal/document"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // errStopped ends the walk through a file after a limit is reached. It is never reported.

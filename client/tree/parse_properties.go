@@ -10,7 +10,7 @@ import (
 
 	"github.com/magiconair/properties"
 
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // propertiesSpace has the characters that Java skips at the start of a line.

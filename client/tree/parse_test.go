@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/textfile"
-	"github.com/fencekv/fencekv/internal/textfile/saved"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile/saved"
 	"github.com/fencekv/fencekv/test/seed"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/fencekv/fencekv/internal/document"
-	"github.com/fencekv/fencekv/internal/textfile"
-	"github.com/fencekv/fencekv/internal/yamlfile"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
 
 func (p *parser) parseYAML(text []byte) {

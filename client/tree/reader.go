@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // Reader reads trees in other ways than [Parse] and [Load], which use its zero value.

@@ -44,7 +44,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // Value is the value of a key.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 )
 
 // Limits of the entries kept in memory. Older entries are read from the disk.

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/segment"
 
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 // Scrub removes the snapshots from before a log entry, if a later one can be read. It reports whether all

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 // snapshotTmp ends the name of a snapshot directory that Raft is still writing.

@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 // ErrDamaged is inside every error about bytes on disk that are not what was written.

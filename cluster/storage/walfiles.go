@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // walFiles is the file system for the segments of the log.

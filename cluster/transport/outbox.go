@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 )
 
 // outbox writes frames to a connection. While one write is under way, it collects the next frames

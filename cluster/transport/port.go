@@ -21,8 +21,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/socket"
+	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/sys/socket"
 )
 
 // Config says where a Port listens.

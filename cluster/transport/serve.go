@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 )
 
 // servePeer answers the calls of one connection until it breaks. held counts the bytes of

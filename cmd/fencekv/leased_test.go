@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/test/bubble"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/httpapi"
-	"github.com/fencekv/fencekv/internal/coalesce"
-	"github.com/fencekv/fencekv/internal/platform"
-	"github.com/fencekv/fencekv/internal/socket"
+	"github.com/fencekv/fencekv/internal/sys/coalesce"
+	"github.com/fencekv/fencekv/internal/sys/platform"
+	"github.com/fencekv/fencekv/internal/sys/socket"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/sys/durable"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // AdminSecretFile is in the data directory of the node that founded the store.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/authority"
+	"github.com/fencekv/fencekv/internal/ops/authority"
 )
 
 // If this fails, a node is ready but refuses the clients that call it by one of its names.

@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
 // delays are the measured medians of a setting without load.

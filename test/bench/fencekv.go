@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/load"
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
 // fencekv is three fencekv processes with their default settings.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/socket"
+	"github.com/fencekv/fencekv/internal/sys/socket"
 )
 
 // A connection can have 4 GiB or 16,384 reads under way in each direction, so it never slows a sender.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/load"
+	"github.com/fencekv/fencekv/internal/ops/load"
 )
 
 // row is one kind of work in the comparison with the peers.

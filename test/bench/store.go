@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/load"
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/load"
+	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
 // Work that both stores do.

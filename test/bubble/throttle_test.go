@@ -12,7 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/load"
+	"github.com/fencekv/fencekv/internal/ops/load"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/bubble"
 )

@@ -26,7 +26,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/authority"
+	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/issuer"
 	"github.com/fencekv/fencekv/test/jvm"

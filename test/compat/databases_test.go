@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/mysqlguard"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/servers"
 )

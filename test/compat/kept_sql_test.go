@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 )
 
 func writeFenceSQL(d *desk) {

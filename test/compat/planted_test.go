@@ -74,8 +74,8 @@ var plantedBuilds = []struct {
 			{"client/publish/owner.go", "hex.EncodeToString(sum[:])", "hex.EncodeToString(sum[1:])"},
 			{"cmd/fencekv/internal/cli/login.go", `yaml:"login-token-command,`, `yaml:"login-command,`},
 			{"cmd/fencekv/internal/follow/cache.go", `json:"kind,`, `json:"type,`},
-			{"internal/mysqlguard/script.go", "sum[:6]", "sum[1:7]"},
-			{"internal/pgguard/sql/holders.sql", "WHERE resource = '/fencekv/cluster/'", "WHERE resource = '/fencekv/store/'"},
+			{"internal/sqlguard/mysqlguard/script.go", "sum[:6]", "sum[1:7]"},
+			{"internal/sqlguard/pgguard/sql/holders.sql", "WHERE resource = '/fencekv/cluster/'", "WHERE resource = '/fencekv/store/'"},
 			{"snapshot/records.go", `if a.Kind = in.string(d); a.Kind == "" {`, `if in.string(d) == "" {`},
 			{javaSources + "Request.java", "serialVersionUID = 1;", "serialVersionUID = 2;"},
 		},
@@ -133,7 +133,7 @@ var plantedBuilds = []struct {
 		"breaks what 0.3.0 broke", // each edit shows in a step of its own
 		[]edit{
 			{"cmd/fencekv/internal/treefile/earlier.go", `if w.dir == "" {`, "if true {"},
-			{"internal/textfile/decode.go", "err != nil || exact || !utf8.Valid(text)", "err != nil"},
+			{"internal/text/textfile/decode.go", "err != nil || exact || !utf8.Valid(text)", "err != nil"},
 			{"cmd/fencekv/internal/rollout/template_null.go", `case w.read != "":`, "case false:"},
 			{"cmd/fencekv/internal/rollout/template_keys.go", `"keyJSON"`, `"keyAsJSON"`},
 			{"cmd/fencekv/internal/rollout/exec_environment.go", "x.keepInherited(inherited, set)", ""},

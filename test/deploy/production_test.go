@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/doctor"
+	"github.com/fencekv/fencekv/internal/ops/doctor"
 	"github.com/fencekv/fencekv/test/deploy/machine"
 	"github.com/fencekv/fencekv/test/harness"
 )

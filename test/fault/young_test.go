@@ -15,7 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/state/epoch"
 	"github.com/fencekv/fencekv/test/harness"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 // ioctl requests from linux/fs.h and fs/ext4/ext4.h.

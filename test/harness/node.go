@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
 // Node is one fencekv process with its data directory, and the proxies in front of it. Kill and

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/jvm"
 	"github.com/fencekv/fencekv/test/servers"

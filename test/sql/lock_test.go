@@ -10,7 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/page"
 	"github.com/fencekv/fencekv/test/proxy"

@@ -22,7 +22,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 	"github.com/fencekv/fencekv/test/harness"
 	"github.com/fencekv/fencekv/test/servers"
 )

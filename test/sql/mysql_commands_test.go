@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/mysqlguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 	"github.com/fencekv/fencekv/test/page"
 	"github.com/fencekv/fencekv/test/servers"
 )

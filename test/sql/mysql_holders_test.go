@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/fencekv/fencekv/internal/mysqlguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 	"github.com/fencekv/fencekv/test/proxy"
 	"github.com/fencekv/fencekv/test/servers"
 )

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/internal/local"
-	"github.com/fencekv/fencekv/internal/mysqlguard"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 	"github.com/fencekv/fencekv/test/servers"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 )
 
 // raise is the guard that docs/databases.md gives to other languages.

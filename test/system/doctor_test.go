@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/doctor"
+	"github.com/fencekv/fencekv/internal/ops/doctor"
 	"github.com/fencekv/fencekv/test/harness"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/harness"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/records"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
-	"github.com/fencekv/fencekv/internal/storeid"
+	"github.com/fencekv/fencekv/internal/state/storeid"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

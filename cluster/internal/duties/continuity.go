@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/roster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
-	"github.com/fencekv/fencekv/internal/epoch"
+	"github.com/fencekv/fencekv/internal/state/epoch"
 )
 
 // Continuity keeps a cluster that starts from old copies of its disks from issuing tokens again.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/accessjson"
+	"github.com/fencekv/fencekv/internal/text/accessjson"
 )
 
 // maxAccessBody has room for MaxAccessBytes of names and prefixes in JSON.

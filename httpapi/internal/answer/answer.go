@@ -17,8 +17,8 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/briefid"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/briefid"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // Sender turns decisions and errors into answers.

@@ -7,7 +7,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/storeid"
+	"github.com/fencekv/fencekv/internal/state/storeid"
 )
 
 // StoreID tells callers which store they talk to, so that they never compare its revisions with those

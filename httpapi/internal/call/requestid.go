@@ -7,7 +7,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // setRequestID reads the request ID, or generates one. It also puts the ID on the answer,

@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // GetDocument returns a tree as one JSON document. With ?wait it first waits for another one than the caller has.

@@ -10,9 +10,9 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/history"
-	"github.com/fencekv/fencekv/internal/randomid"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // AbortRollout ends an unfinished rollout, and undoes its change.

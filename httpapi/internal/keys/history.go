@@ -12,7 +12,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/state/history"
 )
 
 // maxHistoryKeys limits the keys of the changes on one page. The last change may exceed it, and lists at

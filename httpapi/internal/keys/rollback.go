@@ -10,7 +10,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/state/history"
 )
 
 // Rollback returns a tree to an earlier revision.

@@ -6,8 +6,8 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/history"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // rollbackPlan has the transactions that return a tree to a revision.

@@ -9,7 +9,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // GetRollout says which consumers run the keys under a prefix.

@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 )
 
 // Handlers serves the routes for locks, for the evidence of decisions and for Terraform.

@@ -17,7 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // Set are the numbers that Prometheus reads from a node. The code that answers requests

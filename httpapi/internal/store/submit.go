@@ -15,7 +15,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/schema"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/compat"
 	"github.com/fencekv/fencekv/test/servers"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
 // install chooses the binaries for the following steps, and for the next start of the node.

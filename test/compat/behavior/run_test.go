@@ -16,7 +16,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
 )
 
 // patience limits the start of a node and each step. The longest step waits for a minute.

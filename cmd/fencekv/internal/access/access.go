@@ -18,7 +18,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/calltrace"
-	"github.com/fencekv/fencekv/internal/doctor"
+	"github.com/fencekv/fencekv/internal/ops/doctor"
 	"github.com/fencekv/fencekv/internal/server"
 )
 

@@ -20,9 +20,9 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/accessjson"
-	"github.com/fencekv/fencekv/internal/textfile"
-	"github.com/fencekv/fencekv/internal/yamlfile"
+	"github.com/fencekv/fencekv/internal/text/accessjson"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
 
 func accessApplyCommand(a *accessApp) *cobra.Command {

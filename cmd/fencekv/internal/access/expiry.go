@@ -9,7 +9,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/doctor"
+	"github.com/fencekv/fencekv/internal/ops/doctor"
 )
 
 // surveyLimit is the most that a node that hangs can delay access ls.

@@ -16,8 +16,8 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/authority"
 	"github.com/fencekv/fencekv/internal/compat"
+	"github.com/fencekv/fencekv/internal/ops/authority"
 	"github.com/fencekv/fencekv/internal/server"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/fencekv/fencekv/internal/authority"
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/ops/authority"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 const settingsFile = "fencekv.yaml"

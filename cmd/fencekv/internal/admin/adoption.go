@@ -2,7 +2,7 @@ package admin
 
 import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/storeid"
+	"github.com/fencekv/fencekv/internal/state/storeid"
 )
 
 // adviseAdoption names the commands that move protected databases from an earlier cluster to this one.

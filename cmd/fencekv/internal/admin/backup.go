@@ -11,7 +11,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

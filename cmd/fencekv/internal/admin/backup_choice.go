@@ -17,8 +17,8 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/backupdir"
-	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/state/backupdir"
+	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

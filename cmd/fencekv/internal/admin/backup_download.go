@@ -10,8 +10,8 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/load"
+	"github.com/fencekv/fencekv/internal/ops/load"
 )
 
 // checkLoad checks the flags of bench.

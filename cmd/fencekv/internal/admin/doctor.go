@@ -13,9 +13,9 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/doctor"
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/survey"
+	"github.com/fencekv/fencekv/internal/ops/doctor"
+	"github.com/fencekv/fencekv/internal/ops/survey"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 const surveyDataUsage = "begin at the node with this data `directory`, over its admin socket"

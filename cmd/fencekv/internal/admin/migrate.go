@@ -12,9 +12,9 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/migrate"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/datadir"
-	"github.com/fencekv/fencekv/internal/memory"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
+	"github.com/fencekv/fencekv/internal/sys/memory"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 func MigrateCommand(a *cli.App) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 func RecoverCommand(a *cli.App) *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/storeid"
+	"github.com/fencekv/fencekv/internal/state/storeid"
 )
 
 func RestoreCommand(a *cli.App) *cobra.Command {

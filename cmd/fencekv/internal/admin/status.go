@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/survey"
+	"github.com/fencekv/fencekv/internal/ops/survey"
 	"github.com/fencekv/fencekv/internal/version"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/platform"
-	"github.com/fencekv/fencekv/internal/textfile"
-	"github.com/fencekv/fencekv/internal/yamlfile"
+	"github.com/fencekv/fencekv/internal/sys/durable"
+	"github.com/fencekv/fencekv/internal/sys/platform"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
 
 // ClusterContext says how to reach one cluster. It names files, and holds no secret itself.

@@ -20,11 +20,11 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/datadir"
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/envproxy"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
+	"github.com/fencekv/fencekv/internal/sys/durable"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 // maxTokenAge is when a token file is replaced at the latest, in case this machine's clock is behind.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/envproxy"
-	"github.com/fencekv/fencekv/internal/redact"
+	"github.com/fencekv/fencekv/internal/sys/envproxy"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 const (

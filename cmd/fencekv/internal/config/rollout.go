@@ -21,8 +21,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/history"
-	"github.com/fencekv/fencekv/internal/rollouts"
+	"github.com/fencekv/fencekv/internal/state/history"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 const rolloutHelp = `With --rollout, apply keeps the lock until all consumers work with the change,

@@ -12,8 +12,8 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/local"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // lateWorker is worker A: a `fencekv put` that is stopped before it sends its write.

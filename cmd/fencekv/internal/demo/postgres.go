@@ -16,9 +16,9 @@ import (
 	"syscall"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/local"
-	"github.com/fencekv/fencekv/internal/pgguard"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // postgresDemo is the story of a late worker that is a psql script.

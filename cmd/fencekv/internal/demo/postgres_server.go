@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/local"
-	"github.com/fencekv/fencekv/internal/pgguard"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
 )
 
 // postgresServer is a temporary PostgreSQL. It asks for no password, so it listens only on a socket in

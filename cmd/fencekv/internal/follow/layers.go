@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // Layers are the prefixes that a consumer reads. A key under a later one overrides the key with the

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/storeid"
+	"github.com/fencekv/fencekv/internal/state/storeid"
 )
 
 func (e engine) adoptCommand(a *cli.App) *cobra.Command {

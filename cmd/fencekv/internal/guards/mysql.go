@@ -11,7 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/mysqlguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 )
 
 func MySQLCommand(a *cli.App) *cobra.Command {

@@ -17,7 +17,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // fileTypes are the content types of files. The system's table is not used, so that every machine

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/internal/mysqlguard"
+	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 )
 
 const fromMySQLVariables = "MYSQL_*" // the value of --mysql without a URL

@@ -13,7 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/redact"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // patience is how long a message waits for the store to say which keys are secret.

@@ -22,11 +22,11 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/datadir"
-	"github.com/fencekv/fencekv/internal/epoch"
-	"github.com/fencekv/fencekv/internal/format1"
-	"github.com/fencekv/fencekv/internal/platform"
-	"github.com/fencekv/fencekv/internal/randomid"
+	"github.com/fencekv/fencekv/internal/state/epoch"
+	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
+	"github.com/fencekv/fencekv/internal/sys/platform"
+	"github.com/fencekv/fencekv/internal/sys/randomid"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/format1"
+	"github.com/fencekv/fencekv/internal/state/format1"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -19,10 +19,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/internal/datadir"
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/format1"
-	"github.com/fencekv/fencekv/internal/local"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/snapshot"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/history"
+	"github.com/fencekv/fencekv/internal/state/history"
 )
 
 // PartOf returns the option that makes the writes of the plan one change in the history. Its name follows from

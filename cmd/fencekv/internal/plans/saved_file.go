@@ -18,7 +18,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 const planFormat = 1

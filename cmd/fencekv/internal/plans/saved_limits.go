@@ -9,7 +9,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // A plan may be as large as the files of apply --in-parts, which only the memory limits. So everything

@@ -19,7 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/redact"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 const envBucket = "FENCEKV_BUCKET"

@@ -21,7 +21,7 @@ import (
 	"github.com/fencekv/fencekv/client/publish"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
-	"github.com/fencekv/fencekv/internal/redact"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // bucketHelper is the program that talks to object stores, so that this binary needs none of their

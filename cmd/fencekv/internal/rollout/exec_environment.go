@@ -12,8 +12,8 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
-	"github.com/fencekv/fencekv/internal/platform"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/sys/platform"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // reservedVariables lists variables that make programs load code or run commands, by the program

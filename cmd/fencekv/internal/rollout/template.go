@@ -9,7 +9,7 @@ import (
 	"text/template"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // maxRendered limits the output of a template, so that a wrong loop can't fill the memory.

@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/fencekv/fencekv/internal/document"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // maxIndented limits the levels of indented output, whose size grows with the square of them.

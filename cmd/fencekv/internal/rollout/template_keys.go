@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // templateKeys are the keys as templates see them, without their prefixes.

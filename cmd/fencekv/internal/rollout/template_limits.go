@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/memory"
+	"github.com/fencekv/fencekv/internal/sys/memory"
 )
 
 // The template package has no limits, and can't be stopped. So each loop and each call of a function or

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fencekv/fencekv/internal/document"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // Nothing can stop a function once it runs. So its arguments are limited, and those that can multiply

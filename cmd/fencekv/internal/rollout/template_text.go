@@ -17,8 +17,8 @@ import (
 	"text/template"
 	"unicode/utf8"
 
-	"github.com/fencekv/fencekv/internal/document"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // textFunctions returns the functions for text, with the names and arguments of consul-template. The

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/fencekv/fencekv/internal/durable"
+	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 
 // Content is what a file is to contain.

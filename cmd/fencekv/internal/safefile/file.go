@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/internal/durable"
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/durable"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // Replace writes a file. An existing file keeps its owner, group and mode. If path is a symbolic

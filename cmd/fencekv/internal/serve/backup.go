@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
-	"github.com/fencekv/fencekv/internal/redact"
+	"github.com/fencekv/fencekv/internal/text/redact"
 )
 
 // backupShell returns the shell for --backup-command, with its options. It prefers one with pipefail.

@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/textfile"
-	"github.com/fencekv/fencekv/internal/yamlfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
 
 // loadServeConfig sets the flags that are not on the command line from the environment, and those

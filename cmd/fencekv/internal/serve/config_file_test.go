@@ -10,7 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/textfile/saved"
+	"github.com/fencekv/fencekv/internal/text/textfile/saved"
 )
 
 // If this fails, a node starts with other settings than its file has.

@@ -18,10 +18,10 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/certs"
-	"github.com/fencekv/fencekv/internal/memory"
-	"github.com/fencekv/fencekv/internal/platform"
 	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/sys/memory"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/internal/datadir"
+	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

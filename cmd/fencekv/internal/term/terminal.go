@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/fencekv/fencekv/internal/platform"
+	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
 // Screen is the terminal behind a stream. The zero value stands for a pipe or a file, which gets plain

@@ -12,7 +12,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/compat"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // A store may have keys that 0.2 made of a directory by other rules: with the line ends and the

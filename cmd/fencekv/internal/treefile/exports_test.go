@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // FuzzExport checks that an export which can be read has a key and a line for each entry.

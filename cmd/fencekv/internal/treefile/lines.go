@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/textfile"
-	"github.com/fencekv/fencekv/internal/yamlfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+	"github.com/fencekv/fencekv/internal/text/yamlfile"
 )
 
 // splitPosition splits file:line. The line is 0 for a value that is a whole file.

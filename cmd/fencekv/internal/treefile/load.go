@@ -11,8 +11,8 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/internal/memory"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/sys/memory"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // loadPath reads a file or a directory.

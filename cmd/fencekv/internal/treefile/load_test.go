@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // If this fails, people don't learn that --in-parts reads their file, or try it in vain.

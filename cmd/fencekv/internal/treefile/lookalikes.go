@@ -10,7 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // lookalikes returns a warning for each new key that looks like another key, in the store or in the

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // otherMeaning is a place in a file that means something else to the program that it was written for.

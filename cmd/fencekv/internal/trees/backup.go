@@ -14,8 +14,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/format1"
-	"github.com/fencekv/fencekv/internal/textfile"
+	"github.com/fencekv/fencekv/internal/state/format1"
+	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
 // Backup is the flag --from-backup: the file from which a command reads keys, or - for standard input.

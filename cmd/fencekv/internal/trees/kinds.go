@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/internal/document"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // KeyOf returns a value as package document takes it.

@@ -7,7 +7,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/internal/keycount"
+	"github.com/fencekv/fencekv/internal/calltrace"
 )
 
 // If this fails, a long export shows no count.
@@ -20,7 +20,7 @@ func TestReadCountsKeys(t *testing.T) {
 	if _, err := c.Txn(t.Context(), "p/", ops); err != nil {
 		t.Fatal(err)
 	}
-	ctx, count := keycount.Start(t.Context())
+	ctx, count := calltrace.CountKeys(t.Context())
 	if _, err := Read(ctx, c, "p/"); err != nil || count.Load() != int64(len(ops)) {
 		t.Errorf("counted %d keys, %v; want %d", count.Load(), err, len(ops))
 	}

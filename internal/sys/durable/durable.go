@@ -1,0 +1,100 @@
+// Package durable writes files so that a power cut leaves the complete new file or the old one.
+package durable
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/fencekv/fencekv/internal/sys/platform"
+)
+
+// WriteFile replaces the file at path with the output of write. The new file gets its name when all
+// of it is on disk. If anything fails before that, the old file stays as it was.
+func WriteFile(path string, mode os.FileMode, write func(*os.File) error) error {
+	file, err := NewFile(path, mode, write)
+	if err != nil {
+		return err
+	}
+	return file.Replace()
+}
+
+// File is the complete new content of a file. It is on disk, but does not have its name yet.
+type File struct{ temporary, path string }
+
+// NewFile writes the output of write to disk, beside the file at path. Call Replace or Discard on the
+// result. To replace several files, call NewFile for all of them first: a full disk then changes none.
+func NewFile(path string, mode os.FileMode, write func(*os.File) error) (*File, error) {
+	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	if err != nil {
+		if e, ok := errors.AsType[*os.PathError](err); ok {
+			e.Path = path // the temporary name means nothing to the user
+		}
+		return nil, err
+	}
+	err = write(file)
+	if err == nil {
+		err = errors.Join(file.Chmod(mode), file.Sync())
+	}
+	if err = errors.Join(err, file.Close()); err != nil {
+		return nil, errors.Join(err, os.Remove(file.Name()))
+	}
+	return &File{file.Name(), path}, nil
+}
+
+// Replace gives the new file its name.
+func (f *File) Replace() error {
+	if err := os.Rename(f.temporary, f.path); err != nil {
+		return errors.Join(err, f.Discard())
+	}
+	return SyncDir(filepath.Dir(f.path))
+}
+
+// Discard removes the new file.
+func (f *File) Discard() error { return os.Remove(f.temporary) }
+
+// SyncDir makes the names in dir durable. Syncing a file does not promise that its name survives a
+// power cut. Windows has no such call.
+func SyncDir(dir string) error {
+	if platform.Windows {
+		return nil
+	}
+	file, err := os.Open(dir)
+	if err != nil {
+		return fmt.Errorf("sync directory: %w", err)
+	}
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
+		return fmt.Errorf("sync directory %s: %w", dir, err)
+	}
+	return nil
+}
+
+// MakeDir creates dir and its parents. Only this user can read dir, even if it existed with a wider
+// mode.
+func MakeDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("make directory: %w", err)
+	}
+	if err := os.Chmod(dir, 0o700); err != nil {
+		if info, failed := os.Stat(dir); failed == nil && errors.Is(err, os.ErrPermission) {
+			if owner, _, ok := platform.Owner(info); ok && owner != os.Geteuid() {
+				return &ForeignDirError{Dir: dir, Owner: owner}
+			}
+		}
+		return fmt.Errorf("make directory private: %w", err)
+	}
+	return nil
+}
+
+// ForeignDirError means that a directory belongs to another user, as the root of a volume often does.
+type ForeignDirError struct {
+	Dir   string
+	Owner int
+}
+
+func (e *ForeignDirError) Error() string {
+	return fmt.Sprintf("%s belongs to the user with the ID %d, so this user can't make it private", e.Dir, e.Owner)
+}
+
+func (e *ForeignDirError) Unwrap() error { return os.ErrPermission }
