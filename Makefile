@@ -58,11 +58,11 @@ SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/cli
 PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 
 # These tests run the binary or the go command. Go's cache of results doesn't know what those read.
-UNCACHED := ./cmd/fencekv ./test/compat ./test/compat/freeze ./test/compat/behavior ./test
+UNCACHED := ./cmd/fencekv ./test/compat ./test/compat/freeze ./test/compat/behavior ./test/source
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
 SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/text/textfile ./internal/text/yamlfile \
-	./test ./test/compat/behavior ./test/compat/freeze ./test/lint ./test/planted ./test/strictgo ./test/yaml
+	./test/source ./test/compat/behavior ./test/compat/freeze ./test/tools/lint ./test/tools/planted ./test/tools/strictgo ./test/yaml
 
 test: $(BUILT) ## the tests that need only Go; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
 ifdef RACE
@@ -80,13 +80,13 @@ test/cached:
 
 check: build ## format, vet, static analysis, module file, generated files, known vulnerabilities
 	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }
-	$(QUICK_GO) run ./test/lint go
+	$(QUICK_GO) run ./test/tools/lint go
 	$(GO) mod tidy -diff
 	cd deploy/release && $(GO) test .
 	$(RELEASE) -licences >/dev/null
-	$(PLAIN_TEST) ./test
+	$(PLAIN_TEST) ./test/source
 	$(PLAIN_TEST) ./cmd/fencekv -run TestReference
-	$(QUICK_GO) run ./test/vulnerabilities $(BIN)
+	$(QUICK_GO) run ./test/tools/vulnerabilities $(BIN)
 
 suite: ## further tests, most of which need other programs; NAME=system, compat, sql and so on. Without NAME, a list
 campaign: ## long runs; NAME=simulations, soak, fuzz and so on. Without NAME, a list

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // slowCommits makes every commit take a while, so that a leader's decision can be overtaken.

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // portAs returns a port that claims to be the server id. It knows everything that nodes tell anybody.

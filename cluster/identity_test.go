@@ -12,7 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // If this fails, a node has another identity after a restart, or a data directory can be used for

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/cluster/transport"
-	"github.com/fencekv/fencekv/test/nodetest"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // played is a member of a simulated cluster whose part the test plays, one message of Raft at a time.

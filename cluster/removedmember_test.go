@@ -21,7 +21,7 @@ import (
 	"github.com/fencekv/fencekv/fsm/codec"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // thief runs with the key of a member. Each record that it gives of itself differs from the one before,

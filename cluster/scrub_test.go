@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/watch"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // If this fails, a password that was erased can still be watched, or read from the files of a node.

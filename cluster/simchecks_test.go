@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // leastToProve is how often something must happen in a simulation, or its checks prove nothing.

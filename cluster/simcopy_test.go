@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // followers returns the two nodes that do not lead.

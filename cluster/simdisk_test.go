@@ -3,7 +3,7 @@ package cluster_test
 import (
 	"slices"
 
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // logOf returns the log of a node.

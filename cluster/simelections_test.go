@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 var simElections = flag.Int("sim.elections", 40, "how often one seed tries to change the leader while messages are out of order")

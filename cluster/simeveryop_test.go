@@ -12,7 +12,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/state/history"
-	"github.com/fencekv/fencekv/test/everyop"
+	"github.com/fencekv/fencekv/test/kit/everyop"
 )
 
 // simErrand is a short story that runs some kinds of operation.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // faults starts and ends random faults, up to three at a time. The messages of the first election

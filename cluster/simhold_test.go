@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // If this fails, the simulation can't tell Raft's messages apart, or they get around a hold. Its faults

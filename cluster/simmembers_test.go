@@ -15,8 +15,8 @@ import (
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
-	"github.com/fencekv/fencekv/test/nodetest"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // If this fails, an operator can end a cluster by removing a healthy node while another one is

@@ -19,7 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 var simLogged = flag.Bool("sim.log", false, "print what the nodes of a simulation log")

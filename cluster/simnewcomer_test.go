@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // runNewcomerStory runs a story for each way in which a node can be a member without having an entry of the

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // withReplicas has so many replicas that they would make a majority with any one voter.

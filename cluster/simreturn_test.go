@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // If this fails, a member that was away gets no entries for ten seconds. If the next one stops meanwhile, so do all writes.

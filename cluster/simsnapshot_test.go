@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // If this fails, a former leader cannot come back if its log has many uncommitted entries, and the

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // feignDeath sometimes makes the leader look dead to one follower or to both.

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // If this fails, the log fills the disk when a few large values are written again and again.

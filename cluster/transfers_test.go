@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 func (w *simWorld) expectRefusal(err error, why string) {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // result is what came out of one way of using a store.

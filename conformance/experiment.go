@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // Workers of an experiment. Each is a process.

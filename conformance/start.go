@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // endpoints say where the stores are. A worker process gets them as JSON.

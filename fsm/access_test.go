@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/everyop"
+	"github.com/fencekv/fencekv/test/kit/everyop"
 )
 
 // randomPrincipals returns a state with random principals that have one credential each, and more

@@ -14,8 +14,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/everyop"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/everyop"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // failer is a test, a fuzz test or a run of rapid.

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/everyop"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/everyop"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // releasedRings has the ring in which the releases keep an event that is no refusal.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/everyop"
+	"github.com/fencekv/fencekv/test/kit/everyop"
 )
 
 // If this fails, a row in the table of kinds makes another operation than the log names.

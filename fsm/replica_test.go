@@ -9,8 +9,8 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
-	"github.com/fencekv/fencekv/test/everyop"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/everyop"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // TestReplicasAgree: replicas must never differ, however each of them got its state. The test

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/everyop"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/everyop"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // checkSweeps gives the tasks the shortest strides, and shows random histories from level 3 on to new observers:

@@ -18,7 +18,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/kit/apicheck"
 )
 
 // site is a handler on a fake node.

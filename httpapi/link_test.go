@@ -20,7 +20,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
-	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/kit/apicheck"
 )
 
 // rawLink is a link without the good manners of package client.

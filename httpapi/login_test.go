@@ -8,7 +8,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/issuer"
+	"github.com/fencekv/fencekv/test/kit/issuer"
 )
 
 // If this fails, a workload can't exchange its token for the rights of its principal, or gets more.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/kit/apicheck"
 )
 
 // TestMain fails a run of all tests if the description has an answer that none of them got.

@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 func listOf(item string, n int) string { return "[" + strings.Repeat(item+",", n-1) + item + "]" }

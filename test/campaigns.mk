@@ -28,7 +28,7 @@ fuzz: ## each fuzz target for FUZZTIME
 		echo "$$package $$target"; $(GO) test $$package -run '^$$' -fuzz "^$$target$$" -fuzztime $(or $(FUZZTIME),30s) || exit 1; done
 
 planted-bugs: ## plants bugs in the product, and writes into bin/planted-bugs.md which tests find them, and how soon; BUG=text for some, FIRST=1 for only the first find
-	$(GO) test ./test/planted -count=1 -v -timeout 24h -args -plant '$(or $(BUG),.)' $(if $(FIRST),-first)
+	$(GO) test ./test/tools/planted -count=1 -v -timeout 24h -args -plant '$(or $(BUG),.)' $(if $(FIRST),-first)
 
 planted-builds: ## shows that each check of the suite compat fails for a build that breaks it
 	$(GO) test ./test/compat -run PlantedBuilds -count=1 -v -timeout 60m -args -releases -plant

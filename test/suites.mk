@@ -20,7 +20,7 @@ system/%:
 races: ## a short selection of tests under the race detector; make test RACE=1 runs all
 	$(RACE_TEST) -count=1 ./client ./cluster/transport ./cluster/watch ./cluster/internal/...
 	$(RACE_TEST) -count=1 ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
-	$(RACE_TEST) -count=1 ./test/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
+	$(RACE_TEST) -count=1 ./test/kit/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
 
 platforms: ## compiles for macOS and Windows
 	GOOS=darwin $(QUICK_GO) build -gcflags='all=-N -l -dwarf=false' -o /dev/null ./cmd/fencekv # quicker without optimising
@@ -30,9 +30,9 @@ compat: $(BUILT) ## this build against the data, programs and binaries of all re
 	$(PLAIN_TEST) ./test/compat ./test/compat/behavior -count=1 -timeout 40m $(if $(SHORT),-short) -args -releases
 
 lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if one is not installed
-	$(GO) run ./test/lint scripts
+	$(GO) run ./test/tools/lint scripts
 	$(MAKE) --no-print-directory jar JAVACFLAGS=-Werror
-	$(GO) test ./test/lint -count=1 -args -tools
+	$(GO) test ./test/tools/lint -count=1 -args -tools
 
 deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
 	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
@@ -71,5 +71,5 @@ bin/telegraf:
 	GOBIN='$(CURDIR)/bin' $(GO) install -tags custom,inputs.mem,outputs.file,serializers.influx,parsers.influx github.com/influxdata/telegraf/cmd/telegraf@v1.37.2
 
 # It is vetted here, because make check would have to download and compile the whole Collector.
-bin/otelcol: $(wildcard test/otelcol/*)
-	cd test/otelcol && $(GO) vet . && $(GO) build -o ../../bin/otelcol .
+bin/otelcol: $(wildcard test/tools/otelcol/*)
+	cd test/tools/otelcol && $(GO) vet . && $(GO) build -o ../../../bin/otelcol .

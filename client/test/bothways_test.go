@@ -14,8 +14,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
-	"github.com/fencekv/fencekv/test/apicheck"
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/apicheck"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 // The tests with a real node use a link. If this fails, programs behind a proxy lose what they check.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/bubble"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, callers sleep long after a new leader is ready, or don't give a busy node its time.

@@ -16,8 +16,8 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/server"
-	"github.com/fencekv/fencekv/test/bubble"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 func putMany(t testing.TB, c *client.Client, hundreds int) {

@@ -19,9 +19,9 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/bubble"
-	"github.com/fencekv/fencekv/test/proxy"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/proxy"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // holdDuring takes a lock and registers a key. Both must last while eight goroutines repeat work.

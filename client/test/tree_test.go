@@ -15,7 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, Tree returns something else in the compact form than in JSON, mixes two states of the

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 	"github.com/fencekv/fencekv/internal/text/textfile/saved"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 type texts = map[string]string

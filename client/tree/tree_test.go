@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // textsOf returns the values of a tree as strings.

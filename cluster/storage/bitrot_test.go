@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // flipsPerFile is how many single bits of each file a run tries. The seed chooses them.

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster/transport"
-	"github.com/fencekv/fencekv/test/nodetest"
-	"github.com/fencekv/fencekv/test/sim"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // streamPair has Raft's transports of the machines a and b on a simulated network. b responds to every call.

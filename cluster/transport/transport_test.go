@@ -20,7 +20,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // testNode accepts connections from a and b, and answers calls with serve.

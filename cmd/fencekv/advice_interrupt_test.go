@@ -16,7 +16,7 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, the advice after Ctrl-C can't be followed, or it is about another request or cluster.

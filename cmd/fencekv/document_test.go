@@ -14,8 +14,8 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/documents"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/documents"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // If this fails, a program gets other names, values or types than the file had, or an export is a change.

@@ -9,7 +9,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 // If this fails, live servers under a prefix keep a bad rollout from being undone, are lost in the undo, or

@@ -19,8 +19,8 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
-	"github.com/fencekv/fencekv/test/bubble"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // service is the tree app/ with its consumers. They refuse the name "bad", and hang on "slow".

@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/bubble"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // pipeline runs commands with a token of app/, through a proxy that can disturb one change. It

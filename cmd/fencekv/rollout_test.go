@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // withoutToken returns a pipeline for the same store whose commands take their own locks.

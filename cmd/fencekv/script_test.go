@@ -27,7 +27,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // patience limits every wait. It is generous, because the machine may be busy.

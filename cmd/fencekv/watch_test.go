@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 // If this fails, an operator takes an outage for a time without changes, or is warned of every election.

@@ -19,7 +19,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/openapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/kit/apicheck"
 )
 
 // fields maps the names of JSON fields to their types. Embedded types count as fields.

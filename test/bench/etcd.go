@@ -11,7 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/internal/ops/load"
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // etcd is three etcd members with their default settings but for a larger quota:

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // A follower that is cut off names a revision whose requests the others have forgotten. If this fails,

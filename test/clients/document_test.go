@@ -14,9 +14,9 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
-	"github.com/fencekv/fencekv/test/documents"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/documents"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // These programs get a node and prefixes, and print the document of each prefix as a line of JSON.
@@ -113,7 +113,7 @@ func TestPythonReadsTheSameTOML(t *testing.T) {
 				t.Fatalf("%v\n%s", err, output)
 			}
 		}
-		output, err := exec.CommandContext(t.Context(), *python, "-X", "utf8", "../documents/print_toml.py", file, export).CombinedOutput()
+		output, err := exec.CommandContext(t.Context(), *python, "-X", "utf8", "../kit/documents/print_toml.py", file, export).CombinedOutput()
 		want, got, _ := strings.Cut(strings.TrimSpace(string(output)), "\n")
 		if diff := gocmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%v (-want +got):\n%s", err, diff)

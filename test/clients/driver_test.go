@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/apicheck"
+	"github.com/fencekv/fencekv/test/kit/apicheck"
 )
 
 // gate stands between a client and the nodes. Unlike harness.Proxy it understands HTTP, so it can

@@ -27,9 +27,9 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/authority"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/issuer"
-	"github.com/fencekv/fencekv/test/jvm"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/issuer"
+	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 const javaPrograms = "io.fencekv.Programs"

@@ -16,8 +16,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/issuer"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/issuer"
 )
 
 // Each workload holds the lock NAME/held, watches NAME/go, and waits for the lock NAME/queue. It writes

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var python = flag.String("python", "python3", "the Python that runs the stories of its client")

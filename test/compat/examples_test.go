@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // TestExamples builds the examples of each release with today's packages, and runs them. They are in

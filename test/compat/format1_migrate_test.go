@@ -21,7 +21,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/compat"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // TestFormat1DirectoryNamesTheCommand keeps operators from wiping a directory that can be migrated.

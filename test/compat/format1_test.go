@@ -18,7 +18,7 @@ import (
 
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/compat"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // TestFormat1BackupsAreRead keeps users from throwing away a good backup because it is called damaged.

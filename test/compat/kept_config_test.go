@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // plannedValues are the keys after the plans, with each kind of character that JSON escapes.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/compat/frozen"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // keptKind is a kind of file that users keep beside the store. A release writes it, and later builds use it.

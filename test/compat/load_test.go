@@ -15,7 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // load is some workers that write new keys under one lock, and remember what was acknowledged.

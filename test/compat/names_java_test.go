@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/jvm"
+	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 // listJava lists the types and signatures of the compiled client.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/jvm"
+	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 // runPrograms runs programs that use the command line and the clients of a release. Each works under

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // debianImage is a bare Debian with systemd. It is slow to build, so it is kept for the next run.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 const jarUser = `class Report {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }

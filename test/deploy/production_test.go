@@ -15,7 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/internal/ops/doctor"
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // TestProduction follows docs/production.md, and then breaks one thing of each kind. If it fails, an

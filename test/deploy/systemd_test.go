@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // unitProperty is the start of a command that prints a property of the unit.

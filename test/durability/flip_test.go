@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // TestBitFlips flips one bit in a file of a stopped node, and starts the node. If this fails, the

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var rounds = flag.Int("rounds", 1, "how often to do each drill")

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // TestRollingRestart restarts all nodes under load, one after the other. If this test fails, a

@@ -21,8 +21,8 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/issuer"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/issuer"
 )
 
 const year = 365 * 24 * time.Hour // longer than any run, and than any step of a clock

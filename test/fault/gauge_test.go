@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/rawclient"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/rawclient"
 )
 
 // gauge prints what the nodes of a soak use, and keeps their heap profiles. The series shows whether

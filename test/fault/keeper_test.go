@@ -13,8 +13,8 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/everyop"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/everyop"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // whyNotRun returns the reason why a run need not count an operation, or "". A run with all faults must

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 //go:embed report.html

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/rawclient"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/rawclient"
 )
 
 // resource is something that a node uses more of while it has work, and must give back.

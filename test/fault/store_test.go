@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // store is what the workers need from a store. The histories are the same for every protocol that

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, a Java program can't write under its lease, can write after it, or connects with

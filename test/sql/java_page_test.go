@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // javaPage surrounds the classes and the statements of the page. Then Quartz fires the job twice for

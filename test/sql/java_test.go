@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/jvm"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/jvm"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // javaClasses has the client, the libraries that its users have, and testdata/java.

@@ -11,9 +11,9 @@ import (
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/page"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, one of several databases doesn't get the token, keeps it, or is not reported.

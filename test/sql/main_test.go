@@ -23,8 +23,8 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // patience is how long a test waits for something that must happen.

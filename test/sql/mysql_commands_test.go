@@ -10,8 +10,8 @@ import (
 
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
-	"github.com/fencekv/fencekv/test/page"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/page"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, an unmodified program can't write under the lock, or commits after it has lost it.

@@ -13,8 +13,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
-	"github.com/fencekv/fencekv/test/proxy"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/proxy"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, a paused holder blocks its successor, or changes the table after it.

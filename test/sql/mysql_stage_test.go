@@ -15,8 +15,8 @@ import (
 
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 func init() {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // If this fails, some kind of write gets past the guard, or its error names the wrong reason.

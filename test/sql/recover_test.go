@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // guarded is a database of either kind. Its tables are a, b, c and unused.

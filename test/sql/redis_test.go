@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // TestRedis runs the script of docs/other-stores.md. Goal: a late token writes

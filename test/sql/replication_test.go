@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/fencesql"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // TestReplication needs its own server, because it stops all commits for a while.

@@ -21,7 +21,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 func bearer(s wire.Secret) harness.Header { return harness.Header{"Authorization": "Bearer " + s.Text} }

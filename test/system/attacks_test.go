@@ -23,7 +23,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var (

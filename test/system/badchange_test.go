@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // If this fails, whoever is on call gets no alert for a bad change, or can't undo it as the page says.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // valuesForEnv returns values that people have, and many random ones.

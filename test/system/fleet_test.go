@@ -19,7 +19,7 @@ import (
 	"unicode"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var growth = flag.Bool("growth", false, "run TestGrowth, which takes minutes")

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/issuer"
-	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/issuer"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // If this fails, the commands in docs/login.md don't work. A function plays kubectl.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/page"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If TestMigrate fails, people lose writes while they move to fencekv. etcd and Redis are real.

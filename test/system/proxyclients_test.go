@@ -22,7 +22,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var realWaits = flag.Bool("proxy.real-waits", false, "wait for longer than nginx does, and run TestWaitersOutlastFrozenLeader")

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/page"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // terraformAsTofu makes the commands of the page run Terraform, without a request to its maker.

@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/page"
-	"github.com/fencekv/fencekv/test/rawclient"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/page"
+	"github.com/fencekv/fencekv/test/kit/rawclient"
 )
 
 // urlTool is a tool that reads its configuration from a URL.

@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"syscall"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // tellsIfListed is a server that notes at each signal whether its key exists, and exits at SIGINT and SIGTERM.

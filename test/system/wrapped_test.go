@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, a write from JavaScript is applied twice, or its caller gets the wrong outcome.

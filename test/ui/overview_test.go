@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
-	"github.com/fencekv/fencekv/test/proxy"
+	"github.com/fencekv/fencekv/test/kit/harness"
+	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, the first page misses a problem, or calls something well that it has not seen.

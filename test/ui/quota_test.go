@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // If this fails, a team learns of its quota only from a refused write.

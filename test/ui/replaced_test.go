@@ -5,7 +5,7 @@ package ui
 import (
 	"testing"
 
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // If this fails, an open page shows a value of a cluster that is gone, because the new cluster has

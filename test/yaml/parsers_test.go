@@ -14,7 +14,7 @@ import (
 	kubernetes "sigs.k8s.io/yaml"
 
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 // parsers are what other programs read the same files with.

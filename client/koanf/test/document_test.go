@@ -10,8 +10,8 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/client/koanf"
 	"github.com/fencekv/fencekv/client/tree"
-	"github.com/fencekv/fencekv/test/documents"
-	"github.com/fencekv/fencekv/test/seed"
+	"github.com/fencekv/fencekv/test/kit/documents"
+	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
 func apply(t *testing.T, c *client.Client, prefix, format string, file []byte) {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/publish"
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 var seeds = flag.Uint64("seeds", 2, "how many runs TestNoNamedFileIsMissing makes")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/publish"
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 // If this fails, gc deletes the file that was current until a restore, so the restore can't be undone.

@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/machine"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/internal/roster"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // TestAnnounceBesideSilentMember: a node that has moved must reach the members that answer, even if

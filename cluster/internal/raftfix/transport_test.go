@@ -14,7 +14,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // The two nodes of transportPair.

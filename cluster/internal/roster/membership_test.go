@@ -13,7 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/internal/trouble"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // If this fails, a stranger can speak to a new node, and write its log before the leader does. Or the

@@ -13,7 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster/internal/lifetime"
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
-	"github.com/fencekv/fencekv/test/nodetest"
+	"github.com/fencekv/fencekv/test/kit/nodetest"
 )
 
 // If this fails, a leader reads without a majority, waits for a silent voter, or asks more voters

@@ -27,7 +27,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/trouble"
-	"github.com/fencekv/fencekv/test/issuer"
+	"github.com/fencekv/fencekv/test/kit/issuer"
 )
 
 // store is a cluster of one state machine, with a clock that only the test moves.

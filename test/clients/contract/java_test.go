@@ -3,7 +3,7 @@ package contract
 import (
 	"testing"
 
-	"github.com/fencekv/fencekv/test/jvm"
+	"github.com/fencekv/fencekv/test/kit/jvm"
 )
 
 func TestJava(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/compat"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var show = flag.Bool("show", false, "print the result of each step with this build")

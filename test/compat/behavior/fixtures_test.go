@@ -10,7 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/compat"
-	"github.com/fencekv/fencekv/test/servers"
+	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // fixtures set up what a case needs besides its node, and return variables for its steps. The runs of

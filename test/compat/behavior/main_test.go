@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/test/compat"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 func TestMain(m *testing.M) {

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"go/format"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -66,6 +68,7 @@ func TestOwnTests(t *testing.T) {
 			var changed []string
 			for _, name := range slices.Sorted(maps.Keys(released)) {
 				edits := listed.at(last.Version+"-tests", name)
+				released[name] = followMoves(t, name, released[name])
 				edited[name] = edits.applyTo(t, released[name])
 				if !bytes.Equal(edited[name], today[name]) {
 					changed = append(changed, name)
@@ -89,6 +92,28 @@ func TestOwnTests(t *testing.T) {
 			}
 		})
 	}
+}
+
+// privateImport matches the import of a package that no user may rely on.
+var privateImport = regexp.MustCompile(`"(github\.com/fencekv/fencekv/)(internal|test)/([\w/]+)"`)
+
+// followMoves points a Go file's imports at the groups that those packages are in today.
+func followMoves(t *testing.T, name string, text []byte) []byte {
+	if path.Ext(name) != ".go" {
+		return text
+	}
+	source := os.DirFS(compat.Root(t))
+	text, err := format.Source(privateImport.ReplaceAllFunc(text, func(old []byte) []byte {
+		parts := privateImport.FindStringSubmatch(string(old))
+		moved, err := fs.Glob(source, parts[2]+"/*/"+parts[3])
+		check(t, err)
+		if _, err := fs.Stat(source, parts[2]+"/"+parts[3]); err == nil || len(moved) != 1 {
+			return old
+		}
+		return fmt.Appendf(nil, "%q", parts[1]+moved[0])
+	}))
+	check(t, err)
+	return text
 }
 
 // canFail reports whether the tests of a file fail in one of a few runs. A test may accept a second result

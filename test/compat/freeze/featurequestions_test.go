@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 func (r *recorder) removeReplica() {

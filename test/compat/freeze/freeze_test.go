@@ -14,7 +14,7 @@ import (
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/compat/frozen"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 var freezeTo = flag.String("freeze.to", "", "`directory` for the data of a release; make campaign NAME=freeze sets it")

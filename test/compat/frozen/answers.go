@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/fencekv/fencekv/test/rawclient"
+	"github.com/fencekv/fencekv/test/kit/rawclient"
 )
 
 // Answers says what the release answered after it had opened a data directory or restored the

@@ -15,7 +15,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/snapshot"
-	"github.com/fencekv/fencekv/test/everyop"
+	"github.com/fencekv/fencekv/test/kit/everyop"
 )
 
 // Log is a list of histories. Each begins with an empty store.

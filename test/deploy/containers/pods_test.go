@@ -16,7 +16,7 @@ import (
 	core "k8s.io/api/core/v1"
 
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // If this fails, the pods of the StatefulSet form no cluster, or docs/kubernetes.md is wrong.

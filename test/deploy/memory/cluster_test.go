@@ -18,7 +18,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 func check(t *testing.T, err error) {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/test/deploy/machine"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // site is three nodes with TLS and access control, and a Prometheus that is set up as the docs say.

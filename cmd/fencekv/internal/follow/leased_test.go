@@ -20,7 +20,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 // site is a cluster with the configuration conf/v and web/v, and the live servers web/a and web/b.

@@ -15,7 +15,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
-	"github.com/fencekv/fencekv/test/bubble"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
 // service is a target that takes 10 s to apply the key app/v, and doesn't work with the value bad.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
-	"github.com/fencekv/fencekv/test/bubble"
-	"github.com/fencekv/fencekv/test/harness"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // awaitConsumer waits until app/ has one consumer in a state, or none for "".
