@@ -11,11 +11,13 @@
 //
 //   - op.go, kind.go: what an operation is, and the list of all. Each has a file with its rules.
 //   - apply.go: what happens with each command, whatever its operation
-//   - access.go, principals.go: who may do what
-//   - write.go, txn.go: the rules of a write
-//   - token.go: which token may write a key
-//   - acquire.go, grant.go, queue.go, lease.go: locks
-//   - request.go: why it is safe to send a request again
-//   - restore.go: backups
-//   - state.go, keys.go, fences.go, waiters.go, record.go, events.go: what the store holds
+//   - access_rights.go, access_principals.go: who may do what
+//   - key_write.go, key_txn.go: the rules of a write
+//   - lock_token.go: which token may write a key
+//   - lock_acquire.go, lock_grant.go, lock_queue.go, lock_lease.go: locks
+//   - request_check.go: why it is safe to send a request again
+//   - cluster_restore.go: backups
+//   - state.go, events.go: what the store holds
+//
+// The other files begin with their topic, too: key_, lock_, access_, request_ or cluster_.
 package fsm

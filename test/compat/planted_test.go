@@ -36,7 +36,7 @@ var plantedBuilds = []struct {
 	},
 	{
 		"changes a rule", // a token ends with its lease, so the write of a slow holder is lost
-		[]edit{{"fsm/lease.go", "next.Tokens[i].EndMs = d.s.clockMs + TokenLifeMs", "next.Tokens[i].EndMs = d.s.clockMs"}},
+		[]edit{{"fsm/lock_lease.go", "next.Tokens[i].EndMs = d.s.clockMs + TokenLifeMs", "next.Tokens[i].EndMs = d.s.clockMs"}},
 		map[string][]string{
 			"TestStoredLog":  {`decision.Code was "written" and is "token_retired"`},
 			"TestFrozenData": {"PUT /v1/kv/lapsed: the release answered 201"},
@@ -142,7 +142,7 @@ var plantedBuilds = []struct {
 				`if addSecondNames(set, keys, prefix); len(exact) < len(keys) && !exact[""] { return nil, fmt.Errorf("two keys have one name") }`,
 			},
 			{"client/tree/env.go", "case strings.ContainsRune(s, 0):", "case strings.ContainsRune(s, 0), envReference.MatchString(s):"},
-			{"fsm/acquire.go", "if op.Replace && b.s.level >= Level3 {", "if false {"},
+			{"fsm/lock_acquire.go", "if op.Replace && b.s.level >= Level3 {", "if false {"},
 			{"httpapi/internal/locks/terraform.go", "if t.isFromTool() {", "if true {"},
 			{"httpapi/internal/admin/oldbackup.go", "return nil, errOldCommand", "return to, nil"},
 			{"cmd/fencekv/internal/access/access.go", "expiries = a.Flags.Output", "expiries = true || a.Flags.Output"},

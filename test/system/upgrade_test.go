@@ -21,7 +21,7 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/decision.go", "type Decision struct {", "type Decision struct {\n\tShine uint64\n"},
 	{"fsm/encode_decision.go", "\tEncodeStrings(e, d.Names)\n}\n\nfunc encodeRestoration", "\tEncodeStrings(e, d.Names)\n\te.Uint(d.Shine)\n}\n\nfunc encodeRestoration"},
 	{"fsm/apply.go", "d.Op = c.Op.Kind()", "d.Op, d.Shine = c.Op.Kind(), 7"},
-	{"fsm/level.go", "func KnownLevel() uint64 { return Level4 }", "func KnownLevel() uint64 { return Level4 + 1 }\n" + gild},
+	{"fsm/cluster_level.go", "func KnownLevel() uint64 { return Level4 }", "func KnownLevel() uint64 { return Level4 + 1 }\n" + gild},
 	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }, \"\", 0, RingRefusals, Forwarded},\n\tKindPut: "},
 	{
 		"httpapi/routes.go", "\th.route(m, wire.RouteTxn,",

@@ -11,24 +11,24 @@ type bug struct {
 var bugs = []bug{
 	{
 		what: "the newest token that was replaced can still write",
-		file: "fsm/token.go", old: "token < r.enforced:", new: "token+1 < r.enforced:",
+		file: "fsm/lock_token.go", old: "token < r.enforced:", new: "token+1 < r.enforced:",
 	},
 	{
 		what: "tokens of a prefix are not enforced on the keys under it",
-		file: "fsm/token.go", old: "if f.MaxToken > 0 && f.MaxToken >= r.enforced {",
+		file: "fsm/lock_token.go", old: "if f.MaxToken > 0 && f.MaxToken >= r.enforced {",
 		new: "if f.Resource == r.resource && f.MaxToken > 0 && f.MaxToken >= r.enforced {",
 	},
 	{
 		what: "delegates can use the token of a principal that was disabled",
-		file: "fsm/token.go", old: "case !b.s.isEnabled(issued.Principal):", new: "case false:",
+		file: "fsm/lock_token.go", old: "case !b.s.isEnabled(issued.Principal):", new: "case false:",
 	},
 	{
 		what: "a fence is forgotten before that of its prefix",
-		file: "fsm/grant.go", old: "next.KeptUntilMs = max(next.KeptUntilMs, f.KeptUntilMs)", new: "_ = f",
+		file: "fsm/lock_grant.go", old: "next.KeptUntilMs = max(next.KeptUntilMs, f.KeptUntilMs)", new: "_ = f",
 	},
 	{
 		what: "a worker believes that nobody else had the lock, although the prefix was locked",
-		file: "fsm/acquire.go", old: "newest = max(newest, over.Issued)", new: "_ = over",
+		file: "fsm/lock_acquire.go", old: "newest = max(newest, over.Issued)", new: "_ = over",
 	},
 	{
 		what: "the fence of a prefix is forgotten before those under it",
@@ -36,31 +36,31 @@ var bugs = []bug{
 	},
 	{
 		what: "a late copy of an old renewal shortens the lease",
-		file: "fsm/renew.go", old: "max(l.deadlineMs, b.s.clockMs+l.ttlMs)", new: "b.s.clockMs + l.ttlMs",
+		file: "fsm/lock_renew.go", old: "max(l.deadlineMs, b.s.clockMs+l.ttlMs)", new: "b.s.clockMs + l.ttlMs",
 	},
 	{
 		what: "a renewal runs with the rights of another one in the same log entry",
-		file: "fsm/renewals.go", old: "op.Each[i].Request,", new: "op.Each[0].Request,",
+		file: "fsm/lock_renewals.go", old: "op.Each[i].Request,", new: "op.Each[0].Request,",
 	},
 	{
 		what: "a worker can still write after it has released its lock",
-		file: "fsm/lease.go", old: "next.Tokens[i].Released = released", new: "next.Tokens[i].Released = false",
+		file: "fsm/lock_lease.go", old: "next.Tokens[i].Released = released", new: "next.Tokens[i].Released = false",
 	},
 	{
 		what: "a request takes effect twice if its record was the last to be forgotten",
-		file: "fsm/brief.go", old: "return r.Base < t.horizon", new: "return r.Base+1 < t.horizon",
+		file: "fsm/request_brief.go", old: "return r.Base < t.horizon", new: "return r.Base+1 < t.horizon",
 	},
 	{
 		what: "a brief request takes effect twice if it is sent again without its base",
-		file: "fsm/brief.go", old: "return t.gapAfter(author, scope, r.ID, 0) != 0", new: "return false",
+		file: "fsm/request_brief.go", old: "return t.gapAfter(author, scope, r.ID, 0) != 0", new: "return false",
 	},
 	{
 		what: "an acquire that was sealed gets its lock later",
-		file: "fsm/seal.go", old: "\tif w != nil {\n\t\tb.withdrawWaiter(w)\n\t}\n", new: "",
+		file: "fsm/request_seal.go", old: "\tif w != nil {\n\t\tb.withdrawWaiter(w)\n\t}\n", new: "",
 	},
 	{
 		what: "the horizon is one too low after a record was forgotten",
-		file: "fsm/recordtable.go", old: "t.lasting.pop().Revision)\n\tcase", new: "t.lasting.pop().Revision-1)\n\tcase",
+		file: "fsm/request_recordtable.go", old: "t.lasting.pop().Revision)\n\tcase", new: "t.lasting.pop().Revision-1)\n\tcase",
 	},
 	{
 		what: "a late command of an old leader moves the clock, and leases end early",
@@ -68,35 +68,35 @@ var bugs = []bug{
 	},
 	{
 		what: "a write that was refused for its condition takes effect when it is sent again",
-		file: "fsm/write.go", old: "return b.recordRefusal(refusal)", new: "return *refusal",
+		file: "fsm/key_write.go", old: "return b.recordRefusal(refusal)", new: "return *refusal",
 	},
 	{
 		what: "the new holder finishes a request of the old one, who can still write after that",
-		file: "fsm/write.go", old: "if !numbersLeft || !b.raisesMaxToken(owner) {", new: "if numbersLeft || !b.raisesMaxToken(owner) {",
+		file: "fsm/key_write.go", old: "if !numbersLeft || !b.raisesMaxToken(owner) {", new: "if numbersLeft || !b.raisesMaxToken(owner) {",
 	},
 	{
 		what: "a revoked worker whose lease had lapsed can still write",
-		file: "fsm/revoke.go", old: "if above := f.Issued + 1; above > f.MaxToken {", new: "if above := f.Issued; above > f.MaxToken {",
+		file: "fsm/lock_revoke.go", old: "if above := f.Issued + 1; above > f.MaxToken {", new: "if above := f.Issued; above > f.MaxToken {",
 	},
 	{
 		what: "a transaction takes effect although one of its locks was lost",
-		file: "fsm/txn.go", old: "if useful[t] {", new: "if len(op.Tokens) > 1 || useful[t] {",
+		file: "fsm/key_txn.go", old: "if useful[t] {", new: "if len(op.Tokens) > 1 || useful[t] {",
 	},
 	{
 		what: "a waiter that asks again loses its place in the queue",
-		file: "fsm/queue.go", old: "next.setCaller(b)", new: "next.setCaller(b)\n\tnext.Order = b.nextRevision()",
+		file: "fsm/lock_queue.go", old: "next.setCaller(b)", new: "next.setCaller(b)\n\tnext.Order = b.nextRevision()",
 	},
 	{
 		what: "a revoked credential is valid again after a restore",
-		file: "fsm/restore.go", old: "b.s.accessTable = s.accessTable.copy()", new: "b.s.accessTable = image.accessTable.copy()",
+		file: "fsm/cluster_restore.go", old: "b.s.accessTable = s.accessTable.copy()", new: "b.s.accessTable = image.accessTable.copy()",
 	},
 	{
 		what: "keys that were locked take writes without a token after a restore",
-		file: "fsm/restore.go", old: "KeptUntilMs: s.clockMs + TokenLifeMs", new: "KeptUntilMs: f.KeptUntilMs",
+		file: "fsm/cluster_restore.go", old: "KeptUntilMs: s.clockMs + TokenLifeMs", new: "KeptUntilMs: f.KeptUntilMs",
 	},
 	{
 		what: "a join secret adds more than one node",
-		file: "fsm/members.go", old: "\tb.s.credentials.Delete(c.ID)\n\tb.s.accessRevision", new: "\tb.s.accessRevision",
+		file: "fsm/cluster_members.go", old: "\tb.s.credentials.Delete(c.ID)\n\tb.s.accessRevision", new: "\tb.s.accessRevision",
 	},
 
 	{
@@ -168,11 +168,11 @@ var bugs = []bug{
 	},
 	{
 		what: "a lock is taken from its holder because an earlier connection of it broke",
-		file: "fsm/absence.go", old: ` && f.Lock.RenewID == "":`, new: ":",
+		file: "fsm/lock_absence.go", old: ` && f.Lock.RenewID == "":`, new: ":",
 	},
 	{
 		what: "a waiter that came back and was told of its lock loses it",
-		file: "fsm/acquire.go", old: "b.s.removeAbsence(Wait{resource, b.id})", new: "",
+		file: "fsm/lock_acquire.go", old: "b.s.removeAbsence(Wait{resource, b.id})", new: "",
 	},
 	{
 		what: "a member that is removed just before it gets its vote comes back",

@@ -18,7 +18,7 @@ type Txn struct {
 	Unchanged []Unchanged // with any of them, Ops may be empty
 
 	// Rollback says that it returns a tree to an earlier revision, and needs Level3. It sets the Origin of the
-	// values, and may let them exceed a quota (undo.go). The fingerprint leaves it out, because the level may
+	// values, and may let them exceed a quota (key_undo.go). The fingerprint leaves it out, because the level may
 	// rise before a resend.
 	Rollback bool
 }

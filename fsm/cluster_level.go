@@ -20,17 +20,17 @@ const (
 	Level2 = 2
 
 	// Level3 gives a key with a TTL a Lifetime instead of a lock, and keeps leased values out of trees
-	// (leased.go). A waiter's LeaseKey waits for its caller, and a waiter blocks only slots that it can take.
+	// (key_leased.go). A waiter's LeaseKey waits for its caller, and a waiter blocks only slots that it can take.
 	// Values have an Origin. Work that grows with the store continues in later entries (Sweep).
-	// What is under rollouts/ belongs to its tree (rollouts.go). Values name the change that they are a
-	// part of (Request.PartOf), and quotas leave room to undo a change (undo.go).
+	// What is under rollouts/ belongs to its tree (key_rollouts.go). Values name the change that they are a
+	// part of (Request.PartOf), and quotas leave room to undo a change (key_undo.go).
 	// An issuer may allow logins that outlast their token (Issuer.MaxTTLMs), and have a larger CA.
 	// If it allows them, no login pushes out one that ends later.
 	Level3 = 3
 
 	// Level4 makes a put with a TTL a write if it has a condition on the revision (isRefresh). Keys with a TTL
-	// from Level2 lose their locks when they are renewed (convert.go). A fast writer gives up its own request
-	// records early (brief.go), and is slowed only if it would push out others (throttle.go).
+	// from Level2 lose their locks when they are renewed (key_convert.go). A fast writer gives up its own request
+	// records early (request_brief.go), and is slowed only if it would push out others (request_throttle.go).
 	Level4 = 4
 )
 

@@ -17,7 +17,7 @@ type Usage struct {
 	Keys         int64 // that exist
 	Bytes        int64
 	HistoryBytes int64 // the part of Bytes that is not for current values
-	SpareBytes   int64 // of spare values, which are not in Bytes; see undo.go
+	SpareBytes   int64 // of spare values, which are not in Bytes; see key_undo.go
 }
 
 func (u Usage) plus(more Usage) Usage {
@@ -111,7 +111,7 @@ func (s *State) canFree(prefix string, e *Entry) bool {
 }
 
 // findExceededQuota returns the refusal by the first quota that entries would exceed, or nil. Writes
-// that don't grow pass even above a quota, and so do deletes alone. For an undo, see undo.go.
+// that don't grow pass even above a quota, and so do deletes alone. For an undo, see key_undo.go.
 func (d *draft) findExceededQuota(entries []*Entry) *Decision {
 	written, growth := d.s.quotaGrowth(entries)
 	for _, p := range written {

@@ -10,7 +10,7 @@ type recordTable struct {
 	lasting recordList // for Settings.RequestRetentionMs
 	horizon uint64     // revision of the newest record that was dropped without leaving a gap
 
-	// From Level4 on, see brief.go.
+	// From Level4 on, see request_brief.go.
 	brief      recordList
 	gaps       sortedMap[string, RecordGap] // by principal
 	gapHorizon uint64                       // no gap has a higher one; only saves searches

@@ -4,7 +4,7 @@ import "iter"
 
 // From Level3 on, a key with a TTL is an ordinary key that has a Lifetime. It has no lock and no fence:
 //
-//  1. The put (putwithttl.go) gives it a token and a lease ID. A renewal extends the lifetime.
+//  1. The put (key_putwithttl.go) gives it a token and a lease ID. A renewal extends the lifetime.
 //  2. A write with that token keeps the lifetime. Any other write or delete ends it.
 //  3. Its deadline, a release or a revoke ends it, and deletes the key. The token is unknown from then on.
 //  4. That waits while a lock covers the key, because nothing changes under a lock without its token.

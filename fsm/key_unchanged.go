@@ -8,7 +8,7 @@ type Unchanged struct {
 	Prefix string
 	Since  uint64
 
-	// IgnoreLeased leaves out what is no part of the tree, see leased.go. It needs Level3. The fingerprint
+	// IgnoreLeased leaves out what is no part of the tree, see key_leased.go. It needs Level3. The fingerprint
 	// leaves it out, because the level may rise before a resend.
 	IgnoreLeased bool
 }

@@ -11,15 +11,15 @@ import (
 // a key apply to it. A zero sets nothing.
 type Policy struct {
 	Prefix      string
-	RetentionMs int64 // see retention.go
-	MaxBytes    int64 // see quota.go
+	RetentionMs int64 // see key_retention.go
+	MaxBytes    int64 // see key_quota.go
 	MaxKeys     int64
 
 	Forgotten Moment // see State.TreeForgotten
 	Usage     Usage  // follows from the keys, so a snapshot doesn't have it
 	LockBytes int64  // of fences, marks, waiters and lifetimes, and 0 without a quota; not in a snapshot either
 
-	RolloutBytes int64 // like LockBytes, of its keys and locks under rollouts/; see rolloutquota.go
+	RolloutBytes int64 // like LockBytes, of its keys and locks under rollouts/; see key_rolloutquota.go
 }
 
 func (p *Policy) isEmpty() bool { return p.RetentionMs == 0 && !p.hasQuota() }
