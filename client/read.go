@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
 	"github.com/fencekv/fencekv/internal/calltrace"
+)
 
 // Entry is a key with its value, as Get returns it.
 type Entry struct {
