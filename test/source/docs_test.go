@@ -142,7 +142,7 @@ func TestNamesInDesign(t *testing.T) {
 
 // TestNamesInDesignCatches tries the check of TestNamesInDesign on a small page.
 func TestNamesInDesignCatches(t *testing.T) {
-	known := declared(plant(t, "fsm/key_write.go", "type base struct{ Size int }\nfunc (base) Grow() {}\n"+
+	known := declared(plant(t, "fsm/write.go", "type base struct{ Size int }\nfunc (base) Grow() {}\n"+
 		"type Batch struct{ base }\nfunc (*Batch) Apply() {}\nfunc Open() {}\nfunc TestWrite() {}"))
 	good := "`Batch.Apply`, `Batch.Grow`, `Batch.Size`, `fsm.Open`, `Open()`, `raft.Apply`, write.go, TestWrite, `make`"
 	if missing := known.missing(good); len(missing) > 0 {
