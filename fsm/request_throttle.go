@@ -60,13 +60,15 @@ func (s *State) findThrottles(evenRate int64) *throttles {
 //     them altogether, until their first records expire.
 //  2. If the store is too small for all of them to write at evenRate, records stay only as long as they would
 //     at that rate. So neither the time nor the average rate is much below that of the levels before.
+//  3. Only the largest writer is slowed below evenRate, so that a flood spares a steady writer. Of two floods, the
+//     smaller one can only catch up.
 func (s *State) throttleList(l *recordList, load, keptMs, evenRate int64) map[string]int64 {
 	capacity := l.capacity(&s.settings)
 	space := capacity * load / fullLoad
 	if l.total.count <= space/2 {
 		return nil
 	}
-	names := l.largestWriters(&s.settings)
+	names, largest := l.largestWriters(&s.settings)
 	writers, nodes := int64(len(names)), max(1, int64(s.members.Len()))
 	keptMs = max(1, min(keptMs, capacity*1000/evenRate/writers))
 	rate := l.steadyRate(space, keptMs, s.clockMs)
@@ -75,8 +77,9 @@ func (s *State) throttleList(l *recordList, load, keptMs, evenRate int64) map[st
 	}
 	rates := make(map[string]int64, writers)
 	for _, name := range names {
-		rates[name] = max(1, evenRate/8, rate/writers/nodes)
+		rates[name] = max(evenRate, rate/writers/nodes)
 	}
+	rates[largest] = max(1, evenRate/8, rate/writers/nodes)
 	return rates
 }
 
@@ -95,20 +98,22 @@ func (l *recordList) steadyRate(space, keptMs, clockMs int64) int64 {
 	return rate
 }
 
-// largestWriters returns the principals that use at least half as much as the largest one.
-func (l *recordList) largestWriters(limits *Settings) []string {
-	var largest int64
-	for use := range withPrefix(l.byPrincipal, "", "") {
-		largest = max(largest, use.load(limits))
-	}
-	var names []string
+// largestWriters returns the principals that use at least half as much as the largest one, and that one.
+func (l *recordList) largestWriters(limits *Settings) (names []string, largest string) {
+	most := int64(-1)
 	l.byPrincipal.Ascend("", func(name string, use recordUse) bool {
-		if 2*use.load(limits) >= largest {
+		if load := use.load(limits); load > most {
+			largest, most = name, load
+		}
+		return true
+	})
+	l.byPrincipal.Ascend("", func(name string, use recordUse) bool {
+		if 2*use.load(limits) >= most {
 			names = append(names, name)
 		}
 		return true
 	})
-	return names
+	return names, largest
 }
 
 // checkRecordShare refuses a new request if nearly all records are taken, and most of them by its principal.

@@ -77,6 +77,50 @@ func TestThrottle(t *testing.T) {
 	}
 }
 
+// If this fails, a flood slows a service that has always kept within the fixed rate of level 3, which is 40
+// writes a second here, or pushes out its records.
+func TestFloodSparesSteadyWriter(t *testing.T) {
+	const retentionMs, stepMs, steadyRate, nodes = 60_000, 250, 36, 3
+	w := protectedWorld(t, fsm.Level4, 7_200, retentionMs)
+	b := w.s.Begin()
+	write := func(principal string) (id string, outcome fsm.Outcome) {
+		command := w.newPut(principal, "app/"+principal, false)
+		w.at.Index++
+		command.Request.Base, command.Stamp = w.at.Index-2, fsm.Stamp{Term: 1, ClockMs: w.clock}
+		return command.Request.ID, b.Apply(w.at, command).Outcome
+	}
+	var ids []string
+	throttled := false
+	for w.clock = stepMs; w.clock <= 4*retentionMs; w.clock += stepMs {
+		access := b.Head().Access
+		if rate, _ := access.WriteRate("ann", ""); rate != 0 && rate < steadyRate {
+			t.Fatalf("at %d ms, the steady writer is limited to %d", w.clock, rate)
+		}
+		for range steadyRate * stepMs / 1000 {
+			id, outcome := write("ann")
+			if ids = append(ids, id); outcome != fsm.OutcomeApplied {
+				t.Fatalf("at %d ms, the steady writer's request was %s", w.clock, outcome)
+			}
+		}
+		if b.State().Record("app/ann", ids[max(0, len(ids)-steadyRate*retentionMs/1000)]) == nil {
+			t.Fatalf("at %d ms, a record of the steady writer is gone", w.clock)
+		}
+		if w.clock < retentionMs {
+			continue
+		}
+		flood := int64(600)
+		if rate, _ := access.WriteRate("root", ""); rate != 0 {
+			flood, throttled = rate*nodes, true
+		}
+		for range flood * stepMs / 1000 {
+			write("root")
+		}
+	}
+	if !throttled {
+		t.Error("the flood was never throttled")
+	}
+}
+
 // If this fails, the records of others depend on each node keeping the pace, or nobody can lift the limit.
 func TestFloodIsRefusedInTheLog(t *testing.T) {
 	w := protectedWorld(t, fsm.Level4, 640, 600_000)
