@@ -62,7 +62,7 @@ UNCACHED := ./cmd/fencekv ./test/compat ./test/compat/freeze ./test/compat/behav
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
 SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/text/textfile ./internal/text/yamlfile \
-	./test/source ./test/compat/behavior ./test/compat/freeze ./test/tools/lint ./test/tools/planted ./test/tools/strictgo ./test/yaml
+	./test/source ./test/compat/behavior ./test/compat/freeze ./test/tools/generate ./test/tools/lint ./test/tools/planted ./test/tools/strictgo ./test/yaml
 
 test: $(BUILT) ## the tests that need only Go; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
 ifdef RACE
@@ -84,7 +84,7 @@ check: build ## format, vet, static analysis, module file, generated files, know
 	$(GO) mod tidy -diff
 	cd deploy/release && $(GO) test .
 	$(RELEASE) -licences >/dev/null
-	$(PLAIN_TEST) ./test/source
+	$(PLAIN_TEST) ./test/source ./test/tools/generate
 	$(PLAIN_TEST) ./cmd/fencekv -run TestReference
 	$(QUICK_GO) run ./test/tools/vulnerabilities $(BIN)
 

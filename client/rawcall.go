@@ -12,22 +12,37 @@ import (
 // The methods for single routes state the scope and the wait of their calls. Callers of Do can't, so this
 // file reads both from the request.
 
+// scopeSource says where the requests of a route have their scope.
+type scopeSource int
+
+const (
+	inArgument scopeSource = iota // the path after the route
+	inParent                      // the same without its last segment, which names a point
+	inBody                        // the field resource
+)
+
+// scopedRoute is a route whose requests can be sealed.
+type scopedRoute struct {
+	path   string // up to its argument
+	source scopeSource
+}
+
 func (op *Call) readScope() string {
-	if op.Path == wire.RouteTxn {
-		var txn struct{ Resource string }
-		_ = json.Unmarshal(op.Body, &txn) // the store refuses a body that is no JSON
-		return txn.Resource
-	}
-	for _, route := range []string{
-		wire.RouteKV + "/", wire.RouteAcquire, wire.RouteRelease, wire.RouteRevoke, wire.RouteRequire, wire.RouteTouch, wire.RoutePoints,
-		wire.RouteRollback, wire.RouteAbort, wire.RouteAccept, wire.RouteErase, wire.RoutePolicies + "/",
-	} {
-		if escaped, found := strings.CutPrefix(op.Path, route); found {
-			scope, _ := url.PathUnescape(escaped) // a call with a bad path is never sent
-			if route == wire.RoutePoints {        // it ends with the name of the point
-				return scope[:max(0, strings.LastIndexByte(scope, '/'))]
-			}
-			return scope
+	for _, route := range scopedRoutes {
+		escaped, found := strings.CutPrefix(op.Path, route.path)
+		if !found {
+			continue
+		}
+		argument, _ := url.PathUnescape(escaped) // a call with a bad path is never sent
+		switch {
+		case route.source == inArgument:
+			return argument
+		case route.source == inParent:
+			return argument[:max(0, strings.LastIndexByte(argument, '/'))]
+		case route.source == inBody && escaped == "":
+			var body struct{ Resource string }
+			_ = json.Unmarshal(op.Body, &body) // the store refuses a body that is no JSON
+			return body.Resource
 		}
 	}
 	return ""

@@ -6,28 +6,25 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/gorilla/mux"
-
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // This file keeps programs working that were written for release 0.1.0.
 
-func (h *Handler) routeDeprecated(m *mux.Router, identified []string) {
-	h.route(m, wire.RoutePurge, endpoint{"POST", call.Ordinary, []string{"prefix"}, identified, onPrefix(fsm.RightAdmin), h.purge})
-}
+// deprecated has the handlers of deprecated routes.
+type deprecated struct{ states store.Reader }
 
 // purge reports that there is nothing to clean up. The store does that by itself.
-func (h *Handler) purge(w http.ResponseWriter, c *call.Call) error {
+func (d deprecated) purge(w http.ResponseWriter, c *call.Call) error {
 	if _, err := c.StoreRequest(); err != nil {
 		return err
 	}
 	if err := c.ReadEmptyBody(w); err != nil {
 		return err
 	}
-	_, read, err := h.states.Read(w, c)
+	_, read, err := d.states.Read(w, c)
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,11 @@ import (
 // routeConsole is where browsers find the console.
 const routeConsole = "/ui/"
 
+// pageHandlers has the handlers for documents, which are the same at every node.
+type pageHandlers struct{}
+
 // getConsoleFile answers with a file of the console.
-func getConsoleFile(w http.ResponseWriter, c *call.Call) error {
+func (pageHandlers) getConsoleFile(w http.ResponseWriter, c *call.Call) error {
 	contents, contentType, err := console.File(c.Arg)
 	if err != nil {
 		return problem.New(wire.CodeRouteNotFound)
@@ -34,13 +37,13 @@ func getConsoleFile(w http.ResponseWriter, c *call.Call) error {
 }
 
 // redirectToConsole adds the slash that people leave out.
-func redirectToConsole(w http.ResponseWriter, c *call.Call) error {
+func (pageHandlers) redirectToConsole(w http.ResponseWriter, c *call.Call) error {
 	http.Redirect(w, c.Request, routeConsole, http.StatusFound)
 	return nil
 }
 
 // getDescription answers with the OpenAPI description. It is the same for all clusters, so it needs no right.
-func getDescription(w http.ResponseWriter, _ *call.Call) error {
+func (pageHandlers) getDescription(w http.ResponseWriter, _ *call.Call) error {
 	w.Header().Set("Content-Type", "application/yaml")
 	w.Header().Set("Content-Length", strconv.Itoa(len(openapi.YAML)))
 	call.SendBody(w, openapi.YAML)
@@ -64,7 +67,7 @@ var backquoted = regexp.MustCompile("`([^`]+)`")
 
 // problemPage is the web page about a code, or the list of all codes. The type of each problem
 // is the path of its page.
-func problemPage(w http.ResponseWriter, c *call.Call) error {
+func (pageHandlers) problemPage(w http.ResponseWriter, c *call.Call) error {
 	if c.Arg == "" {
 		writePage(w, "Problems", problemIndex())
 		return nil

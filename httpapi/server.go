@@ -81,18 +81,23 @@ func New(cfg Config) (*Handler, error) {
 	h.submitter = store.NewSubmitter(draining, node, h.access, h.schemas, h.forwarder)
 	h.locks = &locks.Handlers{Name: h.name, States: h.states, Submitter: h.submitter, Answers: h.answers, TerraformTTL: cfg.TerraformLockTTL}
 	h.links = newLinks(h)
-	h.routes = h.router(h.newGroups(&cfg))
+	h.routes = h.router(h.newGroups(&cfg).routes())
 	h.orderTreeWrites()
 	return h, nil
 }
 
-// groups are the handlers that only the router calls. Each has only the part of the node that it needs.
+// groups have the handlers that x-handler names in openapi/openapi.yaml. Each has only the part of the
+// node that it needs.
 type groups struct {
 	keys       *keys.Handlers
 	members    *admin.Members
 	principals *admin.Principals
 	backups    *admin.Backups
 	health     *admin.Health
+	locks      *locks.Handlers
+	links      *links
+	pages      pageHandlers
+	deprecated deprecated
 }
 
 func (h *Handler) newGroups(cfg *Config) groups {
@@ -118,6 +123,9 @@ func (h *Handler) newGroups(cfg *Config) groups {
 			Node: h.node, Name: h.name, Insecure: cfg.Insecure, Certificates: cfg.CertificateEnds,
 			Access: h.access, Forwarder: h.forwarder, Metrics: h.metrics, Log: h.log,
 		},
+		h.locks, h.links,
+		pageHandlers{},
+		deprecated{h.states},
 	}
 }
 

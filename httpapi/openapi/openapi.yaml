@@ -1,11 +1,28 @@
-# This file is not generated, and tests compare it with the code. docs/openapi.md says how to
-# generate a client from it. Generators can ignore its extensions:
+# docs/openapi.md says how to generate a client from this file. Generators can ignore its extensions:
 #
 # - x-codes lists an operation's error codes, apart from the shared ones in ReadProblem and
 #   WriteProblem.
 # - x-extensible-enum lists the values of a string in this version.
 # - x-schema-with is the schema of the body with a query flag, such as meta.
 # - x-event-schema is the schema of each event in a stream.
+#
+# The other extensions are for fencekv's own source, and may change in any release. From them and
+# from the parameters, `go generate ./httpapi` makes the routes of a node. An operation has:
+#
+# - x-handler, the method that serves it, after its field of `groups` in httpapi/server.go.
+# - x-needs, the function of httpapi/needs.go that checks the caller before the body is read.
+# - x-rights, the text for docs/routes.md, if x-needs doesn't name all the rights.
+# - x-traits, from httpapi/internal/call/traits.go. Changes by administrators are Audited.
+#
+# A path may have:
+#
+# - x-constant, its name in package wire.
+# - x-link: true, if the Go client may use it over a link. Routes for operators may not.
+# - x-scope, which it needs if it takes a request ID. It tells the Go client where to seal a request:
+#   at the `argument` in the path, at the `parent` of that, or at the resource in the `body`. With
+#   `none`, it can't.
+# - x-one-segment: true, if its argument has no slashes.
+# - x-methods, the operations whose methods OpenAPI doesn't know.
 openapi: 3.1.0
 info:
   title: fencekv
@@ -64,10 +81,15 @@ tags:
 
 paths:
   /v1/kv:
+    x-constant: RouteKV
+    x-link: true
     get:
       operationId: listKeys
       tags: [keys]
       summary: List keys in order
+      x-handler: keys.ListKeys
+      x-needs: onPrefix(read)
+      x-traits: [Ordinary]
       description: >-
         Needs the right `read` on all keys with the prefix. Get all pages from the same node.
       parameters:
@@ -123,10 +145,15 @@ paths:
       x-codes: [compacted]
 
   /v1/kv/{key}:
+    x-link: true
+    x-scope: argument
     get:
       operationId: getKey
       tags: [keys]
       summary: Read a value or its history
+      x-handler: keys.GetKey
+      x-needs: onKey(read)
+      x-traits: [Ordinary]
       description: Needs the right `read`.
       parameters:
         - $ref: '#/components/parameters/Key'
@@ -188,6 +215,9 @@ paths:
       operationId: putKey
       tags: [keys]
       summary: Write a value
+      x-handler: keys.PutKey
+      x-needs: onKey(write)
+      x-traits: [Ordinary]
       description: >-
         Stores the body and its `Content-Type`, which can be any. Needs the right `write`.
       parameters:
@@ -240,6 +270,9 @@ paths:
       operationId: deleteKey
       tags: [keys]
       summary: Delete a key
+      x-handler: keys.DeleteKey
+      x-needs: onKey(write)
+      x-traits: [Ordinary]
       description: Needs the right `write`.
       parameters:
         - $ref: '#/components/parameters/Key'
@@ -265,10 +298,17 @@ paths:
          schema_invalid, schema_changed]
 
   /v1/txn:
+    x-constant: RouteTxn
+    x-link: true
+    x-scope: body
     post:
       operationId: commitTxn
       tags: [keys]
       summary: Change several keys, all or none
+      x-handler: keys.Txn
+      x-needs: authenticated
+      x-rights: "`write` on the resource and on changed keys, `read` on checked keys"
+      x-traits: [Ordinary]
       description: |
         Needs the right `write` on the resource and on changed keys, and `read` on checked keys.
 
@@ -304,10 +344,14 @@ paths:
          revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
 
   /v1/history:
+    x-constant: RouteHistory
     get:
       operationId: listChanges
       tags: [keys]
       summary: List the changes of a tree, newest first
+      x-handler: keys.ListChanges
+      x-needs: onPrefix(read)
+      x-traits: [Ordinary]
       description: Needs the right `read` on all keys with the prefix.
       parameters:
         - $ref: '#/components/parameters/Prefix'
@@ -336,10 +380,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/diff:
+    x-constant: RouteDiff
     get:
       operationId: getDiff
       tags: [keys]
       summary: Compare a tree at two revisions
+      x-handler: keys.GetDiff
+      x-needs: onPrefix(read)
+      x-traits: [Ordinary]
       description: |
         Needs the right `read` on all keys with the prefix.
 
@@ -375,10 +423,16 @@ paths:
       x-codes: [compacted]
 
   /v1/rollback/{resource}:
+    x-constant: RouteRollback
+    x-scope: argument
     post:
       operationId: rollBack
       tags: [keys]
       summary: Return a tree to an earlier revision
+      x-handler: keys.Rollback
+      x-needs: onRollback
+      x-rights: "`read` and `write`. A dry run needs only `read`"
+      x-traits: [Ordinary]
       description: >-
         Needs the rights `read` and `write` on the resource, which must end in a slash. A dry run
         needs only `read`. Keys that live with a lease are left alone. The stored reason is
@@ -413,10 +467,15 @@ paths:
          revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
 
   /v1/erase/{key}:
+    x-constant: RouteErase
+    x-scope: argument
     post:
       operationId: eraseKey
       tags: [keys]
       summary: Drop all earlier values of a key
+      x-handler: keys.EraseKey
+      x-needs: onKey(admin)
+      x-traits: [Audited]
       description: Needs the right `admin`. The current value stays, and backups keep the others.
       parameters:
         - $ref: '#/components/parameters/Key'
@@ -435,10 +494,15 @@ paths:
       x-codes: [key_not_found]
 
   /v1/policies:
+    x-constant: RoutePolicies
     get:
       operationId: listPolicies
       tags: [keys]
       summary: List retentions and quotas, with their usage
+      x-handler: keys.ListPolicies
+      x-needs: authenticated
+      x-rights: a credential. It lists what `read`, `admin` or `metrics` covers
+      x-traits: [Ordinary]
       description: >-
         Lists the policies on, above and under the prefix. Callers without the right `metrics` get
         those on whose prefix they have `read` or `admin`.
@@ -455,10 +519,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/policies/{resource}:
+    x-scope: argument
     put:
       operationId: setPolicy
       tags: [keys]
       summary: Change the retention or quota of a prefix
+      x-handler: keys.SetPolicy
+      x-needs: onResource(admin)
+      x-traits: [Audited]
       description: >-
         Needs the right `admin` on the resource, which must end in a slash. A quota needs it on the
         folder above.
@@ -483,10 +551,16 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/batch:
+    x-constant: RouteBatch
+    x-scope: none
     post:
       operationId: writeBatch
       tags: [keys]
       summary: Make many independent writes
+      x-handler: keys.ServeBatch
+      x-needs: authenticated
+      x-rights: "`write` on the key of each line"
+      x-traits: [Ordinary]
       description: |
         Each line is a put or delete with its own outcome, and needs the right `write` on its key.
         Its request ID is that of the batch, a dot and the number of the line.
@@ -519,10 +593,15 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/watch:
+    x-constant: RouteWatch
+    x-link: true
     get:
       operationId: watchKeys
       tags: [keys]
       summary: Follow the changes under a prefix
+      x-handler: keys.Watches.Watch
+      x-needs: onPrefix(read)
+      x-traits: [Ordinary]
       description: |
         The response does not end, so read it as a stream. `Accept` chooses the format. Needs the
         right `read` on all keys with the prefix.
@@ -554,10 +633,17 @@ paths:
       x-codes: [compacted]
 
   /v1/acquire/{resource}:
+    x-constant: RouteAcquire
+    x-link: true
+    x-scope: argument
     post:
       operationId: acquireLock
       tags: [locks]
       summary: Take a lock, and get its token
+      x-handler: locks.AcquireLock
+      x-needs: onResource(lock)
+      x-rights: "`lock`, and `write` for a key"
+      x-traits: [WaitsForLock]
       description: >-
         If you send it again with the same request ID, you keep your lock or your place in the
         queue. Needs the right `lock`, and `write` for a key.
@@ -599,10 +685,16 @@ paths:
          schema_changed, cluster_conflict]
 
   /v1/renew/{resource}:
+    x-constant: RouteRenew
+    x-link: true
+    x-scope: none
     post:
       operationId: renewLock
       tags: [locks]
       summary: Extend a lease
+      x-handler: locks.RenewLock
+      x-needs: onResource(lock)
+      x-traits: [KeepsLease]
       description: Needs the right `lock`.
       parameters:
         - $ref: '#/components/parameters/Resource'
@@ -625,10 +717,16 @@ paths:
       x-codes: [not_holder]
 
   /v1/release/{resource}:
+    x-constant: RouteRelease
+    x-link: true
+    x-scope: argument
     post:
       operationId: releaseLock
       tags: [locks]
       summary: Free your lock
+      x-handler: locks.ReleaseLock
+      x-needs: onResource(lock)
+      x-traits: [KeepsLease]
       description: Its token is refused from then on. Needs the right `lock`.
       parameters:
         - $ref: '#/components/parameters/Resource'
@@ -651,10 +749,15 @@ paths:
       x-codes: [not_holder]
 
   /v1/revoke/{resource}:
+    x-constant: RouteRevoke
+    x-scope: argument
     post:
       operationId: revokeLock
       tags: [locks]
       summary: Free a lock without its lease ID
+      x-handler: locks.RevokeLock
+      x-needs: onResource(admin)
+      x-traits: [Audited]
       description: |
         All earlier tokens become stale. Needs the right `admin`.
 
@@ -680,10 +783,15 @@ paths:
       x-codes: [lock_not_found, lock_changed]
 
   /v1/require/{resource}:
+    x-constant: RouteRequire
+    x-scope: argument
     post:
       operationId: requireToken
       tags: [locks]
       summary: Refuse writes without a token forever
+      x-handler: locks.RequireToken
+      x-needs: onResource(admin)
+      x-traits: [Audited]
       description: |
         Needs the right `admin`.
 
@@ -704,11 +812,15 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/purge:
+    x-scope: none
     post:
       operationId: purge
       deprecated: true
       tags: [locks]
       summary: Do nothing, because the store cleans up by itself
+      x-handler: deprecated.purge
+      x-needs: onPrefix(admin)
+      x-traits: [Ordinary]
       description: Needs the right `admin` on all keys with the prefix.
       parameters:
         - $ref: '#/components/parameters/Prefix'
@@ -726,10 +838,16 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/touch/{resource}:
+    x-constant: RouteTouch
+    x-link: true
+    x-scope: argument
     post:
       operationId: touchLock
       tags: [locks]
       summary: Make earlier tokens stale without writing a value
+      x-handler: locks.TouchLock
+      x-needs: onResource(lock)
+      x-traits: [Ordinary]
       description: >-
         Use it before you work under a lock whose `fence` is `write`. Needs the right `lock`.
       parameters:
@@ -750,10 +868,15 @@ paths:
       x-codes: [stale_owner, token_retired, token_not_issued, token_not_yours]
 
   /v1/points/{resource}/{name}:
+    x-constant: RoutePoints
+    x-scope: parent
     put:
       operationId: reportPoint
       tags: [locks]
       summary: Report the highest token that another store has seen
+      x-handler: locks.ReportPoint
+      x-needs: onPoint(lock)
+      x-traits: [Ordinary]
       description: |
         Needs the right `lock`.
 
@@ -787,10 +910,14 @@ paths:
       x-codes: [stale_owner, token_not_issued]
 
   /v1/locks:
+    x-constant: RouteLocks
     get:
       operationId: listLocks
       tags: [locks]
       summary: List the locks that are held
+      x-handler: locks.ListLocks
+      x-needs: onPrefix(read)
+      x-traits: [Ordinary]
       description: Needs the right `read` on all keys with the prefix.
       parameters:
         - $ref: '#/components/parameters/Prefix'
@@ -815,6 +942,9 @@ paths:
       operationId: getLock
       tags: [locks]
       summary: Show the holder, tokens and queue of a lock
+      x-handler: locks.GetLock
+      x-needs: onResource(read)
+      x-traits: [Ordinary]
       description: |
         Needs the right `read`.
 
@@ -833,10 +963,15 @@ paths:
       x-codes: [lock_not_found]
 
   /v1/write-only:
+    x-constant: RouteWriteOnly
     post:
       operationId: findWriteOnly
       tags: [keys]
       summary: Ask which values to mask
+      x-handler: keys.FindWriteOnly
+      x-needs: authenticated
+      x-rights: "`read` or `write` on each key"
+      x-traits: [Ordinary]
       description: >-
         Lists the keys that a schema marks as `writeOnly`. They need not exist. Changes nothing.
         `FOLDER/@tree` stands for all keys that the folder could have.
@@ -856,10 +991,14 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/fenced/{key}:
+    x-constant: RouteFenced
     get:
       operationId: getFenced
       tags: [locks]
       summary: Ask whether a write needs a token
+      x-handler: locks.GetFenced
+      x-needs: onKey(write)
+      x-traits: [Ordinary]
       description: |
         Needs the right `write`.
 
@@ -877,10 +1016,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/requests/{scope}:
+    x-constant: RouteRequests
+    x-link: true
     get:
       operationId: getRequest
       tags: [evidence]
       summary: Ask what became of a request
+      x-handler: locks.GetRequest
+      x-needs: onResource(read)
+      x-traits: [Ordinary]
       description: >-
         `request_not_found` does not prove that it had no effect. Seal it to be sure. Needs the
         right `read`.
@@ -899,10 +1043,15 @@ paths:
       x-codes: [request_not_found]
 
   /v1/seal/{scope}:
+    x-constant: RouteSeal
+    x-link: true
     post:
       operationId: sealRequest
       tags: [evidence]
       summary: Prevent a request from taking effect, unless it already has
+      x-handler: locks.SealRequest
+      x-needs: onResource(write | lock | admin)
+      x-traits: [Ordinary]
       description: >-
         Send the `Request-Base` of that request. Needs the right `write`, `lock` or `admin`.
       parameters:
@@ -919,10 +1068,15 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/decisions:
+    x-constant: RouteDecisions
     get:
       operationId: listDecisions
       tags: [evidence]
       summary: List refusals, lock events and changes by administrators
+      x-handler: locks.ListDecisions
+      x-needs: onDecisions
+      x-rights: "`read`"
+      x-traits: [Ordinary]
       description: Needs the right `read` on the resource.
       parameters:
         - name: resource
@@ -969,10 +1123,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/timeline/{resource}:
+    x-constant: RouteTimeline
     get:
       operationId: getTimeline
       tags: [evidence]
       summary: Show the locks, writes and refusals of a resource in order
+      x-handler: locks.GetTimeline
+      x-needs: onResource(read)
+      x-traits: [Ordinary]
       description: |
         Needs the right `read`.
 
@@ -1008,10 +1166,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/registrations:
+    x-constant: RouteRegistrations
     get:
       operationId: listRegistrations
       tags: [keys]
       summary: List registered servers and other keys that expire
+      x-handler: keys.ListRegistrations
+      x-needs: authenticated
+      x-rights: a credential. It lists what `read` covers
+      x-traits: [Ordinary]
       description: >-
         Lists the keys on which the caller has the right `read`, except those under `rollouts/`.
         Values above 1,024 bytes are left out.
@@ -1030,10 +1193,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/rollouts:
+    x-constant: RouteRollouts
     get:
       operationId: listRollouts
       tags: [evidence]
       summary: List the latest rollout of each prefix
+      x-handler: keys.ListRollouts
+      x-needs: authenticated
+      x-rights: a credential. It lists what `read` covers
+      x-traits: [Ordinary]
       description: Lists the prefixes on which the caller has the right `read`.
       parameters:
         - $ref: '#/components/parameters/Limit'
@@ -1048,10 +1216,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/document/{resource}:
+    x-constant: RouteDocument
     get:
       operationId: getDocument
       tags: [keys]
       summary: Read a tree as one typed document
+      x-handler: keys.GetDocument
+      x-needs: onResource(read)
+      x-traits: [Ordinary]
       description: >-
         Needs the right `read` on the prefix, which must end in a slash. Keys that expire are left
         out. The status is 404 if there are no others.
@@ -1080,10 +1252,16 @@ paths:
       x-codes: [key_not_found, limit_exceeded]
 
   /v1/abort/{resource}:
+    x-constant: RouteAbort
+    x-scope: argument
     post:
       operationId: abortRollout
       tags: [keys]
       summary: Undo a rollout that is running or stuck
+      x-handler: keys.AbortRollout
+      x-needs: onResource(read)
+      x-rights: "`read`, `write` and `rollout`, and `lock` or `admin` on the pipeline's lock"
+      x-traits: [Audited]
       description: >-
         Needs the rights `read`, `write` and `rollout` on the resource. It also needs `admin` on the
         pipeline's lock while that is held, and otherwise `lock`. It writes the old values back, and
@@ -1112,10 +1290,16 @@ paths:
          revision_mismatch, key_not_found, schema_violation, schema_invalid, schema_changed]
 
   /v1/accept/{resource}:
+    x-constant: RouteAccept
+    x-scope: argument
     post:
       operationId: acceptRollout
       tags: [keys]
       summary: Keep the change of a rollout that is running or stuck
+      x-handler: keys.AcceptRollout
+      x-needs: onResource(read)
+      x-rights: the same as an abort
+      x-traits: [Audited]
       description: >-
         Needs the same rights as an abort. A running pipeline stops watching, and succeeds.
       parameters:
@@ -1146,6 +1330,9 @@ paths:
       operationId: getRollout
       tags: [evidence]
       summary: Show which consumers run the keys under a prefix
+      x-handler: keys.GetRollout
+      x-needs: onResource(read)
+      x-traits: [Ordinary]
       description: >-
         Needs the right `read` on the prefix, which must end in a slash. Reasons of refusals also need
         the right `rollout`, or `read` on their keys under `rollouts/`.
@@ -1163,11 +1350,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/terraform/{state}:
-    # The tag terraform describes the methods `LOCK` and `UNLOCK`.
+    x-constant: RouteTerraform
+    x-scope: none
     get:
       operationId: getTerraformState
       tags: [terraform]
       summary: Read a Terraform state or its history
+      x-handler: locks.GetTerraformState
+      x-needs: onTerraform(read)
+      x-traits: [ForTerraform]
       description: |
         Needs the right `read` on `terraform/{state}/`.
 
@@ -1206,6 +1397,9 @@ paths:
       operationId: storeTerraformState
       tags: [terraform]
       summary: Store a new version of a Terraform state
+      x-handler: locks.StoreTerraformState
+      x-needs: onTerraform(read, write, lock)
+      x-traits: [ForTerraform]
       description: |
         Send either `ID` and a body, or `rollback`. Only a rollback needs a request ID. Needs the
         rights `read`, `write` and `lock`.
@@ -1251,6 +1445,9 @@ paths:
       operationId: deleteTerraformState
       tags: [terraform]
       summary: Delete a Terraform state with all its versions
+      x-handler: locks.DeleteTerraformState
+      x-needs: onTerraform(read, write, lock)
+      x-traits: [ForTerraform]
       description: |
         Needs the rights `read`, `write` and `lock`.
 
@@ -1271,12 +1468,29 @@ paths:
               schema: {$ref: '#/components/schemas/TerraformChanged'}
         default: {$ref: '#/components/responses/WriteProblem'}
       x-codes: [lock_held]
+    x-methods: # the tag terraform describes them
+      LOCK:
+        summary: Lock a Terraform state
+        x-handler: locks.LockTerraformState
+        x-needs: onTerraform(read, write, lock)
+        x-traits: [ForTerraform]
+      UNLOCK:
+        summary: Unlock a Terraform state
+        x-handler: locks.UnlockTerraformState
+        x-needs: onTerraform(lock | admin)
+        x-traits: [ForTerraform]
+        parameters:
+          - {name: require-id, in: query, schema: {type: boolean}}
 
   /v1/backup:
+    x-constant: RouteBackup
     get:
       operationId: getBackup
       tags: [backups]
       summary: Download the whole store
+      x-handler: backups.Backup
+      x-needs: onStore(backup)
+      x-traits: [Ordinary]
       description: |
         The download may break off, so check it with `fencekv verify`. Needs the right `backup`.
 
@@ -1300,10 +1514,16 @@ paths:
       x-codes: [image_newer]
 
   /v1/restore:
+    x-constant: RouteRestore
+    x-scope: none
     post:
       operationId: restoreBackup
       tags: [backups]
       summary: Replace the store's contents with a backup
+      x-handler: backups.Restore
+      x-needs: onRestore
+      x-rights: "`restore`. With `?access`, also `access`"
+      x-traits: [Audited, Heartbeats]
       description: All locks end, and all tokens become stale. Needs the right `restore`.
       parameters:
         - $ref: '#/components/parameters/DryRun'
@@ -1337,10 +1557,15 @@ paths:
       x-codes: [restore_conflict, image_damaged, image_newer]
 
   /v1/access:
+    x-constant: RouteAccess
+    x-scope: none
     get:
       operationId: getAccess
       tags: [access]
       summary: List principals and credentials
+      x-handler: principals.GetAccess
+      x-needs: onStore(access)
+      x-traits: [Ordinary]
       description: Needs the right `access`.
       parameters:
         - $ref: '#/components/parameters/Consistency'
@@ -1356,6 +1581,9 @@ paths:
       operationId: changeAccess
       tags: [access]
       summary: Change principals and credentials
+      x-handler: principals.ChangeAccess
+      x-needs: onStore(access)
+      x-traits: [Audited]
       description: |
         Needs the right `access`.
 
@@ -1382,10 +1610,15 @@ paths:
       x-codes: [revision_mismatch]
 
   /v1/access/login:
+    x-constant: RouteLogin
     post:
       operationId: logIn
       tags: [access]
       summary: Get a secret for the token of an issuer
+      x-handler: principals.LogIn
+      x-needs: nothing
+      x-rights: an issuer's token
+      x-traits: [Ordinary]
       description: >-
         The secret is valid until the token expires, and for an hour at most. Logins with the same
         subject may get the same secret. It is always safe to send a login again.
@@ -1408,10 +1641,14 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/access/issuer-check:
+    x-constant: RouteIssuerCheck
     get:
       operationId: checkIssuer
       tags: [access]
       summary: Let this node try to fetch the keys of an issuer
+      x-handler: principals.CheckIssuer
+      x-needs: onStore(access)
+      x-traits: [Ordinary]
       description: It stores nothing. Needs the right `access`.
       parameters:
         - name: name
@@ -1429,10 +1666,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/access/fenced/{resource}:
+    x-constant: RouteAccessFenced
     get:
       operationId: getFencedResource
       tags: [access]
       summary: Ask whether a writer also needs the right to lock
+      x-handler: locks.GetFencedResource
+      x-needs: onAccessToResource
+      x-rights: "`access`"
+      x-traits: [Ordinary]
       description: Like `/v1/fenced`, but also for a prefix. Needs the right `access`.
       parameters:
         - $ref: '#/components/parameters/Resource'
@@ -1447,10 +1689,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/access/whoami:
+    x-constant: RouteWhoami
     get:
       operationId: whoami
       tags: [access]
       summary: Show your principal and its grants
+      x-handler: principals.Whoami
+      x-needs: authenticated
+      x-rights: a credential
+      x-traits: [Ordinary]
       parameters:
         - $ref: '#/components/parameters/Consistency'
       responses:
@@ -1463,10 +1710,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/cluster:
+    x-constant: RouteCluster
     get:
       operationId: getCluster
       tags: [cluster]
       summary: List the members
+      x-handler: members.GetCluster
+      x-needs: onStore(members | metrics)
+      x-traits: [Ordinary]
       description: Needs the right `members` or `metrics`.
       responses:
         '200':
@@ -1481,10 +1732,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/cluster/health:
+    x-constant: RouteClusterHealth
     get:
       operationId: getClusterHealth
       tags: [cluster]
       summary: Ask all members how they are doing
+      x-handler: health.GetClusterHealth
+      x-needs: nothing
+      x-rights: "`metrics`"
+      x-traits: [Ordinary]
       description: |
         Works without a leader. Needs the right `metrics`.
 
@@ -1499,10 +1755,15 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/cluster/members:
+    x-constant: RouteMembers
     post:
       operationId: joinCluster
       tags: [internal]
       summary: Add a node
+      x-handler: members.JoinMember
+      x-needs: nothing
+      x-rights: a join secret, or `members`
+      x-traits: [Audited, Heartbeats]
       description: |
         The new node sends this itself, with its join secret. The header `Known-Level` has the highest
         cluster level that its build knows. Without the header, that is level 1.
@@ -1528,10 +1789,14 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/cluster/members/{name}:
+    x-one-segment: true
     delete:
       operationId: removeMember
       tags: [cluster]
       summary: Remove a node
+      x-handler: members.RemoveMember
+      x-needs: onStore(members)
+      x-traits: [Audited, Heartbeats, Removal]
       description: Its process ends. Needs the right `members`.
       parameters:
         - name: name
@@ -1552,10 +1817,14 @@ paths:
       x-codes: [member_not_found]
 
   /v1/cluster/promote:
+    x-constant: RoutePromote
     post:
       operationId: promoteMember
       tags: [cluster]
       summary: Give a replica a vote
+      x-handler: members.PromoteMember
+      x-needs: onStore(members)
+      x-traits: [Audited, Heartbeats]
       description: It must respond and have caught up. A voter stays as it is. Needs the right `members`.
       parameters:
         - $ref: '#/components/parameters/Heartbeat'
@@ -1576,10 +1845,14 @@ paths:
       x-codes: [member_not_found]
 
   /v1/cluster/transfer:
+    x-constant: RouteTransfer
     post:
       operationId: transferLeadership
       tags: [cluster]
       summary: Let another node lead
+      x-handler: members.TransferLeadership
+      x-needs: onStore(members)
+      x-traits: [Audited, Heartbeats]
       description: Needs the right `members`.
       parameters:
         - $ref: '#/components/parameters/Heartbeat'
@@ -1600,10 +1873,14 @@ paths:
       x-codes: [member_not_found]
 
   /v1/upgrade/finalize:
+    x-constant: RouteFinalize
     post:
       operationId: finalizeUpgrade
       tags: [cluster]
       summary: Raise the cluster to the level of its new build
+      x-handler: members.FinalizeUpgrade
+      x-needs: onStore(members)
+      x-traits: [Audited, Heartbeats]
       description: |
         Every member must respond and know that level. Afterwards, older builds can't be members. A
         second call changes nothing. Needs the right `members`.
@@ -1620,10 +1897,16 @@ paths:
         default: {$ref: '#/components/responses/WriteProblem'}
 
   /v1/status:
+    x-constant: RouteStatus
+    x-link: true
     get:
       operationId: getStatus
       tags: [cluster]
       summary: Show what this node knows without asking the others
+      x-handler: health.GetStatus
+      x-needs: nothing
+      x-rights: nothing. The whole status needs `metrics`
+      x-traits: [Vital]
       responses:
         '200':
           description: The status of the node.
@@ -1634,10 +1917,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /metrics:
+    x-constant: RouteMetrics
     get:
       operationId: getMetrics
       tags: [cluster]
       summary: Get the metrics for Prometheus
+      x-handler: health.GetMetrics
+      x-needs: onStore(metrics)
+      x-traits: [Vital]
       description: Needs the right `metrics`.
       responses:
         '200':
@@ -1649,10 +1936,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /healthz:
+    x-constant: RouteHealth
     get:
       operationId: getHealth
       tags: [cluster]
       summary: Check that the process responds
+      x-handler: health.GetHealth
+      x-needs: nothing
+      x-traits: [Probe, Vital]
       security: []
       responses:
         '200':
@@ -1664,10 +1955,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /readyz:
+    x-constant: RouteReady
     get:
       operationId: getReady
       tags: [cluster]
       summary: Check that the node can serve reads and writes
+      x-handler: health.GetReady
+      x-needs: nothing
+      x-traits: [Probe, Vital]
       description: |
         With `verbose`, the body has a line for each check, also with status 503:
 
@@ -1709,10 +2004,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/openapi.yaml:
+    x-constant: RouteOpenAPI
     get:
       operationId: getDescription
       tags: [pages]
       summary: Get this description
+      x-handler: pages.getDescription
+      x-needs: nothing
+      x-traits: [Ordinary]
       security: []
       responses:
         '200':
@@ -1723,10 +2022,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /problems/:
+    x-constant: RouteProblems
     get:
       operationId: listProblemPages
       tags: [pages]
       summary: List all error codes
+      x-handler: pages.problemPage
+      x-needs: nothing
+      x-traits: [Page]
       security: []
       responses:
         '200':
@@ -1738,10 +2041,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /problems/{code}:
+    x-one-segment: true
     get:
       operationId: getProblemPage
       tags: [pages]
       summary: Explain an error code
+      x-handler: pages.problemPage
+      x-needs: nothing
+      x-traits: [Page]
       security: []
       parameters:
         - name: code
@@ -1764,6 +2071,9 @@ paths:
       operationId: redirectToConsole
       tags: [pages]
       summary: Redirect to the console
+      x-handler: pages.redirectToConsole
+      x-needs: nothing
+      x-traits: [Page]
       security: []
       responses:
         '302':
@@ -1783,6 +2093,9 @@ paths:
       operationId: getConsole
       tags: [pages]
       summary: Open the console
+      x-handler: pages.getConsoleFile
+      x-needs: nothing
+      x-traits: [Page, ConsoleCode]
       security: []
       responses:
         '200':
@@ -1798,6 +2111,9 @@ paths:
       operationId: getConsoleFile
       tags: [pages]
       summary: Get a file of the console
+      x-handler: pages.getConsoleFile
+      x-needs: nothing
+      x-traits: [Page, ConsoleCode]
       security: []
       parameters:
         - name: file
@@ -1816,10 +2132,14 @@ paths:
       x-codes: [route_not_found]
 
   /v1/link:
+    x-constant: RouteLink
     get:
       operationId: openLink
       tags: [internal]
       summary: Switch to the protocol of the Go client
+      x-handler: links.upgrade
+      x-needs: nothing
+      x-traits: [Ordinary]
       description: |
         Needs HTTP/1.1 and the headers `Connection` and `Upgrade`.
         See httpapi/wire/link/README.md.
@@ -1832,10 +2152,14 @@ paths:
         default: {$ref: '#/components/responses/ReadProblem'}
 
   /v1/peer:
+    x-constant: RoutePeer
     get:
       operationId: getPeer
       tags: [internal]
       summary: Tell another node who this one is
+      x-handler: members.GetPeer
+      x-needs: nothing
+      x-traits: [Ordinary]
       description: |
         A member says only its name, unless the ID is that of a member.
       security: []
@@ -2919,14 +3243,52 @@ components:
       description: What went wrong. Each node explains a code at `/problems/{code}`.
       type: string
       x-extensible-enum:
-        [invalid_request, unauthenticated, forbidden, token_not_yours, key_not_found,
-         lock_not_found, member_not_found, request_not_found, route_not_found, method_not_allowed,
-         cluster_conflict, limit_exceeded, not_holder, request_sealed, restore_conflict,
-         sequence_gap, sequence_passed, stale_owner, token_retired, lock_changed, compacted,
-         removed_from_cluster, request_expired, revision_mismatch, too_large, unsupported_media,
-         wrong_host, image_damaged, image_newer, request_mismatch, schema_invalid, schema_violation,
-         token_not_issued, lock_held, token_required, too_many_requests, internal, no_leader,
-         not_ready, overloaded, schema_changed, slow_reader, outcome_unknown, storage_low]
+        # Generated by go generate ./httpapi, from httpapi/wire/codes.yaml.
+        - invalid_request
+        - unauthenticated
+        - forbidden
+        - token_not_yours
+        - key_not_found
+        - lock_not_found
+        - member_not_found
+        - request_not_found
+        - route_not_found
+        - method_not_allowed
+        - cluster_conflict
+        - limit_exceeded
+        - not_holder
+        - request_sealed
+        - restore_conflict
+        - sequence_gap
+        - sequence_passed
+        - stale_owner
+        - token_retired
+        - lock_changed
+        - compacted
+        - removed_from_cluster
+        - request_expired
+        - revision_mismatch
+        - too_large
+        - unsupported_media
+        - wrong_host
+        - image_damaged
+        - image_newer
+        - request_mismatch
+        - schema_invalid
+        - schema_violation
+        - token_not_issued
+        - lock_held
+        - token_required
+        - too_many_requests
+        - internal
+        - no_leader
+        - not_ready
+        - overloaded
+        - schema_changed
+        - slow_reader
+        - outcome_unknown
+        - storage_low
+        # End of the generated lines.
 
     Facts:
       description: The reasons for a decision. Each is absent if it doesn't apply.

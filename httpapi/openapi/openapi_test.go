@@ -53,8 +53,6 @@ func TestCodes(t *testing.T) {
 	for _, info := range wire.Codes() {
 		codes = append(codes, string(info.Code))
 	}
-	agree(t, "values of Code", set(codes), set(d.Components.Schemas["Code"].Values))
-
 	listed := []string{string(wire.CodeSlowReader)} // only ends a watch
 	for _, response := range d.Components.Responses {
 		listed = append(listed, response.Codes...)

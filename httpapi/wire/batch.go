@@ -2,9 +2,6 @@ package wire
 
 import "encoding/json"
 
-// RouteBatch accepts many independent writes, one on each line.
-const RouteBatch = "/v1/batch"
-
 // BatchLine is one line of a batch: a put or a delete.
 type BatchLine struct {
 	TxnOp

@@ -1,60 +1,8 @@
 package wire
 
 // Code names a decision or an error. Codes don't change, so programs can depend on them. Use
-// Lookup to find out what a code means.
+// Lookup to find out what a code means. They are declared in codes.yaml.
 type Code string
-
-// Codes of refusals by the store.
-const (
-	CodeStaleOwner       Code = "stale_owner"
-	CodeTokenRequired    Code = "token_required"
-	CodeTokenNotIssued   Code = "token_not_issued"
-	CodeTokenRetired     Code = "token_retired"
-	CodeRequestMismatch  Code = "request_mismatch"
-	CodeRequestSealed    Code = "request_sealed"
-	CodeRequestExpired   Code = "request_expired"
-	CodeSequenceGap      Code = "sequence_gap"
-	CodeSequencePassed   Code = "sequence_passed"
-	CodeRevisionMismatch Code = "revision_mismatch"
-	CodeKeyNotFound      Code = "key_not_found"
-	CodeLimitExceeded    Code = "limit_exceeded"
-	CodeLockHeld         Code = "lock_held"
-	CodeLockNotFound     Code = "lock_not_found"
-	CodeLockChanged      Code = "lock_changed"
-	CodeNotHolder        Code = "not_holder"
-	CodeRestoreConflict  Code = "restore_conflict"
-	CodeImageDamaged     Code = "image_damaged"
-	CodeSchemaChanged    Code = "schema_changed"
-	CodeUnauthenticated  Code = "unauthenticated"
-	CodeForbidden        Code = "forbidden"
-	CodeTokenNotYours    Code = "token_not_yours"
-)
-
-// Codes of errors that a node reports without asking the store.
-const (
-	CodeInvalidRequest     Code = "invalid_request"
-	CodeRequestNotFound    Code = "request_not_found"
-	CodeMemberNotFound     Code = "member_not_found"
-	CodeRouteNotFound      Code = "route_not_found"
-	CodeMethodNotAllowed   Code = "method_not_allowed"
-	CodeClusterConflict    Code = "cluster_conflict"
-	CodeCompacted          Code = "compacted"
-	CodeRemovedFromCluster Code = "removed_from_cluster"
-	CodeTooLarge           Code = "too_large"
-	CodeImageNewer         Code = "image_newer"
-	CodeUnsupportedMedia   Code = "unsupported_media"
-	CodeWrongHost          Code = "wrong_host"
-	CodeTooManyRequests    Code = "too_many_requests"
-	CodeInternal           Code = "internal"
-	CodeNoLeader           Code = "no_leader"
-	CodeNotReady           Code = "not_ready"
-	CodeOverloaded         Code = "overloaded"
-	CodeSlowReader         Code = "slow_reader"
-	CodeOutcomeUnknown     Code = "outcome_unknown"
-	CodeStorageLow         Code = "storage_low"
-	CodeSchemaInvalid      Code = "schema_invalid"
-	CodeSchemaViolation    Code = "schema_violation"
-)
 
 // Rules is a set of rules that clients follow after a response with a code.
 type Rules uint

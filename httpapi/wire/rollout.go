@@ -1,17 +1,7 @@
 package wire
 
-// RouteRollouts lists the latest rollout of each prefix. With a slash and a prefix after it, it says
-// which consumers run the keys under that prefix.
-const RouteRollouts = "/v1/rollouts"
-
-// RouteAbort and RouteAccept end the rollout of the prefix that follows them. The first undoes its change,
-// and the second keeps it. The body is an EndRollout, and the response is a Committed.
-const (
-	RouteAbort  = "/v1/abort/"
-	RouteAccept = "/v1/accept/"
-)
-
-// EndRollout names the rollout to end, so that a late request can't end the next one.
+// EndRollout names the rollout to end, so that a late request can't end the next one. It is the body
+// for RouteAbort and RouteAccept, whose response is a Committed.
 type EndRollout struct {
 	Token  uint64 `json:"token"`            // as in Rollout
 	Holder string `json:"holder,omitempty"` // names the caller if there is no access control

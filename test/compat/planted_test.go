@@ -95,7 +95,7 @@ var plantedBuilds = []struct {
 			{javaSources + "MysqlGuard.java", "formatHex(digest, 0, 6)", "formatHex(digest, 1, 7)"},
 			{"clients/python/src/fencekv/postgres.py", "def register(lease:", "def register(held:"},
 			{"deploy/prometheus/alerts.yaml", "alert: FencekvIssuerFailing", "alert: FencekvIssuerDown"},
-			{"httpapi/routes.go", "h.route(m, wire.RouteDocument+", `h.route(m, "/v1/typed/"+`},
+			{"httpapi/routes_gen.go", `"/v1/document/"`, `"/v1/typed/"`},
 		},
 		map[string][]string{
 			"TestNames/(java|python|alert)": {
@@ -116,9 +116,9 @@ var plantedBuilds = []struct {
 			{"cmd/fencekv/internal/proc/exitcodes.go", "ExitWaitOver   = 124", "ExitWaitOver   = 122"},
 			{"cmd/fencekv/root.go", `"curl", false`, `"as-curl", false`},
 			{"cmd/fencekv/root.go", " keys.HistoryCommand(a),", ""},
-			{"httpapi/wire/code.go", `"stale_owner"`, `"stale_token"`},
+			{"httpapi/wire/codes_gen.go", `"stale_owner"`, `"stale_token"`},
 			{"httpapi/wire/lock.go", `json:"continuity,omitempty"`, `json:"unbroken,omitempty"`},
-			{"httpapi/wire/route.go", `"/v1/fenced/"`, `"/v1/guarded/"`},
+			{"httpapi/routes_gen.go", `"/v1/fenced/"`, `"/v1/guarded/"`},
 		},
 		map[string][]string{
 			"TestNames": {

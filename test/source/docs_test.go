@@ -16,36 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
-
-// TestReferenceOfCodes holds docs/errors.md to the one table of codes: every code
-// with its status and exit code, and none that does not exist.
-func TestReferenceOfCodes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, found := strings.Cut(string(page), "\n## Codes\n")
-	if !found {
-		t.Fatal("docs/errors.md has no section of codes")
-	}
-	table, _, _ = strings.Cut(table, "\n## ")
-	rows := 0
-	for line := range strings.Lines(table) {
-		if strings.HasPrefix(line, "| `") {
-			rows++
-		}
-	}
-	for _, info := range wire.Codes() {
-		if row := fmt.Sprintf("\n| `%s` | %d | %d | ", info.Code, info.Status, info.Exit); !strings.Contains(table, row) {
-			t.Errorf("docs/errors.md lacks the row%s…", row)
-		}
-	}
-	if rows != len(wire.Codes()) {
-		t.Errorf("docs/errors.md lists %d codes, there are %d", rows, len(wire.Codes()))
-	}
-}
 
 // If this fails, docs/limits.md promises another limit than the store has.
 func TestReferenceOfLimits(t *testing.T) {

@@ -24,10 +24,13 @@ var nextBuild = []struct{ file, old, with string }{
 	{"fsm/cluster_level.go", "func KnownLevel() uint64 { return Level4 }", "func KnownLevel() uint64 { return Level4 + 1 }\n" + gild},
 	{"fsm/kind.go", "\tKindPut: ", "\t99: {\"gild\", func() Op { return new(Gild) }, \"\", 0, RingRefusals, Forwarded},\n\tKindPut: "},
 	{
-		"httpapi/routes.go", "\th.route(m, wire.RouteTxn,",
-		"\th.route(m, \"/v1/gild\", endpoint{\"POST\", call.Ordinary, nil, identified, authenticated, func(w http.ResponseWriter, c *call.Call) error {\n" +
-			"\t\treturn h.submitter.Submit(w, c, &fsm.Gild{})\n\t}})\n\th.route(m, wire.RouteTxn,",
+		"httpapi/routes_gen.go", "return []route{",
+		`return []route{{"/v1/gild", "", []endpoint{{
+			method: "POST", needs: authenticated, headers: []string{"Idempotency-Key", "Request-Id", "Request-Base", "Change-Reason"},
+			serve: func(w http.ResponseWriter, c *call.Call) error { return g.keys.Submitter.Submit(w, c, &fsm.Gild{}) },
+		}}},`,
 	},
+	{"httpapi/routes_gen.go", "import (", `import ("net/http"`},
 }
 
 const gild = `

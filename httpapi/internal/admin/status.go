@@ -142,7 +142,7 @@ func backupOf(s *cluster.BackupStatus) *wire.Backup {
 }
 
 // GetHealth shows that the process answers. It can do so with a hung disk or without a quorum.
-func GetHealth(w http.ResponseWriter, _ *call.Call) error {
+func (*Health) GetHealth(w http.ResponseWriter, _ *call.Call) error {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	io.WriteString(w, "ok\n")
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -41,8 +42,12 @@ func (h *Handlers) ListPolicies(w http.ResponseWriter, c *call.Call) error {
 	return nil
 }
 
-// SetPolicy returns the operation that changes the settings in body, and keeps the others.
-func SetPolicy(prefix string, body *wire.PolicyChange) (fsm.Op, error) {
+// SetPolicy changes the settings in the body, and keeps the others.
+func (h *Handlers) SetPolicy(w http.ResponseWriter, c *call.Call) error {
+	return store.WithJSON(h.Submitter, w, c, policyChange)
+}
+
+func policyChange(prefix string, body *wire.PolicyChange) (fsm.Op, error) {
 	retention, retentionErr := policySetting("retentionMs", body.RetentionMs)
 	bytes, bytesErr := policySetting("maxBytes", body.MaxBytes)
 	keys, keysErr := policySetting("maxKeys", body.MaxKeys)
@@ -59,5 +64,9 @@ func policySetting(field string, n *int64) (int64, error) {
 	return *n, nil
 }
 
-// Erase returns the operation that removes the earlier values of a key.
-func Erase(key string, _ *call.Call) (fsm.Op, error) { return &fsm.Erase{Key: key}, nil }
+// EraseKey removes the earlier values of a key.
+func (h *Handlers) EraseKey(w http.ResponseWriter, c *call.Call) error {
+	return h.Submitter.WithoutBody(w, c, func(key string) (fsm.Op, error) {
+		return &fsm.Erase{Key: key}, nil
+	})
+}

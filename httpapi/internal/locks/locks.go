@@ -25,6 +25,11 @@ type Handlers struct {
 	TerraformTTL time.Duration // Config.TerraformLockTTL
 }
 
+// AcquireLock takes a lock, or waits for it.
+func (h *Handlers) AcquireLock(w http.ResponseWriter, c *call.Call) error {
+	return store.WithJSON(h.Submitter, w, c, h.Acquire)
+}
+
 // Acquire returns the operation that asks for a lock, with a new lease ID.
 func (h *Handlers) Acquire(resource string, body *wire.Acquire) (fsm.Op, error) {
 	mode := fsm.ModeIssue
@@ -49,9 +54,19 @@ func (h *Handlers) Acquire(resource string, body *wire.Acquire) (fsm.Op, error) 
 	}, nil
 }
 
+// RenewLock extends a lease.
+func (h *Handlers) RenewLock(w http.ResponseWriter, c *call.Call) error {
+	return store.WithJSON(h.Submitter, w, c, Renew)
+}
+
 // Renew returns the operation that extends a lease.
 func Renew(resource string, body *wire.Renew) (fsm.Op, error) {
 	return &fsm.Renew{Resource: resource, LeaseID: body.LeaseID, TTLMs: body.TTLMs}, nil
+}
+
+// ReleaseLock ends a lease.
+func (h *Handlers) ReleaseLock(w http.ResponseWriter, c *call.Call) error {
+	return store.WithJSON(h.Submitter, w, c, Release)
 }
 
 // Release returns the operation that ends a lease.
@@ -59,21 +74,27 @@ func Release(resource string, body *wire.Release) (fsm.Op, error) {
 	return &fsm.Release{Resource: resource, LeaseID: body.LeaseID}, nil
 }
 
-// Revoke returns the operation that breaks a lock, or only that of the token in the query.
-func Revoke(resource string, c *call.Call) (fsm.Op, error) {
-	token, given, err := c.QueryNumber("token")
-	return &fsm.Revoke{Resource: resource, Token: token, HasToken: given}, err
+// RevokeLock breaks a lock, or only that of the token in the query.
+func (h *Handlers) RevokeLock(w http.ResponseWriter, c *call.Call) error {
+	return h.Submitter.WithoutBody(w, c, func(resource string) (fsm.Op, error) {
+		token, given, err := c.QueryNumber("token")
+		return &fsm.Revoke{Resource: resource, Token: token, HasToken: given}, err
+	})
 }
 
-// Require returns the operation after which a resource always needs a token.
-func Require(resource string, _ *call.Call) (fsm.Op, error) {
-	return &fsm.Require{Resource: resource}, nil
+// RequireToken makes a resource always need a token.
+func (h *Handlers) RequireToken(w http.ResponseWriter, c *call.Call) error {
+	return h.Submitter.WithoutBody(w, c, func(resource string) (fsm.Op, error) {
+		return &fsm.Require{Resource: resource}, nil
+	})
 }
 
-// Touch returns the operation that enforces the caller's token without a write.
-func Touch(resource string, c *call.Call) (fsm.Op, error) {
-	token, err := c.Token()
-	return &fsm.Touch{Resource: resource, Token: token}, err
+// TouchLock enforces the caller's token without a write.
+func (h *Handlers) TouchLock(w http.ResponseWriter, c *call.Call) error {
+	return h.Submitter.WithoutBody(w, c, func(resource string) (fsm.Op, error) {
+		token, err := c.Token()
+		return &fsm.Touch{Resource: resource, Token: token}, err
+	})
 }
 
 // ReportPoint records which token an enforcement point enforces. That is another store,

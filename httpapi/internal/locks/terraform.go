@@ -30,22 +30,45 @@ type TerraformCall struct {
 	backend terraform.Backend
 }
 
-// WithTerraform returns the handler for a request about the Terraform state in the path.
-func (h *Handlers) WithTerraform(serve func(*TerraformCall) error) call.Handler {
-	return func(w http.ResponseWriter, c *call.Call) (err error) {
-		t := &TerraformCall{Call: c, h: h, w: w}
-		t.backend.Store = t
-		if t.backend.Resource, err = terraform.Resource(c.Arg); err != nil {
-			return err
-		}
-		if t.backend.Request, err = c.StoreRequest(); err != nil {
-			return err
-		}
-		if len(t.backend.Request.Reason) > fsm.MaxReasonBytes {
-			return problem.Invalid(wire.HeaderReason, "is longer than %d bytes", fsm.MaxReasonBytes)
-		}
-		return t.explain(serve(t))
+// GetTerraformState serves GET.
+func (h *Handlers) GetTerraformState(w http.ResponseWriter, c *call.Call) error {
+	return h.withTerraform(w, c, (*TerraformCall).Get)
+}
+
+// StoreTerraformState serves POST.
+func (h *Handlers) StoreTerraformState(w http.ResponseWriter, c *call.Call) error {
+	return h.withTerraform(w, c, (*TerraformCall).Post)
+}
+
+// DeleteTerraformState serves DELETE.
+func (h *Handlers) DeleteTerraformState(w http.ResponseWriter, c *call.Call) error {
+	return h.withTerraform(w, c, (*TerraformCall).Delete)
+}
+
+// LockTerraformState serves LOCK.
+func (h *Handlers) LockTerraformState(w http.ResponseWriter, c *call.Call) error {
+	return h.withTerraform(w, c, (*TerraformCall).Lock)
+}
+
+// UnlockTerraformState serves UNLOCK.
+func (h *Handlers) UnlockTerraformState(w http.ResponseWriter, c *call.Call) error {
+	return h.withTerraform(w, c, (*TerraformCall).Unlock)
+}
+
+// withTerraform serves a request about the Terraform state in the path.
+func (h *Handlers) withTerraform(w http.ResponseWriter, c *call.Call, serve func(*TerraformCall) error) (err error) {
+	t := &TerraformCall{Call: c, h: h, w: w}
+	t.backend.Store = t
+	if t.backend.Resource, err = terraform.Resource(c.Arg); err != nil {
+		return err
 	}
+	if t.backend.Request, err = c.StoreRequest(); err != nil {
+		return err
+	}
+	if len(t.backend.Request.Reason) > fsm.MaxReasonBytes {
+		return problem.Invalid(wire.HeaderReason, "is longer than %d bytes", fsm.MaxReasonBytes)
+	}
+	return t.explain(serve(t))
 }
 
 // Get sends a version of the state, or the list of its versions.

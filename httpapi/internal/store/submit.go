@@ -239,40 +239,35 @@ func explainRefusedValue(state *fsm.State, acquire *fsm.Command, d *fsm.Decision
 	}
 }
 
-// WithJSON returns the handler for an operation on the resource in the path, with a JSON
-// body of type B.
-func WithJSON[B any](h *Submitter, operation func(resource string, body *B) (fsm.Op, error)) call.Handler {
-	return func(w http.ResponseWriter, c *call.Call) error {
-		resource, err := c.Resource()
-		if err != nil {
-			return err
-		}
-		body := new(B)
-		if err := c.ReadJSON(w, call.MaxJSONBody, body); err != nil {
-			return err
-		}
-		op, err := operation(resource, body)
-		if err != nil {
-			return err
-		}
-		return h.Submit(w, c, op)
+// WithJSON submits an operation on the resource in the path, with a JSON body of type B.
+func WithJSON[B any](h *Submitter, w http.ResponseWriter, c *call.Call, operation func(resource string, body *B) (fsm.Op, error)) error {
+	resource, err := c.Resource()
+	if err != nil {
+		return err
 	}
+	body := new(B)
+	if err := c.ReadJSON(w, call.MaxJSONBody, body); err != nil {
+		return err
+	}
+	op, err := operation(resource, body)
+	if err != nil {
+		return err
+	}
+	return h.Submit(w, c, op)
 }
 
-// WithoutBody returns the handler for an operation on the resource in the path.
-func (h *Submitter) WithoutBody(operation func(resource string, c *call.Call) (fsm.Op, error)) call.Handler {
-	return func(w http.ResponseWriter, c *call.Call) error {
-		resource, err := c.Resource()
-		if err != nil {
-			return err
-		}
-		op, err := operation(resource, c)
-		if err != nil {
-			return err
-		}
-		if err := c.ReadEmptyBody(w); err != nil {
-			return err
-		}
-		return h.Submit(w, c, op)
+// WithoutBody submits an operation on the resource in the path.
+func (h *Submitter) WithoutBody(w http.ResponseWriter, c *call.Call, operation func(resource string) (fsm.Op, error)) error {
+	resource, err := c.Resource()
+	if err != nil {
+		return err
 	}
+	op, err := operation(resource)
+	if err != nil {
+		return err
+	}
+	if err := c.ReadEmptyBody(w); err != nil {
+		return err
+	}
+	return h.Submit(w, c, op)
 }

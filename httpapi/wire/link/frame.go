@@ -9,9 +9,6 @@ package link
 import (
 	"encoding/binary"
 	"errors"
-	"strings"
-
-	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
 // Protocol is the value of the header Upgrade. Any change of the format needs a new number.
@@ -74,20 +71,3 @@ func (f Frame) Append(to []byte) []byte {
 
 // ErrProtocol means that the other end broke a rule of the format.
 var ErrProtocol = errors.New("the other end does not follow " + Protocol)
-
-// Carries reports whether requests for an escaped path may use a link. The routes for operators may
-// not, so a proxy that blocks them can't be bypassed.
-func Carries(path string) bool {
-	switch path {
-	case wire.RouteKV, wire.RouteTxn, wire.RouteWatch, wire.RouteStatus:
-		return true
-	}
-	for _, route := range [...]string{
-		wire.RouteKV + "/", wire.RouteAcquire, wire.RouteRenew, wire.RouteRelease, wire.RouteTouch, wire.RouteSeal, wire.RouteRequests,
-	} {
-		if strings.HasPrefix(path, route) {
-			return true
-		}
-	}
-	return false
-}

@@ -3,6 +3,7 @@ package apicheck
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"path"
 	"strings"
@@ -78,8 +79,11 @@ var Load = sync.OnceValue(func() *Description {
 })
 
 var descriptionJSON = sync.OnceValue(func() []byte {
-	var tree any
+	var tree map[string]any
 	must(yaml.Unmarshal(openapi.YAML, &tree))
+	for _, item := range tree["paths"].(map[string]any) { // keep only its operations
+		maps.DeleteFunc(item.(map[string]any), func(name string, _ any) bool { return strings.HasPrefix(name, "x-") })
+	}
 	text, err := json.Marshal(tree)
 	must(err)
 	return text

@@ -21,7 +21,6 @@ type Schema struct {
 	Items                      *Schema
 	AllOf                      []*Schema
 	Minimum, Maximum, MaxItems int
-	Values                     []string `json:"x-extensible-enum"`
 
 	strict func() *jsonschema.Schema
 }
