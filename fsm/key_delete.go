@@ -13,7 +13,7 @@ type Delete struct {
 // Kind returns KindDelete.
 func (*Delete) Kind() Kind { return KindDelete }
 
-func (op *Delete) traits() traits { return byClient(Level1, op.Key) }
+func (op *Delete) traits() traits { return writing(Level1, op.Key, op) }
 
 func (op *Delete) needs(_ *Request, to []Need) []Need { return append(to, Need{RightWrite, op.Key}) }
 

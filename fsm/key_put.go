@@ -27,9 +27,9 @@ func (*Put) Kind() Kind { return KindPut }
 
 func (op *Put) traits() traits {
 	if op.ValueKind != "" {
-		return byClient(Level3, op.Key)
+		return writing(Level3, op.Key, op)
 	}
-	return byClient(Level1, op.Key)
+	return writing(Level1, op.Key, op)
 }
 
 func (op *Put) needs(_ *Request, to []Need) []Need { return append(to, Need{RightWrite, op.Key}) }

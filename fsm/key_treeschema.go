@@ -41,23 +41,6 @@ func (s *State) TreesOf(key string) []SchemaTree { return s.schemas.trees.append
 // TreeEntries yields the entries of the keys that exist under prefix, in order of key.
 func (s *State) TreeEntries(prefix string) iter.Seq[*Entry] { return withPrefix(s.entries, prefix, "") }
 
-// Writes yields the puts and deletes that op consists of, with their keys. The put is nil for a
-// delete. The key of a lease is not among them.
-func Writes(op Op) iter.Seq2[string, *Put] {
-	return func(yield func(string, *Put) bool) {
-		ops := []Op{op}
-		if txn, ok := op.(*Txn); ok {
-			ops = txn.Ops
-		}
-		for _, one := range ops {
-			put, _ := one.(*Put)
-			if key, _ := keyAndCondition(one); (put != nil || one.Kind() == KindDelete) && !yield(key, put) {
-				return
-			}
-		}
-	}
-}
-
 // TreesToCheck returns the trees that must be checked before op is applied, in order: those in which
 // it changes a key, and those whose schema it writes.
 func (s *State) TreesToCheck(op Op) (trees []SchemaTree) {

@@ -39,12 +39,12 @@ func (*Txn) Kind() Kind { return KindTxn }
 
 func (op *Txn) traits() traits {
 	if op.Rollback || slices.ContainsFunc(op.Ops, hasValueKind) || slices.ContainsFunc(op.Unchanged, func(u Unchanged) bool { return u.IgnoreLeased }) {
-		return byClient(Level3, op.Resource)
+		return writing(Level3, op.Resource, op)
 	}
 	if len(op.Unchanged) > 0 {
-		return byClient(Level2, op.Resource)
+		return writing(Level2, op.Resource, op)
 	}
-	return byClient(Level1, op.Resource)
+	return writing(Level1, op.Resource, op)
 }
 
 func (op *Txn) needs(r *Request, to []Need) []Need {
@@ -90,7 +90,7 @@ func (op *Txn) validate() error {
 		if put, ok := one.(*Put); ok {
 			bytes += len(put.ContentType) + len(put.Value)
 		}
-		if token, sequence := tokenAndSequence(one); token != 0 || sequence != 0 {
+		if token, sequence := TokenAndSequence(one); token != 0 || sequence != 0 {
 			return invalid("ops", "carry no tokens or sequence numbers of their own")
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // the first that refuses decides.
 func (b *Batch) write(op Op) Decision {
 	key, _ := keyAndCondition(op)
-	token, sequence := tokenAndSequence(op)
+	token, sequence := TokenAndSequence(op)
 
 	owner, refusal := b.checkToken(key, token)
 	if refusal != nil {
@@ -205,15 +205,4 @@ func keyAndCondition(op Op) (string, Condition) {
 		return op.Key, op.If
 	}
 	return "", Condition{}
-}
-
-// tokenAndSequence returns the token and sequence number of a put or delete.
-func tokenAndSequence(op Op) (token, sequence uint64) {
-	switch op := op.(type) {
-	case *Put:
-		return op.Token, op.Sequence
-	case *Delete:
-		return op.Token, op.Sequence
-	}
-	return 0, 0
 }

@@ -40,7 +40,10 @@ type Acquire struct {
 func (*Acquire) Kind() Kind { return KindAcquire }
 
 func (op *Acquire) traits() traits {
-	if op.Slots != 0 || op.Put != nil {
+	if op.Put != nil {
+		return traits{level: Level2, scope: op.Resource, write: op.Put, leased: true}
+	}
+	if op.Slots != 0 {
 		return byClient(Level2, op.Resource)
 	}
 	return byClient(Level1, op.Resource)

@@ -1,13 +1,27 @@
 package fsm
 
-import "github.com/fencekv/fencekv/fsm/codec"
+import (
+	"iter"
+
+	"github.com/fencekv/fencekv/fsm/codec"
+)
 
 // Op is an operation. Each brings all its rules, so a new one is a file with these methods, and a
-// row in the table kinds.
+// row in the table kinds. Touch is a short example.
+//
+//   - A success leaves an event only if apply calls addRequestEvent.
+//   - New state needs a record in package snapshot.
+//   - Work that grows with the store must continue in a Sweep.
+//   - An operation that stores a value carries a Put, and names it in its traits. It encodes the whole Put,
+//     because the check of schemas fills in some fields. Its apply passes the Put to Batch.write, which takes
+//     care of the fence, quotas, history and watches. It replaces the code Written if its row has another one.
+//   - Schemas are checked before the log, so apply must not compute a value from the state. Compute it in the
+//     handler and submit a conditional Txn, as a rollback does. That needs no new operation.
 type Op interface {
 	Kind() Kind
 
-	// traits returns the level that introduced the operation, its scope, and who may propose it.
+	// traits returns the level that introduced the operation, its scope, who may propose it, and what
+	// it writes.
 	traits() traits
 
 	// needs appends the rights that the caller of r must have. All of them are necessary.
@@ -34,9 +48,17 @@ type traits struct {
 	// Only the cluster itself proposes the operation. Unless it names needs, it takes no credential.
 	// Otherwise a credential that has expired could keep leases from ending.
 	byCluster bool
+
+	// See WriteOf. The operation's changed keys, token and sequence number are those of write.
+	leased bool
+	write  Op
 }
 
 func byClient(level uint64, scope string) traits { return traits{level: level, scope: scope} }
+
+func writing(level uint64, scope string, write Op) traits {
+	return traits{level: level, scope: scope, write: write}
+}
 
 func byCluster(level uint64) traits { return traits{level: level, byCluster: true} }
 
@@ -47,3 +69,45 @@ func Scope(op Op) string { return op.traits().scope }
 // LevelOf returns the level that introduced op. A node that cannot read an entry has to stop. So
 // only a Raise may enter the log of a store that is below its level.
 func LevelOf(op Op) uint64 { return op.traits().level }
+
+// WriteOf returns the *Put, *Delete or *Txn that op is or carries, or nil if it has none. leased says that
+// the write is a put whose key ends with a lease or a TTL.
+func WriteOf(op Op) (write Op, leased bool) {
+	t := op.traits()
+	return t.write, t.leased
+}
+
+// Writes yields the puts and deletes that op consists of, with their keys. The put is nil for a
+// delete. The key of a lease is not among them.
+func Writes(op Op) iter.Seq2[string, *Put] {
+	return func(yield func(string, *Put) bool) {
+		write, leased := WriteOf(op)
+		if write == nil || leased {
+			return
+		}
+		ops := []Op{write}
+		if txn, ok := write.(*Txn); ok {
+			ops = txn.Ops
+		}
+		for _, one := range ops {
+			put, _ := one.(*Put)
+			if key, _ := keyAndCondition(one); (put != nil || one.Kind() == KindDelete) && !yield(key, put) {
+				return
+			}
+		}
+	}
+}
+
+// TokenAndSequence returns the token and sequence number of the put or delete that op is or carries. They are
+// 0 for a transaction, which has several tokens, and for the key of a lease, which has none yet.
+func TokenAndSequence(op Op) (token, sequence uint64) {
+	if write, leased := WriteOf(op); !leased {
+		switch write := write.(type) {
+		case *Put:
+			return write.Token, write.Sequence
+		case *Delete:
+			return write.Token, write.Sequence
+		}
+	}
+	return 0, 0
+}

@@ -85,7 +85,7 @@ func (b *Batch) setSequence(owner tokenOwner, q Sequence) {
 // newest numbered write under the newest token. Of older ones nobody knows whether they took
 // effect.
 func (b *Batch) findOutcomeBySequence(refusal *Decision) {
-	token, number := tokenAndSequence(b.cmd.Op)
+	token, number := TokenAndSequence(b.cmd.Op)
 	if number == 0 {
 		return
 	}

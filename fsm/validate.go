@@ -31,7 +31,7 @@ func validateRequest(r Request, op Op) error {
 		return nil
 	}
 	if r.ID == "" {
-		if _, sequence := tokenAndSequence(op); sequence == 0 {
+		if _, sequence := TokenAndSequence(op); sequence == 0 {
 			return invalid("requestId", "is empty")
 		}
 	} else if problem := requestIDProblem(r.ID); problem != "" {
@@ -85,7 +85,7 @@ func ContentTypeProblem(text string) string {
 // validateWrite checks a put, delete or check.
 func validateWrite(op Op) error {
 	key, condition := keyAndCondition(op)
-	token, sequence := tokenAndSequence(op)
+	token, sequence := TokenAndSequence(op)
 	switch op := op.(type) {
 	case *Put:
 		if len(op.Value) > MaxValueBytes {

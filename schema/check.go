@@ -101,20 +101,20 @@ func (c *Checker) checkTrees(ctx context.Context, state *fsm.State, command *fsm
 // check compares the values in op with the schemas in state. It notes the revision of the
 // schema on each put, so that the state machine can refuse the put if the schema changes.
 func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error {
-	switch op := op.(type) {
+	write, leased := fsm.WriteOf(op)
+	switch write := write.(type) {
 	case *fsm.Put:
-		if refusal := c.checkPut(newBudget(ctx, c.maxSteps), state, op); refusal != nil {
-			return refusal
+		var refusal *Error
+		if work := newBudget(ctx, c.maxSteps); leased {
+			refusal = c.checkLeased(work, state, write)
+		} else {
+			refusal = c.checkPut(work, state, write)
 		}
-	case *fsm.Acquire:
-		if op.Put == nil {
-			return nil
-		}
-		if refusal := c.checkLeased(newBudget(ctx, c.maxSteps), state, op.Put); refusal != nil {
+		if refusal != nil {
 			return refusal
 		}
 	case *fsm.Txn:
-		for refusal := range c.valueRefusals(ctx, state, op) {
+		for refusal := range c.valueRefusals(ctx, state, write) {
 			return refusal
 		}
 	}
@@ -163,15 +163,14 @@ func (c *Checker) valueRefusals(ctx context.Context, state *fsm.State, op *fsm.T
 // Concerns reports whether Propose may have something to check in op. If not, op can be proposed
 // without a Checker. The store decides fsm.SchemaChanged if a schema has appeared meanwhile.
 func Concerns(node Node, op fsm.Op) bool {
-	switch op := op.(type) {
+	write, _ := fsm.WriteOf(op)
+	switch write := write.(type) {
 	case *fsm.Put:
-		return node.HasSchema(op.Key) || strings.HasPrefix(op.Key, fsm.SchemaPrefix)
+		return node.HasSchema(write.Key) || strings.HasPrefix(write.Key, fsm.SchemaPrefix)
 	case *fsm.Delete:
-		return node.HasSchema(op.Key)
-	case *fsm.Acquire:
-		return op.Put != nil && Concerns(node, op.Put)
+		return node.HasSchema(write.Key)
 	case *fsm.Txn:
-		for _, one := range op.Ops {
+		for _, one := range write.Ops {
 			if Concerns(node, one) {
 				return true
 			}

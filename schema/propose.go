@@ -68,7 +68,8 @@ func (c *Checker) Propose(ctx context.Context, node Node, patience time.Duration
 			if state, err = newest(); err != nil {
 				return fsm.Decision{}, err
 			}
-			if schemaChanged(refusal, state) || treesChanged(command.Op, checked, state) || command.Op.Kind() == fsm.KindAcquire {
+			_, leased := fsm.WriteOf(command.Op)
+			if schemaChanged(refusal, state) || treesChanged(command.Op, checked, state) || leased {
 				reset()
 				refusal = c.checkCommand(ctx, state, command)
 			}

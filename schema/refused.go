@@ -17,7 +17,7 @@ const noRevision = math.MaxUint64
 // record a late write or answer a resend. Such a write goes there in a form that can't be applied.
 func proposeRefused(ctx context.Context, node Node, patience time.Duration, command *fsm.Command, newest *fsm.State, refusal error) (fsm.Decision, error) {
 	txn := asTxn(command.Op)
-	_, getsToken := command.Op.(*fsm.Acquire)
+	_, getsToken := fsm.WriteOf(command.Op) // the key of a lease needs none before
 	if (getsToken || !isTokenRefused(newest, command.Request, txn)) && !mayBeResend(newest, command) {
 		return fsm.Decision{}, refusal
 	}
@@ -33,30 +33,17 @@ func proposeRefused(ctx context.Context, node Node, patience time.Duration, comm
 	return decision, err
 }
 
-// asTxn returns a transaction with the puts and tokens of op, which is a put, a delete, a transaction, or
-// an acquire with a key.
+// asTxn returns a transaction with the puts, deletes and tokens of op, which must have a write.
 func asTxn(op fsm.Op) *fsm.Txn {
-	if acquire, ok := op.(*fsm.Acquire); ok {
-		op = acquire.Put
-	}
-	if txn, ok := op.(*fsm.Txn); ok {
+	write, _ := fsm.WriteOf(op)
+	if txn, ok := write.(*fsm.Txn); ok {
 		return txn
 	}
-	txn := &fsm.Txn{Resource: fsm.Scope(op), Ops: []fsm.Op{op}}
-	if token, _ := tokenAndSequence(op); token != 0 {
+	txn := &fsm.Txn{Resource: fsm.Scope(write), Ops: []fsm.Op{write}}
+	if token, _ := fsm.TokenAndSequence(write); token != 0 {
 		txn.Tokens = []uint64{token}
 	}
 	return txn
-}
-
-func tokenAndSequence(op fsm.Op) (token, sequence uint64) {
-	switch op := op.(type) {
-	case *fsm.Put:
-		return op.Token, op.Sequence
-	case *fsm.Delete:
-		return op.Token, op.Sequence
-	}
-	return 0, 0
 }
 
 // isTokenRefused reports whether s refuses txn because a token is missing or not valid.
@@ -85,7 +72,7 @@ func mayBeResend(s *fsm.State, command *fsm.Command) bool {
 	if r.ID != "" && (s.Record(fsm.Scope(command.Op), r.ID) != nil || s.MayHaveForgotten(fsm.Scope(command.Op), &command.Request)) {
 		return true
 	}
-	token, sequence := tokenAndSequence(command.Op)
+	token, sequence := fsm.TokenAndSequence(command.Op)
 	return sequence != 0 && sequence != lastSequence(s, fsm.Scope(command.Op), token)+1
 }
 
