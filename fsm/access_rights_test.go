@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/kit/everyop"
 )
 
 // randomPrincipals returns a state with random principals that have one credential each, and more
@@ -240,29 +239,14 @@ func TestSwitch(t *testing.T) {
 // TestEveryOpNeedsARight: a new operation without an entry in Needs would be open to everybody, or
 // one of the cluster itself would wait for a credential.
 func TestEveryOpNeedsARight(t *testing.T) {
-	internal := map[fsm.Kind]bool{
-		fsm.KindTick: true, fsm.KindConfigure: true, fsm.KindSetMember: true, fsm.KindRemoveMember: true, fsm.KindFoundCluster: true,
-		fsm.KindAudit: true, fsm.KindStage: true, fsm.KindUnstage: true, fsm.KindWithdraw: true, fsm.KindExpire: true, fsm.KindRenewals: true,
-		fsm.KindRaise: true, fsm.KindSetPresence: true, fsm.KindNoteUses: true, fsm.KindLogIn: true, fsm.KindKeepKeys: true,
-		fsm.KindAdvanceTokens: true,
-	}
-	seen := map[fsm.Kind]bool{fsm.KindCheck: true}
 	for _, op := range everyOp {
-		kind := op.Kind()
-		seen[kind] = true
+		kind, f := op.Kind(), factsOf(op)
 		_, d := guarded(t).s.Apply(fsm.Position{Index: 1, Term: 1}, fsm.NewCommand(fsm.Request{ID: "r", Author: "ann"}, op))
-		changesMembers := kind == fsm.KindSetMember || kind == fsm.KindRemoveMember || kind == fsm.KindRaise // because the command has an author
-		unmapped := kind == fsm.KindLogIn
-		if refused := d.Code == fsm.Unauthenticated; refused != (changesMembers || unmapped || !internal[kind]) {
+		if refused := d.Code == fsm.Unauthenticated; refused != (f.refusesStrangers || !f.byCluster) {
 			t.Errorf("%s without a credential: %s", kind, d.Code)
 		}
-		if (len(fsm.Needs(op)) == 0) != internal[kind] {
+		if (len(fsm.Needs(op)) == 0) != f.byCluster {
 			t.Errorf("%s needs %v", kind, fsm.Needs(op))
-		}
-	}
-	for _, kind := range everyop.Kinds() {
-		if !seen[kind] {
-			t.Errorf("the test does not try %s", kind)
 		}
 	}
 }

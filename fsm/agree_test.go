@@ -362,7 +362,7 @@ func agreeing(ran everyop.Tally) observer {
 }
 
 // TestAgreesWithModel compares the package with a second implementation of its rules. If it fails,
-// either breaks a rule of DESIGN.md, or the histories lack an operation. Then add it to rareDraws.
+// either breaks a rule of DESIGN.md, or the histories lack an operation. Then give its entry a draw.
 func TestAgreesWithModel(t *testing.T) {
 	ran := everyop.Tally{}
 	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history"), ran) })

@@ -61,12 +61,8 @@ func TestEventsKeepTheirRings(t *testing.T) {
 
 // If this fails, a follower can't serve a client, or can make the leader commit what no right guards.
 func TestForwarding(t *testing.T) {
-	withoutRights := map[fsm.Kind]fsm.Forwarding{
-		fsm.KindStage: fsm.ForwardedIfMayRestore, fsm.KindUnstage: fsm.Forwarded,
-		fsm.KindLogIn: fsm.Forwarded, fsm.KindKeepKeys: fsm.Forwarded, fsm.KindNoteUses: fsm.Forwarded,
-	}
 	for _, op := range everyOp {
-		want := withoutRights[op.Kind()]
+		want := factsOf(op).forwarding
 		if len(fsm.Needs(op)) > 0 {
 			want = fsm.Forwarded
 		}
@@ -76,7 +72,7 @@ func TestForwarding(t *testing.T) {
 	}
 }
 
-// If this fails, an operation changes keys that no schema checks. Add it to Writes and to package schema.
+// If this fails, an operation changes keys that no schema checks. Name its write in its traits.
 func TestWritesNamesEveryChange(t *testing.T) {
 	seed.Check(t, func(t *rapid.T) {
 		run(t, scripts().Draw(t, "history"), func(_ *history, e entry, before, after *fsm.State, _ fsm.Decision) {

@@ -98,61 +98,17 @@ func (m *model) who() fsm.Who {
 	return fsm.Who{Principal: r.Author, Credential: r.Credential, Issued: r.Issued, At: m.wallMs}
 }
 
-// needs returns the rights that op needs, and where.
-func needs(op fsm.Op) (all []fsm.Need) {
-	rights := map[fsm.Kind]fsm.Right{
-		fsm.KindPut: fsm.RightWrite, fsm.KindDelete: fsm.RightWrite, fsm.KindTxn: fsm.RightWrite, fsm.KindCheck: fsm.RightRead,
-		fsm.KindAcquire: fsm.RightLock, fsm.KindRenew: fsm.RightLock, fsm.KindRelease: fsm.RightLock, fsm.KindTouch: fsm.RightLock,
-		fsm.KindReport: fsm.RightLock, fsm.KindRevoke: fsm.RightAdmin, fsm.KindRequire: fsm.RightAdmin,
-		fsm.KindSeal: fsm.RightWrite | fsm.RightLock | fsm.RightAdmin, fsm.KindChangeAccess: fsm.RightAccess,
-		fsm.KindErase: fsm.RightAdmin, fsm.KindSetPolicy: fsm.RightAdmin, fsm.KindRestore: fsm.RightRestore,
-	}
-	if txn, ok := op.(*fsm.Txn); ok {
-		for _, one := range txn.Ops {
-			key, _, _ := conditionOf(one)
-			all = append(all, fsm.Need{Right: rights[one.Kind()], Key: key})
-		}
-		for _, u := range txn.Unchanged {
-			all = append(all, fsm.Need{Right: fsm.RightRead, Key: u.Prefix})
-		}
-	}
-	if p, ok := op.(*fsm.SetPolicy); ok && (p.MaxBytes != fsm.KeepSetting || p.MaxKeys != fsm.KeepSetting) {
-		all = append(all, fsm.Need{Right: fsm.RightAdmin, Key: folderOf(strings.TrimSuffix(p.Prefix, "/"))})
-	}
-	if right := rights[op.Kind()]; right == fsm.RightAccess {
-		all = append(all, fsm.Need{Right: right})
-	} else if right != 0 {
-		all = append(all, fsm.Need{Right: right, Key: scopeOf(op)})
-	}
-	if a, ok := op.(*fsm.Acquire); ok && a.Put != nil {
-		all = append(all, fsm.Need{Right: fsm.RightWrite, Key: a.Put.Key})
-		if a.Slots > 0 {
-			all[1].Key = a.Resource
-		}
-	}
-	return all
-}
-
 // accessRule is the rule before all others. It returns a refusal, or nil.
 func (m *model) accessRule(c *fsm.Command) *fsm.Decision {
 	owner := m.request.Credential == "socket"
 	if m.caller = ""; m.header.AccessControl && !owner {
 		m.caller = m.request.Author
 	}
-	all := needs(c.Op)
-	switch c.Op.(type) {
-	case *fsm.RemoveMember:
-		all = []fsm.Need{{Right: fsm.RightMembers}}
-	case *fsm.SetMember:
-		if m.request.Author != "" || m.request.Credential != "" {
-			all = []fsm.Need{{Right: fsm.RightMembers}}
-		}
-	}
 	_, m.ofLeader = c.Op.(*fsm.Release)
 	if m.ofLeader = m.ofLeader && m.request.Author == "" && m.request.Credential == ""; m.ofLeader {
 		return nil
 	}
-	for i, need := range all {
+	for i, need := range factsOf(c.Op).needs(c.Op, c.Request) {
 		if !m.header.AccessControl && (need.Right != fsm.RightAccess || owner) || owner && (need.Right == fsm.RightAccess || need.Right == fsm.RightMembers) {
 			continue
 		}
@@ -169,14 +125,8 @@ func (m *model) accessRule(c *fsm.Command) *fsm.Decision {
 				d.FailedOp = int64(i)
 			}
 		}
-		token, number := uint64(0), uint64(0)
-		switch op := c.Op.(type) {
-		case *fsm.Put:
-			token, number = op.Token, op.Sequence
-		case *fsm.Delete:
-			token, number = op.Token, op.Sequence
-		}
-		m.earlierCopy(c, scopeOf(c.Op), token, number, &d)
+		w := factsOf(c.Op).write(c.Op)
+		m.earlierCopy(c, scopeOf(c.Op), w.token, w.sequence, &d)
 		return &d
 	}
 	return nil

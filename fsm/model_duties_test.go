@@ -8,7 +8,29 @@ import (
 	"github.com/fencekv/fencekv/fsm"
 )
 
-// The model's rules for what nodes propose by themselves: levels, audits, absent callers and logins.
+// The model's rules for what nodes propose by themselves: ticks, members, levels, audits, absent callers and logins.
+
+func (m *model) tick(*fsm.Command, *fsm.Tick) fsm.Decision {
+	if len(m.sweeps) > 0 {
+		m.advanceSweep(m.sweeps[0])
+	} else if m.header.Level >= fsm.Level3 {
+		m.forget(64) // more than a history has, so TaskCleanUp ends at once
+	}
+	return m.applied(fsm.Ticked)
+}
+
+func (m *model) setMember(op *fsm.SetMember) {
+	member := op.Member
+	m.members[member.Name] = &member
+	m.administrationEvent(op, fsm.Recorded)
+}
+
+func (m *model) removeMember(op *fsm.RemoveMember) {
+	if m.members[op.Name] != nil {
+		delete(m.members, op.Name)
+		m.administrationEvent(op, fsm.Recorded)
+	}
+}
 
 func (m *model) raiseLevel(op *fsm.Raise) *fsm.Decision {
 	if op.Level <= m.header.Level {
@@ -29,12 +51,12 @@ func (m *model) raiseLevel(op *fsm.Raise) *fsm.Decision {
 }
 
 // audit needs no sums, because the author sends only one that is wrong.
-func (m *model) audit(op *fsm.Audit) fsm.Code {
+func (m *model) audit(_ *fsm.Command, op *fsm.Audit) fsm.Decision {
 	if op.Index != 0 && op.Index == m.header.Audit.Index && op.Sum == wrongSum {
-		return fsm.Differs
+		return m.applied(fsm.Differs)
 	}
 	m.header.Audit = fsm.AuditedSum{From: m.header.Audit.Index, Index: m.header.Index}
-	return fsm.Agrees
+	return m.applied(fsm.Agrees)
 }
 
 func (m *model) setPresence(op *fsm.SetPresence) {

@@ -443,7 +443,7 @@ func (m *model) administer(c *fsm.Command, act func() fsm.Decision) fsm.Decision
 	if d.Outcome == fsm.OutcomeRefused {
 		return d
 	}
-	d.Outcome, d.Code, d.Revision = fsm.OutcomeApplied, codes[c.Op.Kind()], m.header.Revision
+	d.Outcome, d.Code, d.Revision = fsm.OutcomeApplied, factsOf(c.Op).code, m.header.Revision
 	record = &fsm.Record{Verdict: fsm.VerdictApplied, Token: d.Token, Created: d.Created, Version: d.Version}
 	if slices.Contains([]fsm.Code{fsm.Released, fsm.Revoked, fsm.Required}, d.Code) {
 		record.More = &fsm.RecordMore{Holder: d.Holder}

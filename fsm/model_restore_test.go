@@ -10,7 +10,7 @@ import (
 
 // The model's rules for uploads and restores.
 
-func (m *model) stage(op *fsm.Stage) fsm.Decision {
+func (m *model) stage(_ *fsm.Command, op *fsm.Stage) fsm.Decision {
 	d := fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.Staged, Revision: m.header.Revision}
 	switch have := uint64(len(m.parts)); {
 	case have > 0 && m.parts[0].Upload != op.Upload, op.Number > have, op.Number < have && !bytes.Equal(m.parts[op.Number].Data, op.Data):

@@ -115,7 +115,7 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 	m.quiet = false
 	d := m.run(c)
 	d.Op, d.Resource, d.RequestID = c.Op.Kind(), cmp.Or(d.Resource, scopeOf(c.Op)), c.Request.ID
-	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence(d.Code) && !m.quiet {
+	if d.Outcome == fsm.OutcomeRefused || d.Outcome == fsm.OutcomeApplied && isEvidence[d.Code] && !m.quiet {
 		m.ownEvent(d)
 	}
 	m.serveQueues()
@@ -126,131 +126,16 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 	return d
 }
 
-// isEvidence reports whether an accepted command with this code is in the evidence log.
-func isEvidence(code fsm.Code) bool {
-	return slices.Contains([]fsm.Code{fsm.Granted, fsm.Released, fsm.Revoked, fsm.Required, fsm.Sealed, fsm.PolicySet, fsm.Erased, fsm.Restored}, code)
-}
-
 func (m *model) run(c *fsm.Command) fsm.Decision {
 	if refusal := m.accessRule(c); refusal != nil {
 		return *refusal
 	}
-	code, refusal := fsm.Recorded, (*fsm.Decision)(nil)
-	switch op := c.Op.(type) {
-	case *fsm.Put:
-		return m.write(c, change{put: op, key: op.Key, want: op.If, token: op.Token, sequence: op.Sequence})
-	case *fsm.Delete:
-		return m.write(c, change{key: op.Key, want: op.If, token: op.Token, sequence: op.Sequence})
-	case *fsm.Txn:
-		return m.txn(c, op)
-	case *fsm.Acquire:
-		return m.acquire(c, op)
-	case *fsm.Renew:
-		return m.renew(c, op)
-	case *fsm.Release:
-		return m.release(c, op)
-	case *fsm.Withdraw:
-		return m.withdraw(c, op)
-	case *fsm.Revoke:
-		return m.revoke(c, op)
-	case *fsm.Require:
-		return m.require(c, op)
-	case *fsm.Touch:
-		return m.touch(c, op)
-	case *fsm.Report:
-		return m.report(c, op)
-	case *fsm.Seal:
-		return m.seal(c, op)
-	case *fsm.ChangeAccess:
-		return m.changeAccess(c, op)
-	case *fsm.SetPolicy:
-		return m.setPolicy(c, op)
-	case *fsm.Erase:
-		return m.erase(c, op)
-	case *fsm.Stage:
-		return m.stage(op)
-	case *fsm.Restore:
-		return m.restore(c, op)
-	case *fsm.Unstage:
-		m.unstage(op.Upload)
-		code = fsm.Unstaged
-	case *fsm.Raise:
-		refusal = m.raiseLevel(op)
-	case *fsm.Audit:
-		code = m.audit(op)
-	case *fsm.AdvanceTokens:
-		m.header.Token = max(m.header.Token, op.Above)
-	case *fsm.SetPresence:
-		m.setPresence(op)
-	case *fsm.LogIn:
-		refusal = m.logIn(op)
-	case *fsm.KeepKeys:
-		m.keepKeys(op)
-	case *fsm.NoteUses:
-		m.noteUses(op)
-	case *fsm.ExpireCredentials:
-		m.expireCredentials(op)
-	case *fsm.Configure:
-		m.header.Settings = op.Settings
-	case *fsm.SetMember:
-		member := op.Member
-		m.members[member.Name] = &member
-		m.administrationEvent(op, fsm.Recorded)
-	case *fsm.RemoveMember:
-		if m.members[op.Name] != nil {
-			delete(m.members, op.Name)
-			m.administrationEvent(op, fsm.Recorded)
-		}
-	case *fsm.FoundCluster:
-		if m.header.ClusterID == "" {
-			m.header.ClusterID = op.ClusterID
-		}
-	case *fsm.Tick:
-		if code = fsm.Ticked; len(m.sweeps) > 0 {
-			m.advanceSweep(m.sweeps[0])
-		} else if m.header.Level >= fsm.Level3 {
-			m.forget(64) // more than a history has, so TaskCleanUp ends at once
-		}
-	default:
-		panic("the model has no rules for " + op.Kind().String())
-	}
-	return *cmp.Or(refusal, &fsm.Decision{Outcome: fsm.OutcomeApplied, Code: code, Revision: m.header.Revision})
+	return factsOf(c.Op).rule(m, c, c.Op)
 }
 
-func scopeOf(op fsm.Op) string {
-	switch op := op.(type) {
-	case *fsm.Put:
-		return op.Key
-	case *fsm.Delete:
-		return op.Key
-	case *fsm.Txn:
-		return op.Resource
-	case *fsm.Acquire:
-		return op.Resource
-	case *fsm.Renew:
-		return op.Resource
-	case *fsm.Release:
-		return op.Resource
-	case *fsm.Withdraw:
-		return op.Resource
-	case *fsm.Revoke:
-		return op.Resource
-	case *fsm.Require:
-		return op.Resource
-	case *fsm.Touch:
-		return op.Resource
-	case *fsm.Report:
-		return op.Resource
-	case *fsm.Seal:
-		return op.Scope
-	case *fsm.ChangeAccess:
-		return "_access"
-	case *fsm.SetPolicy:
-		return op.Prefix
-	case *fsm.Erase:
-		return op.Key
-	}
-	return ""
+// applied returns a success that has nothing more to say.
+func (m *model) applied(code fsm.Code) fsm.Decision {
+	return fsm.Decision{Outcome: fsm.OutcomeApplied, Code: code, Revision: m.header.Revision}
 }
 
 // due is a lease, a lifetime, a wait or an absence, with the time at which it ends.
@@ -546,7 +431,7 @@ func (m *model) expired() fsm.Decision {
 // replayRecord returns the answer to a resend of a recorded request.
 func (m *model) replayRecord(r *fsm.Record) fsm.Decision {
 	d := fsm.Decision{
-		Outcome: fsm.OutcomeReplayed, Code: codes[r.Op], Revision: r.Revision,
+		Outcome: fsm.OutcomeReplayed, Code: operations[r.Op].code, Revision: r.Revision,
 		Version: r.Version, Created: r.Created, Token: r.Token,
 	}
 	if more := r.More; more != nil {
@@ -564,11 +449,4 @@ func (m *model) replayRecord(r *fsm.Record) fsm.Decision {
 		d.Code, d.Horizon = fsm.Sealed, r.Revision
 	}
 	return d
-}
-
-var codes = map[fsm.Kind]fsm.Code{
-	fsm.KindPut: fsm.Written, fsm.KindDelete: fsm.Deleted, fsm.KindTxn: fsm.Committed, fsm.KindAcquire: fsm.Granted,
-	fsm.KindRelease: fsm.Released, fsm.KindRevoke: fsm.Revoked, fsm.KindRequire: fsm.Required,
-	fsm.KindSeal: fsm.Sealed, fsm.KindTouch: fsm.Touched, fsm.KindReport: fsm.Reported,
-	fsm.KindChangeAccess: fsm.AccessChanged, fsm.KindSetPolicy: fsm.PolicySet, fsm.KindErase: fsm.Erased,
 }

@@ -242,7 +242,7 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 			Key: w.key, Revision: v.Revision, Version: v.Version, Created: created,
 		}
 	}
-	d := fsm.Decision{Outcome: fsm.OutcomeApplied, Code: codes[c.Op.Kind()], Revision: v.Revision, Version: v.Version, Created: created}
+	d := fsm.Decision{Outcome: fsm.OutcomeApplied, Code: factsOf(c.Op).code, Revision: v.Revision, Version: v.Version, Created: created}
 	return m.withTokens(w, d)
 }
 
@@ -398,7 +398,7 @@ func (m *model) sequenceRule(c *fsm.Command, w change, p tokenOwner) (fsm.Decisi
 	if s := *m.sequence(p); s != nil && s.Token == w.token {
 		expected = s.Number + 1
 		if w.sequence == s.Number && m.isResend(c, s.Fingerprint) {
-			d := fsm.Decision{Outcome: fsm.OutcomeReplayed, Code: codes[c.Op.Kind()], Revision: s.Revision, Version: s.Version, Created: s.Created}
+			d := fsm.Decision{Outcome: fsm.OutcomeReplayed, Code: factsOf(c.Op).code, Revision: s.Revision, Version: s.Version, Created: s.Created}
 			return m.withTokens(w, d), true
 		}
 		if w.sequence == s.Number {

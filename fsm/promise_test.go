@@ -114,7 +114,7 @@ func (w *witness) noteCommand(e entry, before, after *fsm.State, d fsm.Decision)
 			}
 		}
 	}
-	if d.Outcome == fsm.OutcomeApplied && d.Code == fsm.Touched && w.tokens[d.Token] != nil {
+	if d.Outcome == fsm.OutcomeApplied && enforcements[d.Code] == withoutWrite && w.tokens[d.Token] != nil {
 		w.refuseBelow(w.tokens[d.Token].resource, d.Token, w.tokens[d.Token])
 	}
 	if txn, ok := e.c.Op.(*fsm.Txn); ok && d.Outcome == fsm.OutcomeApplied {
@@ -125,7 +125,7 @@ func (w *witness) noteCommand(e entry, before, after *fsm.State, d fsm.Decision)
 		}
 	}
 	if d.Outcome == fsm.OutcomeReplayed && d.MaxToken > 0 { // a new holder finished an old one's request
-		if t := w.tokens[d.MaxToken]; t != nil && slices.Contains([]fsm.Code{fsm.Written, fsm.Deleted, fsm.Committed, fsm.Touched}, d.Code) {
+		if t := w.tokens[d.MaxToken]; t != nil && enforcements[d.Code] != 0 {
 			w.refuseBelow(t.resource, d.MaxToken, t)
 		}
 	}

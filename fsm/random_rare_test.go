@@ -16,14 +16,6 @@ import (
 // draw makes up the operations of one step. id is the request ID of the last.
 type draw func(a *author, s *fsm.State, id string, c *choices) []fsm.Op
 
-// rareDraws make the operations that author.op doesn't. Some are listed several times, because their rules
-// only show after many steps.
-var rareDraws = []draw{
-	drawPolicy, drawPolicy, drawPolicy, drawWrites, drawWrites, drawWrites, drawErase, drawRollback, drawRollback,
-	drawRestore, drawUpload, drawAbsence, drawAbsence, drawLogin, drawDuty,
-	drawTTL, drawTTL, drawTTL, drawLifetime, drawLifetime, drawLifetime, drawStandby, drawSlots,
-}
-
 // nextOfAll returns the commands of a step. Unlike next, it draws from every operation, and resends some of
 // them. past has the states of the history so far, the newest last.
 func (a *author) nextOfAll(t failer, past []*fsm.State, step choices) []entry {

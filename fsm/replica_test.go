@@ -147,46 +147,6 @@ func FuzzHistory(f *testing.F) {
 	})
 }
 
-// everyOp has at least one operation of each kind.
-var everyOp = []fsm.Op{
-	&fsm.Raise{Level: fsm.Level2}, &fsm.AdvanceTokens{Above: 7},
-	&fsm.Erase{Key: "a"}, &fsm.SetPolicy{Prefix: "a/", RetentionMs: 1000, MaxBytes: fsm.KeepSetting, MaxKeys: 3},
-	&fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a"}}, Unchanged: []fsm.Unchanged{{Prefix: "b/", Since: 7}}},
-	&fsm.Txn{Resource: "a/", Ops: []fsm.Op{&fsm.Put{Key: "a/b"}}, Unchanged: []fsm.Unchanged{{Prefix: "a/", Since: 7}}, Rollback: true},
-	&fsm.Put{Key: "a/b", Value: []byte("1"), ValueKind: "string/1"},
-	&fsm.Txn{Resource: "a/", Ops: []fsm.Op{&fsm.Put{Key: "a/b", ValueKind: "string"}, &fsm.Put{Key: "a/c"}}, Unchanged: []fsm.Unchanged{{Prefix: "a/", IgnoreLeased: true}}},
-	&fsm.SetPresence{Waits: []fsm.Wait{{Resource: "a", RequestID: "r"}, {Resource: "b/", RequestID: "s"}}, Present: true},
-	&fsm.Put{Key: "a", Value: []byte("v"), Token: 1, Sequence: 1}, &fsm.Delete{Key: "a"},
-	&fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}, &fsm.Txn{Resource: "a", Ops: []fsm.Op{&fsm.Put{Key: "a", Schema: 7}, &fsm.Put{Key: "b"}}},
-	&fsm.Txn{Resource: "a", Tokens: []uint64{1}, Ops: []fsm.Op{&fsm.Put{Key: "a"}, &fsm.Check{Key: "b"}}},
-	&fsm.Acquire{Resource: "a", Holder: "h", LeaseID: "l", TTLMs: 1000, WaitMs: 1}, &fsm.Renew{Resource: "a", LeaseID: "l"},
-	&fsm.Release{Resource: "a", LeaseID: "l"}, &fsm.Withdraw{Resource: "a"}, &fsm.Revoke{Resource: "a"}, &fsm.Require{Resource: "a"}, &fsm.Touch{Resource: "a", Token: 1},
-	&fsm.Report{Resource: "a", Point: "p", Token: 1}, &fsm.Seal{Scope: "a"}, &fsm.Tick{}, &fsm.Configure{Settings: fsm.DefaultSettings()},
-	&fsm.SetMember{Member: fsm.Member{Name: "n1"}, JoinSecret: "s"}, &fsm.RemoveMember{Name: "n1"}, &fsm.FoundCluster{ClusterID: "c", Above: 7, MaxSize: 9},
-	&fsm.Stage{Upload: "u", Number: 1, Data: []byte("d")}, &fsm.Unstage{Upload: "u"}, &fsm.Restore{Upload: "u", Parts: 2, Least: 9}, &fsm.Audit{Index: 7, Sum: [32]byte{1}},
-	&fsm.Acquire{Resource: "a", Holder: "h", LeaseID: "l", TTLMs: 1000, Delegates: []string{"d"}},
-	&fsm.Acquire{Resource: "a/", Holder: "h", LeaseID: "l", TTLMs: 1000, Slots: 2},
-	&fsm.Acquire{Resource: "a", Holder: "h", LeaseID: "l", TTLMs: 1000, Replace: true, Put: &fsm.Put{Key: "a", Value: []byte("v"), Schema: 7}},
-	&fsm.ChangeAccess{
-		If: 1, Control: fsm.SwitchOn, RemovePrincipals: []string{"p"}, RemoveCredentials: []string{"c"},
-		Principals: []fsm.Principal{
-			{Name: "q", Grants: []fsm.Grant{{Prefix: "a/", Rights: fsm.RightRead}}, Subjects: []string{"spiffe://q"}, Since: 1, Limits: fsm.PrincipalLimits{Locks: 1}},
-		},
-		Credentials: []fsm.Credential{{ID: "d", Principal: "q", Sum: [32]byte{1}, Expires: 1}, {ID: "e", Join: "n4"}},
-	},
-	&fsm.ChangeAccess{RemoveIssuers: []string{"old"}, Issuers: []fsm.Issuer{ci}},
-	&fsm.ChangeAccess{Issuers: []fsm.Issuer{ci, {Name: "long", URL: "u", Audience: "a", MaxTTLMs: 7}}},
-	&fsm.LogIn{Login: fsm.Login{Credential: fsm.Credential{ID: "l", Principal: "q", Expires: 1}, Issuer: "ci", Subject: "s"}, TTLMs: 7},
-	&fsm.KeepKeys{Issuer: "ci", Sum: [32]byte{1}, Before: [32]byte{2}, Keys: "k"},
-	&fsm.LogIn{Login: fsm.Login{Credential: fsm.Credential{ID: "l", Principal: "q", Expires: 1}, Issuer: "ci", Subject: "s"}, IssuerSum: [32]byte{1}},
-	&fsm.NoteUses{Uses: []fsm.Use{{Principal: "q", ID: "d"}, {Principal: "q", ID: "1f", Issued: 1, Expires: 2}}},
-	&fsm.ExpireCredentials{ByMs: 1}, &fsm.Revoke{Resource: "a", Token: 1, HasToken: true},
-	&fsm.Renewals{Each: []fsm.Renewal{
-		renewalOf(fsm.Request{ID: "1", Author: "a"}, fsm.Renew{Resource: "a", LeaseID: "l"}),
-		renewalOf(fsm.Request{ID: "2"}, fsm.Renew{Resource: "b", LeaseID: "m", TTLMs: 1000}),
-	}},
-}
-
 // FuzzDecode: no log entry may make Decode panic, or Apply if Validate accepts the command. And
 // whatever Decode accepts must stay the same when it is encoded and decoded again.
 func FuzzDecode(f *testing.F) {
