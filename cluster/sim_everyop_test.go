@@ -24,16 +24,18 @@ type simErrand struct {
 // simErrands run every operation but those that found a cluster, which each seed does anyway.
 var simErrands = []simErrand{
 	{[]fsm.Kind{fsm.KindSetPolicy, fsm.KindPut, fsm.KindTxn, fsm.KindCheck, fsm.KindErase, fsm.KindDelete}, (*simWorld).keepTree},
-	{[]fsm.Kind{
-		fsm.KindAcquire, fsm.KindRenew, fsm.KindRenewals, fsm.KindTouch, fsm.KindReport, fsm.KindRelease, fsm.KindRevoke,
-		fsm.KindRequire, fsm.KindSeal,
-	}, (*simWorld).useLock},
+	{scenarioKinds(), (*simWorld).runScenarios},
 	{[]fsm.Kind{fsm.KindChangeAccess, fsm.KindKeepKeys, fsm.KindLogIn, fsm.KindNoteUses, fsm.KindExpire}, (*simWorld).logIn},
-	{[]fsm.Kind{
-		fsm.KindTick, fsm.KindConfigure, fsm.KindAudit, fsm.KindAdvanceTokens, fsm.KindWithdraw, fsm.KindSetPresence,
-		fsm.KindUnstage, fsm.KindRemoveMember,
-	}, (*simWorld).actAsLeader},
+	{[]fsm.Kind{fsm.KindConfigure, fsm.KindWithdraw, fsm.KindSetPresence, fsm.KindUnstage, fsm.KindRemoveMember}, (*simWorld).actAsLeader},
 	{[]fsm.Kind{fsm.KindStage, fsm.KindRestore}, (*simWorld).backUpAndRestore},
+}
+
+func scenarioKinds() []fsm.Kind {
+	kinds := []fsm.Kind{fsm.KindRenewals} // a leader makes them of renewals
+	for _, scenario := range everyop.Scenarios() {
+		kinds = append(kinds, scenario.Kind)
+	}
+	return kinds
 }
 
 // runErrands runs random errands until end. It leaves restores to the restorer.
@@ -126,19 +128,25 @@ func (w *simWorld) keepTree(rng *rand.Rand, id string) {
 	}
 }
 
-// useLock does everything that can be done with a lock.
-func (w *simWorld) useLock(rng *rand.Rand, id string) {
-	resource := "errands/" + id
-	grant, ok := w.applies(rng, id, &fsm.Acquire{Resource: resource, Holder: "admin", LeaseID: id, TTLMs: 2_000})
-	if !ok {
-		return
+// runScenarios runs the scenario of each operation that has one.
+func (w *simWorld) runScenarios(rng *rand.Rand, id string) {
+	sent := 0
+	send := func(step everyop.Step) *everyop.Reply {
+		sent++
+		var d fsm.Decision
+		var decided bool
+		if id := fmt.Sprint(id, "-", sent); step.Method == "" {
+			d, decided = w.proposeAtLeader(w.request(id), step.Op)
+		} else {
+			d, decided = w.send(rng, id, func(string) fsm.Op { return step.Op })
+		}
+		if !decided {
+			return nil
+		}
+		return everyop.Decided(d)
 	}
-	for _, op := range []fsm.Op{
-		&fsm.Renew{Resource: resource, LeaseID: id}, &fsm.Touch{Resource: resource, Token: grant.Token},
-		&fsm.Report{Resource: resource, Point: "database", Token: grant.Token}, &fsm.Release{Resource: resource, LeaseID: id},
-		&fsm.Revoke{Resource: resource}, &fsm.Require{Resource: resource}, &fsm.Seal{Scope: resource},
-	} {
-		w.applies(rng, fmt.Sprint(id, "-", op.Kind()), op)
+	for _, scenario := range everyop.Scenarios() {
+		_ = scenario.Run("errands/"+id+"/", 2*time.Second, send) // a fault or a restore may end it early
 	}
 }
 
@@ -158,24 +166,25 @@ func (w *simWorld) logIn(_ *rand.Rand, id string) {
 func (w *simWorld) actAsLeader(rng *rand.Rand, id string) {
 	if s, err := w.linearizable(rng); err == nil {
 		w.proposeAtLeader(w.request(id),
-			&fsm.Tick{}, &fsm.Configure{Settings: s.Settings()}, &fsm.Audit{}, &fsm.AdvanceTokens{Above: s.Token() + 10},
-			&fsm.Withdraw{Resource: "errands/"}, &fsm.SetPresence{}, &fsm.Unstage{Upload: id}, &fsm.RemoveMember{Name: "nobody"})
+			&fsm.Configure{Settings: s.Settings()}, &fsm.Withdraw{Resource: "errands/"}, &fsm.SetPresence{},
+			&fsm.Unstage{Upload: id}, &fsm.RemoveMember{Name: "nobody"})
 	}
 }
 
-// proposeAtLeader proposes each operation once. It stops at the first without a decision.
-func (w *simWorld) proposeAtLeader(r fsm.Request, ops ...fsm.Op) {
+// proposeAtLeader proposes each operation once, and returns the last decision. It stops at the first without one.
+func (w *simWorld) proposeAtLeader(r fsm.Request, ops ...fsm.Op) (last fsm.Decision, decided bool) {
 	node := w.net.node(w.leader())
 	for _, op := range ops {
 		if node == nil || !node.IsLeader() {
-			return
+			return last, false
 		}
 		d, err := node.Propose(context.Background(), 3*time.Second, fsm.NewCommand(r, op))
 		if err != nil {
-			return
+			return last, false
 		}
 		w.mu.Lock()
-		w.newest = max(w.newest, d.Revision)
+		w.newest, last = max(w.newest, d.Revision), d
 		w.mu.Unlock()
 	}
+	return last, true
 }

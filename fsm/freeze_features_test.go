@@ -4,8 +4,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/test/kit/everyop"
 )
 
 // featureSteps adds the features of level 2 and later that the random author doesn't know. Each goes
@@ -22,6 +24,22 @@ func (w *logWriter) featureSteps(number int) {
 	case 14:
 		w.do("", &fsm.AdvanceTokens{Above: w.s.Token() + 1_000})
 		w.do("", &fsm.AdvanceTokens{Above: 1})
+	}
+}
+
+// scenarios ends a history with the scenario of each operation. It sends each request twice.
+func (w *logWriter) scenarios() {
+	w.do("", &fsm.Configure{Settings: fsm.DefaultSettings()})
+	for _, scenario := range everyop.Scenarios() {
+		err := scenario.Run("scenarios/", time.Minute, func(step everyop.Step) *everyop.Reply {
+			id := fmt.Sprint("s", len(w.steps))
+			first := w.do(id, step.Op)
+			w.do(id, step.Op)
+			return everyop.Decided(first)
+		})
+		if err != nil {
+			w.t.Error(err)
+		}
 	}
 }
 

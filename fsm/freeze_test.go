@@ -52,6 +52,9 @@ func TestFreezeLog(t *testing.T) {
 		if number == 2 {
 			w.flood()
 		}
+		if number == 4 || number == 5 { // with access control and without
+			w.scenarios()
+		}
 		w.snapshot()
 		log, w.foreign = append(log, w.steps), backup
 	}

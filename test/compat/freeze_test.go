@@ -34,7 +34,8 @@ func TestFreeze(t *testing.T) {
 	}
 }
 
-// freezeData runs the tests that write frozen data inside a copy of the release's source.
+// freezeData runs the tests that write frozen data inside a copy of the release's source. They use the
+// release's own scenarios, because newer ones may name operations that it lacks.
 func freezeData(t *testing.T, r Release) {
 	source, data := t.TempDir(), t.TempDir()
 	check(t, os.CopyFS(source, os.DirFS(r.Source(t))))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,9 +29,11 @@ func (r *run) whyNotRun(kind fsm.Kind) string {
 		return "only a run with all faults has an operator"
 	case fsm.KindLogIn, fsm.KindKeepKeys, fsm.KindNoteUses:
 		return "only a run with all faults has a gatekeeper"
-	case fsm.KindFoundCluster, fsm.KindTick, fsm.KindUnstage, fsm.KindWithdraw, fsm.KindExpire, fsm.KindAudit,
-		fsm.KindRaise, fsm.KindSetPresence, fsm.KindAdvanceTokens:
+	case fsm.KindFoundCluster, fsm.KindUnstage, fsm.KindWithdraw, fsm.KindExpire, fsm.KindRaise, fsm.KindSetPresence:
 		return "only a run with all faults begins with a young cluster"
+	}
+	if slices.ContainsFunc(everyop.Scenarios(), func(s everyop.Scenario) bool { return s.Kind == kind && !s.HasRoute() }) {
+		return "only a run with all faults shows what leaders do by themselves"
 	}
 	return ""
 }
@@ -38,12 +41,15 @@ func (r *run) whyNotRun(kind fsm.Kind) string {
 // missingOperations returns the operations that the run must still see. Callers hold r.mu.
 func (r *run) missingOperations() (names []string) {
 	for _, kind := range everyop.Kinds() {
-		if r.counts[kind.String()] == 0 && r.whyNotRun(kind) == "" {
+		if r.counts[kind.String()]+r.counts[scenarioOf(kind)] == 0 && r.whyNotRun(kind) == "" {
 			names = append(names, "the operation "+kind.String())
 		}
 	}
 	return names
 }
+
+// scenarioOf is the name under which a scenario counts. So it can't make up for too few calls of workers.
+func scenarioOf(kind fsm.Kind) string { return "scenario " + kind.String() }
 
 // keeper looks after a tree with a policy, and uses the operations that workers don't. It is alone there,
 // so its responses need no search for an order.
@@ -57,9 +63,7 @@ type keeper struct {
 
 func (k *keeper) work() {
 	for round := 0; !k.run.over(); round++ {
-		folder := fmt.Sprint(k.prefix, round, "/")
-		k.keep(folder)
-		k.report(folder + "lock")
+		k.keep(fmt.Sprint(k.prefix, round, "/"))
 		k.change(fsm.KindChangeAccess, "POST", wire.RouteAccess, nil, wire.AccessChange{RemovePrincipals: []string{"nobody"}})
 		k.run.wait(500 * time.Millisecond)
 	}
@@ -99,11 +103,20 @@ func (k *keeper) keep(folder string) {
 	}})
 }
 
-// report tells an enforcement point of a new token.
-func (k *keeper) report(resource string) {
-	if a := k.send("POST", wire.RouteAcquire+resource, nil, wire.Acquire{Holder: "keeper", TTLMs: 1_000}); a.Status == http.StatusCreated {
-		token := harness.Header{"Fence-Token": wire.FormatNumber(harness.Decode[wire.Granted](k.run.t, a).Token)}
-		k.change(fsm.KindReport, "PUT", wire.RoutePoints+resource+"/database", token, nil)
+// runScenarios runs the scenarios that have a route, again and again, and counts those that reach their end.
+func (k *keeper) runScenarios() {
+	send := func(step everyop.Step) *everyop.Reply {
+		a := k.send(step.Method, step.Path, step.Header, step.Body)
+		return everyop.Answered(a.Status, a.Body)
+	}
+	for round := 0; !k.run.over(); round++ {
+		folder := fmt.Sprint(k.prefix, round%100, "/") // a store has room for only so many required resources
+		for _, scenario := range everyop.Scenarios() {
+			if scenario.HasRoute() && scenario.Run(folder, 5*time.Second, send) == nil {
+				k.run.count(scenarioOf(scenario.Kind))
+			}
+		}
+		k.run.wait(500 * time.Millisecond)
 	}
 }
 
@@ -119,7 +132,7 @@ func (k *keeper) change(kind fsm.Kind, method, path string, header harness.Heade
 // send asks one node after the other until a response is final. The status is 0 if the run ends first.
 func (k *keeper) send(method, path string, more harness.Header, body any) harness.Answer {
 	header := harness.Header{}
-	if k.calls++; method != "GET" && path != wire.RouteLogin {
+	if k.calls++; method != "GET" && path != wire.RouteLogin && !strings.HasPrefix(path, wire.RouteSeal) {
 		header["Idempotency-Key"] = fmt.Sprint(strings.ReplaceAll(k.prefix, "/", "-"), k.calls)
 	}
 	maps.Copy(header, more)

@@ -213,6 +213,7 @@ func (r *run) do(lasts time.Duration) {
 		}
 	}
 	tasks.Go((&keeper{run: r, prefix: r.name + "-kept/"}).work)
+	tasks.Go((&keeper{run: r, prefix: r.name + "-scenarios/"}).runScenarios)
 	r.startTeams(&tasks)
 	end := time.Now().Add(lasts)
 	r.attack(func() bool {

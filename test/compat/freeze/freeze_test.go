@@ -21,7 +21,8 @@ var freezeTo = flag.String("freeze.to", "", "`directory` for the data of a relea
 
 func TestMain(m *testing.M) { os.Exit(harness.Run(m)) }
 
-// TestFreezeData fails if the data lacks an operation or a kind of record. Then extend the story.
+// TestFreezeData fails if the data lacks an operation or a kind of record. Then extend the scenarios of
+// package everyop, or the story.
 func TestFreezeData(t *testing.T) {
 	c := harness.StartProtected(t, 1, "--history", "3", "--request-retention", "20m", "--max-requests", "3000000",
 		"--max-value", "200000", "--max-size", "100000000")

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/everyop"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -57,6 +58,7 @@ func (s *story) tell() {
 	s.writeDocument()
 	s.takeLeaseKeys()
 	s.rollOut()
+	s.sendScenarios()
 	s.addIssuers()
 	s.addReplica()
 	s.proposeRest()
@@ -157,6 +159,23 @@ func terraformState(serial int) string {
 	return fmt.Sprintf(`{"version":4,"serial":%d,"lineage":"one","resources":[]}`, serial)
 }
 
+// sendScenarios runs the scenarios that have a route. So the log shows that the route leads to its operation.
+func (s *story) sendScenarios() {
+	s.runScenarios(true, func(step everyop.Step) *everyop.Reply {
+		a := s.n.Send(s.t, step.Method, step.Path, step.Header, step.Body)
+		return everyop.Answered(a.Status, a.Body)
+	})
+}
+
+// runScenarios runs the scenarios with a route, or those without. Their locks last as long as all others.
+func (s *story) runScenarios(withRoute bool, send func(everyop.Step) *everyop.Reply) {
+	for _, scenario := range everyop.Scenarios() {
+		if scenario.HasRoute() == withRoute {
+			check(s.t, scenario.Run("scenarios/", day*time.Millisecond, send))
+		}
+	}
+}
+
 // proposeRest adds the operations that clients can't cause at will. The node runs in this process.
 func (s *story) proposeRest() {
 	node, err := cluster.Start(cluster.Config{Name: s.n.Name, Dir: s.n.Data(), HTTPAddress: s.n.Endpoint(), RaftBind: s.n.Flag("--raft")})
@@ -169,6 +188,13 @@ func (s *story) proposeRest() {
 			s.admin.Author, s.admin.Credential = c.Principal, c.ID
 		}
 	}
+	sent := 0
+	s.runScenarios(false, func(step everyop.Step) *everyop.Reply {
+		sent++
+		d, err := node.Propose(s.t.Context(), harness.Patience, s.request(fmt.Sprint("scenario-", sent), step.Op))
+		check(s.t, err)
+		return everyop.Decided(d)
+	})
 	wait := func(id string) *fsm.Command {
 		return s.request(id, &fsm.Acquire{Resource: "queued", Holder: id, LeaseID: "lease-" + id, Node: "n1", TTLMs: day, WaitMs: day})
 	}
@@ -184,8 +210,6 @@ func (s *story) proposeRest() {
 			{Principal: "app", ID: s.app.ID},
 			{Principal: "app", ID: "5e71a1", Issued: time.Now().UnixMilli(), Expires: farFuture.AddDate(1, 0, 0).UnixMilli()},
 		}}},
-		{Op: &fsm.Audit{}},
-		{Op: &fsm.AdvanceTokens{Above: 1}},
 		{Op: &fsm.Stage{Upload: "dropped", Data: []byte("a part")}},
 		{Op: &fsm.Unstage{Upload: "dropped"}},
 		{Op: &fsm.Stage{Upload: "pending", Data: []byte("a part")}},

@@ -1,5 +1,5 @@
-// Package everyop lets a test prove that it has run every operation of package fsm. It reads the table
-// of kinds, so a new operation fails such a test until the test runs it or says why it can't.
+// Package everyop lets a test run every operation of package fsm, and prove that it has. The freeze, the
+// simulation and the fault test share its scenarios, so a new operation needs only one.
 package everyop
 
 import (
