@@ -340,9 +340,7 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, er
 	if seen.isFresh() {
 		return seen, nil
 	}
-	status, a, err := doJSON[wire.Status](ctx, c, Call{
-		Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait, deadline: op.deadline,
-	})
+	status, a, err := doJSON[wire.Status](ctx, c, c.statusCall(op))
 	if err != nil {
 		return seenRevision{}, err
 	}
@@ -353,4 +351,13 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, er
 		c.seen = seen
 	}
 	return seen, nil
+}
+
+// statusCall returns the question for the status that precedes op.
+func (c *Client) statusCall(op *Call) Call {
+	ask := Call{Method: http.MethodGet, Path: wire.RouteStatus, Wait: op.Wait, RetryDuringWait: op.RetryDuringWait, deadline: op.deadline}
+	if op.Path == wire.RouteBackup && len(c.endpoints.urls) == 1 { // a node that serves no clients still gives backups
+		ask.Header = http.Header{wire.HeaderPrefer: {wire.PreferAnyStatus}}
+	}
+	return ask
 }

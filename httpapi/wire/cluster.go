@@ -32,6 +32,10 @@ type Transfer struct {
 	To string `json:"to,omitempty"` // name of a voter; empty for any
 }
 
+// PreferAnyStatus in the header Prefer asks for the status even of a node that serves no clients, because
+// it may be a second cluster. Without it, such a node responds with not_ready.
+const PreferAnyStatus = "any-status"
+
 // Status is what one node knows without asking the others. It answers GET /v1/status.
 type Status struct {
 	Name          string   `json:"name"`

@@ -62,11 +62,11 @@ func limitsOf(state *fsm.State) wire.Limits {
 // GetStatus returns what this node knows without asking the others. Clients need the revision before
 // their first write, so everybody gets that.
 func (h *Health) GetStatus(w http.ResponseWriter, c *call.Call) error {
+	if err := h.Access.CheckServing(); err != nil && !c.WantsAnyStatus() {
+		return err // a client would stay with the store that has given it a revision
+	}
 	state, _ := h.Node.Stale()
 	if !h.Access.MayDiagnose(c, fsm.AccessOf(state)) {
-		if err := h.Access.CheckServing(); errors.Is(err, cluster.ErrStray) {
-			return err // a client would stay with the store that has given it a revision
-		}
 		floor, _ := state.Floor()
 		call.SendOK(w, &wire.ShortStatus{
 			Name: h.Name, Revision: state.Revision(), Floor: floor, ClockMs: state.ClockMs(), Limits: limitsOf(state), Level: state.Level(),

@@ -39,6 +39,12 @@ func (c *Call) ConfirmsGrant() bool {
 	return confirms
 }
 
+// WantsAnyStatus reports whether the caller wants the status even if the node serves no clients.
+func (c *Call) WantsAnyStatus() bool {
+	_, wants := c.preference(wire.PreferAnyStatus)
+	return wants
+}
+
 // preference reports whether the header Prefer (RFC 7240) has a name, and returns its value as seconds.
 // Preferences are hints, so a value that makes no sense is no error, and means usualSilence.
 func (c *Call) preference(wanted string) (d time.Duration, given bool) {

@@ -19,6 +19,8 @@ import (
 // maxAnswer limits what is read of an answer. The metrics of a node are far smaller.
 const maxAnswer = 16 << 20
 
+var errNotReady = errors.New("it is not ready")
+
 // Node is a member or an address, and what it answered.
 type Node struct {
 	Name     string       // empty if nobody knows who is at Address
@@ -43,6 +45,7 @@ type Node struct {
 	transport  http.RoundTripper
 	credential string
 	timeout    time.Duration
+	anyStatus  bool // requests have wire.PreferAnyStatus
 }
 
 // Answer is a node's answer, with any status code.
@@ -63,8 +66,16 @@ func (n *Node) is(m wire.Member) bool {
 
 // Refresh asks the node for its status again.
 func (n *Node) Refresh(ctx context.Context) {
-	n.Status = nil
-	n.Err = n.readStatus(ctx)
+	n.Status, n.anyStatus = nil, false
+	if n.Err = n.readStatus(ctx); !errors.Is(n.Err, errNotReady) {
+		return
+	}
+	// Only the full status says more than the refusal.
+	again := *n
+	again.anyStatus = true
+	if again.Err = again.readStatus(ctx); again.Status != nil {
+		*n = again
+	}
 }
 
 func (n *Node) readStatus(ctx context.Context) error {
@@ -78,7 +89,7 @@ func (n *Node) readStatus(ctx context.Context) error {
 		var p wire.Problem
 		_ = json.Unmarshal(a.Body, &p) // otherwise the status code has to do
 		if p.Code == wire.CodeNotReady {
-			return fmt.Errorf("it is not ready: %s", p.Detail)
+			return fmt.Errorf("%w: %s", errNotReady, p.Detail)
 		}
 		return fmt.Errorf("it responds with %d %s", a.Code, p.Code)
 	}
@@ -105,6 +116,9 @@ func (n *Node) Get(ctx context.Context, target string) (*Answer, error) {
 	}
 	if n.credential != "" {
 		request.Header.Set("Authorization", "Bearer "+n.credential)
+	}
+	if n.anyStatus {
+		request.Header.Set(wire.HeaderPrefer, wire.PreferAnyStatus)
 	}
 	response, err := n.transport.RoundTrip(request)
 	if err != nil {

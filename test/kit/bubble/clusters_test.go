@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
 // withoutPeers says which nodes have no --peers at their next start.
@@ -58,7 +59,8 @@ func checkRefuses(t *testing.T, c *bubble.Cluster, n *bubble.Node) {
 }
 
 func reports(t *testing.T, n *bubble.Node, kind string) bool {
-	return slices.ContainsFunc(n.Status(t).Troubles, func(found wire.Trouble) bool { return found.Kind == kind })
+	a := n.Send(t, "GET", wire.RouteStatus, harness.Header{wire.HeaderPrefer: wire.PreferAnyStatus}, nil)
+	return slices.ContainsFunc(harness.Decode[wire.Status](t, a).Troubles, func(found wire.Trouble) bool { return found.Kind == kind })
 }
 
 // If this fails, nodes that each ran alone before they got --peers all grant the same lock.
@@ -158,6 +160,29 @@ func TestNoLockFromTheOddCluster(t *testing.T) {
 		time.Sleep(time.Minute)
 		if err := lock(misled, "job"); client.CodeOf(err) != wire.CodeLockHeld {
 			t.Errorf("after the real cluster is back: %v", err)
+		}
+	})
+}
+
+// If this fails, clients stay with a node that serves nobody, because it is the first of their endpoints.
+func TestClientsPassAStray(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := withoutPeers{}
+		c := bubble.Start(t, 3, settings.apply)
+		leader := c.Leader()
+		stray, follower := c.Others(leader)[0], c.Others(leader)[1]
+		settings.reinstall(stray)
+		follower.Pause(time.Second)
+		settings.restart(stray, false)
+		for _, when := range []string{"while it asks its peers", "once it knows"} {
+			connect := func() *client.Client { return c.Connect(client.Config{Endpoints: []string{stray.URL, leader.URL}}) }
+			if _, err := connect().Put(t.Context(), "k", []byte(when)); err != nil {
+				t.Errorf("put %s: %v", when, err)
+			}
+			if _, err := connect().Lock(t.Context(), when, client.LockOptions{}); err != nil {
+				t.Errorf("lock %s: %v", when, err)
+			}
+			time.Sleep(5 * time.Second)
 		}
 	})
 }
