@@ -18,7 +18,8 @@ const (
 	recountAfter = time.Minute     // if only one node has responded
 )
 
-var errSplit = errors.New("the endpoints belong to different clusters, and none has the most nodes\nRun fencekv status, and list the nodes of one cluster only")
+var errSplit = errors.New("the endpoints belong to different clusters, and none has the most nodes\n" +
+	"Run fencekv status, and list the nodes of one cluster only. After a recovery, stop the old cluster's nodes")
 
 // census is the result of asking all endpoints for their store. It never changes.
 type census struct {

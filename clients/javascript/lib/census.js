@@ -39,7 +39,8 @@ export class Census {
     const [storeId, nodes] = ranked[0] ?? [];
     if (ranked.length > 1 && ranked[1][1] === nodes) {
       const detail = "The endpoints belong to different clusters, and none has the most nodes.\n" +
-        "Run fencekv status, and list the nodes of one cluster only.";
+        "Run fencekv status, and list the nodes of one cluster only. " +
+        "After a recovery, stop the old cluster's nodes.";
       throw errorOf({ code: "unreachable", title: "Several clusters", detail });
     }
     if (storeId) this.#endpoints.moveTo(storeId);

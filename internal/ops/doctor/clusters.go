@@ -2,7 +2,8 @@ package doctor
 
 import "github.com/fencekv/fencekv/internal/ops/survey"
 
-const twoClustersAdvice = "Clients that use both can hold the same lock twice. Give them the addresses of one cluster only."
+const twoClustersAdvice = "Clients that use both can hold the same lock twice. Give them the addresses of one cluster only. " +
+	"After `fencekv recover`, keep the recovered node, and stop the old cluster's nodes."
 
 // checkOneCluster looks for a second cluster, even one that hides its status, and for members that could
 // become one.

@@ -150,6 +150,10 @@ func TestNoLockFromTheOddCluster(t *testing.T) {
 		}
 
 		c.Nodes[1].Kill()
+		time.Sleep(5 * time.Second)
+		if err := lock(c.Connect(client.Config{}), "job"); !errors.As(err, new(*client.UnavailableError)) {
+			t.Errorf("one against one that has no leader: %v", err)
+		}
 		c.Nodes[2].Kill()
 		misled := c.Connect(client.Config{})
 		if err := lock(misled, "other"); err != nil {

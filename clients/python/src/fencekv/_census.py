@@ -39,7 +39,9 @@ class Census:
             (store, most), (_, second), *_ = [*self._count(limit).most_common(), ("", 0), ("", 0)]
             if most and most == second:
                 raise UnavailableError(
-                    "the endpoints belong to different clusters, and none has the most nodes"
+                    "the endpoints belong to different clusters, and none has the most nodes\n"
+                    "Run fencekv status, and list the nodes of one cluster only. "
+                    "After a recovery, stop the old cluster's nodes."
                 )
             if store and store != self._nodes.store.id:
                 self._nodes.store.move_to(store)

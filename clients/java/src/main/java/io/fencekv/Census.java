@@ -39,7 +39,10 @@ final class Census {
     }
     if (result.tied()) {
       throw new UnavailableException(
-          "the endpoints belong to different clusters, and none has the most nodes", null);
+          "the endpoints belong to different clusters, and none has the most nodes\n"
+              + "Run fencekv status, and list the nodes of one cluster only. "
+              + "After a recovery, stop the old cluster's nodes.",
+          null);
     }
   }
 
