@@ -56,7 +56,8 @@ var (
 	}
 	Unrestored = Kind{
 		"unrestored", "this node has backups of another cluster, and none was restored",
-		"If this cluster replaces that one, run `fencekv restore --access DIR`. Otherwise move those files out of --backup-dir.", hclog.Warn, 0,
+		"If this cluster replaces that one, run `fencekv restore DIR`, with --access if access control is on. " +
+			"Otherwise move those files out of --backup-dir.", hclog.Warn, 0,
 	}
 	FreeSpace = Kind{
 		"free-space", "can't measure the free space",
