@@ -1903,6 +1903,9 @@ paths:
       operationId: getStatus
       tags: [cluster]
       summary: Show what this node knows without asking the others
+      description: |
+        A node that may be a second cluster responds with `not_ready`, so that clients pass it. With
+        `Prefer: any-status`, it gives its status all the same.
       x-handler: health.GetStatus
       x-needs: nothing
       x-rights: nothing. The whole status needs `metrics`
