@@ -85,6 +85,7 @@ type DecisionFilter struct {
 	After       *uint64       // only those with a higher Seq
 	Before      uint64        // only those with a lower Seq
 	OldestFirst bool
+	Late        bool // only late writes; nodes before 0.5.0 refuse it
 }
 
 // Decisions returns one page of the refused writes and of what happened to locks. It accepts Limit and Stale.
@@ -99,6 +100,7 @@ func (c *Client) Decisions(ctx context.Context, f DecisionFilter, options ...Rea
 	set(f.Resource != "", "resource", f.Resource)
 	set(codes != "", "code", codes)
 	set(f.Refused, "outcome", string(wire.Refused))
+	set(f.Late, "late", "true")
 	set(f.Since != 0, "since", f.Since.String())
 	set(f.Before != 0, "before", wire.FormatNumber(f.Before))
 	set(f.OldestFirst, "order", "asc")

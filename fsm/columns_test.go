@@ -2,16 +2,11 @@ package fsm_test
 
 import (
 	"maps"
-	"os"
-	"regexp"
-	"strconv"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/test/kit/everyop"
 	"github.com/fencekv/fencekv/test/kit/seed"
 )
 
@@ -87,22 +82,4 @@ func TestWritesNamesEveryChange(t *testing.T) {
 			}
 		})
 	})
-}
-
-// If this fails, the console misses the late writes of an operation.
-func TestConsoleKnowsWrites(t *testing.T) {
-	var names []string
-	for _, kind := range everyop.Kinds() {
-		if kind.Writes() {
-			names = append(names, strconv.Quote(kind.String()))
-		}
-	}
-	source, err := os.ReadFile("../console/static/lib/decisions.js")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := "WRITE_OPS = [" + strings.Join(names, ", ") + "]"
-	if got := regexp.MustCompile(`WRITE_OPS = \[.*\]`).Find(source); string(got) != want {
-		t.Errorf("the console has %s, want %s", got, want)
-	}
 }

@@ -39,7 +39,7 @@ func TestLateWriteIsRefusedWithEvidence(t *testing.T) {
 	equal(t, "evidence", wire.Decisions{
 		Decisions: []wire.Decision{{
 			Seq: decisions.Decisions[0].Seq, Index: s.node.index, Op: "put", Code: wire.CodeStaleOwner,
-			Outcome: wire.Refused, Author: wire.Anonymous, Facts: p.Facts,
+			Outcome: wire.Refused, Write: true, Late: true, Author: wire.Anonymous, Facts: p.Facts,
 		}},
 		Newest: decisions.Decisions[0].Seq,
 	}, decisions, "Oldest", "Read")

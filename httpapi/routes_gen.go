@@ -177,7 +177,7 @@ func (g groups) routes() []route {
 		{"/v1/decisions", "", []endpoint{
 			{
 				method: "GET", serve: g.locks.ListDecisions, needs: onDecisions, traits: call.Ordinary,
-				params: []string{"resource", "request", "code", "outcome", "since", "before", "after", "limit", "consistency", "order"},
+				params: []string{"resource", "request", "code", "outcome", "since", "before", "after", "limit", "consistency", "order", "late"},
 			},
 		}},
 		{"/v1/timeline/", anySegments, []endpoint{

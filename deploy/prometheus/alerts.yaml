@@ -249,14 +249,18 @@ groups:
           summary: "{{ $labels.instance }} serves a network with --insecure-allow-plaintext."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvUnprotected.md
 
+      # The refusals count only on nodes before 0.5.0, which lack the first counter.
       - alert: FencekvLateWrites
         expr: |
-          sum by (cluster) (increase(fencekv_refusals_total{
-            code=~"stale_owner|token_retired|token_not_issued"}[10m])) > 0
+          sum by (cluster) (
+            increase(fencekv_late_writes_total[10m])
+            or ignoring (code)
+            increase(fencekv_refusals_total{code=~"stale_owner|token_retired|token_not_issued"}[10m])
+          ) > 0
         labels:
           severity: warning
         annotations:
-          summary: "Cluster {{ $labels.cluster }} refused a worker that no longer had its lock."
+          summary: "Cluster {{ $labels.cluster }} refused a write from a worker that did not have the lock."
           runbook_url: https://github.com/fencekv/fencekv/blob/main/docs/alerts/FencekvLateWrites.md
 
       - alert: FencekvChangeRefused

@@ -1113,6 +1113,10 @@ paths:
           in: query
           description: With `asc` the oldest entry comes first. The default is `desc`.
           schema: {type: string, enum: [asc, desc]}
+        - name: late
+          in: query
+          description: Only late writes. Nodes before 0.5.0 refuse it.
+          schema: {type: boolean}
       responses:
         '200':
           description: A page of decisions.
@@ -3464,6 +3468,12 @@ components:
             op: {type: string}
             code: {type: string, description: "An error code, or an event such as `granted`."}
             outcome: {type: string, x-extensible-enum: [applied, refused]}
+            write:
+              type: boolean
+              description: The operation changes keys or fences, so `token` is the one that the caller sent.
+            late:
+              type: boolean
+              description: A write was refused, because its token was not valid for the key.
             author: {type: string, description: The principal that sent the request.}
             reason: {type: string, description: The `Change-Reason` of the request.}
             names:

@@ -11,6 +11,11 @@ type Decision struct {
 	Author  string   `json:"author,omitempty"` // of the request that caused it; absent if nobody did, for example when a lease ended
 	Reason  string   `json:"reason,omitempty"`
 	Names   []string `json:"names,omitempty"` // principals, credentials or members that changed
+
+	// Nodes before 0.5.0 set neither.
+	Write bool `json:"write,omitempty"` // Op changes keys or fences, so a token is the one that the caller sent
+	Late  bool `json:"late,omitempty"`  // a write was refused, because its token was not valid for the key
+
 	Facts
 }
 

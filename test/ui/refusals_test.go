@@ -76,7 +76,7 @@ func TestRefusals(t *testing.T) {
 	p.press("Older")
 	p.see("stale_owner", "app/web/config")
 	p.pickOption("[name=code]", "Late writes")
-	p.await(`document.querySelectorAll(".refusal").length == 1 && location.hash.includes("stale_owner")`)
+	p.await(`document.querySelectorAll(".refusal").length == 1 && location.hash.includes("code=late")`)
 	p.fill("[name=resource]", "app/")
 	p.keys("\r")
 	p.see("No refusal matches")

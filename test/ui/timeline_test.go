@@ -108,7 +108,7 @@ func checkTimelineModel(t *testing.T, p *tab) {
 	const script = `import("/ui/pages/timeline/model.js").then(({buildModel}) => {
 		const at = (seconds) => new Date(seconds * 1000).toISOString();
 		const lease = {resource: "a/k", holder: "A", token: 1, grantedAt: at(0), endedAt: at(60), state: "expired"};
-		const late = {resource: "a/k", token: 1, at: at(70), code: "stale_owner", op: "put", outcome: "refused"};
+		const late = {resource: "a/k", token: 1, at: at(70), code: "stale_owner", op: "put", outcome: "refused", write: true, late: true};
 		const page = {leases: [lease], reach: {}, later: 0, events: [
 			{resource: "a/k", token: 1, at: at(0), code: "granted"},
 			{resource: "a/k", token: 1, at: at(60), code: "expired", ttlMs: 10000},
@@ -127,7 +127,7 @@ func checkTimelineModel(t *testing.T, p *tab) {
 		{"nor are forgotten refusals", `page.reach.refusals = at(70)`, "A []"},
 		{"it may have written other keys", `lease.resource = "a/"`, "A []"},
 		{"forgotten grant", `page.leases = []; page.events = [late]`, "token 1 []"},
-		{"stolen token", `late.code = "token_not_yours"; late.holder = "A"`, "Other callers []"},
+		{"stolen token", `late.code = "token_not_yours"; late.late = false; late.holder = "A"`, "Other callers []"},
 	} {
 		if got := eval[string](p, fmt.Sprintf(script, c.change)); got != c.want {
 			t.Errorf("%s: lane and seconds of silence are %s, want %s", c.name, got, c.want)

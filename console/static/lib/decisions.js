@@ -2,19 +2,12 @@
 
 import { shortNumber } from "./format.js";
 
-export const LATE_CODES = ["stale_owner", "token_retired"];
-const WRITE_OPS = ["put", "delete", "txn", "touch"];
 // With these codes, the token says nothing about who sent the request.
 const FOREIGN_CODES = ["token_not_issued", "token_not_yours", "forbidden", "unauthenticated"];
 
-// The token is hidden if a transaction failed on a key that the user may not read.
-export function isLateWrite({ op, code, token }) {
-  return Boolean(token) && WRITE_OPS.includes(op) && LATE_CODES.includes(code);
-}
-
 /** Reports whether the token was the sender's. Refused lock operations have that of the holder. */
-export function carriesToken({ op, code, token }) {
-  return Boolean(token) && WRITE_OPS.includes(op) && !FOREIGN_CODES.includes(code);
+export function carriesToken({ write, code, token }) {
+  return Boolean(token && write) && !FOREIGN_CODES.includes(code);
 }
 
 /** The reason in the history of a key that the store has deleted at the end of its lease. */
@@ -23,6 +16,7 @@ export const LEASE_ENDED = "the lease has ended";
 /** Completes "The write was refused, because …". */
 export function whyLate({ code, enforcedBy }) {
   if (code === "token_retired") return "its lock had ended";
+  if (code === "token_not_issued") return "its token was for another key, or ended long ago";
   switch (enforcedBy?.cause) {
     case "issue":
     case "write":

@@ -4,7 +4,7 @@ import { h, render } from "../lib/dom.js";
 import { isHidden } from "../lib/internal.js";
 import { replaceParams } from "../lib/router.js";
 import { badge, emptyState, pageHeader } from "../lib/ui.js";
-import { filterForm } from "./refusals/filters.js";
+import { filterForm, queryOf } from "./refusals/filters.js";
 import { requestLookup } from "./refusals/lookup.js";
 import { Holders, readDecisions } from "./refusals/record.js";
 import { refusalRow } from "./refusals/row.js";
@@ -62,7 +62,8 @@ export function mount(root, context) {
     drawState();
     if (isPaused()) return;
     const asked = wanted;
-    const { resource, ...filter } = asked.filter;
+    const { resource } = asked.filter;
+    const filter = queryOf(asked.filter);
     if (resource && !rights.can("read", resource)) {
       const hint = `You may read ${rights.scopes().join(", ")}`;
       render(list, emptyState("You may not read this resource", hint));

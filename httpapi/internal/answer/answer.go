@@ -134,7 +134,7 @@ func (a *Sender) RefuseLater(w http.ResponseWriter, c *call.Call, err error) {
 // SendDecision answers with a decision of the store. If the store refused the operation, it
 // returns the problem to answer with.
 func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decision) error {
-	a.LogLateWrite(c, d)
+	a.ReportLateWrite(c, d)
 	a.Metrics.Decisions.Count(d)
 	if d.IssuedFor != "" { // the state is not asked for after every write, because that slows down the next one
 		state, _ := a.node.Stale()

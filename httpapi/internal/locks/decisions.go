@@ -86,6 +86,10 @@ func decisionFilter(c *call.Call) (func(*fsm.Decision) bool, error) {
 	if outcome != "" && outcome != wire.Applied && outcome != wire.Refused {
 		return nil, problem.Invalid("outcome", "must be applied or refused")
 	}
+	onlyLate, err := c.QueryFlag("late")
+	if err != nil {
+		return nil, err
+	}
 	const maxCodes = 64
 	codes := strings.FieldsFunc(c.Query.Get("code"), func(r rune) bool { return r == ',' })
 	if len(codes) > maxCodes {
@@ -95,6 +99,7 @@ func decisionFilter(c *call.Call) (func(*fsm.Decision) bool, error) {
 	return func(d *fsm.Decision) bool {
 		return (len(codes) == 0 || slices.Contains(codes, string(d.Code))) &&
 			(outcome == "" || (outcome == wire.Refused) == (d.Outcome == fsm.OutcomeRefused)) &&
+			(!onlyLate || view.IsLateWrite(d)) &&
 			(resource == "" || isAbout(d, resource)) &&
 			(since == 0 || d.WallMs >= earliest)
 	}, nil
@@ -133,7 +138,7 @@ func decisionOf(e *fsm.Event, state *fsm.State, who fsm.Who) wire.Decision {
 		facts = wire.Facts{Resource: facts.Resource, RequestID: facts.RequestID, Revision: facts.Revision, ClockMs: facts.ClockMs, At: facts.At}
 	}
 	shown := wire.Decision{
-		Seq: e.Seq, Index: e.Index, Op: d.Op.String(), Code: wire.Code(d.Code),
+		Seq: e.Seq, Index: e.Index, Op: d.Op.String(), Code: wire.Code(d.Code), Write: d.Op.Writes(), Late: view.IsLateWrite(&d),
 		Outcome: outcome, Author: authorOf(&d), Reason: d.Reason, Names: d.Names, Facts: facts,
 	}
 	if d.Resource == fsm.AccessScope && !state.Allows(who, fsm.RightAccess, "") {

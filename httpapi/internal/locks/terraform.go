@@ -214,7 +214,7 @@ func (t *TerraformCall) Propose(ctx context.Context, command *fsm.Command) (fsm.
 	if err != nil {
 		return fsm.Decision{}, problem.WithOutcome(err)
 	}
-	t.h.Answers.LogLateWrite(t.Call, &d)
+	t.h.Answers.ReportLateWrite(t.Call, &d)
 	if d.Outcome != fsm.OutcomeRefused {
 		t.h.Answers.Audit.AddDecision(t.Call, &d)
 	}

@@ -299,7 +299,7 @@ func (t *timeline) eventOf(m moment) wire.TimelineEvent {
 	if m.event == nil {
 		v := view.Meta(m.write.Value)
 		e.Decision = wire.Decision{
-			Op: "put", Code: wire.Code(fsm.Written), Outcome: wire.Applied, Author: v.Author, Reason: v.Reason,
+			Op: "put", Code: wire.Code(fsm.Written), Outcome: wire.Applied, Write: true, Author: v.Author, Reason: v.Reason,
 			Facts: wire.Facts{Resource: m.write.Key, Token: v.Token, Holder: v.Holder, RequestID: v.RequestID, Version: v.Version, Revision: v.Revision, At: v.At},
 		}
 		if v.Deleted {

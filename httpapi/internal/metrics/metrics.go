@@ -32,6 +32,7 @@ type Set struct {
 	Scrape    http.Handler
 
 	WatchEvents prometheus.Counter
+	LateWrites  prometheus.Counter
 	Decisions   decisionCounter
 }
 
@@ -77,6 +78,9 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 		WatchEvents: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "fencekv_watch_events_total", Help: "Events with changes sent to watches.",
 		}),
+		LateWrites: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "fencekv_late_writes_total", Help: "Writes that were refused because their token was not valid for the key. Only one node counts and logs each.",
+		}),
 	}
 	m.Decisions = newDecisionCounter(m.Registry)
 	// Prometheus sees no increase in a series that begins at 1.
@@ -96,7 +100,7 @@ func New(cfg *Config, gate *admit.Gate) *Set {
 		}, func() float64 { return float64(cfg.AuditLog.Dropped()) }))
 	}
 	m.Registry.MustRegister(
-		gate.Metrics(), m.Requests, m.refusals, m.Replays, m.problems, m.WatchEnds, m.WatchEvents, dropped, nodeCollector{cfg.Node, gate}, policyCollector{cfg.Node},
+		gate.Metrics(), m.Requests, m.refusals, m.Replays, m.problems, m.WatchEnds, m.WatchEvents, m.LateWrites, dropped, nodeCollector{cfg.Node, gate}, policyCollector{cfg.Node},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	m.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{

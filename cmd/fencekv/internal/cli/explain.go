@@ -45,6 +45,19 @@ func printableLines(text string) string {
 	return strings.Join(lines, "\n")
 }
 
+// noWriteError is the failure of a command that sends a token, but writes nothing.
+type noWriteError struct{ error }
+
+func (e noWriteError) Unwrap() error { return e.error }
+
+// AsNoWrite marks the result of such a command, because its refusals are no late writes.
+func AsNoWrite(err error) error {
+	if err == nil {
+		return nil
+	}
+	return noWriteError{err}
+}
+
 // Explain prints why the program fails and returns its exit code.
 func (a *App) Explain(err error) int {
 	on := a.ScreenOf(a.Stderr)
@@ -66,7 +79,11 @@ func (a *App) Explain(err error) int {
 		case r.Code == wire.CodeUnauthenticated:
 			e.advice = a.sentCredential(e.advice)
 		case r.Code == wire.CodeStaleOwner && subject != "": // without --resource, the reader needs a right on the whole store
-			e.advice += " For the evidence, run:\n" + a.Flags.Suggest("decisions --late --resource "+ShellWord(subject))
+			filter := "--late"
+			if hasType[noWriteError](err) {
+				filter = "--refused"
+			}
+			e.advice += " For the evidence, run:\n" + a.Flags.Suggest("decisions "+filter+" --resource "+ShellWord(subject))
 		}
 	}
 	if unsent, ok := errors.AsType[*unsentError](err); ok {

@@ -65,10 +65,10 @@ a lock, use fencekv lock, which does both.`,
 				Holder: f.holderName(a), TTLMs: f.ttl.Milliseconds(), WaitMs: f.wait.Milliseconds(),
 				Fence: f.fence, IfToken: ifToken, Delegates: f.delegates,
 			})
-			return cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Granted, error) {
+			return cli.AsNoWrite(cli.Ask(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*wire.Granted, error) {
 				defer c.ShowLockWait(cmd.Context(), args[0])() // its reads stay out of the trace and of --curl
 				return c.Acquire(ctx, args[0], request, client.RequestID(requestID))
-			}, grantedSheet)
+			}, grantedSheet))
 		},
 	}
 	f.define(cmd, 0)

@@ -3,6 +3,7 @@ package locks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,7 +58,7 @@ appear as they happen.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&f.late, "late", false, "show only late writes, whose token was stale or retired")
+	flags.BoolVar(&f.late, "late", false, "show only late writes, whose token was not valid for the key")
 	flags.BoolVar(&f.refused, "refused", false, "show only refusals")
 	flags.BoolVarP(&f.follow, "follow", "f", false, "keep printing new decisions")
 	flags.DurationVar(&f.since, "since", 0, "show only the recent past, such as 10m")
@@ -83,10 +84,7 @@ appear as they happen.`,
 }
 
 func (f decisionFlags) filter() client.DecisionFilter {
-	filter := client.DecisionFilter{Resource: f.resource, Codes: f.codes, Refused: f.refused, Since: f.since, Before: f.before}
-	if f.late {
-		filter.Codes = []string{string(wire.CodeStaleOwner), string(wire.CodeTokenRetired)}
-	}
+	filter := client.DecisionFilter{Resource: f.resource, Codes: f.codes, Refused: f.refused, Late: f.late, Since: f.since, Before: f.before}
 	if f.from != 0 {
 		filter.OldestFirst, filter.After = true, new(f.from-1)
 	}
@@ -95,7 +93,11 @@ func (f decisionFlags) filter() client.DecisionFilter {
 
 func readDecisions(ctx context.Context, c *cli.Caller, filter client.DecisionFilter, limit int) (*wire.Decisions, error) {
 	return cli.Call(ctx, c, func(ctx context.Context) (*wire.Decisions, error) {
-		return c.Decisions(ctx, filter, client.Limit(limit))
+		page, err := c.Decisions(ctx, filter, client.Limit(limit))
+		if p, ok := errors.AsType[*wire.Problem](err); ok && p.Field == "late" {
+			return c.Decisions(ctx, forOlderNode(filter), client.Limit(limit))
+		}
+		return page, err
 	})
 }
 

@@ -163,9 +163,9 @@ NAME. fencekv locks show NAME lists what each store has reported.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteLocks(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askFenced(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*client.Written, error) {
+			return cli.AsNoWrite(askFenced(cmd.Context(), a, func(ctx context.Context, c *cli.Caller) (*client.Written, error) {
 				return c.ReportPoint(ctx, args[0], args[1], client.Fence(a.Flags.Token))
-			})
+			}))
 		},
 	}
 }

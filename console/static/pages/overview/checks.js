@@ -4,7 +4,7 @@
 // covers. A finding is {id, tone, label, title, link, details, actions}. With the tone "accent", it
 // is work in progress and no problem.
 
-import { isLateWrite, LATE_CODES, whyLate } from "../../lib/decisions.js";
+import { whyLate } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { isHidden } from "../../lib/internal.js";
@@ -67,10 +67,10 @@ async function checkChanges(context) {
 async function checkLateWrites({ client, rights, signal, holders }) {
   const scopes = rights.scopes().slice(0, MAX_SCOPES);
   if (scopes.length === 0) return denied("read");
-  const filter = { code: LATE_CODES.join(), since: "1h" };
+  const filter = { late: true, since: "1h" };
   const page = await readDecisions(client, scopes, { ...filter, limit: MAX_LATE_WRITES, signal });
   const keyOf = (decision) => decision.key ?? decision.resource;
-  const late = page.decisions.filter((d) => isLateWrite(d) && !isHidden(keyOf(d)));
+  const late = page.decisions.filter((d) => !isHidden(keyOf(d)));
   const newest = late.filter((d) => d === late.find((other) => keyOf(other) === keyOf(d)));
   const names = await holders.find(newest);
   const findings = newest.map((d, i) => ({

@@ -1,12 +1,11 @@
 // The filters of the list. They have the same names in the address and in the API.
 
-import { LATE_CODES } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { field } from "../../lib/ui.js";
 
 const KINDS = {
   "": "All refusals",
-  [LATE_CODES.join()]: "Late writes",
+  late: "Late writes",
   "token_required,token_not_issued,token_not_yours": "Missing or wrong token",
   "revision_mismatch,key_not_found": "Failed conditions",
   "lock_held,lock_changed,lock_not_found,not_holder": "Locks and leases",
@@ -14,6 +13,11 @@ const KINDS = {
   "limit_exceeded": "Limits",
 };
 const PERIODS = { "": "Any time", "10m": "Last 10 minutes", "1h": "Last hour", "24h": "Last day" };
+
+/** Returns the parameters of the API. Late writes are a kind without codes of its own. */
+export function queryOf({ code, since }) {
+  return code === "late" ? { late: true, since } : { code, since };
+}
 
 export function filterForm(params, onchange) {
   const select = (name, labels) => {

@@ -60,7 +60,8 @@ async function gather({ client }, holders, id, scope) {
   const versions = entry ? [entry, ...entry.history] : [];
   const version = versions.find((v) => v.requestId === id);
   if (record && !record.holder && !version) {
-    [record.holder] = await holders.find([{ ...record, resource: scope }]);
+    const write = record.op !== "report"; // whose token may be that of any holder
+    [record.holder] = await holders.find([{ ...record, write, resource: scope }]);
   }
   // In another scope, the same ID is another request.
   return { record, version, decisions: page.decisions.filter((d) => d.resource === scope) };

@@ -1,7 +1,7 @@
 // One refusal. It opens to show the evidence.
 
 import { fact } from "../../lib/copy.js";
-import { carriesToken, LATE_CODES } from "../../lib/decisions.js";
+import { carriesToken } from "../../lib/decisions.js";
 import { h } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
@@ -19,7 +19,7 @@ export function refusalRow(d, holder, { rights, lookUp }) {
     h("summary", { class: "expander" },
       h("span", { class: "row" },
         h("strong", { class: "mono" }, resource || "The store"),
-        badge(d.code, LATE_CODES.includes(d.code) ? "danger" : "")),
+        badge(d.code, d.late ? "danger" : "")),
       h("span", whyRefused(d)),
       h("span", { class: "muted small" },
         d.at && [h("time", { datetime: d.at }, time(d.at)), " · "],

@@ -3,7 +3,7 @@
 // Spans run from one event to another, by index. -1 is "before this page", and the number of
 // events is "after this page".
 
-import { LEASE_ENDED, carriesToken, isLateWrite } from "../../lib/decisions.js";
+import { LEASE_ENDED, carriesToken } from "../../lib/decisions.js";
 import { covers } from "../../lib/rights.js";
 
 const LEASE_ENDS = ["released", "expired", "revoked"];
@@ -53,7 +53,7 @@ function causesFirst(listed) {
 }
 
 function kindOf(event) {
-  if (event.outcome === "refused") return isLateWrite(event) ? "late" : "refused";
+  if (event.outcome === "refused") return event.late ? "late" : "refused";
   return event.code === "deleted" ? "written" : event.code;
 }
 

@@ -1,7 +1,6 @@
 // Lists the resources with recent lock events, and first those with late writes.
 
 import { numbered } from "../../lib/copy.js";
-import { isLateWrite, LATE_CODES } from "../../lib/decisions.js";
 import { h, render } from "../../lib/dom.js";
 import { time } from "../../lib/format.js";
 import { isHidden } from "../../lib/internal.js";
@@ -20,16 +19,16 @@ export class Overview {
   }
 
   async load() {
-    const late = await this.#newest(LATE_CODES.join());
-    const locks = await this.#newest("granted,released,expired,revoked");
-    return { late: late.filter(isLateWrite), locks };
+    const late = await this.#newest({ late: true });
+    const locks = await this.#newest({ code: "granted,released,expired,revoked" });
+    return { late, locks };
   }
 
-  async #newest(code) {
+  async #newest(filter) {
     const { client, rights, signal } = this.context;
     const found = [];
     for (const resource of rights.scopes().slice(0, MAX_SCOPES)) {
-      const page = await client.decisions({ resource, code, consistency: "stale", signal });
+      const page = await client.decisions({ ...filter, resource, consistency: "stale", signal });
       found.push(...page.decisions.filter((d) => !isHidden(d.key ?? d.resource)));
       this.#more ||= Boolean(page.next);
     }
@@ -62,7 +61,7 @@ function row([resource, [latest]]) {
   return h("tr", { "data-key": resource },
     h("td", h("a", { class: "mono", href: href("timeline", { resource, until }) }, resource)),
     h("td", refused
-      ? [badge("refused", "danger"), " ", numbered("token", latest.token)]
+      ? [badge("refused", "danger"), " ", latest.token && numbered("token", latest.token)]
       : [badge(latest.code), " ", latest.holder]),
     h("td", { class: "muted" }, time(latest.at)));
 }

@@ -27,7 +27,7 @@ export function caption(event) {
     case "released": return "releases";
     case "expired": return "lease expires";
     case "cleared": return "key deleted";
-    case "late": return `writes with token ${shortNumber(event.token)}${times}`;
+    case "late": return `writes ${withToken(event)}${times}`;
     case "refused": return event.code + times;
     default: return event.kind;
   }
@@ -64,12 +64,17 @@ function whatHappened(event) {
     case "restored":
       return `${administrator} restored a backup. All earlier tokens became stale.`;
     case "late":
-      return `A late write ${event.holder ? `of ${who} ` : ""}with token ${token} ` +
+      return `A late write ${event.holder ? `of ${who} ` : ""}${withToken(event)} ` +
         `was refused${times}, because ${whyLate(event)}.` +
         (event.applied ? " An earlier copy of the same request had taken effect." : "");
     default:
       return `A request (${event.op}) for ${target} was refused${times}: ${event.code}.`;
   }
+}
+
+// The token is hidden if a transaction failed on a key that the user may not read.
+function withToken({ token }) {
+  return token ? `with token ${shortNumber(token)}` : "with a hidden token";
 }
 
 function change({ code, count, target }) {
