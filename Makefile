@@ -58,7 +58,7 @@ SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/cli
 PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 
 # These tests run the binary or the go command. Go's cache of results doesn't know what those read.
-UNCACHED := ./cmd/fencekv ./test/compat ./test/compat/freeze ./test/compat/behavior ./test/source
+UNCACHED := ./cmd/fencekv ./client ./test/compat ./test/compat/freeze ./test/compat/behavior ./test/source
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
 SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/text/textfile ./internal/text/yamlfile \

@@ -3,7 +3,7 @@
 // To change something that only one worker may change at a time, take its lock, do the work under
 // the lease's context, and write the result with the lock's fencing token:
 //
-//	c, err := client.New(client.Config{Endpoints: []string{"http://127.0.0.1:8700", "http://127.0.0.1:8710"}})
+//	c, err := client.NewFromEnv() // or client.New(client.Config{Endpoints: …})
 //	lease, err := c.Lock(ctx, "app/report", client.LockOptions{Wait: time.Minute})
 //	defer lease.Release(context.WithoutCancel(ctx))
 //	_, err = c.Put(lease.Context(), "app/report", result, lease.Fence())
@@ -12,13 +12,17 @@
 // time, but a process that is paused notices too late that it lost the lock. The store sees the old
 // token and refuses its late write.
 //
-// Without a lock:
+// # Other tasks
 //
-//   - [Client.Get], [Client.Put] and [Client.Delete] work on one key. Add [If] to change it only if
-//     nobody else has.
-//   - [Client.Txn] changes several keys, all or none.
-//   - [Client.List], [Client.All] and [Client.Tree] read all keys under a prefix.
-//   - [Client.Watch] reports every change under a prefix. [Client.Follow] keeps a current copy.
+//   - To read or change one key, use [Client.Get], [Client.Put] and [Client.Delete]. Add [If] to
+//     change it only if nobody else has.
+//   - To change several keys, all or none, use [Client.Txn].
+//   - To read all keys under a prefix, use [Client.Tree], or [Client.All] if there are many.
+//   - To keep a configuration current, use [Client.Follow]. To see every change, use [Client.Watch].
+//   - To list a server for as long as it runs, use [Client.Register].
+//   - To test your code against a real store, use [github.com/fencekv/fencekv/client/clienttest].
+//
+// The examples are whole programs. Start "fencekv dev", and they find it.
 //
 // # Retries
 //

@@ -8,7 +8,10 @@
 // LoseRequests and LoseAnswers. A client's calls share a connection, so a loss also interrupts its
 // other open calls. The client sends them again.
 //
-// Import this package only in tests, because it contains the whole server.
+// Import this package only in tests, because it contains the whole server. That doesn't build with
+// hashicorp/raft 1.8.0 or hashicorp/go-metrics 0.7.0. If "go get -u" has raised them, go back:
+//
+//	go get github.com/hashicorp/raft@v1.7.3 github.com/hashicorp/go-metrics@v0.5.4
 package clienttest
 
 import (

@@ -40,6 +40,20 @@ func TestCopiesOfTheNumber(t *testing.T) {
 	}
 }
 
+// If this fails, users can't install one of these modules, or get it with another release's client.
+func TestModulesRequireTheNumber(t *testing.T) {
+	root := regexp.MustCompile(`github\.com/fencekv/fencekv v(\S+)`)
+	for _, name := range []string{"koanf/go.mod", "koanf/go.work", "buckets/go.mod", "buckets/go.work"} {
+		text, err := os.ReadFile("../../client/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if match := root.FindSubmatch(text); match == nil || string(match[1]) != Number {
+			t.Errorf("client/%s must name github.com/fencekv/fencekv v%s", name, Number)
+		}
+	}
+}
+
 // If this fails, an operator can't see which nodes still need the upgrade.
 func TestOfNode(t *testing.T) {
 	for _, c := range []struct {
