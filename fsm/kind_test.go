@@ -22,3 +22,31 @@ func TestEveryKindDecodesAsItself(t *testing.T) {
 		}
 	}
 }
+
+// If this fails, a node of an earlier release gets an entry that it can't read, and has to stop. Give a
+// new operation the level of the unreleased version.
+func TestNewKindsNeedTheNewestLevel(t *testing.T) {
+	for _, op := range everyOp {
+		kind, least := op.Kind(), fsm.KnownLevel()
+		switch { // the kinds that releases know
+		case kind <= 25:
+			least = fsm.Level1
+		case kind <= 30, kind >= 33 && kind <= 35:
+			least = fsm.Level2
+		}
+		if got := fsm.LevelOf(op); got < least {
+			t.Errorf("%s has level %d, want at least %d", kind, got, least)
+		}
+	}
+}
+
+// If this fails, an operation stores values although the disk is nearly full. Add grows to its row.
+func TestKindsThatStoreValuesGrow(t *testing.T) {
+	for _, op := range everyOp {
+		for key, put := range fsm.Writes(op) {
+			if put != nil && !fsm.Grows(op) {
+				t.Errorf("%s stores a value at %s, but doesn't grow", op.Kind(), key)
+			}
+		}
+	}
+}

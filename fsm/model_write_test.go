@@ -133,14 +133,7 @@ func (m *model) refuseToken(c *fsm.Command, key string, token uint64, code fsm.C
 	} else if code == fsm.TokenNotIssued {
 		m.explainByValues(key, &d)
 	}
-	number := uint64(0)
-	switch op := c.Op.(type) {
-	case *fsm.Put:
-		number = op.Sequence
-	case *fsm.Delete:
-		number = op.Sequence
-	}
-	m.earlierCopy(c, key, token, number, &d)
+	m.earlierCopy(c, key, token, factsOf(c.Op).write(c.Op).sequence, &d)
 	return d
 }
 
