@@ -120,8 +120,8 @@ func (k Kind) String() string {
 	return ""
 }
 
-// Writes reports whether operations of this kind change keys or fences under a fencing token. A
-// refusal of that token is a late write.
+// Writes reports whether operations of this kind change keys or fences under a fencing token. Only
+// these can be late writes.
 func (k Kind) Writes() bool { return int(k) < len(kinds) && kinds[k].effects&writes != 0 }
 
 // Forwarding returns the rule for operations of this kind that another member sends to the leader.

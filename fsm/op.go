@@ -14,7 +14,8 @@ import (
 //   - Work that grows with the store must continue in a Sweep.
 //   - An operation that stores a value carries a Put, and names it in its traits. It encodes the whole Put,
 //     because the check of schemas fills in some fields. Its apply passes the Put to Batch.write, which takes
-//     care of the fence, quotas, history and watches. It replaces the code Written if its row has another one.
+//     care of the fence, quotas, history and watches. That returns the code Written, so apply must replace it
+//     if the operation's row has another one. The row has the effects writes and grows.
 //   - Schemas are checked before the log, so apply must not compute a value from the state. Compute it in the
 //     handler and submit a conditional Txn, as a rollback does. That needs no new operation.
 type Op interface {
