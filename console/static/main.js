@@ -9,8 +9,10 @@ import { Session } from "./lib/session.js";
 import { emptyState, pageHeader } from "./lib/ui.js";
 import * as access from "./pages/access.js";
 import * as cluster from "./pages/cluster.js";
+import * as compare from "./pages/compare.js";
 import * as keys from "./pages/keys.js";
 import * as locks from "./pages/locks.js";
+import * as merged from "./pages/merged.js";
 import * as overview from "./pages/overview.js";
 import * as refusals from "./pages/refusals.js";
 import * as servers from "./pages/servers.js";
@@ -18,12 +20,14 @@ import { signInPage } from "./pages/signin.js";
 import * as timeline from "./pages/timeline.js";
 
 // A page for `outages` also opens if the node can't check rights. One that `hides` leaves out
-// internal names.
+// internal names. One that is `under` another has no link in the top bar.
 const pages = new Map([
   ["overview", { title: "Overview", mount: overview.mount, hides: true, outages: true }],
   ["timeline", { title: "Timeline", mount: timeline.mount, hides: true }],
   ["locks", { title: "Locks", mount: locks.mount, hides: true }],
   ["keys", { title: "Keys", mount: keys.mount, hides: true }],
+  ["merged", { title: "Merged values", mount: merged.mount, under: "keys" }],
+  ["compare", { title: "Compare", mount: compare.mount, under: "keys" }],
   ["servers", { title: "Servers", mount: servers.mount }],
   ["refusals", { title: "Refusals", mount: refusals.mount, hides: true }],
   ["cluster", { title: "Cluster", mount: cluster.mount, outages: true }],
@@ -67,9 +71,11 @@ function showPage() {
 
 function showFrame() {
   const current = currentRoute().name;
-  const offered = [...pages].filter(([, { listed }]) => !listed || listed(session.rights));
+  const marked = pages.get(current)?.under ?? current;
+  const offered = [...pages].filter(([, { listed, under }]) =>
+    !under && (!listed || listed(session.rights)));
   const links = offered.map(([name, { title }]) =>
-    h("a", { href: href(name), "aria-current": name === current ? "page" : null }, title));
+    h("a", { href: href(name), "aria-current": name === marked ? "page" : null }, title));
   render(document.getElementById("pages"), session.caller && links);
   const hides = session.caller && pages.get(current)?.hides;
   render(document.getElementById("options"), hides && internalSwitch(showPage));

@@ -1,8 +1,12 @@
 // Addresses look like #/locks?resource=app/report.
 
-/** Returns the address of a page: href("keys", { key }). Empty parameters are left out. */
+/**
+ * Returns the address of a page: href("keys", { key }). Empty parameters are left out, and an array
+ * repeats its parameter.
+ */
 export function href(page, params = {}) {
-  const query = new URLSearchParams(Object.entries(params).filter(([, value]) => value));
+  const query = new URLSearchParams(Object.entries(params).flatMap(([name, values]) =>
+    [values].flat().filter(Boolean).map((value) => [name, value])));
   return `#/${page}${query.size ? "?" : ""}${String(query).replaceAll("%2F", "/")}`;
 }
 

@@ -62,6 +62,8 @@ export class FolderDetail {
       h("header", { class: "row spread" },
         h("h2", breadcrumbs(prefix, rights)),
         h("div", { class: "row spread" },
+          h("a", { href: href("merged", { prefix }) }, "Merged values"),
+          h("a", { href: href("compare", { left: prefix }) }, "Compare"),
           link("timeline", "Timeline"), link("locks", "Lock"), link("refusals", "Refusals"))),
       ...[Rollout, FolderQuotas, FolderKeys, FolderChanges].map(card),
     ];
