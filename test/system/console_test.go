@@ -5,6 +5,7 @@ package system
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ var (
 type pageReader struct {
 	t         *testing.T
 	dir       string
+	enter     []string    // a command that runs its further arguments on the reader's computer; nil for this one
 	steps     []page.Step // those that are left, of all blocks
 	terminals map[string]*pageTerminal
 }
@@ -35,7 +37,7 @@ func (r *pageReader) follow(n int, env []string) {
 		step := r.steps[0]
 		r.steps = r.steps[1:]
 		if r.terminals[step.Terminal] == nil {
-			r.terminals[step.Terminal] = openPageTerminal(r.t, r.dir, env)
+			r.terminals[step.Terminal] = openPageTerminal(r.t, r.dir, env, r.enter...)
 		}
 		// A command keeps running if the page comes back to it, with a key or for more output.
 		next := slices.IndexFunc(r.steps, func(s page.Step) bool { return s.Terminal == step.Terminal })
@@ -51,13 +53,13 @@ type pageTerminal struct {
 	want    string // what the page has shown of the last command's output
 }
 
-func openPageTerminal(t *testing.T, dir string, env []string) *pageTerminal {
+func openPageTerminal(t *testing.T, dir string, env []string, enter ...string) *pageTerminal {
 	home := t.TempDir() // marks the processes of this terminal
-	env = slices.Concat(env, []string{"HOME=" + home, "TERM=dumb", "NO_COLOR=1", "LC_ALL=C", "HISTFILE="})
-	p := &pageTerminal{shellStory: &shellStory{T: t, dir: home, env: env}}
+	own := []string{"HOME=" + home, "TERM=dumb", "NO_COLOR=1", "LC_ALL=C", "HISTFILE="}
+	p := &pageTerminal{shellStory: &shellStory{T: t, dir: home, env: slices.Concat(env, own)}}
 	t.Cleanup(p.end)
 	p.write("rc", fmt.Sprintf("cd %q; stty -echo; PS1='<exit $?>' PS2= PROMPT_COMMAND=\n", dir))
-	p.open("bash", "--rcfile", "rc", "--noediting", "-i")
+	p.open(slices.Concat(enter, []string{"env"}, own, []string{"bash", "--rcfile", filepath.Join(home, "rc"), "--noediting", "-i"})...)
 	p.awaitPrompt()
 	return p
 }

@@ -135,7 +135,7 @@ func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Ch
 			case g.Prefix == "":
 				cli.Notef(a.App, "The grant of %s on '' covers the whole store\n", term.Printable(p.Name))
 			default:
-				a.warnSingleKey(g.Prefix)
+				a.warnOfPrefix(g.Prefix)
 			}
 		}
 	}

@@ -92,7 +92,7 @@ the key or lock with that name.`,
 			if err != nil {
 				return err
 			}
-			a.warnSingleKey(prefix)
+			a.warnOfPrefix(prefix)
 			if before != "" && name != fsm.Anonymous {
 				a.adviseSecret(name, before)
 			}
@@ -111,8 +111,12 @@ func (a *accessApp) adviseSecret(name, state string) {
 	cli.Notef(a.App, "%[1]s is %[2]s. Make a secret for it with: fencekv access secret %[1]s FILE\n", name, state)
 }
 
-// warnSingleKey warns about a grant on a single key, because most people mean everything under it.
-func (a *accessApp) warnSingleKey(prefix string) {
+// warnOfPrefix warns about a grant that covers less than most people mean: a single key, or a name with a *.
+func (a *accessApp) warnOfPrefix(prefix string) {
+	if strings.Contains(strings.TrimRight(prefix, "*"), "*") {
+		cli.Notef(a.App, "The * in %s is no wildcard, so the grant covers only names with a * there. Grant the rights on each prefix\n", term.Printable(prefix))
+		return
+	}
 	if prefix == "" || strings.HasSuffix(prefix, "/") {
 		return
 	}

@@ -108,6 +108,9 @@ func (a *App) CompleteFlags(cmd *cobra.Command) (err error) {
 	if err := selectLogin(a, cmd); err != nil {
 		return err
 	}
+	if err := foldReason(a, cmd); err != nil {
+		return err
+	}
 	f := &a.Flags
 	f.Command = cmd.CommandPath()
 	f.running = cmd

@@ -26,6 +26,7 @@ func AddFlagCompletions(a *App, root *cobra.Command) {
 	Walk(root, func(cmd *cobra.Command) {
 		// These fail for commands without the flag.
 		_ = cmd.RegisterFlagCompletionFunc("prefix", CompleteKeys(a))
+		_ = cmd.RegisterFlagCompletionFunc("from-prefix", CompleteKeys(a))
 		_ = cmd.RegisterFlagCompletionFunc("resource", CompleteLocks(a))
 	})
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/treefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
@@ -42,6 +41,8 @@ and reads an export of any size. The history has them as one change.
 If the store would refuse the changes, apply says why and writes nothing.
 Otherwise it takes the lock of the prefix, or uses the token you give.
 
+` + sourceHelp + `
+
 ` + rolloutHelp + `
 
 PLAN is a file from fencekv diff --out PLAN. apply makes exactly its changes,
@@ -52,7 +53,7 @@ FILE can also be the output of consul kv export, or of etcdctl get --prefix
 -w json. Its keys keep their names, without a leading slash, and must be under
 PREFIX/ unless you give --from. The plan lists what is left out: locks, keys
 with a lease, folders and flags.`,
-		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
+		Example:           "  fencekv apply web.yaml app/web/ --reason 'raise the limits'\n  fencekv apply --from-prefix app/staging/ app/prod/ --exclude db/\n  fencekv apply web.plan\n  etcdctl get --prefix /app/ -w json | fencekv apply - app/ --format etcd",
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteFiles, cli.CompleteKeys(a)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return trees.Report(a, apply(a, cmd, args, &f, &r)) },
@@ -65,8 +66,8 @@ with a lease, folders and flags.`,
 	return cmd
 }
 
-// apply changes the keys under a prefix to those of a file, or as a saved plan says. With --dry-run
-// it only shows the changes.
+// apply changes the keys under a prefix to those of a source, or as a saved plan says. With
+// --dry-run it only shows the changes.
 func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rolloutFlags) error {
 	if err := r.complete(cmd); err != nil {
 		return err
@@ -78,10 +79,13 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 	// Read the file and compare before taking the lock. The lock makes others wait, and from then
 	// on these keys need a token.
 	var p *plans.Plan
-	if len(args) == 1 {
+	var from source
+	if !hasSource(cmd, args) {
 		p, err = reviewSaved(a, cmd, c, args[0], f)
-	} else if err = cmp.Or(trees.ParsePrefix(args[1]), a.CheckLock(args[1])); err == nil {
-		p, err = reviewFile(cmd.Context(), a, c, args[0], args[1], f)
+	} else if from, err = parseSource(cmd, args, f); err == nil {
+		if err = a.CheckLock(from.prefix); err == nil {
+			p, err = from.review(cmd.Context(), a, c, f)
+		}
 	}
 	if err != nil {
 		return err
@@ -128,18 +132,6 @@ func apply(a *cli.App, cmd *cobra.Command, args []string, f *plans.Flags, r *rol
 		}
 		return writePlan(ctx, a, c, p, token, f)
 	}))
-}
-
-// reviewFile returns the plan for a file or directory.
-func reviewFile(ctx context.Context, a *cli.App, c *cli.Caller, path, prefix string, f *plans.Flags) (*plans.Plan, error) {
-	want, err := treefile.Load(ctx, a, path, prefix, &f.Flags)
-	if err != nil {
-		return nil, err
-	}
-	ctx, hide := trees.ShowKeysRead(ctx, a, "comparing with "+prefix)
-	defer hide()
-	f.Holder = cli.DefaultHolder(a)
-	return plans.Review(ctx, c, want, path, prefix, f)
 }
 
 // reviewSaved returns what remains to do of a saved plan.

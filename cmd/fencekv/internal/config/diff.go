@@ -24,7 +24,7 @@ import (
 // exitDifferent is the exit code of diff --exit-code if there are differences.
 const exitDifferent = cli.ExitStatus(8)
 
-// planFlags are the flags of diff that only mean something for a file or directory.
+// planFlags are the flags of diff that only mean something for a plan.
 var planFlags = append([]string{"out", "mode"}, plans.MakingFlags...)
 
 // diffFlags are the flags of diff.
@@ -45,6 +45,8 @@ func DiffCommand(a *cli.App) *cobra.Command {
 		Long: `Show what apply would change. If the store would refuse the changes, diff says
 why and exits with code 1, also with --exit-code.
 
+` + sourceHelp + `
+
 --out saves the plan for fencekv apply PLAN. diff PLAN shows a saved plan, and
 then checks that it can still be applied.
 
@@ -58,6 +60,8 @@ present. fencekv history lists the versions and revisions.
 Values that a schema marks as writeOnly are hidden. A saved plan contains the
 new ones in plain text, but not the old ones.`,
 		Example: `  fencekv diff web.yaml app/web/ --prune --out web.plan
+  fencekv diff base.yaml app/prod/ --override prod.yaml
+  fencekv diff --from-prefix app/staging/@17 app/prod/ --out prod.plan
   fencekv diff app/staging/ app/prod/
   fencekv diff app/web/@17 app/web/@25
   fencekv diff app/web/limits@v3 app/web/limits@v5
@@ -92,33 +96,34 @@ func diff(a *cli.App, cmd *cobra.Command, args []string, f *diffFlags) ([]tree.C
 	}
 	// With the flags of a plan, a name that ends in a slash is a directory, even if it is missing.
 	isPlan := strings.HasSuffix(args[0], "/") && slices.ContainsFunc(planFlags, cmd.Flags().Changed)
+	isCopy := cmd.Flags().Changed("from-prefix")
 	switch _, version := cli.CutVersion(args[0]); {
-	case f.backup.IsGiven() || namesStoredTree(args[0]) && !isPlan:
+	case f.backup.IsGiven() || namesStoredTree(args[0]) && !isPlan && !isCopy:
 		return diffTrees(a, cmd, c.Client, args, f)
 	case cmd.Flags().Changed("leased"):
 		return nil, errors.New("--leased is for trees in the store\nGive PREFIX/@REVISION or two prefixes, or leave it out")
-	case version != "" && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
-		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode"); err != nil {
+	case version != "" && !isCopy && (len(args) == 1 || !strings.HasSuffix(args[1], "/")):
+		if err := cli.RefuseFlags(cmd, "versions of a key", "out", "mode", "override", "exclude"); err != nil {
 			return nil, err
 		}
 		return diffVersions(cmd.Context(), a, c.Client, args, f.Revisions)
-	case len(args) == 1:
+	case !hasSource(cmd, args):
 		return diffSaved(a, cmd, c, args[0], &f.Flags)
 	}
-	return diffFile(a, cmd, c, args[0], args[1], f)
+	return diffSource(a, cmd, c, args, f)
 }
 
-// diffFile prints and returns the changes that apply would make, and saves them if asked.
-func diffFile(a *cli.App, cmd *cobra.Command, c *cli.Caller, path, prefix string, f *diffFlags) ([]tree.Change, error) {
+// diffSource prints and returns the changes that apply would make, and saves them if asked.
+func diffSource(a *cli.App, cmd *cobra.Command, c *cli.Caller, args []string, f *diffFlags) ([]tree.Change, error) {
 	ctx, saves := cmd.Context(), cmd.Flags().Changed("out")
-	err := trees.ParsePrefix(prefix)
+	from, err := parseSource(cmd, args, &f.Flags)
 	if err == nil && saves {
 		err = plans.CheckPlanPath(f.out)
 	}
 	if err != nil {
 		return nil, err
 	}
-	p, err := reviewFile(ctx, a, c, path, prefix, &f.Flags)
+	p, err := from.review(ctx, a, c, &f.Flags)
 	if err != nil {
 		return nil, err
 	}

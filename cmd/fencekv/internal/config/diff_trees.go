@@ -89,8 +89,11 @@ func compareTrees(ctx context.Context, c *client.Client, args []string, leased *
 	return plans.Compare(ctx, c, sides[0], sides[1])
 }
 
-// noKeysAt is the error for a tree that had no keys at a revision.
+// noKeysAt is the error for a tree that had no keys at a revision. The revision 0 means now.
 func noKeysAt(prefix string, revision uint64) error {
+	if revision == 0 {
+		return fmt.Errorf("%w\nCheck the prefix: fencekv list shows all keys", &client.NoKeysError{Prefix: prefix})
+	}
 	return fmt.Errorf("%w at revision %d\nCheck the prefix, and name a revision that fencekv history lists", &client.NoKeysError{Prefix: prefix}, revision)
 }
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
@@ -20,12 +20,13 @@ import (
 
 func ExportCommand(a *cli.App) *cobra.Command {
 	var format string
-	var typed bool
+	var typed, showLayers bool
+	var layers follow.Layers
 	var revision uint64
 	var mode safefile.Mode
 	var backup trees.Backup
 	cmd := &cobra.Command{
-		Use:   "export PREFIX/ [FILE|-]",
+		Use:   "export PREFIX/ [FILE|-]  |  export --prefix PREFIX/ [FILE|-]",
 		Short: "Write the keys under a prefix to a file",
 		Long: `Write the keys under a prefix as YAML, JSON, TOML, .env or .properties, all as
 of one revision. The name of FILE or --format says which. Without FILE they go
@@ -40,12 +41,22 @@ each value that python-dotenv or Node.js may read differently. All other values
 are text, unless you pass --typed. That gives the types and names that were
 applied, and guesses only for keys without a recorded type. Unlike the document
 that programs get, it marks binary values and content types, and has the
-keys that expire.`,
-		Example:           "  fencekv export app/web/ web.yaml",
-		Args:              cobra.RangeArgs(1, 2),
+keys that expire.
+
+With --prefix several times, export merges the prefixes as exec and render do:
+a key under a later one wins. --show-layers lists the prefix that each value
+comes from, and hides the values that a schema marks as writeOnly.`,
+		Example:           "  fencekv export app/web/ web.yaml\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if layers != nil && len(args) < 2 {
+				return nil
+			}
+			return cobra.RangeArgs(1, 2)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := trees.ParsePrefix(args[0]); err != nil {
+			args, err := completeLayers(cmd, args, &layers, showLayers)
+			if err != nil {
 				return err
 			}
 			if revision == 0 && cmd.Flags().Changed("revision") {
@@ -60,7 +71,6 @@ keys that expire.`,
 			case len(args) == 1:
 				f = tree.YAML
 			default:
-				var err error
 				if f, err = tree.FormatOf(args[1]); err != nil {
 					return err
 				}
@@ -72,9 +82,19 @@ keys that expire.`,
 			ctx, hide := trees.ShowKeysRead(cmd.Context(), a, "exporting "+args[0])
 			defer hide()
 			var t *trees.Tree
-			if backup.IsGiven() {
+			switch {
+			case backup.IsGiven():
 				t, err = backup.Read(ctx, a, args[0])
-			} else {
+			case len(layers) > 1 || showLayers:
+				m, err := readMerged(ctx, c.Client, layers, revision)
+				if err != nil {
+					return err
+				}
+				if showLayers {
+					return m.show(ctx, a, c.Client)
+				}
+				t = m.tree()
+			default:
 				t, err = trees.ReadAt(ctx, c.Client, args[0], revision)
 			}
 			if err != nil {
@@ -85,10 +105,8 @@ keys that expire.`,
 				cli.Notef(a, "warning: the export has %s with a TTL or a lease, such as %s. apply would keep such keys for ever if they have expired or changed by then\n",
 					term.CountOf(len(t.Leased), "key"), term.Printable(args[0]+t.Leased.Keys()[0]))
 			}
-			if len(t.Values) == 0 && revision != 0 {
+			if len(t.Values) == 0 {
 				return noKeysAt(args[0], revision)
-			} else if len(t.Values) == 0 {
-				return fmt.Errorf("%w\nCheck the prefix: fencekv list shows all keys", &client.NoKeysError{Prefix: args[0]})
 			}
 			write := tree.Write
 			if typed {
@@ -117,8 +135,10 @@ keys that expire.`,
 	}
 	cmd.Flags().StringVar(&format, "format", "", "yaml, json, toml, env or properties")
 	cmd.Flags().BoolVar(&typed, "typed", false, "write values with their types and names")
+	cmd.Flags().StringArrayVar((*[]string)(&layers), "prefix", nil, "merge the keys under `PREFIX/`; repeatable, and later ones win")
+	cmd.Flags().BoolVar(&showLayers, "show-layers", false, "list each value with the prefix that it comes from, instead of a file")
 	mode.Define(cmd)
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "write the keys as they were at this `revision`, from fencekv history")
-	backup.Define(cmd, "revision")
+	backup.Define(cmd, "revision", "prefix", "show-layers")
 	return cmd
 }

@@ -36,7 +36,8 @@ type rolloutFlags struct {
 	bake      time.Duration
 	check     string
 	timeout   time.Duration
-	consumers int // at least
+	consumers int  // at least
+	insists   bool // --min-consumers was given
 }
 
 func (r *rolloutFlags) define(cmd *cobra.Command) {
@@ -49,6 +50,7 @@ func (r *rolloutFlags) define(cmd *cobra.Command) {
 }
 
 func (r *rolloutFlags) complete(cmd *cobra.Command) error {
+	r.insists = cmd.Flags().Changed("min-consumers")
 	switch {
 	case !r.on:
 		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
@@ -75,6 +77,8 @@ func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p 
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseUndo(prefix, 0)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
 		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
+	case !r.insists: // there is nothing to roll out, so nobody has to try it
+		return nil
 	}
 	return r.checkConsumers(&s)
 }

@@ -26,13 +26,13 @@ func (l Layers) String() string { return strings.Join(l, " and ") }
 // Top returns the prefix that overrides all others. It stands for the service.
 func (l Layers) Top() string { return l[len(l)-1] }
 
-// Values returns the values that count, by their names without the prefix.
+// Values returns the values that count, by their names without the prefix. The position of each is its prefix.
 func (l Layers) Values(t *client.Tree) tree.Tree {
 	values := make(tree.Tree, len(t.Keys))
 	for _, prefix := range l {
 		for key, k := range t.Keys {
 			if name, inside := strings.CutPrefix(key, prefix); inside {
-				values[name] = ValueOf(k)
+				values[name] = tree.Value{Data: k.Value, ContentType: k.ContentType, Position: prefix}
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package keys
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -80,15 +79,11 @@ func listSheet(l wire.List, values bool) term.Sheet {
 	return s
 }
 
-// oneLine returns a value for a table. It is quoted, and shortened if it is long.
+// oneLine returns a value for a table.
 func oneLine(v wire.Value) string {
-	const most = 60
 	data, err := v.Bytes()
 	if err != nil {
 		return ""
 	}
-	if len(data) > most {
-		return strconv.Quote(string(data[:most])) + "…"
-	}
-	return strconv.Quote(string(data))
+	return term.ShortValue(data)
 }

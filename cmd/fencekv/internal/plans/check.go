@@ -19,8 +19,8 @@ func checkPlan(ctx context.Context, c *cli.Caller, path string, p *Plan, f *Flag
 	if len(changes) == 0 {
 		return nil
 	}
-	if deletesAll(t, changes) {
-		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete --prefix", path, len(changes), t.Prefix)
+	if deletesAll(t, changes) || p.source.HasEmptyBase() && f.Prune && p.Count(tree.Delete) > 0 {
+		return fmt.Errorf("%s contains no keys, so this would delete all %d under %s\nList the keys to keep, or use fencekv delete --prefix", path, p.Count(tree.Delete), t.Prefix)
 	}
 	if err := CheckPlanSize(p, f); err != nil {
 		return err

@@ -34,10 +34,14 @@ func (p *Plan) Show(ctx context.Context, a *cli.App, f *Flags) error {
 	return err
 }
 
-// readMask returns the keys that are writeOnly now, or were when the plan was saved.
+// readMask returns the keys that are writeOnly now, here or in the source, or were when the plan was saved.
 func (p *Plan) readMask(ctx context.Context) (_ mask, err error) {
 	if p.mask == nil {
-		if p.mask, err = readMask(ctx, p.client, p.Changes, p.Have.Prefix); err == nil && p.saved != nil {
+		prefixes := []string{p.Have.Prefix}
+		if p.Want.Origin != "" {
+			prefixes = append(prefixes, p.Want.Origin)
+		}
+		if p.mask, err = readMask(ctx, p.client, p.Changes, prefixes...); err == nil && p.saved != nil {
 			maps.Copy(p.mask, p.saved.mask())
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os/exec"
 	"os/signal"
-	"path"
 	"slices"
 	"syscall"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/help"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/masking"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 )
 
 // execConfig has the flags of `fencekv exec`.
@@ -128,10 +128,8 @@ func (c *execConfig) complete(cmd *cobra.Command) error {
 	if err := proc.Supported(); err != nil {
 		return err
 	}
-	for _, pattern := range slices.Concat(c.keys, c.exclude) {
-		if _, err := path.Match(pattern, ""); err != nil {
-			return fmt.Errorf("--keys or --exclude %q: %w", pattern, err)
-		}
+	if err := trees.Patterns(slices.Concat(c.keys, c.exclude)).Check(); err != nil {
+		return fmt.Errorf("--keys or --exclude %w", err)
 	}
 	if err := c.completeSignal(cmd); err != nil {
 		return err

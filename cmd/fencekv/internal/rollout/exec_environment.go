@@ -5,13 +5,13 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
@@ -186,18 +186,7 @@ func (c *execConfig) checkVariable(name string, v variable) error {
 func (c *execConfig) chosen(keys []string, prefix string) []string {
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 		name, inside := strings.CutPrefix(key, prefix)
-		return !inside || len(c.keys) > 0 && !matchesAny(c.keys, name) || matchesAny(c.exclude, name)
-	})
-}
-
-// matchesAny reports whether a name matches one of the patterns.
-func matchesAny(patterns []string, name string) bool {
-	// In path.Match a * does not stand for a slash, but it does for any other character. No name has
-	// a zero byte.
-	slashes := strings.NewReplacer("/", "\x00")
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		matched, _ := path.Match(slashes.Replace(pattern), slashes.Replace(name)) // complete has checked the pattern
-		return matched
+		return !inside || len(c.keys) > 0 && !trees.Patterns(c.keys).Match(name) || trees.Patterns(c.exclude).Match(name)
 	})
 }
 

@@ -234,3 +234,12 @@ func ShownTime(t time.Time) string {
 func CountOf(n int, noun string) string {
 	return fmt.Sprintf("%d %s%s", n, noun, Mark(n != 1, "s"))
 }
+
+// ShortValue returns a value for a table. It is quoted, and shortened if it is long.
+func ShortValue(data []byte) string {
+	const most = 60
+	if len(data) > most {
+		return strconv.Quote(string(data[:most])) + "…"
+	}
+	return strconv.Quote(string(data))
+}

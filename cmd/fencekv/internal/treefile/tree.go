@@ -33,6 +33,13 @@ type Tree struct {
 
 	meanings []otherMeaning
 
+	Origin string // the prefix that the keys were read from; empty for files
+
+	// These are for the result of Merge.
+	layers  []Tree
+	owner   map[string]int // the layer of each key
+	exclude trees.Patterns
+
 	// These are for a directory in which each file is a value.
 	dir   string
 	exact bool // byte for byte
@@ -53,7 +60,13 @@ type Flags struct {
 	from        string
 	recordKinds bool
 	InParts     bool
+	FromPrefix  string
+	overrides   []string
+	exclude     []string
 }
+
+// ParsingFlags are the flags that say how to parse FILE or DIR.
+var ParsingFlags = []string{"format", "document", "expand", "files", "keep-newline", "from"}
 
 func (f *Flags) DefineFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.format, "format", "", "yaml, json, toml, env, properties, consul or etcd (default: from FILE)")
@@ -67,6 +80,9 @@ func (f *Flags) DefineFormat(cmd *cobra.Command) {
 func (f *Flags) Define(cmd *cobra.Command) {
 	f.DefineFormat(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
+	cmd.Flags().StringVar(&f.FromPrefix, "from-prefix", "", "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
+	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
+	cmd.Flags().StringArrayVar(&f.exclude, "exclude", nil, "neither write nor delete the keys that match `PATTERN`; repeatable")
 	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "also store the types and names of values that stay the same")
 	cmd.Flags().BoolVar(&f.InParts, "in-parts", false, "allow several transactions, for more than 4,000 changes or 4 MiB")
 }
@@ -97,6 +113,12 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	if !t.imported && f.from != "" {
 		return t, errors.New("--from needs an export of Consul or etcd\nCheck the file, or leave the flag out. Nothing was changed")
 	}
+	t.checkKeys(prefix)
+	return t, nil
+}
+
+// checkKeys turns the keys that no store would accept under prefix into mistakes.
+func (t *Tree) checkKeys(prefix string) {
 	for _, key := range t.Keys() {
 		v, before := t.Tree[key], len(t.Mistakes)
 		if v.ContentType != "" && fsm.ContentTypeProblem(v.ContentType) != "" {
@@ -112,12 +134,10 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 			delete(t.Tree, key)
 		}
 	}
-	return t, nil
 }
 
-// Compare returns the changes that turn the stored keys into those of w, the kinds to write with them, and all
-// notes for their review.
-func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kinds, notes []string) {
+// compare is Compare for one layer.
+func (w Tree) compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kinds, notes []string) {
 	want := w.withContentTypes(have.Values)
 	changes, ofLeased := w.keepLeased(have, tree.Compare(have.Values, want, prune))
 	if !prune {
@@ -125,15 +145,16 @@ func (w Tree) Compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kin
 	}
 	changes = slices.DeleteFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete && w.leftOut[c.Key] })
 	changes, warnings := w.keepEarlier(have, changes)
-	kinds, updates, ofKinds := w.compareKinds(have, want)
+	compareKinds := w.compareKinds
+	if w.Origin != "" {
+		compareKinds = w.copyKinds
+	}
+	kinds, updates, ofKinds := compareKinds(have, want)
 	changes = append(changes, updates...)
 	trees.SortChanges(changes)
 	notes = slices.Concat(w.Notes, warnings, ofLeased, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))
 	if !prune {
 		notes = append(notes, w.warnOfLeftovers(have, changes)...)
-	}
-	if len(w.Tree) == 0 && len(changes) == 0 { // often the program that should have written it has failed
-		notes = append(notes, w.name+": warning: contains no keys")
 	}
 	return changes, kinds, notes
 }

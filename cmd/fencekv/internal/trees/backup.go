@@ -123,7 +123,7 @@ func (b Backup) Read(ctx context.Context, a *cli.App, prefix string) (*Tree, err
 		if err != nil {
 			return nil, err
 		}
-		t.add(strings.TrimPrefix(k.Key, prefix), tree.Value{Data: data, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
+		t.Add(strings.TrimPrefix(k.Key, prefix), tree.Value{Data: data, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
 	}
 	return t, nil
 }

@@ -43,13 +43,14 @@ func ReadAt(ctx context.Context, c *client.Client, prefix string, revision uint6
 	t := &Tree{prefix, make(tree.Tree, len(read.Keys)), tree.Tree{}, tree.Kinds{}, make(map[string]uint64, len(read.Keys)), read.Revision, read.StoreID}
 	for key, k := range read.Keys {
 		key = strings.TrimPrefix(key, prefix)
-		t.add(key, tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
+		t.Add(key, tree.Value{Data: k.Value, ContentType: k.ContentType, Position: cli.VersionName(k.Version)}, k.Kind, k.Leased)
 		t.Revisions[key] = k.Revision
 	}
 	return t, nil
 }
 
-func (t *Tree) add(key string, v tree.Value, kind string, leased bool) {
+// Add puts a key among the values, or among the keys that expire.
+func (t *Tree) Add(key string, v tree.Value, kind string, leased bool) {
 	if kind != "" {
 		t.Kinds[key] = kind
 	}

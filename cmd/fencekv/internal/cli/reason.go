@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/fsm"
+)
+
+// maxFoldedReason leaves space for the words that a rollback puts before its reason.
+const maxFoldedReason = fsm.MaxReasonBytes - len("rollback to revision 18446744073709551615: ")
+
+var emptyLine = regexp.MustCompile(`\n\s*\n`)
+
+// foldReason makes one line of a --reason that has several, such as a commit message. The store keeps only
+// one short line. A reason without a line break stays as it is.
+func foldReason(a *App, cmd *cobra.Command) error {
+	flag := cmd.Flag("reason")
+	if flag == nil || !strings.ContainsAny(flag.Value.String(), "\r\n") {
+		return nil
+	}
+	paragraphs := emptyLine.Split(strings.TrimSpace(flag.Value.String()), -1)
+	for i, p := range paragraphs {
+		paragraphs[i] = strings.Join(strings.Fields(p), " ")
+	}
+	line := strings.Join(paragraphs, " | ")
+	if len(line) > maxFoldedReason {
+		end := maxFoldedReason - len("...")
+		for end > 0 && !utf8.RuneStart(line[end]) {
+			end--
+		}
+		if line = line[:end] + "..."; a.Flags.Output != AsJSON { // there, stderr is only for a refusal
+			Notef(a, "warning: --reason is long, so only its first %d bytes are kept\n", end)
+		}
+	}
+	return flag.Value.Set(line)
+}

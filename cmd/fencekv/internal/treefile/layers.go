@@ -1,0 +1,194 @@
+package treefile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+)
+
+// Merge returns w with the files of --override on top, and without the keys of --exclude.
+func (w Tree) Merge(ctx context.Context, a *cli.App, prefix string, f *Flags) (Tree, error) {
+	if len(f.overrides)+len(f.exclude) == 0 {
+		return w, nil
+	}
+	if err := w.checkExclude(prefix, f.exclude); err != nil {
+		return w, err
+	}
+	layers := []Tree{w}
+	for _, path := range f.overrides {
+		if path == "" {
+			return w, errors.New("--override is empty\nName a file, or leave the flag out")
+		}
+		if path == "-" && slices.ContainsFunc(layers, func(l Tree) bool { return l.name == textfile.Stdin }) {
+			return w, errors.New("only one file can come from standard input\nSave the others in files")
+		}
+		layer, err := Load(ctx, a, path, prefix, f.ofOverride())
+		if err != nil {
+			return w, err
+		}
+		layers = append(layers, layer)
+	}
+	return merge(layers, f.exclude), nil
+}
+
+// ofOverride returns f without the flags that describe the first file. The name of an override says its format.
+func (f Flags) ofOverride() *Flags {
+	f.format, f.document, f.expand, f.files, f.keepNewline, f.from = "", 0, false, "", false, ""
+	return &f
+}
+
+// checkExclude refuses the patterns that can't be meant so, because the keys that they should protect would change.
+func (w Tree) checkExclude(prefix string, exclude trees.Patterns) error {
+	if err := exclude.Check(); err != nil {
+		return fmt.Errorf("--exclude %w", err)
+	}
+	for _, pattern := range exclude {
+		if pattern == "" {
+			return errors.New("--exclude is empty\nName a key, or leave the flag out")
+		}
+		for _, start := range []string{prefix, w.Origin, "/"} {
+			if start != "" && strings.HasPrefix(pattern, start) && !coversAny(pattern, w.Tree) {
+				return fmt.Errorf("--exclude %q begins with %s\nName the keys without their prefix. Nothing was changed", pattern, term.Printable(start))
+			}
+		}
+	}
+	return nil
+}
+
+func coversAny(pattern string, t tree.Tree) bool {
+	for key := range t {
+		if (trees.Patterns{pattern}).Cover(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// merge lets a later key replace an earlier one, and a later value or section an earlier section or value.
+func merge(layers []Tree, exclude trees.Patterns) Tree {
+	keys, owner := map[string]document.Key{}, map[string]int{}
+	for i, layer := range layers {
+		var later []document.Key
+		for name, v := range layer.Tree {
+			later = append(later, trees.KeyOf(name, v, layer.Kinds[name]))
+		}
+		document.GiveWay(keys, later)
+		for _, k := range later {
+			keys[k.Name], owner[k.Name] = k, i
+		}
+	}
+	for name, k := range keys { // an empty section adds nothing to an earlier one
+		for _, path := range k.Above() {
+			if owner[path] > owner[name] {
+				delete(keys, path)
+			}
+		}
+	}
+	w := layers[0]
+	if len(layers) > 1 {
+		w.format, w.dir, w.imported = "", "", false // so the position of a value tells its format
+	}
+	w.Tree, w.Kinds, w.Notes, w.Mistakes = tree.Tree{}, tree.Kinds{}, nil, nil
+	w.layers, w.owner, w.exclude = layers, map[string]int{}, exclude
+	for name, k := range keys {
+		if exclude.Cover(name) {
+			continue
+		}
+		w.Tree[name], w.owner[name] = layers[owner[name]].Tree[name], owner[name]
+		if k.Kind != "" {
+			w.Kinds[name] = k.Kind
+		}
+	}
+	for _, layer := range layers {
+		w.Mistakes = append(w.Mistakes, layer.Mistakes...)
+	}
+	return w
+}
+
+// HasEmptyBase reports whether w was merged, and its first file has no keys.
+func (w Tree) HasEmptyBase() bool { return w.layers != nil && len(w.layers[0].Tree) == 0 }
+
+// Compare returns the changes that turn the stored keys into those of w, the kinds to write with them, and all
+// notes for their review.
+func (w Tree) Compare(have *trees.Tree, prune bool) (changes []tree.Change, kinds tree.Kinds, notes []string) {
+	layers := w.layers
+	if layers == nil {
+		layers = []Tree{w}
+		changes, kinds, notes = w.compare(have, prune)
+	} else {
+		changes, kinds, notes = w.compareLayers(have, prune)
+	}
+	for _, layer := range layers { // often the program that should have written it has failed
+		if len(layer.Tree) == 0 && (len(changes) == 0 || len(layers) > 1) {
+			notes = append(notes, layer.name+": warning: contains no keys")
+		}
+	}
+	return changes, kinds, notes
+}
+
+// compareLayers compares each key by the rules of the layer that it comes from, because formats differ in what
+// they can say. A layer sees neither the keys of the others nor the excluded ones.
+func (w Tree) compareLayers(have *trees.Tree, prune bool) (changes []tree.Change, kinds tree.Kinds, notes []string) {
+	included := maps.Clone(have.Values)
+	maps.DeleteFunc(included, func(key string, _ tree.Value) bool { return w.exclude.Cover(key) })
+	kinds, deletes := tree.Kinds{}, map[string]int{}
+	for i, layer := range w.layers {
+		seen := *have
+		seen.Values, layer.Tree = maps.Clone(included), tree.Tree{}
+		for key, owner := range w.owner {
+			if owner == i {
+				layer.Tree[key] = w.Tree[key]
+			} else {
+				delete(seen.Values, key)
+			}
+		}
+		own, ownKinds, ownNotes := layer.compare(&seen, prune)
+		for _, c := range own {
+			if c.Kind == tree.Delete {
+				deletes[c.Key]++
+			} else {
+				changes = append(changes, c)
+			}
+		}
+		maps.Copy(kinds, ownKinds)
+		notes = append(notes, ownNotes...)
+	}
+	for key, layers := range deletes {
+		if !prune || layers == len(w.layers) { // any of them can spare a key from --prune
+			changes = append(changes, tree.Change{Key: key, Kind: tree.Delete, Have: have.Values[key]})
+		}
+	}
+	trees.SortChanges(changes)
+	return changes, kinds, slices.Concat(notes, w.noteExcluded(have), w.Notes)
+}
+
+// noteExcluded tells a reviewer what the plan leaves out, and which patterns may be typos.
+func (w Tree) noteExcluded(have *trees.Tree) (notes []string) {
+	if w.exclude == nil {
+		return nil
+	}
+	all := maps.Clone(have.Values)
+	for _, layer := range w.layers {
+		maps.Copy(all, layer.Tree)
+	}
+	maps.DeleteFunc(all, func(key string, _ tree.Value) bool { return !w.exclude.Cover(key) })
+	if len(all) > 0 {
+		notes = append(notes, fmt.Sprintf("--exclude leaves %s alone, such as %s", term.CountOf(len(all), "key"), textfile.Quote(have.Prefix+all.Keys()[0])))
+	}
+	for _, pattern := range w.exclude {
+		if !coversAny(pattern, all) {
+			notes = append(notes, fmt.Sprintf("warning: --exclude %q matches no key", pattern))
+		}
+	}
+	return notes
+}
