@@ -130,6 +130,14 @@ func PartOf(change string) WriteOption { return func(o *writeOptions) { o.partOf
 // its key's last change. It has no effect below cluster level 3, and nodes before 0.4.0 refuse it.
 func AsRollback() WriteOption { return func(o *writeOptions) { o.rollback = true } }
 
+// Only makes a Rollback undo just the changes of some revisions, and keep all others. Pass 0 as its revision.
+// It returns a [RevisionMismatchError] if a later change has written one of their keys. Nodes before 0.5.0 refuse it.
+func Only(revisions ...uint64) WriteOption {
+	return func(o *writeOptions) { o.only = append([]uint64{}, revisions...) }
+}
+
+var errOnly = errors.New("client: Only is for a Rollback to revision 0, and needs a revision")
+
 // Rollback returns the keys under prefix to their values at the revision to. It deletes the keys that were
 // added since. If to is 0, it undoes the last change. The result has one version for each key that changed.
 //
@@ -150,7 +158,7 @@ func (c *Client) Rollback(ctx context.Context, prefix string, to uint64, options
 type RollbackPlan = wire.RollbackPlan
 
 // CheckRollback returns what a Rollback with the same arguments would do now, and changes nothing. To do
-// exactly that, call Rollback with the plan's To, and with its StoreRevision in IfUnchanged.
+// exactly that, call Rollback with the plan's To or the same Only, and with its StoreRevision in IfUnchanged.
 func (c *Client) CheckRollback(ctx context.Context, prefix string, to uint64, options ...WriteOption) (*RollbackPlan, error) {
 	op, err := newRollback(prefix, to, collectOptions(options))
 	if err != nil {
@@ -164,7 +172,10 @@ func newRollback(prefix string, to uint64, opts *writeOptions) (Call, error) {
 	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
 		return Call{}, errors.New("client: a Rollback does not accept If, ContentType or Sequence")
 	}
-	body := wire.Rollback{Tokens: opts.tokens}
+	if opts.only != nil && (len(opts.only) == 0 || to != 0) {
+		return Call{}, errOnly
+	}
+	body := wire.Rollback{Tokens: opts.tokens, Only: opts.only}
 	if to != 0 {
 		body.To = &to
 	}

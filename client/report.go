@@ -167,12 +167,25 @@ func (r *Reporter) set(state string, t *Tree, cause string) bool {
 	if state == wire.ConsumerHealthy {
 		r.newest.Running = t.Revision
 	}
+	r.newest.Failed = firstFailure(last.Failed, state, t.Revision)
 	if state == wire.ConsumerHealthy && last.State == state {
 		r.sendWhenQuiet()
 	} else {
 		r.send()
 	}
 	return true
+}
+
+// firstFailure returns wire.ConsumerReport.Failed after a report. A program that goes back to older keys has
+// not got over its failure.
+func firstFailure(failed uint64, state string, revision uint64) uint64 {
+	switch {
+	case state == wire.ConsumerHealthy && revision >= failed:
+		return 0
+	case state == wire.ConsumerRefused && (failed == 0 || revision < failed):
+		return revision
+	}
+	return failed
 }
 
 // The callers of the methods below hold r.mu.

@@ -135,6 +135,9 @@ func newTxn(resource string, ops []Op, opts *writeOptions) (Call, error) {
 	if opts.condition != (Condition{}) || opts.contentType != "" || opts.sequence != 0 {
 		return Call{}, errors.New("client: a Txn does not accept If, ContentType or Sequence; set conditions and content types in its operations")
 	}
+	if opts.only != nil {
+		return Call{}, errOnly
+	}
 	body := wire.Txn{Resource: resource, Ops: []wire.TxnOp{}, Tokens: opts.tokens, Unchanged: opts.unchanged, Rollback: opts.rollback, Trial: opts.trial}
 	for _, o := range ops {
 		body.Ops = append(body.Ops, o.wire())

@@ -45,6 +45,7 @@ type writeOptions struct {
 	reason      string
 	partOf      string
 	rollback    bool
+	only        []uint64
 	trial       *wire.Trial
 	requestID   string
 	requestBase *uint64
@@ -141,6 +142,8 @@ func write[T any](ctx context.Context, c *Client, op Call, options []WriteOption
 		return nil, errors.New("client: only a Txn accepts several tokens")
 	case len(opts.unchanged) > 0:
 		return nil, errors.New("client: IfUnchanged is only for Txn and Rollback")
+	case opts.only != nil:
+		return nil, errOnly
 	case opts.partOf != "" || opts.rollback:
 		return nil, errors.New("client: PartOf and AsRollback are for a Txn")
 	case opts.contentType != "" && op.Method != http.MethodPut:
@@ -173,7 +176,7 @@ func collectOptions(options []WriteOption) *writeOptions {
 // checkOnlyRequest returns an error if a method that accepts only RequestID and RequestBase got more.
 func (o *writeOptions) checkOnlyRequest(method string) error {
 	switch {
-	case len(o.tokens)+len(o.unchanged) > 0 || o.condition != (Condition{}) || o.contentType+o.reason+o.partOf != "" || o.rollback || o.sequence != 0:
+	case len(o.tokens)+len(o.unchanged) > 0 || o.only != nil || o.condition != (Condition{}) || o.contentType+o.reason+o.partOf != "" || o.rollback || o.sequence != 0:
 		return errors.New("client: " + method + " accepts only RequestID and RequestBase")
 	case o.requestBase != nil && o.requestID == "":
 		return errBaseWithoutID

@@ -333,6 +333,8 @@ export type Op = { key: string; ifRevision?: number; ifExists?: boolean } & (
 export interface RollbackTarget {
   /** The revision to return to. By default, the one before the tree's last change. */
   to?: number;
+  /** Instead of `to`: undoes just the changes of these revisions, and keeps all others. */
+  only?: readonly number[];
   /** Refuses the rollback if the tree has changed after this revision. */
   ifUnchangedSince?: number;
   tokens?: readonly number[];

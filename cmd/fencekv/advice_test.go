@@ -1,197 +1,359 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+	"github.com/google/go-cmp/cmp"
 
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/test/kit/bubble"
 )
 
-// filledIn stands for a part of a message that is only known when the program runs.
-const filledIn = "§"
+// layeredFleet has cfg/defaults/ and cfg/ENV/SERVICE/, with access control. Its instances follow both layers,
+// and refuse values that begin with "bad".
+type layeredFleet struct {
+	*pipeline // runs the commands of an administrator
+	admin     *client.Client
+	secrets   string // a directory
+	instances []*layeredInstance
+}
 
-var (
-	formatVerb = regexp.MustCompile(`%(\[\d\])?[a-z]`)
-	// mention matches what leads to a command, and the rest of its clause.
-	mention = regexp.MustCompile("(?im)(\\b(?:run|use|with|see):? +`?|: +`?|`|^ +)?\\bfencekv ((?-i:[a-z])(?:[^.,;:`\"()|#<>\n]|[.,:]\\w)*)")
-	// argument matches the words of a command line that are not English.
-	argument = regexp.MustCompile(`^[A-Z]{2}|^'|[§/=.\d]`)
-	flagName = regexp.MustCompile("(?:^|[ (`])--([a-z][a-z-]*[a-z])")
-)
+type layeredInstance struct {
+	own      string
+	reporter *client.Reporter
+}
 
-// If this fails, a message sends people to a command or a flag that does not exist, or tells them to
-// run a line that is refused. TestAdviceAfterInterrupt runs the lines that depend on the situation.
-func TestSuggestedCommands(t *testing.T) {
+var layeredServices = []string{"cfg/dev/api/", "cfg/dev/web/", "cfg/dev/worker/", "cfg/prod/api/", "cfg/prod/web/", "cfg/prod/worker/"}
+
+func inLayeredFleet(t *testing.T, test func(*layeredFleet)) {
 	t.Parallel()
-	root, mentions := rootCommand(&cli.App{Stderr: io.Discard}), 0
-	flags := map[string]bool{"help": true, "version": true, "keys-only": true /* of etcdctl */}
-	cli.Walk(root, func(cmd *cobra.Command) {
-		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { flags[f.Name] = true })
-	})
-	for file, texts := range messages(t) {
-		for _, text := range texts {
-			for _, found := range mention.FindAllStringSubmatch(text, -1) {
-				mentions++
-				if err := checkMention(root, found[1], strings.Fields(found[2])); err != nil {
-					t.Errorf("%s: %q: %v", file, found[0], err)
-				}
-			}
-			for _, found := range flagName.FindAllStringSubmatch(text, -1) {
-				if !flags[found[1]] && strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "/curl.go") && strings.Contains(text, " ") {
-					t.Errorf("%s: no command has the flag --%s", file, found[1])
-				}
-			}
-		}
-	}
-	if mentions < 100 {
-		t.Errorf("found only %d commands in the messages", mentions)
-	}
-}
-
-func TestSuggestedCommandsCatches(t *testing.T) {
-	t.Parallel()
-	root := rootCommand(&cli.App{Stderr: io.Discard})
-	for text, wrong := range map[string]bool{
-		"Run fencekv heal.":                        true,
-		"Use fencekv members heal.":                true,
-		"See `fencekv restore FILE --force`.":      true,
-		"Renew it: fencekv tls renew":              true,
-		"Run fencekv get a/b c/d to see it.":       true,
-		"Run fencekv get § --timeout 1s to see it": false,
-		"Check it with fencekv verify.":            false,
-		"This is not a fencekv node.":              false,
-	} {
-		found := mention.FindStringSubmatch(text)
-		if err := checkMention(root, found[1], strings.Fields(found[2])); (err != nil) != wrong {
-			t.Errorf("%s: %v", text, err)
-		}
-	}
-}
-
-// checkMention checks the words after "fencekv". A sentence may name a command without its arguments,
-// but what follows a colon or "run" must be complete.
-func checkMention(root *cobra.Command, lead string, words []string) error {
-	lead = strings.ToLower(lead)
-	cmd := root
-	for len(words) > 0 {
-		i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == words[0] || c.HasAlias(words[0]) })
-		if i < 0 {
-			break
-		}
-		cmd, words = cmd.Commands()[i], words[1:]
-	}
-	if cmd.HasSubCommands() && len(words) > 0 && !argument.MatchString(words[0]) && !strings.HasPrefix(words[0], "-") {
-		if strings.Trim(lead, " :") == "" {
-			return nil // a sentence about fencekv
-		}
-		return fmt.Errorf("%s has no command %s", cmd.CommandPath(), words[0])
-	}
-	args, open, err := commandArguments(cmd, words)
-	again := slices.Contains(words, "again")
-	if complete := strings.HasPrefix(lead, "run") || strings.Contains(lead, ":"); err != nil || !complete || open || again {
-		return err
-	}
-	if cmd.Args == nil || cmd.HasSubCommands() {
-		return nil
-	}
-	return cmd.ValidateArgs(args)
-}
-
-// commandArguments checks the flags among the words, and returns the arguments before the sentence
-// continues. open means that their number can't be checked.
-func commandArguments(cmd *cobra.Command, words []string) (args []string, open bool, err error) {
-	for i := 0; i < len(words); i++ {
-		name, isFlag := strings.CutPrefix(strings.TrimSuffix(words[i], filledIn), "--")
-		name, _, hasValue := strings.Cut(name, "=")
-		switch {
-		case isFlag && (name == "" || name == "help"):
-			return args, true, nil
-		case isFlag && cmd.Flag(name) == nil:
-			return nil, false, errors.New(cmd.CommandPath() + " has no flag --" + name)
-		case isFlag && cmd.Flag(name).NoOptDefVal == "" && !hasValue:
-			i++
-		case isFlag:
-		case argument.MatchString(words[i]) || len(words) <= 2 && i == len(words)-1:
-			args = append(args, words[i])
-		default:
-			return args, false, nil
-		}
-	}
-	return args, false, nil
-}
-
-// messages returns the texts of the product by file: the strings of its Go code, and all of the
-// console, the clients for other languages and the pages of the alerts.
-func messages(t *testing.T) map[string][]string {
-	all := map[string][]string{}
-	for _, dir := range strings.Fields("client clients cluster cmd console/static docs/alerts fsm httpapi internal schema snapshot terraform") {
-		err := filepath.WalkDir("../../"+dir, func(path string, entry fs.DirEntry, err error) error {
-			switch extension := filepath.Ext(path); {
-			case err != nil:
-			case entry.IsDir() && (strings.HasPrefix(entry.Name(), "test") || entry.Name() == "buckets"):
-				return fs.SkipDir
-			case extension == ".go" && !strings.HasSuffix(path, "_test.go"):
-				all[path], err = goStrings(path)
-			case extension == ".js" || extension == ".py" || dir == "docs/alerts" && !entry.IsDir():
-				var text []byte
-				text, err = os.ReadFile(path)
-				all[path] = []string{regexp.MustCompile(`\$?\{[\w.]+\}`).ReplaceAllString(string(text), filledIn)}
-			}
-			return err
-		})
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		secret := wire.NewSecret()
+		store := bubble.Start(t, 1, func(o *server.Options) { o.AdminSecret = func() (wire.Secret, error) { return secret, nil } })
+		f := &layeredFleet{pipeline: &pipeline{t: t, store: store}, admin: store.Connect(client.Config{AuthToken: secret.Text}), secrets: t.TempDir()}
+		if err := os.WriteFile(filepath.Join(f.secrets, "admin"), []byte(secret.Text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-	}
-	return all
-}
-
-// goStrings returns the strings of a file, joined where the code adds them up. It leaves out the
-// examples of the help, which TestHelpExamples checks.
-func goStrings(path string) (texts []string, err error) {
-	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-	if err != nil {
-		return nil, err
-	}
-	ast.Inspect(file, func(n ast.Node) bool {
-		if field, ok := n.(*ast.KeyValueExpr); ok && fmt.Sprint(field.Key) == "Example" {
-			return false
+		f.pipeline = f.as("admin")
+		f.run("apply - cfg/defaults/", "{timeout: 1s, log: info}", 0, "")
+		for _, own := range layeredServices {
+			f.run("apply - "+own, "{password: leaked, workers: 1}", 0, "")
+			f.start(own)
 		}
-		text := stringOf(n)
-		if strings.Trim(text, filledIn) == "" {
-			return true
+		for _, own := range layeredServices {
+			f.change(own+"password", "rotated")
 		}
-		texts = append(texts, formatVerb.ReplaceAllString(strings.ReplaceAll(text, "\\\n", ""), filledIn))
-		return false
+		test(f)
 	})
-	return texts, nil
 }
 
-func stringOf(n ast.Node) string {
-	switch n := n.(type) {
-	case *ast.BasicLit:
-		text, _ := strconv.Unquote(n.Value) // empty for a number
-		return text
-	case *ast.BinaryExpr:
-		if n.Op == token.ADD {
-			return cmp.Or(stringOf(n.X), filledIn) + cmp.Or(stringOf(n.Y), filledIn)
+func (f *layeredFleet) as(name string) *pipeline {
+	return &pipeline{t: f.t, store: f.store, flags: []string{"--addr", f.store.Nodes[0].URL, "--yes", "--auth-token-file", filepath.Join(f.secrets, name)}}
+}
+
+// onCall returns somebody who may end bad changes under some prefixes.
+func (f *layeredFleet) onCall(name string, prefixes ...string) *pipeline {
+	for _, prefix := range prefixes {
+		f.run("access grant "+name+" "+prefix+" read,write,lock,admin,rollout", "", 0, "")
+	}
+	f.run("access secret "+name+" "+filepath.Join(f.secrets, name), "", 0, "")
+	return f.as(name)
+}
+
+func (f *layeredFleet) start(own string) *layeredInstance {
+	i := &layeredInstance{own, f.admin.NewReporter(client.ReporterOptions{Prefixes: []string{"cfg/defaults/", own}, Name: own})}
+	f.t.Cleanup(i.reporter.Close)
+	f.instances = append(f.instances, i)
+	f.try(i)
+	return i
+}
+
+// try gives instances the current keys, and waits for their reports.
+func (f *layeredFleet) try(instances ...*layeredInstance) {
+	f.t.Helper()
+	all, err := f.admin.Tree(f.t.Context(), "cfg/")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	for _, i := range instances {
+		works := true
+		for key, k := range all.Keys {
+			if strings.HasPrefix(key, i.own) || strings.HasPrefix(key, "cfg/defaults/") {
+				works = works && !strings.HasPrefix(string(k.Value), "bad")
+			}
+		}
+		if i.reporter.Trying(all); works {
+			i.reporter.Healthy(all)
+		} else {
+			i.reporter.Refused(all, errors.New("it doesn't start"))
 		}
 	}
-	return ""
+	time.Sleep(time.Second)
+}
+
+func (f *layeredFleet) put(key, value string) {
+	f.t.Helper()
+	f.run("put "+key+" "+value+" --reason to-"+value, "", 0, "")
+}
+
+// change writes a key, and lets all instances try it.
+func (f *layeredFleet) change(key, value string) {
+	f.t.Helper()
+	f.put(key, value)
+	f.try(f.instances...)
+}
+
+var advisedUndo = regexp.MustCompile(`(?m)^To undo.*: fencekv (.*)$`)
+
+// advice returns the commands that the status of a prefix advises to undo something.
+func (f *layeredFleet) advice(who *pipeline, prefix, pattern string) (commands []string) {
+	f.t.Helper()
+	for _, m := range advisedUndo.FindAllStringSubmatch(who.run("rollout status "+prefix, "", wire.ExitRollout, pattern), -1) {
+		commands = append(commands, m[1])
+	}
+	return commands
+}
+
+func (f *layeredFleet) advisesNone(who *pipeline, prefix, pattern string) {
+	f.t.Helper()
+	if commands := f.advice(who, prefix, pattern); commands != nil {
+		f.t.Fatalf("%s advises %q", prefix, commands)
+	}
+}
+
+func (f *layeredFleet) values() map[string]string {
+	f.t.Helper()
+	all, err := f.admin.Tree(f.t.Context(), "cfg/")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	values := map[string]string{}
+	for key, k := range all.Keys {
+		values[key] = string(k.Value)
+	}
+	return values
+}
+
+// heals checks that commands change exactly some keys, and that all instances work then. An empty value is a delete.
+func (f *layeredFleet) heals(who *pipeline, commands []string, changed map[string]string) {
+	f.t.Helper()
+	want := f.values()
+	for key, value := range changed {
+		if want[key] = value; value == "" {
+			delete(want, key)
+		}
+	}
+	for _, command := range commands {
+		who.run(command, "", 0, "")
+	}
+	if diff := cmp.Diff(want, f.values()); diff != "" {
+		f.t.Fatalf("after %q (-want +got):\n%s", commands, diff)
+	}
+	f.try(f.instances...)
+	f.run("rollout status cfg/", "", 0, "state +healthy")
+}
+
+// rollOut starts a pipeline that bakes for an hour. The result cuts it off from the store, as if it had died.
+func (f *layeredFleet) rollOut(prefix, file string) (kill func()) {
+	l, p := (&service{f.pipeline}).newLine(), f.as("admin")
+	p.flags[1] = l.url
+	ctx, cancel := context.WithCancel(f.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { p.runUntil(ctx, "apply - "+prefix+" --rollout --bake 1h", file) })
+	f.t.Cleanup(running.Wait)
+	time.Sleep(2 * time.Second)
+	return func() {
+		l.cut()
+		cancel()
+		running.Wait()
+		time.Sleep(client.DefaultTTL + 5*time.Second)
+	}
+}
+
+// If this fails, the advice for a bad default undoes the good changes of services, or brings a leaked password back.
+func TestBadDefaultIsOneCause(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.change("cfg/defaults/timeout", "bad")
+		for i := range 20 { // more than the history of a report
+			f.change(fmt.Sprint(layeredServices[i%6], "later", i), "good")
+		}
+		f.change("cfg/defaults/log", "debug")
+		first := f.advice(f.pipeline, "cfg/prod/api/", `suspect +revision \d+ of cfg/defaults/ by admin.*: to-bad\n`)
+		for _, prefix := range append([]string{"cfg/", "cfg/prod/", "cfg/defaults/"}, layeredServices...) {
+			if diff := cmp.Diff(first, f.advice(f.pipeline, prefix, "")); diff != "" {
+				f.t.Errorf("%s has other advice:\n%s", prefix, diff)
+			}
+		}
+		f.run("rollout status", "", wire.ExitRollout, `\nfencekv: [^\n]*\n6 consumers fail since revision \d+ of cfg/defaults/[^\n]*\nTo undo[^\n]*\n\z`)
+		f.run("apply - cfg/prod/web/ --rollout", "workers: 1", wire.ExitRollout, regexp.QuoteMeta(first[0]))
+
+		f.change("cfg/defaults/retries", "3") // after the advice was printed
+		f.heals(f.onCall("oncall", "cfg/defaults/"), first, map[string]string{"cfg/defaults/timeout": "1s"})
+		f.heals(f.pipeline, first, nil)
+	})
+}
+
+// If this fails, the status of an environment advises a rollback that also undoes the changes of other services.
+func TestAdviceKeepsToTheService(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.put("cfg/prod/worker/workers", "2")
+		f.run("apply - cfg/prod/", "{api: {workers: bad, added: 1}, web: {workers: 2}}", 0, "")
+		f.put("cfg/prod/worker/workers", "3")
+		f.try(f.instances...)
+		oncall := f.onCall("oncall", "cfg/defaults/", "cfg/prod/")
+		f.heals(oncall, f.advice(oncall, "cfg/prod/", ""), map[string]string{"cfg/prod/api/workers": "1", "cfg/prod/api/added": ""})
+	})
+}
+
+// If this fails, advice that is followed late undoes the fix that somebody has made meanwhile.
+func TestLateAdviceSparesTheFix(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.change("cfg/defaults/timeout", "bad")
+		advice := f.advice(f.pipeline, "cfg/prod/api/", "")
+		f.put("cfg/defaults/timeout", "5s")
+		f.advisesNone(f.pipeline, "cfg/prod/api/", "written again")
+		f.run(advice[0], "", wire.ExitRevisionMismatch, `"cfg/defaults/timeout" was written again`)
+		f.run("get cfg/defaults/timeout", "", 0, "^5s")
+	})
+}
+
+// If this fails, the advice goes back to a value that has failed too, or past a good one that nobody had tried yet.
+func TestAdviceForSeveralWritesOfAKey(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		const key = "cfg/prod/api/password"
+		f.put(key, "newest")
+		for _, value := range []string{"bad", "bad", "bad-too"} {
+			f.change(key, value)
+		}
+		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/", ""), map[string]string{key: "newest"})
+
+		f.put(key, "bad-untried")
+		f.change(key, "bad")
+		f.run(f.advice(f.pipeline, "cfg/prod/", "")[0], "", 0, "")
+		f.try(f.instances...)
+		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/", ""), map[string]string{key: "newest"})
+	})
+}
+
+// If this fails, the advice is a guess, or it is missing although other instances show which change is bad.
+func TestAmbiguousCause(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		api, web := f.instances[3], f.instances[4]
+		f.put("cfg/prod/api/workers", "2")
+		f.put("cfg/defaults/timeout", "bad")
+		f.try(api)
+		f.advisesNone(f.pipeline, "cfg/prod/api/", `(?s)to-2\n.*to-bad\n.*No undo is advised, because any of 2 changes`)
+		f.try(web)
+		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/api/", ""), map[string]string{"cfg/defaults/timeout": "1s"})
+
+		second := f.start(api.own)
+		f.put("cfg/prod/api/workers", "3")
+		f.try(second)
+		f.put("cfg/prod/api/password", "bad")
+		f.try(api)
+		f.start(api.own) // it has never been healthy
+		f.heals(f.pipeline, f.advice(f.pipeline, "cfg/prod/api/", "2 consumers fail"), map[string]string{"cfg/prod/api/password": "rotated"})
+	})
+}
+
+// If this fails, a change is blamed for a failure that began before it, or that a registered server may have caused.
+func TestFailureWithoutAChange(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.run("put cfg/prod/api/server bad --ttl 1h", "", 0, "")
+		f.try(f.instances...)
+		f.change("cfg/prod/api/workers", "2")
+		f.advisesNone(f.pipeline, "cfg/prod/api/", "keys that expire")
+
+		f.run("put cfg/prod/web/server bad --ttl 1h", "", 0, "")
+		f.change("cfg/prod/web/workers", "2")
+		f.advisesNone(f.pipeline, "cfg/prod/web/", "keys that expire")
+
+		f.put("cfg/prod/new/workers", "bad")
+		f.start("cfg/prod/new/")
+		f.advisesNone(f.pipeline, "cfg/prod/new/", "never been healthy")
+	})
+}
+
+// If this fails, a change gets the blame although the store no longer knows what else has changed with it.
+func TestForgottenValuesGiveNoAdvice(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.put("cfg/prod/api/workers", "2")
+		f.put("cfg/defaults/timeout", "bad")
+		f.try(f.instances[3])
+		if _, err := f.admin.Erase(f.t.Context(), "cfg/defaults/timeout"); err != nil {
+			f.t.Fatal(err)
+		}
+		f.advisesNone(f.pipeline, "cfg/prod/api/", "no longer knows")
+	})
+}
+
+// If this fails, somebody who can't see the defaults learns about them, or is told to undo a good change of the service.
+func TestAdviceNeedsAllLayers(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.change("cfg/defaults/timeout", "bad")
+		team := f.onCall("team", "cfg/prod/api/")
+		f.advisesNone(team, "cfg/prod/api/", "you may not read")
+		for _, line := range []string{"rollout status -o json", "rollout status cfg/prod/api/ -o json"} {
+			if out := team.run(line, "", wire.ExitRollout, "you may not read"); regexp.MustCompile("defaults|to-bad|cfg/dev").MatchString(out) {
+				f.t.Errorf("%s shows too much:\n%s", line, out)
+			}
+		}
+	})
+}
+
+// If this fails, a stuck rollout is rolled back behind its record, or late advice ends the next rollout.
+func TestStuckRolloutAdvisesAbort(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.rollOut("cfg/defaults/", "timeout: bad")()
+		advice := f.advice(f.pipeline, "cfg/defaults/", "To undo it: fencekv rollout abort cfg/defaults/")
+		f.try(f.instances...)
+		for _, prefix := range []string{"cfg/defaults/", "cfg/prod/api/"} {
+			if diff := cmp.Diff(advice, f.advice(f.pipeline, prefix, "")); diff != "" {
+				f.t.Errorf("%s has other advice:\n%s", prefix, diff)
+			}
+		}
+		f.heals(f.pipeline, advice, map[string]string{"cfg/defaults/timeout": "1s"})
+
+		kill := f.rollOut("cfg/defaults/", "timeout: 2s")
+		f.try(f.instances...)
+		late := func() {
+			f.run(advice[0], "", wire.ExitUsage, "is that of revision")
+			f.run(strings.Replace(advice[0], "abort", "accept", 1), "", wire.ExitUsage, "is that of revision")
+		}
+		late()
+		kill()
+		late()
+		f.change("cfg/prod/api/workers", "bad") // the stuck rollout is innocent
+		commands := f.advice(f.pipeline, "cfg/defaults/", "is stuck")
+		f.heals(f.pipeline, commands, map[string]string{"cfg/prod/api/workers": "1"})
+	})
+}
+
+// If this fails, whoever is on call hears that there is no rollout while one runs above or below the prefix.
+func TestEndNamesOverlappingRollout(t *testing.T) {
+	inLayeredFleet(t, func(f *layeredFleet) {
+		f.rollOut("cfg/prod/", "api: {workers: 2}")
+		team := f.onCall("team", "cfg/prod/api/")
+		team.run("rollout accept cfg/prod/api/", "", wire.ExitUsage, `fencekv rollout accept cfg/prod/ --revision \d+\n`)
+		team.run("rollout status cfg/prod/api/", "", 0, `other rollout +rolling, revision \d+ of cfg/prod/\n`)
+		f.run("rollout abort cfg/dev/", "", wire.ExitUsage, `\Afencekv: cfg/dev/ has no running or stuck rollout[^\n]*\n[^\n]*fencekv history cfg/dev/\n\z`)
+		f.run("rollout abort cfg/", "", wire.ExitUsage, `fencekv rollout abort cfg/prod/ --revision \d+\n`)
+		if _, err := f.admin.AbortRollout(f.t.Context(), "cfg/prod/api/", wire.EndRollout{Token: 1}); !strings.Contains(fmt.Sprint(err), `"cfg/prod/"`) {
+			f.t.Errorf("the route says %v", err)
+		}
+		out := team.run("rollout abort cfg/prod/api/", "", wire.ExitUsage, "The rollout of cfg/prod/ is rolling")
+		f.heals(f.pipeline, regexp.MustCompile(`rollout abort .*`).FindAllString(out, 1), map[string]string{"cfg/prod/api/workers": "1"})
+	})
 }

@@ -125,10 +125,11 @@ func TestRefusedEditIsShown(t *testing.T) {
 		_, stop := s.consume()
 		s.run("apply - app/ --rollout", "name: good", 0, "")
 		s.run("put app/name bad --reason hurry", "", 0, "")
-		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*last change +revision \d+ .*: hurry\n.*it doesn't start.*fencekv rollback app/\n`)
-		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*the last change of app/ is refused`)
+		s.run("rollout status app/ --watch", "", wire.ExitRollout, `(?s)refused: 0 of 1.*last change +revision \d+ .*: hurry\n.*it doesn't start.*fencekv rollback app/ --only \d+\n`)
+		s.run("rollout status", "", wire.ExitRollout, `(?s)app/ +refused.*1 consumer fails since revision \d+ of app/`)
 		s.measures(`change_state{prefix="app/",state="refused"} 1`)
-		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/\n`)
+		s.measures(`refusal_causes{prefix="app/",state="found"} 1`)
+		s.run("rollout abort app/", "", wire.ExitUsage, `(?s)no running or stuck rollout.*fencekv rollback app/ --only \d+\n`)
 
 		stop() // as one does that can't start
 		s.run("rollout status app/", "", wire.ExitRollout, "refused: 0 of 1 consumer healthy, 1 lost")
@@ -147,13 +148,13 @@ func TestRefusalNamesItsFirstChange(t *testing.T) {
 		time.Sleep(time.Second)
 		s.run("put app/extra 2 --reason harmless", "", 0, "")
 		out, _ := s.runUntil(s.t.Context(), "rollout status app/ --watch", "")
-		advice := regexp.MustCompile(`(?s)\nsuspect [^\n]*: hurry\n.*fencekv (rollback app/ \d+)`).FindStringSubmatch(out)
+		advice := regexp.MustCompile(`(?s)\nsuspect [^\n]*: hurry\n.*fencekv (rollback app/ --only \d+)`).FindStringSubmatch(out)
 		if advice == nil {
 			s.t.Fatalf("the bad change is not named in:\n%s", out)
 		}
 		s.run(advice[1], "", 0, "")
 		s.run("rollout status app/ --watch", "", 0, "healthy: 1 of 1")
-		s.hasOldValues()
+		s.run("diff - app/ --prune --exit-code", "{name: old, extra: 2}", 0, "")
 	})
 }
 

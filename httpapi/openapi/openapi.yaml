@@ -436,7 +436,7 @@ paths:
       description: >-
         Needs the rights `read` and `write` on the resource, which must end in a slash. A dry run
         needs only `read`. Keys that live with a lease are left alone. The stored reason is
-        `rollback to revision N`, followed by yours.
+        `rollback to revision N`, or `rollback of revision N` with `only`, followed by yours.
 
 
         It is one transaction if that fits. From level 3 on, a larger one is checked as a whole and
@@ -2806,6 +2806,13 @@ components:
             gets `invalid_request`, unless it is the one just before the last change, or the
             `previous` of a stuck rollout. It is required after a finished rollback in parts, and if
             other changes lie between the parts of the last one.
+        only:
+          type: array
+          items: {type: integer, format: int64}
+          description: >-
+            Instead of `to`: undo just the changes of these revisions, at most 100, with all their
+            parts. It gets `revision_mismatch` if a later change has written one of their keys, unless
+            that key has its old value again. Nodes before 0.5.0 refuse it.
         ifUnchangedSince:
           type: integer
           format: int64
@@ -3498,6 +3505,10 @@ components:
               items: {$ref: '#/components/schemas/FollowedTree'}
               description: The prefixes with consumers or an unfinished rollout, the worst first. Absent before 0.4.0.
             moreTrees: {type: integer, format: int64, description: How many are beyond the limit.}
+            causes:
+              type: array
+              items: {$ref: '#/components/schemas/Cause'}
+              description: Why consumers of these trees have refused or are lost. At most 100.
 
     EndRollout:
       type: object
@@ -3539,15 +3550,53 @@ components:
     SuspectChange:
       type: object
       description: >-
-        The first change since a consumer that refuses the keys was healthy, if that is not the
-        newest one.
+        A change that was made since a consumer that refuses the keys was healthy. A `LatestChange`
+        has the first one if that is not the newest. It may be a change of another service, so undo
+        only what a `Cause` says.
       required: [revision, at]
       properties:
+        prefix: {type: string, description: That the consumer follows. Only in a `Cause`.}
         revision: {type: integer, format: int64}
         at: {type: string, format: date-time}
         author: {type: string}
         holder: {type: string}
         reason: {type: string}
+
+    Cause:
+      type: object
+      description: >-
+        Why some consumers don't work with their keys. It has either `undo`, a `rollout` to abort, or
+        `noUndo`.
+      required: [found, prefix, consumers, first]
+      properties:
+        found: {type: boolean, description: The suspects are to blame. Otherwise they are only candidates.}
+        prefix: {type: string, description: "Of the first suspect if it is found, otherwise one that `first` follows."}
+        suspects:
+          type: array
+          items: {$ref: '#/components/schemas/SuspectChange'}
+          description: The oldest ten.
+        consumers: {type: integer, format: int64, description: How many fail for this cause.}
+        first: {$ref: '#/components/schemas/Consumer'}
+        undo: {type: array, items: {$ref: '#/components/schemas/Undo'}, description: All are needed.}
+        rollout: {$ref: '#/components/schemas/RolloutRef'}
+        noUndo: {type: string, description: "Why no undo is advised, as a clause for people."}
+
+    Undo:
+      type: object
+      description: A rollback that takes back only some changes of a prefix.
+      required: [prefix, only]
+      properties:
+        prefix: {type: string}
+        only: {type: array, items: {type: integer, format: int64}}
+
+    RolloutRef:
+      type: object
+      description: Names a rollout that is running or stuck. It needs no right to read that prefix.
+      required: [prefix, phase, revision]
+      properties:
+        prefix: {type: string}
+        phase: {type: string}
+        revision: {type: integer, format: int64, description: Of the change.}
 
     Rollout:
       type: object
@@ -3596,6 +3645,14 @@ components:
             counts: {$ref: '#/components/schemas/ConsumerCounts'}
             rollout: {$ref: '#/components/schemas/Rollout'}
             change: {$ref: '#/components/schemas/LatestChange'}
+            causes:
+              type: array
+              items: {$ref: '#/components/schemas/Cause'}
+              description: Why consumers have refused or are lost. At most 100.
+            overlapping:
+              type: array
+              items: {$ref: '#/components/schemas/RolloutRef'}
+              description: The unfinished rollouts above and below the prefix. At most 10.
 
     Consumer:
       description: A program that follows keys.
@@ -3632,6 +3689,10 @@ components:
           format: int64
           description: Of the last keys with which it was healthy, or 0.
         reason: {type: string, description: Of a refusal.}
+        failed:
+          type: integer
+          format: int64
+          description: The first revision that it has refused since it was healthy. Later changes are not to blame.
         startedMs:
           type: integer
           format: int64

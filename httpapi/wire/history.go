@@ -75,6 +75,7 @@ type KeyVersion struct {
 // Rollback is the body of POST /v1/rollback/{prefix}.
 type Rollback struct {
 	To               *uint64  `json:"to,omitempty"`               // without it, the last change is undone
+	Only             []uint64 `json:"only,omitempty"`             // instead of To: undo just the changes of these revisions
 	IfUnchangedSince *uint64  `json:"ifUnchangedSince,omitempty"` // see Unchanged
 	Tokens           []uint64 `json:"tokens,omitempty"`
 }

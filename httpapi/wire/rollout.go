@@ -57,6 +57,9 @@ type ConsumerReport struct {
 	Running  uint64   `json:"running"`          // of the last keys with which it was healthy; 0 if there are none
 	Reason   string   `json:"reason,omitempty"` // of a refusal
 
+	// Failed is the first revision that it has refused since it was healthy. Later changes are not to blame.
+	Failed uint64 `json:"failed,omitempty"`
+
 	// StartedMs is when it began to report, in Unix milliseconds. Without that it is never dropped, because
 	// nobody could tell when it has been replaced.
 	StartedMs int64 `json:"startedMs,omitempty"`
@@ -110,12 +113,14 @@ type LatestChange struct {
 	Rollout  bool   `json:"rollout"` // the latest rollout has made it
 
 	// Suspect is set if consumers refuse the keys, and have not worked with the change before this one either.
+	// It may be a change of another service, so undo only what a Cause says.
 	Suspect *SuspectChange `json:"suspect,omitempty"`
 }
 
-// SuspectChange is the first change since a consumer that refuses the keys was healthy.
+// SuspectChange is a change that was made since a consumer that refuses the keys was healthy.
 type SuspectChange struct {
-	Revision uint64 `json:"revision"` // of its first part
+	Prefix   string `json:"prefix,omitempty"` // that the consumer follows; only in a Cause
+	Revision uint64 `json:"revision"`         // of its first part
 	At       string `json:"at"`
 	Author   string `json:"author,omitempty"`
 	Holder   string `json:"holder,omitempty"`
@@ -141,6 +146,9 @@ type RolloutStatus struct {
 	Counts    ConsumerCounts `json:"counts"`   // also of those beyond the limit
 	Rollout   *Rollout       `json:"rollout,omitempty"`
 	Change    *LatestChange  `json:"change,omitempty"` // nil if the tree has no keys
+
+	Causes      []Cause      `json:"causes,omitempty"`      // why consumers have refused or are lost; at most 100
+	Overlapping []RolloutRef `json:"overlapping,omitempty"` // unfinished rollouts above and below the prefix; at most 10
 	Read
 }
 
@@ -151,5 +159,6 @@ type Rollouts struct {
 
 	Trees     []FollowedTree `json:"trees,omitzero"`      // the worst first; nil only from a node before 0.4.0
 	MoreTrees int64          `json:"moreTrees,omitempty"` // how many are beyond the limit
+	Causes    []Cause        `json:"causes,omitempty"`    // as in RolloutStatus, for all trees
 	Read
 }

@@ -26,7 +26,7 @@ func TestBadChangePage(t *testing.T) {
 	setup := fmt.Sprintf(`. "$2/test/system/testdata/shop.sh" "$2" %s %s`, strings.Join(free, " "), harness.Steady)
 	text := readPage(t, "how-to/bad-change")
 	for heading, events := range map[string]string{
-		"## A consumer refuses an edit\n": `bad_edit; as prometheus fencekv doctor | grep 'refused the last change of "shop/"'`,
+		"## A consumer refuses an edit\n": `bad_edit; as prometheus fencekv doctor | grep 'refused a change of "shop/"'`,
 		"## A rollout must stop\n":        "recovered; bake 1s",
 		"## The pipeline has died\n":      "recovered; pipeline_exits 9 'aborted by oncall: downloads break'; bake 2s; pipeline_dies",
 	} {

@@ -61,7 +61,7 @@ func (e *ending) serve(w http.ResponseWriter) error {
 	// Only the log can answer a resend. With this condition, it changes nothing.
 	txn := &fsm.Txn{Resource: e.prefix, Unchanged: []fsm.Unchanged{{Prefix: e.prefix, Since: neverUnchanged}}}
 	if !isResend(state, e.request, e.prefix) {
-		if err := cmp.Or(e.checkRights(state, lock), e.checkRollout(record, lock)); err != nil {
+		if err := cmp.Or(e.checkRights(state, lock), e.checkRollout(state, record, lock)); err != nil {
 			return err
 		}
 		if txn, err = e.plan(state, record, stored.Revision); err != nil {
@@ -114,9 +114,13 @@ func (e *ending) checkRights(state *fsm.State, lock string) error {
 }
 
 // checkRollout refuses unless the request can end the rollout of record, which may be nil.
-func (e *ending) checkRollout(record *rollouts.Record, lock string) error {
+func (e *ending) checkRollout(state *fsm.State, record *rollouts.Record, lock string) error {
 	refuse := func(code wire.Code, format string, args ...any) error {
-		return &problem.Problem{Code: code, Detail: fmt.Sprintf(format, args...), Facts: wire.Facts{Resource: e.prefix}}
+		detail := fmt.Sprintf(format, args...)
+		if others := rollouts.Overlapping(state, e.prefix); len(others) > 0 {
+			detail += fmt.Sprintf(". The rollout of %q is %s", others[0].Prefix, others[0].Phase)
+		}
+		return &problem.Problem{Code: code, Detail: detail, Facts: wire.Facts{Resource: e.prefix}}
 	}
 	switch {
 	case record == nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -59,7 +60,19 @@ func (r *rollback) readRequest(w http.ResponseWriter) error {
 	if err := cmp.Or(prefixErr, flagErr, requestErr); err != nil {
 		return err
 	}
-	return r.c.ReadJSON(w, call.MaxJSONBody, &r.body)
+	if err := r.c.ReadJSON(w, call.MaxJSONBody, &r.body); err != nil {
+		return err
+	}
+	switch only := r.body.Only; {
+	case only == nil:
+	case r.body.To != nil:
+		return problem.Invalid("only", "can't be combined with to")
+	case len(only) == 0 || len(only) > history.MaxReverted || slices.Contains(only, 0):
+		return problem.Invalid("only", "must have 1 to %d revisions, which begin at 1", history.MaxReverted)
+	default:
+		r.body.Only = slices.Compact(slices.Sorted(slices.Values(only)))
+	}
+	return nil
 }
 
 func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read) error {
@@ -81,7 +94,7 @@ func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read
 	if err != nil {
 		return err
 	}
-	r.request.Reason = history.RollbackReason(plan.to, r.request.Reason)
+	r.request.Reason = plan.reason(r.request.Reason)
 	if excess := len(r.request.Reason) - fsm.MaxReasonBytes; excess > 0 {
 		return problem.Invalid(wire.HeaderReason, "is %d bytes too long for a rollback, which adds the revision to it", excess)
 	}
@@ -94,14 +107,18 @@ func (r *rollback) serve(w http.ResponseWriter, state *fsm.State, read wire.Read
 	return r.h.Submitter.Propose(w, r.c, fsm.NewDerivedCommand(r.request, r.txn(plan.changes), r.intent()))
 }
 
-func (r *rollback) plan(state *fsm.State) (*rollbackPlan, error) {
+func (r *rollback) plan(state *fsm.State) (plan *rollbackPlan, err error) {
 	if err := r.c.StartBuilding(); err != nil {
 		return nil, err
 	}
 	defer r.c.Ticket.EndBuilding()
-	plan, err := planRollback(state, r.prefix, r.body.To)
+	if r.body.Only != nil {
+		plan, err = planRevert(state, r.prefix, r.body.Only)
+	} else {
+		plan, err = planRollback(state, r.prefix, r.body.To)
+	}
 	if err == nil && plan.isInParts() {
-		r.request.PartOf = history.RollbackID(r.prefix, plan.to)
+		r.request.PartOf = plan.id()
 		r.since = history.SkipParts(state, r.prefix, r.since, r.request.PartOf)
 	}
 	return plan, err
@@ -120,6 +137,9 @@ func (r *rollback) intent() string {
 	intent := "rollback"
 	if r.body.To != nil {
 		intent += fmt.Sprint(" to ", *r.body.To)
+	}
+	if r.body.Only != nil {
+		intent += fmt.Sprint(" only ", r.body.Only)
 	}
 	if r.body.IfUnchangedSince != nil {
 		intent += fmt.Sprint(" since ", *r.body.IfUnchangedSince)

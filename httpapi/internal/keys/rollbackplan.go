@@ -1,7 +1,9 @@
 package keys
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
@@ -14,6 +16,7 @@ import (
 type rollbackPlan struct {
 	prefix  string
 	to      uint64
+	only    []uint64 // the changes to undo; nil for all after to
 	changes []history.KeyChange
 	parts   [][]history.KeyChange // at least one, which may be empty
 	divided string                // a tree with a schema that is in several parts
@@ -35,7 +38,7 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 	if p.changes, err = history.Rollback(state, prefix, p.to); err != nil {
 		return nil, goneProblem(err, history.Tree, state, prefix)
 	}
-	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == history.RollbackID(prefix, p.to)
+	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == p.id()
 	if revision == nil {
 		err = p.checkUndo(undo)
 	} else if p.to != undo.To && !p.resumes {
@@ -44,10 +47,48 @@ func planRollback(state *fsm.State, prefix string, revision *uint64) (_ *rollbac
 	if err != nil {
 		return nil, err
 	}
+	return p.split(state)
+}
+
+// planRevert has the rules of a rollback that undoes only the changes of some revisions.
+func planRevert(state *fsm.State, prefix string, only []uint64) (_ *rollbackPlan, err error) {
+	p := &rollbackPlan{prefix: prefix, to: slices.Min(only) - 1, only: only}
+	p.changes, err = history.Revert(state, prefix, only)
+	if _, unknown := errors.AsType[*history.NoChangeError](err); unknown {
+		return nil, p.refuse(wire.CodeKeyNotFound, "under %q, %v. Nothing was changed. Use a revision that its history lists", prefix, err)
+	}
+	if _, rewritten := errors.AsType[*history.RewrittenError](err); rewritten {
+		return nil, p.refuse(wire.CodeRevisionMismatch, "%v, and this would undo that too. Nothing was changed", err)
+	}
+	if err != nil {
+		return nil, goneProblem(err, history.Tree, state, prefix)
+	}
+	undo, _ := history.FindUndo(state, prefix)
+	p.resumes = len(p.changes) > 0 && undo.Last != nil && undo.Last.PartOf == p.id()
+	return p.split(state)
+}
+
+func (p *rollbackPlan) split(state *fsm.State) (*rollbackPlan, error) {
 	if p.parts, p.divided = history.SplitRollback(state, p.changes); len(p.parts) > 1 && state.Level() < fsm.Level3 {
 		return nil, p.refuseSize("Roll back one folder at a time, or finalize the upgrade to 0.4.0")
 	}
 	return p, nil
+}
+
+// id returns the fsm.Request.PartOf of its parts.
+func (p *rollbackPlan) id() uint64 {
+	if p.only != nil {
+		return history.RevertID(p.prefix, p.only)
+	}
+	return history.RollbackID(p.prefix, p.to)
+}
+
+// reason returns the reason to store. why may be empty.
+func (p *rollbackPlan) reason(why string) string {
+	if p.only != nil {
+		return history.RevertReason(p.only, why)
+	}
+	return history.RollbackReason(p.to, why)
 }
 
 func (p *rollbackPlan) isInParts() bool { return len(p.parts) > 1 || p.resumes }

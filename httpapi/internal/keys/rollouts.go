@@ -33,6 +33,11 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 		}
 	}
 	status.Consumers, status.Read = []wire.Consumer{}, read
+	if len(status.Causes) > 0 {
+		if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, status.Causes))); err != nil {
+			return err
+		}
+	}
 	list.Send(w, status)
 	return nil
 }
@@ -62,9 +67,10 @@ func (h *Handlers) ListRollouts(w http.ResponseWriter, c *call.Call) error {
 		}
 	}
 	page := &wire.Rollouts{Rollouts: []wire.Rollout{}, More: int64(len(all) - list.Items), Read: read}
-	trees := rollouts.Trees(state, mayRead)
+	trees, causes := rollouts.Trees(state, mayRead)
+	page.Causes = causes
 	page.Trees, page.MoreTrees = trees[:min(limit, len(trees))], int64(max(0, len(trees)-limit))
-	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page.Trees))); err != nil {
+	if err := list.Reserve(list.Bytes + len(call.AppendJSON(nil, page))); err != nil {
 		return err
 	}
 	list.Send(w, page)

@@ -14,6 +14,7 @@ var (
 	followedTrees = prometheus.NewDesc("fencekv_followed_trees", "Prefixes with consumers or an unfinished rollout. Only the worst 100 have series.", nil, nil)
 	changeState   = prometheus.NewDesc("fencekv_change_state", "1 for the state of the newest change of a followed prefix, and 0 for the others.", []string{"prefix", "state"}, nil)
 	consumers     = prometheus.NewDesc("fencekv_consumers", "Consumers of a prefix. Those that lag also count as trying or waiting.", []string{"prefix", "state"}, nil)
+	refusalCauses = prometheus.NewDesc("fencekv_refusal_causes", "Causes for which consumers fail: found in a change of the prefix, or unclear for its consumers.", []string{"prefix", "state"}, nil)
 )
 
 // treeCollector says how the consumers of each prefix are doing. It walks over all their keys.
@@ -21,7 +22,7 @@ type treeCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.
 func (treeCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{followedTrees, changeState, consumers} {
+	for _, desc := range []*prometheus.Desc{followedTrees, changeState, consumers, refusalCauses} {
 		to <- desc
 	}
 }
@@ -29,8 +30,15 @@ func (treeCollector) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c treeCollector) Collect(to chan<- prometheus.Metric) {
 	s, _ := c.node.Stale()
-	trees := rollouts.Trees(s, func(string) bool { return true })
+	trees, causes := rollouts.Trees(s, func(string) bool { return true })
 	to <- prometheus.MustNewConstMetric(followedTrees, prometheus.GaugeValue, float64(len(trees)))
+	counted := map[[2]string]float64{}
+	for _, cause := range causes {
+		counted[[2]string{cause.Prefix, map[bool]string{true: "found", false: "unclear"}[cause.Found]}]++
+	}
+	for labels, n := range counted {
+		to <- prometheus.MustNewConstMetric(refusalCauses, prometheus.GaugeValue, n, labels[:]...)
+	}
 	for _, t := range trees[:min(len(trees), maxTrees)] {
 		for _, state := range []string{wire.RolloutRolling, wire.RolloutHealthy, wire.RolloutRefused, wire.RolloutStuck} {
 			to <- prometheus.MustNewConstMetric(changeState, prometheus.GaugeValue, map[bool]float64{true: 1}[t.State == state], t.Prefix, state)

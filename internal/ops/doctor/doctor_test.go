@@ -101,6 +101,8 @@ func TestChecks(t *testing.T) {
 		{"versions", Warn, "0.2.0 (devel) runs on n1", 1, func(n *node) { n.Status.Build = "(devel)" }},
 		{"versions", Pass, "Every node runs 0.3.0 (v0.0.0-1)", 3, func(n *node) { n.Status.Build, n.Status.Level, n.Status.KnownLevel = "v0.0.0-1", 2, 2 }},
 		{"changes", Warn, `refused the last change of "app/"`, 3, measures(`change_state{prefix="app/",state="refused"} 1`)},
+		{"changes", Warn, `refused a change of "base/"`, 3, measures(`change_state{prefix="app/",state="refused"} 1`, `refusal_causes{prefix="base/",state="found"} 1`)},
+		{"changes", Warn, "the cause is not known", 3, measures(`change_state{prefix="app/",state="refused"} 1`, `refusal_causes{prefix="app/",state="unclear"} 1`)},
 		{"changes", Warn, "its pipeline has ended", 3, measures(`change_state{prefix="app/",state="refused"} 0`, `change_state{prefix="app/",state="stuck"} 1`)},
 		{"changes", Warn, "that lag: 2", 3, measures(`change_state{prefix="app/",state="refused"} 0`, `consumers{prefix="app/",state="lagging"} 2`)},
 		{"changes", Warn, "stopped reporting: 1", 3, measures(`change_state{prefix="app/",state="refused"} 0`, `consumers{prefix="app/",state="dropped"} 1`)},

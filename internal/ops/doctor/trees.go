@@ -9,12 +9,20 @@ import (
 
 // checkChanges only warns, because the cluster itself is not at risk.
 func checkChanges(c *Check, f *facts) string {
-	const advice = "Run `fencekv rollout status PREFIX/`. It names the change and the consumers, and says how to undo it."
+	const advice = "Run `fencekv rollout status PREFIX/`. It names the change and the consumers, and says what is safe to undo."
 	s := newestSeries(c, f)
 	refused, stuck := s.byPrefix("change_state", wire.RolloutRefused), s.byPrefix("change_state", wire.RolloutStuck)
 	lagging, dropped := s.byPrefix("consumers", "lagging"), s.byPrefix("consumers", wire.ConsumerDropped)
+	found, unclear := s.byPrefix("refusal_causes", "found"), s.byPrefix("refusal_causes", "unclear")
+	for _, prefix := range slices.Sorted(maps.Keys(found)) {
+		c.add(Warn, advice, "A consumer has refused a change of %q.", prefix)
+	}
+	for _, prefix := range slices.Sorted(maps.Keys(unclear)) {
+		c.add(Warn, advice, "A consumer of %q doesn't work with its keys, and the cause is not known.", prefix)
+	}
 	for _, prefix := range slices.Sorted(maps.Keys(refused)) {
 		switch {
+		case refused[prefix] > 0 && len(found)+len(unclear) > 0: // it may only follow the prefix that is to blame
 		case refused[prefix] > 0:
 			c.add(Warn, advice, "A consumer has refused the last change of %q.", prefix)
 		case lagging[prefix] > 0:

@@ -21,7 +21,7 @@ func RollbackReason(to uint64, why string) string {
 // IsRollback reports whether the rollback of a tree has written v. A value from before level 3 has no
 // other sign of that than its reason.
 func IsRollback(v *fsm.Value) bool {
-	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && strings.HasPrefix(v.Reason, rollbackReason)
+	return v.Origin == fsm.OriginRollback || v.Origin == fsm.OriginUnknown && (strings.HasPrefix(v.Reason, rollbackReason) || strings.HasPrefix(v.Reason, revertReason))
 }
 
 // LastChange returns the revision of the newest change of a tree, or 0.

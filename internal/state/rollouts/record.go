@@ -159,11 +159,8 @@ func (r *Record) isWatched(s *fsm.State, prefix string) bool {
 // HeldLock returns the lock with the token of the rollout, which is prefix or one above it. It returns ""
 // unless that lock is held.
 func (r *Record) HeldLock(s *fsm.State, prefix string) string {
-	for i := range prefix {
-		if prefix[i] != '/' {
-			continue
-		}
-		if f := s.Fence(prefix[:i+1]); f != nil && f.Lock != nil && f.Lock.Token == r.Token {
+	for folder := range foldersOf(prefix) {
+		if f := s.Fence(folder); f != nil && f.Lock != nil && f.Lock.Token == r.Token {
 			return f.Resource
 		}
 	}

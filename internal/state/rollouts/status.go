@@ -22,10 +22,13 @@ const MaxLag = 10 * time.Minute
 // Status says which consumers run the keys under a prefix. It has the reasons of refusals only from
 // keys for which mayRead is true.
 func Status(s *fsm.State, prefix string, mayRead func(key string) bool) *wire.RolloutStatus {
-	return statusOf(s, prefix, readReports(s), mayRead)
+	reports := readReports(s)
+	status, failures := statusOf(s, prefix, reports, mayRead)
+	status.Causes, status.Overlapping = findCauses(s, reports, failures, mayRead), Overlapping(s, prefix)
+	return status
 }
 
-func statusOf(s *fsm.State, prefix string, reports []*report, mayRead func(key string) bool) *wire.RolloutStatus {
+func statusOf(s *fsm.State, prefix string, reports []*report, mayRead func(key string) bool) (*wire.RolloutStatus, []failure) {
 	status := &wire.RolloutStatus{Prefix: prefix, Rollout: latest(s, prefix)}
 	f := fleet{s: s, prefix: prefix, changes: map[string]*changes{}, lagsBeforeMs: time.Now().Add(-MaxLag).UnixMilli()}
 	if r := status.Rollout; r != nil {
@@ -48,7 +51,7 @@ func statusOf(s *fsm.State, prefix string, reports []*report, mayRead func(key s
 			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision, Suspect: findSuspect(s, status),
 		}
 	}
-	return status
+	return status, f.failures
 }
 
 // findSuspect returns wire.LatestChange.Suspect.
@@ -124,6 +127,8 @@ type fleet struct {
 	unfinished   *wire.Rollout       // nil if there is none
 	changes      map[string]*changes // by prefix, because many consumers follow the same one
 	lagsBeforeMs int64               // MaxLag ago
+
+	failures []failure // those of the consumers that have refused or are lost
 }
 
 // consumers returns what the reports mean for the prefix.
@@ -142,6 +147,9 @@ func (f *fleet) consumers(reports []*report, mayRead func(key string) bool) []wi
 		if !mayRead(r.key) {
 			c.Reason = ""
 		}
+		if c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost {
+			f.failures = append(f.failures, failure{r, f.prefix, c})
+		}
 		works = works || c.State == wire.ConsumerHealthy
 		advances = advances || f.isAdvance(r, c.State)
 		if c.State == wire.ConsumerLost && !f.hasEndedInRollout(r) {
@@ -154,6 +162,7 @@ func (f *fleet) consumers(reports []*report, mayRead func(key string) bool) []wi
 		all[i].Lagging = all[i].Lagging && !(advances && all[i].State == wire.ConsumerWaiting)
 	}
 	if works { // then the keys are not the reason why others have failed
+		f.failures = slices.DeleteFunc(f.failures, func(c failure) bool { return c.hasEnded() && !f.hasEndedInRollout(c.report) })
 		return all
 	}
 	return append(all, failed...)

@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,14 +11,14 @@ import (
 )
 
 // Trees sums up each prefix that mayRead allows, and that has consumers or an unfinished rollout. The worst
-// come first.
+// come first. It also returns the causes of all their refusals.
 //
 // A consumer counts for the prefixes that it names, and for unfinished rollouts that concern it. So one
 // refusal doesn't show in all trees above its own.
-func Trees(s *fsm.State, mayRead func(key string) bool) []wire.FollowedTree {
+func Trees(s *fsm.State, mayRead func(key string) bool) ([]wire.FollowedTree, []wire.Cause) {
 	reports, byPrefix := readReports(s), map[string][]*report{}
 	for _, r := range reports {
-		for i, prefix := range r.Prefixes[:min(len(r.Prefixes), maxPrefixes)] {
+		for i, prefix := range r.layers() {
 			if (!r.hasEnded() || r.isMissed()) && !slices.Contains(r.Prefixes[:i], prefix) {
 				byPrefix[prefix] = append(byPrefix[prefix], r)
 			}
@@ -29,12 +30,13 @@ func Trees(s *fsm.State, mayRead func(key string) bool) []wire.FollowedTree {
 		}
 	}
 	trees := []wire.FollowedTree{}
-	for prefix, own := range byPrefix {
-		// A report can name anything, and names end up in terminals.
-		if !strings.HasSuffix(prefix, "/") || oneLine(prefix, fsm.MaxKeyBytes) != prefix || !mayRead(prefix) {
+	var failures []failure
+	for _, prefix := range slices.Sorted(maps.Keys(byPrefix)) {
+		if !isPrintablePrefix(prefix) || !mayRead(prefix) {
 			continue
 		}
-		status := statusOf(s, prefix, own, mayRead)
+		status, failed := statusOf(s, prefix, byPrefix[prefix], mayRead)
+		failures = append(failures, failed...)
 		if len(status.Consumers) == 0 && (status.Rollout == nil || !IsUnfinished(status.Rollout.Phase)) {
 			continue
 		}
@@ -47,7 +49,12 @@ func Trees(s *fsm.State, mayRead func(key string) bool) []wire.FollowedTree {
 	slices.SortFunc(trees, func(a, b wire.FollowedTree) int {
 		return cmp.Or(urgency(&b)-urgency(&a), strings.Compare(a.Prefix, b.Prefix))
 	})
-	return trees
+	return trees, findCauses(s, reports, failures, mayRead)
+}
+
+// isPrintablePrefix is needed because a report can name anything, and names end up in terminals.
+func isPrintablePrefix(prefix string) bool {
+	return strings.HasSuffix(prefix, "/") && oneLine(prefix, fsm.MaxKeyBytes) == prefix
 }
 
 func urgency(t *wire.FollowedTree) int {

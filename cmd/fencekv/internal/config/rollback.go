@@ -21,6 +21,7 @@ import (
 func RollbackCommand(a *cli.App) *cobra.Command {
 	var f cli.WriteFlags
 	var treeFlags plans.Flags
+	var only []string
 	cmd := &cobra.Command{
 		Use:   "rollback KEY [VERSION]  |  rollback PREFIX/ [REVISION]",
 		Short: "Go back to an earlier value of a key, or state of a tree",
@@ -36,6 +37,9 @@ Keys that were added since are deleted. Without a revision, rollback undoes the
 last change with all its parts, unless that was a rollback of the tree. It is
 one transaction if that fits. If a larger one is interrupted, run it again.
 
+With --only, it undoes just the changes of those revisions under PREFIX/, and
+keeps all others. It is refused if a later change has written one of their keys.
+
 It shows the changes and asks first. A script must pass --yes. Then it takes the
 lock of the prefix, or uses the token you give. It changes nothing if an old
 value is no longer kept, or if the tree changes meanwhile.`,
@@ -47,9 +51,9 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				args = m[1:] // PREFIX/@REVISION, as in diff
 			}
 			if strings.HasSuffix(args[0], "/") {
-				return rollbackTree(a, cmd, args, &f, &treeFlags)
+				return rollbackTree(a, cmd, args, only, &f, &treeFlags)
 			}
-			if err := cli.RefuseFlags(cmd, "a single key", "dry-run", "full"); err != nil {
+			if err := cli.RefuseFlags(cmd, "a single key", "dry-run", "full", "only"); err != nil {
 				return err
 			}
 			key, version := cli.CutVersion(args[0])
@@ -107,6 +111,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 	f.Define(cmd)
 	treeFlags.DefineFull(cmd)
 	cmd.Flags().BoolVar(&treeFlags.Dry, "dry-run", false, "only show what would change under PREFIX/")
+	cmd.Flags().StringSliceVar(&only, "only", nil, "undo just the changes of these `revisions` under PREFIX/, such as 12 or 12,15")
 	return cmd
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,16 +25,27 @@ type treeRollback struct {
 	write  *cli.WriteFlags
 	flags  *plans.Flags
 	prefix string
-	to     uint64 // 0 undoes the last change
-	repeat bool   // write has the request base of an earlier try
+	to     uint64   // 0 undoes the last change
+	only   []uint64 // the changes to undo instead; nil without --only
+	repeat bool     // write has the request base of an earlier try
 }
 
-func rollbackTree(a *cli.App, cmd *cobra.Command, args []string, write *cli.WriteFlags, f *plans.Flags) (err error) {
+func rollbackTree(a *cli.App, cmd *cobra.Command, args, only []string, write *cli.WriteFlags, f *plans.Flags) (err error) {
 	r := &treeRollback{app: a, write: write, flags: f, prefix: args[0], repeat: cmd.Flags().Changed("request-base")}
 	if len(args) == 2 {
 		if r.to, err = parseRevision(args[1]); err != nil {
 			return err
 		}
+	}
+	if cmd.Flags().Changed("only") && (len(only) == 0 || r.to != 0) {
+		return errors.New("--only needs the revisions to undo, and no revision to go back to")
+	}
+	for _, text := range only {
+		revision, err := parseRevision(text)
+		if err != nil {
+			return err
+		}
+		r.only = append(r.only, revision)
 	}
 	_, badRepeat := write.Options(cmd, 0)
 	err = cmp.Or(
@@ -63,7 +75,10 @@ func (r *treeRollback) run(ctx context.Context) error {
 	if done, err := r.findEarlierTry(ctx); done || err != nil {
 		return err
 	}
-	plan, err := r.caller.CheckRollback(ctx, r.prefix, r.to, client.Reason(r.write.Reason))
+	plan, err := r.caller.CheckRollback(ctx, r.prefix, r.to, r.options()...)
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && r.only != nil && refusal.Code == wire.CodeInvalidRequest && strings.Contains(refusal.Detail, "unknown field") {
+		return errors.New("this node is too old for --only\nUpgrade the cluster. Nothing was changed")
+	}
 	if err != nil {
 		return trees.AsRefusal(err)
 	}
@@ -96,6 +111,14 @@ func (r *treeRollback) run(ctx context.Context) error {
 	return r.app.WithToken(ctx, r.caller, r.prefix, r.write.Wait, r.write.Reason, func(ctx context.Context, token uint64) error {
 		return r.commit(ctx, plan, reviewed, token)
 	})
+}
+
+// options returns those that the plan and the rollback share, and some more.
+func (r *treeRollback) options(more ...client.WriteOption) []client.WriteOption {
+	if r.only != nil {
+		more = append(more, client.Only(r.only...))
+	}
+	return append(more, client.Reason(r.write.Reason))
 }
 
 // findEarlierTry reports whether the request that the user repeats has taken effect, and says so.
@@ -136,7 +159,7 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 	if plan.Resumes {
 		cli.Notef(r.app, "This finishes a rollback that was interrupted.\n")
 	}
-	if r.to != 0 || plan.Resumes {
+	if r.to != 0 || r.only != nil || plan.Resumes {
 		return nil
 	}
 	newest, err := trees.ReadChanges(ctx, r.caller.Client, r.prefix, 2, client.BeforeRevision(reviewed+1))
@@ -157,34 +180,65 @@ func (r *treeRollback) checkTarget(ctx context.Context, plan *client.RollbackPla
 
 // show prints the changes of the plan with their values.
 func (r *treeRollback) show(ctx context.Context, plan *client.RollbackPlan) error {
-	// Ask in this direction, because plan.To can be 0, which means now as the end of a diff.
-	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values(), client.IncludeLeased(false))
-	if err != nil {
+	if err := r.addValues(ctx, plan); err != nil {
 		return cli.AsRefusal(err)
 	}
-	planned := make(map[string]bool, len(plan.Keys)) // a rollback leaves out the keys of leases
-	for _, k := range plan.Keys {
-		planned[k.Key] = true
-	}
-	var keys []wire.KeyDiff
-	for _, k := range diff.Keys {
-		if planned[k.Key] {
-			keys = append(keys, wire.KeyDiff{Key: k.Key, Old: k.New, New: k.Old})
-		}
-	}
-	shown, err := plans.CompareKeys(ctx, r.caller.Client, r.prefix, keys)
+	shown, err := plans.CompareKeys(ctx, r.caller.Client, r.prefix, plan.Keys)
 	if err != nil {
 		return err
 	}
-	shown.Summary = fmt.Sprintf("rollback to revision %d: %s", plan.To, plans.CountChanges(shown.Changes))
+	target := fmt.Sprint("to revision ", plan.To)
+	if r.only != nil {
+		target = "of revision " + trees.JoinRevisions(r.only)
+	}
+	shown.Summary = fmt.Sprintf("rollback %s: %s", target, plans.CountChanges(shown.Changes))
 	return shown.Show(ctx, r.app, r.flags)
+}
+
+// addValues reads the values of the plan's keys. One diff has them all, unless --only goes back to a value
+// from after plan.To, or other keys have lost their history.
+func (r *treeRollback) addValues(ctx context.Context, plan *client.RollbackPlan) error {
+	compared := map[string]wire.KeyDiff{}
+	// Ask in this direction, because plan.To can be 0, which means now as the end of a diff.
+	diff, err := r.caller.Diff(ctx, r.prefix, plan.To, plan.StoreRevision, client.Values(), client.IncludeLeased(false))
+	if err == nil {
+		for _, k := range diff.Keys {
+			compared[k.Key] = k
+		}
+	} else if r.only == nil || client.CodeOf(err) != wire.CodeCompacted {
+		return err
+	}
+	fill := func(key string, side, read *wire.KeyVersion) error {
+		switch {
+		case side == nil:
+		case read != nil && read.Revision == side.Revision:
+			*side = *read
+		default:
+			e, err := r.caller.Get(ctx, key, client.AsOf(side.Revision))
+			if err != nil {
+				return err
+			}
+			side.Value = wire.MakeValue(e.Value)
+		}
+		return nil
+	}
+	for _, k := range plan.Keys {
+		if err := cmp.Or(fill(k.Key, k.Old, compared[k.Key].New), fill(k.Key, k.New, compared[k.Key].Old)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // commit rolls back, unless the tree has changed since the revision reviewed. That condition also keeps
 // any number of tries from taking effect twice.
 func (r *treeRollback) commit(ctx context.Context, plan *client.RollbackPlan, reviewed, token uint64) error {
-	done, err := r.caller.Rollback(ctx, r.prefix, plan.To,
-		client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.Reason(r.write.Reason), client.RequestID(r.write.RequestID))
+	to := plan.To
+	if r.only != nil {
+		to = 0
+	}
+	done, err := r.caller.Rollback(ctx, r.prefix, to,
+		r.options(client.Fence(token), client.IfUnchanged(r.prefix, reviewed), client.RequestID(r.write.RequestID))...)
 	if unknown, ok := errors.AsType[*client.UnknownError](err); ok {
 		unknown.RequestBase = &reviewed // for the flags that the advice names
 		if refusal, ok := errors.AsType[*client.Problem](unknown.Err); ok && plan.Parts > 0 && refusal.Code != wire.CodeOutcomeUnknown {
@@ -206,6 +260,9 @@ func (r *treeRollback) commit(ctx context.Context, plan *client.RollbackPlan, re
 
 // suggestRest returns the command that finishes an interrupted rollback.
 func (r *treeRollback) suggestRest(plan *client.RollbackPlan) string {
+	if r.only != nil {
+		return r.app.Flags.Suggest("rollback --only "+trees.JoinRevisions(r.only), r.prefix)
+	}
 	if plan.To == 0 {
 		return r.app.Flags.Suggest("rollback", r.prefix)
 	}

@@ -74,7 +74,7 @@ func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p 
 	case err != nil:
 		return err
 	case s.State == wire.RolloutRefused:
-		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseUndo(prefix, 0)))
+		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(&s)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
 		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 	case !r.insists: // there is nothing to roll out, so nobody has to try it
@@ -306,7 +306,7 @@ const maxFailure = 1000
 func (p *pipeline) undo(ctx context.Context, failure error) error {
 	p.printFailure("the rollout failed", failure)
 	if len(p.changes) == 0 {
-		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", p.adviseUnchanged(ctx))
 		return cli.ExitStatus(wire.ExitRollout)
 	}
 	var ops []client.Op
@@ -331,6 +331,20 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		p.awaitOldValues(ctx)
 	}
 	return cli.ExitStatus(wire.ExitRollout)
+}
+
+// adviseUnchanged returns the advice after a run that has only watched. It leaves a stuck rollout.
+func (p *pipeline) adviseUnchanged(ctx context.Context) string {
+	s, err := trees.ReadRollout(context.WithoutCancel(ctx), p.client, p.prefix, 1)
+	if err != nil || s.Rollout == nil || s.Rollout.Token != p.record.Token {
+		return "To see what to do: fencekv rollout status " + cli.ShellWord(p.prefix)
+	}
+	for _, c := range s.Causes {
+		if c.Rollout != nil && c.Rollout.Prefix == p.prefix {
+			c.Rollout.Phase = wire.PhaseStuck
+		}
+	}
+	return trees.AdviseStuckStatus(&s)
 }
 
 // writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
@@ -364,10 +378,10 @@ func (p *pipeline) explainFailedUndo(err error) {
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
 		cli.Notef(p.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(p.prefix))
 	case unknown:
-		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
 	case lacksSpace(err):
-		cli.Notef(p.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+		cli.Notef(p.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
 	default:
-		cli.Notef(p.app, "nothing was undone, so the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Previous))
+		cli.Notef(p.app, "nothing was undone, so the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 
 func abortCommand(a *cli.App) *cobra.Command {
 	var reason string
+	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "abort PREFIX/",
 		Short: "Stop a running or stuck rollout, and undo its change",
@@ -38,22 +40,51 @@ This needs the rights read,write,lock,admin,rollout on the prefix.`,
 			if err != nil {
 				return err
 			}
-			return abort(cmd.Context(), a, c, args[0], reason)
+			return abort(cmd.Context(), a, c, args[0], reason, revision)
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`text` for the pipeline and the history")
+	defineRevision(cmd, &revision)
 	return cmd
 }
 
-func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string) error {
+func defineRevision(cmd *cobra.Command, revision *uint64) {
+	cmd.Flags().Uint64Var(revision, "revision", 0, "end the rollout only if it is that of this `revision`, and not a later one")
+}
+
+// checkEnding returns an error unless the prefix of s has an unfinished rollout, of a revision unless that is 0.
+func checkEnding(s *wire.RolloutStatus, verb string, revision uint64) error {
+	if r := s.Rollout; r != nil && rollouts.IsUnfinished(r.Phase) {
+		if revision != 0 && revision != r.Revision {
+			return fmt.Errorf("the rollout of %s is that of revision %d, not %d. Nothing was changed\nTo see it: fencekv rollout status %s",
+				s.Prefix, r.Revision, revision, cli.ShellWord(s.Prefix))
+		}
+		return nil
+	}
+	lines := []string{s.Prefix + " has no running or stuck rollout. Nothing was changed"}
+	if verb == "accept" {
+		lines = []string{s.Prefix + " has no stuck rollout", "Nothing was changed"}
+	}
+	for _, r := range s.Overlapping {
+		wider := term.Mark(len(r.Prefix) < len(s.Prefix), ", and may change other keys too")
+		lines = append(lines, fmt.Sprintf("The rollout of %s is %s%s", term.Printable(r.Prefix), r.Phase, wider),
+			fmt.Sprintf("To %s that: %s", verb, trees.EndCommand(verb, r.Prefix, r.Revision)))
+	}
+	if verb == "abort" && len(s.Overlapping) == 0 {
+		lines = append(lines, trees.AdviseRefusal(s))
+	}
+	return errors.New(strings.Join(lines, "\n"))
+}
+
+func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string, revision uint64) error {
 	s, err := trees.ReadRollout(ctx, c, prefix, 1)
 	if err != nil {
 		return err
 	}
-	r := s.Rollout
-	if r == nil || !rollouts.IsUnfinished(r.Phase) {
-		return fmt.Errorf("%s has no running or stuck rollout. Nothing was changed\n%s", prefix, adviseRollback(&s))
+	if err := checkEnding(&s, "abort", revision); err != nil {
+		return err
 	}
+	r := s.Rollout
 	_, err = cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
 		return c.AbortRollout(ctx, prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)}, client.Reason(reason))
 	})
@@ -64,7 +95,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 		return err
 	}
 	if r.Previous == 0 {
-		cli.Notef(a, "That run had changed no keys, so nothing was written back.\n%s\n", trees.AdviseUndo(prefix, 0))
+		cli.Notef(a, "That run had changed no keys, so nothing was written back.\n%s\n", trees.AdviseRefusal(&s))
 	} else {
 		cli.Notef(a, "The old values are back. To follow the consumers: fencekv rollout status %s --watch\n", cli.ShellWord(prefix))
 	}
@@ -82,7 +113,8 @@ func showEnded(a *cli.App, verb string, r *wire.Rollout) error {
 const acceptWait = client.DefaultTTL + 5*time.Second
 
 func acceptCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var revision uint64
+	cmd := &cobra.Command{
 		Use:   "accept PREFIX/",
 		Short: "Keep the change of a running or stuck rollout",
 		Long: `Keep the change of a rollout, and mark the rollout as done. No key under the
@@ -103,18 +135,20 @@ only paused can no longer undo the change.`,
 			if err != nil {
 				return err
 			}
-			s, err := stuckRollout(cmd.Context(), c, prefix) // before the lock makes others wait
-			if trees.IsUnderWay(s.Rollout) {
-				return acceptRunning(cmd.Context(), a, c, s.Rollout)
-			}
+			s, err := rolloutToAccept(cmd.Context(), c, prefix, revision) // before the lock makes others wait
 			if err != nil {
 				return err
 			}
+			if trees.IsUnderWay(s.Rollout) {
+				return acceptRunning(cmd.Context(), a, c, s.Rollout)
+			}
 			return a.WithToken(cmd.Context(), c, prefix, acceptWait, "", func(ctx context.Context, _ uint64) error {
-				return acceptStuck(ctx, a, c, prefix)
+				return acceptStuck(ctx, a, c, prefix, revision)
 			})
 		},
 	}
+	defineRevision(cmd, &revision)
+	return cmd
 }
 
 func acceptRunning(ctx context.Context, a *cli.App, c *cli.Caller, r *wire.Rollout) error {
@@ -128,26 +162,28 @@ func acceptRunning(ctx context.Context, a *cli.App, c *cli.Caller, r *wire.Rollo
 	return showEnded(a, "accepted", r)
 }
 
-// stuckRollout returns the status of a prefix, or an error unless its rollout is stuck.
-func stuckRollout(ctx context.Context, c *cli.Caller, prefix string) (wire.RolloutStatus, error) {
+func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision uint64) (wire.RolloutStatus, error) {
 	s, err := trees.ReadRollout(ctx, c, prefix, 1)
-	if err == nil && s.State != wire.RolloutStuck {
-		err = fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
+	if err != nil {
+		return s, err
 	}
-	return s, err
+	return s, checkEnding(&s, "accept", revision)
 }
 
 // acceptStuck marks a stuck rollout as done. The caller has the lock of the prefix. Unlike the route, this
 // needs no right to write the tree, and works with the nodes of 0.3.0.
-func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) error {
+func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, revision uint64) error {
 	key := rollouts.RecordKey(prefix)
 	stored, err := c.Get(ctx, key)
 	if err != nil {
 		return cli.AsRefusal(err)
 	}
-	s, err := stuckRollout(ctx, c, prefix) // after the read, so that the condition covers it
+	s, err := rolloutToAccept(ctx, c, prefix, revision) // after the read, so that the condition covers it
 	if err != nil {
 		return err
+	}
+	if s.State != wire.RolloutStuck {
+		return fmt.Errorf("%s has no stuck rollout\nNothing was changed", prefix)
 	}
 	var record rollouts.Record
 	if err := json.Unmarshal(stored.Value, &record); err != nil {

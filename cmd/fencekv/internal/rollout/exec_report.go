@@ -45,6 +45,7 @@ func (r *rollout) report() {
 	if r.onTrial() || r.signaled != nil {
 		r.reporter.Trying(r.tried)
 	} else {
+		r.worked.confirmed = r.tried
 		r.reporter.Healthy(r.tried)
 	}
 }

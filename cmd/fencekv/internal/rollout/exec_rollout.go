@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -49,6 +50,8 @@ type configuration struct {
 	tree *client.Tree
 	env  []string
 	id   string // of the writes that made it, so it says nothing about the values
+
+	confirmed *client.Tree // the newest keys with the same environment that were reported as healthy; may be nil
 }
 
 // same reports whether a command would see no difference.
@@ -126,7 +129,7 @@ func (r *rollout) configure(t *client.Tree) (*configuration, error) {
 	for _, key := range keys {
 		fmt.Fprintf(hash, "%s\x00%d\n", key, t.Keys[key].Revision)
 	}
-	return &configuration{t, env, hex.EncodeToString(hash.Sum(nil))}, nil
+	return &configuration{tree: t, env: env, id: hex.EncodeToString(hash.Sum(nil))}, nil
 }
 
 // supervise starts the command and rolls out changes until it ends.
@@ -269,7 +272,7 @@ func (r *rollout) revert(_ context.Context, reason error) error {
 		r.stop()
 		return fmt.Errorf("the command does not work with the values of revision %d: %w", r.running.tree.Revision, reason)
 	}
-	r.tried = r.worked.tree
+	r.tried = cmp.Or(r.worked.confirmed, r.worked.tree)
 	if _, lost := errors.AsType[*client.LeaseLostError](reason); lost {
 		// The values may be good. Try them again in another turn.
 		cli.Notef(r.app, "fencekv: the command gets the values of revision %d again, because its turn ended before it was healthy with those of revision %d: %v\n",

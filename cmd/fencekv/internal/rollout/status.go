@@ -41,7 +41,9 @@ Consumers are exec --watch, render --watch, and Go programs that report:
   gone     during a rollout, it died without them
   dropped  it has stopped reporting, and may still run
 
-RUNNING is the last revision with which a consumer was healthy.
+RUNNING is the last revision with which a consumer was healthy. If one fails,
+the suspects are the changes between that revision and its first failure, in all
+prefixes that it follows. An undo is advised only if one change is to blame.
 
 The exit code is 9 if a consumer has refused or is lost, or a change is stuck.
 With --watch, it is also 9 if the rollout is undone.`,
@@ -94,11 +96,11 @@ func printStatus(a *cli.App, s *wire.RolloutStatus) error {
 	var err error
 	switch state := changeState(s); {
 	case s.State == wire.RolloutStuck:
-		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuck(s.Prefix, s.Rollout.Previous))
+		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuckStatus(s))
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout):
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
-		err = fmt.Errorf("not all consumers work with the current keys\n%s\n%s", trees.AdviseUndo(s.Prefix, 0), adviseRollback(s))
+		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(s))
 	case state == wire.RolloutStuck:
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
@@ -106,13 +108,6 @@ func printStatus(a *cli.App, s *wire.RolloutStatus) error {
 		return nil
 	}
 	return cli.ExitWith(a, wire.ExitRollout, err)
-}
-
-func adviseRollback(s *wire.RolloutStatus) string {
-	if c := s.Change; c != nil && c.Suspect != nil {
-		return fmt.Sprintf("To undo the suspect and all later changes: fencekv rollback %s %d", cli.ShellWord(s.Prefix), c.Suspect.Revision-1)
-	}
-	return "To undo the last change: fencekv rollback " + cli.ShellWord(s.Prefix)
 }
 
 // changeState returns the state of the newest change. Nodes before 0.4.0 have only that of the prefix.
@@ -132,9 +127,13 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	if c := s.Change; c != nil && !c.Rollout {
 		rows = append(rows, []string{"last change", describeChange(c.Revision, authorOf(c), c.At, c.Reason)})
 	}
-	if s.Change != nil && s.Change.Suspect != nil {
-		c := s.Change.Suspect
-		rows = append(rows, []string{"suspect", describeChange(c.Revision, cmp.Or(c.Author, c.Holder), c.At, c.Reason)})
+	for _, cause := range s.Causes {
+		for _, c := range cause.Suspects {
+			rows = append(rows, []string{"suspect", trees.DescribeSuspect(c)})
+		}
+	}
+	for _, r := range s.Overlapping {
+		rows = append(rows, []string{"other rollout", fmt.Sprintf("%s, revision %d of %s", r.Phase, r.Revision, r.Prefix)})
 	}
 	if r := s.Rollout; r != nil {
 		rows = append(rows,
@@ -197,6 +196,9 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 	const advice = "Add its prefix to this command to see what to do"
 	if len(all.Rollouts) > 0 && all.Rollouts[0].Phase == wire.PhaseStuck {
 		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+advice))
+	}
+	if len(all.Causes) > 0 {
+		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.AdviseCauses(all.Causes)))
 	}
 	if len(all.Trees) > 0 && (all.Trees[0].State == wire.RolloutRefused || all.Trees[0].State == wire.RolloutStuck) {
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", all.Trees[0].Prefix, all.Trees[0].State, advice))

@@ -49,16 +49,3 @@ func DescribeCounts(n wire.ConsumerCounts) string {
 	add(n.Dropped, wire.ConsumerDropped)
 	return text
 }
-
-// AdviseUndo says how to go back from the keys under a prefix. previous is 0 if no revision is known.
-func AdviseUndo(prefix string, previous uint64) string {
-	if previous == 0 {
-		return fmt.Sprintf("To find the change to undo: fencekv history %s", cli.ShellWord(prefix))
-	}
-	return fmt.Sprintf("To undo the change: fencekv rollback %s %d", cli.ShellWord(prefix), previous)
-}
-
-// AdviseStuck says how to end a stuck rollout.
-func AdviseStuck(prefix string, previous uint64) string {
-	return AdviseUndo(prefix, previous) + "\nTo keep it: fencekv rollout accept " + cli.ShellWord(prefix)
-}

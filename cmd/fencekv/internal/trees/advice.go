@@ -1,0 +1,91 @@
+package trees
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// The node decides what to undo. This file only puts that into words.
+
+// AdviseRefusal says what to do about the consumers that don't work with the keys under a prefix.
+func AdviseRefusal(s *wire.RolloutStatus) string {
+	if len(s.Causes) == 0 { // a node before 0.5.0 doesn't say
+		return AdviseHistory(s.Prefix)
+	}
+	return AdviseCauses(s.Causes)
+}
+
+// AdviseHistory is the advice if no cause is known.
+func AdviseHistory(prefix string) string {
+	return "To find a change to undo: fencekv history " + cli.ShellWord(prefix)
+}
+
+// AdviseCauses names each cause, and says how to undo it or why there is no advice.
+func AdviseCauses(causes []wire.Cause) string {
+	var lines []string
+	for _, c := range causes {
+		who := term.CountOf(int(c.Consumers), "consumer")
+		fails := " fail" + term.Mark(c.Consumers == 1, "s")
+		if c.Found {
+			lines = append(lines, who+fails+" since "+DescribeSuspect(c.Suspects[0]))
+		} else {
+			lines = append(lines, who+" of "+term.Printable(c.Prefix)+fails+", and the cause is not known")
+		}
+		for _, u := range c.Undo {
+			lines = append(lines, "To undo only that: fencekv rollback "+cli.ShellWord(u.Prefix)+" --only "+JoinRevisions(u.Only))
+		}
+		switch r := c.Rollout; {
+		case r != nil && r.Phase == wire.PhaseStuck:
+			lines = append(lines, "Its rollout is stuck", AdviseStuck(r.Prefix, r.Revision))
+		case r != nil:
+			lines = append(lines, "The pipeline is about to undo its change")
+		case c.NoUndo != "":
+			lines = append(lines, "No undo is advised, because "+c.NoUndo)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// AdviseStuckStatus is the advice for a status whose rollout is stuck. If consumers fail for another
+// change, an abort would undo a good one and heal nobody.
+func AdviseStuckStatus(s *wire.RolloutStatus) string {
+	switch {
+	case len(s.Causes) == 0:
+		return AdviseStuck(s.Prefix, s.Rollout.Revision)
+	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
+		return AdviseCauses(s.Causes)
+	}
+	return AdviseCauses(s.Causes) + "\nThe stuck rollout may not be the cause\n" + AdviseStuck(s.Prefix, s.Rollout.Revision)
+}
+
+// AdviseStuck says how to end the stuck rollout of a revision.
+func AdviseStuck(prefix string, revision uint64) string {
+	return "To undo it: " + EndCommand("abort", prefix, revision) + "\nTo keep it: " + EndCommand("accept", prefix, revision)
+}
+
+// EndCommand returns the command that aborts or accepts a rollout, and never a later one.
+func EndCommand(verb, prefix string, revision uint64) string {
+	return fmt.Sprintf("fencekv rollout %s %s --revision %d", verb, cli.ShellWord(prefix), revision)
+}
+
+// DescribeSuspect returns a text such as "revision 7 of app/ by ci, 2026-01-02T03:04:05Z: faster".
+func DescribeSuspect(c wire.SuspectChange) string {
+	author := cmp.Or(c.Author, c.Holder)
+	return term.Printable(fmt.Sprintf("revision %d of %s%s, %s%s",
+		c.Revision, c.Prefix, term.Mark(author != "", " by "+author), c.At, term.Mark(c.Reason != "", ": "+c.Reason)))
+}
+
+// JoinRevisions returns revisions as --only takes them.
+func JoinRevisions(revisions []uint64) string {
+	var words []string
+	for _, revision := range revisions {
+		words = append(words, wire.FormatNumber(revision))
+	}
+	return strings.Join(words, ",")
+}

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// lastChange returns the revision of the newest change of app/.
+func (s *service) lastChange() uint64 {
+	s.t.Helper()
+	status, err := s.store.Client().RolloutStatus(s.t.Context(), "app/")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return status.Revision
+}
+
+// If this fails, rollback --only touches another change, or takes back half of its own.
+func TestRollbackOnly(t *testing.T) {
+	inService(t, func(s *service) {
+		s.run("apply - app/ --prune", "{name: new, added: 2}", 0, "")
+		first := s.lastChange()
+		s.run("apply - app/", "{name: newer}", 0, "")
+		second := s.lastChange()
+		s.run("put app/later 3", "", 0, "")
+		for flags, pattern := range map[string]string{
+			"app/ 1 --only 2": "no revision to go back to", "app/ --only=": "needs the revisions", "app/ --only 0": "not a revision",
+			"app/ --only v1": "not a revision", "app/name --only 2": "a single key",
+		} {
+			s.run("rollback "+flags, "", wire.ExitUsage, pattern)
+		}
+		s.run(fmt.Sprint("rollback app/ --only ", s.lastChange()+100), "", wire.ExitNotFound, "no change of revision")
+		s.run(fmt.Sprint("rollback app/ --only ", first), "", wire.ExitRevisionMismatch, fmt.Sprintf(`"app/name" was written again at revision %d`, second))
+		both := fmt.Sprintf("rollback app/ --only %d,%d", second, first)
+		s.run(both+" --dry-run", "", 0, `(?s)newer.*old.*1 to add, 1 to update, 1 to delete`)
+		s.run("get app/name", "", 0, "^newer")
+		s.run(both+" --reason errors", "", 0, "3 keys rolled back")
+		s.run(both, "", 0, "")
+		s.run("diff - app/ --prune --exit-code", "{name: old, extra: 1, later: 3}", 0, "")
+		s.run("history app/", "", 0, fmt.Sprintf("rollback of revision %d and 1 more: errors", first))
+		s.run("rollback app/", "", wire.ExitUsage, "is a rollback itself")
+	})
+}
+
+// If this fails, a change that took several transactions is undone only in part.
+func TestRollbackOnlyInParts(t *testing.T) {
+	inService(t, func(s *service) {
+		var file strings.Builder
+		for i := range fsm.MaxTxnOps + 10 {
+			fmt.Fprintf(&file, "key%d: 1\n", i)
+		}
+		s.run("apply - app/ --in-parts", file.String(), 0, "")
+		large := s.lastChange()
+		s.run("put app/later 3", "", 0, "")
+		s.run(fmt.Sprint("rollback app/ --only ", large), "", 0, "It takes 2 transactions")
+		s.run("diff - app/ --prune --exit-code", "{name: old, extra: 1, later: 3}", 0, "")
+	})
+}
+
+// If this fails, later good changes become suspects of a consumer that doesn't report its first failure, as those
+// of 0.4.0 don't.
+func TestFirstFailureFromEarlierReports(t *testing.T) {
+	inService(t, func(s *service) {
+		report := wire.ConsumerReport{Name: "old", Prefixes: []string{"app/"}, State: wire.ConsumerRefused, Running: s.lastChange()}
+		var bad uint64
+		for _, change := range []string{"name bad", "extra 2", "extra 3"} {
+			s.run("put app/"+change, "", 0, "")
+			if report.Revision = s.lastChange(); bad == 0 {
+				bad = report.Revision
+			}
+			value, _ := json.Marshal(report)
+			if _, err := s.store.Client().PutWithTTL(s.t.Context(), "rollouts/app/@consumers/old", value, time.Hour); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+		s.run("rollout status app/", "", wire.ExitRollout, fmt.Sprintf("fencekv rollback app/ --only %d\n", bad))
+	})
+}

@@ -1,0 +1,30 @@
+package wire
+
+// Cause says why some consumers don't work with their keys, and how to undo that. It has either Undo, a Rollout
+// to abort, or NoUndo.
+type Cause struct {
+	// Found says that the Suspects are to blame. Otherwise they are only candidates, and there may be none.
+	Found    bool            `json:"found"`
+	Prefix   string          `json:"prefix"`             // of the first suspect if Found, otherwise one that First follows
+	Suspects []SuspectChange `json:"suspects,omitempty"` // the oldest ten
+
+	Consumers int64    `json:"consumers"` // how many fail for this cause
+	First     Consumer `json:"first"`
+
+	Undo    []Undo      `json:"undo,omitempty"`    // all are needed
+	Rollout *RolloutRef `json:"rollout,omitempty"` // it has made the change, and is unfinished
+	NoUndo  string      `json:"noUndo,omitempty"`  // why none is advised, as a clause for people
+}
+
+// Undo is a Rollback that takes back only some changes of a prefix.
+type Undo struct {
+	Prefix string   `json:"prefix"`
+	Only   []uint64 `json:"only"`
+}
+
+// RolloutRef names a rollout that is running or stuck. It needs no right to read that prefix.
+type RolloutRef struct {
+	Prefix   string `json:"prefix"`
+	Phase    string `json:"phase"`
+	Revision uint64 `json:"revision"` // of the change
+}

@@ -1,0 +1,261 @@
+package rollouts
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/history"
+)
+
+// Why no undo is advised.
+const (
+	whyHidden       = "you may not read all prefixes that the consumers follow"
+	whyNeverHealthy = "the service has never been healthy, so no good keys are known"
+	whySameKeys     = "the service was healthy with the same keys"
+	whyForgotten    = "the store no longer knows the keys with which the service was healthy"
+	whyLeased       = "keys that expire have changed too, and may be the cause"
+	whyAmbiguous    = "any of %d changes may be the cause"
+	whyTooMany      = "too many consumers fail in different ways"
+	whyRewritten    = "its keys have been written again since"
+	whyRollback     = "the change is a rollback itself"
+	whyTooWide      = "no rollback takes back only that change"
+)
+
+// window has the revisions between which a consumer's keys have gone bad.
+type window struct {
+	ran    uint64 // the last with which it worked
+	failed uint64 // the first with which it did not
+	last   uint64 // the newest that it has tried
+}
+
+// suspect is a write that may have made a consumer fail.
+type suspect struct {
+	layer  string // the consumer's prefix that has the key
+	key    string
+	value  *fsm.Value   // the write that has brought the value with which it fails
+	writes []*fsm.Value // all that an undo must take back, the newest first
+}
+
+// finding is what one consumer's report proves.
+type finding struct {
+	suspects []suspect
+	noUndo   string // empty if one change has written all suspects, and nothing else can be the cause
+}
+
+// changeID is the same for all writes of one change, also if that has several parts.
+type changeID struct{ revision, partOf, token uint64 }
+
+func changeOf(v *fsm.Value) changeID {
+	if v.PartOf != 0 {
+		return changeID{partOf: v.PartOf, token: v.Token}
+	}
+	return changeID{revision: v.Revision}
+}
+
+// detective finds the suspects of consumers in one state of the store.
+type detective struct {
+	s *fsm.State
+
+	healthy  map[string]uint64        // by service, the newest revision with which an instance worked
+	entries  map[string][]*fsm.Entry  // by prefix, the last one written first
+	findings map[string]*finding      // by prefixes and window, which most consumers share
+	rollouts map[string]*wire.Rollout // by prefix; nil if it has none
+}
+
+func newDetective(s *fsm.State, reports []*report) *detective {
+	d := &detective{s, map[string]uint64{}, map[string][]*fsm.Entry{}, map[string]*finding{}, map[string]*wire.Rollout{}}
+	for _, r := range reports {
+		if r.Running <= s.Revision() { // otherwise it is about another store
+			d.healthy[r.service()] = max(d.healthy[r.service()], r.Running)
+		}
+	}
+	return d
+}
+
+// service is the same for the instances of a service.
+func (r *report) service() string { return fmt.Sprintf("%q %q", r.author, r.layers()) }
+
+func (r *report) layers() []string { return r.Prefixes[:min(len(r.Prefixes), maxPrefixes)] }
+
+// examine returns the suspects of a consumer that has failed. It takes the first of these starts that leaves any:
+//
+//  1. What another instance of its service ran. This one may have skipped changes while it waited for its turn.
+//  2. What it ran itself.
+//  3. The keys before an unfinished rollout. A program can crash after it has counted as healthy.
+func (d *detective) examine(r *report) *finding {
+	if r.unknown || max(r.Revision, r.Running) > d.s.Revision() {
+		return &finding{noUndo: whyForgotten}
+	}
+	service, failed := d.healthy[r.service()], d.firstFailure(r)
+	found := &finding{noUndo: whyNeverHealthy}
+	if service != 0 {
+		found.noUndo = whySameKeys
+	}
+	for _, ran := range []uint64{service, r.Running, d.beforeRollouts(r.layers())} {
+		if ran != 0 && ran < failed {
+			if found = d.compare(r.layers(), window{ran, failed, r.Revision}); found.noUndo != whySameKeys {
+				break
+			}
+		}
+	}
+	return found
+}
+
+// firstFailure returns window.failed. If the report doesn't say, its earlier values may.
+func (d *detective) firstFailure(r *report) uint64 {
+	if r.Failed != 0 && r.Running <= r.Failed && r.Failed <= r.Revision {
+		return r.Failed
+	}
+	first := r.Revision
+	for _, v := range d.s.Entry(r.key).Earlier {
+		var earlier wire.ConsumerReport
+		if json.Unmarshal(v.Data, &earlier) == nil && earlier.State == wire.ConsumerRefused && earlier.Revision > r.Running {
+			first = min(first, earlier.Revision)
+		}
+	}
+	return first
+}
+
+// beforeRollouts returns the oldest Previous of the unfinished rollouts of some layers, or 0.
+func (d *detective) beforeRollouts(layers []string) (previous uint64) {
+	for _, layer := range layers {
+		for _, r := range d.rolloutsOver(layer) {
+			previous = min(cmp.Or(previous, r.Previous), r.Previous)
+		}
+	}
+	return previous
+}
+
+// rolloutsOver returns the unfinished rollouts that an abort can undo, and whose prefix has a key.
+func (d *detective) rolloutsOver(key string) (found []*wire.Rollout) {
+	for folder := range foldersOf(key) {
+		r, known := d.rollouts[folder]
+		if !known {
+			r = latest(d.s, folder)
+			d.rollouts[folder] = r
+		}
+		if r != nil && IsUnfinished(r.Phase) && r.Previous != 0 {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+// maxWindows limits the work for one request.
+const maxWindows = 256
+
+// compare returns what has changed in a window. Changes after the first failure count only if somebody has
+// touched the first suspects, because those are then no longer known to be the cause.
+func (d *detective) compare(layers []string, w window) *finding {
+	id := fmt.Sprintf("%q %d", layers, w)
+	if d.findings[id] != nil {
+		return d.findings[id]
+	}
+	if len(d.findings) == maxWindows {
+		return &finding{noUndo: whyTooMany}
+	}
+	found := d.compareUpTo(layers, w, w.failed)
+	if slices.ContainsFunc(found.suspects, func(s suspect) bool { return history.Differ(s.value, d.valueAt(s.key, w.last)) }) {
+		found = d.compareUpTo(layers, w, w.last)
+	}
+	d.findings[id] = found
+	return found
+}
+
+func (d *detective) compareUpTo(layers []string, w window, upTo uint64) *finding {
+	found, changes, leased := &finding{}, map[changeID]bool{}, false
+	for _, layer := range layers {
+		if d.s.TreeForgotten(layer).Revision > w.ran {
+			return &finding{noUndo: whyForgotten}
+		}
+		for _, e := range d.writtenAfter(layer, w.ran) {
+			if slices.ContainsFunc(layers, func(other string) bool { return len(other) > len(layer) && strings.HasPrefix(e.Key, other) }) {
+				continue // it counts there
+			}
+			good, known := d.s.TreeValueAt(e, w.ran)
+			leased = leased || d.wasLeased(e, w.ran, upTo)
+			if known && !history.Differ(good, d.valueAt(e.Key, upTo)) {
+				continue
+			}
+			s := suspect{layer, e.Key, d.writeThatSet(e.Key, upTo), d.badWrites(e.Key, w)}
+			if !known || s.value == nil || s.writes == nil {
+				return &finding{noUndo: whyForgotten}
+			}
+			found.suspects, changes[changeOf(s.value)] = append(found.suspects, s), true
+		}
+	}
+	switch {
+	case len(changes) > 1:
+		found.noUndo = fmt.Sprintf(whyAmbiguous, len(changes))
+	case leased:
+		found.noUndo = whyLeased
+	case len(changes) == 0:
+		found.noUndo = whySameKeys
+	}
+	return found
+}
+
+// writtenAfter returns the entries under a prefix that were written after a revision.
+func (d *detective) writtenAfter(prefix string, revision uint64) []*fsm.Entry {
+	all, known := d.entries[prefix]
+	if !known {
+		all = slices.SortedStableFunc(d.s.Entries(prefix, ""), func(a, b *fsm.Entry) int { return cmp.Compare(b.Now.Revision, a.Now.Revision) })
+		d.entries[prefix] = all
+	}
+	if end := slices.IndexFunc(all, func(e *fsm.Entry) bool { return e.Now.Revision <= revision }); end >= 0 {
+		return all[:end]
+	}
+	return all
+}
+
+// wasLeased reports whether a key that expires was written or deleted after a revision, and up to another.
+func (d *detective) wasLeased(e *fsm.Entry, after, upTo uint64) bool {
+	for v := range d.s.Values(e) {
+		if v.Revision <= upTo {
+			return v.Leased && v.Revision > after
+		}
+	}
+	return false
+}
+
+// valueAt returns nil if the key had no value, or that is not known.
+func (d *detective) valueAt(key string, revision uint64) *fsm.Value {
+	v, _ := d.s.TreeValueAt(d.s.Entry(key), revision)
+	return v
+}
+
+// writeThatSet returns the write that gave a key the value that it has at a revision. Later ones may have repeated it.
+func (d *detective) writeThatSet(key string, revision uint64) *fsm.Value {
+	v := d.valueAt(key, revision)
+	for v != nil {
+		before := d.valueAt(key, v.Revision-1)
+		if history.Differ(before, v) {
+			break
+		}
+		v = before
+	}
+	return v
+}
+
+// badWrites returns the writes of a key back to its newest value that has not failed. That need not be the
+// one that the consumer ran: a password that it has skipped must not give way to an older one.
+func (d *detective) badWrites(key string, w window) (writes []*fsm.Value) {
+	first, last := d.valueAt(key, w.failed), d.valueAt(key, w.last)
+	if !history.Differ(first, d.valueAt(key, w.ran)) {
+		first, w.failed = last, w.last
+	}
+	for v := last; v != nil && v.Revision > w.ran; {
+		writes = append(writes, v)
+		before := d.valueAt(key, v.Revision-1)
+		if v.Revision <= w.failed && history.Differ(before, first) && history.Differ(before, last) {
+			break
+		}
+		v = before
+	}
+	return writes
+}
