@@ -227,6 +227,8 @@ func (a *accessApp) writeSecret(path string, secret wire.Secret, add func() erro
 	}
 	if old != nil && safefile.IsPublic(old.Mode()) {
 		cli.Notef(a.App, "Every user of this machine could read %s. Now only its owner can\n", path)
+	} else {
+		defer safefile.WatchReaders(a.ShowWarnings, path)()
 	}
 	return file.Replace()
 }

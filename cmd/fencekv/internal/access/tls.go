@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/ops/authority"
@@ -45,6 +48,7 @@ listens there if that is an IP address, and otherwise on all addresses.`,
 		Example: "  fencekv tls init tls --node n1=10.0.0.1,n1.example --node n2=10.0.0.2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
+			defer watchTLSFiles(a, args[0])()
 			return initTLS(a.Stdout, args[0], nodes, clients, settings)
 		},
 	}
@@ -61,6 +65,7 @@ listens there if that is an IP address, and otherwise on all addresses.`,
 			if err != nil {
 				return err
 			}
+			defer watchTLSFiles(a, args[0])()
 			return renewTLS(a.Stdout, ca)
 		},
 	}
@@ -79,11 +84,26 @@ step with --copied. Without it, a rotation that has begun stays where it is.`,
 		Example: `  fencekv tls rotate-ca tls
   fencekv tls rotate-ca tls --copied`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error { return rotateCA(a.Stdout, args[0], copied) },
+		RunE: func(_ *cobra.Command, args []string) error {
+			defer watchTLSFiles(a, args[0])()
+			return rotateCA(a.Stdout, args[0], copied)
+		},
 	}
 	rotate.Flags().BoolVar(&copied, "copied", false, "all nodes and clients have the files of the last step")
 	cmd.AddCommand(initialize, renew, rotate, tlsRequestCommand(a))
 	return cmd
+}
+
+// watchTLSFiles is safefile.WatchReaders for the files of an authority. It writes them for this user alone.
+func watchTLSFiles(a *cli.App, dir string) (check func()) {
+	var paths []string
+	for _, pattern := range []string{"*", "nodes/*/*", "clients/*/*"} {
+		names, _ := fs.Glob(os.DirFS(dir), pattern) // it fails only for a bad pattern
+		for _, name := range names {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	return safefile.WatchReaders(a.ShowWarnings, paths...)
 }
 
 func tlsRequestCommand(a *cli.App) *cobra.Command {

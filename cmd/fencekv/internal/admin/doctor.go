@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/doctor"
@@ -93,6 +94,7 @@ addresses of the nodes. FILE is fencekv-debug-TIME.tar.gz by default.`,
 			return err
 		}
 		bundle.Files["version.txt"] = fmt.Appendln(nil, "fencekv", a.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		defer safefile.WatchReaders(a.ShowWarnings, file)()
 		if err := durable.WriteFile(file, 0o600, func(f *os.File) error { return bundle.Pack(f) }); err != nil {
 			return err
 		}

@@ -126,6 +126,7 @@ comes from, and hides the values that a schema marks as writeOnly.`,
 				_, err = a.Stdout.Write(text)
 				return err
 			}
+			defer safefile.WatchReaders(a.ShowWarnings, args[1])()
 			if err := safefile.Replace(args[1], os.FileMode(mode), bytes.NewReader(text)); err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 )
 
@@ -41,6 +42,7 @@ context is used, neither its credential nor its question.`,
 				if err := edit(cmd, file, strings.Join(args, "")); err != nil {
 					return err
 				}
+				defer safefile.WatchReaders(a.ShowWarnings, cli.ContextPath(a))()
 				if err := file.Write(cli.ContextPath(a)); err != nil {
 					return err
 				}

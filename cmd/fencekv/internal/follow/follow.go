@@ -11,6 +11,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/internal/compat"
 )
@@ -137,6 +138,7 @@ func (f *ConsumerFlags) Keep(a *cli.App, t *client.Tree) {
 	if f.Cache == "" {
 		return
 	}
+	defer safefile.WatchReaders(a.ShowWarnings, f.Cache)()
 	if err := saveCache(f.Cache, f.Prefix, t); err != nil {
 		cli.Notef(a, "fencekv: --cache: %v\n", err)
 	}

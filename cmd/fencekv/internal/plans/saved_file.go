@@ -126,6 +126,7 @@ func (p *Plan) Save(ctx context.Context, a *cli.App, path string, mode os.FileMo
 		_, err := text.WriteTo(a.Stdout)
 		return err
 	}
+	defer safefile.WatchReaders(a.ShowWarnings, path)()
 	saved, err := safefile.New(path, mode, secrets > 0, &text)
 	if err == nil {
 		err = saved.Replace()

@@ -170,6 +170,7 @@ you must check the exit code before you use it.`,
 				_, err = io.Copy(a.Stdout, content)
 				return err
 			}
+			defer safefile.WatchReaders(a.ShowWarnings, args[1])()
 			if err := safefile.Replace(args[1], 0o644, content); err != nil {
 				return err
 			}

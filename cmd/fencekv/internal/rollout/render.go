@@ -63,8 +63,8 @@ one revision. The FILE - is standard output. In a template:
 The manual's page templates.md lists all functions.
 
 Only the owner can read a new file, unless --mode says otherwise. A file that
-exists is replaced in one step and keeps its owner, group and mode. It is left
-alone if it would not change.
+exists is replaced in one step and keeps its owner, group, mode and ACL. If this
+user can't give it those, render warns. It is left alone if it would not change.
 
 --check is run by sh before any file is replaced, with the path of each new
 content in $1, and prevents it by failing. --exec is run by sh afterwards. If

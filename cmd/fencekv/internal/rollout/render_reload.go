@@ -215,13 +215,16 @@ func (r *renderer) install(ctx context.Context, changes []fileChange) error {
 // replace replaces all files or none. The notes for --exec come first.
 func (r *renderer) replace(changes []fileChange) error {
 	var notes, files []safefile.Content
+	var paths []string
 	for _, c := range changes {
+		paths = append(paths, c.out)
 		files = append(files, safefile.Content{Path: c.out, Mode: os.FileMode(r.cfg.mode), Bytes: c.content})
 		if r.cfg.exec != "" {
 			text := fmt.Appendf(nil, "fencekv render has replaced %s, and --exec has not succeeded since then.\n", filepath.Base(c.out))
 			notes = append(notes, safefile.Content{Path: reloadNote(c.out), Mode: 0o600, Bytes: text})
 		}
 	}
+	defer safefile.WatchReaders(r.app.ShowWarnings, paths...)()
 	if err := safefile.ReplaceAll(append(notes, files...)...); err != nil {
 		return err
 	}

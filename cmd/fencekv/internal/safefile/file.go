@@ -14,8 +14,8 @@ import (
 	"github.com/fencekv/fencekv/internal/sys/platform"
 )
 
-// Replace writes a file. An existing file keeps its owner, group and mode. If path is a symbolic
-// link, the file behind it is replaced.
+// Replace writes a file. An existing file keeps its mode and ACL, and its owner and group if this process
+// may set them. Use WatchReaders to tell the user if not. If path is a symbolic link, the file behind it is replaced.
 func Replace(path string, mode os.FileMode, content io.Reader) error {
 	file, err := New(path, mode, false, content)
 	if err != nil {
@@ -32,12 +32,13 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 		return nil, err
 	}
 	owner, group := -1, -1 // those of this process
+	keepsMode := false
 	if info, err := os.Lstat(path); err == nil {
 		if !info.Mode().IsRegular() {
 			return nil, fmt.Errorf("%s is not a regular file", path)
 		}
 		if old := info.Mode().Perm(); !secret || !IsPublic(old) {
-			mode = old
+			mode, keepsMode = old, true
 		}
 		if user, users, ok := platform.Owner(info); ok {
 			if secret && isPlanted(path, user) {
@@ -49,6 +50,9 @@ func New(path string, mode os.FileMode, secret bool, content io.Reader) (*durabl
 	return durable.NewFile(path, mode, func(file *os.File) error {
 		// This can fail if the process is not root. The file then belongs to it, like a new one.
 		_ = file.Chown(-1, group)
+		if keepsMode {
+			copyACL(file, path)
+		}
 		_ = file.Chown(owner, -1)
 		_, err := io.Copy(file, content)
 		return err
