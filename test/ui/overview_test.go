@@ -62,7 +62,7 @@ func TestOverview(t *testing.T) {
 	dana.Secret = addPrincipal(t, n, "dana", "", "read", "write", "lock")
 	commit(t, dana, "search/", "Add two shards", map[string]string{"shards/1": "a", "shards/2": "b"})
 	harness.Decode[wire.Changed](t, n.Send(t, "PUT", "/v1/policies/search/", nil, map[string]int{"maxKeys": 2}))
-	commit(t, dana, "shop/", "First rollout", map[string]string{"timeout": "10s", "workers": "4"})
+	first := commit(t, dana, "shop/", "First rollout", map[string]string{"timeout": "10s", "workers": "4"})
 	var edit uint64 // of the last part
 	for _, key := range []string{"shop/retry", "shop/timeout"} {
 		part := wire.Txn{Resource: "shop/", Ops: []wire.TxnOp{{Op: wire.OpPut, Key: key, Value: wire.MakeValue([]byte("soon"))}}}
@@ -70,14 +70,14 @@ func TestOverview(t *testing.T) {
 		edit = harness.Decode[wire.Committed](t, dana.Send(t, "POST", "/v1/txn", header, part)).Revision
 	}
 	register(t, n.Client, "rollouts/shop/@consumers/1", fmt.Sprintf(
-		`{"name":"web-1","prefixes":["shop/"],"state":"refused","revision":%d,"reason":"timeout is not a duration"}`, edit))
+		`{"name":"web-1","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d,"reason":"timeout is not a duration"}`, edit, first))
 	late := harness.Decode[wire.Granted](t, dana.Acquire(t, "jobs/report", nil, wire.Acquire{Holder: "worker-1", TTLMs: 600_000}))
 	dana.Release(t, late.Resource, nil, late.LeaseID)
 	dana.Acquire(t, "jobs/report", nil, wire.Acquire{Holder: "worker-2", TTLMs: 600_000})
 	dana.Put(t, "jobs/report", "late", harness.Header{wire.HeaderToken: fmt.Sprint(late.Token)})
 	billing := addExpiring(t, n, "billing", "shop/workers", 60*time.Hour)
 	p.press("Refresh")
-	p.see("4 things need attention", "web-1 refuses the last change of shop/", "timeout is not a duration", "The quota of search/ is full",
+	p.see("4 things need attention", "web-1 refuses a change of shop/", "timeout is not a duration", "The quota of search/ is full",
 		"worker-1 (as dana) came too late for jobs/report", "A secret of billing expires in 2 days", "Add two shards")
 	p.seeNo("does not respond")
 	p.seeNo(fmt.Sprint(edit))
@@ -89,7 +89,7 @@ func TestOverview(t *testing.T) {
 	p.await(fmt.Sprintf(`copied == "%d"`, edit))
 
 	p.press("Roll back")
-	p.see("This changes 2 keys", "It undoes this change")
+	p.see("This changes 2 keys", "It undoes only the refused change")
 	p.press("Cancel")
 
 	for secret, texts := range map[string][]string{
@@ -170,12 +170,12 @@ func TestRollBackToTheLastHealthyKeys(t *testing.T) {
 	t.Parallel()
 	n := harness.Start(t, 1).Nodes[0]
 	good := commit(t, n.Client, "shop/", "first", map[string]string{"timeout": "10s"})
-	commit(t, n.Client, "shop/", "hurry", map[string]string{"timeout": "soon"})
+	bad := commit(t, n.Client, "shop/", "hurry", map[string]string{"timeout": "soon"})
 	last := commit(t, n.Client, "shop/", "harmless", map[string]string{"motd": "hello"})
-	report := fmt.Sprintf(`{"name":"web","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d}`, last, good)
+	report := fmt.Sprintf(`{"name":"web","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d,"failed":%d}`, last, good, bad)
 	n.Acquire(t, "rollouts/shop/@consumers/1", nil, wire.Acquire{Holder: "web", TTLMs: 600_000, Value: &report, Replace: true})
 	p := open(t, n.URL+"/ui/")
-	p.see("Not healthy since: hurry")
+	p.see("Cause in shop/: hurry")
 	p.press("Roll back")
 	p.save("Roll back", "it is refused")
 	if got := string(n.Get(t, "shop/timeout").Body); got != "10s" {

@@ -31,8 +31,8 @@ export function actionBadge(action) {
 }
 
 export function reasonOf({ reason }) {
-  const [, to, rest] = reason?.match(/^rollback to revision (\d+)(.*)$/s) ?? [];
-  if (to) return [numbered("rollback to revision", to), rest];
+  const [, words, at, rest] = reason?.match(/^(rollback (?:to|of) revision) (\d+)(.*)$/s) ?? [];
+  if (at) return [numbered(words, at), rest];
   return reason || h("span", { class: "muted" }, "No reason given");
 }
 

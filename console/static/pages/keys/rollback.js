@@ -6,7 +6,7 @@ import { count, plural } from "../../lib/format.js";
 import { covers } from "../../lib/rights.js";
 import { authorOf, reasonOf, verdict } from "./parts.js";
 import { showResult } from "./result.js";
-import { goneNotice, readPast, treeDiff } from "./treediff.js";
+import { goneNotice, planDiff, readPast, treeDiff } from "./treediff.js";
 import { diffView, maskedKeys, readVersion } from "./value.js";
 import { applyChange, checkReason, keyChange } from "./write.js";
 
@@ -62,30 +62,50 @@ function keyUndo(client, key, { seen, target, reason }) {
  */
 export function offerTreeRollback(context, prefix, to, wholeLast = false) {
   const { client } = context;
+  return offerPlan(context, prefix, { to }, {
+    check: () => wholeLast && client.checkRollback(prefix),
+    async explain({ storeRevision: seen }) {
+      const range = { prefix, after: to, before: seen + 1, limit: MAX_UNDONE };
+      return Promise.all([
+        readPast(client, "/v1/history", range).then(undoneList),
+        treeDiff(client, prefix, seen, to),
+      ]);
+    },
+  });
+}
+
+/** Offers to undo just the changes of the revisions in `only`. */
+export function offerTreeUndo(context, prefix, only) {
+  return offerPlan(context, prefix, { only }, {
+    explain: async ({ keys }) => [
+      h("p", { class: "notice" }, "It undoes only the refused change. All other changes stay."),
+      await planDiff(context.client, prefix, keys),
+    ],
+  });
+}
+
+// `check` may throw a refusal before the plan is made. `explain` shows what a plan undoes.
+function offerPlan(context, prefix, target, /** @type {any} */ { check, explain }) {
+  const { client } = context;
   return offer(context, async () => {
     const impossible = (body) => ({ title: "This can't be rolled back", body });
     let plan;
     try {
-      if (wholeLast) await client.checkRollback(prefix);
-      plan = await client.checkRollback(prefix, { to });
+      await check?.();
+      plan = await client.checkRollback(prefix, target);
     } catch (/** @type {any} */ error) {
       if (error.code === "compacted") return impossible(goneNotice(error, prefix));
-      if (["limit_exceeded", "invalid_request"].includes(error.code)) {
+      if (["limit_exceeded", "invalid_request", "revision_mismatch"].includes(error.code)) {
         return impossible(verdict([error.problem]));
       }
       throw error;
     }
     if (plan.keys.length === 0) {
-      const body = h("p", "The folder has the same keys and values as before that change.");
+      const body = h("p", "The keys have the same values as before that change.");
       return { title: "Nothing to roll back", body };
     }
-    const seen = plan.storeRevision;
-    const range = { prefix, after: to, before: seen + 1, limit: MAX_UNDONE };
-    const [undone, diff, fenced] = await Promise.all([
-      readPast(client, "/v1/history", range),
-      treeDiff(client, prefix, seen, to),
-      isTreeFenced(client, prefix, plan.keys),
-    ]);
+    const [effect, fenced] =
+      await Promise.all([explain(plan), isTreeFenced(client, prefix, plan.keys)]);
     const steps = plan.parts > 1 ? `${plan.parts} transactions` : "one transaction";
     const body = [
       h("p", `This changes ${plural(plan.keys.length, "key")} in ${steps}, `,
@@ -93,12 +113,11 @@ export function offerTreeRollback(context, prefix, to, wholeLast = false) {
         plan.parts > 1 && " Readers can see a part of them.",
         plan.resumes && " It finishes a rollback that was interrupted.",
         fenced && " The console takes the folder's lock for the write."),
-      undoneList(undone),
-      diff,
+      ...effect,
       verdict(plan.refusals),
     ];
     if (plan.refusals.length > 0) return impossible(body.slice(1));
-    const change = (reason) => treeChange(client, prefix, plan, reason);
+    const change = (reason) => treeChange(client, prefix, target, plan, reason);
     return { title: `Roll back ${prefix}?`, body, change };
   });
 }
@@ -136,7 +155,7 @@ function undoneList({ changes, next }) {
     h("ul", changes.map((change) => h("li", reasonOf(change), ` (${authorOf(change)})`))));
 }
 
-function treeChange(client, prefix, { to, keys, parts, storeRevision: seen }, reason) {
+function treeChange(client, prefix, target, { keys, parts, storeRevision: seen }, reason) {
   checkReason(reason);
   const changesSince = async (limit) =>
     (await readPast(client, "/v1/history", { prefix, after: seen, limit })).changes;
@@ -145,8 +164,8 @@ function treeChange(client, prefix, { to, keys, parts, storeRevision: seen }, re
     unfinished: parts > 1 && UNFINISHED,
     isFenced: () => isTreeFenced(client, prefix, keys),
     isUnchanged: async () => (await changesSince(1)).length === 0,
-    send: (token) =>
-      client.rollback(prefix, { to, ifUnchangedSince: seen, tokens: token && [token] }, { reason }),
+    send: (token) => client.rollback(prefix,
+      { ...target, ifUnchangedSince: seen, tokens: token && [token] }, { reason }),
     findVersion: async (id) => (await changesSince(100)).find((c) => c.requestId === id),
     describe: ({ revision }) => `It changed ${plural(keys.length, "key")} at revision ${revision}.`,
   };

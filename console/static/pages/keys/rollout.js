@@ -8,9 +8,9 @@ import { h, render } from "../../lib/dom.js";
 import { count, plural, time } from "../../lib/format.js";
 import { ifSupported } from "../../lib/supported.js";
 import { badge } from "../../lib/ui.js";
+import { causeDetails, causeTitle, folderLink, undoButtons } from "./causes.js";
 import { offerEnding } from "./endrollout.js";
 import { authorOf, byline, reasonOf } from "./parts.js";
-import { offerTreeRollback } from "./rollback.js";
 import { note } from "./value.js";
 
 const MAX_CONSUMERS = 12;
@@ -49,12 +49,12 @@ export class Rollout {
   async read() {
     const path = `/v1/rollouts/${encodeURIComponent(this.#prefix)}`;
     const status = await ifSupported(this.#context.client.read(path, { limit: MAX_CONSUMERS }));
-    const shown = status && (status.rollout || status.consumers.length > 0);
+    const shown = status && (status.rollout || status.overlapping || status.consumers.length > 0);
     render(this.element, shown && this.#card(status));
   }
 
   #card(status) {
-    const { revision, counts, consumers, rollout, change } = status;
+    const { revision, counts, consumers, rollout, change, causes = [], overlapping = [] } = status;
     const state = change?.state ?? status.state;
     const stuck = whyStuck(status);
     const present = CONSUMER_STATES.filter((each) => counts[each] > 0);
@@ -70,13 +70,28 @@ export class Rollout {
           h("div", { class: "meter", "data-key": "meter", "aria-hidden": true }, present.map(part)),
         h("div", { class: "row spread", "data-key": "change" },
           changeSummary(status),
-          h("div", { class: "row" },
-            changeActions(this.#context, { ...status, state }, this.#refresh))),
+          h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
+        causes.map((cause) => this.#cause(cause)),
+        overlapping.map((other) => this.#otherRollout(other)),
         stuck && h("p", { class: "notice danger" }, stuck),
         rollout && !isUnfinished(rollout) && !(change?.revision > rollout.recorded) &&
           ending(rollout)),
       h("ul", { "aria-label": "Consumers" }, consumers.map((each) => consumerItem(each, revision))),
       others > 0 && note(`And ${count(others)} more. Those in trouble come first.`));
+  }
+
+  #cause(cause) {
+    const { rollout } = cause;
+    return h("div", { class: "notice danger row spread" },
+      h("div", h("strong", causeTitle(cause)), causeDetails(this.#context, cause),
+        rollout && rollout.prefix !== this.#prefix && h("p", "To undo it, abort the rollout of ",
+          folderLink(this.#context.rights, rollout.prefix), ".")),
+      h("div", { class: "row" }, undoButtons(this.#context, cause, this.#refresh)));
+  }
+
+  #otherRollout({ prefix, phase }) {
+    return h("p", stateBadge(phase), " A rollout of ", folderLink(this.#context.rights, prefix),
+      " is unfinished.");
   }
 }
 
@@ -90,7 +105,6 @@ export function changeSummary({ change, rollout }) {
   const summary = (made, label) => h("div", h("p", label, reasonOf(made)), byline(made));
   return h("div",
     change && summary(change, "Last change: "),
-    change?.suspect && summary(change.suspect, "Not healthy since: "),
     isUnfinished(rollout) && !change?.rollout && summary(rollout, "Rollout: "));
 }
 
@@ -102,36 +116,15 @@ export function whyStuck({ rollout, counts }) {
     `${plural(counts.lagging, "consumer")} did not take the change within ten minutes.`;
 }
 
-/** Returns the ways out of a change. If a right is missing, the node's refusal names it. */
-export function changeActions(context, { prefix, state, change, rollout }, refresh) {
-  if (!context.rights.can("write", prefix)) return [];
-  const button = (text, object, offer) => {
-    const onclick = () => offer().finally(refresh);
-    const label = `${text} the ${object} of ${prefix}`;
+/** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */
+export function endButtons(context, { prefix, change, rollout }, refresh) {
+  if (!isUnfinished(rollout) || !context.rights.can("write", prefix)) return [];
+  const button = (text, action) => {
+    const onclick = () => offerEnding(context, { rollout, change }, action).finally(refresh);
+    const label = `${text} the rollout of ${prefix}`;
     return h("button", { "data-key": text, "aria-label": label, onclick }, text);
   };
-  if (isUnfinished(rollout)) {
-    return [
-      button("Abort", "rollout", () => offerEnding(context, { rollout, change }, "abort")),
-      button("Accept", "rollout", () => offerEnding(context, { rollout, change }, "accept")),
-    ];
-  }
-  if (change?.suspect) {
-    const undoAll = () => offerTreeRollback(context, prefix, change.suspect.revision - 1);
-    return [button("Roll back", "refused changes", undoAll)];
-  }
-  const rollBack = () => offerUndo(context, prefix, change.revision).catch(context.showError);
-  // Undoing the end of a failed rollout would bring its values back.
-  const isUndo = rollout?.phase === "rolled-back" && rollout.recorded === change?.revision;
-  const failed = change && !isUndo && ["refused", "stuck"].includes(state);
-  return failed ? [button("Roll back", "last change", rollBack)] : [];
-}
-
-// A change in parts has begun before its revision.
-async function offerUndo(context, prefix, revision) {
-  const { changes } = await context.client.changes({ prefix, before: revision + 1, limit: 1 });
-  const { firstRevision = revision, parts, rollback } = changes[0] ?? {};
-  await offerTreeRollback(context, prefix, firstRevision - 1, parts > 0 && !rollback);
+  return [button("Abort", "abort"), button("Accept", "accept")];
 }
 
 function isUnfinished(rollout) {

@@ -3,7 +3,7 @@
 import { h, render } from "../../lib/dom.js";
 import { errorNotice } from "../../lib/ui.js";
 import { Pages, actionBadge } from "./parts.js";
-import { ABSENT, decodeVersion, diffView, maskedKeys, note } from "./value.js";
+import { ABSENT, decodeVersion, diffView, maskedKeys, note, readVersion } from "./value.js";
 
 const PAGE = 10;
 
@@ -18,7 +18,31 @@ export async function readPast(client, path, query) {
 }
 
 /** Resolves to an element with the first keys, which reads the others when the user asks. */
-export async function treeDiff(client, prefix, from, to) {
+export function treeDiff(client, prefix, from, to) {
+  return pagedDiff(client, prefix, async (after) => {
+    const query = { prefix, from, to, after, values: true, limit: PAGE };
+    const { keys, next } = await readPast(client, "/v1/diff", query);
+    return { keys: await withValues(keys, (key, side) => decodeVersion(side)), next };
+  });
+}
+
+/** Is treeDiff for the keys of a rollback's plan, which come without their values. */
+export function planDiff(client, prefix, all) {
+  const read = (key, side) => readVersion(client, key, side);
+  return pagedDiff(client, prefix, async (start = 0) => ({
+    keys: await withValues(all.slice(start, start + PAGE), read),
+    next: start + PAGE < all.length && start + PAGE,
+  }));
+}
+
+function withValues(keys, read) {
+  return Promise.all(keys.map(async (diff) => {
+    const sides = [diff.old, diff.new].map((side) => (side ? read(diff.key, side) : ABSENT));
+    return { ...diff, sides: await Promise.all(sides) };
+  }));
+}
+
+async function pagedDiff(client, prefix, readPage) {
   const element = h("div", { class: "card tree-diff" });
   const failure = h("div");
   const pages = new Pages(() => read().then(
@@ -27,8 +51,7 @@ export async function treeDiff(client, prefix, from, to) {
 
   async function read() {
     const after = pages.cursor;
-    const query = { prefix, from, to, after, values: true, limit: PAGE };
-    const { keys, next } = await readPast(client, "/v1/diff", query);
+    const { keys, next } = await readPage(after);
     const masked = await maskedKeys(client, keys.map(({ key }) => key));
     if (after !== pages.cursor) return;
     render(element,
@@ -56,7 +79,7 @@ export function goneNotice({ problem }, prefix) {
 }
 
 function keyDiff(diff, prefix, masked) {
-  const [from, to] = [diff.old, diff.new].map((side) => (side ? decodeVersion(side) : ABSENT));
+  const [from, to] = diff.sides;
   return h("div", { class: "key-value", "data-key": diff.key },
     h("p", { class: "row" }, actionBadge(diff.action), h("code", diff.key.slice(prefix.length))),
     diffView(from, to, masked));

@@ -15,7 +15,7 @@ import { verdictOf } from "../cluster/health.js";
 import { limitsOf, NEARLY_FULL } from "../keys/quotas.js";
 import { Holders, readDecisions } from "../refusals/record.js";
 import { senderName } from "../refusals/wording.js";
-import { treeFinding } from "./trees.js";
+import { treeFindings } from "./trees.js";
 
 export const MAX_SCOPES = 16; // each costs a request
 const MAX_LATE_WRITES = 100;
@@ -53,14 +53,14 @@ async function checkCluster({ client, rights, signal }) {
 async function checkChanges(context) {
   const { client, rights, signal } = context;
   if (rights.scopes().length === 0) return denied("read");
-  const { rollouts, trees, moreTrees = 0 } = await client.read("/v1/rollouts", { signal });
+  const page = await client.read("/v1/rollouts", { signal });
+  const { trees, moreTrees = 0 } = page;
   if (!trees) return { progress: "failed", text: "A node before 0.4.0 can't check this." };
-  const findings = trees
-    .map((tree) => treeFinding(context, tree, rollouts.find((r) => r.prefix === tree.prefix)))
-    .filter(Boolean);
   // The worst come first, so all that follow a healthy one are healthy.
-  const cut = moreTrees > 0 && findings.length === trees.length;
-  return result(findings, `Consumers follow ${plural(trees.length + moreTrees, "folder")}.`,
+  const { state, counts } = trees.at(-1) ?? {};
+  const cut = moreTrees > 0 && (!["healthy", "unwatched"].includes(state) || counts.dropped > 0);
+  return result(treeFindings(context, page),
+    `Consumers follow ${plural(trees.length + moreTrees, "folder")}.`,
     cut && `Only the worst ${count(trees.length)}.`, only(rights.scopes()));
 }
 

@@ -1,14 +1,47 @@
-// Says what is the matter with a folder that consumers follow.
+// Says what is the matter with the folders that consumers follow.
 
 import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { href } from "../../lib/router.js";
-import { changeActions, changeSummary, countsText, whyStuck } from "../keys/rollout.js";
+import { causeDetails, causeTitle, undoButtons } from "../keys/causes.js";
+import { changeSummary, countsText, endButtons, whyStuck } from "../keys/rollout.js";
 
-/** Returns a finding, or undefined if all is well. `rollout` is the folder's latest, if any. */
-export function treeFinding(context, tree, rollout) {
-  const { prefix, counts, refusal } = tree;
-  const status = { ...tree, rollout };
+/** Returns one finding for each cause of refusals, and one for each folder with another problem. */
+export function treeFindings(context, { rollouts, trees, causes = [] }) {
+  const statusOf = (prefix) => ({
+    ...trees.find((tree) => tree.prefix === prefix),
+    prefix,
+    rollout: rollouts.find((rollout) => rollout.prefix === prefix),
+  });
+  const isExplained = ({ prefix, state }) =>
+    state === "refused" || causes.some(({ rollout }) => rollout?.prefix === prefix);
+  return [
+    ...causes.map((cause) => causeFinding(context, cause, statusOf)),
+    ...trees.map((tree) => !isExplained(tree) && treeFinding(context, statusOf(tree.prefix))),
+  ].filter(Boolean);
+}
+
+function causeFinding(context, cause, statusOf) {
+  const { prefix, first, suspects, noUndo, rollout } = cause;
+  return {
+    id: `cause ${prefix} ${suspects?.[0].revision ?? noUndo}`,
+    tone: "danger",
+    label: "Refused",
+    title: causeTitle(cause),
+    link: href("keys", { key: prefix }),
+    details: [
+      first.reason && h("pre", `${first.name}: ${first.reason}`),
+      causeDetails(context, cause),
+      rollout && h("p", whyStuck({ rollout, counts: {} }) || "The pipeline is about to undo it."),
+    ],
+    actions: rollout ? endButtons(context, statusOf(rollout.prefix), context.refresh)
+      : undoButtons(context, cause, context.refresh),
+  };
+}
+
+// Returns undefined if all is well.
+function treeFinding(context, status) {
+  const { prefix, counts } = status;
   const headline = headlineOf(status);
   if (!headline) return undefined;
   const [tone, label, title] = headline;
@@ -19,23 +52,17 @@ export function treeFinding(context, tree, rollout) {
     title,
     link: href("keys", { key: prefix }),
     details: [
-      refusal?.reason && h("pre", `${refusal.name}: ${refusal.reason}`),
       h("p", whyStuck(status)),
       label === "Dropped" ? h("p", "Such a consumer may still run, and misses all changes.")
         : changeSummary(status),
       h("p", { class: "muted small" }, `Consumers: ${countsText(counts) || "none"}`),
     ],
-    actions: changeActions(context, status, context.refresh),
+    actions: endButtons(context, status, context.refresh),
   };
 }
 
-function headlineOf({ prefix, state, counts, refusal, rollout, change }) {
+function headlineOf({ prefix, state, counts, rollout }) {
   if (state === "stuck") return ["danger", "Stuck", `A change of ${prefix} is stuck`];
-  if (state === "refused") {
-    const verb = refusal.state === "lost" ? "has died with" : "refuses";
-    const changes = change?.suspect ? "changes" : "change";
-    return ["danger", "Refused", `${refusal.name} ${verb} the last ${changes} of ${prefix}`];
-  }
   const dropped = counts.dropped > 0 && `${plural(counts.dropped, "consumer")} stopped reporting`;
   if (state !== "rolling") return dropped && ["warn", "Dropped", `${dropped} on ${prefix}`];
   const label = rollout?.phase === "baking" ? "Baking" : "Rolling out";

@@ -1,0 +1,75 @@
+//go:build linux
+
+package ui
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fencekv/fencekv/test/kit/harness"
+)
+
+// If this fails, one bad default fills the first page with buttons, most of which undo good changes.
+func TestOneCauseIsOneCard(t *testing.T) {
+	t.Parallel()
+	n := harness.StartProtected(t, 1).Nodes[0]
+	awaitLevel2(t, n)
+	services := []string{"cfg/dev/api/", "cfg/dev/web/", "cfg/prod/api/", "cfg/prod/web/", "cfg/prod/worker/"}
+	commit(t, n.Client, "cfg/defaults/", "First values", map[string]string{"timeout": "10s", "log": "info"})
+	var ran uint64
+	for _, own := range services {
+		commit(t, n.Client, own, "First values", map[string]string{"password": "leaked"})
+		ran = commit(t, n.Client, own, "Rotate the password", map[string]string{"password": "rotated"})
+	}
+	report := func(own, state string, revision, running, failed uint64) {
+		register(t, n.Client, "rollouts/"+own+"@consumers/1", fmt.Sprintf(
+			`{"name":%q,"prefixes":["cfg/defaults/",%q],"state":%q,"revision":%d,"running":%d,"failed":%d,"reason":"timeout is not a duration"}`,
+			own[len("cfg/"):]+"1", own, state, revision, running, failed))
+	}
+	bad := commit(t, n.Client, "cfg/defaults/", "Wait less", map[string]string{"timeout": "soon"})
+	last := commit(t, n.Client, "cfg/defaults/", "Log more", map[string]string{"log": "debug"})
+	for _, own := range services {
+		report(own, "refused", last, ran, bad)
+	}
+	p := open(t, n.URL+"/ui/")
+	p.hurry()
+	hasButtons := func(within string, want int) {
+		t.Helper()
+		p.await(fmt.Sprintf(`[...document.querySelectorAll("%s button")].filter((b) => b.innerText == "Roll back").length == %d`, within, want))
+	}
+	p.signIn(addPrincipal(t, n, "team", "cfg/prod/api/", "read", "write", "lock"))
+	p.see("1 thing needs attention", "No undo is advised, because you may not read")
+	p.seeNo("Wait less")
+	hasButtons(".findings", 0)
+	p.press("Sign out")
+
+	p.signIn(addPrincipal(t, n, "oncall", "cfg/", "read", "write", "lock"))
+	p.see("1 thing needs attention", "5 consumers refuse a change of cfg/defaults/", "Cause in cfg/defaults/: Wait less")
+	hasButtons(".findings", 1)
+	p.checkLooks("overview-cause")
+	p.visit("#/keys?key=cfg/prod/api/")
+	p.see("Cause in cfg/defaults/: Wait less")
+	hasButtons(".rollout", 1)
+	p.checkLooks("rollout-cause")
+	p.click(".rollout [aria-label^='Roll back']")
+	p.see("Roll back cfg/defaults/?", "This changes 1 key", "All other changes stay", "soon", "10s")
+	p.checkLooks("rollout-undo")
+	p.save("Roll back", "it is refused")
+	for key, want := range map[string]string{"cfg/defaults/timeout": "10s", "cfg/defaults/log": "debug", "cfg/prod/api/password": "rotated"} {
+		if got := string(n.Get(t, key).Body); got != want {
+			t.Errorf("%s is %q, want %q", key, got, want)
+		}
+	}
+
+	ran = commit(t, n.Client, "cfg/defaults/", "Log less", map[string]string{"log": "info"})
+	commit(t, n.Client, "cfg/prod/api/", "More workers", map[string]string{"workers": "8"})
+	last = commit(t, n.Client, "cfg/defaults/", "Wait longer", map[string]string{"timeout": "long"})
+	for _, own := range services {
+		report(own, "healthy", last, last, 0)
+	}
+	report("cfg/prod/api/", "refused", last, ran, last)
+	p.visit("#/overview")
+	p.see("1 thing needs attention", "Suspect in cfg/prod/api/: More workers", "Suspect in cfg/defaults/: Wait longer", "any of 2 changes may be the cause")
+	hasButtons(".findings", 0)
+	p.checkLooks("overview-suspects")
+}
