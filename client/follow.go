@@ -67,7 +67,8 @@ func AllowEmpty() FollowOption { return func(f *follower) { f.allowEmpty = true 
 //   - A [ReplacedError] says that the next Tree comes from another cluster.
 //   - With [Report], your own error says that you have refused the newest keys.
 //
-// For keys that expire, such as a list of live servers, pass [KeepLeased].
+// For keys that expire, such as a list of live servers, pass [KeepLeased]. To take part in rollouts in
+// stages, pass [Stages].
 //
 // Follow ends only when ctx ends, and the last error is that of ctx.
 func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOption) iter.Seq2[*Tree, error] {
@@ -77,12 +78,17 @@ func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOpt
 		for _, option := range options {
 			option(f)
 		}
+		var r *Reporter
 		if f.use != nil {
-			r := c.NewReporter(ReporterOptions{Prefixes: []string{prefix}})
+			r = c.NewReporter(ReporterOptions{Prefixes: []string{prefix}, Stages: f.staged})
 			defer r.Close()
 			f.reportTo(r)
 		}
-		if err := f.run(ctx); !errors.Is(err, errStopped) {
+		run := f.run
+		if f.staged {
+			run = func(ctx context.Context) error { return f.runStaged(ctx, r) }
+		}
+		if err := run(ctx); !errors.Is(err, errStopped) {
 			yield(nil, err)
 		}
 	}
@@ -93,6 +99,7 @@ func (c *Client) Follow(ctx context.Context, prefix string, options ...FollowOpt
 type follower struct {
 	yield      func(*Tree, error) bool
 	allowEmpty bool
+	staged     bool
 	use        func(*Tree) error // see Report; may be nil
 	grace      *grace            // see KeepLeased; may be nil
 
@@ -101,9 +108,36 @@ type follower struct {
 
 	configured bool // the caller's latest Tree has keys that don't expire
 
-	// These two are zero while the caller knows of no loss of contact.
-	nextReport time.Time
-	interval   time.Duration // between the last report and the next one
+	cutOff cutOffReports
+}
+
+// cutOffReports spaces out the reports of a loss of contact. It is zero while the caller knows of none.
+type cutOffReports struct {
+	next     time.Time
+	interval time.Duration // between the last report and the next one
+}
+
+func (r *cutOffReports) isZero() bool { return r.next.IsZero() }
+
+// isDue reports whether it is time for a report, and counts it as made.
+func (r *cutOffReports) isDue() bool {
+	if time.Now().Before(r.next) {
+		return false
+	}
+	r.interval = min(max(2*r.interval, 5*time.Second), time.Minute)
+	r.next = time.Now().Add(r.interval)
+	return true
+}
+
+// withoutDeadline returns a context that ends with ctx. Calls give up before a deadline if there is no time
+// for another try, and that would look like a loss of contact.
+func withoutDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, cancel)
+	return calls, func() {
+		stop()
+		cancel()
+	}
 }
 
 // unnamedStore stands for the store of nodes that name none. They ignore it. A node that names its store
@@ -116,11 +150,8 @@ const unnamedStore = "unnamed"
 // does not get in contact with the cluster, run reads all keys again. Only the leader can answer
 // that, so it shows whether there is contact.
 func (f *follower) run(ctx context.Context) error {
-	// Calls give up before a deadline if there is no time for another try. That would look like a
-	// loss of contact, so they get a context without the deadline.
-	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	calls, cancel := withoutDeadline(ctx)
 	defer cancel()
-	defer context.AfterFunc(ctx, cancel)()
 	defer f.grace.stop()
 	pause := newBackoff(100*time.Millisecond, 5*time.Second)
 	for ctx.Err() == nil {
@@ -218,10 +249,10 @@ func (f *follower) readChanges(ctx context.Context) error {
 // show yields t, unless the caller knows these keys and has not heard of a loss of contact since.
 func (f *follower) show(ctx context.Context, t *Tree) error {
 	f.grace.probeFor(ctx, t)
-	known := f.tree != nil && f.nextReport.IsZero() && maps.EqualFunc(f.tree.Keys, t.Keys, func(a, b TreeKey) bool {
+	known := f.tree != nil && f.cutOff.isZero() && maps.EqualFunc(f.tree.Keys, t.Keys, func(a, b TreeKey) bool {
 		return a.Revision == b.Revision && a.Missing == b.Missing && bytes.Equal(a.Value, b.Value)
 	})
-	f.tree, f.nextReport, f.interval = t, time.Time{}, 0
+	f.tree, f.cutOff = t, cutOffReports{}
 	more := true
 	switch {
 	case known:
@@ -245,12 +276,7 @@ func (f *follower) lacksKeys(t *Tree) bool {
 // report yields a CutOffError, unless the last one was a short time ago. It always returns an
 // error.
 func (f *follower) report(err error) error {
-	if time.Now().Before(f.nextReport) {
-		return err
-	}
-	f.interval = min(max(2*f.interval, 5*time.Second), time.Minute)
-	f.nextReport = time.Now().Add(f.interval)
-	if !f.yield(nil, &CutOffError{Since: f.watch.heard, Err: err}) {
+	if f.cutOff.isDue() && !f.yield(nil, &CutOffError{Since: f.watch.heard, Err: err}) {
 		return errStopped
 	}
 	return err

@@ -25,6 +25,9 @@ type ReporterOptions struct {
 	Name string
 	// OnError, if set, is called from another goroutine when the store begins to refuse the reports.
 	OnError func(error)
+	// Stages says that your program uses only Trees that have passed a [Gate]. Call Trying whenever a Tree
+	// makes a difference to it. Otherwise a rollout looks for another canary.
+	Stages bool
 }
 
 // Reporter tells the store whether your program works with its keys. `fencekv rollout status` shows
@@ -155,17 +158,38 @@ func (r *Reporter) sayStopped(ctx context.Context, token uint64) {
 func (r *Reporter) set(state string, t *Tree, cause string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.setLocked(state, t, cause)
+}
+
+// repeat says that t has the same keys as the last Tree, and so the same result.
+func (r *Reporter) repeat(t *Tree) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.newest.State != "" {
+		r.setLocked(r.newest.State, t, r.newest.cause)
+	}
+}
+
+// The callers of the methods below hold r.mu.
+
+func (r *Reporter) setLocked(state string, t *Tree, cause string) bool {
 	last := r.newest
 	retried := state == wire.ConsumerTrying && last.State == wire.ConsumerRefused // a rollout must not miss the refusal
-	if r.key == nil || last.Revision == t.Revision && (last.State == state && last.cause == cause || retried) {
+	if r.key == nil || last.Revision == t.Revision && slices.Equal(last.Held, t.Held) && (last.State == state && last.cause == cause || retried) {
 		return false
 	}
 	r.newest = report{cause: cause, ConsumerReport: wire.ConsumerReport{
 		Name: r.options.Name, Prefixes: r.options.Prefixes, State: state, StartedMs: r.started.UnixMilli(),
 		Revision: t.Revision, Running: last.Running, Reason: r.reasons.shown(cause, t, state == wire.ConsumerHealthy),
+		Stages: r.options.Stages, Held: t.Held, RunningHeld: last.RunningHeld, Tried: last.Tried,
 	}}
 	if state == wire.ConsumerHealthy {
-		r.newest.Running = t.Revision
+		r.newest.Running, r.newest.RunningHeld = t.Revision, t.Held
+	}
+	if r.options.Stages && state != wire.ConsumerHealthy {
+		r.newest.Tried = &wire.Tried{Revision: t.Revision, Held: t.Held}
+	} else if r.options.Stages && last.Tried == nil {
+		r.newest.Tried = &wire.Tried{}
 	}
 	r.newest.Failed = firstFailure(last.Failed, state, t.Revision)
 	if state == wire.ConsumerHealthy && last.State == state {
@@ -187,8 +211,6 @@ func firstFailure(failed uint64, state string, revision uint64) uint64 {
 	}
 	return failed
 }
-
-// The callers of the methods below hold r.mu.
 
 func (r *Reporter) sendWhenQuiet() {
 	r.stopDelay()

@@ -18,6 +18,9 @@ type Tree struct {
 	// StoreID says which store the keys come from. Revisions of different stores can't be compared.
 	// It is empty if the node runs an older release.
 	StoreID string
+	// Held has the revisions of the changes that a [Gate] has kept out, because your program is not admitted
+	// to them yet.
+	Held []uint64
 }
 
 // TreeKey is the value of a key in a Tree.

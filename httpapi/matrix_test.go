@@ -78,6 +78,7 @@ var routes = []route{
 	{"GET /v1/timeline/#", "", "read", forResource},
 	{"GET /v1/document/#", "", "read", forResource},
 	{"GET /v1/rollouts/#", "", "read", forResource},
+	{"GET /v1/admission?revision=1&prefix=#", "", "read", forPrefix},
 	{"GET /v1/fenced/#", "", "write", forKey},
 	{"GET /v1/requests/#?id=x", "", "read", forResource},
 	{"POST /v1/seal/#?id=x", "", "write lock admin", forResource},

@@ -69,6 +69,17 @@ func onPrefix(right fsm.Right) needs {
 	}
 }
 
+// onLayers is like onPrefix, for each line of the parameter.
+func onLayers(right fsm.Right) needs {
+	return func(c *call.Call) (all []fsm.Need, _ error) {
+		layers, err := c.QueryLayers()
+		for _, prefix := range layers {
+			all = append(all, fsm.PrefixNeed(right, prefix))
+		}
+		return all, err
+	}
+}
+
 // onDecisions is for the decisions about the parameter resource and everything under it.
 func onDecisions(c *call.Call) ([]fsm.Need, error) {
 	resource, err := c.QueryPrefix("resource")

@@ -220,7 +220,13 @@ func (g groups) routes() []route {
 		{"/v1/rollouts/", anySegments, []endpoint{
 			{
 				method: "GET", serve: g.keys.GetRollout, needs: onResource(fsm.RightRead), traits: call.Ordinary,
-				params: []string{"limit", "consistency"},
+				params: []string{"limit", "consistency", "stages"},
+			},
+		}},
+		{"/v1/admission", "", []endpoint{
+			{
+				method: "GET", serve: g.keys.Watches.GetAdmission, needs: onLayers(fsm.RightRead), traits: call.Ordinary,
+				params: []string{"prefix", "revision", "consumer", "held", "wait"},
 			},
 		}},
 		{"/v1/terraform/", anySegments, []endpoint{

@@ -1344,6 +1344,10 @@ paths:
         - $ref: '#/components/parameters/Resource'
         - $ref: '#/components/parameters/Limit'
         - $ref: '#/components/parameters/Consistency'
+        - name: stages
+          in: query
+          description: Add what a pipeline must know for a rollout in stages.
+          schema: {type: boolean}
       responses:
         '200':
           description: The consumers, and the latest rollout.
@@ -1352,6 +1356,51 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/RolloutStatus'}
         default: {$ref: '#/components/responses/ReadProblem'}
+
+  /v1/admission:
+    x-constant: RouteAdmission
+    x-link: true
+    get:
+      operationId: getAdmission
+      tags: [keys]
+      summary: Ask which changes a consumer must not use yet
+      x-handler: keys.Watches.GetAdmission
+      x-needs: onLayers(read)
+      x-traits: [Ordinary]
+      description: >-
+        A consumer that takes part in stages asks this before it uses keys that it has read. Needs
+        the right `read` on all keys with each prefix.
+      parameters:
+        - name: prefix
+          in: query
+          description: The prefixes that the consumer follows, one on each line. At most 64.
+          schema: {type: string}
+        - name: revision
+          in: query
+          required: true
+          description: Of the keys that it has read.
+          schema: {type: integer, format: int64}
+        - name: consumer
+          in: query
+          description: The key of its report. Without one, it is admitted with the last stage.
+          schema: {type: string}
+        - name: held
+          in: query
+          description: The `held` of the last response, with commas between the revisions.
+          schema: {type: string}
+        - name: wait
+          in: query
+          description: With `held`, wait up to this long for it to change, such as `30s`. At most `10m`.
+          schema: {type: string}
+      responses:
+        '200':
+          description: What the consumer must use instead.
+          headers: *readHeaders
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Admission'}
+        default: {$ref: '#/components/responses/ReadProblem'}
+      x-codes: [compacted]
 
   /v1/terraform/{state}:
     x-constant: RouteTerraform
@@ -3623,6 +3672,61 @@ components:
         at: {type: string, format: date-time}
         endedBy: {type: string, description: Who has aborted or accepted it.}
         recorded: {type: integer, format: int64, description: Revision at which the phase was recorded.}
+        stage: {$ref: '#/components/schemas/Stage'}
+
+    Stage:
+      type: object
+      description: How far a rollout in stages has come.
+      required: [sizes, number]
+      properties:
+        sizes:
+          type: array
+          items: {type: string}
+          description: Such as `1` and `25%`. One more stage follows, for all consumers.
+        number: {type: integer, format: int64, description: "Of the open stage, from 1."}
+
+    StageProgress:
+      type: object
+      description: What a pipeline must know to begin a rollout in stages, and to fill the open stage.
+      required: [consumers, admitted, healthy, unaffected, vacant, more, through]
+      properties:
+        obstacle: {type: string, description: Why a rollout in stages can't begin.}
+        failure: {type: string, description: Why the open stage can't succeed.}
+        consumers: {type: integer, format: int64, description: To which the change may make a difference.}
+        admitted: {type: integer, format: int64, description: Of those.}
+        healthy: {type: integer, format: int64, description: Of those that are admitted.}
+        unaffected: {type: integer, format: int64, description: Admitted ones to which it has made none.}
+        vacant: {type: integer, format: int64, description: Places whose consumers have ended.}
+        more: {type: integer, format: int64, description: Consumers that the stage still needs.}
+        through: {type: integer, format: int64, description: Their reports were created up to this revision.}
+
+    Admission:
+      description: Turns the keys that a consumer has read into those that it may use.
+      allOf:
+        - $ref: '#/components/schemas/Read'
+        - type: object
+          required: [keys, revision, held]
+          properties:
+            keys:
+              type: array
+              items: {$ref: '#/components/schemas/WatchedKey'}
+              description: The previous values of the keys that are held back. Apply them like changes.
+            revision: {type: integer, format: int64, description: Of the keys after that.}
+            held:
+              type: array
+              items: {type: integer, format: int64}
+              description: Revisions of the changes that are held back, in order.
+            outdated:
+              type: boolean
+              description: Don't use the keys at all. They have changed, so ask again with newer ones.
+
+    Tried:
+      type: object
+      description: The last keys that have made a difference to a consumer. Without this, all do.
+      required: [revision]
+      properties:
+        revision: {type: integer, format: int64}
+        held: {type: array, items: {type: integer, format: int64}}
 
     RolloutStatus:
       description: The consumers of a prefix.
@@ -3644,6 +3748,10 @@ components:
             revision: {type: integer, format: int64, description: Of the newest change.}
             counts: {$ref: '#/components/schemas/ConsumerCounts'}
             rollout: {$ref: '#/components/schemas/Rollout'}
+            heldBy:
+              type: string
+              description: The prefix of a rollout here, above or below, that has stages left to open.
+            stages: {$ref: '#/components/schemas/StageProgress'}
             change: {$ref: '#/components/schemas/LatestChange'}
             causes:
               type: array
@@ -3697,6 +3805,16 @@ components:
           type: integer
           format: int64
           description: When it began to report, in Unix milliseconds. Without it, it is never `dropped`.
+        stages: {type: boolean, description: It takes part in stages.}
+        held:
+          type: array
+          items: {type: integer, format: int64}
+          description: From the `Admission` of the keys that it reports on.
+        runningHeld:
+          type: array
+          items: {type: integer, format: int64}
+          description: The same for the last keys with which it was healthy.
+        tried: {$ref: '#/components/schemas/Tried'}
 
     ConsumerCounts:
       type: object

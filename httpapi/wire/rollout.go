@@ -63,6 +63,11 @@ type ConsumerReport struct {
 	// StartedMs is when it began to report, in Unix milliseconds. Without that it is never dropped, because
 	// nobody could tell when it has been replaced.
 	StartedMs int64 `json:"startedMs,omitempty"`
+
+	Stages      bool     `json:"stages,omitempty"`      // it takes part in stages
+	Held        []uint64 `json:"held,omitempty"`        // see Admission; of the keys at Revision
+	RunningHeld []uint64 `json:"runningHeld,omitempty"` // the same of those at Running
+	Tried       *Tried   `json:"tried,omitempty"`       // nil if all keys make a difference to it
 }
 
 // Consumer is a report, with the state that it means for one prefix.
@@ -100,6 +105,8 @@ type Rollout struct {
 
 	EndedBy  string `json:"endedBy,omitempty"`  // who has aborted or accepted it
 	Recorded uint64 `json:"recorded,omitempty"` // revision at which the phase was recorded
+
+	Stage *Stage `json:"stage,omitempty"` // nil if it has no stages
 }
 
 // LatestChange is the newest change of a tree, whoever has made it.
@@ -149,6 +156,9 @@ type RolloutStatus struct {
 
 	Causes      []Cause      `json:"causes,omitempty"`      // why consumers have refused or are lost; at most 100
 	Overlapping []RolloutRef `json:"overlapping,omitempty"` // unfinished rollouts above and below the prefix; at most 10
+
+	HeldBy string         `json:"heldBy,omitempty"` // prefix of a rollout here, above or below, that has stages left to open
+	Stages *StageProgress `json:"stages,omitempty"` // only with ?stages=true
 	Read
 }
 

@@ -32,6 +32,7 @@ const (
 	RouteDocument      = "/v1/document/"           // GET: Read a tree as one typed document.
 	RouteAbort         = "/v1/abort/"              // POST: Undo a rollout that is running or stuck.
 	RouteAccept        = "/v1/accept/"             // POST: Keep the change of a rollout that is running or stuck.
+	RouteAdmission     = "/v1/admission"           // GET: Ask which changes a consumer must not use yet.
 	RouteTerraform     = "/v1/terraform/"          // GET: Read a Terraform state or its history. POST: Store a new version of a Terraform state. DELETE: Delete a Terraform state with all its versions. LOCK: Lock a Terraform state. UNLOCK: Unlock a Terraform state.
 	RouteBackup        = "/v1/backup"              // GET: Download the whole store.
 	RouteRestore       = "/v1/restore"             // POST: Replace the store's contents with a backup.

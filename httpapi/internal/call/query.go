@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -77,6 +78,18 @@ func (c *Call) QueryPrefix(name string) (string, error) {
 		return "", problem.Invalid(name, "must be UTF-8 of at most %d bytes", fsm.MaxKeyBytes)
 	}
 	return text, nil
+}
+
+// maxLayers limits the prefixes of QueryLayers. Each can cost a walk over keys.
+const maxLayers = 64
+
+// QueryLayers returns the prefixes in the parameter prefix, which may have several.
+func (c *Call) QueryLayers() ([]string, error) {
+	layers := strings.SplitN(c.Query.Get("prefix"), wire.LayerSeparator, maxLayers+1)
+	if len(layers) > maxLayers || slices.ContainsFunc(layers, func(p string) bool { return len(p) > fsm.MaxKeyBytes || !utf8.ValidString(p) }) {
+		return nil, problem.Invalid("prefix", "must be at most %d lines of UTF-8, each of at most %d bytes", maxLayers, fsm.MaxKeyBytes)
+	}
+	return layers, nil
 }
 
 // QueryRequestID returns the request ID in the parameter id.

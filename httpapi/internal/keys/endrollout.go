@@ -147,7 +147,7 @@ func (e *ending) plan(state *fsm.State, record *rollouts.Record, recorded uint64
 		if err := e.c.StartBuilding(); err != nil {
 			return nil, err
 		}
-		undo, err := planRollback(state, e.prefix, &record.Previous)
+		undo, err := planAbort(state, e.prefix, record)
 		if e.c.Ticket.EndBuilding(); err != nil {
 			return nil, err
 		}
@@ -163,6 +163,15 @@ func (e *ending) plan(state *fsm.State, record *rollouts.Record, recorded uint64
 	put := &fsm.Put{Key: rollouts.RecordKey(e.prefix), Value: record.Encode(), ContentType: wire.TypeJSON, If: fsm.Condition{Revision: recorded}}
 	txn.Ops = append(txn.Ops, put)
 	return txn, nil
+}
+
+// planAbort returns what undoes a rollout. One in stages outlasts later changes, which must stay.
+func planAbort(state *fsm.State, prefix string, record *rollouts.Record) (*rollbackPlan, error) {
+	if record.Stages == nil {
+		return planRollback(state, prefix, &record.Previous)
+	}
+	changes, err := record.Undo(state, prefix, prefix)
+	return &rollbackPlan{changes: changes}, goneProblem(err, history.Tree, state, prefix)
 }
 
 // endingTTLMs is the lease of the lock that is taken for the transaction.

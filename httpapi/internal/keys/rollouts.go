@@ -21,11 +21,18 @@ func (h *Handlers) GetRollout(w http.ResponseWriter, c *call.Call) error {
 	if !strings.HasSuffix(prefix, "/") {
 		return problem.Invalid("prefix", "must end in a slash")
 	}
+	stages, err := c.QueryFlag("stages")
+	if err != nil {
+		return err
+	}
 	state, read, limit, err := h.readRollouts(w, c)
 	if err != nil {
 		return err
 	}
 	status := rollouts.Status(state, prefix, func(key string) bool { return state.Allows(c.Who, fsm.RightRead, key) })
+	if status.HeldBy = rollouts.HeldBy(state, prefix); stages {
+		status.Stages = rollouts.Progress(state, prefix)
+	}
 	list := call.JsonList{Call: c}
 	for _, consumer := range status.Consumers[:min(limit, len(status.Consumers))] {
 		if err := list.Add(consumer); err != nil {

@@ -16,13 +16,15 @@ type changes struct {
 	deleted []*fsm.Entry // after that
 	ofTree  *fsm.Value   // the newest value or tombstone that is part of the tree; may be nil
 
+	current map[uint64]bool // revisions of the values and tombstones
+
 	firstMs map[uint64]int64 // results of firstAfter
 }
 
 func findChanges(s *fsm.State, prefix string) *changes {
-	c := &changes{s: s, prefix: prefix, firstMs: map[uint64]int64{}}
+	c := &changes{s: s, prefix: prefix, current: map[uint64]bool{}, firstMs: map[uint64]int64{}}
 	for e := range s.Entries(prefix, "") {
-		c.newest = max(c.newest, e.Now.Revision)
+		c.newest, c.current[e.Now.Revision] = max(c.newest, e.Now.Revision), true
 		if !e.Now.Deleted {
 			c.written = max(c.written, e.Now.Revision)
 		} else if e.Now.Revision > c.written {

@@ -32,6 +32,8 @@ type Record struct {
 
 	// Yields says that the pipeline stops when somebody else ends its rollout. That of 0.3.0 would undo it.
 	Yields bool `json:"yields,omitempty"`
+
+	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
 }
 
 // Encode returns the value to store.
@@ -68,8 +70,8 @@ func All(s *fsm.State, wanted func(prefix string) bool) iter.Seq[*wire.Rollout] 
 // recorded yields the prefixes that begin with under, and may have a record.
 func recorded(s *fsm.State, under string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for e := range s.Entries(wire.RolloutPrefix+under, "") {
-			prefix, isRecord := strings.CutSuffix(strings.TrimPrefix(e.Key, wire.RolloutPrefix), recordSuffix)
+		for key := range besideReports(s, wire.RolloutPrefix+under) {
+			prefix, isRecord := strings.CutSuffix(strings.TrimPrefix(key, wire.RolloutPrefix), recordSuffix)
 			if isRecord && strings.HasSuffix(prefix, "/") && !yield(prefix) {
 				return
 			}
@@ -115,13 +117,26 @@ func latest(s *fsm.State, prefix string) *wire.Rollout {
 		Prefix: prefix, Phase: r.Phase, Holder: oneLine(r.Holder, maxName), Author: oneLine(r.Author, maxName), Token: r.Token,
 		Revision: r.Revision, Previous: r.Previous, Changes: r.Changes,
 		Reason: oneLine(r.Reason, maxReason), Failure: oneLine(r.Failure, maxReason), At: wire.FormatTime(stored.WallMs),
-		EndedBy: oneLine(r.EndedBy, maxName), Recorded: stored.Revision,
+		EndedBy: oneLine(r.EndedBy, maxName), Recorded: stored.Revision, Stage: r.Stages.describe(),
 	}
 }
 
 // Read returns the record of a prefix with the phase that it has now, and the value that holds it. Both are
 // nil if there is none.
 func Read(s *fsm.State, prefix string) (*Record, *fsm.Value) {
+	r, stored := readStored(s, prefix)
+	switch {
+	case r == nil || !IsUnderWay(r.Phase) || r.isWatched(s, prefix):
+	case r.isSuperseded(s, prefix):
+		r.Phase = wire.PhaseSuperseded
+	default:
+		r.Phase = wire.PhaseStuck
+	}
+	return r, stored
+}
+
+// readStored is like Read, with the phase that was recorded.
+func readStored(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 	var r Record
 	e := s.Entry(RecordKey(prefix))
 	if e == nil || e.Now.Deleted || json.Unmarshal(e.Now.Data, &r) != nil {
@@ -131,15 +146,8 @@ func Read(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 	if r.EndedBy == "" {
 		r.Author = e.Now.Author
 	}
-	switch {
-	case r.Phase == wire.PhaseDone || r.Phase == wire.PhaseRolledBack:
-	case r.Phase != wire.PhaseRolling && r.Phase != wire.PhaseBaking:
+	if r.Phase != wire.PhaseDone && r.Phase != wire.PhaseRolledBack && !IsUnderWay(r.Phase) {
 		return nil, nil // somebody uses the key for something else
-	case r.isWatched(s, prefix):
-	case r.isSuperseded(s, prefix):
-		r.Phase = wire.PhaseSuperseded
-	default:
-		r.Phase = wire.PhaseStuck
 	}
 	return &r, e.Now
 }
@@ -185,6 +193,9 @@ func Holding(s *fsm.State, lock string, token uint64) *wire.Rollout {
 // isSuperseded reports whether the keys differ from those that the rollout wrote. It counts them to
 // find a delete. Deleted keys are forgotten after a while, and the rollout would then be stuck again.
 func (r *Record) isSuperseded(s *fsm.State, prefix string) bool {
+	if r.Stages != nil {
+		return r.isOverwritten(s, prefix)
+	}
 	keys := 0
 	for e := range s.Entries(prefix, "") {
 		if e.Now.Deleted || e.Now.Leased {

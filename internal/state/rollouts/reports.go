@@ -19,6 +19,8 @@ type report struct {
 	author string
 	now    *fsm.Value // a tombstone if the consumer has ended
 
+	created uint64 // revision of its first report
+
 	unknown  bool // it has ended, and the store has not kept what it said last
 	replaced bool // it has ended, and another one has started since
 }
@@ -55,7 +57,7 @@ func readReport(s *fsm.State, e *fsm.Entry) *report {
 	if end < 0 || !e.Now.Deleted && !e.Now.Leased { // an ordinary key would never end
 		return nil
 	}
-	r, said := &report{key: e.Key, home: e.Key[len(wire.RolloutPrefix):end], now: e.Now}, e.Now
+	r, said := &report{key: e.Key, home: e.Key[len(wire.RolloutPrefix):end], now: e.Now, created: e.CreateRevision}, e.Now
 	if r.hasEnded() {
 		if r.unknown = len(e.Earlier) == 0 || e.Earlier[0].Deleted; r.unknown {
 			r.Name, r.Prefixes = oneLine(e.Now.Holder, maxName), []string{r.home}

@@ -33,7 +33,7 @@ func statusOf(s *fsm.State, prefix string, reports []*report, mayRead func(key s
 	f := fleet{s: s, prefix: prefix, changes: map[string]*changes{}, lagsBeforeMs: time.Now().Add(-MaxLag).UnixMilli()}
 	if r := status.Rollout; r != nil {
 		if IsUnfinished(r.Phase) {
-			f.unfinished = r
+			f.unfinished, f.stages = r, openStages(s, prefix)
 		}
 		if !mayRead(RecordKey(prefix)) {
 			r.Failure = ""
@@ -125,6 +125,7 @@ type fleet struct {
 	s            *fsm.State
 	prefix       string
 	unfinished   *wire.Rollout       // nil if there is none
+	stages       *Stages             // of that rollout; nil unless they hold consumers back
 	changes      map[string]*changes // by prefix, because many consumers follow the same one
 	lagsBeforeMs int64               // MaxLag ago
 
@@ -177,11 +178,11 @@ func (f *fleet) stateOf(r *report, prefixes []string) string {
 	if r.hasEnded() && !r.isMissed() && !f.hasEndedInRollout(r) {
 		return ""
 	}
-	behind := differs(r.Revision)
+	behind := differs(r.Revision) || f.isHeldBack(r, prefixes)
 	// The rollout has changed none of its keys, so it is not to blame for the consumer's problems.
 	untouched := !behind && f.unfinished != nil && f.unfinished.Changes > 0 && r.Revision < f.unfinished.Revision
 	switch {
-	case f.hasEndedInRollout(r) && !r.unknown && (behind || untouched):
+	case f.hasEndedInRollout(r) && !r.unknown && (behind && !f.hasLostCanary(r) || untouched):
 		return wire.ConsumerGone
 	case f.hasEndedInRollout(r): // if its last report is unknown, it may have had the new values
 		return wire.ConsumerLost

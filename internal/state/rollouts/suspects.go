@@ -31,6 +31,9 @@ type window struct {
 	ran    uint64 // the last with which it worked
 	failed uint64 // the first with which it did not
 	last   uint64 // the newest that it has tried
+
+	unproven []uint64 // changes that count as part of the window, see detective.unproven
+	held     []uint64 // changes that don't, because stages have kept them from the consumer
 }
 
 // suspect is a write that may have made a consumer fail.
@@ -65,10 +68,11 @@ type detective struct {
 	entries  map[string][]*fsm.Entry  // by prefix, the last one written first
 	findings map[string]*finding      // by prefixes and window, which most consumers share
 	rollouts map[string]*wire.Rollout // by prefix; nil if it has none
+	staged   map[string][]uint64      // by prefix, the changes around it that stages hold back
 }
 
 func newDetective(s *fsm.State, reports []*report) *detective {
-	d := &detective{s, map[string]uint64{}, map[string][]*fsm.Entry{}, map[string]*finding{}, map[string]*wire.Rollout{}}
+	d := &detective{s, map[string]uint64{}, map[string][]*fsm.Entry{}, map[string]*finding{}, map[string]*wire.Rollout{}, map[string][]uint64{}}
 	for _, r := range reports {
 		if r.Running <= s.Revision() { // otherwise it is about another store
 			d.healthy[r.service()] = max(d.healthy[r.service()], r.Running)
@@ -96,9 +100,10 @@ func (d *detective) examine(r *report) *finding {
 	if service != 0 {
 		found.noUndo = whySameKeys
 	}
+	unproven := d.unproven(r, failed)
 	for _, ran := range []uint64{service, r.Running, d.beforeRollouts(r.layers())} {
-		if ran != 0 && ran < failed {
-			if found = d.compare(r.layers(), window{ran, failed, r.Revision}); found.noUndo != whySameKeys {
+		if ran != 0 && (ran < failed || len(unproven) > 0) {
+			if found = d.compare(r.layers(), window{min(ran, failed), failed, r.Revision, unproven, r.Held}); found.noUndo != whySameKeys {
 				break
 			}
 		}
@@ -173,13 +178,18 @@ func (d *detective) compareUpTo(layers []string, w window, upTo uint64) *finding
 		if d.s.TreeForgotten(layer).Revision > w.ran {
 			return &finding{noUndo: whyForgotten}
 		}
-		for _, e := range d.writtenAfter(layer, w.ran) {
+		for _, e := range d.writtenAfter(layer, w.earliest()) {
 			if slices.ContainsFunc(layers, func(other string) bool { return len(other) > len(layer) && strings.HasPrefix(e.Key, other) }) {
 				continue // it counts there
 			}
+			bad := d.valueAt(e.Key, upTo)
+			if bad != nil && slices.Contains(w.held, bad.Revision) {
+				continue
+			}
+			w := w.forKey(bad)
 			good, known := d.s.TreeValueAt(e, w.ran)
 			leased = leased || d.wasLeased(e, w.ran, upTo)
-			if known && !history.Differ(good, d.valueAt(e.Key, upTo)) {
+			if known && !history.Differ(good, bad) {
 				continue
 			}
 			s := suspect{layer, e.Key, d.writeThatSet(e.Key, upTo), d.badWrites(e.Key, w)}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +29,18 @@ import (
 const rolloutHelp = `With --rollout, apply keeps the lock until all consumers work with the change,
 see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
 old values back with the same token and exits with 9. It also exits with 9 after
-fencekv rollout abort.`
+fencekv rollout abort.
+
+With --stages 1,25%, one consumer gets the change, then a quarter of them, and
+then all. Each stage has its own --check and --bake. The other consumers keep
+the previous values, but plain reads see the change at once.`
 
 // rolloutFlags are the flags of apply --rollout.
 type rolloutFlags struct {
 	on        bool
 	bake      time.Duration
 	check     string
+	stages    []string // their sizes
 	timeout   time.Duration
 	consumers int  // at least
 	insists   bool // --min-consumers was given
@@ -43,6 +49,7 @@ type rolloutFlags struct {
 func (r *rolloutFlags) define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&r.on, "rollout", false, "wait until all consumers work with the change, and undo it if one does not")
+	flags.StringSliceVar(&r.stages, "stages", nil, "with --rollout, admit consumers in stages of these `sizes`, such as 1,25%, and then all")
 	flags.DurationVar(&r.bake, "bake", 0, "with --rollout, keep watching for this time after all are healthy")
 	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
 	flags.DurationVar(&r.timeout, "rollout-timeout", 10*time.Minute, "undo the change if no further consumer becomes healthy for this time")
@@ -53,13 +60,13 @@ func (r *rolloutFlags) complete(cmd *cobra.Command) error {
 	r.insists = cmd.Flags().Changed("min-consumers")
 	switch {
 	case !r.on:
-		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
+		return cli.RefuseFlags(cmd, "an apply without --rollout", "stages", "bake", "check", "rollout-timeout", "min-consumers")
 	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
 		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
 	case r.check != "":
-		return proc.Supported()
+		return cmp.Or(r.checkStages(cmd), proc.Supported())
 	}
-	return nil
+	return r.checkStages(cmd)
 }
 
 // verify is run for a plan without changes, before any lock is taken. A job that is run again must not
@@ -144,7 +151,9 @@ func (r *rolloutFlags) run(ctx context.Context, a *cli.App, c *cli.Caller, plan 
 	}
 	defer func() { _ = alive.Release(context.WithoutCancel(ctx)) }() // if this fails, the lease ends by itself
 	if len(p.changes) == 0 {
-		p.record.Revision, err = p.writeRecord(ctx)
+		var written uint64
+		written, err = p.writeRecord(ctx)
+		p.record.Revision = cmp.Or(p.record.Revision, written) // stages that it continues keep that of their change
 	} else if p.record.Revision, err = plan.Commit(ctx, a, c.Client, token, f, p.recordOp()); err == nil {
 		fmt.Fprintf(a.Stderr, "%s applied%s\n", term.CountOf(len(p.changes), "change"), cli.AtRevision(f.Revisions, p.record.Revision))
 	}
@@ -184,6 +193,9 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+	if err := p.prepareStages(ctx, &s); err != nil {
+		return err
+	}
 	if len(p.changes) > 0 {
 		p.record.Previous = p.before.Revision
 		return p.checkUndo(ctx, plan)
@@ -198,7 +210,8 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 // store would still accept the old values. Its schemas may have changed since they were written.
 func (p *pipeline) checkUndo(ctx context.Context, plan *plans.Plan) error {
 	var puts []client.Op
-	forward, back := recordSize, recordSize
+	forward := recordSize + p.stagesSize()
+	back := forward
 	for _, c := range p.changes {
 		key := p.prefix + c.Key
 		old, existed := p.before.Keys[key]
@@ -377,6 +390,9 @@ func (p *pipeline) explainFailedUndo(err error) {
 	case errors.Is(err, errEnded):
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
 		cli.Notef(p.app, "nothing was undone, because somebody else has taken over %s\n", term.Printable(p.prefix))
+		if p.record.Stages != nil {
+			cli.Notef(p.app, "Consumers that were not admitted keep the previous values. See fencekv rollout status %s\n", cli.ShellWord(p.prefix))
+		}
 	case unknown:
 		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
 	case lacksSpace(err):

@@ -30,14 +30,22 @@ var errLockLost = errors.New("this pipeline has lost its lock")
 
 // watch returns the last status when the change has worked, or why it has not.
 func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
-	s, err := p.await(ctx, "rolling out", p.isRolledOut)
+	if err := p.watchStages(ctx); err != nil {
+		return nil, err
+	}
+	return p.watchUntil(ctx, "rolling out", p.isRolledOut)
+}
+
+// watchUntil waits until works is true, and then checks and bakes.
+func (p *pipeline) watchUntil(ctx context.Context, task string, works func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
+	s, err := p.await(ctx, task, works)
 	if err != nil || p.bake == 0 && p.check == "" {
 		return s, err
 	}
 	if p.bake > 0 {
 		p.record.Phase = wire.PhaseBaking
 		_, _ = p.writeRecord(ctx) // it is only shown, and the next poll finds a lost lock
-		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", trees.DescribeCounts(s.Counts), p.bake)
+		fmt.Fprintf(p.app.Stderr, "%s, baking for %s\n", describeProgress(s), p.bake)
 	}
 	end, nextCheck := time.Now().Add(p.bake), time.Now()
 	defer p.app.Progress.ShowFunc(func() string { return fmt.Sprintf("baking: %s left", max(0, time.Until(end)).Round(time.Second)) })()
@@ -49,7 +57,7 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 			}
 			nextCheck = time.Now().Add(checkInterval)
 		}
-		if s, err = p.await(ctx, "baking", p.isRolledOut); err != nil || last {
+		if s, err = p.await(ctx, "baking", works); err != nil || last {
 			return s, err
 		}
 		if err := pause(ctx, min(pollInterval, time.Until(end))); err != nil {
@@ -60,15 +68,23 @@ func (p *pipeline) watch(ctx context.Context) (*wire.RolloutStatus, error) {
 
 // isRolledOut reports whether all consumers work with the change. It returns an error if one does not.
 func (p *pipeline) isRolledOut(s *wire.RolloutStatus) (bool, error) {
-	switch {
-	case p.isEnded(s):
-		return false, errEnded
-	case !trees.IsUnderWay(s.Rollout) || s.Rollout.Token != p.record.Token:
-		return false, errLockLost
-	case s.State == wire.RolloutRefused:
-		return false, refusalOf(s)
+	if err := p.findFailure(s); err != nil {
+		return false, err
 	}
 	return s.State != wire.RolloutRolling && int(s.Counts.Healthy) >= p.consumers, nil
+}
+
+// findFailure returns why the rollout can't continue, or nil.
+func (p *pipeline) findFailure(s *wire.RolloutStatus) error {
+	switch {
+	case p.isEnded(s):
+		return errEnded
+	case !trees.IsUnderWay(s.Rollout) || s.Rollout.Token != p.record.Token:
+		return errLockLost
+	case s.State == wire.RolloutRefused:
+		return refusalOf(s)
+	}
+	return nil
 }
 
 // awaitOldValues waits until the consumers have gone back, and says whether they did.
@@ -93,7 +109,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 	healthy, advancedAt := int64(0), time.Now()
 	logged, loggedAt := "", time.Now()
 	for interval := pollInterval / 20; ; interval = min(interval*3/2, pollInterval) {
-		s, err := trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers)
+		s, err := p.readStatus(ctx)
 		if ctx.Err() != nil {
 			return nil, whyEnded(ctx)
 		}
@@ -105,8 +121,8 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 			if s.Counts.Healthy > healthy {
 				healthy, advancedAt = s.Counts.Healthy, time.Now()
 			}
-			label.Store(new(task + ": " + trees.DescribeCounts(s.Counts)))
-			err = fmt.Errorf("%s%s", trees.DescribeCounts(s.Counts), namesOf(&s, wire.ConsumerTrying, wire.ConsumerWaiting))
+			label.Store(new(task + ": " + describeProgress(&s)))
+			err = fmt.Errorf("%s%s", describeProgress(&s), namesOf(&s, wire.ConsumerTrying, wire.ConsumerWaiting))
 		} else {
 			label.Store(new(task + ": " + cli.WaitingForCluster))
 		}

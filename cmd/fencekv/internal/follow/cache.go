@@ -17,6 +17,7 @@ type treeCache struct {
 	Prefix   string                 `json:"prefix"` // one on each line
 	StoreID  string                 `json:"storeId,omitempty"`
 	Revision uint64                 `json:"revision"`
+	Held     []uint64               `json:"held,omitempty"`
 	At       time.Time              `json:"at"`
 	Keys     map[string]cachedValue `json:"keys"`
 }
@@ -31,7 +32,7 @@ type cachedValue struct {
 
 // saveCache saves a tree. Only the user of this process can read the file.
 func saveCache(path string, prefixes Layers, t *client.Tree) error {
-	c := treeCache{strings.Join(prefixes, "\n"), t.StoreID, t.Revision, time.Now().UTC(), map[string]cachedValue{}}
+	c := treeCache{strings.Join(prefixes, "\n"), t.StoreID, t.Revision, t.Held, time.Now().UTC(), map[string]cachedValue{}}
 	for key, k := range t.Keys {
 		c.Keys[key] = cachedValue{wire.MakeValue(k.Value), k.ContentType, k.Kind, k.Leased, k.Missing}
 	}
@@ -69,7 +70,7 @@ func readCache(path string, prefixes Layers) (*client.Tree, string, error) {
 	if c.Prefix != strings.Join(prefixes, "\n") {
 		return nil, "", fmt.Errorf("%s has the values of another prefix, %q", path, c.Prefix)
 	}
-	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Keys: map[string]client.TreeKey{}}
+	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Held: c.Held, Keys: map[string]client.TreeKey{}}
 	for key, v := range c.Keys {
 		value, err := v.Bytes()
 		if err != nil {

@@ -29,6 +29,8 @@ type ConsumerFlags struct {
 
 	MaxParallel int // instances that may apply a change at the same time; 0 for all
 	Quiescence  quiescence
+
+	reporter *client.Reporter // from NewReporter; nil if the consumer doesn't report
 }
 
 func (f *ConsumerFlags) Define(cmd *cobra.Command) {
@@ -98,7 +100,7 @@ func (f *ConsumerFlags) FirstFromStore(ctx context.Context, a *cli.App, c *cli.C
 // counts as an outage, because it probably waits for its restore.
 func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t, saved *client.Tree, err error) {
 	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
-	t, err = f.Prefix.Read(counted, c.Client)
+	t, err = f.Read(counted, c)
 	done()
 	if err == nil && f.Cache != "" {
 		saved, _, _ = readCache(f.Cache, f.Prefix) // the store's keys are enough to start
@@ -152,7 +154,7 @@ func (f *ConsumerFlags) Follow(ctx context.Context, a *cli.App, c *cli.Caller, s
 		defer close(versions)
 		var since time.Time // of the last contact; zero while there is contact
 		last := start
-		for t, err := range f.Prefix.follow(ctx, c.Client, start) {
+		for t, err := range f.follow(ctx, c, start) {
 			if ctx.Err() != nil {
 				return
 			}

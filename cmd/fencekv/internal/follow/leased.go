@@ -19,7 +19,7 @@ func withLeased(read *client.Tree, followed ...*client.Tree) *client.Tree {
 				continue
 			}
 			if t == read {
-				t = &client.Tree{Revision: read.Revision, StoreID: read.StoreID, Keys: maps.Clone(read.Keys)}
+				t = &client.Tree{Revision: read.Revision, StoreID: read.StoreID, Held: read.Held, Keys: maps.Clone(read.Keys)}
 			}
 			k.Missing = true
 			t.Keys[key] = k
@@ -33,7 +33,7 @@ func withLeased(read *client.Tree, followed ...*client.Tree) *client.Tree {
 // until that is clear.
 func (f *ConsumerFlags) resume(ctx context.Context, a *cli.App, c *cli.Caller, saved *client.Tree) (*client.Tree, error) {
 	noted := false
-	for t, err := range f.Prefix.follow(ctx, c.Client, saved) {
+	for t, err := range f.follow(ctx, c, saved) {
 		if _, replaced := errors.AsType[*client.ReplacedError](err); replaced {
 			continue
 		}

@@ -2,18 +2,34 @@ package follow
 
 import (
 	"cmp"
+	"context"
+	"iter"
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
-// NewReporter returns the reporter of a consumer that runs a program, such as nginx.
+// NewReporter returns the reporter of a consumer that runs a program, such as nginx. Call it before the
+// first read, because stages admit a consumer by its report.
 func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *client.Reporter {
-	return c.NewReporter(client.ReporterOptions{
-		Prefixes: f.Prefix, Name: cmp.Or(f.name, program+" "+cli.DefaultHolder(a)),
+	f.reporter = c.NewReporter(client.ReporterOptions{
+		Prefixes: f.Prefix, Stages: true, Name: cmp.Or(f.name, program+" "+cli.DefaultHolder(a)),
 		OnError: func(err error) {
 			cli.Notef(a, "fencekv: rollouts don't see this instance, because it can't report under %s%s: %v\n", wire.RolloutPrefix, f.Prefix.Top(), err)
 		},
+	})
+	return f.reporter
+}
+
+// Read returns the keys that the consumer may use now.
+func (f *ConsumerFlags) Read(ctx context.Context, c *cli.Caller) (*client.Tree, error) {
+	return c.NewGate(f.Prefix, f.reporter).Read(ctx, func(ctx context.Context) (*client.Tree, error) { return f.Prefix.Read(ctx, c.Client) })
+}
+
+// follow is Layers.follow with only the changes to which the consumer is admitted.
+func (f *ConsumerFlags) follow(ctx context.Context, c *cli.Caller, last *client.Tree) iter.Seq2[*client.Tree, error] {
+	return c.NewGate(f.Prefix, f.reporter).Follow(ctx, func(ctx context.Context) iter.Seq2[*client.Tree, error] {
+		return f.Prefix.follow(ctx, c.Client, last)
 	})
 }

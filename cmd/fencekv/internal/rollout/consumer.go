@@ -51,7 +51,7 @@ type step struct {
 func newConsumer(ctx context.Context, a *cli.App, c *cli.Caller, f *follow.ConsumerFlags, first *client.Tree, service string, parallel int) *consumer {
 	return &consumer{
 		trees: f.Follow(ctx, a, c, first), order: f.NewTreeOrder(first),
-		settle: follow.NewSettling(f.Quiescence), turns: newTurns(a, c, f.Prefix, service, parallel),
+		settle: follow.NewSettling(f.Quiescence), turns: newTurns(a, c, f, service, parallel),
 	}
 }
 

@@ -36,7 +36,7 @@ type execConfig struct {
 	signal       syscall.Signal
 	killAfter    time.Duration
 	healthyAfter time.Duration
-	check        string // succeeds when the command is healthy; if empty, healthyAfter counts
+	check        string // succeeds when the command is healthy, after healthyAfter
 	checkTimeout time.Duration
 }
 
@@ -115,7 +115,7 @@ failed, 126 the command cannot run, 127 no such command.`,
 	cmd.Flags().StringVar(&cfg.signalName, "signal", "", "with --watch, send the signal with this `name`, such as HUP, instead of restarting")
 	cmd.Flags().DurationVar(&cfg.killAfter, "kill-after", 10*time.Second, "time between SIGTERM and SIGKILL when the command is restarted")
 	cmd.Flags().DurationVar(&cfg.healthyAfter, "healthy-after", 10*time.Second, "a restarted command is healthy if it still runs after this time")
-	cmd.Flags().StringVar(&cfg.check, "check", "", "a restarted command is healthy as soon as this `command` succeeds; sh runs it every second")
+	cmd.Flags().StringVar(&cfg.check, "check", "", "a restarted command is healthy as soon as this `command` succeeds; sh runs it every second, after --healthy-after if you give that")
 	cmd.Flags().DurationVar(&cfg.checkTimeout, "check-timeout", time.Minute, "time that --check has to succeed")
 	cmd.MarkFlagsMutuallyExclusive("pristine", "keep-credential")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -130,6 +130,9 @@ func (c *execConfig) complete(cmd *cobra.Command) error {
 	}
 	if err := trees.Patterns(slices.Concat(c.keys, c.exclude)).Check(); err != nil {
 		return fmt.Errorf("--keys or --exclude %w", err)
+	}
+	if c.check != "" && !cmd.Flag("healthy-after").Changed {
+		c.healthyAfter = 0
 	}
 	if err := c.completeSignal(cmd); err != nil {
 		return err

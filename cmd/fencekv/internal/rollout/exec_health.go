@@ -38,15 +38,15 @@ func (h *healthCheck) stop() {
 	*h = healthCheck{}
 }
 
-// awaitHealth returns nil when --check succeeds, or without --check after --healthy-after.
+// awaitHealth returns nil when the time of --healthy-after has passed, and then --check succeeds.
 func (x *executor) awaitHealth(ctx context.Context, env []string) error {
+	select {
+	case <-time.After(x.cfg.healthyAfter):
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	if x.cfg.check == "" {
-		select {
-		case <-time.After(x.cfg.healthyAfter):
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+		return nil
 	}
 	limited, cancel := context.WithTimeout(ctx, x.cfg.checkTimeout)
 	defer cancel()

@@ -139,6 +139,9 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 		rows = append(rows,
 			[]string{"last rollout", fmt.Sprintf("%s, revision %d by %s, %s", r.Phase, r.Revision, pipelineName(r), r.At)},
 			[]string{"reason", r.Reason}, []string{"failure", r.Failure}, []string{"ended by", r.EndedBy})
+		if r.Stage != nil {
+			rows = append(rows, []string{"reached", trees.DescribeStage(r.Stage)})
+		}
 	}
 	return term.Sheet{Rows: rows}
 }

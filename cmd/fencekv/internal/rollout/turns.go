@@ -27,10 +27,10 @@ import (
 //
 // Only one goroutine may use turns. Call close at the end.
 type turns struct {
-	app      *cli.App
-	client   *cli.Caller
-	prefixes follow.Layers
-	lock     string // the name of the lock; empty if nobody has to wait for a turn
+	app    *cli.App
+	client *cli.Caller
+	flags  *follow.ConsumerFlags
+	lock   string // the name of the lock; empty if nobody has to wait for a turn
 
 	granted chan *turn         // receives a turn that was requested
 	lease   *client.Lease      // of the latest turn; nil if there is none
@@ -53,14 +53,14 @@ type turn struct {
 // turnRelease limits how long giving a turn back may take. After that, the lease has to end.
 const turnRelease = 5 * time.Second
 
-// newTurns returns the turns of the instances of a service that follow prefixes. As many as parallel have
+// newTurns returns the turns of the instances of a service that follow the prefixes of f. As many as parallel have
 // their turn at the same time, each with another lock. This process always uses the same one, chosen
 // at random. With 0 everybody always has their turn.
-func newTurns(a *cli.App, c *cli.Caller, prefixes follow.Layers, service string, parallel int) *turns {
-	t := &turns{app: a, client: c, prefixes: prefixes}
+func newTurns(a *cli.App, c *cli.Caller, f *follow.ConsumerFlags, service string, parallel int) *turns {
+	t := &turns{app: a, client: c, flags: f}
 	if parallel > 0 {
 		// Not under the prefix itself, because its lock would then wait for the turns.
-		t.lock = fmt.Sprintf("rollouts/%s%s/%d", prefixes.Top(), service, 1+rand.IntN(parallel))
+		t.lock = fmt.Sprintf("rollouts/%s%s/%d", f.Prefix.Top(), service, 1+rand.IntN(parallel))
 	}
 	return t
 }
@@ -135,7 +135,7 @@ func (t *turns) begin(lease *client.Lease) (*turn, error) {
 	} else if _, none := errors.AsType[*client.NotFoundError](err); !none {
 		return nil, err
 	}
-	next.tree, err = t.prefixes.Read(lease.Context(), t.client.Client)
+	next.tree, err = t.flags.Read(lease.Context(), t.client)
 	return next, err
 }
 

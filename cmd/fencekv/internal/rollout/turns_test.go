@@ -23,7 +23,7 @@ func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := bubble.Start(t, 1)
 		replica := func() *turns {
-			r := newTurns(&cli.App{Stderr: io.Discard}, &cli.Caller{Client: server.Client()}, follow.Layers{"app/"}, "web", 1)
+			r := newTurns(&cli.App{Stderr: io.Discard}, &cli.Caller{Client: server.Client()}, &follow.ConsumerFlags{Prefix: follow.Layers{"app/"}}, "web", 1)
 			t.Cleanup(r.close)
 			return r
 		}
@@ -97,7 +97,7 @@ func TestTurnEndsAfterRefusal(t *testing.T) {
 		server := bubble.Start(t, 1)
 		refusing := &refuseRelease{RoundTripper: server.Transport()}
 		c := server.Connect(client.Config{Transport: refusing})
-		r := newTurns(&cli.App{Stderr: t.Output()}, &cli.Caller{Client: c}, follow.Layers{"app/"}, "web", 1)
+		r := newTurns(&cli.App{Stderr: t.Output()}, &cli.Caller{Client: c}, &follow.ConsumerFlags{Prefix: follow.Layers{"app/"}}, "web", 1)
 		r.request()
 		r.lease = (<-r.granted).lease
 		r.close()
@@ -124,7 +124,7 @@ func (t *refuseRelease) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // If this fails, --max-parallel 0 needs a store that can grant locks.
 func TestNoTurns(t *testing.T) {
-	r := newTurns(&cli.App{}, nil, follow.Layers{"app/"}, "web", 0)
+	r := newTurns(&cli.App{}, nil, &follow.ConsumerFlags{Prefix: follow.Layers{"app/"}}, "web", 0)
 	r.request()
 	defer r.close()
 	if !r.mine() {
@@ -137,7 +137,7 @@ func TestTurnRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := make(logLines, 10)
 		tooLong := strings.Repeat("x", 600) + "/"
-		r := newTurns(&cli.App{Stderr: log}, &cli.Caller{Client: bubble.Start(t, 1).Client()}, follow.Layers{tooLong}, "web", 1)
+		r := newTurns(&cli.App{Stderr: log}, &cli.Caller{Client: bubble.Start(t, 1).Client()}, &follow.ConsumerFlags{Prefix: follow.Layers{tooLong}}, "web", 1)
 		r.request()
 		select {
 		case line := <-log:

@@ -13,9 +13,9 @@ import (
 
 // ReadRollout asks which consumers run the keys under a prefix. The response lists the worst ones, up
 // to limit.
-func ReadRollout(ctx context.Context, c *cli.Caller, prefix string, limit int) (wire.RolloutStatus, error) {
+func ReadRollout(ctx context.Context, c *cli.Caller, prefix string, limit int, options ...client.ReadOption) (wire.RolloutStatus, error) {
 	s, err := cli.Call(ctx, c, func(ctx context.Context) (*wire.RolloutStatus, error) {
-		return c.RolloutStatus(ctx, prefix, client.Limit(limit))
+		return c.RolloutStatus(ctx, prefix, append(options, client.Limit(limit))...)
 	})
 	if err != nil {
 		return wire.RolloutStatus{}, err

@@ -1,0 +1,275 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// Stages makes Follow take part in `fencekv apply --rollout --stages`. Until your program is admitted to
+// such a change, its Trees have the previous values of those keys. Pass [Report] too. Otherwise rollouts
+// don't see your program, and admit it with their last stage.
+func Stages() FollowOption { return func(f *follower) { f.staged = true } }
+
+// Gate keeps a change from your program until a rollout in stages admits it. The [Stages] option of Follow
+// is the short way to use it. Its methods may be called from several goroutines.
+type Gate struct {
+	client *Client
+	query  url.Values // what all its requests have
+}
+
+// NewGate returns the gate of a program that reads the keys under prefixes. r needs
+// [ReporterOptions.Stages]. If it is nil, the program is admitted with the last stage.
+func (c *Client) NewGate(prefixes []string, r *Reporter) *Gate {
+	g := &Gate{c, url.Values{"prefix": {strings.Join(prefixes, wire.LayerSeparator)}}}
+	if r != nil && r.key != nil {
+		g.query.Set("consumer", r.key.Key())
+	}
+	return g
+}
+
+var (
+	errOutdated = errors.New("the keys have changed each time before the store could say whether they may be used")
+	errNoStages = errors.New("the node is too old for rollouts in stages")
+)
+
+// Read returns the keys of read as your program may use them. It calls read again if they are outdated.
+func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, error)) (t *Tree, err error) {
+	for range treeTries {
+		if t, err = read(ctx); err == nil {
+			t, err = g.ask(ctx, t, nil)
+		}
+		if !errors.Is(err, errOutdated) {
+			break
+		}
+	}
+	return t, err
+}
+
+// admissionWait is the length of a long poll. Proxies often end a request that is silent for a minute.
+const admissionWait = 50 * time.Second
+
+// ask returns what the program may use of t. With held, it first waits a while for that to change.
+func (g *Gate) ask(ctx context.Context, t *Tree, held []uint64) (*Tree, error) {
+	op := Call{Method: http.MethodGet, Path: wire.RouteAdmission, Query: maps.Clone(g.query), store: t.StoreID}
+	op.Query.Set("revision", wire.FormatNumber(t.Revision))
+	if len(held) > 0 {
+		var texts []string
+		for _, revision := range held {
+			texts = append(texts, wire.FormatNumber(revision))
+		}
+		op.Wait = admissionWait
+		op.Query.Set("held", strings.Join(texts, ","))
+		op.Query.Set("wait", admissionWait.String())
+	}
+	a, err := send[wire.Admission](ctx, g.client, op)
+	switch {
+	case errors.Is(err, errNoStages):
+		return t, nil
+	case err != nil:
+		return nil, err
+	case a.Outdated:
+		return nil, errOutdated
+	}
+	usable := &Tree{Revision: a.Revision, StoreID: t.StoreID, Keys: t.Keys}
+	if len(a.Held) > 0 {
+		usable.Held, usable.Keys = a.Held, maps.Clone(t.Keys)
+	}
+	for _, k := range a.Keys {
+		if k.Deleted {
+			delete(usable.Keys, k.Key)
+		} else if err := usable.set(k.Key, k.ValueMeta, k.Value); err != nil {
+			return nil, err
+		}
+	}
+	return usable, nil
+}
+
+// Follow yields the Trees of follow as your program may use them, and yields the last one again when the
+// program is admitted to more of it. follow must behave like [Client.Follow] with [AllowEmpty]. Its errors
+// are passed on. While the store can't say what the program may use, Follow yields a [CutOffError].
+func (g *Gate) Follow(ctx context.Context, follow func(context.Context) iter.Seq2[*Tree, error]) iter.Seq2[*Tree, error] {
+	return func(yield func(*Tree, error) bool) {
+		p := &passage{gate: g, yield: yield, pause: newBackoff(100*time.Millisecond, 5*time.Second)}
+		defer p.background.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		followed, handled := make(chan treeOrError), make(chan struct{})
+		stopped := make(chan struct{})
+		defer close(stopped)
+		p.background.Go(func() {
+			defer close(followed)
+			for t, err := range follow(ctx) {
+				select {
+				case followed <- treeOrError{t, err}:
+				case <-stopped:
+					return
+				}
+				select { // meanwhile follow collects the next changes
+				case <-handled:
+				case <-stopped:
+					return
+				}
+			}
+		})
+		p.run(ctx, followed, handled)
+	}
+}
+
+type treeOrError struct {
+	tree *Tree
+	err  error
+}
+
+// passage is the state of one call of Gate.Follow. Methods that return a bool say whether the caller wants more.
+type passage struct {
+	gate       *Gate
+	yield      func(*Tree, error) bool
+	background sync.WaitGroup
+
+	newest *Tree // as it was read; nil before the first of each store
+	shown  *Tree // what the caller got last; nil before the first of each store
+	owed   bool  // the caller must get the next result, even if it holds the same changes back
+
+	polled  chan treeOrError // nil unless a long poll is open
+	endPoll context.CancelFunc
+	retry   <-chan time.Time // nil unless the last request has failed
+
+	pause        *backoff.ExponentialBackOff // before a retry
+	cutOff       cutOffReports
+	failingSince time.Time
+}
+
+func (p *passage) run(ctx context.Context, followed <-chan treeOrError, handled chan<- struct{}) {
+	calls, cancel := withoutDeadline(ctx)
+	defer cancel()
+	for more := true; more; {
+		select {
+		case next, open := <-followed:
+			if more = open && p.receive(calls, next); more {
+				handled <- struct{}{}
+			}
+		case <-p.retry:
+			more = p.ask(calls)
+		case result := <-p.polled:
+			more = p.finishPoll(calls, result)
+		}
+	}
+}
+
+// receive handles a result of follow.
+func (p *passage) receive(ctx context.Context, next treeOrError) bool {
+	if next.err == nil {
+		p.newest, p.owed = next.tree, true
+		return p.ask(ctx)
+	}
+	if _, replaced := errors.AsType[*ReplacedError](next.err); replaced {
+		p.stopWaiting()
+		p.newest, p.shown = nil, nil
+	}
+	return p.yield(nil, next.err)
+}
+
+// ask shows what the caller may use of the newest keys, or says why it can't. Newer keys don't interrupt it,
+// or a busy prefix would never be shown.
+func (p *passage) ask(ctx context.Context) bool {
+	p.stopWaiting()
+	began := time.Now()
+	t, err := p.gate.ask(ctx, p.newest, nil)
+	switch {
+	case err == nil:
+		return p.show(ctx, t)
+	case errors.Is(err, errOutdated) || ctx.Err() != nil: // follow has more to say
+		return true
+	}
+	p.retry, p.owed = time.After(p.pause.NextBackOff()), true
+	if p.cutOff.isZero() {
+		p.failingSince = began
+	}
+	return !p.cutOff.isDue() || p.yield(nil, &CutOffError{Since: p.failingSince, Err: err})
+}
+
+// finishPoll leaves it to ask to report a failure, because a refused poll doesn't mean that the keys are old.
+func (p *passage) finishPoll(ctx context.Context, result treeOrError) bool {
+	p.stopWaiting()
+	if result.err != nil {
+		p.retry = time.After(p.pause.NextBackOff())
+		return true
+	}
+	p.pause.Reset()
+	return p.show(ctx, result.tree)
+}
+
+// show yields t if it is news, and waits for the admission to what it holds back.
+func (p *passage) show(ctx context.Context, t *Tree) bool {
+	if p.shown != nil && t.Revision < p.shown.Revision { // callers would take it for another store
+		t = &Tree{Revision: p.shown.Revision, StoreID: t.StoreID, Keys: t.Keys, Held: t.Held}
+	}
+	if p.owed || !slices.Equal(t.Held, p.shown.Held) {
+		if p.shown, p.owed, p.cutOff = t, false, (cutOffReports{}); !p.yield(t, nil) {
+			return false
+		}
+	}
+	if len(t.Held) == 0 {
+		p.pause.Reset()
+		return true
+	}
+	polled, newest := make(chan treeOrError, 1), p.newest
+	ctx, p.endPoll = context.WithCancel(ctx)
+	p.polled = polled
+	p.background.Go(func() {
+		t, err := p.gate.ask(ctx, newest, t.Held)
+		polled <- treeOrError{t, err}
+	})
+	return true
+}
+
+func (p *passage) stopWaiting() {
+	if p.polled != nil {
+		p.endPoll()
+	}
+	p.polled, p.retry = nil, nil
+}
+
+// runStaged is run for a follower that takes part in stages. A second follower reads the keys, and this
+// one shows them after the gate. r may be nil.
+func (f *follower) runStaged(ctx context.Context, r *Reporter) error {
+	reader := &follower{allowEmpty: true, grace: f.grace, watch: f.watch}
+	f.grace = nil
+	return f.showAdmitted(ctx, r, func(ctx context.Context) iter.Seq2[*Tree, error] {
+		return func(yield func(*Tree, error) bool) {
+			reader.yield = yield
+			_ = reader.run(ctx) // it ends only with ctx, or if the gate wants no more
+		}
+	})
+}
+
+func (f *follower) showAdmitted(ctx context.Context, r *Reporter, follow func(context.Context) iter.Seq2[*Tree, error]) error {
+	for t, err := range f.watch.client.NewGate([]string{f.watch.prefix}, r).Follow(ctx, follow) {
+		if err != nil {
+			f.tree = nil // so that the next one is shown in any case
+			if !f.yield(nil, err) {
+				return errStopped
+			}
+			continue
+		}
+		if err := f.show(ctx, t); err != nil {
+			return err
+		}
+		if r != nil {
+			r.repeat(t)
+		}
+	}
+	return ctx.Err()
+}

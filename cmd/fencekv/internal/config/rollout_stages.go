@@ -1,0 +1,168 @@
+package config
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+func (r *rolloutFlags) checkStages(cmd *cobra.Command) error {
+	if cmd.Flag("stages").Changed && (len(r.stages) == 0 || len(r.stages) > rollouts.MaxStages) {
+		return fmt.Errorf("--stages needs 1 to %d sizes, such as 1,25%%", rollouts.MaxStages)
+	}
+	for _, size := range r.stages {
+		if _, err := rollouts.StageSize(size, 0); err != nil {
+			return fmt.Errorf("--stages: %w\nThe last stage, for all consumers, follows by itself", err)
+		}
+	}
+	return nil
+}
+
+// prepareStages gives the record its stages. It returns an error if they could not hold consumers back, or if
+// this rollout would release those of another one. The pipeline has its lock, so no other one can begin.
+func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) error {
+	continues := len(p.changes) == 0 && s.State == wire.RolloutStuck && s.Rollout.Stage != nil
+	switch {
+	case continues && (s.HeldBy == "" || len(p.stages) > 0):
+		return p.continueStages(ctx)
+	case s.HeldBy != "":
+		return fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
+			"Abort or accept it first. To see it: fencekv rollout status %s", s.HeldBy, cli.ShellWord(s.HeldBy))
+	case len(p.changes) == 0 || len(p.stages) == 0:
+		return nil
+	}
+	now, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	obstacle := ""
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Field == "stages" {
+		obstacle = "the cluster runs a fencekv before 0.5.0"
+	} else if err != nil {
+		return err
+	} else {
+		obstacle = now.Stages.Obstacle
+	}
+	if obstacle != "" {
+		return fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed", term.Printable(obstacle))
+	}
+	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}}
+	for _, c := range p.changes {
+		if c.Kind == tree.Delete {
+			p.record.Stages.Deleted = append(p.record.Stages.Deleted, c.Key)
+		}
+	}
+	return nil
+}
+
+// continueStages takes over the stages of a pipeline that has died. The same consumers stay admitted.
+func (p *pipeline) continueStages(ctx context.Context) error {
+	stored, err := p.client.Get(ctx, rollouts.RecordKey(p.prefix))
+	if err != nil {
+		return err
+	}
+	var dead rollouts.Record
+	if err := json.Unmarshal(stored.Value, &dead); err != nil {
+		return fmt.Errorf("read %s: %w", stored.Key, err)
+	}
+	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
+		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
+	}
+	return nil
+}
+
+// stagesSize returns how many bytes the stages add to the record.
+func (p *pipeline) stagesSize() int {
+	if p.record.Stages == nil {
+		return 0
+	}
+	return len((&rollouts.Record{Stages: p.record.Stages}).Encode())
+}
+
+func withStages(q url.Values) { q.Set("stages", "true") }
+
+// readStatus returns the status, with the progress of the stage if the rollout has stages.
+func (p *pipeline) readStatus(ctx context.Context) (wire.RolloutStatus, error) {
+	if p.record.Stages == nil {
+		return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers)
+	}
+	return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers, withStages)
+}
+
+// watchStages waits, checks and bakes for each stage that has a size, and then admits all consumers.
+func (p *pipeline) watchStages(ctx context.Context) error {
+	st := p.record.Stages
+	for st != nil && st.Number <= int64(len(st.Sizes)) {
+		task := trees.DescribeStage(&st.Stage)
+		fmt.Fprintln(p.app.Stderr, task)
+		s, err := p.watchUntil(ctx, task, func(s *wire.RolloutStatus) (bool, error) { return p.fillStage(ctx, s) })
+		if err != nil {
+			return err
+		}
+		st.Number, st.Places, p.record.Phase = st.Number+1, s.Stages.Admitted+s.Stages.Unaffected, wire.PhaseRolling
+	}
+	if st == nil {
+		return nil
+	}
+	fmt.Fprintln(p.app.Stderr, trees.DescribeStage(&st.Stage))
+	_, err := p.await(ctx, "opening the last stage", func(s *wire.RolloutStatus) (bool, error) { return p.openStage(ctx, s) })
+	return err
+}
+
+// openStage reports whether s shows the stage that the pipeline has reached. If not, it writes the record.
+func (p *pipeline) openStage(ctx context.Context, s *wire.RolloutStatus) (bool, error) {
+	if err := p.findFailure(s); err != nil {
+		return false, err
+	}
+	if s.Stages.Failure != "" {
+		return false, errors.New(s.Stages.Failure)
+	}
+	if s.Rollout.Stage != nil && s.Rollout.Stage.Number == p.record.Stages.Number {
+		return true, nil
+	}
+	return false, p.writeStages(ctx)
+}
+
+// fillStage admits the consumers that the stage lacks, and reports whether all of them work with the change.
+func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, error) {
+	if open, err := p.openStage(ctx, s); !open {
+		return false, err
+	}
+	n, st := s.Stages, p.record.Stages
+	if n.More == 0 {
+		return n.Healthy == n.Admitted, nil
+	}
+	st.Through, st.Chosen, st.Places = n.Through, s.StoreRevision, n.Admitted+n.Unaffected+n.Vacant+n.More
+	return false, p.writeStages(ctx)
+}
+
+// writeStages writes the record. It returns only a refusal. After an outage, the next status shows whether
+// the write has to be made again.
+func (p *pipeline) writeStages(ctx context.Context) error {
+	_, err := p.writeRecord(ctx)
+	if _, unknown := errors.AsType[*client.UnknownError](err); unknown {
+		return nil
+	}
+	if _, unavailable := errors.AsType[*client.UnavailableError](err); unavailable {
+		return nil
+	}
+	return err
+}
+
+// describeProgress says how many consumers are healthy. While a stage holds others back, it counts its own.
+func describeProgress(s *wire.RolloutStatus) string {
+	if n := s.Stages; n != nil && s.HeldBy == s.Prefix {
+		return fmt.Sprintf("%d of %s healthy, %d held back", n.Healthy, term.CountOf(int(n.Admitted), "admitted consumer"), n.Consumers-n.Admitted)
+	}
+	return trees.DescribeCounts(s.Counts)
+}

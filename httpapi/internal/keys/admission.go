@@ -1,0 +1,104 @@
+package keys
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/internal/call"
+	"github.com/fencekv/fencekv/httpapi/internal/problem"
+	"github.com/fencekv/fencekv/httpapi/internal/view"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+// severalHeldWait limits the wait of a consumer that several rollouts hold back. A long poll watches only one
+// record, because a prefix of several would also have the reports of all consumers.
+const severalHeldWait = 2 * time.Second
+
+// admissionQuery is the question of a consumer.
+type admissionQuery struct {
+	prefixes []string
+	revision uint64
+	consumer string
+	held     []uint64 // what it knows
+	wait     time.Duration
+}
+
+// GetAdmission says which of its keys a consumer must not use yet, because of rollouts in stages.
+func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
+	q, err := readAdmissionQuery(c)
+	if err != nil {
+		return err
+	}
+	state, read, err := s.States.Read(w, c)
+	if err != nil {
+		return err
+	}
+	var a *rollouts.Admission
+	isKnown := func(state *fsm.State) bool {
+		a, err = rollouts.Admit(state, q.prefixes, q.revision, q.consumer)
+		return err == nil && !a.Outdated && slices.Equal(a.Held, q.held)
+	}
+	send := func(state *fsm.State, read wire.Read) error {
+		if isKnown(state); err != nil {
+			return &problem.Problem{Code: wire.CodeCompacted, Detail: "a rollout in stages holds a change back, but " + err.Error() + ". Accept the rollout, or write these keys again"}
+		}
+		return sendAdmission(w, c, a, read)
+	}
+	if q.wait == 0 || len(q.held) == 0 || !isKnown(state) {
+		return send(state, read)
+	}
+	if len(a.Records) > 1 {
+		q.wait = min(q.wait, severalHeldWait)
+	}
+	record := a.Records[0]
+	return s.longPoll(w, c, poll{
+		prefix: record, wait: q.wait, isKnown: isKnown, send: send,
+		concerns: func(change fsm.Change) bool { return change.Key == record },
+	})
+}
+
+func readAdmissionQuery(c *call.Call) (q admissionQuery, err error) {
+	var prefixErr, revisionErr, consumerErr error
+	var given bool
+	q.prefixes, prefixErr = c.QueryLayers()
+	q.revision, given, revisionErr = c.QueryNumber("revision")
+	q.consumer, consumerErr = c.QueryPrefix("consumer")
+	q.wait, err = c.QueryDuration("wait", maxKeyWait)
+	if err := cmp.Or(prefixErr, revisionErr, consumerErr, err); err != nil {
+		return q, err
+	}
+	if !given {
+		return q, problem.Invalid("revision", "is missing. Take that of the keys that you have read")
+	}
+	if q.consumer != "" && !(strings.HasPrefix(q.consumer, wire.RolloutPrefix) && strings.Contains(q.consumer, wire.ConsumerInfix)) {
+		return q, problem.Invalid("consumer", "must be the key of a report")
+	}
+	for text := range strings.FieldsFuncSeq(c.Query.Get("held"), func(r rune) bool { return r == ',' }) {
+		revision, err := wire.ParseNumber(text)
+		if err != nil {
+			return q, problem.Invalid("held", "must be revisions with commas between them")
+		}
+		q.held = append(q.held, revision)
+	}
+	return q, nil
+}
+
+func sendAdmission(w http.ResponseWriter, c *call.Call, a *rollouts.Admission, read wire.Read) error {
+	list := call.JsonList{Call: c}
+	for _, change := range a.Previous {
+		key := wire.WatchedKey{Key: change.Key, ValueMeta: wire.ValueMeta{Deleted: true}}
+		if change.New != nil {
+			key.ValueMeta, key.Value = view.Meta(change.New), wire.MakeValue(change.New.Data)
+		}
+		if err := list.Add(&key); err != nil {
+			return err
+		}
+	}
+	list.Send(w, &wire.Admission{Keys: []wire.WatchedKey{}, Revision: a.Revision, Held: a.Held, Outdated: a.Outdated, Read: read})
+	return nil
+}

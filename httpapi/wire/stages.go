@@ -1,0 +1,47 @@
+package wire
+
+// Admission answers GET /v1/admission. It turns the keys that a consumer has read into those that it may use.
+type Admission struct {
+	// Keys are the previous values of the keys that are held back. A key that didn't exist is Deleted.
+	Keys     []WatchedKey `json:"keys"`
+	Revision uint64       `json:"revision"` // up to which the consumer's keys are known to be current
+	Held     []uint64     `json:"held"`     // revisions of the changes that it must not use yet, in order
+
+	// Outdated says that the consumer must not use its keys at all. They have changed, so its watch brings
+	// newer ones.
+	Outdated bool `json:"outdated,omitempty"`
+	Read
+}
+
+// LayerSeparator joins the prefixes in a request for an Admission. No key contains it.
+const LayerSeparator = "\n"
+
+// Tried names the last keys that have made a difference to a consumer. It is no canary for a later change.
+type Tried struct {
+	Revision uint64   `json:"revision"`
+	Held     []uint64 `json:"held,omitempty"`
+}
+
+// Stage says how far a rollout in stages has come.
+type Stage struct {
+	Sizes  []string `json:"sizes"`  // such as "1" and "25%". One more stage follows, for all consumers
+	Number int64    `json:"number"` // of the open stage, from 1
+}
+
+// StageProgress is what a pipeline must know to begin a rollout in stages, and to fill the open stage.
+type StageProgress struct {
+	Obstacle string `json:"obstacle,omitempty"` // why a rollout in stages can't begin
+	Failure  string `json:"failure,omitempty"`  // why the open stage can't succeed
+
+	// These count the live consumers to which the change makes a difference, as far as that is known.
+	Consumers int64 `json:"consumers"`
+	Admitted  int64 `json:"admitted"`
+	Healthy   int64 `json:"healthy"` // of those that are admitted
+
+	Unaffected int64 `json:"unaffected"` // they were admitted, and the change has made no difference to them
+	Vacant     int64 `json:"vacant"`     // places in the stage whose consumers have ended
+
+	// The stage needs More consumers. They are those whose reports were created up to the revision Through.
+	More    int64  `json:"more"`
+	Through uint64 `json:"through"`
+}
