@@ -102,8 +102,10 @@ comes from, and hides the values that a schema marks as writeOnly.`,
 			}
 			if len(t.Leased) > 0 && !backup.IsGiven() { // a backup has them only for their past
 				maps.Copy(t.Values, t.Leased)
+				example := t.Leased.Keys()[0]
+				example = cmp.Or(term.Mark(len(layers) > 1, t.Leased[example].Position), args[0]) + example
 				cli.Notef(a, "warning: the export has %s with a TTL or a lease, such as %s. apply would keep such keys for ever if they have expired or changed by then\n",
-					term.CountOf(len(t.Leased), "key"), term.Printable(args[0]+t.Leased.Keys()[0]))
+					term.CountOf(len(t.Leased), "key"), term.Printable(example))
 			}
 			if len(t.Values) == 0 {
 				return noKeysAt(args[0], revision)
