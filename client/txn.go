@@ -42,7 +42,7 @@ func (o Op) WithContentType(contentType string) Op {
 
 // WithKind says what the value of a PutOp is in the document of its tree: "string", "number", "boolean" or
 // "date", or the TreeKey.Kind of an earlier value. It has no effect below cluster level 3, and nodes before
-// 0.4.0 refuse it.
+// 0.4.0 refuse it. From level 4 on, a put without a kind keeps the type of its key if the text fits.
 func (o Op) WithKind(kind string) Op {
 	o.valueKind = kind
 	return o

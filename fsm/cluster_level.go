@@ -31,6 +31,7 @@ const (
 	// Level4 makes a put with a TTL a write if it has a condition on the revision (isRefresh). Keys with a TTL
 	// from Level2 lose their locks when they are renewed (key_convert.go). A fast writer gives up its own request
 	// records early (request_brief.go), and is slowed only if it would push out others (request_throttle.go).
+	// A put that states no type keeps that of its key (key_type.go).
 	Level4 = 4
 )
 

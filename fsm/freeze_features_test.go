@@ -58,6 +58,16 @@ func (w *logWriter) sweeps() {
 	w.do("", &fsm.Tick{})
 }
 
+// types writes values with kinds, and others in their place.
+func (w *logWriter) types() {
+	for i := range 12 {
+		c, id := w.choices(), fmt.Sprint("typed", i)
+		for n, op := range drawKinds(w.author, w.s, id, &c) {
+			w.do(fmt.Sprint(id, "-", n), op)
+		}
+	}
+}
+
 // flood ends a history with a fast writer, which gives up its records and is then refused.
 func (w *logWriter) flood() {
 	w.do("", &fsm.Configure{Settings: fsm.Settings{RequestRetentionMs: 600_000, MaxRequests: 300, MaxValue: 4, MaxSize: 1 << 30}})

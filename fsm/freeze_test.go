@@ -50,6 +50,7 @@ func TestFreezeLog(t *testing.T) {
 			w.sweeps()
 		}
 		if number == 2 {
+			w.types()
 			w.flood()
 		}
 		if number == 4 || number == 5 { // with access control and without

@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"strings"
-
-	"github.com/fencekv/fencekv/fsm/codec"
-)
+import "github.com/fencekv/fencekv/fsm/codec"
 
 // Put writes a value.
 type Put struct {
@@ -16,9 +12,9 @@ type Put struct {
 	Sequence    uint64 // 0 for none; needs a token
 	Schema      uint64 // revision of the schema that the value was checked against, 0 for none
 
-	// ValueKind says what the value is in the document of its tree, and needs Level3. The store reads only that
-	// its part from the first slash on is about the name of the key, see KindAfter. The fingerprint
-	// leaves it out, because a node may add it, and the level may rise before a resend.
+	// ValueKind says what the value is in the document of its tree, and needs Level3. If it is empty, the key keeps
+	// what it can of its kind, see State.Stored. The fingerprint leaves it out, because a node may add it, and the
+	// level may rise before a resend.
 	ValueKind string
 }
 
@@ -76,18 +72,6 @@ func (op *Put) fingerprint(e *codec.Encoder) {
 	encodeCondition(e, op.If)
 	e.String(op.ContentType)
 	e.Blob(op.Value)
-}
-
-// KindAfter returns the Attributes.Kind that the value gets. old is the entry of its key, or nil. A put without a
-// kind says nothing about the name of the key, so that part stays.
-func (op *Put) KindAfter(old *Entry) string {
-	if op.ValueKind != "" || old == nil {
-		return op.ValueKind
-	}
-	if slash := strings.IndexByte(old.Now.Kind, '/'); slash >= 0 {
-		return old.Now.Kind[slash:]
-	}
-	return ""
 }
 
 func (op *Put) apply(b *Batch) Decision { return b.write(op) }

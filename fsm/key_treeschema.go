@@ -109,6 +109,9 @@ func (s *State) TreeSum(trees []SchemaTree) uint64 {
 	}
 	e := codec.Encoder{Bytes: make([]byte, 0, 128)}
 	e.Uint(s.epoch)
+	if s.level >= Level4 { // a put that was compared below it would now get another type, see Stored
+		e.Uint(Level4)
+	}
 	for _, t := range trees {
 		var schema, keys, newest uint64
 		if entry, exists := s.entries.Get(t.Schema); exists {

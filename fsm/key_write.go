@@ -187,7 +187,8 @@ func (b *Batch) nextEntry(op Op, owner tokenOwner) *Entry {
 	}
 	a.Leased = owner.lifetime != nil || owner.token != 0 && b.s.LeaseOfKey(key) != nil
 	if put, ok := op.(*Put); ok {
-		v.Data, a.ContentType, a.Kind = put.Value, put.ContentType, put.KindAfter(old)
+		v.Data = put.Value
+		a.ContentType, a.Kind = b.s.storedOver(old, b.cmd.Op, put)
 	} else {
 		a.Deleted = true
 	}

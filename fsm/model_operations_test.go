@@ -23,7 +23,7 @@ func defineKeys() {
 			{Key: "a", Value: []byte("v"), Schema: 7},
 			{Key: "a/b", Value: []byte("1"), ValueKind: "string/1"},
 		},
-		draws: []draw{drawWrites, drawWrites, drawWrites},
+		draws: []draw{drawWrites, drawWrites, drawWrites, drawKinds, drawKinds},
 		scope: func(op *fsm.Put) string { return op.Key },
 		right: fsm.RightWrite, code: fsm.Written, enforces: withWrite,
 		write: func(op *fsm.Put) change {

@@ -465,7 +465,8 @@ func (m *model) storeValue(c *fsm.Command, w change, p tokenOwner) (*fsm.Value, 
 		Attributes: &fsm.Attributes{Deleted: w.put == nil, Holder: p.holder, Author: c.Request.Author, Reason: c.Request.Reason},
 	}
 	if w.put != nil {
-		v.Data, v.ContentType = slices.Clone(w.put.Value), w.put.ContentType
+		v.Data = slices.Clone(w.put.Value)
+		v.ContentType, v.Kind = m.stored(c, w)
 	}
 	if txn, ok := c.Op.(*fsm.Txn); ok && txn.Rollback {
 		v.Origin = fsm.OriginRollback

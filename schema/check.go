@@ -108,6 +108,7 @@ func (c *Checker) check(ctx context.Context, state *fsm.State, op fsm.Op) error 
 		if work := newBudget(ctx, c.maxSteps); leased {
 			refusal = c.checkLeased(work, state, write)
 		} else {
+			stateKeptType(state, op, write)
 			refusal = c.checkPut(work, state, write)
 		}
 		if refusal != nil {
@@ -150,6 +151,7 @@ func (c *Checker) valueRefusals(ctx context.Context, state *fsm.State, op *fsm.T
 			if !ok {
 				continue
 			}
+			stateKeptType(state, op, put)
 			if refusal := c.checkPut(work, state, put); refusal != nil {
 				refusal.InTxn, refusal.Resource, refusal.FailedOp = true, op.Resource, int64(i)
 				if !yield(refusal) {
@@ -197,7 +199,7 @@ func (c *Checker) checkPut(work *budget, state *fsm.State, put *fsm.Put) *Error 
 	}
 	put.Schema = schema.Now.Revision
 	refusal := Error{Key: put.Key, Schema: schema.Key, Revision: schema.Now.Revision}
-	key := keyOf(state, put)
+	key := keyOf(state, put, put)
 	for _, reading := range readings(key) {
 		err := c.validators.use(work.ctx, func(v *validator) error { return v.validate(schema, reading.value, work) })
 		if written, _ := doc.ParseKind(key.Kind); err == nil && state.Level() >= fsm.Level3 {

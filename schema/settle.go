@@ -13,24 +13,36 @@ import (
 // settles the kind of a value if it has none, or if another one fits better. From level 3 on that kind is
 // stored with the write, so that all readers get the document that was checked.
 
-// keyOf returns what put would store, without a name.
-func keyOf(state *fsm.State, put *fsm.Put) doc.Key {
-	return doc.Key{Data: put.Value, ContentType: put.ContentType, Kind: put.KindAfter(state.Entry(put.Key))}
+// keyOf returns what a put of op would store, without a name.
+func keyOf(state *fsm.State, op fsm.Op, put *fsm.Put) doc.Key {
+	contentType, kind := state.Stored(op, put)
+	return doc.Key{Data: put.Value, ContentType: contentType, Kind: kind}
 }
 
-// resetKinds returns a function that gives the puts of op the kinds that they have now.
+// stateKeptType lets a put of op state the type that its key keeps, if the key has a schema of its own. The store
+// adds none to such a put, so it stores what was compared.
+func stateKeptType(state *fsm.State, op fsm.Op, put *fsm.Put) {
+	if put.Schema = 0; state.Schema(put.Key) == nil {
+		return
+	}
+	if k := keyOf(state, op, put); k.Kind != doc.NamesOf(k.Kind) {
+		put.ContentType, put.ValueKind = k.ContentType, k.Kind
+	}
+}
+
+// resetKinds returns a function that gives the puts of op the kinds and content types that they have now.
 func resetKinds(op fsm.Op) func() {
-	var kinds []string
+	var asked []doc.Key
 	for _, put := range fsm.Writes(op) {
 		if put != nil {
-			kinds = append(kinds, put.ValueKind)
+			asked = append(asked, doc.Key{ContentType: put.ContentType, Kind: put.ValueKind})
 		}
 	}
 	return func() {
-		rest := kinds
+		rest := asked
 		for _, put := range fsm.Writes(op) {
 			if put != nil {
-				put.ValueKind, rest = rest[0], rest[1:]
+				put.ContentType, put.ValueKind, rest = rest[0].ContentType, rest[0].Kind, rest[1:]
 			}
 		}
 	}
@@ -62,7 +74,8 @@ func (d *document) settle(o *outline) {
 		follows := adopted.Kind != k.Kind && as == k.Type() && !d.change.has(d.prefix+k.Name)
 		if kind, changed := settled(adopted, as, doc.Joined(names)); changed && !follows {
 			if k.Kind = kind; d.records && d.change.puts[d.prefix+k.Name] != nil {
-				d.change.puts[d.prefix+k.Name].ValueKind = kind
+				put := d.change.puts[d.prefix+k.Name]
+				put.ContentType, put.ValueKind = k.ContentType, kind
 			}
 		}
 		values[k.Name] = !k.KeepsPlace()

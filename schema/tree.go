@@ -23,12 +23,13 @@ const (
 
 // change is what an operation writes. The put of a deleted key is nil.
 type change struct {
+	op   fsm.Op
 	puts map[string]*fsm.Put
 	keys []string // in order
 }
 
 func changeOf(op fsm.Op) *change {
-	c := &change{puts: map[string]*fsm.Put{}}
+	c := &change{op: op, puts: map[string]*fsm.Put{}}
 	for key, put := range fsm.Writes(op) {
 		c.puts[key], c.keys = put, append(c.keys, key)
 	}
@@ -152,7 +153,7 @@ func (d *document) load(state *fsm.State) {
 	}
 	first, _ := slices.BinarySearch(change.keys, d.prefix)
 	for _, key := range change.keys[first:] {
-		if put := change.puts[key]; !strings.HasPrefix(key, d.prefix) || put != nil && !add(key, keyOf(state, put)) {
+		if put := change.puts[key]; !strings.HasPrefix(key, d.prefix) || put != nil && !add(key, keyOf(state, change.op, put)) {
 			return
 		}
 	}

@@ -2703,7 +2703,8 @@ components:
         since: {type: integer, format: int64, description: A revision at which you read the tree.}
         ignoreLeased:
           type: boolean
-          description: Leave out the keys that expire. It has no effect below cluster level 3.
+          description: Leave out the keys that expire. It has no effect below cluster level 3. From level 4 on, a put without it
+                keeps the type of its key if the text fits.
 
     TxnOp:
       description: >-

@@ -36,7 +36,7 @@ func imports() map[string][]string {
 		"cluster/transport":  {"internal/sys/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm"},
-		"fsm":                {"internal/state/briefid"},
+		"fsm":                {"internal/state/briefid", "internal/text/document"},
 		"client":             {"httpapi/wire", "internal/state/briefid", "internal/calltrace", "internal/sys/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
@@ -51,7 +51,7 @@ func imports() map[string][]string {
 		"internal/sys/datadir":         {"internal/sys/durable", "internal/sys/platform"},
 		"internal/text/document":       {},
 		"internal/state/epoch":         {"fsm"},
-		"internal/state/history":       {"fsm"},
+		"internal/state/history":       {"fsm", "internal/text/document"},
 		"internal/state/format1":       {"fsm", "snapshot"},
 		"internal/ops/load":            {"client", "fsm", "httpapi/wire", "internal/sys/platform"},
 		"internal/state/storeid":       {},

@@ -197,3 +197,24 @@ func TestEditKeepsAString(t *testing.T) {
 		n.Send(t, "POST", "/v1/require/app/", nil, nil) // the next edit takes a lock
 	}
 }
+
+// If this fails, a rollback in the console gives the old text the type of the value that it replaces.
+func TestRollbackRestoresTheType(t *testing.T) {
+	t.Parallel()
+	n := harness.Start(t, 1).Nodes[0]
+	for _, kind := range []string{"", "string", "number"} {
+		put := wire.TxnOp{Op: wire.OpPut, Key: "app/n", Value: wire.MakeValue([]byte("1")), Kind: kind}
+		n.Send(t, "POST", "/v1/txn", nil, wire.Txn{Resource: "app/", Ops: []wire.TxnOp{put}})
+	}
+	p := open(t, n.URL+"/ui/#/keys?key=app/n")
+	for _, step := range [][2]string{{"v2", `{"n":"1"}`}, {"v1", `{"n":1}`}} {
+		p.click(`[aria-label="Roll back to ` + step[0] + `"]`)
+		p.fill("dialog input", "back to "+step[0])
+		p.press("Roll back")
+		p.closeResult("was applied")
+		p.see("back to " + step[0])
+		if got := string(n.Send(t, "GET", "/v1/document/app/", nil, nil).Body); got != step[1]+"\n" {
+			t.Errorf("at %s, the document is %s", step[0], got)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 // maxNamed is how many keys a GoneError names.
@@ -61,12 +62,9 @@ func (in Scope) Diff(s *fsm.State, prefix, after string, from, to uint64, limit 
 	return changes, gone.orNil(in.forgotten(s, prefix))
 }
 
-// noKind means the same as an empty kind. But a put with it doesn't keep the names of the value before.
-const noKind = "?"
-
 func (c KeyChange) differs() bool {
 	if c.Old == nil || c.New == nil || c.Old == c.New {
 		return c.Old != c.New
 	}
-	return c.Old.ContentType != c.New.ContentType || cmp.Or(c.Old.Kind, noKind) != cmp.Or(c.New.Kind, noKind) || !bytes.Equal(c.Old.Data, c.New.Data)
+	return c.Old.ContentType != c.New.ContentType || cmp.Or(c.Old.Kind, document.NoKind) != cmp.Or(c.New.Kind, document.NoKind) || !bytes.Equal(c.Old.Data, c.New.Data)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/text/document"
 )
 
 const rollbackReason = "rollback to revision "
@@ -77,7 +78,7 @@ func Ops(changes []KeyChange) (ops []fsm.Op, bytes int) {
 		}
 		put := &fsm.Put{Key: c.Key, Value: c.New.Data, ContentType: c.New.ContentType, ValueKind: c.New.Kind}
 		if put.ValueKind == "" && c.Old != nil && strings.Contains(c.Old.Kind, "/") {
-			put.ValueKind = noKind
+			put.ValueKind = document.NoKind
 		}
 		ops = append(ops, put)
 	}

@@ -39,6 +39,9 @@ type Kind struct {
 	Joined []int
 }
 
+// NoKind means the same as an empty kind. But a put with it keeps nothing of the kind before.
+const NoKind = "?"
+
 // ErrKind means that a text is no Kind.
 var ErrKind = errors.New("must be string, number, boolean, date or json, and may end in numbers such as /1")
 

@@ -30,7 +30,7 @@ func SectionsOf(keys []Key) Sections {
 // Adopt returns k with the names of the deepest section above it, if it has no kind. A plain put can't say which
 // slashes are part of a name, and means the section that is there.
 func (s Sections) Adopt(k Key) Key {
-	if k.Kind != "" || len(s) == 0 {
+	if k.Kind != "" && k.Kind != NoKind || len(s) == 0 {
 		return k
 	}
 	for end := strings.LastIndexByte(k.Name, '/'); end > 0; end = strings.LastIndexByte(k.Name[:end], '/') {

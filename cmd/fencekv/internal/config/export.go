@@ -41,12 +41,12 @@ each value that python-dotenv or Node.js may read differently. All other values
 are text, unless you pass --typed. That gives the types and names that were
 applied, and guesses only for keys without a recorded type. Unlike the document
 that programs get, it marks binary values and content types, and has the
-keys that expire.
+keys that expire. An export that drops types or names warns of it.
 
 With --prefix several times, export merges the prefixes as exec and render do:
 a key under a later one wins. --show-layers lists the prefix that each value
 comes from, and hides the values that a schema marks as writeOnly.`,
-		Example:           "  fencekv export app/web/ web.yaml\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
+		Example:           "  fencekv export app/web/ web.yaml --typed\n  fencekv export --prefix app/defaults/ --prefix app/web/ --show-layers",
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a), cli.CompleteFiles),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if layers != nil && len(args) < 2 {
@@ -119,6 +119,7 @@ comes from, and hides the values that a schema marks as writeOnly.`,
 			if err != nil {
 				return err
 			}
+			warnOfDroppedTypes(a, t, f, typed)
 			if f == tree.Env {
 				for _, warning := range tree.EnvWarnings(t.Values) {
 					cli.Notef(a, "warning: %s\n", warning)

@@ -127,7 +127,7 @@ type keyRollback struct {
 // write makes an ordinary write. Only if a quota refuses that, it asks for the room that an undo may use.
 func (r keyRollback) write(ctx context.Context, c *cli.Caller, options []client.WriteOption) (written *client.Written, err error) {
 	switch {
-	case !needsKind(r.value, r.to, r.now.Kind):
+	case r.fitsPut():
 		// Use the content type of the write. A read returns a default if there was none.
 		written, err = c.Put(ctx, r.key, r.value, append(options, client.ContentType(r.to.ContentType), client.If(r.condition))...)
 	case r.numbered:
@@ -147,7 +147,11 @@ func (r keyRollback) write(ctx context.Context, c *cli.Caller, options []client.
 }
 
 func (r keyRollback) commit(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-	op := client.PutOp(r.key, r.value, r.condition).WithContentType(r.to.ContentType).WithKind(trees.KindToRestore(r.to.Kind, r.now.Kind))
+	kind := r.to.Kind
+	if kind == "" && r.now.Kind != "" {
+		kind = document.NoKind
+	}
+	op := client.PutOp(r.key, r.value, r.condition).WithContentType(r.to.ContentType).WithKind(kind)
 	done, err := c.Txn(ctx, r.key, []client.Op{op}, append(options, client.If(client.Condition{}))...)
 	if err != nil {
 		return nil, err
@@ -155,14 +159,18 @@ func (r keyRollback) commit(ctx context.Context, c *cli.Caller, options []client
 	return &client.Written{Key: r.key, Version: done.Versions[0], Created: r.now.Deleted, Warning: done.Warning, Receipt: done.Receipt}, nil
 }
 
-// needsKind reports whether a put of an earlier value would give another document than that value did. Only a
-// transaction can write a kind.
-func needsKind(value []byte, earlier wire.ValueMeta, currentKind string) bool {
+// fitsPut reports whether a put brings the earlier value back, although only a transaction can write a kind. It must
+// give the same document at every level. If a transaction is possible, it must also leave the same kind.
+func (r keyRollback) fitsPut() bool {
+	earlier := document.Key{Data: r.value, ContentType: r.to.ContentType, Kind: r.to.Kind}
+	guessed := document.Key{Data: r.value, ContentType: r.to.ContentType, Kind: document.NamesOf(r.now.Kind)}
+	kept := guessed.Replacing(document.Key{ContentType: r.now.ContentType, Kind: r.now.Kind})
 	was, _ := document.ParseKind(earlier.Kind)
-	current, _ := document.ParseKind(currentKind)
-	guessed := document.Key{Data: value, ContentType: earlier.ContentType}
-	stored := document.Key{Data: value, ContentType: earlier.ContentType, Kind: earlier.Kind}
-	return was.Marks != 0 || !slices.Equal(was.Joined, current.Joined) || stored.Type() != guessed.Type() || stored.KeepsPlace() != guessed.KeepsPlace()
+	isSame := func(k document.Key) bool {
+		return was.Marks == 0 && k.ContentType == earlier.ContentType && document.NamesOf(k.Kind) == document.NamesOf(earlier.Kind) &&
+			k.Type() == earlier.Type() && k.KeepsPlace() == earlier.KeepsPlace()
+	}
+	return isSame(guessed) && isSame(kept) && (r.numbered || r.now.Kind == earlier.Kind && kept.Kind == earlier.Kind)
 }
 
 // rewindHistory sets e back to what the first try of a request saw, so that a repeat sends the same

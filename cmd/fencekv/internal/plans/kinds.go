@@ -76,7 +76,8 @@ func (p *Plan) noteChosenKinds(chosen map[string]string) {
 	for _, c := range p.Changes {
 		delete(chosen, p.Have.Prefix+c.Key)
 	}
-	warnings := slices.Concat(p.Want.WarnOfOlderKeys(p.Have, chosen), p.Want.WarnOfUnclear(p.Have.Prefix, p.Changes))
+	warnings := slices.Concat(p.Want.WarnOfOlderKeys(p.Have, chosen), p.Want.WarnOfUnclear(p.Have.Prefix, p.Changes),
+		p.source.WarnOfGuesses(p.Have, p.Changes, p.Want.Kinds))
 	p.Want.Notes = slices.Concat(p.Want.Notes, warnings)
 	p.source.Notes = slices.Concat(p.source.Notes, warnings) // for Refresh
 }

@@ -10,52 +10,30 @@ import (
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
-	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/internal/text/document"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 
-// compareKinds returns the kinds to write, and the updates of keys that keep their bytes. With --record-kinds
-// that is each of them, because only the store knows what a schema makes of it. Otherwise such a key is no change
-// in these cases:
-//
-//  1. The store knows no type, as for keys of releases before 0.4.0, or a schema has chosen it.
-//  2. The file gives no type.
-//  3. The file has only text, which is what export writes by default. Then there is a note.
-func (w Tree) compareKinds(have *trees.Tree, want tree.Tree) (kinds tree.Kinds, updates []tree.Change, notes []string) {
-	kinds, onlyText := tree.Kinds{}, !w.RecordKinds && w.hasOnlyText()
-	var kept []string
+// compareKinds returns the updates of keys that keep their bytes. With --record-kinds that is each of them, because
+// only the store knows what a schema makes of it. Otherwise such a key is no change if the file gives no type, if
+// the store knows none, or if a schema has chosen it.
+func (w Tree) compareKinds(have *trees.Tree, want tree.Tree, kinds tree.Kinds) (updates []tree.Change) {
 	for key, v := range want {
-		stored, wanted := kindOf(have.Kinds[key]), kindOf(w.Kinds[key])
-		if onlyText && wanted.Joined == nil && wanted.Type != document.Unknown {
-			wanted.Joined = stored.Joined // export has made levels of them
-		}
-		if len(wanted.String()) > fsm.MaxKindBytes {
-			wanted.Joined = nil
-		}
-		if wanted.String() != "" {
-			kinds[key] = wanted.String()
-		}
 		before, exists := have.Values[key]
-		switch {
-		case !exists || !before.Equal(v):
+		if !exists || !before.Equal(v) {
+			continue
+		}
+		switch stored, wanted := kindOf(have.Kinds[key]), kindOf(kinds[key]); {
 		case w.RecordKinds:
 			kinds[key] = cmp.Or(kinds[key], have.Kinds[key])
-			updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})
-		case kinds[key] == "" || kinds[key] == have.Kinds[key]:
-		case stored.Type == document.Unknown || stored.Settled || wanted.Type == document.Unknown:
-		case w.hasSameNames(key, stored, wanted) && w.hasSameType(v, stored, wanted):
-		case onlyText:
-			kept = append(kept, key)
-		default:
-			updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})
+		case kinds[key] == have.Kinds[key],
+			stored.Type == document.Unknown || stored.Settled || kindOf(w.Kinds[key]).Type == document.Unknown,
+			w.hasSameNames(key, stored, wanted) && w.hasSameType(v, stored, wanted):
+			continue
 		}
+		updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})
 	}
-	if kept != nil {
-		notes = append(notes, fmt.Sprintf("%s: has only text, so the stored type stays for %s, such as %s. To store text, add --record-kinds",
-			w.name, term.CountOf(len(kept), "key"), textfile.Quote(have.Prefix+slices.Min(kept))))
-	}
-	return kinds, updates, notes
+	return updates
 }
 
 // WarnOfOlderKeys returns a warning if programs get keys of w otherwise than their schema reads them. ofSchema has
@@ -83,16 +61,6 @@ func (w Tree) WarnOfOlderKeys(have *trees.Tree, ofSchema map[string]string) []st
 func kindOf(text string) document.Kind {
 	kind, _ := document.ParseKind(text)
 	return kind
-}
-
-// hasOnlyText reports whether there is no number, boolean or date outside of lists.
-func (w Tree) hasOnlyText() bool {
-	for _, kind := range w.Kinds {
-		if t := kindOf(kind).Type; t == document.Number || t == document.Boolean || t == document.Date {
-			return false
-		}
-	}
-	return true
 }
 
 // hasSameNames reports whether two kinds give a key the same place. A slash after a value is part of a name

@@ -54,6 +54,7 @@ func loadDir(a *cli.App, path string, f *Flags) (t Tree, err error) {
 	}
 	if f.files != "" {
 		t.findOtherMeanings(f, readAgain)
+		t.markQuoted(readAgain)
 	}
 	return t, err
 }
@@ -107,9 +108,11 @@ func loadFile(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 	if t.Tree, t.Kinds, err = reader.ParseKinds(name, format, text); errors.Is(err, tree.ErrFormat) {
 		err = fmt.Errorf("--format %w, or consul or etcd for an export", err)
 	}
+	read := func(string) (tree.Format, []byte) { return format, text }
 	if f.document == 0 || format != tree.YAML {
-		t.findOtherMeanings(f, func(string) (tree.Format, []byte) { return format, text })
+		t.findOtherMeanings(f, read)
 	}
+	t.markQuoted(read)
 	return t, err
 }
 

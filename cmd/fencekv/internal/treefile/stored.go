@@ -39,9 +39,9 @@ func FromStore(from *trees.Tree, prefix string, f *Flags) Tree {
 	return t
 }
 
-// copyKinds is compareKinds for keys from the store. Programs have read each of them with some type, even if
+// copyKinds is keepTypes and compareKinds for keys from the store. Programs have read each of them with some type, even if
 // that was guessed, and must get the same from the copy.
-func (w Tree) copyKinds(have *trees.Tree, want tree.Tree) (kinds tree.Kinds, updates []tree.Change, _ []string) {
+func (w Tree) copyKinds(have *trees.Tree, want tree.Tree) (kinds tree.Kinds, updates []tree.Change) {
 	kinds = tree.Kinds{}
 	for key, v := range want {
 		stored, wanted := kindOf(have.Kinds[key]), kindOf(w.Kinds[key])
@@ -58,5 +58,5 @@ func (w Tree) copyKinds(have *trees.Tree, want tree.Tree) (kinds tree.Kinds, upd
 			updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})
 		}
 	}
-	return kinds, updates, nil
+	return kinds, updates
 }

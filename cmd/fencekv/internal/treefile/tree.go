@@ -83,7 +83,7 @@ func (f *Flags) Define(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.FromPrefix, "from-prefix", "", "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
 	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
 	cmd.Flags().StringArrayVar(&f.exclude, "exclude", nil, "neither write nor delete the keys that match `PATTERN`; repeatable")
-	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "also store the types and names of values that stay the same")
+	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without --typed")
 	cmd.Flags().BoolVar(&f.InParts, "in-parts", false, "allow several transactions, for more than 4,000 changes or 4 MiB")
 }
 
@@ -119,6 +119,7 @@ func load(a *cli.App, path, prefix string, f *Flags) (t Tree, err error) {
 
 // checkKeys turns the keys that no store would accept under prefix into mistakes.
 func (t *Tree) checkKeys(prefix string) {
+	t.refuseSegments(prefix)
 	for _, key := range t.Keys() {
 		v, before := t.Tree[key], len(t.Mistakes)
 		if v.ContentType != "" && fsm.ContentTypeProblem(v.ContentType) != "" {
@@ -139,17 +140,21 @@ func (t *Tree) checkKeys(prefix string) {
 // compare is Compare for one layer.
 func (w Tree) compare(have *trees.Tree, prune bool) (_ []tree.Change, _ tree.Kinds, notes []string) {
 	want := w.withContentTypes(have.Values)
+	var kinds tree.Kinds
+	var updates []tree.Change
+	var ofKinds []string
+	if w.Origin != "" {
+		kinds, updates = w.copyKinds(have, want)
+	} else {
+		want, kinds, ofKinds = w.keepTypes(have, want)
+		updates = w.compareKinds(have, want, kinds)
+	}
 	changes, ofLeased := w.keepLeased(have, tree.Compare(have.Values, want, prune))
 	if !prune {
 		changes = append(changes, w.filledPlaces(have, changes)...)
 	}
 	changes = slices.DeleteFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete && w.leftOut[c.Key] })
 	changes, warnings := w.keepEarlier(have, changes)
-	compareKinds := w.compareKinds
-	if w.Origin != "" {
-		compareKinds = w.copyKinds
-	}
-	kinds, updates, ofKinds := compareKinds(have, want)
 	changes = append(changes, updates...)
 	trees.SortChanges(changes)
 	notes = slices.Concat(w.Notes, warnings, ofLeased, ofKinds, w.warnOfMeanings(changes), lookalikes(have, changes))

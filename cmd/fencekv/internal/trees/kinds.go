@@ -14,11 +14,11 @@ func KeyOf(name string, v tree.Value, kind string) document.Key {
 	return document.Key{Name: name, Data: v.Data, ContentType: v.ContentType, Kind: kind}
 }
 
-// KindToRestore returns the kind for a put that brings back an earlier value. An empty one would keep the names
-// of the current kind.
+// KindToRestore returns the kind for a put of a rollback that brings back an earlier value. An empty one would keep
+// the names of the current kind.
 func KindToRestore(earlier, current string) string {
 	if earlier == "" && strings.Contains(current, "/") {
-		return document.Kind{Settled: true}.String()
+		return document.NoKind
 	}
 	return earlier
 }

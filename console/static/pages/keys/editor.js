@@ -223,10 +223,10 @@ class Editor {
   }
 }
 
-// A number or a boolean shows in its text, and a content type decides by itself.
+// The store keeps the type of a key only from level 4 on. Below it, 1.20 would become a number.
 function keptKind(seen, target) {
   if (seen.deleted || target.deleted || target.contentType) return undefined;
-  return /^(string|date)/.test(seen.kind ?? "") ? seen.kind : undefined;
+  return seen.kind?.startsWith("string") ? seen.kind : undefined;
 }
 
 function isSame(a, b) {

@@ -44,11 +44,14 @@ export function offerRollback(context, seen, version) {
 
 // It is an ordinary write. Only if a quota refuses that, it asks for the room that an undo may use.
 function keyUndo(client, key, { seen, target, reason }) {
-  const change = keyChange(client, key, { seen, target, reason });
+  // Without a kind, the key would keep its current one. "?" says that there is none.
+  const kind = target.kind || (seen.kind ? "?" : undefined);
+  const change = keyChange(client, key, { seen, target, reason, kind });
   const send = (token) => change.send(token).catch(async (refusal) => {
     if (refusal.outcome === "unknown" || !QUOTAS.includes(refusal.problem?.limit)) throw refusal;
     const ifRevision = seen.deleted ? 0 : seen.revision;
-    const op = { op: "put", key, value: target.bytes, contentType: target.contentType, ifRevision };
+    const { bytes: value, contentType } = target;
+    const op = { op: "put", key, value, contentType, kind, ifRevision };
     const undo = { resource: key, tokens: token && [token], ops: [op], rollback: true };
     const done = await client.txn(undo, { reason });
     return { ...done, version: done.versions[0] };

@@ -80,7 +80,8 @@ export function keyChange(client, key, { seen, target, reason, kind = "" }) {
       const { bytes: value, contentType } = target;
       if (!kind) return client.put(key, value, { ...options, contentType });
       // Only a transaction can carry a kind.
-      const ops = [{ op: "put", key, value, kind, ifRevision: seen.revision }];
+      const { ifRevision } = options;
+      const ops = [{ op: "put", key, value, contentType, kind, ifRevision }];
       const done = await client.txn({ resource: key, tokens: token && [token], ops }, { reason });
       return { ...done, version: done.versions[0] };
     },

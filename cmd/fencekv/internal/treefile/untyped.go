@@ -1,0 +1,121 @@
+package treefile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/fencekv/fencekv/client/tree"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/text/document"
+	"github.com/fencekv/fencekv/internal/text/textfile"
+)
+
+// keepTypes returns the values and kinds to write. Where the file states no type, the key keeps its own, as
+// document.Key.Replacing says. The store would do the same, but a plan must show it, and a cluster below level 4
+// lacks the rule.
+func (w Tree) keepTypes(have *trees.Tree, values tree.Tree) (_ tree.Tree, kinds tree.Kinds, notes []string) {
+	want, kinds := maps.Clone(values), tree.Kinds{}
+	isExport := !w.RecordKinds && w.isUntypedExport(have)
+	sections := sync.OnceValue(func() document.Sections { return sectionsOf(have) })
+	var kept []string
+	for key, v := range values {
+		before, exists := have.Values[key]
+		old, stated := trees.KeyOf(key, before, have.Kinds[key]), kindOf(w.Kinds[key])
+		next := trees.KeyOf(key, v, "").Replacing(old)
+		stored, kind, same := kindOf(old.Kind), kindOf(next.Kind), exists && before.Equal(v)
+		exported := isExport && hasTypes(w.formatOf(v))
+		hasNames := stated.Type != document.Unknown && !exported
+		switch {
+		case stated.Type == document.Unknown:
+		case w.formatOf(v) == tree.Env: // see markQuoted
+			if hasNames = false; kind.Type == document.Unknown && losesText(v) {
+				kind.Type = document.String
+			}
+		case exported && kind.Type != document.Unknown && (same || v.ContentType == ""):
+		case exported && exists && stated.Type == document.String && old.Type() != document.String && old.Type() == next.Type():
+			// Its type is a guess, and stays one.
+		case kind.Type == document.Date && stated.Type == document.String && !same && w.hasSameType(v, kind, stated):
+			// JSON can't say that it is a date.
+		default:
+			kind, next.ContentType = stated, v.ContentType
+		}
+		switch {
+		case hasNames || stated.Joined != nil && (!exported || stored.Type == document.Unknown):
+			kind.Joined = stated.Joined
+		case kind.Type != document.Unknown: // any other follows its section by itself
+			kind.Joined = kindOf(sections().Adopt(old).Kind).Joined
+		}
+		if len(kind.String()) > fsm.MaxKindBytes {
+			kind.Joined = nil
+		}
+		if text := kind.String(); text != "" {
+			kinds[key] = text
+		}
+		v.ContentType = next.ContentType
+		want[key] = v
+		wouldChange := !same || stored.Type != document.Unknown && !stored.Settled
+		differs := kind.Type != stated.Type || kind.Marks != stated.Marks
+		if exported && wouldChange && stated.Type != document.Unknown && (differs || !w.hasSameNames(key, kind, stated)) {
+			kept = append(kept, key)
+		}
+	}
+	if kept != nil {
+		notes = append(notes, fmt.Sprintf("%s: looks like an export without --typed, so the stored type stays for %s, such as %s. To store the file's types, add --record-kinds",
+			w.name, term.CountOf(len(kept), "key"), textfile.Quote(have.Prefix+slices.Min(kept))))
+	}
+	return want, kinds, notes
+}
+
+// isUntypedExport reports whether w is what export writes without --typed, perhaps with edits. Such a file quotes
+// all of the tree's unchanged numbers, booleans and dates, and makes levels of all slashes. If the tree has none of
+// these, a file with all its keys and only text is one if it quotes an edited value against its recorded type.
+func (w Tree) isUntypedExport(have *trees.Tree) bool {
+	var hasLost, hasQuotedEdit, hasBare bool
+	stays := 0 // of the stored keys
+	for key, v := range w.Tree {
+		before, exists := have.Values[key]
+		if exists {
+			stays++
+		}
+		stated := kindOf(w.Kinds[key])
+		if stated.Type == document.Unknown || !hasTypes(w.formatOf(v)) {
+			continue
+		}
+		old := trees.KeyOf(key, before, have.Kinds[key])
+		stored, same := kindOf(old.Kind), exists && before.Equal(v)
+		stored.Type, stored.Settled = old.Type(), false
+		isBare := stated.Type != document.String && stated.Type != document.JSON
+		if isBare && same && stored.Type != document.String {
+			return false
+		}
+		if hasBare = hasBare || isBare; hasLost || !exists {
+			continue
+		}
+		isQuoted := stated.Type == document.String && stored.Type != document.String
+		switch {
+		case stated.Joined == nil && !w.hasSameNames(key, stored, stated):
+			hasLost = true
+		case same && (isQuoted || stated.Marks == 0 && stored.Marks != 0):
+			hasLost = !w.hasSameType(v, stored, stated)
+		case isQuoted && !hasQuotedEdit && kindOf(old.Kind).Type != document.Unknown:
+			hasQuotedEdit = trees.KeyOf(key, v, "").Replacing(old).Type() == stored.Type && !w.hasSameType(v, stored, stated)
+		}
+	}
+	return hasLost || hasQuotedEdit && !hasBare && stays == len(have.Values)
+}
+
+// sectionsOf returns the stored sections that have a slash in their name.
+func sectionsOf(have *trees.Tree) document.Sections {
+	var keys []document.Key
+	for key, kind := range have.Kinds {
+		if strings.Contains(kind, "/") {
+			keys = append(keys, document.Key{Name: key, Kind: kind})
+		}
+	}
+	return document.SectionsOf(keys)
+}
