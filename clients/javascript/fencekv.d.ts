@@ -366,6 +366,14 @@ export interface FollowOptions extends Omit<WatchOptions, "after" | "storeId"> {
    * set, until they are back or 10 seconds have passed. This reads one key every 1.5 seconds.
    */
   keepLeased?: boolean;
+  /**
+   * Makes this a consumer, which rollouts wait for and admit in stages. The function gets each tree
+   * first, may be async, and throws to refuse it. Such a tree is not yielded. End with `signal`,
+   * because a rollout takes any other end of the loop for a crash.
+   */
+  report?: (tree: Tree) => unknown;
+  /** What rollouts call this consumer. Default: the host and the process. */
+  name?: string;
 }
 
 export interface RegisterOptions {

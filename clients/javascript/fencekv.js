@@ -7,6 +7,7 @@
 //
 // fencekv.d.ts describes every method. This file turns them into requests, and lib/ does the rest.
 
+import { consume, Reporter } from "./lib/consumer.js";
 import { documentsOf, parseDocument } from "./lib/document.js";
 import { encode, jsonOf, latin1, pathOf, post, randomId, storeIdOf } from "./lib/encoding.js";
 import { textOf } from "./lib/encoding.js";
@@ -26,6 +27,7 @@ export { isConfidential } from "./lib/nodes.js";
 export const VERSION = "0.5.0";
 
 const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last page
+const REPORT_TTL_MS = 15_000;
 
 export class Client {
   #nodes;
@@ -193,9 +195,16 @@ export class Client {
     }
   }
 
-  async *follow({ prefix, keepLeased, signal, onRetry, ...unknown } = {}) {
+  async *follow({ prefix, keepLeased, report, name, signal, onRetry, ...unknown } = {}) {
     checkNoOptions(unknown);
-    yield* new Follower(this, { prefix, keepLeased, signal, onRetry }).trees();
+    const follower = new Follower(this, { prefix, keepLeased, signal, onRetry });
+    if (report === undefined) {
+      yield* follower.trees();
+      return;
+    }
+    if (typeof report !== "function") throw invalid("report is no function.\nPass one.");
+    const reporter = await this.#reporter(prefix, name);
+    yield* consume(this.#nodes, follower, reporter, { prefix, use: report, signal, onRetry });
   }
 
   async withLock(resource, options, work) {
@@ -291,6 +300,21 @@ export class Client {
       throw invalid(`"${path}" is not a path.\nBegin with a slash. Pass parameters as options.`);
     }
     return jsonOf(await this.#nodes.read({ path, query, signal }));
+  }
+
+  async #reporter(prefix, name) {
+    const key = `rollouts/${prefix}@consumers/${await randomId()}`;
+    if (!prefix?.endsWith("/") || key.startsWith(prefix)) {
+      throw invalid(`A follower of "${prefix}" can't report.\nPass a prefix such as "app/".`);
+    }
+    const fields = { ttlMs: REPORT_TTL_MS, contentType: "application/json" };
+    const options = { ttlMs: REPORT_TTL_MS, onError: undefined, signal: undefined };
+    return new Reporter(key, {
+      name: String(name || (await defaultHolder())),
+      prefix,
+      put: (value) => ttlRequest(key, encode(value), fields),
+      register: (put) => new Registration(this.#nodes, this.#turns, key, put, options),
+    });
   }
 
   // Sends a POST that changes nothing.

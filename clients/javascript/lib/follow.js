@@ -26,11 +26,13 @@ export class Follower {
     this.#options = options;
   }
 
-  async *trees() {
+  // With afterEachList, it also yields if a list has only brought a new revision.
+  async *trees({ afterEachList = false } = {}) {
     const { prefix, signal } = this.#options;
     const read = () => this.#client.listAll({ prefix, values: true, signal });
     for (let list; (list = await patiently(read, this.#options)); ) {
       this.#beginWith(list);
+      this.#changed ||= afterEachList;
       const stream = new AbortController();
       const unlisten = onAbort(signal, () => stream.abort());
       try {
@@ -40,6 +42,12 @@ export class Follower {
         unlisten();
       }
     }
+  }
+
+  // Makes `trees` yield the newest keys again.
+  repeat() {
+    this.#changed = true;
+    this.#wake.abort();
   }
 
   #beginWith({ keys, storeRevision }) {

@@ -108,6 +108,7 @@ export class Nodes {
   // - inDoubt: an earlier one with its ID may have taken effect, or still may
   // - newId: nobody else knows its ID
   // - reads: it changes nothing, so its outcome is never in doubt
+  // - optional: if one node lacks its route, no other needs to be asked
   // - lane: whose connections it uses, see files.js
   async send(request) {
     const { signal, waitEnd = 0, once } = request;
@@ -126,7 +127,8 @@ export class Nodes {
         if (!waitEnd || answer.headers.get("Fence-Outcome") !== "unknown") return answer;
         state = { ...FIRST_ATTEMPT, inDoubt: state.inDoubt, queued: true };
         continue;
-      } catch (error) {
+      } catch (/** @type {any} */ error) {
+        if (request.optional && error.code === "route_not_found") throw error;
         const lookupMs = Math.min(attemptMs, until(deadline)) / 4;
         next = await this.#afterFailure(state, request, endpoint, error, lookupMs);
       }

@@ -21,7 +21,11 @@ export class Registration {
   #onError;
   #closed = new AbortController();
   #givenUp = new AbortController(); // some time after close
+  #outdated = new AbortController(); // the value of the last put, or all after close
+  #onPut = new AbortController(); // aborts after a put of the newest value, or after trouble
+  #farewell; // the reason with which close deletes the key, if it does
   #done;
+  #token; // of the last put
   #leaseId; // of the last put, unless that lease is known to be over
   #sent = new Stopwatch(); // started with the last answered request
   #lastsMs = 0; // from then on
@@ -39,12 +43,30 @@ export class Registration {
     this.#done = this.#run().finally(unlisten);
   }
 
+  // These are static, so that the users of a registration don't see them.
+
+  static replace(registration, put) {
+    registration.#put = put;
+    registration.#outdated.abort();
+  }
+
+  // Waits a moment until the value that was just given is stored, unless there is trouble.
+  static async awaitPut(registration) {
+    registration.#onPut = new AbortController();
+    if (!registration.#reported) await sleep(CLOSE_PATIENCE_MS, registration.#onPut.signal);
+  }
+
+  static closeWith(registration, farewell) {
+    registration.#farewell = farewell;
+    return registration.close();
+  }
+
   get listed() {
     return !this.#closed.signal.aborted && this.#sent.elapsedMs < this.#lastsMs;
   }
 
   async close() {
-    this.#closed.abort();
+    for (const each of [this.#closed, this.#outdated, this.#onPut]) each.abort();
     const cancel = new Deadline(CLOSE_PATIENCE_MS).onExpiry(() => this.#givenUp.abort());
     await this.#done;
     cancel();
@@ -70,26 +92,38 @@ export class Registration {
       await sleep(pauseMs * (0.5 + Math.random()), signal);
     }
     if (!this.#leaseId) return;
-    // If this fails, the key ends with its TTL.
-    await this.#send(this.#leaseRequest("release"), this.#givenUp, true).catch(() => {});
+    // If these fail, the key ends with its TTL.
+    const sendLast = (request) => this.#send(request, this.#givenUp, true).catch(() => {});
+    // The delete needs the token below cluster level 3. From then on, the token may be stale.
+    for (const token of this.#farewell ? [this.#token, undefined] : []) {
+      const headers = { "Fence-Token": token, "Change-Reason": this.#farewell };
+      const request = { method: "DELETE", path: pathOf("kv", this.key), headers };
+      if (await sendLast({ ...request, requestId: await randomId() })) break;
+    }
+    await sendLast(this.#leaseRequest("release"));
   }
 
   // All copies are one request, so a late one doesn't bring the key back. The put continues after
   // close, because only its answer names the lease to release.
   async #putKey() {
-    const answer = await this.#send({ ...this.#put, requestId: await randomId() }, this.#givenUp);
-    const { leaseId } = jsonOf(answer);
+    const put = this.#put;
+    this.#outdated = new AbortController();
+    const answer = await this.#send({ ...put, requestId: await randomId() }, this.#givenUp);
+    const { leaseId, token } = jsonOf(answer);
     if (!leaseId) return false; // the key has ended since a first copy
-    this.#leaseId = leaseId;
+    [this.#leaseId, this.#token] = [leaseId, token];
     this.#confirm(answer);
+    if (put === this.#put) this.#onPut.abort();
     return true;
   }
 
   // Returns when the key needs a new put, or after close.
   async #keepRenewing() {
+    const { signal } = this.#outdated;
     try {
       for (;;) {
-        await sleep(Math.max(0, this.#horizonMs / 3 - this.#sent.elapsedMs), this.#closed.signal);
+        await sleep(Math.max(0, this.#horizonMs / 3 - this.#sent.elapsedMs), signal);
+        if (signal.aborted) return;
         this.#confirm(await this.#send(this.#leaseRequest("renew"), this.#closed, true));
       }
     } catch (/** @type {any} */ error) {
@@ -149,6 +183,7 @@ export class Registration {
   async #report(error) {
     if (error.code === this.#reported || this.#closed.signal.aborted) return;
     this.#reported = error.code;
+    this.#onPut.abort();
     try {
       await this.#onError(error);
     } catch (thrown) {

@@ -9,12 +9,12 @@ import os
 import threading
 import time
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ._cancel import Scope
+from ._cancel import Scope, check
 from ._client import Client
 from ._errors import Error
 from ._jobs import Block, Job, in_new_thread
@@ -89,6 +89,39 @@ async def _iterate(endless: Generator[_T, None, None]) -> AsyncGenerator[_T, Non
     finally:
         scope.cancel()
         job.future.add_done_callback(lambda _: endless.close())
+
+
+async def _consume(
+    follow: Callable[..., Generator[Tree, None, None]], report: Callable[[Tree], object]
+) -> AsyncGenerator[Tree, None]:
+    """Like _iterate, but report runs in the event loop, and the end waits for the last report."""
+    loop, scope = asyncio.get_running_loop(), Scope()
+
+    async def call(tree: Tree) -> None:
+        if inspect.isawaitable(result := report(tree)):
+            await result
+
+    def use(tree: Tree) -> None:
+        future = asyncio.run_coroutine_threadsafe(call(tree), loop)
+        try:
+            while not wait([future], _TICK).done:
+                check()
+            future.result()
+        finally:
+            future.cancel()
+
+    def close() -> None:
+        wait([job.future])
+        trees.close()
+
+    trees = follow(report=use)
+    try:
+        while True:
+            job = Job[Any]().start(partial(scope.run, trees.__next__), in_new_thread)
+            yield await job.result()
+    finally:
+        scope.cancel()
+        await Job[None]().start(close, in_new_thread).linger()
 
 
 class AsyncLease:
@@ -339,9 +372,21 @@ class AsyncClient:
             )
         )
 
-    def follow(self, prefix: str, *, keep_leased: bool = False) -> AsyncGenerator[Tree, None]:
-        """Like Client.follow, for async for. A cancellation ends it."""
-        return _iterate(self._blocking.follow(prefix, keep_leased=keep_leased))
+    def follow(
+        self,
+        prefix: str,
+        *,
+        keep_leased: bool = False,
+        report: Callable[[Tree], object] | None = None,
+        name: str | None = None,
+    ) -> AsyncGenerator[Tree, None]:
+        """Like Client.follow, for async for. A cancellation ends it, and report may be async."""
+        follow = partial(self._blocking.follow, prefix, keep_leased=keep_leased, name=name)
+        if report is None:
+            return _iterate(follow())
+        if not callable(report):
+            raise TypeError("report is no function\nPass one that takes a Tree.")
+        return _consume(follow, report)
 
     def follow_document(
         self, prefix: str, *, parse_float: Callable[[str], Any] = float

@@ -69,6 +69,8 @@ class Caller:
                 state = State(state.new_id, state.in_doubt, queued=True)
                 continue
             except Failure as last:
+                if call.optional and last.code == "route_not_found":
+                    raise final_error(last) from None
                 if last.retry or last.lasting:
                     endpoint = self.nodes.switch_from(endpoint, last)
                 endpoints = self.nodes.endpoints

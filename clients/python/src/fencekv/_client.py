@@ -6,13 +6,16 @@ import inspect
 import json
 import os
 import socket
+import sys
 import time
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, Literal
 
 from ._caller import Caller, parse_fate
+from ._consumer import Reporter, consume
 from ._errors import CompactedError, Error
 from ._files import Lane
 from ._follow import Follower
@@ -28,6 +31,7 @@ from ._writer import Writer, encode_key, to_bytes
 
 _DAY = 86400
 _TREE_TRIES = 5
+_REPORT_TTL = 15
 
 
 class Client(Writer):
@@ -332,7 +336,14 @@ class Client(Writer):
             store_id = self._caller.nodes.latest_store()
         return Watch(self._caller, prefix, after, store_id or "")
 
-    def follow(self, prefix: str, *, keep_leased: bool = False) -> Generator[Tree, None, None]:
+    def follow(
+        self,
+        prefix: str,
+        *,
+        keep_leased: bool = False,
+        report: Callable[[Tree], object] | None = None,
+        name: str | None = None,
+    ) -> Generator[Tree, None, None]:
         """Yield the keys that begin with prefix, and the newest ones again after each change.
 
         This continues through outages, restores and a new cluster, and raises only refusals.
@@ -341,8 +352,20 @@ class Client(Writer):
             keep_leased: Keys that expire stay in the tree if such a break has removed them, with
                 Entry.missing set, until they are back or 10 s have passed. To notice an outage,
                 this reads one key every 1.5 s.
+            report: Makes this a consumer, which rollouts wait for and admit in stages. It gets each
+                tree first, and raises an exception to refuse it. Such a tree is not yielded.
+            name: What rollouts call this consumer. By default the program, host and process.
         """
-        return Follower(self._caller, prefix, self.tree, keep_leased).trees()
+        follower = Follower(self._caller, prefix, self.tree, keep_leased)
+        if report is None:
+            return follower.trees()
+        if not callable(report) or inspect.iscoroutinefunction(report):
+            raise TypeError("report is no plain function\nPass one, or use AsyncClient.")
+        name = name or f"{os.path.basename(sys.argv[0])}@{socket.gethostname()}:{os.getpid()}"
+        turns = self._turns.setdefault(os.getpid(), Turns())
+        put = partial(_put_with_ttl, ttl=_REPORT_TTL, content_type="application/json")
+        register = partial(Registration, self._caller, turns, ttl=_REPORT_TTL, on_error=None)
+        return consume(self._caller, follower, Reporter(prefix, name, put, register), report)
 
     def fate(self, scope: str, request: Request) -> Fate:
         """Look up what became of a request. Its scope is its key, or that of its transaction.

@@ -46,13 +46,15 @@ class Follower:
 
     def trees(self) -> Generator[Tree, None, None]:
         shown = None
-        while True:
-            tree = _read_patiently(self._read, self._prefix)
-            self._begin_with(tree)
-            for revision in self._apply_changes(tree):
-                if self._keys != shown:
-                    shown = dict(sorted(self._keys.items()))
-                    yield Tree(shown, revision, tree.store_id)
+        for revision, store_id in self._positions(lambda: False):
+            if self._keys != shown:
+                shown = dict(sorted(self._keys.items()))
+                yield Tree(shown, revision, store_id)
+
+    def every_tree(self, repeat: Callable[[], bool]) -> Generator[Tree, None, None]:
+        """Also yield a tree if only its revision is new, and again while repeat is true."""
+        for revision, store_id in self._positions(repeat):
+            yield Tree(dict(sorted(self._keys.items())), revision, store_id)
 
     def documents(self, read: Callable[[str], bytes]) -> Generator[bytes, None, None]:
         """Yield each new document. The node builds it, so this client needs no rules for that."""
@@ -74,13 +76,20 @@ class Follower:
                     shown = text
                     yield text
 
+    def _positions(self, repeat: Callable[[], bool]) -> Generator[tuple[int, str], None, None]:
+        while True:
+            tree = _read_patiently(self._read, self._prefix)
+            self._begin_with(tree)
+            for revision in self._apply_changes(tree, repeat):
+                yield revision, tree.store_id
+
     def _begin_with(self, tree: Tree) -> None:
         leased = {key: e for key, e in self._keys.items() if e.leased and self._keep_leased}
         self._keys = {key: replace(e, missing=True) for key, e in leased.items()} | dict(tree)
         self._unconfirmed = {key for key, entry in leased.items() if tree.get(key) == entry}
         self._returned = time.monotonic()
 
-    def _apply_changes(self, tree: Tree) -> Generator[int, None, None]:
+    def _apply_changes(self, tree: Tree, repeat: Callable[[], bool]) -> Generator[int, None, None]:
         """Yield the revision of the keys now and whenever they may have changed, until a break."""
         revision = tree.revision
         events: queue.SimpleQueue[Event | Exception] = queue.SimpleQueue()
@@ -102,7 +111,7 @@ class Follower:
                     revision = event.revision
                     for entry in event.changes:
                         self._apply(entry)
-                if self._drop_missing() or arrived:
+                if self._drop_missing() or arrived or repeat():
                     yield revision
 
     def _apply(self, entry: Entry) -> None:

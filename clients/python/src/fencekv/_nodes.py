@@ -61,6 +61,7 @@ class Call:
     wait_until: float | None = None  # for an acquire; each try asks for the rest of the wait
     login_token: str = field(default="", repr=False)  # replaces the secret in a login
     lane: Lane = Lane.CALL
+    optional: bool = False  # if one node lacks the route, no other needs to be asked
 
     def wait(self) -> float:
         return 0 if self.wait_until is None else max(self.wait_until - time.monotonic(), 0.001)

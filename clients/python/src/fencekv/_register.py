@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from . import _clock
+from . import _cancel, _clock
 from ._caller import Caller, backoff, final_error, jitter, new_request
 from ._errors import Error, UnavailableError
 from ._files import Lane
@@ -61,10 +61,12 @@ class Registration:
         self._on_error = on_error
         self._pid = os.getpid()
         self._give_up_at = math.inf  # set by close
+        self._farewell = ""  # if set, close deletes the key with this reason
         self._wake: queue.SimpleQueue[None] = queue.SimpleQueue()  # safe in a signal handler
 
         # Only the thread changes these.
         self._granted: Answer | None = None  # of the last put, unless its lease is known to be over
+        self._stored: Call | None = None  # that put
         self._term = Moment.now(), 0.0  # as in Lease
         self._reported = ""  # the last trouble since a success
         self._thread = threading.Thread(target=self._run, name=repr(self), daemon=True)
@@ -94,6 +96,16 @@ class Registration:
     def __repr__(self) -> str:
         return f"<Registration of {self.key!r}>"
 
+    def _replace(self, put: Call) -> None:
+        self._put = put
+        self._wake.put(None)
+
+    def _await_put(self) -> None:
+        """Wait a moment until the newest value is stored, unless there is trouble."""
+        end = time.monotonic() + _CLOSE_PATIENCE
+        while self._stored is not self._put and not self._reported and time.monotonic() < end:
+            _cancel.sleep(0.01)
+
     def _run(self) -> None:
         pauses = backoff(2, 30)
         while self._is_open():
@@ -105,20 +117,34 @@ class Registration:
                 pause = 0.1 * jitter()
             except Failure as failure:
                 pause = self._after_refusal(failure, next(pauses))
-            self._sleep(Moment.now(), pause)
+            self._sleep(Moment.now(), pause, self._is_open)
         if self._granted:
-            release = partial(self._caller.send_once, release_call(self._granted), harmless=True)
-            with suppress(Failure):
-                Hedge(self._caller.nodes, self._horizon, release, _is_refusal, self._has_time).run()
+            self._remove(self._granted)
+
+    def _remove(self, granted: Answer) -> None:
+        # The delete needs the token below cluster level 3. From then on, the token may be stale.
+        for token in (granted.json().get("token"), None) if self._farewell else ():
+            headers = {"Fence-Token": token, "Change-Reason": self._farewell}
+            delete = Call("DELETE", "/v1/kv/" + self.key, {}, headers, request=new_request())
+            if self._send_last(delete):
+                break
+        self._send_last(release_call(granted))
+
+    def _send_last(self, call: Call) -> Answer | None:
+        send = partial(self._caller.send_once, call, harmless=True)
+        with suppress(Failure):
+            return Hedge(self._caller.nodes, self._horizon, send, _is_refusal, self._has_time).run()
+        return None
 
     def _put_key(self) -> bool:
         # All copies are one request, so a late one doesn't bring the key back. The put continues
         # after close, because only its answer names the lease to release.
-        put = replace(self._put, request=new_request(), lane=Lane.RENEWAL)
+        newest = self._put
+        put = replace(newest, request=new_request(), lane=Lane.RENEWAL)
         answer = self._send(partial(self._caller.send_once, put), self._has_time)
         if not answer or not answer.json().get("leaseId"):  # the key has ended since a first copy
             return False
-        self._granted = answer
+        self._granted, self._stored = answer, newest
         self._confirm(answer)
         return True
 
@@ -127,10 +153,10 @@ class Registration:
         assert self._granted
         renew = partial(send_renewal, self._caller, self.key, self._granted.json()["leaseId"])
         try:
-            self._sleep(self._term[0], self._horizon / 3)
-            while answer := self._send(renew, self._is_open):
+            self._sleep(self._term[0], self._horizon / 3, self._is_current)
+            while self._is_current() and (answer := self._send(renew, self._is_open)):
                 self._confirm(answer)
-                self._sleep(answer.sent, self._horizon / 3)
+                self._sleep(answer.sent, self._horizon / 3, self._is_current)
         except Failure as failure:
             if failure.code == "not_holder":
                 self._granted, self._term = None, (self._term[0], 0)
@@ -194,13 +220,16 @@ class Registration:
         except Exception:
             _log.exception("on_error of %r has failed", self)
 
-    def _sleep(self, since: Moment, seconds: float) -> None:
-        while self._is_open() and (left := seconds - since.elapsed()) > 0:
+    def _sleep(self, since: Moment, seconds: float, is_wanted: Callable[[], bool]) -> None:
+        while is_wanted() and (left := seconds - since.elapsed()) > 0:
             with suppress(queue.Empty):
                 self._wake.get(timeout=min(left, TICK))
 
     def _is_open(self) -> bool:
         return self._give_up_at == math.inf
+
+    def _is_current(self) -> bool:
+        return self._is_open() and self._stored is self._put
 
     def _has_time(self) -> bool:
         return time.monotonic() < self._give_up_at

@@ -21,6 +21,7 @@ final class Call {
   private Request request;
   private LongSupplier restOfWait;
   private boolean reserved;
+  private boolean optional;
 
   /** The store records a write under its scope. That also completes a route that ends in "/". */
   Call(String method, String route, String scope) {
@@ -101,6 +102,16 @@ final class Call {
   Call reserved(boolean usesReservedLane) {
     reserved = usesReservedLane;
     return this;
+  }
+
+  /** Says that if one node lacks the route, no other needs to be asked. */
+  Call optional() {
+    optional = true;
+    return this;
+  }
+
+  boolean isOptional() {
+    return optional;
   }
 
   boolean isReserved() {

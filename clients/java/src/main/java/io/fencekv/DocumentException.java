@@ -1,6 +1,6 @@
 package io.fencekv;
 
-/** The keys under a prefix don't fit a record. The message names the key, but not its value. */
+/** The keys under a prefix don't fit a record or a consumer. The message has no value. */
 public final class DocumentException extends FencekvException {
   private static final long serialVersionUID = 1;
 

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.TreeMap;
+import java.util.function.Function;
 
 /**
  * A client of a fencekv cluster. It connects at the first call, and all threads should share it.
@@ -142,6 +143,18 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
    */
   public Live<Tree> follow(String prefix) {
     return new Live<>(this, prefix, LiveSource.ofTree(this, prefix)).start(tasks);
+  }
+
+  /**
+   * Follows a prefix as a consumer, which rollouts wait for and admit in stages. This waits until
+   * the function has accepted a first tree. It gets the later ones in a daemon thread.
+   *
+   * @param name what rollouts call this consumer
+   * @param use turns the keys into your program's value, or throws to refuse them
+   */
+  public <T> LiveConsumer<T> follow(String prefix, String name, Function<? super Tree, T> use) {
+    Objects.requireNonNull(use, "use");
+    return new LiveConsumer<>(this, tasks, prefix, name, use).start();
   }
 
   /** Watches the keys that begin with a prefix, from now on. */

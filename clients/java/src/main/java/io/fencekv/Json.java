@@ -68,8 +68,11 @@ record Json(Map<?, ?> fields) {
     return Boolean.TRUE.equals(fields.get(name));
   }
 
+  List<?> list(String name) {
+    return fields.get(name) instanceof List<?> list ? list : List.of();
+  }
+
   List<Json> objects(String name) {
-    List<?> items = fields.get(name) instanceof List<?> list ? list : List.of();
-    return items.stream().map(item -> item instanceof Map<?, ?> m ? new Json(m) : EMPTY).toList();
+    return list(name).stream().map(it -> it instanceof Map<?, ?> m ? new Json(m) : EMPTY).toList();
   }
 }

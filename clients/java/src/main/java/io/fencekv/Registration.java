@@ -6,11 +6,11 @@ import java.util.HexFormat;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.LongSupplier;
-import java.util.function.Supplier;
 
 /**
  * Keeps a key in the store until you close it, and puts it back after an outage or a restore. It
@@ -25,14 +25,18 @@ public final class Registration implements AutoCloseable {
   private final Caller caller;
   private final Platform platform;
   private final String key;
-  private final Supplier<Call> puts;
+  private final long ttl;
   private final long horizon;
   private final Trouble trouble;
   private final BlockingQueue<Boolean> ended = new LinkedBlockingQueue<>();
   private final AtomicReference<Platform.Moment> closedAt = new AtomicReference<>();
+  private final BlockingQueue<Boolean> wake = new ArrayBlockingQueue<>(1);
+  private final BlockingQueue<Boolean> answered = new ArrayBlockingQueue<>(1);
+  private volatile Content wanted;
 
   // Only the thread changes these. They are null while the key has no lease.
   private Json grant;
+  private volatile Content stored;
   private volatile Response confirmed;
 
   Registration(Caller caller, String name, String value, long ttl) {
@@ -41,10 +45,8 @@ public final class Registration implements AutoCloseable {
     this.key = keyFor(name, value);
     this.horizon = Math.min(ttl, HORIZON);
     this.trouble = new Trouble(Json.quote(key) + " may not be listed, and is retried");
-    var body = Map.of("holder", "put with a TTL", "ttlMs", ttl, "replace", true, "key", key,
-        "valueBase64", Text.utf8(value));
-    this.puts = () -> new Call("POST", "acquire/", key).json(body).reserved(true)
-        .as(Request.random(Request.NO_BASE, ""));
+    this.ttl = ttl;
+    this.wanted = new Content(Text.utf8(value), "");
   }
 
   /** Returns the key that is listed. */
@@ -84,6 +86,21 @@ public final class Registration implements AutoCloseable {
     return this;
   }
 
+  /** Gives the key another value. With a farewell, close deletes the key with that reason. */
+  void replace(String value, String farewell) {
+    wanted = new Content(Text.utf8(value), farewell);
+    wake.offer(true);
+  }
+
+  /** Waits a moment until the newest value is stored, unless there is trouble. */
+  void awaitPut() {
+    Platform.Moment began = platform.now();
+    while (isOpen() && !isCurrent() && problem().isEmpty() && !Platform.isInterrupted()
+        && platform.since(began) < CLOSE_PATIENCE) {
+      platform.poll(answered, Platform.TICK);
+    }
+  }
+
   /** Returns the same key as every other client, so a server keeps it in another language. */
   static String keyFor(String name, String value) {
     if (Text.utf8(name).length == 0) {
@@ -110,12 +127,16 @@ public final class Registration implements AutoCloseable {
       try {
         // All copies are one request, so a late one doesn't bring the key back. The put continues
         // after close, because only its response names the lease to release.
-        Call put = puts.get();
+        Content content = wanted;
+        Call put = putOf(content);
         Hedge.Sender once = to -> caller.probeAndSend(put, to, Retries.Round.FIRST, Long.MAX_VALUE);
         Response granted = send(once, this::patience);
         if (granted != null && !granted.json().text("leaseId").isEmpty()) {
           pauses.reset();
+          stored = content;
+          answered.offer(true);
           keepRenewing(granted);
+          pause = isCurrent() ? pause : 0;
         }
       } catch (Failure failure) {
         if (!ABOUT_ONE_REQUEST.contains(failure.code())) {
@@ -129,6 +150,13 @@ public final class Registration implements AutoCloseable {
     }
   }
 
+  private Call putOf(Content content) {
+    var body = Map.of("holder", "put with a TTL", "ttlMs", ttl, "replace", true, "key", key,
+        "valueBase64", content.value());
+    return new Call("POST", "acquire/", key).json(body).reserved(true)
+        .as(Request.random(Request.NO_BASE, ""));
+  }
+
   /** Returns when the key needs a new put, or after close. */
   private void keepRenewing(Response granted) {
     grant = granted.json();
@@ -137,7 +165,9 @@ public final class Registration implements AutoCloseable {
       for (Response r = granted; r != null; r = send(renew, () -> isOpen() ? horizon : 0)) {
         confirmed = r;
         trouble.clear();
-        platform.sleep(horizon / 3 - platform.since(r.sent()), this::isOpen);
+        if (!awaitRenewal(r)) {
+          return;
+        }
       }
     } catch (Failure failure) {
       if ("not_holder".equals(failure.code())) {
@@ -147,8 +177,38 @@ public final class Registration implements AutoCloseable {
     }
   }
 
+  /** Returns false if the value has changed meanwhile. */
+  private boolean awaitRenewal(Response last) {
+    while (isOpen() && isCurrent() && !Platform.isInterrupted()) {
+      long left = horizon / 3 - platform.since(last.sent());
+      if (left <= 0) {
+        break;
+      }
+      platform.poll(wake, left);
+    }
+    return isCurrent();
+  }
+
+  private boolean isCurrent() {
+    return stored == wanted;
+  }
+
+  private boolean sayFarewell(Object token) {
+    Call delete = new Call("DELETE", "kv/", key).header("Fence-Token", token)
+        .header("Change-Reason", wanted.farewell()).as(Request.random(Request.NO_BASE, ""));
+    try {
+      return send(to -> caller.sendOnce(delete, to), this::patience) != null;
+    } catch (Failure failure) {
+      return false; // the release follows in any case
+    }
+  }
+
   private void release() {
     if (grant != null) {
+      // The delete needs the token below cluster level 3. From then on, the token may be stale.
+      if (!wanted.farewell().isEmpty() && !sayFarewell(grant.fields().get("token"))) {
+        sayFarewell(null);
+      }
       Call release = Call.release(grant);
       try {
         send(to -> caller.sendOnce(release, to), this::patience);
@@ -192,4 +252,6 @@ public final class Registration implements AutoCloseable {
   private long patience() {
     return CLOSE_PATIENCE - (isOpen() ? 0 : platform.since(closedAt.get()));
   }
+
+  private record Content(byte[] value, String farewell) {}
 }

@@ -38,6 +38,14 @@ public final class Tree {
     return "Tree[" + position() + ", " + entries().values() + "]";
   }
 
+  /** Reports whether another tree has the same writes of the same store. */
+  boolean hasSameKeys(Tree other) {
+    return position().storeId().equals(other.position().storeId())
+        && entries().keySet().equals(other.entries().keySet())
+        && entries().values().stream()
+            .allMatch(entry -> entry.revision() == other.entries().get(entry.key()).revision());
+  }
+
   Tree after(Event event) {
     var changed = new TreeMap<>(entries());
     event.deleted().forEach(changed::remove);

@@ -1,0 +1,160 @@
+// A follower that reports to rollouts, and takes part in their stages. The store decides all.
+
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { jsonOf } from "./encoding.js";
+import { Registration } from "./register.js";
+import { backoff, Deadline, onAbort, sleep } from "./time.js";
+
+const POLL_MS = 25_000; // proxies take a longer silence for a failure of the node
+const POLL_ATTEMPT_MS = POLL_MS + 5000;
+
+// Passes each new view to `use`, reports the result, and yields the views that it accepts.
+export async function* consume(nodes, follower, reporter, { prefix, use, signal, onRetry }) {
+  const query = { prefix, consumer: reporter.key };
+  const admission = new Admission(nodes, query, () => follower.repeat(), onRetry);
+  // Only the signal is an orderly end. The loop is also left if its body has crashed.
+  const unlisten = onAbort(signal, () => {
+    admission.close();
+    reporter.close(true);
+  });
+  let shown, reason;
+  try {
+    for await (const stored of follower.trees({ afterEachList: true })) {
+      const view = await admission.viewOf(stored);
+      if (!view || signal?.aborted) continue;
+      const { keys, storeId } = view.tree;
+      const state = JSON.stringify([storeId, keys.map((k) => [k.key, k.revision, k.missing])]);
+      const isNew = state !== shown;
+      if (isNew) {
+        shown = state;
+        await reporter.send("trying", view);
+        if (signal?.aborted) break;
+        reason = await refusalOf(use, view.tree);
+      }
+      await reporter.send(reason ? "refused" : "healthy", view, reason);
+      if (isNew && !reason) yield view.tree;
+    }
+  } finally {
+    unlisten();
+    admission.close();
+    await reporter.close(false);
+  }
+}
+
+// The reason leaves out the error's message, which may quote a secret.
+async function refusalOf(use, tree) {
+  try {
+    await use(tree);
+    return undefined;
+  } catch (error) {
+    console.warn(`fencekv: the keys of revision ${tree.storeRevision} are refused:`, error);
+    return `the program threw ${error instanceof Error ? error.name : "a value"}; see its log`;
+  }
+}
+
+// Keeps the newest report in a registered key. `put` builds the request that stores a value.
+export class Reporter {
+  #put;
+  #register;
+  #registration;
+  #report;
+  #closed;
+
+  constructor(key, { name, prefix, put, register }) {
+    this.key = key;
+    this.#put = put;
+    this.#register = register;
+    this.#report = { name, prefixes: [prefix], stages: true, startedMs: Date.now(), running: 0 };
+  }
+
+  // Waits a moment for the store unless all is well, so that a crash counts against the view.
+  async send(state, view, reason) {
+    const [revision, held] = [view.tree.storeRevision, view.held.length ? view.held : undefined];
+    const running = state === "healthy" && { running: revision, runningHeld: held };
+    const report = { ...this.#report, state, revision, held, reason, ...running };
+    if (this.#closed || JSON.stringify(report) === JSON.stringify(this.#report)) return;
+    this.#report = report;
+    const put = this.#put(JSON.stringify(report));
+    if (this.#registration) Registration.replace(this.#registration, put);
+    else this.#registration = this.#register(put);
+    if (state !== "healthy") await Registration.awaitPut(this.#registration);
+  }
+
+  close(orderly) {
+    const farewell = orderly && this.#report.state === "healthy" && "the consumer has stopped";
+    this.#closed ??= !this.#registration || Registration.closeWith(this.#registration, farewell);
+    return this.#closed;
+  }
+}
+
+// Asks the store which changes are held back. A retry or a long poll runs in the background, and
+// calls onNews when it is done.
+class Admission {
+  #nodes;
+  #query;
+  #onNews;
+  #onRetry;
+  #failures = 0;
+  #asking = new AbortController();
+  #news; // the question's store and revision, and its settled promise
+
+  constructor(nodes, query, onNews, onRetry) {
+    this.#nodes = nodes;
+    this.#query = query;
+    this.#onNews = onNews;
+    this.#onRetry = onRetry;
+  }
+
+  // Returns {tree, held}, or nothing if there is nothing to show until the next tree or news.
+  async viewOf(tree) {
+    const news = this.#news;
+    this.close();
+    const { signal } = (this.#asking = new AbortController());
+    const isKnown = news?.storeId === tree.storeId && news?.revision === tree.storeRevision;
+    let answer;
+    try {
+      answer = await (isKnown ? news.answer : this.#ask(tree, [], signal));
+    } catch (error) {
+      if (signal.aborted) return undefined;
+      this.#onRetry?.(error);
+      this.#askLater(tree, [], backoff(this.#failures++), signal);
+      return undefined;
+    }
+    this.#failures = 0;
+    if (answer.outdated) return undefined;
+    if (answer.held.length > 0) this.#askLater(tree, answer.held, 0, signal);
+    const byKey = new Map([...tree.keys, ...answer.keys].map((each) => [each.key, each]));
+    const keys = [...byKey.values()].filter(({ deleted }) => !deleted)
+      .sort((a, b) => (a.key < b.key ? -1 : 1));
+    return { tree: { ...tree, keys, storeRevision: answer.revision }, held: answer.held };
+  }
+
+  close() {
+    this.#asking.abort();
+    this.#news = undefined;
+  }
+
+  async #askLater(tree, held, pauseMs, signal) {
+    await sleep(pauseMs, signal);
+    const answer = this.#ask(tree, held, signal);
+    await answer.catch(() => {}); // viewOf gets the error
+    if (signal.aborted) return;
+    this.#news = { storeId: tree.storeId, revision: tree.storeRevision, answer };
+    this.#onNews();
+  }
+
+  async #ask({ storeRevision: revision, storeId }, held, signal) {
+    const polls = held.length > 0;
+    const wait = polls && { held: held.join(), wait: `${POLL_MS}ms` };
+    const patience = polls &&
+      { lane: "wait", attemptMs: POLL_ATTEMPT_MS, deadline: new Deadline(3 * POLL_ATTEMPT_MS) };
+    const query = { ...this.#query, revision, ...wait };
+    const request = { method: "GET", path: "/v1/admission", query, storeId, signal, ...patience };
+    try {
+      return jsonOf(await this.#nodes.send({ ...request, reads: true, optional: true }));
+    } catch (/** @type {any} */ error) {
+      if (error?.code !== "route_not_found") throw error;
+      return { keys: [], revision, held: [] }; // a cluster with such a node has no stages
+    }
+  }
+}
