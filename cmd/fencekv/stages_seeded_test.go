@@ -45,7 +45,7 @@ func newStory(t *testing.T, seed uint64) *story {
 	for _, layer := range services {
 		s.write(layer, "password", "")
 	}
-	s.write(oneOf(s, services), "limit", "") // a bad default makes no difference there
+	s.write(drawFrom(s, services), "limit", "") // a bad default makes no difference there
 	for _, i := range s.Perm(2 * len(services)) {
 		name := fmt.Sprint("i", i)
 		s.instances[name] = []string{sharedLayer, services[i/2]}
@@ -54,7 +54,7 @@ func newStory(t *testing.T, seed uint64) *story {
 	return s
 }
 
-func oneOf[T any](s *story, all []T) T { return all[s.IntN(len(all))] }
+func drawFrom[T any](s *story, all []T) T { return all[s.IntN(len(all))] }
 
 func (s *story) layers() []string { return slices.Sorted(maps.Keys(s.good)) }
 
@@ -72,17 +72,17 @@ func (s *story) write(layer, name, flags string) {
 
 func (s *story) changeOneOf(layers []string, flags string) {
 	s.t.Helper()
-	s.write(oneOf(s, layers), oneOf(s, []string{"password", "color", "size"}), flags)
+	s.write(drawFrom(s, layers), drawFrom(s, []string{"password", "color", "size"}), flags)
 	s.pause(4 * time.Second)
 }
 
 func (s *story) tell(killsLeader, killsPipeline bool) {
 	for range 3 {
-		s.changeOneOf(s.layers(), oneOf(s, []string{"", "--rollout", "--rollout --stages 1,25% --bake 1s"}))
+		s.changeOneOf(s.layers(), drawFrom(s, []string{"", "--rollout", "--rollout --stages 1,25% --bake 1s"}))
 	}
-	layer := oneOf(s, append(s.layers(), sharedLayer, sharedLayer))
+	layer := drawFrom(s, append(s.layers(), sharedLayer, sharedLayer))
 	others := slices.DeleteFunc(s.layers(), func(other string) bool { return other == layer })
-	bad := oneOf(s, []string{"limit", "added"}) + ": " + oneOf(s, []string{"crash", "vanish", "stop"})
+	bad := drawFrom(s, []string{"limit", "added"}) + ": " + drawFrom(s, []string{"crash", "vanish", "stop"})
 	s.t.Logf("%s gets %s", layer, bad)
 	j := s.launch("apply - "+layer+" --rollout --stages 1,25% --bake 1m", bad)
 	time.Sleep(time.Second)
