@@ -138,7 +138,7 @@ func (e *editor) apply() {
 	e.applyAll(oneOf(e.random, tree.YAML, tree.JSON, tree.TOML))
 }
 
-// editExport changes one line of an export, as in a text editor.
+// editExport changes one line of an export, as in a text editor. The file then matches the store.
 func (e *editor) editExport() {
 	format, folder := oneOf(e.random, "yaml", "json", "toml", "env", "properties"), "plain/"
 	if format != "env" && format != "properties" {
@@ -148,8 +148,14 @@ func (e *editor) editExport() {
 	key, old := e.edit("plain/")
 	name := key[strings.LastIndexByte(key, '/')+1:]
 	above, rest, _ := strings.Cut(file, name)
-	file = above + name + strings.Replace(rest, old, e.want[key].Text, 1)
+	v := e.want[key]
+	isPlain := strings.HasPrefix(v.Kind, "number") || strings.HasPrefix(v.Kind, "boolean")
+	if quote := rest[strings.Index(rest, old)-1]; isPlain && (quote == '"' || quote == '\'') && e.random.IntN(2) == 0 {
+		old = string(quote) + old + string(quote) // the edit drops the quotes
+	}
+	file = above + name + strings.Replace(rest, old, v.Text, 1)
 	e.fencekv([]byte(file), oneOf(e.random, "apply", "import"), "-", e.prefix+folder, "--format", format)
+	e.fencekv([]byte(file), "diff", "-", e.prefix+folder, "--format", format, "--exit-code")
 }
 
 // put writes one value under the lock of the tree, which has fenced it.

@@ -3,6 +3,7 @@ package treefile
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -72,11 +73,17 @@ func (w Tree) keepTypes(have *trees.Tree, values tree.Tree) (_ tree.Tree, kinds 
 }
 
 // isUntypedExport reports whether w is what export writes without --typed, perhaps with edits. Such a file quotes
-// all of the tree's unchanged numbers, booleans and dates, and makes levels of all slashes. If the tree has none of
-// these, a file with all its keys and only text is one if it quotes an edited value against its recorded type.
+// all of the tree's unchanged numbers, booleans and dates, and makes levels of all slashes. There are two more cases:
+//
+//  1. An edit without quotes is unchanged once it is applied, and applying the file again must change nothing. So
+//     a value that was written after a quoted one counts as an edit.
+//  2. If nothing else tells, a file with all keys and only text is an export if it quotes an edited value against
+//     its recorded type.
 func (w Tree) isUntypedExport(have *trees.Tree) bool {
+	const never = math.MaxUint64
 	var hasLost, hasQuotedEdit, hasBare bool
-	stays := 0 // of the stored keys
+	var oldestBare, oldestLost uint64 = never, never // revisions of unchanged values
+	stays := 0                                       // of the stored keys
 	for key, v := range w.Tree {
 		before, exists := have.Values[key]
 		if exists {
@@ -86,25 +93,32 @@ func (w Tree) isUntypedExport(have *trees.Tree) bool {
 		if stated.Type == document.Unknown || !hasTypes(w.formatOf(v)) {
 			continue
 		}
-		old := trees.KeyOf(key, before, have.Kinds[key])
-		stored, same := kindOf(old.Kind), exists && before.Equal(v)
-		stored.Type, stored.Settled = old.Type(), false
 		isBare := stated.Type != document.String && stated.Type != document.JSON
-		if isBare && same && stored.Type != document.String {
-			return false
-		}
-		if hasBare = hasBare || isBare; hasLost || !exists {
+		if hasBare = hasBare || isBare; !exists {
 			continue
 		}
+		old, revision, same := trees.KeyOf(key, before, have.Kinds[key]), have.Revisions[key], before.Equal(v)
+		stored := kindOf(old.Kind)
+		isRecorded, isSettled := stored.Type != document.Unknown, stored.Settled
+		stored.Type, stored.Settled = old.Type(), false
 		isQuoted := stated.Type == document.String && stored.Type != document.String
+		isLost := stated.Joined == nil && !w.hasSameNames(key, stored, stated)
 		switch {
-		case stated.Joined == nil && !w.hasSameNames(key, stored, stated):
-			hasLost = true
+		case isLost:
+		case same && isBare && stored.Type != document.String:
+			oldestBare = min(oldestBare, revision)
 		case same && (isQuoted || stated.Marks == 0 && stored.Marks != 0):
-			hasLost = !w.hasSameType(v, stored, stated)
-		case isQuoted && !hasQuotedEdit && kindOf(old.Kind).Type != document.Unknown:
+			canMatter := !hasLost || isRecorded && !isSettled && revision < oldestLost // hasSameType is slow
+			isLost = canMatter && !w.hasSameType(v, stored, stated)
+		case isQuoted && isRecorded && !hasQuotedEdit:
 			hasQuotedEdit = trees.KeyOf(key, v, "").Replacing(old).Type() == stored.Type && !w.hasSameType(v, stored, stated)
 		}
+		if hasLost = hasLost || isLost; isLost && isRecorded && !isSettled {
+			oldestLost = min(oldestLost, revision)
+		}
+	}
+	if oldestBare != never {
+		return oldestLost < oldestBare
 	}
 	return hasLost || hasQuotedEdit && !hasBare && stays == len(have.Values)
 }
