@@ -17,7 +17,8 @@ import (
 )
 
 // BenchmarkStages measures one rollout in three stages. The processor time is that of the node, the pipeline
-// and all consumers together. Each consumer has its own client.
+// and all consumers together. Every 25 consumers share a client, because one process that opens thousands of
+// connections misses its own timeouts on a busy machine.
 func BenchmarkStages(b *testing.B) {
 	for _, consumers := range []int{100, 1000} {
 		b.Run(fmt.Sprint(consumers), func(b *testing.B) { benchmarkStages(b, consumers) })
@@ -46,16 +47,18 @@ func benchmarkStages(b *testing.B, consumers int) {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
-	for range consumers {
+	for range consumers / 25 {
 		c, err := client.New(client.Config{Endpoints: []string{node.URL}})
 		if err != nil {
 			b.Fatal(err)
 		}
-		running.Go(func() {
-			defer c.Close()
-			for range c.Follow(ctx, "app/", client.Stages(), client.Report(func(*client.Tree) error { return nil })) {
-			}
-		})
+		b.Cleanup(func() { c.Close() })
+		for range 25 {
+			running.Go(func() {
+				for range c.Follow(ctx, "app/", client.Stages(), client.Report(func(*client.Tree) error { return nil })) {
+				}
+			})
+		}
 	}
 	for healthy := 0; healthy < consumers; time.Sleep(100 * time.Millisecond) {
 		s, err := node.Client().RolloutStatus(ctx, "app/", client.Limit(1))
