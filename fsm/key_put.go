@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/fencekv/fencekv/fsm/codec"
+import (
+	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/internal/text/document"
+)
 
 // Put writes a value.
 type Put struct {
@@ -72,6 +75,15 @@ func (op *Put) fingerprint(e *codec.Encoder) {
 	encodeCondition(e, op.If)
 	e.String(op.ContentType)
 	e.Blob(op.Value)
+}
+
+// KindAfter returns the Attributes.Kind that the value gets if it keeps no type, see State.Stored. old is the entry
+// of its key, or nil. A put without a kind says nothing about the name of the key, so that part stays.
+func (op *Put) KindAfter(old *Entry) string {
+	if op.ValueKind != "" || old == nil {
+		return op.ValueKind
+	}
+	return document.NamesOf(old.Now.Kind)
 }
 
 func (op *Put) apply(b *Batch) Decision { return b.write(op) }
