@@ -108,7 +108,7 @@ func TestRolloutNeedsSpaceForUndo(t *testing.T) {
 			})
 			p.node.ServeHTTP(w, r)
 		})
-		p.run(rollout, bad, wire.ExitServer, `(?s)Make space first.*fencekv rollback app/ \d+`)
+		p.run(rollout, bad, wire.ExitServer, `(?s)Make space first.*fencekv rollout abort app/ --revision \d+`)
 	})
 }
 
@@ -121,9 +121,9 @@ func TestUndoOfFirstRollout(t *testing.T) {
 		previous := regexp.MustCompile(`"revision":(\d+)`).FindStringSubmatch(operator.run("put other 1 -o json", "", 0, ""))[1]
 		operator.run("put other 2", "", 0, "")
 		p.run("put app/k 1", "", 0, "")
-		operator.run(`put rollouts/app/@rollout {"phase":"rolling","keys":1,"previous":`+previous+`}`, "", 0, "")
-		undo := "rollback app/ " + previous
-		operator.run("rollout status app/", "", wire.ExitRollout, "fencekv "+undo+"\n")
-		p.run(undo, "", 0, "1 key rolled back")
+		operator.run(`put rollouts/app/@rollout {"phase":"rolling","keys":1,"previous":`+previous+`,"token":`+p.flags[len(p.flags)-1]+`}`, "", 0, "")
+		advice := operator.run("rollout status app/", "", wire.ExitRollout, "To undo it: ")
+		operator.run(advisedUndo.FindStringSubmatch(advice)[1], "", 0, "aborted")
+		operator.run("get app/k", "", wire.ExitNotFound, "")
 	})
 }
