@@ -15,7 +15,7 @@ func (s *State) Stored(op Op, put *Put) (contentType, kind string) {
 
 // storedOver is Stored for a caller that has the entry of the key, which may be nil.
 func (s *State) storedOver(old *Entry, op Op, put *Put) (contentType, kind string) {
-	if put.ValueKind != "" || old == nil || old.Now.Kind == "" {
+	if put.ValueKind != "" || old == nil || old.Now.Kind == "" && put.ContentType == "" {
 		return put.ContentType, put.ValueKind
 	}
 	if s.level >= Level4 && s.originOf(op) != OriginRollback && put.Schema == 0 {

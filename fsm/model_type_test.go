@@ -54,10 +54,18 @@ func (m *model) stored(c *fsm.Command, w change) (contentType, kind string) {
 	}
 	txn, isTxn := c.Op.(*fsm.Txn)
 	was := strings.TrimSuffix(head, "?")
-	if was == "" || m.header.Level < fsm.Level4 || isTxn && txn.Rollback || put.Schema != 0 {
+	if m.header.Level < fsm.Level4 || isTxn && txn.Rollback || put.Schema != 0 {
 		return put.ContentType, names
 	}
 	contentType = put.ContentType
+	if was == "" {
+		for _, texts := range [][]string{typedTexts["number"], typedTexts["boolean"]} {
+			if contentType == fetchType && e.Now.ContentType == "" && slices.Contains(texts, string(e.Now.Data)) && slices.Contains(texts, string(put.Value)) {
+				contentType = ""
+			}
+		}
+		return contentType, names
+	}
 	typ, stated := map[string]string{"text/plain": "string", "application/json": "json"}[contentType]
 	if !stated {
 		if typ = was; e.Now.ContentType == "application/json" {

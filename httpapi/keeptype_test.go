@@ -53,3 +53,15 @@ func TestSchemasSeeTheKeptType(t *testing.T) {
 		equal(t, "document after fetch", `{"v":45}`, s.document())
 	}
 }
+
+// If this fails, a flag that was made with put becomes the string "false" after a write with fetch().
+func TestKeyKeepsItsGuessedType(t *testing.T) {
+	for _, schema := range []string{"_schema/other={}", "_schema/app/flag={}", "_schema/app/@tree={}"} {
+		s := newSite(t)
+		s.node.do(t, &fsm.Raise{Level: fsm.Level4})
+		s.transact(schema).is(200, wire.Applied)
+		s.putKinds("flag=true").is(200, wire.Applied)
+		s.do("PUT", "/v1/kv/app/flag", "false", fetchType).is(200, wire.Applied)
+		equal(t, "document with "+schema, `{"flag":false}`, s.document())
+	}
+}

@@ -25,8 +25,9 @@ func stateKeptType(state *fsm.State, op fsm.Op, put *fsm.Put) {
 	if put.Schema = 0; state.Schema(put.Key) == nil {
 		return
 	}
-	if k := keyOf(state, op, put); k.Kind != doc.NamesOf(k.Kind) {
-		put.ContentType, put.ValueKind = k.ContentType, k.Kind
+	k := keyOf(state, op, put)
+	if put.ContentType = k.ContentType; k.Kind != doc.NamesOf(k.Kind) {
+		put.ValueKind = k.Kind
 	}
 }
 

@@ -13,7 +13,8 @@ import (
 
 // Replacing returns k, which was written without a kind, as it is stored in place of old:
 //
-//  1. If the kind of old has no type, only its names stay. A guess doesn't bind later writes.
+//  1. If the kind of old has no type, only its names stay. A guess doesn't bind later writes. But if a number or
+//     boolean is guessed for both texts, a content type that states no type is dropped. It would make a string.
 //  2. If the content type of k states a type, the key gets that.
 //  3. Otherwise the key keeps its type if the text fits. Unless it is a string, it also keeps its content type.
 func (k Key) Replacing(old Key) Key {
@@ -21,6 +22,9 @@ func (k Key) Replacing(old Key) Key {
 	kind := Kind{Type: statedBy(k.ContentType)}
 	switch {
 	case was.Type == Unknown:
+		if kind.Type == Unknown && k.hasGuessOf(old) {
+			k.ContentType = ""
+		}
 		kind.Type = Unknown
 	case kind.Type == Unknown && (bytes.Equal(k.Data, old.Data) || fits(old.Type(), k.Data)):
 		if kind.Type = old.Type(); kind.Type != String {
@@ -34,6 +38,15 @@ func (k Key) Replacing(old Key) Key {
 	}
 	k.Kind = kind.String() + NamesOf(old.Kind)
 	return k
+}
+
+// hasGuessOf reports whether old is a number or boolean by a guess, and the text of k would be the same.
+func (k Key) hasGuessOf(old Key) bool {
+	if old.ContentType != "" || max(len(old.Data), len(k.Data)) > maxMatched {
+		return false
+	}
+	guessed := guess(old.Data)
+	return guessed != String && guessed == guess(k.Data)
 }
 
 // NamesOf returns the part of a kind that is about the name of its key.

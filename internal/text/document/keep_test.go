@@ -28,6 +28,12 @@ func TestReplacing(t *testing.T) {
 		{value{"[1]", typeJSON, "json"}, value{""}, value{""}},
 		{value{"null", typeJSON, "json"}, value{"5"}, value{"5"}},
 		{value{"word"}, value{"5"}, value{"5"}},
+		{value{"true"}, value{"false", fetch}, value{"false"}},
+		{value{"1", "", "?/1"}, value{"2.5", "application/octet-stream"}, value{"2.5", "", "/1"}},
+		{value{"true"}, value{"false", "text/plain"}, value{"false", "text/plain"}},
+		{value{"true"}, value{"5", fetch}, value{"5", fetch}},
+		{value{"true", fetch}, value{"false", fetch}, value{"false", fetch}},
+		{value{"word"}, value{"other", fetch}, value{"other", fetch}},
 		{value{"[1]", typeJSON, "?/1"}, value{"[2]"}, value{"[2]", "", "/1"}},
 	} {
 		k := Key{Data: []byte(c.put[0]), ContentType: c.put[1]}.Replacing(Key{Data: []byte(c.old[0]), ContentType: c.old[1], Kind: c.old[2]})

@@ -81,7 +81,8 @@ func (k Key) kind() Kind {
 	return kind
 }
 
-// guess leaves a long number a string. Programs would round it, and it is probably an ID.
+// guess leaves a long number a string. Programs would round it, and it is probably an ID. The log
+// depends on its results, see Key.Replacing.
 func guess(data []byte) Type {
 	if string(data) == "true" || string(data) == "false" {
 		return Boolean

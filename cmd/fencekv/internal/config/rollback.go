@@ -92,6 +92,14 @@ value is no longer kept, or if the tree changes meanwhile.`,
 			if err != nil {
 				return cli.AsRefusal(err)
 			}
+			var current []byte
+			if to.ContentType != "" && h.ContentType == "" && !h.Deleted {
+				now, err := c.Get(cmd.Context(), key, client.AsOf(h.Revision))
+				if err != nil {
+					return cli.AsRefusal(err)
+				}
+				current = now.Value
+			}
 			expected := h.Revision
 			if cmd.Flags().Changed("if-revision") {
 				expected, _ = cmd.Flags().GetUint64("if-revision")
@@ -103,7 +111,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 				return term.Sheet{Head: []string{"key", "version", "rolled back to"}, Rows: [][]string{{key, cli.VersionName(w.Version), cli.VersionName(to.Version)}}}
 			}
 			return a.Write(cmd, key, "@-", &f, func(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
-				back := keyRollback{key: key, value: e.Value, to: to, now: h.ValueMeta, condition: client.AtRevision(expected), numbered: cmd.Flags().Changed("sequence")}
+				back := keyRollback{key: key, value: e.Value, current: current, to: to, now: h.ValueMeta, condition: client.AtRevision(expected), numbered: cmd.Flags().Changed("sequence")}
 				return back.write(ctx, c, options)
 			})
 		},
@@ -119,6 +127,7 @@ value is no longer kept, or if the tree changes meanwhile.`,
 type keyRollback struct {
 	key       string
 	value     []byte
+	current   []byte // only if its guessed type could make a put drop the content type of value
 	to, now   wire.ValueMeta
 	condition client.Condition
 	numbered  bool // with --sequence, which rules out a transaction
@@ -148,7 +157,7 @@ func (r keyRollback) write(ctx context.Context, c *cli.Caller, options []client.
 
 func (r keyRollback) commit(ctx context.Context, c *cli.Caller, options []client.WriteOption) (*client.Written, error) {
 	kind := r.to.Kind
-	if kind == "" && r.now.Kind != "" {
+	if kind == "" && (r.now.Kind != "" || !r.fitsPut()) {
 		kind = document.NoKind
 	}
 	op := client.PutOp(r.key, r.value, r.condition).WithContentType(r.to.ContentType).WithKind(kind)
@@ -164,7 +173,7 @@ func (r keyRollback) commit(ctx context.Context, c *cli.Caller, options []client
 func (r keyRollback) fitsPut() bool {
 	earlier := document.Key{Data: r.value, ContentType: r.to.ContentType, Kind: r.to.Kind}
 	guessed := document.Key{Data: r.value, ContentType: r.to.ContentType, Kind: document.NamesOf(r.now.Kind)}
-	kept := guessed.Replacing(document.Key{ContentType: r.now.ContentType, Kind: r.now.Kind})
+	kept := guessed.Replacing(document.Key{Data: r.current, ContentType: r.now.ContentType, Kind: r.now.Kind})
 	was, _ := document.ParseKind(earlier.Kind)
 	isSame := func(k document.Key) bool {
 		return was.Marks == 0 && k.ContentType == earlier.ContentType && document.NamesOf(k.Kind) == document.NamesOf(earlier.Kind) &&

@@ -46,13 +46,14 @@ func (w Tree) copyKinds(have *trees.Tree, want tree.Tree) (kinds tree.Kinds, upd
 	for key, v := range want {
 		stored, wanted := kindOf(have.Kinds[key]), kindOf(w.Kinds[key])
 		readAs := trees.KeyOf(key, v, w.Kinds[key]).Type()
-		if have.Kinds[key] != "" || w.RecordKinds { // a write that states nothing would keep the stored kind
+		before, exists := have.Values[key]
+		keepsGuess := trees.KeyOf(key, v, "").Replacing(trees.KeyOf(key, before, "")).ContentType != v.ContentType
+		if have.Kinds[key] != "" || keepsGuess || w.RecordKinds { // a write that states nothing would keep the stored type
 			wanted.Type = readAs
 		}
 		if wanted.String() != "" {
 			kinds[key] = wanted.String()
 		}
-		before, exists := have.Values[key]
 		readsAlike := trees.KeyOf(key, before, have.Kinds[key]).Type() == readAs && stored.Marks == wanted.Marks && slices.Equal(stored.Joined, wanted.Joined)
 		if exists && before.Equal(v) && (!readsAlike || w.RecordKinds) {
 			updates = append(updates, tree.Change{Key: key, Kind: tree.Update, Have: before, Want: v})

@@ -32,6 +32,8 @@ func (w Tree) keepTypes(have *trees.Tree, values tree.Tree) (_ tree.Tree, kinds 
 		exported := isExport && hasTypes(w.formatOf(v))
 		hasNames := stated.Type != document.Unknown && !exported
 		switch {
+		case stated.Type == document.Unknown && stored.Type == document.Unknown && next.ContentType != v.ContentType:
+			kind.Type, next.ContentType = document.String, v.ContentType // a file spells it out, which outweighs a guess
 		case stated.Type == document.Unknown:
 		case w.formatOf(v) == tree.Env: // see markQuoted
 			if hasNames = false; kind.Type == document.Unknown && losesText(v) {

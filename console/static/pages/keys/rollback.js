@@ -45,7 +45,10 @@ export function offerRollback(context, seen, version) {
 // It is an ordinary write. Only if a quota refuses that, it asks for the room that an undo may use.
 function keyUndo(client, key, { seen, target, reason }) {
   // Without a kind, the key would keep its current one. "?" says that there is none.
-  const kind = target.kind || (seen.kind ? "?" : undefined);
+  // It would also keep a guessed type, despite a content type that libraries send unasked.
+  const keepsGuess = !seen.deleted && !seen.contentType &&
+    /^(text\/plain.*charset=|application\/octet-stream)/i.test(target.contentType ?? "");
+  const kind = target.kind || (seen.kind || keepsGuess ? "?" : undefined);
   const change = keyChange(client, key, { seen, target, reason, kind });
   const send = (token) => change.send(token).catch(async (refusal) => {
     if (refusal.outcome === "unknown" || !QUOTAS.includes(refusal.problem?.limit)) throw refusal;
