@@ -57,8 +57,8 @@ func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, erro
 	return t, err
 }
 
-// admissionWait is the length of a long poll. Proxies often end a request that is silent for a minute.
-const admissionWait = 50 * time.Second
+// admissionWait is the length of a long poll. Proxies take a longer silence for a failure of the node.
+const admissionWait = 25 * time.Second
 
 // ask returns what the program may use of t. With held, it first waits a while for that to change.
 func (g *Gate) ask(ctx context.Context, t *Tree, held []uint64) (*Tree, error) {
