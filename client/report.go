@@ -26,7 +26,8 @@ type ReporterOptions struct {
 	// OnError, if set, is called from another goroutine when the store begins to refuse the reports.
 	OnError func(error)
 	// Stages says that your program uses only Trees that have passed a [Gate]. Call Trying whenever a Tree
-	// makes a difference to it. Otherwise a rollout looks for another canary.
+	// makes a difference to it. Otherwise a rollout looks for another canary. It also says that a key under a
+	// later prefix overrides the one with the same name under an earlier prefix.
 	Stages bool
 }
 

@@ -240,6 +240,7 @@ const inStages = "apply - app/ --rollout --stages 1,50% --bake 1m"
 // If this fails, a consumer gets a change before its stage, or only a part of it.
 func TestStagesAdmitInOrder(t *testing.T) {
 	inCompany(t, func(c *company) {
+		c.fencekv("policy set app/ --retention 30d", "", 0, "")
 		j := c.launch(inStages+" --prune", "{a: new, added: 2}")
 		time.Sleep(30 * time.Second)
 		c.start("w5", "app/")

@@ -2703,8 +2703,7 @@ components:
         since: {type: integer, format: int64, description: A revision at which you read the tree.}
         ignoreLeased:
           type: boolean
-          description: Leave out the keys that expire. It has no effect below cluster level 3. From level 4 on, a put without it
-                keeps the type of its key if the text fits.
+          description: Leave out the keys that expire. It has no effect below cluster level 3.
 
     TxnOp:
       description: >-
@@ -2727,7 +2726,8 @@ components:
               description: >-
                 What the value is in the document of its tree: `string`, `number`, `boolean`, `date`
                 or `json`. `/1` after it says that the last slash of the key is part of a name, `/2`
-                the one before. It has no effect below cluster level 3.
+                the one before. It has no effect below cluster level 3. From level 4 on, a put without it
+                keeps the type of its key if the text fits.
 
     TxnResult:
       description: "`Refusals` with `dry-run`, otherwise `Committed`."
@@ -3693,6 +3693,7 @@ components:
       properties:
         obstacle: {type: string, description: Why a rollout in stages can't begin.}
         failure: {type: string, description: Why the open stage can't succeed.}
+        retained: {type: boolean, description: "The prefix has a retention, which a change needs if it deletes keys."}
         consumers: {type: integer, format: int64, description: To which the change may make a difference.}
         admitted: {type: integer, format: int64, description: Of those.}
         healthy: {type: integer, format: int64, description: Of those that are admitted.}

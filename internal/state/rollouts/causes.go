@@ -55,7 +55,7 @@ func findCauses(s *fsm.State, reports []*report, failures []failure, mayRead fun
 			continue
 		}
 		found := hidden
-		if !slices.ContainsFunc(r.layers(), func(layer string) bool { return !mayRead(layer) }) {
+		if r.followsOnly(mayRead) {
 			found = d.examine(r)
 		} else if asked[r] == nil {
 			continue

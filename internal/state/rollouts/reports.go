@@ -34,6 +34,12 @@ func (r *report) isMissed() bool {
 	return r.hasEnded() && !r.hasStopped() && !r.replaced && r.StartedMs != 0
 }
 
+// followsOnly reports whether a caller may read all keys that the consumer follows. A prefix without a final
+// slash needs the right on its folder, because a grant with that text covers only one key.
+func (r *report) followsOnly(mayRead func(key string) bool) bool {
+	return !slices.ContainsFunc(r.layers(), func(layer string) bool { return !mayRead(fsm.PrefixNeed(fsm.RightRead, layer).Key) })
+}
+
 // readReports returns all reports in the store. A consumer of several prefixes reports under only one.
 func readReports(s *fsm.State) []*report {
 	var all []*report

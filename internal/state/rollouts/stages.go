@@ -154,9 +154,10 @@ func (f *fleet) hasLostCanary(r *report) bool {
 }
 
 // unproven returns the changes in stages that a consumer had when it failed, and that are not known to work. Its
-// last healthy keys lacked them, or it is a canary whose stages are not over. So they are suspects, however old.
-func (d *detective) unproven(r *report, failed uint64) []uint64 {
-	changes := slices.Clone(r.RunningHeld[:min(len(r.RunningHeld), maxPrefixes)])
+// last healthy keys or those of its sibling lacked them, or it is a canary whose stages are not over. So they are
+// suspects, however old.
+func (d *detective) unproven(r, sibling *report, failed uint64) []uint64 {
+	changes := slices.Concat(r.RunningHeld[:min(len(r.RunningHeld), maxPrefixes)], sibling.RunningHeld[:min(len(sibling.RunningHeld), maxPrefixes)])
 	for _, layer := range r.layers() {
 		if _, known := d.staged[layer]; !known {
 			d.staged[layer] = nil
@@ -168,7 +169,8 @@ func (d *detective) unproven(r *report, failed uint64) []uint64 {
 		}
 		changes = append(changes, d.staged[layer]...)
 	}
-	return slices.DeleteFunc(changes, func(change uint64) bool { return change > failed || slices.Contains(r.Held, change) })
+	slices.Sort(changes)
+	return slices.DeleteFunc(slices.Compact(changes), func(change uint64) bool { return change > failed || slices.Contains(r.Held, change) })
 }
 
 // forKey returns the window of a key that has a value in it, which may be nil. An unproven change widens it.
@@ -199,7 +201,7 @@ func openStages(s *fsm.State, prefix string) *Stages {
 func Progress(s *fsm.State, prefix string) *wire.StageProgress {
 	f := &fleet{s: s, prefix: prefix, changes: map[string]*changes{}}
 	reports := slices.DeleteFunc(readReports(s), func(r *report) bool { return r.hasEnded() || len(f.sharedPrefixes(r.Prefixes)) == 0 })
-	p := &wire.StageProgress{Obstacle: findObstacle(s, prefix, reports)}
+	p := &wire.StageProgress{Obstacle: findObstacle(s, prefix, reports), Retained: hasRetention(s, prefix)}
 	record, _ := Read(s, prefix)
 	if !record.holdsBack() {
 		return p
@@ -249,14 +251,18 @@ func (r *report) hasTried(change uint64) bool {
 }
 
 // consumersOf returns those who take part in stages, and use a key of changes. A key that one of their later
-// prefixes overrides doesn't count.
+// prefixes overrides doesn't count, unless other stages keep that override from them.
 func consumersOf(s *fsm.State, changes []history.KeyChange, reports []*report) (consumers []*report) {
-	uses := map[string]bool{} // by layers, which a whole service shares
+	uses := map[string]bool{} // by layers and held changes, which most of a service shares
 	for _, r := range reports {
 		layers := r.layers()
-		id := strings.Join(layers, wire.LayerSeparator)
+		id := fmt.Sprintf("%q %d", layers, r.Held)
 		if _, known := uses[id]; !known {
-			uses[id] = slices.ContainsFunc(changes, func(c history.KeyChange) bool { return isUsed(s, c.Key, layers) })
+			has := func(key string) bool {
+				e := s.Entry(key)
+				return e != nil && !e.Now.Deleted && !slices.Contains(r.Held, e.Now.Revision)
+			}
+			uses[id] = slices.ContainsFunc(changes, func(c history.KeyChange) bool { return isUsed(c.Key, layers, has) })
 		}
 		if r.Stages && uses[id] {
 			consumers = append(consumers, r)
@@ -265,13 +271,11 @@ func consumersOf(s *fsm.State, changes []history.KeyChange, reports []*report) (
 	return consumers
 }
 
-func isUsed(s *fsm.State, key string, layers []string) bool {
+// isUsed reports whether a key shows through a consumer's layers. has says whether the consumer has another key.
+func isUsed(key string, layers []string, has func(key string) bool) bool {
 	for i, layer := range layers {
 		name, inside := strings.CutPrefix(key, layer)
-		if inside && !slices.ContainsFunc(layers[i+1:], func(later string) bool {
-			e := s.Entry(later + name)
-			return e != nil && !e.Now.Deleted
-		}) {
+		if inside && !slices.ContainsFunc(layers[i+1:], func(later string) bool { return has(later + name) }) {
 			return true
 		}
 	}
@@ -283,11 +287,7 @@ func findObstacle(s *fsm.State, prefix string, reports []*report) string {
 	if s.Level() < fsm.Level4 {
 		return "the upgrade of the cluster to 0.5.0 is not finalized"
 	}
-	retained := false
-	for p := range s.Policies() {
-		retained = retained || p.RetentionMs > 0 && strings.HasPrefix(prefix, p.Prefix)
-	}
-	if s.Settings().History == 0 && !retained {
+	if s.Settings().History == 0 && !hasRetention(s, prefix) {
 		return "the store keeps no previous values, which consumers need until they are admitted. Give the prefix a retention"
 	}
 	var names []string
@@ -304,4 +304,13 @@ func findObstacle(s *fsm.State, prefix string, reports []*report) string {
 		return fmt.Sprintf("%s and %d more would take the change at once. %s", slices.Min(names), len(names)-1, advice)
 	}
 	return fmt.Sprintf("%s would take the change at once. %s", names[0], advice)
+}
+
+func hasRetention(s *fsm.State, prefix string) bool {
+	for p := range s.Policies() {
+		if p.RetentionMs > 0 && strings.HasPrefix(prefix, p.Prefix) {
+			return true
+		}
+	}
+	return false
 }

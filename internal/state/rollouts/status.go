@@ -148,6 +148,9 @@ func (f *fleet) consumers(reports []*report, mayRead func(key string) bool) []wi
 		if !mayRead(r.key) {
 			c.Reason = ""
 		}
+		if (c.Held != nil || c.RunningHeld != nil || c.Tried != nil) && !r.followsOnly(mayRead) { // they may be about its other prefixes
+			c.Held, c.RunningHeld, c.Tried = nil, nil, nil
+		}
 		if c.State == wire.ConsumerRefused || c.State == wire.ConsumerLost {
 			f.failures = append(f.failures, failure{r, f.prefix, c})
 		}

@@ -34,6 +34,8 @@ type window struct {
 
 	unproven []uint64 // changes that count as part of the window, see detective.unproven
 	held     []uint64 // changes that don't, because stages have kept them from the consumer
+
+	layered bool // a later prefix is known to override an earlier one
 }
 
 // suspect is a write that may have made a consumer fail.
@@ -64,7 +66,7 @@ func changeOf(v *fsm.Value) changeID {
 type detective struct {
 	s *fsm.State
 
-	healthy  map[string]uint64        // by service, the newest revision with which an instance worked
+	healthy  map[string]*report       // by service, the instance that has worked with the newest keys
 	entries  map[string][]*fsm.Entry  // by prefix, the last one written first
 	findings map[string]*finding      // by prefixes and window, which most consumers share
 	rollouts map[string]*wire.Rollout // by prefix; nil if it has none
@@ -72,10 +74,14 @@ type detective struct {
 }
 
 func newDetective(s *fsm.State, reports []*report) *detective {
-	d := &detective{s, map[string]uint64{}, map[string][]*fsm.Entry{}, map[string]*finding{}, map[string]*wire.Rollout{}, map[string][]uint64{}}
+	d := &detective{s, map[string]*report{}, map[string][]*fsm.Entry{}, map[string]*finding{}, map[string]*wire.Rollout{}, map[string][]uint64{}}
 	for _, r := range reports {
-		if r.Running <= s.Revision() { // otherwise it is about another store
-			d.healthy[r.service()] = max(d.healthy[r.service()], r.Running)
+		if r.Running > s.Revision() { // it is about another store
+			continue
+		}
+		// Of two with the same revision, the one that lacked more changes leaves more suspects.
+		if best := d.healthy[r.service()]; best == nil || r.Running > best.Running || r.Running == best.Running && len(r.RunningHeld) > len(best.RunningHeld) {
+			d.healthy[r.service()] = r
 		}
 	}
 	return d
@@ -95,15 +101,15 @@ func (d *detective) examine(r *report) *finding {
 	if r.unknown || max(r.Revision, r.Running) > d.s.Revision() {
 		return &finding{noUndo: whyForgotten}
 	}
-	service, failed := d.healthy[r.service()], d.firstFailure(r)
+	sibling, failed := d.healthy[r.service()], d.firstFailure(r) // it may be r itself
 	found := &finding{noUndo: whyNeverHealthy}
-	if service != 0 {
+	if sibling.Running != 0 {
 		found.noUndo = whySameKeys
 	}
-	unproven := d.unproven(r, failed)
-	for _, ran := range []uint64{service, r.Running, d.beforeRollouts(r.layers())} {
+	unproven := d.unproven(r, sibling, failed)
+	for _, ran := range []uint64{sibling.Running, r.Running, d.beforeRollouts(r.layers())} {
 		if ran != 0 && (ran < failed || len(unproven) > 0) {
-			if found = d.compare(r.layers(), window{min(ran, failed), failed, r.Revision, unproven, r.Held}); found.noUndo != whySameKeys {
+			if found = d.compare(r.layers(), window{min(ran, failed), failed, r.Revision, unproven, r.Held, r.Stages}); found.noUndo != whySameKeys {
 				break
 			}
 		}
@@ -157,7 +163,7 @@ const maxWindows = 256
 // compare returns what has changed in a window. Changes after the first failure count only if somebody has
 // touched the first suspects, because those are then no longer known to be the cause.
 func (d *detective) compare(layers []string, w window) *finding {
-	id := fmt.Sprintf("%q %d", layers, w)
+	id := fmt.Sprintf("%q %v", layers, w)
 	if d.findings[id] != nil {
 		return d.findings[id]
 	}
@@ -174,6 +180,7 @@ func (d *detective) compare(layers []string, w window) *finding {
 
 func (d *detective) compareUpTo(layers []string, w window, upTo uint64) *finding {
 	found, changes, leased := &finding{}, map[changeID]bool{}, false
+	var overridden []suspect
 	for _, layer := range layers {
 		if d.s.TreeForgotten(layer).Revision > w.ran {
 			return &finding{noUndo: whyForgotten}
@@ -193,10 +200,22 @@ func (d *detective) compareUpTo(layers []string, w window, upTo uint64) *finding
 				continue
 			}
 			s := suspect{layer, e.Key, d.writeThatSet(e.Key, upTo), d.badWrites(e.Key, w)}
-			if !known || s.value == nil || s.writes == nil {
+			known = known && s.value != nil && s.writes != nil
+			switch {
+			case w.layered && !isUsed(e.Key, layers, func(key string) bool { return d.hadThroughout(key, w, upTo) }):
+				if known {
+					overridden = append(overridden, s)
+				}
+			case !known:
 				return &finding{noUndo: whyForgotten}
+			default:
+				found.suspects, changes[changeOf(s.value)] = append(found.suspects, s), true
 			}
-			found.suspects, changes[changeOf(s.value)] = append(found.suspects, s), true
+		}
+	}
+	for _, s := range overridden { // they prove nothing, but the undo of their change takes them back too
+		if changes[changeOf(s.value)] {
+			found.suspects = append(found.suspects, s)
 		}
 	}
 	switch {
@@ -208,6 +227,16 @@ func (d *detective) compareUpTo(layers []string, w window, upTo uint64) *finding
 		found.noUndo = whySameKeys
 	}
 	return found
+}
+
+// hadThroughout reports whether a consumer had a key both when it worked, and at the revision upTo.
+func (d *detective) hadThroughout(key string, w window, upTo uint64) bool {
+	if d.s.Entry(key) == nil {
+		return false
+	}
+	has := func(v *fsm.Value) bool { return unlessDeleted(v) != nil && !slices.Contains(w.held, v.Revision) }
+	last := d.valueAt(key, upTo)
+	return has(last) && has(d.valueAt(key, w.forKey(last).ran))
 }
 
 // writtenAfter returns the entries under a prefix that were written after a revision.

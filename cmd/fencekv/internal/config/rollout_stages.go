@@ -56,12 +56,17 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 	if obstacle != "" {
 		return fmt.Errorf("--stages can't hold the change back: %s\nNothing was changed", term.Printable(obstacle))
 	}
-	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}}
+	var deleted []string
 	for _, c := range p.changes {
 		if c.Kind == tree.Delete {
-			p.record.Stages.Deleted = append(p.record.Stages.Deleted, c.Key)
+			deleted = append(deleted, c.Key)
 		}
 	}
+	if len(deleted) > 0 && !now.Stages.Retained {
+		return fmt.Errorf("--stages can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
+			"Nothing was changed. To keep them, an administrator can run: fencekv policy set %s --retention 30d", term.CountOf(len(deleted), "key"), cli.ShellWord(p.prefix))
+	}
+	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
 	return nil
 }
 

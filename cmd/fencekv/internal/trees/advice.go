@@ -53,7 +53,7 @@ func AdviseCauses(causes []wire.Cause) string {
 }
 
 // AdviseStuckStatus is the advice for a status whose rollout is stuck. If consumers fail for another
-// change, an abort would undo a good one and heal nobody.
+// change, or may do so, an abort could undo a good one and heal nobody.
 func AdviseStuckStatus(s *wire.RolloutStatus) string {
 	switch {
 	case len(s.Causes) == 0:
@@ -61,7 +61,7 @@ func AdviseStuckStatus(s *wire.RolloutStatus) string {
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
 		return AdviseCauses(s.Causes)
 	}
-	return AdviseCauses(s.Causes) + "\nThe stuck rollout may not be the cause\n" + AdviseStuck(s.Prefix, s.Rollout.Revision)
+	return AdviseCauses(s.Causes) + "\nThe stuck rollout may be a good change, so find the cause before you abort or accept it"
 }
 
 // AdviseStuck says how to end the stuck rollout of a revision.

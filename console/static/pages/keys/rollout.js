@@ -71,6 +71,7 @@ export class Rollout {
         h("div", { class: "row spread", "data-key": "change" },
           changeSummary(status),
           h("div", { class: "row" }, endButtons(this.#context, status, this.#refresh))),
+        isUnfinished(rollout) && rollout.stage && stageLine(rollout.stage),
         causes.map((cause) => this.#cause(cause)),
         overlapping.map((other) => this.#otherRollout(other)),
         stuck && h("p", { class: "notice danger" }, stuck),
@@ -129,6 +130,11 @@ export function endButtons(context, { prefix, change, rollout }, refresh) {
 
 function isUnfinished(rollout) {
   return ["rolling", "baking", "stuck"].includes(rollout?.phase);
+}
+
+function stageLine({ number, sizes }) {
+  return h("p", { "data-key": "stage" },
+    `Stage ${number} of ${sizes.length + 1} (${sizes[number - 1] ?? "all"})`);
 }
 
 function ending(rollout) {
