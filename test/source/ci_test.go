@@ -76,8 +76,8 @@ func TestStagesOfCI(t *testing.T) {
 // If this fails, a stage has dropped out of CI, or the full run uses a short form.
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
-		"":     {"packages build test system sql ui modules compat races check lint", "", "1"},
-		"full": {"packages build test system sql ui modules compat conformance deploy soak check lint platforms planted yaml explore", "1", ""},
+		"":     {"packages build test system ui sql modules compat races check lint", "", "1"},
+		"full": {"packages build test system ui sql modules compat conformance deploy soak check lint platforms planted yaml explore", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
