@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -37,7 +36,7 @@ type site struct {
 
 // atBothLevels runs a story with keys that are plain keys, and with keys that have a lock behind them.
 func atBothLevels(t *testing.T, story func(*site)) {
-	for level, changes := range map[uint64][]func(*server.Options){fsm.KnownLevel(): nil, fsm.Level2: {amongOlderPeers}} {
+	for level, changes := range map[uint64][]func(*server.Options){fsm.KnownLevel(): nil, fsm.Level2: {bubble.AmongPeersOf(fsm.Level2)}} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSite(t, 3, changes...)
@@ -53,7 +52,7 @@ func atBothLevels(t *testing.T, story func(*site)) {
 // If this fails, nobody can change a tree until all servers under it have restarted after an upgrade.
 func TestRegistrationsFromBeforeFinalize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, 3, amongOlderPeers)
+		s := newSite(t, 3, bubble.AmongPeersOf(fsm.Level2))
 		s.startServers()
 		ctx, c := t.Context(), s.connect(client.Config{})
 		before, err := c.Tree(ctx, "web/")
@@ -73,22 +72,6 @@ func TestRegistrationsFromBeforeFinalize(t *testing.T) {
 			t.Errorf("the list (-before +after):\n%s", diff)
 		}
 	})
-}
-
-// amongOlderPeers makes a node believe that its peers know only level 2.
-func amongOlderPeers(o *server.Options) { o.Node.HTTP = olderPeers{o.Node.HTTP} }
-
-type olderPeers struct{ next http.RoundTripper }
-
-func (o olderPeers) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := o.next.RoundTrip(r)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	response.Body = io.NopCloser(bytes.NewReader(regexp.MustCompile(`("knownLevel": ?)\d`).ReplaceAll(body, []byte("${1}2"))))
-	return response, err
 }
 
 func newSite(t *testing.T, nodes int, changes ...func(*server.Options)) *site {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -154,7 +155,11 @@ func reviewSaved(a *cli.App, cmd *cobra.Command, c *cli.Caller, path string, f *
 // loadSaved reads the only argument of diff or apply, which must be a saved plan.
 func loadSaved(a *cli.App, cmd *cobra.Command, path string) (*plans.Saved, error) {
 	saved, err := plans.LoadSaved(cmd.Context(), a, path)
-	if errors.Is(err, plans.ErrNoPlan) {
+	isNoPlan := errors.Is(err, plans.ErrNoPlan)
+	if from := cmd.Flag("from"); from.Changed && storedTree.MatchString(path) && (isNoPlan || errors.Is(err, fs.ErrNotExist)) {
+		return nil, fmt.Errorf("--from needs a file with an export of Consul or etcd\nFor keys in the store, write --from-prefix %s", term.Printable(cli.ShellWord(from.Value.String())))
+	}
+	if isNoPlan {
 		return nil, fmt.Errorf("%s needs the prefix, because %s is not a saved plan\n%s FILE PREFIX/", cmd.Name(), cmp.Or(term.Mark(path == "-", "its input"), path), cmd.CommandPath())
 	}
 	return saved, cmp.Or(err, cli.RefuseFlags(cmd, "a saved plan", plans.MakingFlags...))

@@ -22,7 +22,8 @@ const sourceHelp = `--from-prefix takes the place of FILE. It copies the values 
 prefix, or with OTHER/@REVISION those that it had then. --override merges a file
 on top: its keys win, and a list is replaced whole. --exclude leaves keys alone,
 also with --prune. Its pattern names a key or a section without the prefix, and
-* stands for any text.`
+* stands for any text. While a pattern matches no key, a plan in which --prune
+deletes keys is refused.`
 
 // source is where diff and apply get the wanted keys from.
 type source struct {
@@ -44,7 +45,10 @@ func parseSource(cmd *cobra.Command, args []string, f *plans.Flags) (s source, e
 	if len(args) != 1 {
 		return s, errors.New("--from-prefix takes the place of FILE\nGive only the prefix to change. To merge a file on top, use --override")
 	}
-	s = source{name: f.FromPrefix, prefix: args[0]}
+	if len(f.FromPrefix) > 1 {
+		return s, errors.New("--from-prefix can be given only once\nTo merge another prefix on top, export it to a file and use --override")
+	}
+	s = source{name: f.FromPrefix[0], prefix: args[0]}
 	if s.stored, err = parseTreeName(s.name); err != nil {
 		return s, fmt.Errorf("--from-prefix: %w", err)
 	}

@@ -84,6 +84,9 @@ func New(ctx context.Context, c *client.Client, w treefile.Tree, prefix string, 
 	p, err := cli.Interruptible(ctx, func() (*Plan, error) {
 		p := &Plan{Have: have, Want: w, client: c, source: w}
 		p.Changes, p.Want.Kinds, p.Want.Notes = w.Compare(have, prune)
+		if prune {
+			return p, w.CheckPrune(have, p.Changes)
+		}
 		return p, nil
 	})
 	if err != nil {

@@ -54,7 +54,7 @@ func (w Tree) WarnOfOlderKeys(have *trees.Tree, ofSchema map[string]string) []st
 		return nil
 	}
 	return []string{fmt.Sprintf("%s: warning: programs get another type or name than the schema checks for %s, such as %s. To store what it checks, add --record-kinds",
-		w.name, term.CountOf(len(older), "key"), textfile.Quote(have.Prefix+slices.Min(older)))}
+		w.nameOf(slices.Min(older)), term.CountOf(len(older), "key"), textfile.Quote(have.Prefix+slices.Min(older)))}
 }
 
 // kindOf returns the zero Kind for a text that it doesn't know.
@@ -166,5 +166,5 @@ func (w Tree) WarnOfUnclear(prefix string, changes []tree.Change) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s: warning: YAML parsers disagree on the type of %s, such as %s, so programs get a string. Write true, false or a plain number, or add quotes",
-		w.name, term.CountOf(len(unclear), "key"), textfile.Quote(prefix+slices.Min(unclear)))}
+		w.nameOf(slices.Min(unclear)), term.CountOf(len(unclear), "key"), textfile.Quote(prefix+slices.Min(unclear)))}
 }

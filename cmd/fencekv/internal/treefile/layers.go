@@ -185,10 +185,35 @@ func (w Tree) noteExcluded(have *trees.Tree) (notes []string) {
 	if len(all) > 0 {
 		notes = append(notes, fmt.Sprintf("--exclude leaves %s alone, such as %s", term.CountOf(len(all), "key"), textfile.Quote(have.Prefix+all.Keys()[0])))
 	}
-	for _, pattern := range w.exclude {
-		if !coversAny(pattern, all) {
-			notes = append(notes, fmt.Sprintf("warning: --exclude %q matches no key", pattern))
-		}
+	for _, pattern := range w.unmatched(have) {
+		notes = append(notes, fmt.Sprintf("warning: --exclude %q matches no key", pattern))
 	}
 	return notes
+}
+
+// unmatched returns the patterns of --exclude that match neither a stored key nor one of a layer.
+func (w Tree) unmatched(have *trees.Tree) []string {
+	return slices.DeleteFunc(slices.Clone(w.exclude), func(pattern string) bool {
+		return coversAny(pattern, have.Values) || coversAny(pattern, have.Leased) ||
+			slices.ContainsFunc(w.layers, func(l Tree) bool { return coversAny(pattern, l.Tree) })
+	})
+}
+
+// CheckPrune refuses to delete keys while a pattern of --exclude matches none. It may be a typo for one of them.
+func (w Tree) CheckPrune(have *trees.Tree, changes []tree.Change) error {
+	unmatched := w.unmatched(have)
+	i := slices.IndexFunc(changes, func(c tree.Change) bool { return c.Kind == tree.Delete })
+	if len(unmatched) == 0 || i < 0 {
+		return nil
+	}
+	return fmt.Errorf("--exclude %q matches no key, and --prune would delete keys such as %s\nCorrect the pattern, or leave it out. Nothing was changed",
+		unmatched[0], textfile.Quote(have.Prefix+changes[i].Key))
+}
+
+// nameOf returns the name of the layer that a key comes from.
+func (w Tree) nameOf(key string) string {
+	if w.layers == nil {
+		return w.name
+	}
+	return w.layers[w.owner[key]].name
 }

@@ -60,7 +60,7 @@ type Flags struct {
 	from        string
 	recordKinds bool
 	InParts     bool
-	FromPrefix  string
+	FromPrefix  []string // a list only to notice a second one
 	overrides   []string
 	exclude     []string
 }
@@ -80,7 +80,7 @@ func (f *Flags) DefineFormat(cmd *cobra.Command) {
 func (f *Flags) Define(cmd *cobra.Command) {
 	f.DefineFormat(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "", "take the keys under this `prefix` from an export, and put them under PREFIX/")
-	cmd.Flags().StringVar(&f.FromPrefix, "from-prefix", "", "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
+	cmd.Flags().StringArrayVar(&f.FromPrefix, "from-prefix", nil, "take the keys from `OTHER/` or OTHER/@REVISION in the store, instead of FILE")
 	cmd.Flags().StringArrayVar(&f.overrides, "override", nil, "merge the keys of this `file` on top; repeatable, and later ones win")
 	cmd.Flags().StringArrayVar(&f.exclude, "exclude", nil, "neither write nor delete the keys that match `PATTERN`; repeatable")
 	cmd.Flags().BoolVar(&f.recordKinds, "record-kinds", false, "store the types and names of the file, even for unchanged values or an export without --typed")
