@@ -36,8 +36,8 @@ func PutCommand(a *cli.App) *cobra.Command {
 standard input with -. A file that ends in .json, .yaml or .yml is stored with
 the matching content type, unless you give --content-type.
 
-A key keeps the type that a file or a schema gave it, if the text fits. Otherwise
-1.20 is a number in a document, and true a boolean. For a string, add
+A key keeps the type that a file or a schema gave it, if the text fits.
+Otherwise 1.20 is a number in a document, and true a boolean. For a string, add
 --content-type text/plain.
 
 A fenced key needs the token of a lock that covers it. Inside fencekv lock, put
