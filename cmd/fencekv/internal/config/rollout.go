@@ -59,8 +59,10 @@ func (r *rolloutFlags) define(cmd *cobra.Command) {
 func (r *rolloutFlags) complete(cmd *cobra.Command) error {
 	r.insists = cmd.Flags().Changed("min-consumers")
 	switch {
+	case !r.on && cmd.Flags().Changed("stages"):
+		return errors.New("--stages does not work without --rollout\nAdd --rollout")
 	case !r.on:
-		return cli.RefuseFlags(cmd, "an apply without --rollout", "stages", "bake", "check", "rollout-timeout", "min-consumers")
+		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
 	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
 		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
 	case r.check != "":
@@ -81,7 +83,7 @@ func (r *rolloutFlags) verify(ctx context.Context, a *cli.App, c *cli.Caller, p 
 	case err != nil:
 		return err
 	case s.State == wire.RolloutRefused:
-		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(&s)))
+		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("%w\n%s", refusalOf(&s), trees.AdviseRefusal(ctx, c, &s)))
 	case s.State == wire.RolloutStuck || s.State == wire.RolloutRolling || trees.IsUnderWay(s.Rollout):
 		return a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error { return r.resume(ctx, a, c, p, token, f) })
 	case !r.insists: // there is nothing to roll out, so nobody has to try it
@@ -136,6 +138,8 @@ type pipeline struct {
 
 	recorded bool          // the store has had the record
 	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
+
+	seen []wire.Consumer // during stages, some of them twice
 }
 
 // run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
@@ -335,6 +339,7 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		}
 	}
 	p.record.Phase, p.record.Failure = wire.PhaseRolledBack, fmt.Sprintf("%.*s", maxFailure, failure.Error())
+	p.noteConsumers(ctx)
 	if err := p.writeBack(ctx, ops); err != nil {
 		p.explainFailedUndo(err)
 		return err
@@ -342,6 +347,7 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 	fmt.Fprintln(p.app.Stderr, "the old values are back in the store")
 	if ctx.Err() == nil {
 		p.awaitOldValues(ctx)
+		p.nameEnded(ctx)
 	}
 	return cli.ExitStatus(wire.ExitRollout)
 }
@@ -357,7 +363,7 @@ func (p *pipeline) adviseUnchanged(ctx context.Context) string {
 			c.Rollout.Phase = wire.PhaseStuck
 		}
 	}
-	return trees.AdviseStuckStatus(&s)
+	return trees.AdviseStuckStatus(context.WithoutCancel(ctx), p.client, &s)
 }
 
 // writeBack writes the undo, unless any key of the tree has changed since the rollout began. The token
@@ -386,6 +392,10 @@ func (p *pipeline) printFailure(what string, err error) {
 
 func (p *pipeline) explainFailedUndo(err error) {
 	_, unknown := errors.AsType[*client.UnknownError](err)
+	advise := trees.AdviseStuck
+	if p.record.Stages != nil {
+		advise = trees.AdviseFailedStages
+	}
 	switch code := client.CodeOf(err); {
 	case errors.Is(err, errEnded):
 	case !unknown && (code == wire.CodeStaleOwner || code == wire.CodeRevisionMismatch):
@@ -394,10 +404,10 @@ func (p *pipeline) explainFailedUndo(err error) {
 			cli.Notef(p.app, "Consumers that were not admitted keep the previous values. See fencekv rollout status %s\n", cli.ShellWord(p.prefix))
 		}
 	case unknown:
-		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
+		cli.Notef(p.app, "the old values may or may not be back. If not, the rollout is stuck.\n%s\n", advise(p.prefix, p.record.Revision))
 	case lacksSpace(err):
-		cli.Notef(p.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
+		cli.Notef(p.app, "nothing was undone, so the rollout is stuck. Make space first, as the error below says.\n%s\n", advise(p.prefix, p.record.Revision))
 	default:
-		cli.Notef(p.app, "nothing was undone, so the rollout is stuck.\n%s\n", trees.AdviseStuck(p.prefix, p.record.Revision))
+		cli.Notef(p.app, "nothing was undone, so the rollout is stuck.\n%s\n", advise(p.prefix, p.record.Revision))
 	}
 }

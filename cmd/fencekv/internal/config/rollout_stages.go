@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,10 +25,17 @@ func (r *rolloutFlags) checkStages(cmd *cobra.Command) error {
 	if cmd.Flag("stages").Changed && (len(r.stages) == 0 || len(r.stages) > rollouts.MaxStages) {
 		return fmt.Errorf("--stages needs 1 to %d sizes, such as 1,25%%", rollouts.MaxStages)
 	}
+	largest := map[bool]int64{} // of shares, and of numbers
 	for _, size := range r.stages {
-		if _, err := rollouts.StageSize(size, 0); err != nil {
+		n, err := rollouts.StageSize(size, 100)
+		if err != nil {
 			return fmt.Errorf("--stages: %w\nThe last stage, for all consumers, follows by itself", err)
 		}
+		isShare := strings.HasSuffix(size, "%")
+		if n <= largest[isShare] {
+			return fmt.Errorf("--stages: %s is not more than an earlier size\nEach size includes the consumers of the stages before it, so sizes must rise, as in 1,3,50%%", size)
+		}
+		largest[isShare] = n
 	}
 	return nil
 }
@@ -40,7 +49,7 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 		return p.continueStages(ctx)
 	case s.HeldBy != "":
 		return fmt.Errorf("the rollout of %s has stages left, so some consumers don't have its change. Nothing was changed\n"+
-			"Abort or accept it first. To see it: fencekv rollout status %s", s.HeldBy, cli.ShellWord(s.HeldBy))
+			"End it first. To see how: fencekv rollout status %s", s.HeldBy, cli.ShellWord(s.HeldBy))
 	case len(p.changes) == 0 || len(p.stages) == 0:
 		return nil
 	}
@@ -65,6 +74,9 @@ func (p *pipeline) prepareStages(ctx context.Context, s *wire.RolloutStatus) err
 	if len(deleted) > 0 && !now.Stages.Retained {
 		return fmt.Errorf("--stages can't hold the change back: it deletes %s, and the store may forget deleted keys while consumers need them\n"+
 			"Nothing was changed. To keep them, an administrator can run: fencekv policy set %s --retention 30d", term.CountOf(len(deleted), "key"), cli.ShellWord(p.prefix))
+	}
+	if p.bake == 0 && p.check == "" {
+		cli.Notef(p.app, "warning: without --bake or --check, a stage ends as soon as its consumers are healthy, so a later crash can reach all\n")
 	}
 	p.record.Stages = &rollouts.Stages{Stage: wire.Stage{Sizes: p.stages, Number: 1}, Deleted: deleted}
 	return nil
@@ -106,6 +118,7 @@ func (p *pipeline) readStatus(ctx context.Context) (wire.RolloutStatus, error) {
 
 // watchStages waits, checks and bakes for each stage that has a size, and then admits all consumers.
 func (p *pipeline) watchStages(ctx context.Context) error {
+	p.noteConsumers(ctx)
 	st := p.record.Stages
 	for st != nil && st.Number <= int64(len(st.Sizes)) {
 		task := trees.DescribeStage(&st.Stage)
@@ -147,6 +160,9 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 	if n.More == 0 {
 		return n.Healthy == n.Admitted, nil
 	}
+	if st.Through == 0 && n.More == n.Consumers {
+		cli.Notef(p.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
+	}
 	st.Through, st.Chosen, st.Places = n.Through, s.StoreRevision, n.Admitted+n.Unaffected+n.Vacant+n.More
 	return false, p.writeStages(ctx)
 }
@@ -162,6 +178,50 @@ func (p *pipeline) writeStages(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// noteConsumers remembers the consumers of a rollout in stages. After its undo, the status omits the dead.
+func (p *pipeline) noteConsumers(ctx context.Context) {
+	if p.record.Stages == nil {
+		return
+	}
+	if s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage); err == nil { // only a message depends on it
+		p.seen = append(p.seen, slices.DeleteFunc(s.Consumers, func(c wire.Consumer) bool { return c.State == wire.ConsumerDropped })...)
+	}
+}
+
+// nameEnded says which of the noted consumers no longer run.
+func (p *pipeline) nameEnded(ctx context.Context) {
+	if len(p.seen) == 0 {
+		return
+	}
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
+	if err != nil {
+		return
+	}
+	complete := len(s.Consumers) < wire.MaxPage
+	var names []string
+	for _, c := range p.seen {
+		runs := slices.ContainsFunc(s.Consumers, func(now wire.Consumer) bool {
+			return now.Name == c.Name && now.StartedMs == c.StartedMs && !hasEnded(now)
+		})
+		if !runs && (complete || hasEnded(c)) {
+			names = append(names, term.Printable(c.Name))
+		}
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) == 0 {
+		return
+	}
+	list := strings.Join(names[:min(len(names), namedConsumers)], ", ")
+	if more := len(names) - namedConsumers; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	cli.Notef(p.app, "fencekv: %s ended during the rollout: %s\nRestart each one that has not been restarted or replaced\n", term.CountOf(len(names), "consumer"), list)
+}
+
+func hasEnded(c wire.Consumer) bool {
+	return c.State == wire.ConsumerLost || c.State == wire.ConsumerGone || c.State == wire.ConsumerDropped
 }
 
 // describeProgress says how many consumers are healthy. While a stage holds others back, it counts its own.

@@ -91,7 +91,7 @@ func (p *pipeline) findFailure(s *wire.RolloutStatus) error {
 func (p *pipeline) awaitOldValues(ctx context.Context) {
 	s, err := p.await(ctx, "rolling back", func(s *wire.RolloutStatus) (bool, error) { return s.Counts.Trying+s.Counts.Waiting == 0, nil })
 	if err == nil && s.State == wire.RolloutRefused {
-		err = fmt.Errorf("%w\n%s", refusalOf(s), trees.AdviseRefusal(s))
+		err = fmt.Errorf("%w\n%s", refusalOf(s), trees.AdviseRefusal(ctx, p.client, s))
 	}
 	if err != nil {
 		p.printFailure("not all consumers are known to work with the old values", err)

@@ -53,7 +53,7 @@ func defineRevision(cmd *cobra.Command, revision *uint64) {
 }
 
 // checkEnding returns an error unless the prefix of s has an unfinished rollout, of a revision unless that is 0.
-func checkEnding(s *wire.RolloutStatus, verb string, revision uint64) error {
+func checkEnding(ctx context.Context, c *cli.Caller, s *wire.RolloutStatus, verb string, revision uint64) error {
 	if r := s.Rollout; r != nil && rollouts.IsUnfinished(r.Phase) {
 		if revision != 0 && revision != r.Revision {
 			return fmt.Errorf("the rollout of %s is that of revision %d, not %d. Nothing was changed\nTo see it: fencekv rollout status %s",
@@ -67,13 +67,22 @@ func checkEnding(s *wire.RolloutStatus, verb string, revision uint64) error {
 	}
 	for _, r := range s.Overlapping {
 		wider := term.Mark(len(r.Prefix) < len(s.Prefix), ", and may change other keys too")
-		lines = append(lines, fmt.Sprintf("The rollout of %s is %s%s", term.Printable(r.Prefix), r.Phase, wider),
-			fmt.Sprintf("To %s that: %s", verb, trees.EndCommand(verb, r.Prefix, r.Revision)))
+		lines = append(lines, fmt.Sprintf("The rollout of %s is %s%s", term.Printable(r.Prefix), r.Phase, wider), adviseOther(ctx, c, verb, r))
 	}
 	if verb == "abort" && len(s.Overlapping) == 0 {
-		lines = append(lines, trees.AdviseRefusal(s))
+		lines = append(lines, trees.AdviseRefusal(ctx, c, s))
 	}
 	return errors.New(strings.Join(lines, "\n"))
+}
+
+// adviseOther says how to end a rollout above or below the prefix that the user gave.
+func adviseOther(ctx context.Context, c *cli.Caller, verb string, r wire.RolloutRef) string {
+	if verb == "accept" {
+		if s, err := trees.ReadRollout(ctx, c, r.Prefix, 1); err == nil && trees.HasFailedInStages(&s) {
+			return trees.AdviseFailedStages(r.Prefix, r.Revision)
+		}
+	}
+	return fmt.Sprintf("To %s that: %s", verb, trees.EndCommand(verb, r.Prefix, r.Revision))
 }
 
 func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string, revision uint64) error {
@@ -81,7 +90,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 	if err != nil {
 		return err
 	}
-	if err := checkEnding(&s, "abort", revision); err != nil {
+	if err := checkEnding(ctx, c, &s, "abort", revision); err != nil {
 		return err
 	}
 	r := s.Rollout
@@ -95,7 +104,7 @@ func abort(ctx context.Context, a *cli.App, c *cli.Caller, prefix, reason string
 		return err
 	}
 	if r.Previous == 0 {
-		cli.Notef(a, "That run had changed no keys, so nothing was written back.\n%s\n", trees.AdviseRefusal(&s))
+		cli.Notef(a, "That run had changed no keys, so nothing was written back.\n%s\n", trees.AdviseRefusal(ctx, c, &s))
 	} else {
 		cli.Notef(a, "The old values are back. To follow the consumers: fencekv rollout status %s --watch\n", cli.ShellWord(prefix))
 	}
@@ -122,7 +131,9 @@ prefix changes. A running pipeline ends its --bake early and succeeds. That
 needs the same rights as abort.
 
 For a stuck rollout, accept takes the lock of the prefix, so a pipeline that was
-only paused can no longer undo the change.`,
+only paused can no longer undo the change.
+
+If a consumer has failed during a rollout in stages, accept needs --revision.`,
 		Example:           "  fencekv rollout accept app/web/",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteKeys(a)),
@@ -140,7 +151,7 @@ only paused can no longer undo the change.`,
 				return err
 			}
 			if trees.IsUnderWay(s.Rollout) {
-				return acceptRunning(cmd.Context(), a, c, s.Rollout)
+				return acceptRunning(cmd.Context(), a, c, &s)
 			}
 			return a.WithToken(cmd.Context(), c, prefix, acceptWait, "", func(ctx context.Context, _ uint64) error {
 				return acceptStuck(ctx, a, c, prefix, revision)
@@ -151,15 +162,30 @@ only paused can no longer undo the change.`,
 	return cmd
 }
 
-func acceptRunning(ctx context.Context, a *cli.App, c *cli.Caller, r *wire.Rollout) error {
+func acceptRunning(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.RolloutStatus) error {
+	r := s.Rollout
 	_, err := cli.Call(ctx, c, func(ctx context.Context) (*client.Committed, error) {
 		return c.AcceptRollout(ctx, r.Prefix, wire.EndRollout{Token: r.Token, Holder: cli.DefaultHolder(a)})
 	})
 	if err != nil {
 		return err
 	}
+	return showAccepted(a, s)
+}
+
+// showAccepted gets the status from before the rollout was accepted.
+func showAccepted(a *cli.App, s *wire.RolloutStatus) error {
+	r := s.Rollout
+	if trees.HasFailedInStages(s) {
+		cli.Notef(a, "warning: all consumers now get a change with which %s failed\nTo undo it: fencekv rollback %s --only %d\n",
+			countFailed(s), cli.ShellWord(r.Prefix), r.Revision)
+	}
 	r.Phase = wire.PhaseDone
 	return showEnded(a, "accepted", r)
+}
+
+func countFailed(s *wire.RolloutStatus) string {
+	return term.CountOf(int(s.Counts.Refused+s.Counts.Lost), "consumer")
 }
 
 func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision uint64) (wire.RolloutStatus, error) {
@@ -167,7 +193,12 @@ func rolloutToAccept(ctx context.Context, c *cli.Caller, prefix string, revision
 	if err != nil {
 		return s, err
 	}
-	return s, checkEnding(&s, "accept", revision)
+	if revision == 0 && trees.HasFailedInStages(&s) {
+		return s, fmt.Errorf("%s failed with this change, and accept would give it to all. Nothing was changed\n"+
+			"To see why: fencekv rollout status %s\nIf you are sure that the change is not the cause, add --revision %d",
+			countFailed(&s), cli.ShellWord(prefix), s.Rollout.Revision)
+	}
+	return s, checkEnding(ctx, c, &s, "accept", revision)
 }
 
 // acceptStuck marks a stuck rollout as done. The caller has the lock of the prefix. Unlike the route, this
@@ -194,6 +225,5 @@ func acceptStuck(ctx context.Context, a *cli.App, c *cli.Caller, prefix string, 
 	if err != nil {
 		return err
 	}
-	s.Rollout.Phase = wire.PhaseDone
-	return showEnded(a, "accepted", s.Rollout)
+	return showAccepted(a, &s)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -79,11 +80,11 @@ func showStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) e
 	if err != nil {
 		return err
 	}
-	return printStatus(a, &s)
+	return printStatus(ctx, a, c, &s)
 }
 
 // printStatus returns an error with advice if the change needs attention.
-func printStatus(a *cli.App, s *wire.RolloutStatus) error {
+func printStatus(ctx context.Context, a *cli.App, c *cli.Caller, s *wire.RolloutStatus) error {
 	if err := a.ShowResult(s, func() term.Sheet { return summarySheet(s) }); err != nil {
 		return err
 	}
@@ -96,11 +97,11 @@ func printStatus(a *cli.App, s *wire.RolloutStatus) error {
 	var err error
 	switch state := changeState(s); {
 	case s.State == wire.RolloutStuck:
-		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuckStatus(s))
+		err = fmt.Errorf("the rollout is stuck: its pipeline has ended, or lost its lock\n%s", trees.AdviseStuckStatus(ctx, c, s))
 	case state == wire.RolloutRefused && trees.IsUnderWay(s.Rollout):
 		err = errors.New("not all consumers work with the current keys\nThe pipeline is about to undo its change")
 	case state == wire.RolloutRefused:
-		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(s))
+		err = fmt.Errorf("not all consumers work with the current keys\n%s", trees.AdviseRefusal(ctx, c, s))
 	case state == wire.RolloutStuck:
 		err = fmt.Errorf("the change is stuck: %s made no progress for ten minutes\nRead the logs of those that are marked as lagging",
 			term.CountOf(int(s.Counts.Lagging), "consumer"))
@@ -166,13 +167,26 @@ func pipelineName(r *wire.Rollout) string {
 func consumersSheet(s *wire.RolloutStatus) term.Sheet {
 	sheet := term.Sheet{Head: []string{"consumer", "state", "running", "reason"}}
 	for _, c := range s.Consumers {
-		running := min(c.Running, s.Revision) // later revisions have the same keys
-		sheet.Rows = append(sheet.Rows, []string{c.Name, c.State + term.Mark(c.Lagging, ", lagging"), term.Number(running), term.Mark(c.State != wire.ConsumerWaiting, c.Reason)})
+		state := c.State + term.Mark(c.State == wire.ConsumerWaiting && len(c.Held) > 0, ", held back") + term.Mark(c.Lagging, ", lagging")
+		sheet.Rows = append(sheet.Rows, []string{c.Name, state, describeRunning(&c, s.Revision), term.Mark(c.State != wire.ConsumerWaiting, c.Reason)})
 	}
 	if more := trees.CountConsumers(s.Counts) + int(s.Counts.Lost+s.Counts.Gone+s.Counts.Dropped) - len(s.Consumers); more > 0 {
 		sheet.Rows = append(sheet.Rows, []string{fmt.Sprintf("and %d more", more)})
 	}
 	return sheet
+}
+
+// describeRunning returns the revision that a consumer runs, and the changes that stages keep from it.
+func describeRunning(c *wire.Consumer, newest uint64) string {
+	running := min(c.Running, newest) // later revisions have the same keys
+	held := slices.DeleteFunc(slices.Clone(c.RunningHeld), func(change uint64) bool { return change > running })
+	switch {
+	case len(held) == 0:
+		return term.Number(running)
+	case slices.Equal(held, []uint64{running}):
+		return "before " + term.Number(running)
+	}
+	return term.Number(running) + " without " + trees.JoinRevisions(held)
 }
 
 func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
@@ -201,7 +215,7 @@ func listRollouts(ctx context.Context, a *cli.App, c *cli.Caller) error {
 		return cli.ExitWith(a, wire.ExitRollout, errors.New("a rollout is stuck\n"+advice))
 	}
 	if len(all.Causes) > 0 {
-		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.AdviseCauses(all.Causes)))
+		return cli.ExitWith(a, wire.ExitRollout, errors.New("not all consumers work with the current keys\n"+trees.AdviseCauses(ctx, c, all.Causes)))
 	}
 	if len(all.Trees) > 0 && (all.Trees[0].State == wire.RolloutRefused || all.Trees[0].State == wire.RolloutStuck) {
 		return cli.ExitWith(a, wire.ExitRollout, fmt.Errorf("the last change of %s is %s\n%s", all.Trees[0].Prefix, all.Trees[0].State, advice))

@@ -32,7 +32,7 @@ func watchStatus(ctx context.Context, a *cli.App, c *cli.Caller, prefix string) 
 		case changeState(&s) == wire.RolloutRolling:
 			line = term.Mark(wasUndone(&s, followed), "rolled back, ") + s.State + ": " + describeConsumers(&s)
 		default:
-			if err := printStatus(a, &s); err != nil || !wasUndone(&s, followed) {
+			if err := printStatus(ctx, a, c, &s); err != nil || !wasUndone(&s, followed) {
 				return err
 			}
 			return cli.ExitWith(a, wire.ExitRollout, errors.New("the rollout was undone"))

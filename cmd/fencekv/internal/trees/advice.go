@@ -2,6 +2,7 @@ package trees
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,16 +10,17 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 // The node decides what to undo. This file only puts that into words.
 
 // AdviseRefusal says what to do about the consumers that don't work with the keys under a prefix.
-func AdviseRefusal(s *wire.RolloutStatus) string {
+func AdviseRefusal(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	if len(s.Causes) == 0 { // a node before 0.5.0 doesn't say
 		return AdviseHistory(s.Prefix)
 	}
-	return AdviseCauses(s.Causes)
+	return AdviseCauses(ctx, caller, s.Causes)
 }
 
 // AdviseHistory is the advice if no cause is known.
@@ -27,7 +29,7 @@ func AdviseHistory(prefix string) string {
 }
 
 // AdviseCauses names each cause, and says how to undo it or why there is no advice.
-func AdviseCauses(causes []wire.Cause) string {
+func AdviseCauses(ctx context.Context, caller *cli.Caller, causes []wire.Cause) string {
 	var lines []string
 	for _, c := range causes {
 		who := term.CountOf(int(c.Consumers), "consumer")
@@ -42,7 +44,11 @@ func AdviseCauses(causes []wire.Cause) string {
 		}
 		switch r := c.Rollout; {
 		case r != nil && r.Phase == wire.PhaseStuck:
-			lines = append(lines, "Its rollout is stuck", AdviseStuck(r.Prefix, r.Revision))
+			advise := AdviseStuck
+			if s, err := ReadRollout(ctx, caller, r.Prefix, 1); err == nil && HasFailedInStages(&s) {
+				advise = AdviseFailedStages
+			}
+			lines = append(lines, "Its rollout is stuck", advise(r.Prefix, r.Revision))
 		case r != nil:
 			lines = append(lines, "The pipeline is about to undo its change")
 		case c.NoUndo != "":
@@ -54,19 +60,30 @@ func AdviseCauses(causes []wire.Cause) string {
 
 // AdviseStuckStatus is the advice for a status whose rollout is stuck. If consumers fail for another
 // change, or may do so, an abort could undo a good one and heal nobody.
-func AdviseStuckStatus(s *wire.RolloutStatus) string {
+func AdviseStuckStatus(ctx context.Context, caller *cli.Caller, s *wire.RolloutStatus) string {
 	switch {
 	case len(s.Causes) == 0:
 		return AdviseStuck(s.Prefix, s.Rollout.Revision)
 	case slices.ContainsFunc(s.Causes, func(c wire.Cause) bool { return c.Found }):
-		return AdviseCauses(s.Causes)
+		return AdviseCauses(ctx, caller, s.Causes)
 	}
-	return AdviseCauses(s.Causes) + "\nThe stuck rollout may be a good change, so find the cause before you abort or accept it"
+	return AdviseCauses(ctx, caller, s.Causes) + "\nThe stuck rollout may be a good change, so find the cause before you abort or accept it"
 }
 
 // AdviseStuck says how to end the stuck rollout of a revision.
 func AdviseStuck(prefix string, revision uint64) string {
 	return "To undo it: " + EndCommand("abort", prefix, revision) + "\nTo keep it: " + EndCommand("accept", prefix, revision)
+}
+
+// HasFailedInStages reports whether a rollout in stages is unfinished, and a consumer has refused or died.
+func HasFailedInStages(s *wire.RolloutStatus) bool {
+	r := s.Rollout
+	return r != nil && r.Stage != nil && rollouts.IsUnfinished(r.Phase) && s.Counts.Refused+s.Counts.Lost > 0
+}
+
+// AdviseFailedStages replaces AdviseStuck if a stage has failed. An accept would spread the failure.
+func AdviseFailedStages(prefix string, revision uint64) string {
+	return "To undo it: " + EndCommand("abort", prefix, revision) + "\nAccepting it would give all consumers a change that has failed"
 }
 
 // EndCommand returns the command that aborts or accepts a rollout, and never a later one.

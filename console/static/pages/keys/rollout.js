@@ -118,13 +118,16 @@ export function whyStuck({ rollout, counts }) {
 }
 
 /** Offers to end an unfinished rollout. If a right is missing, the node's refusal names it. */
-export function endButtons(context, { prefix, change, rollout }, refresh) {
+export function endButtons(context, { prefix, change, rollout, counts, blamed }, refresh) {
   if (!isUnfinished(rollout) || !context.rights.can("write", prefix)) return [];
   const button = (text, action) => {
     const onclick = () => offerEnding(context, { rollout, change }, action).finally(refresh);
     const label = `${text} the rollout of ${prefix}`;
     return h("button", { "data-key": text, "aria-label": label, onclick }, text);
   };
+  // Accepting would give all consumers what has failed in a stage.
+  const failed = blamed || counts?.refused > 0 || counts?.lost > 0;
+  if (rollout.stage && failed) return [button("Abort", "abort")];
   return [button("Abort", "abort"), button("Accept", "accept")];
 }
 

@@ -34,7 +34,8 @@ function causeFinding(context, cause, statusOf) {
       causeDetails(context, cause),
       rollout && h("p", whyStuck({ rollout, counts: {} }) || "The pipeline is about to undo it."),
     ],
-    actions: rollout ? endButtons(context, statusOf(rollout.prefix), context.refresh)
+    actions: rollout
+      ? endButtons(context, { ...statusOf(rollout.prefix), blamed: true }, context.refresh)
       : undoButtons(context, cause, context.refresh),
   };
 }
