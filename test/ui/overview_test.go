@@ -3,6 +3,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -63,11 +64,12 @@ func TestOverview(t *testing.T) {
 	commit(t, dana, "search/", "Add two shards", map[string]string{"shards/1": "a", "shards/2": "b"})
 	harness.Decode[wire.Changed](t, n.Send(t, "PUT", "/v1/policies/search/", nil, map[string]int{"maxKeys": 2}))
 	first := commit(t, dana, "shop/", "First rollout", map[string]string{"timeout": "10s", "workers": "4"})
-	var edit uint64 // of the last part
+	var begun, edit uint64 // of the first and the last part
 	for _, key := range []string{"shop/retry", "shop/timeout"} {
 		part := wire.Txn{Resource: "shop/", Ops: []wire.TxnOp{{Op: wire.OpPut, Key: key, Value: wire.MakeValue([]byte("soon"))}}}
 		header := harness.Header{wire.HeaderChangeID: "fix", wire.HeaderReason: "Quick fix for slow downloads"}
 		edit = harness.Decode[wire.Committed](t, dana.Send(t, "POST", "/v1/txn", header, part)).Revision
+		begun = cmp.Or(begun, edit)
 	}
 	register(t, n.Client, "rollouts/shop/@consumers/1", fmt.Sprintf(
 		`{"name":"web-1","prefixes":["shop/"],"state":"refused","revision":%d,"running":%d,"reason":"timeout is not a duration"}`, edit, first))
@@ -81,12 +83,13 @@ func TestOverview(t *testing.T) {
 		"worker-1 (as dana) came too late for jobs/report", "A secret of billing expires in 2 days", "Add two shards")
 	p.seeNo("does not respond")
 	p.seeNo(fmt.Sprint(edit))
+	p.seeNo(fmt.Sprint(begun))
 	eval[bool](p, `!document.activeElement.blur()`)
 	p.checkLooks("overview")
 
 	eval[bool](p, `addEventListener("copy", (e) => window.copied = e.clipboardData.getData("text")), document.querySelector(".findings .copy").focus(), true`)
 	p.keys("\r")
-	p.await(fmt.Sprintf(`copied == "%d"`, edit))
+	p.await(fmt.Sprintf(`copied == "%d"`, begun))
 
 	p.press("Roll back")
 	p.see("This changes 2 keys", "It undoes only the refused change")
