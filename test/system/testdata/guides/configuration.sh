@@ -30,7 +30,7 @@ cell 'history app/web/rps'; prints v1 v3
 cell 'diff app/web/@'; prints 100 200
 cell 'diff app/staging/'; prints many
 cell 'diff app/web/rps@'; prints 100 200
-cell 'export app/web/'; prints '"100"' unused
+cell 'export app/web/'; prints 'rps: 100' unused
 cell 'get app/web/'; prints 100
 cell 'rollback app/web/ ' --yes; holds app/web/unused x
 fencekv put app/web/rps 400
