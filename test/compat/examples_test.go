@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fencekv/fencekv/internal/version"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -94,6 +95,8 @@ func copyExample(t *testing.T, source, example string) string {
 	}
 	check(t, os.RemoveAll(filepath.Join(dir, "go.work")))
 	run(t, dir, "go", append([]string{"work", "init"}, modules...)...)
+	// The other modules require the coming release, which nobody can download yet.
+	run(t, dir, "go", "work", "edit", "-replace", module+"@v"+version.Number+"="+Root(t))
 	return dir
 }
 
