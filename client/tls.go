@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 

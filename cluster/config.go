@@ -12,7 +12,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 )
 
 // Config is what an operator decides about a node. Numbers that are zero get their value from

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 

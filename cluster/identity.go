@@ -19,7 +19,7 @@ import (
 	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/cluster/storage"
 	"github.com/fencekv/fencekv/cluster/transport"
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 )
 
 // Every connection is TLS 1.3, and both sides prove who they are. A certificate has the node's name and

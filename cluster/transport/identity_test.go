@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 )
 
 // authority issues certificates, as that of a company does.

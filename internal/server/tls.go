@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

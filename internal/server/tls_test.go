@@ -21,8 +21,8 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/ops/authority"
-	"github.com/fencekv/fencekv/internal/sys/certs"
 	"github.com/fencekv/fencekv/internal/trouble"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 )
 
 // If this fails, a CA expires before the node's certificate and no alert warns, or one that is no longer

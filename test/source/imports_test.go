@@ -19,7 +19,7 @@ func imports() map[string][]string {
 	return map[string][]string{
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
-			"internal/ops/authority", "internal/state/backupdir", "internal/sys/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
+			"internal/ops/authority", "internal/state/backupdir", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
 			"internal/text/accessjson", "internal/calltrace", "internal/sys/datadir", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
 			"internal/ops/doctor", "internal/text/document", "internal/server", "internal/ops/survey", "internal/text/textfile", "internal/trouble", "internal/text/yamlfile", "internal/sys/platform",
 			"internal/state/history", "internal/sqlguard/mysqlguard", "internal/sqlguard/pgguard", "internal/text/redact", "internal/state/rollouts", "internal/state/storeid", "internal/compat", "internal/version",
@@ -31,20 +31,20 @@ func imports() map[string][]string {
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
 		"httpapi/wire":       {},
-		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/state/backupdir", "internal/sys/certs", "internal/sys/datadir", "internal/sys/envproxy", "internal/state/epoch", "internal/state/format1", "internal/sys/durable", "internal/sys/randomid", "internal/sys/memory", "internal/sys/platform", "internal/state/storeid", "internal/trouble"},
+		"cluster":            {"cluster/storage", "cluster/transport", "fsm", "snapshot", "internal/state/backupdir", "internal/certs", "internal/sys/datadir", "internal/sys/envproxy", "internal/state/epoch", "internal/state/format1", "internal/sys/durable", "internal/sys/randomid", "internal/sys/memory", "internal/sys/platform", "internal/state/storeid", "internal/trouble"},
 		"cluster/storage":    {"internal/sys/durable", "internal/sys/memory", "internal/sys/platform"},
-		"cluster/transport":  {"internal/sys/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
+		"cluster/transport":  {"internal/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm"},
 		"fsm":                {"internal/state/briefid", "internal/text/document"},
-		"client":             {"httpapi/wire", "internal/state/briefid", "internal/calltrace", "internal/sys/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
+		"client":             {"httpapi/wire", "internal/state/briefid", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":                     {"client", "httpapi/wire"},
 		"internal/text/accessjson":     {},
-		"internal/ops/authority":       {"fsm", "internal/sys/certs", "internal/sys/durable"},
+		"internal/ops/authority":       {"fsm", "internal/certs", "internal/sys/durable"},
 		"internal/state/backupdir":     {"snapshot"},
-		"internal/sys/certs":           {"internal/text/textfile"},
+		"internal/certs":               {"internal/text/textfile"},
 		"internal/ops/doctor":          {"httpapi/wire", "internal/state/epoch", "internal/ops/survey", "internal/sys/platform", "internal/trouble", "internal/version"},
 		"internal/ops/survey":          {"client", "httpapi/wire", "internal/sys/envproxy", "internal/trouble"},
 		"internal/sys/durable":         {"internal/sys/platform"},
@@ -63,13 +63,13 @@ func imports() map[string][]string {
 		"internal/ops/local":           {},
 		"internal/lossy":               {"httpapi/wire"},
 		"internal/sys/memory":          {},
-		"internal/sqlguard/mysqlguard": {"internal/sys/certs"},
+		"internal/sqlguard/mysqlguard": {"internal/certs"},
 		"internal/sqlguard/pgguard":    {"client"},
 		"internal/sys/platform":        {},
 		"internal/sys/randomid":        {},
 		"internal/text/redact":         {},
 		"internal/state/rollouts":      {"fsm", "httpapi/wire", "internal/state/history"},
-		"internal/server":              {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/sys/certs", "internal/sys/coalesce", "internal/sys/durable", "internal/sys/socket", "internal/text/textfile", "internal/sys/platform", "internal/trouble"},
+		"internal/server":              {"cluster", "fsm", "httpapi", "httpapi/wire", "internal/certs", "internal/sys/coalesce", "internal/sys/durable", "internal/sys/socket", "internal/text/textfile", "internal/sys/platform", "internal/trouble"},
 		"internal/text/yamlfile":       {"internal/compat", "internal/text/textfile"},
 		"internal/sys/socket":          {},
 		"internal/text/textfile":       {"internal/compat"},
@@ -96,7 +96,7 @@ func listed(dir string) (string, bool) {
 
 // groupsRule puts each entry of internal wholly below or wholly above cluster and httpapi.
 func groupsRule() rule {
-	below := []string{"sys", "text", "state", "calltrace", "compat", "trouble", "version"}
+	below := []string{"sys", "text", "state", "calltrace", "certs", "compat", "trouble", "version"}
 	above := []string{"ops", "sqlguard", "server", "lossy"}
 	const main = 1
 	height := func(dir string) (height int, known bool) {
@@ -231,7 +231,7 @@ func standardRule() rule {
 	bound := map[string][]string{
 		"httpapi/wire/":           {},
 		"fsm/codec/":              {},
-		"internal/sys/certs/":     {},
+		"internal/certs/":         {},
 		"internal/text/textfile/": {},
 		"client/":                 {"github.com/cenkalti/backoff/v5"},
 	}

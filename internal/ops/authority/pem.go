@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 )
 

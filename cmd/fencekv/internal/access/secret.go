@@ -18,8 +18,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/server"
-	"github.com/fencekv/fencekv/internal/sys/certs"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 

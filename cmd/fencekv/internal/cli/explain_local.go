@@ -20,7 +20,7 @@ import (
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/sys/datadir"
 	"github.com/fencekv/fencekv/internal/sys/durable"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"

@@ -19,8 +19,8 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/server"
-	"github.com/fencekv/fencekv/internal/sys/certs"
 	"github.com/fencekv/fencekv/internal/text/textfile"
 )
 

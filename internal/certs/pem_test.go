@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/internal/sys/certs"
+	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/text/textfile/saved"
 )
 
