@@ -163,8 +163,9 @@ func (m *admissionMock) play(t *testing.T, program *consumer, step stageStep) {
 	t.Helper()
 	revision := fmt.Sprint(step.Asks.Revision)
 	q, _ := receive(t, "a question", m.questions)
-	for step.Tree != nil && q.query.Get("revision") != revision { // it is about the tree before
-		q, _ = receive(t, "a question about the new tree", m.questions)
+	// The program has dropped its poll about an earlier tree. That has its own connection, so it can arrive late.
+	for q.query.Get("revision") != revision {
+		q, _ = receive(t, "a question about the tree of revision "+revision, m.questions)
 	}
 	held := strings.Join(strings.Fields(strings.Trim(fmt.Sprint(step.Asks.Held), "[]")), ",")
 	want := []any{"app/", revision, held, held != ""}
