@@ -79,6 +79,21 @@ func loadServeFile(path string, flags *pflag.FlagSet) error {
 	return nil
 }
 
+// These annotations of a flag say what the file may have for it, besides a single value.
+const (
+	takesList    = "takes-list"    // each entry counts as one use of the flag
+	needsEntry   = "needs-entry"   // its list must not be empty
+	takesMapping = "takes-mapping" // the flag gets NAME=VALUE,NAME=VALUE
+)
+
+func annotate(flags *pflag.FlagSet, annotation string, names ...string) {
+	for _, name := range names {
+		if err := flags.SetAnnotation(name, annotation, []string{}); err != nil {
+			panic(err) // no such flag
+		}
+	}
+}
+
 // leadingZero matches numbers that are octal for some YAML parsers, and decimal for others.
 var leadingZero = regexp.MustCompile(`^0[0-9]+$`)
 
@@ -101,8 +116,11 @@ func setFromFile(flags *pflag.FlagSet, name string, node *yaml.Node) error {
 	if slices.ContainsFunc(node.Content, func(part *yaml.Node) bool { return part.ShortTag() == "!!null" }) {
 		return fmt.Errorf("%s has an empty entry", name)
 	}
-	if list, ok := value.([]any); ok && name == "audit-reads" {
-		return setEach(flags, name, list)
+	if list, ok := value.([]any); ok && f.Annotations[takesList] != nil {
+		if len(list) == 0 && f.Annotations[needsEntry] != nil {
+			return fmt.Errorf("%s is an empty list. Give an entry, or remove the setting", name)
+		}
+		return setEach(flags, name, node)
 	}
 	text, err := flagText(f, value)
 	if err != nil {
@@ -111,14 +129,14 @@ func setFromFile(flags *pflag.FlagSet, name string, node *yaml.Node) error {
 	return flags.Set(name, text)
 }
 
-// setEach sets a flag that may be repeated to each text in a list.
-func setEach(flags *pflag.FlagSet, name string, list []any) error {
-	for _, value := range list {
-		text, ok := value.(string)
-		if !ok {
-			return fmt.Errorf("%s can't be %v. Put it in quotes", name, value)
-		}
-		if err := flags.Set(name, text); err != nil {
+// setEach sets a flag to each entry of a list, as it is written.
+func setEach(flags *pflag.FlagSet, name string, list *yaml.Node) error {
+	var entries []string
+	if list.Decode(&entries) != nil {
+		return fmt.Errorf("%s can't be a list with lists or mappings in it. Put each entry in quotes", name)
+	}
+	for _, entry := range entries {
+		if err := flags.Set(name, entry); err != nil {
 			return err
 		}
 	}
@@ -131,19 +149,12 @@ func flagText(f *pflag.Flag, value any) (string, error) {
 	if text, ok := value.(string); ok {
 		return text, nil
 	}
-	if peers, ok := value.(map[string]any); ok && f.Name == "peers" {
+	if mapping, ok := value.(map[string]any); ok && f.Annotations[takesMapping] != nil {
 		var pairs []string
-		for name, address := range peers {
-			pairs = append(pairs, fmt.Sprintf("%s=%v", name, address))
+		for name, entry := range mapping {
+			pairs = append(pairs, fmt.Sprintf("%s=%v", name, entry))
 		}
 		return strings.Join(pairs, ","), nil
-	}
-	if list, ok := value.([]any); ok && (f.Name == "allow-hosts" || f.Name == "trusted-proxies" || f.Name == "backup-recipient") {
-		var hosts []string
-		for _, host := range list {
-			hosts = append(hosts, fmt.Sprint(host))
-		}
-		return strings.Join(hosts, ","), nil
 	}
 	_, isBool := value.(bool)
 	if kind := f.Value.Type(); kind == "string" || isBool != (kind == "bool") {

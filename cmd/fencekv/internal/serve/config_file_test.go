@@ -29,6 +29,22 @@ func TestSettingsAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+// If this fails, lists mean different things for different settings.
+func TestListsInSettings(t *testing.T) {
+	got, err := loadLine(t, "audit-log: '-'\naudit-reads: &both [007, 1.10]\nallow-hosts: *both\n", nil)
+	if want := []string{"007", "1.10"}; err != nil || !cmp.Equal(got.auditReads, want) || !cmp.Equal(got.hosts, want) {
+		t.Errorf("got %q and %q, %v, want %q", got.auditReads, got.hosts, err, want)
+	}
+	for _, name := range []string{"allow-hosts", "trusted-proxies", "backup-recipient", "audit-reads"} {
+		if _, err := loadLine(t, name+": []\n", nil); (err != nil) != (name == "backup-recipient") {
+			t.Errorf("an empty list for %s: %v", name, err)
+		}
+		if _, err := loadLine(t, name+": [{a: b}]\n", nil); err == nil || !strings.Contains(err.Error(), name+" can't be a list with") {
+			t.Errorf("a mapping in the list of %s: %v", name, err)
+		}
+	}
+}
+
 func TestUnclearSettings(t *testing.T) {
 	for file, want := range map[string]string{
 		"name: a\n---\nhistory: 5\n":       ":3: is in a second document",
