@@ -22,7 +22,7 @@ func (p *Plan) NoteOverwritten(a *cli.App) {
 }
 
 func noteOverwritten(a *cli.App, key string) {
-	cli.Notef(a, "warning: %s is a key that expires, and this overwrites it. A program that keeps it registered will write it again\n", term.Printable(key))
+	cli.Notef(a, "warning: %s is a key that expires, and this overwrites it with one that stays. A program that keeps it registered will write it again\n", term.Printable(key))
 }
 
 // NoteLocks is trees.NoteLocks for a plan with changes. With -o json, only a review has this note. Other
