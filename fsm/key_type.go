@@ -24,5 +24,5 @@ func (s *State) storedOver(old *Entry, op Op, put *Put) (contentType, kind strin
 			return k.ContentType, k.Kind
 		}
 	}
-	return put.ContentType, document.NamesOf(old.Now.Kind)
+	return put.ContentType, put.KindAfter(old)
 }
