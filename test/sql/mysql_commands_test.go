@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -227,5 +228,32 @@ func mariaProtectTogether(t *testing.T, m *maria) {
 	}
 	for range count {
 		check(t, <-failures)
+	}
+}
+
+// If this fails, a command fails because another session has defined something at the same time.
+func mariaDeadlocks(t *testing.T, m *maria) {
+	id := strings.TrimPrefix(mysqlguard.Role(m.name), "fencekv_")
+	procedure := "PROCEDURE fencekv.lock_" + id + "(step TEXT, token BIGINT, store TEXT) BEGIN CALL fencekv.serve('" + id + "', step, token, store); "
+	m.must(`CREATE SEQUENCE calls; CREATE PROCEDURE deadlock(period INT) IF NEXTVAL(calls) % period <> 0 THEN
+		SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = 'Deadlock found'; END IF`)
+	m.must("CREATE OR REPLACE " + procedure + "CALL " + m.name + ".deadlock(3); END")
+	defer m.must("CREATE OR REPLACE " + procedure + "END")
+	admin, err := mysqlguard.Connect(t.Context(), "mysql://root@"+m.address+"/"+m.name, os.Getenv, nil)
+	check(t, err)
+	defer admin.Close()
+
+	if s, err := admin.StatusOf(t.Context(), m.name); err != nil || len(s.Tables) != 1 {
+		t.Errorf("the status of the lock has %v, %v", s.Tables, err)
+	}
+	s, err := admin.Status(t.Context())
+	if own := slices.DeleteFunc(s.Tables, func(table mysqlguard.Table) bool { return table.Lock != m.name }); err != nil || len(own) != 1 {
+		t.Errorf("the status of the server has %v, %v", own, err)
+	}
+	if err := admin.Run(t.Context(), "CALL deadlock(3);;\n"); err != nil {
+		t.Errorf("a script fails: %v", err)
+	}
+	if err := admin.Run(t.Context(), "CALL deadlock(1000);;\n"); err == nil || !strings.Contains(err.Error(), "Deadlock found") {
+		t.Errorf("a script that never gets through ends with %v", err)
 	}
 }

@@ -54,6 +54,7 @@ func TestMySQLAlone(t *testing.T) {
 	t.Run("definers", func(t *testing.T) { mariaDefiners(t, newMaria(t, server)) })
 	t.Run("definers after a takeover", func(t *testing.T) { mariaDefinersAfterTakeover(t, newMaria(t, server)) })
 	t.Run("repair in use", func(t *testing.T) { mariaRepairInUse(t, newMaria(t, server)) })
+	t.Run("deadlocks", func(t *testing.T) { mariaDeadlocks(t, newMaria(t, server)) })
 	t.Run("rights", func(t *testing.T) { mariaRights(t, newMaria(t, server)) })
 	t.Run("Amazon RDS", func(t *testing.T) { mariaRDS(t, newMaria(t, server)) })
 }

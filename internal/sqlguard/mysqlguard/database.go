@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -47,15 +48,20 @@ func Connect(ctx context.Context, url string, env func(string) string, warn func
 
 // Run runs a script. MySQL commits each definition by itself, so the error says what was applied.
 func (d *Database) Run(ctx context.Context, script string) error {
+	outcome := "no table or fence was changed"
+	return despiteDeadlocks(ctx, func() error { return d.runOnce(ctx, script, &outcome) })
+}
+
+// runOnce updates outcome, which says what this try and the earlier ones have applied.
+func (d *Database) runOnce(ctx context.Context, script string, outcome *string) error {
 	conn, err := d.Conn(ctx)
 	if err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
+		return fmt.Errorf("%s: %w", *outcome, err)
 	}
 	defer conn.Close()
 	if name := d.settings.database; name != "" {
 		_, _ = conn.ExecContext(ctx, "USE "+identifier(name)) // only a table without a database needs it, and says so
 	}
-	outcome := "no table or fence was changed"
 	for _, statement := range statements(script) {
 		_, err := conn.ExecContext(ctx, statement)
 		for stateOf(err) == stateBusy {
@@ -65,12 +71,31 @@ func (d *Database) Run(ctx context.Context, script string) error {
 		case err != nil && isInterrupted(err):
 			return fmt.Errorf("the outcome is unknown: %w\nIt is safe to run the command again", err)
 		case err != nil:
-			return fmt.Errorf("%s: %w", outcome, explain(err))
+			return fmt.Errorf("%s: %w", *outcome, explain(err))
 		case statement == "COMMIT":
-			outcome = "only a part of the change was made"
+			*outcome = "only a part of the change was made"
 		}
 	}
 	return nil
+}
+
+// maxDeadlocks is how often in a row the same work may be the victim of a deadlock.
+const maxDeadlocks = 10
+
+// despiteDeadlocks repeats work that the server has ended as the victim of a deadlock. That can happen even
+// to a read, while another session defines a procedure or a table.
+func despiteDeadlocks(ctx context.Context, work func() error) error {
+	for tries := 1; ; tries++ {
+		err := work()
+		if cause, ok := errors.AsType[*mysql.MySQLError](err); !ok || cause.Number != errDeadlock || tries == maxDeadlocks {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(time.Duration(tries) * 20 * time.Millisecond):
+		}
+	}
 }
 
 // stateBusy means that the guard has waited for another session, and wants to be called again.
@@ -83,6 +108,7 @@ const (
 	errNoAccount       = 1133
 	errTableDenied     = 1142
 	errLockWait        = 1205
+	errDeadlock        = 1213
 	errNeedsPrivilege  = 1227
 	errRoutineExists   = 1304
 	errNoProcedure     = 1305

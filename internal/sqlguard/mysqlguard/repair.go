@@ -37,8 +37,7 @@ func (d *Database) Repair(ctx context.Context, repaired func(string)) error {
 }
 
 func (d *Database) repairLock(ctx context.Context, id string, repaired func(string)) error {
-	var s Status
-	err := d.inspect(ctx, id, allDatabases, &s)
+	s, err := d.inspectOne(ctx, id, allDatabases)
 	if err == nil && len(s.defined) > 0 {
 		_, err = d.ExecContext(ctx, "CALL fencekv.lock_"+id+"('add_definer', NULL, NULL)")
 	}

@@ -35,7 +35,15 @@ type Table struct {
 }
 
 // Status inspects the locks whose jobs this account may run.
-func (d *Database) Status(ctx context.Context) (Status, error) {
+func (d *Database) Status(ctx context.Context) (s Status, err error) {
+	err = despiteDeadlocks(ctx, func() error {
+		s, err = d.inspectAll(ctx)
+		return err
+	})
+	return s, err
+}
+
+func (d *Database) inspectAll(ctx context.Context) (Status, error) {
 	s := Status{Tables: []Table{}, Administrators: []string{}, Gaps: []string{}}
 	ids, err := d.lockIDs(ctx)
 	if err != nil {
@@ -57,9 +65,16 @@ func (d *Database) Status(ctx context.Context) (Status, error) {
 
 // StatusOf returns what concerns a holder of the lock.
 func (d *Database) StatusOf(ctx context.Context, lock string) (Status, error) {
-	var s Status
-	err := d.inspect(ctx, lockID(lock), relatedDatabases, &s)
+	s, err := d.inspectOne(ctx, lockID(lock), relatedDatabases)
 	return s, explain(err)
+}
+
+func (d *Database) inspectOne(ctx context.Context, id, scope string) (s Status, err error) {
+	err = despiteDeadlocks(ctx, func() error {
+		s = Status{}
+		return d.inspect(ctx, id, scope, &s)
+	})
+	return s, err
 }
 
 // lockIDs lists the locks whose procedures this account can see.
