@@ -61,6 +61,7 @@ only when it reaches a member there.`,
 				// over, the removal says what is wrong, or works all the same.
 				_, _, _ = awaitTransfer(cmd.Context(), a, "")
 			}
+			a.Flags.Endpoints = endpointsAround(cmd.Context(), a, args[0])
 			remove := func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.RemoveMember(ctx, args[0]) }
 			return cli.Ask(cmd.Context(), a, remove, membersSheet)
 		},
