@@ -15,7 +15,7 @@ import (
 //
 // If the member is at one of the endpoints, the result has those at which other nodes of its cluster respond.
 // Without such nodes, it has all endpoints.
-func endpointsAround(ctx context.Context, a *cli.App, removed string) []string {
+func endpointsAround(ctx context.Context, a *cli.App, clusterID, removed string) []string {
 	all := a.Flags.Endpoints
 	if len(all) < 2 {
 		return all
@@ -24,17 +24,13 @@ func endpointsAround(ctx context.Context, a *cli.App, removed string) []string {
 	if err != nil {
 		return all // the removal itself reports this
 	}
-	own, err := askCluster(ctx, cfg, all)
-	if err != nil {
-		return all
-	}
 	ctx, cancel := context.WithTimeout(ctx, voterTimeout)
 	defer cancel()
 	names := make([]string, len(all)) // empty unless a node of this cluster responds
 	var asking sync.WaitGroup
 	for i, endpoint := range all {
 		asking.Go(func() {
-			if there, err := askCluster(ctx, cfg, []string{endpoint}); err == nil && there.ClusterID == own.ClusterID {
+			if there, err := askCluster(ctx, cfg, endpoint); err == nil && there.ClusterID == clusterID {
 				names[i] = there.Node
 			}
 		})
@@ -52,8 +48,8 @@ func endpointsAround(ctx context.Context, a *cli.App, removed string) []string {
 	return others
 }
 
-func askCluster(ctx context.Context, cfg client.Config, endpoints []string) (*wire.Cluster, error) {
-	cfg.Endpoints = endpoints
+func askCluster(ctx context.Context, cfg client.Config, endpoint string) (*wire.Cluster, error) {
+	cfg.Endpoints = []string{endpoint}
 	c, err := client.New(cfg)
 	if err != nil {
 		return nil, err

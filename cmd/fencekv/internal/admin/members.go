@@ -52,18 +52,7 @@ only when it reaches a member there.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.ByPosition(cli.CompleteMembers(a)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			leads, err := confirmRemoval(cmd.Context(), a, args[0])
-			if err != nil {
-				return err
-			}
-			if leads {
-				// A leader that removes itself leaves the outcome of forwarded writes unknown. If it can't hand
-				// over, the removal says what is wrong, or works all the same.
-				_, _, _ = awaitTransfer(cmd.Context(), a, "")
-			}
-			a.Flags.Endpoints = endpointsAround(cmd.Context(), a, args[0])
-			remove := func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.RemoveMember(ctx, args[0]) }
-			return cli.Ask(cmd.Context(), a, remove, membersSheet)
+			return removeMember(cmd.Context(), a, args[0])
 		},
 	}
 	promote := &cobra.Command{
@@ -137,29 +126,44 @@ func membersSheet(c *wire.Cluster) term.Sheet {
 	return s
 }
 
-// confirmRemoval says what is left of the cluster without a member, and asks.
-func confirmRemoval(ctx context.Context, a *cli.App, name string) (leads bool, err error) {
+func removeMember(ctx context.Context, a *cli.App, name string) error {
+	before, err := confirmRemoval(ctx, a, name)
+	if err != nil {
+		return err
+	}
+	if before.Leader == name && name != "" {
+		// A leader that removes itself leaves the outcome of forwarded writes unknown. If it can't hand
+		// over, the removal says what is wrong, or works all the same.
+		_, _, _ = awaitTransfer(ctx, a, "")
+	}
+	a.Flags.Endpoints = endpointsAround(ctx, a, before.ClusterID, name)
+	remove := func(ctx context.Context, c *cli.Caller) (*wire.Cluster, error) { return c.RemoveMember(ctx, name) }
+	return cli.Ask(ctx, a, remove, membersSheet)
+}
+
+// confirmRemoval says what is left of the cluster without a member, and asks. It returns the cluster as
+// it is now, which is empty if the caller may not see it.
+func confirmRemoval(ctx context.Context, a *cli.App, name string) (*wire.Cluster, error) {
 	c, err := a.Caller()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	now, err := cli.Call(ctx, c, c.Cluster)
 	if client.CodeOf(err) == wire.CodeForbidden {
 		now = new(wire.Cluster)
 	} else if err != nil {
-		return false, err
+		return nil, err
 	}
 	effect := fmt.Sprintf("This removes %s for good and stops its process.", name)
 	if i := slices.IndexFunc(now.Members, func(m wire.Member) bool { return m.Name == name }); i >= 0 {
-		leads = now.Members[i].Leader
-		effect += term.Mark(leads, " It is the leader.")
-		left := len(slices.DeleteFunc(now.Members, func(m wire.Member) bool { return m.Name == name || !m.Voter }))
+		effect += term.Mark(now.Members[i].Leader, " It is the leader.")
+		left := len(slices.DeleteFunc(slices.Clone(now.Members), func(m wire.Member) bool { return m.Name == name || !m.Voter }))
 		effect += fmt.Sprintf("\nVoters left: %d, and writes need %d.", left, left/2+1) + term.Mark(left < 3, " Any failure then stops all writes.")
 		effect += silentVotersWarning(ctx, a, c, name)
 	} else if err == nil && !a.Flags.Yes {
-		return false, cli.ExitWith(a, wire.ExitNotFound, fmt.Errorf("no member is named %s\nRun fencekv members ls to see the names.", name))
+		return nil, cli.ExitWith(a, wire.ExitNotFound, fmt.Errorf("no member is named %s\nRun fencekv members ls to see the names.", name))
 	}
-	return leads, cli.Confirm(ctx, a, effect, "Remove "+name+"?")
+	return now, cli.Confirm(ctx, a, effect, "Remove "+name+"?")
 }
 
 // awaitTransfer asks the leader to step down, and waits for the next one.
