@@ -23,6 +23,7 @@ import (
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/client/fencesql"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/servers"
 )
@@ -43,8 +44,17 @@ func TestMain(m *testing.M) {
 		return
 	}
 	for _, pair := range os.Environ() { // a test must never reach a database or a cluster of whoever runs it
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "FENCEKV_") && name != "FENCEKV_BINARY" {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "FENCEKV_") && name != "FENCEKV_BINARY" && name != counterparts.Variable {
 			os.Unsetenv(name)
+		}
+	}
+	for _, kind := range []string{"java", "postgresql"} { // for the commands that run under a lock
+		chosen, err := counterparts.Choice(kind)
+		if err != nil {
+			panic(err)
+		}
+		if chosen != nil {
+			os.Setenv("PATH", chosen.Bin+":"+os.Getenv("PATH"))
 		}
 	}
 	var err error
@@ -125,6 +135,7 @@ func newDatabaseAt(t testing.TB, address string) place {
 	p := place{"app", address, fmt.Sprintf("test%d", databaseCount.Add(1))}
 	admin := place{"postgres", p.address, "postgres"}.session(t, "")
 	defer admin.Close(t.Context())
+	counterparts.Chosen(t, "postgresql").Met(t, admin.read(`version()`))
 	admin.must(`CREATE DATABASE ` + p.name + ` OWNER app`)
 	return p
 }

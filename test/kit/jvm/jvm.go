@@ -1,4 +1,5 @@
 // Package jvm compiles and starts the Java programs of tests, with the JDK and Debian's libraries.
+// The environment can choose another JDK, as package counterparts describes.
 package jvm
 
 import (
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 const clientSources = "clients/java/src/main/java"
@@ -22,7 +25,30 @@ var quickStart = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-U
 // compiling keeps parallel tests from compiling the same sources at once.
 var compiling sync.Mutex
 
-var hasJDK = sync.OnceValue(func() bool { return exec.Command("javac", "--release", "17", "--version").Run() == nil })
+var chosenJDK = sync.OnceValues(func() (*counterparts.Counterpart, error) { return counterparts.Choice("java") })
+
+var hasJDK = sync.OnceValue(func() bool { return exec.Command(program("javac"), "--release", "17", "--version").Run() == nil })
+
+// version is what the JVM of [ClassPath.Command] says of itself.
+var version = sync.OnceValues(func() ([]byte, error) { return ClassPath{"."}.Command("--version").Output() })
+
+// program returns a program of the chosen JDK, or else of the PATH.
+func program(name string) string {
+	jdk, _ := chosenJDK() // checkChoice reports the error
+	return jdk.Program(name)
+}
+
+// checkChoice fails the test if the environment chooses another JDK than the one that runs.
+func checkChoice(t testing.TB) {
+	t.Helper()
+	if jdk := counterparts.Chosen(t, "java"); jdk != nil {
+		reported, err := version()
+		if err != nil {
+			t.Fatal(err)
+		}
+		jdk.Met(t, string(reported))
+	}
+}
 
 // ClassPath lists folders of classes and jars.
 type ClassPath []string
@@ -31,7 +57,7 @@ type ClassPath []string
 // given names, such as "postgresql". It skips the test if the JDK or a jar is missing.
 func Client(t testing.TB, jars ...string) ClassPath {
 	t.Helper()
-	if !hasJDK() {
+	if counterparts.Chosen(t, "java") == nil && !hasJDK() {
 		t.Skip("needs a JDK of version 17 or later")
 	}
 	var libraries ClassPath
@@ -49,6 +75,7 @@ func Client(t testing.TB, jars ...string) ClassPath {
 // the test. The classes stay in the user's cache directory, so the same sources are compiled only once.
 func (p ClassPath) Compile(t testing.TB, sources ...string) ClassPath {
 	t.Helper()
+	checkChoice(t)
 	compiling.Lock()
 	defer compiling.Unlock()
 	cache, err := os.UserCacheDir()
@@ -65,7 +92,7 @@ func (p ClassPath) Compile(t testing.TB, sources ...string) ClassPath {
 // Command returns a command that runs java. The arguments are further flags of the JVM, the main
 // class and its arguments.
 func (p ClassPath) Command(args ...string) *exec.Cmd {
-	return exec.Command("java", slices.Concat(quickStart, []string{"-ea", "-cp", p.String()}, args)...)
+	return exec.Command(program("java"), slices.Concat(quickStart, []string{"-ea", "-cp", p.String()}, args)...)
 }
 
 func (p ClassPath) String() string { return strings.Join(p, string(filepath.ListSeparator)) }
@@ -77,7 +104,7 @@ func (p ClassPath) compile(cache string, sources []string) (string, error) {
 		args = append(args, "-J"+flag)
 	}
 	digest := sha256.New()
-	fmt.Fprintln(digest, args)
+	fmt.Fprintln(digest, program("javac"), args)
 	for _, source := range sources {
 		err := filepath.WalkDir(source, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(name) != ".java" {
@@ -98,7 +125,7 @@ func (p ClassPath) compile(cache string, sources []string) (string, error) {
 	}
 	unfinished := fmt.Sprintf("%s.%d", classes, os.Getpid())
 	defer os.RemoveAll(unfinished)
-	if output, err := exec.Command("javac", append(args, "-d", unfinished)...).CombinedOutput(); err != nil {
+	if output, err := exec.Command(program("javac"), append(args, "-d", unfinished)...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("javac: %w\n%s", err, output)
 	}
 	if err := os.Rename(unfinished, classes); !exists(classes) { // another package may have been quicker
