@@ -25,6 +25,15 @@ const Variable = "FENCEKV_WITH"
 //go:embed pins.txt
 var pins string
 
+// These are read at the start, because some tests clear their environment.
+var (
+	choices = os.Getenv(Variable)
+	metDir  = os.Getenv("FENCEKV_TEST_MET") // gets a file for each pin that was met, for the script matrix
+)
+
+// Offline has the environment variables that keep counterparts from contacting their makers.
+var Offline = []string{"SOPS_DISABLE_VERSION_CHECK=true", "DENO_NO_UPDATE_CHECK=1", "DO_NOT_TRACK=1", "CHECKPOINT_DISABLE=1"}
+
 var versionPattern = regexp.MustCompile(`\d+(\.\d+)*`)
 
 // Pin is a line of pins.txt.
@@ -72,7 +81,7 @@ func Chosen(t testing.TB, kind string) *Counterpart {
 // Choice is [Chosen] for callers without a test.
 func Choice(kind string) (*Counterpart, error) {
 	var chosen *Counterpart
-	for name := range strings.FieldsSeq(os.Getenv(Variable)) {
+	for name := range strings.FieldsSeq(choices) {
 		pin, err := named(name)
 		if err != nil {
 			return nil, err
@@ -131,10 +140,36 @@ func (c *Counterpart) Met(t testing.TB, reported string) {
 
 // CheckVersion is [Counterpart.Met] for callers without a test.
 func (p Pin) CheckVersion(reported string) error {
-	if !strings.HasPrefix(versionPattern.FindString(reported)+".", p.Series+".") {
+	if !p.hasVersion(reported) {
 		return fmt.Errorf("want %s %s, but met %q", p.Kind, p.Series, reported)
 	}
-	return nil
+	if metDir == "" {
+		return nil
+	}
+	return os.WriteFile(filepath.Join(metDir, p.Name), []byte(versionPattern.FindString(reported)), 0o600)
+}
+
+// Main returns the path of the program that pins.txt names, after it has asked it for its version.
+func (c *Counterpart) Main(t testing.TB) string {
+	t.Helper()
+	program := c.Program(c.program)
+	reported, err := askVersion(program)
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", program, err, reported)
+	}
+	c.Met(t, reported)
+	return program
+}
+
+func askVersion(program string) (string, error) {
+	cmd := exec.Command(program, "--version")
+	cmd.Env = append(cmd.Environ(), Offline...)
+	output, err := cmd.CombinedOutput()
+	return strings.TrimPrefix(string(output), program), err // mysqld begins with its path
+}
+
+func (p Pin) hasVersion(reported string) bool {
+	return strings.HasPrefix(versionPattern.FindString(reported)+".", p.Series+".")
 }
 
 func named(name string) (Pin, error) {
@@ -155,8 +190,7 @@ func (p Pin) find() (*Counterpart, error) {
 		return &Counterpart{Pin: p, Bin: filepath.Join(folder, "bin"), Jars: jars}, err
 	}
 	if program, err := exec.LookPath(p.program); err == nil {
-		output, err := exec.Command(program, "--version").CombinedOutput()
-		if err == nil && p.CheckVersion(strings.TrimPrefix(string(output), program)) == nil { // mysqld begins with its path
+		if reported, err := askVersion(program); err == nil && p.hasVersion(reported) {
 			return &Counterpart{Pin: p, Bin: filepath.Dir(program)}, nil
 		}
 	}
