@@ -1,4 +1,4 @@
-// Package servers starts other stores on this machine: PostgreSQL, MariaDB, Redis and etcd. Tests and
+// Package servers starts other stores on this machine: PostgreSQL, MySQL, MariaDB, Redis and etcd. Tests and
 // programs that compare fencekv with them, or use them together, start them here.
 package servers
 
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 // MissingError means that a store is not installed.
@@ -49,6 +50,11 @@ func Standby(dir, primary string) (*Server, error) {
 // startPostgres starts a server on the data that a program of PostgreSQL creates.
 func startPostgres(dir, program string, args ...string) (*Server, error) {
 	programs := local.PostgresPrograms()
+	if chosen, err := counterparts.Choice("postgresql"); err != nil {
+		return nil, err
+	} else if chosen != nil {
+		programs = chosen.Bin
+	}
 	if programs == "" {
 		return nil, &MissingError{"PostgreSQL", "apt-get install postgresql"}
 	}
@@ -99,7 +105,10 @@ func PgBouncer(dir, address string, users []string, settings ...string) (*Server
 }
 
 // MariaDB starts a MariaDB server in dir. Its user root needs no password, and its database test is empty.
-func MariaDB(dir string) (*Server, error) {
+func MariaDB(dir string) (*Server, error) { return MariaDBWith(dir) }
+
+// MariaDBWith is [MariaDB] with further flags for the server.
+func MariaDBWith(dir string, flags ...string) (*Server, error) {
 	binary, err := exec.LookPath("mariadbd")
 	if err != nil {
 		return nil, &MissingError{"MariaDB", "apt-get install mariadb-server"}
@@ -115,8 +124,11 @@ func MariaDB(dir string) (*Server, error) {
 	if err := s.once("mkdir", "test"); err != nil {
 		return nil, err
 	}
-	return s, s.run(binary, "--no-defaults", "--datadir="+s.Data, "--bind-address=127.0.0.1", "--port="+port, "--max-connections=300",
-		"--socket="+filepath.Join(s.Data, "s"), "--tmpdir="+dir)
+	args := []string{
+		"--no-defaults", "--datadir=" + s.Data, "--bind-address=127.0.0.1", "--port=" + port, "--max-connections=300",
+		"--socket=" + filepath.Join(s.Data, "s"), "--tmpdir=" + dir,
+	}
+	return s, s.run(binary, append(args, flags...)...)
 }
 
 // Redis starts a Redis server in dir. It has each change on disk before it answers.
