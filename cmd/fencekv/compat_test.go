@@ -29,7 +29,7 @@ func TestDefaultsOfTheSwitchExist(t *testing.T) {
 
 // If this fails, people who upgrade can't see what the switch does.
 func TestUpgradeGuideListsTheSwitch(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/operate/upgrade.md")
+	guide, err := os.ReadFile("../../docs/operate/upgrade-older.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,6 +45,6 @@ func TestUpgradeGuideListsTheSwitch(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the table in docs/operate/upgrade.md (-cases +rows):\n%s", diff)
+		t.Errorf("the table in docs/operate/upgrade-older.md (-cases +rows):\n%s", diff)
 	}
 }

@@ -15,7 +15,7 @@ func TestMain(m *testing.M) {
 }
 
 // releases returns the releases to compare with. The first is left out, because the second has
-// changed too much of its output. docs/operate/upgrade-0.1.0.md lists that.
+// changed too much of its output. docs/operate/upgrade-older.md lists that.
 func releases() []compat.Release { return compat.Releases()[1:] }
 
 func check(t testing.TB, err error) {
