@@ -62,19 +62,23 @@ func checkFinalized(t *testing.T, n *harness.Node, archive string, exchanges []f
 	keys := slices.IndexFunc(exchanges, func(e frozen.Exchange) bool { return strings.HasPrefix(e.Path, wire.RouteKV) })
 	checkDirectory(t, n, archive, exchanges[:keys])
 	n.Secret = exchanges[0].Secret
-	harness.Await(t, "the level to be raised", func() bool { // the node must first announce its build
-		return n.Send(t, "POST", wire.RouteFinalize, nil, nil).Status == http.StatusOK
-	})
+	raiseLevel(t, n)
 	raised := n.Status(t).CommitIndex
 	n.Stop()
 	n.SetFlag("--snapshot-entries", "1")
 	n.Start()
 	n.AwaitReady()
-	harness.Await(t, "a snapshot", func() bool { return newestSnapshot(n) >= raised })
+	harness.Await(t, "a snapshot", func() bool { return newestSnapshot(n.Data()) >= raised })
 	n.Stop()
 	n.Start()
 	n.AwaitReady()
 	checkAnswers(t, n, exchanges[keys:])
+}
+
+func raiseLevel(t *testing.T, n *harness.Node) {
+	harness.Await(t, "the level to be raised", func() bool { // the node must first announce its build
+		return n.Send(t, "POST", wire.RouteFinalize, nil, nil).Status == http.StatusOK
+	})
 }
 
 func checkBackup(t *testing.T, n *harness.Node, file string, exchanges []frozen.Exchange) {
@@ -91,9 +95,9 @@ func startOn(t *testing.T, n *harness.Node, archive string) {
 	n.Start()
 }
 
-// newestSnapshot returns the Raft index of a node's newest snapshot, or 0.
-func newestSnapshot(n *harness.Node) (newest uint64) {
-	dirs, _ := filepath.Glob(filepath.Join(n.Data(), "raft/snapshots/*-*-*[0-9]")) // term, index and time
+// newestSnapshot returns the Raft index of the newest snapshot in a data directory, or 0.
+func newestSnapshot(data string) (newest uint64) {
+	dirs, _ := filepath.Glob(filepath.Join(data, "raft/snapshots/*-*-*[0-9]")) // term, index and time
 	for _, dir := range dirs {
 		index, _ := strconv.ParseUint(strings.Split(filepath.Base(dir), "-")[1], 10, 64)
 		newest = max(newest, index)

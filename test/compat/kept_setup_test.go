@@ -98,6 +98,8 @@ func sampleSettings(d *desk) map[string]string {
 		"revocation-limit": "4m", "terraform-lock-ttl": "2h", "raft-rtt": "12ms",
 		"snapshot-interval": "2s", "snapshot-entries": "5000", "storage-low": "1048576",
 		"backup-dir": d.path("backups"), "backup-interval": "1s", "backup-keep": "1", "backup-command": "cp {} " + d.path("copy"),
+		"backup-recipient": "[age1fww68evgwfnxgdzmhtwd4kzdnyw5kxxynjlsw70mdlttlxjjtp7seqrk6j]",
+
 		"request-retention": "20m", "max-requests": "3000000", "history": "3", "max-value": "200000", "max-size": "100000000",
 		"log-level": "debug", "log-json": "true", "audit-log": d.path("audit.log"), "audit-reads": "[secrets/, terraform/]",
 	}

@@ -103,6 +103,28 @@ func useRules(d *desk) {
 	d.run("psql", url, "-Xc", "SELECT fencekv_override('"+guardedLock+"', 'wrong totals'); DELETE FROM reports")
 }
 
+func writePerTransaction(d *desk) {
+	d.write("protect.sql", d.fencekv(append(protectReports, "--per-transaction", "--print")...))
+}
+
+// usePerTransaction needs the table to ignore the names of sessions, also after the guard's upgrade.
+func usePerTransaction(d *desk) {
+	db, url := newPostgres(d.t)
+	check(d.t, db.Run(d.t.Context(), "CREATE TABLE reports (body text)"))
+	check(d.t, db.Run(d.t.Context(), d.read("protect.sql")))
+	d.start()
+	locked := func(sql string) []string {
+		return []string{"lock", guardedLock, "--postgres=" + url, "--", "sh", "-c", needTool(d.t, "psql") + " " + url + ` -Xc "` + sql + `"`}
+	}
+	work := func() {
+		d.fencekv(locked("SELECT fencekv_use('$PGAPPNAME'); DELETE FROM reports")...)
+		d.refused("token_required", d.binary, locked("DELETE FROM reports")...)
+	}
+	work()
+	d.fencekv("postgres", "repair", "--url", url)
+	work()
+}
+
 var protectInMySQL = []string{"protect", "shop.reports", "--lock", guardedLock, "--runner", "jobs@%"}
 
 func writeMySQLGuard(d *desk) {

@@ -37,6 +37,13 @@ var keptKinds = []keptKind{
 	{"uploads", "0.4.0", writeUploads, useUploads},
 	{"logins", "0.4.0", writeLogins, useLogins},
 	{"java", "0.4.0", writeJavaRequest, useJavaRequest},
+	{"encrypted", "0.5.0", writeEncrypted, useEncrypted},
+	{"agebackups", "0.5.0", writeEncryptedBackups, useEncryptedBackups},
+	{"jobs", "0.5.0", writeJobs, useJobs},
+	{"stages", "0.5.0", writeStages, useStages},
+	{"promotion", "0.5.0", writePromotion, usePromotion},
+	{"brief", "0.5.0", writeBriefRequest, useBriefRequest},
+	{"pgpooled", "0.5.0", writePerTransaction, usePerTransaction},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }
@@ -120,6 +127,21 @@ func (d *desk) start(flags ...string) {
 		d.node = startWith(d.t, d.binary, harness.Start, 1, flags...).Nodes[0]
 	}
 	d.env = append(d.env, "FENCEKV_ADDR="+d.node.Endpoint())
+}
+
+func (d *desk) restart() {
+	d.node.Stop()
+	d.node.Start()
+	d.node.AwaitReady()
+}
+
+// takeSnapshot restarts the node, and waits until a snapshot has all that was committed.
+func (d *desk) takeSnapshot() {
+	committed := d.node.Status(d.t).CommitIndex
+	d.node.SetFlag("--snapshot-entries", "1")
+	defer d.node.SetFlag("--snapshot-entries", "")
+	d.restart()
+	harness.Await(d.t, "a snapshot", func() bool { return newestSnapshot(d.path("data")) >= committed })
 }
 
 // try runs a program in the directory, and returns its standard output and standard error.

@@ -20,7 +20,7 @@ import (
 type Release struct {
 	Version string // such as 0.2.0
 	Commit  string // abbreviated. It names the directories of the release.
-	Format  int    // of its data directories
+	Format  int    // of its plain data directories
 }
 
 // Releases returns all releases, oldest first. After adding one, run make campaign NAME=freeze.
@@ -30,6 +30,7 @@ func Releases() []Release {
 		{Version: "0.2.0", Commit: "70d9d38", Format: 10},
 		{Version: "0.3.0", Commit: "6b4d896f", Format: 10},
 		{Version: "0.4.0", Commit: "145e8b72", Format: 10},
+		{Version: "0.5.0", Commit: "95d1fb93", Format: 10},
 	}
 }
 

@@ -134,7 +134,8 @@ func (u *upgrade) tryBackups() {
 	}
 }
 
-// upgrade is a cluster with three voters, TLS and access control, which a release has founded.
+// upgrade is a cluster with three voters, TLS and access control, which a release has founded. The
+// voters are encrypted if the release can do that, and nodes that join are plain.
 type upgrade struct {
 	*harness.Cluster
 	t    *testing.T
@@ -149,8 +150,14 @@ type upgrade struct {
 func startUpgrade(t *testing.T, from Release) *upgrade {
 	u := &upgrade{t: t, from: from, old: from.Binary(t), tls: filepath.Join(t.TempDir(), "tls")}
 	run(t, ".", u.old, "tls", "init", u.tls, "--node", "n1=127.0.0.1") // all nodes have that address
-	u.Cluster = startWith(t, u.old, harness.StartProtected, 3, append(tlsFlags(u.tls), "--snapshot-entries", "1000",
-		"--max-requests", "100000000")...) // the limit on the rate of writes follows from it
+	flags := append(tlsFlags(u.tls), "--snapshot-entries", "1000",
+		"--max-requests", "100000000") // the limit on the rate of writes follows from it
+	if slices.Contains(releasesSince("0.5.0"), from) {
+		key := filepath.Join(t.TempDir(), "data.key")
+		run(t, ".", u.old, "access", "new-key", key)
+		flags = append(flags, "--encryption-key-file", key)
+	}
+	u.Cluster = startWith(t, u.old, harness.StartProtected, 3, flags...)
 	return u
 }
 
@@ -218,7 +225,7 @@ func (u *upgrade) sendSnapshot(leader, follower *harness.Node, binary string) {
 	follower.Stop()
 	needed := leader.Status(u.t).CommitIndex + kept + 100
 	for _, n := range slices.DeleteFunc(slices.Clone(u.voters()), func(n *harness.Node) bool { return n == follower }) {
-		for newestSnapshot(n) < needed {
+		for newestSnapshot(n.Data()) < needed {
 			// The values fill a segment of the log. In its newest one, dropped entries can still be read.
 			count := max(2_000, int(needed)-int(leader.Status(u.t).CommitIndex))
 			u.mustRun(u.old, "bench", "put", "--addr", leader.Endpoint(), "--count", fmt.Sprint(count),

@@ -27,7 +27,13 @@ var forwarded = map[string]string{
 const releasedAlerts = `BackupOld CannotCommit CertificateEnding ChangeRefused ClockStepped ClusterMissing
 	ConsumersBehind CredentialExpiring DiskFilling DiskLow DiskSlow IssuerFailing LateWrites LeaderFlapping
 	LimitNear LogLinesDropped LoginsRefused MixedVersions NoBackups NoLeader NodeCutOff NodeDown NodeLagging
-	NodeMissing QuotaNear RequestWindowShort RequestsFailing RolloutStuck SnapshotsFailing Unprotected`
+	NodeMissing QuotaNear RequestWindowShort RequestsFailing RolloutStuck SnapshotsFailing Unprotected
+	JobOverdue JobRunsLong TwoClusters`
+
+// releasedPages are the pages in folders that 0.5.0 names in its messages, packages and files for operators.
+const releasedPages = `configure/templates develop/databases develop/javascript develop/mysql develop/openapi
+	develop/other-stores develop/postgres develop/python operate/logs operate/monitoring reference/cli reference/errors
+	reference/routes setup/docker setup/encryption setup/endpoints setup/install setup/kubernetes setup/proxies`
 
 // If this fails, a released program or alert sends its users to a page that is gone. TestLinks checks
 // where the forwarding pages lead.
@@ -41,6 +47,9 @@ func TestPrintedAddresses(t *testing.T) {
 	addresses := []string{"docs/README.md", "httpapi/wire/link/README.md"}
 	for _, alert := range strings.Fields(releasedAlerts) {
 		addresses = append(addresses, "docs/alerts/Fencekv"+alert+".md")
+	}
+	for _, page := range strings.Fields(releasedPages) {
+		addresses = append(addresses, "docs/"+page+".md")
 	}
 	for _, page := range addresses {
 		if _, err := os.Stat("../../" + page); err != nil {
