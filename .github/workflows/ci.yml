@@ -36,7 +36,21 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache
-          key: go-${{ hashFiles('**/go.sum', 'go.mod', 'test/compat/release.go') }}-${{ env.FORM }}
+            /root/.m2/repository
+            /var/cache/fencekv
+          key: go-${{ hashFiles('**/go.sum', 'go.mod', 'test/compat/release.go', 'test/kit/counterparts/pins.txt') }}-${{ env.FORM }}
           restore-keys: go-
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22 # Debian's Node.js 18 can't read .env files
+          package-manager-cache: false
+      # test/kit/counterparts/install needs these package managers.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - run: apt-get update -qq && apt-get install -qq -y --no-install-recommends maven python3-venv
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${FORM:+"$FORM"}
