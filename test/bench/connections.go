@@ -32,11 +32,11 @@ func connections(ctx context.Context, o *options) error {
 		return err
 	}
 	url := leader + "/v1/kv/poke"
-	var kept, fresh, ratios []float64
+	var kept, fresh []float64
 	var failed readFailures
 	for range o.rounds {
 		before, after := readOverHTTP(ctx, url, o.duration, true, &failed), readOverHTTP(ctx, url, o.duration, false, &failed)
-		kept, fresh, ratios = append(kept, before), append(fresh, after), append(ratios, after/before)
+		kept, fresh = append(kept, before), append(fresh, after)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -44,7 +44,7 @@ func connections(ctx context.Context, o *options) error {
 	t := &table{}
 	fmt.Fprintf(t, "Reads a second from %d callers over plain HTTP, median of %d rounds. %s\n\n", connectionCallers, o.rounds, machine())
 	t.head("kept connections", "a connection for each request", "ratio", "resets", "other failures", "target")
-	t.row(fmt.Sprintf("%.0f", median(kept)), fmt.Sprintf("%.0f", median(fresh)), spread(ratios),
+	t.row(fmt.Sprintf("%.0f", median(kept)), fmt.Sprintf("%.0f", median(fresh)), showRatio(fresh, kept),
 		strconv.FormatInt(failed.resets.Load(), 10), strconv.FormatInt(failed.others.Load(), 10), fmt.Sprintf("%.2f, no reset", connectionTarget))
 	return t.publish(o.reports, "connections")
 }

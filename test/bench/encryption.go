@@ -11,7 +11,7 @@ import (
 )
 
 // encryption compares a cluster that has encrypted data directories with a plain one. As in protection,
-// ratios are those within a round.
+// the range of a ratio compares within rounds.
 func encryption(ctx context.Context, o *options) error {
 	dir, err := scratch(o.data, "keys")
 	if err != nil {
@@ -23,7 +23,7 @@ func encryption(ctx context.Context, o *options) error {
 		return fmt.Errorf("make a key: %w: %s", err, out)
 	}
 	t := &table{}
-	fmt.Fprintf(t, "Medians of %d rounds; ratio is of encrypted to plain in the same round, the least and the most in brackets. %s\n\n", o.rounds, machine())
+	fmt.Fprintf(t, "Medians of %d rounds; ratio is of encrypted to plain, with the least and the most of a round in brackets. %s\n\n", o.rounds, machine())
 	t.head("", "plain", "encrypted", "ratio")
 	for _, compare := range []func(context.Context, *options, []*fencekv, *table) error{compareWrites, compareRestarts} {
 		if err := withBothKinds(ctx, o, key, func(both []*fencekv) error { return compare(ctx, o, both, t) }); err != nil {
@@ -63,7 +63,7 @@ func compareWrites(ctx context.Context, o *options, both []*fencekv, t *table) e
 			slices.Reverse(order)
 		}
 		t.row(fmt.Sprintf("fenced writes a second, %d callers", callers),
-			fmt.Sprintf("%.0f", plain.median(perSecond)), fmt.Sprintf("%.0f", encrypted.median(perSecond)), spread(encrypted.ratiosTo(plain, perSecond)))
+			fmt.Sprintf("%.0f", plain.median(perSecond)), fmt.Sprintf("%.0f", encrypted.median(perSecond)), encrypted.showRatio(plain, perSecond))
 	}
 	return nil
 }
@@ -81,7 +81,6 @@ func compareRestarts(ctx context.Context, o *options, both []*fencekv, t *table)
 		}
 		s.stop()
 	}
-	var ratios []float64
 	times, order := map[*fencekv][]float64{}, slices.Clone(both)
 	for round := range o.rounds {
 		for _, s := range order {
@@ -93,10 +92,9 @@ func compareRestarts(ctx context.Context, o *options, both []*fencekv, t *table)
 			s.stop()
 			fmt.Fprintf(os.Stderr, "%-9s restarted in %.2f s\n", s.name(), times[s][round])
 		}
-		ratios = append(ratios, times[both[1]][round]/times[both[0]][round])
 		slices.Reverse(order)
 	}
 	t.row(fmt.Sprintf("seconds from a restart of all nodes to a write, %d keys", o.keys),
-		fmt.Sprintf("%.2f", median(times[both[0]])), fmt.Sprintf("%.2f", median(times[both[1]])), spread(ratios))
+		fmt.Sprintf("%.2f", median(times[both[0]])), fmt.Sprintf("%.2f", median(times[both[1]])), showRatio(times[both[1]], times[both[0]]))
 	return nil
 }

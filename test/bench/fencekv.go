@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,9 +32,10 @@ type fencekv struct {
 	profiles []string      // addresses of --pprof
 	config   client.Config // for Go clients in this process
 	client   *http.Client
-	secret   string   // of a principal with all rights; empty if the cluster is open
-	env      []string // gives `fencekv bench` its credential
-	inFlight int      // see allowCallers; 0 for the default
+	trust    *tls.Config // nil if the cluster is open
+	secret   string      // of a principal with all rights; empty if the cluster is open
+	env      []string    // gives `fencekv bench` its credential
+	inFlight int         // see allowCallers; 0 for the default
 }
 
 // newFencekv lays out a cluster; extra are flags for every member.
@@ -125,10 +127,12 @@ func (s *fencekv) leader(ctx context.Context) (found *local.Process, term uint64
 var benchCommands = map[string]string{fencedWrite: load.Put, followersWrites: load.Put, linearizable: load.Get, acquireRelease: load.Lock}
 
 func (s *fencekv) run(ctx context.Context, w work) (result, error) {
-	if err := s.allowCallers(ctx, w.clients); err != nil {
+	if err := s.allowCallers(ctx, w.inFlight()); err != nil {
 		return result{}, err
 	}
 	switch {
+	case w.log != nil && !w.http:
+		return s.runWrites(ctx, w)
 	case w.rate > 0:
 		return s.runFixed(ctx, w)
 	case w.python:
@@ -137,6 +141,8 @@ func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 			return result{}, err
 		}
 		return runPython(ctx, s.python, "fencekv", leader, w)
+	case w.http:
+		return s.runPlain(ctx, w)
 	case w.wrk:
 		return s.runWrk(ctx, w)
 	case w.kind == treeRead || w.kind == handover:
@@ -147,7 +153,7 @@ func (s *fencekv) run(ctx context.Context, w work) (result, error) {
 		"--count", strconv.FormatInt(w.count, 10), "--keys", strconv.FormatInt(w.keys, 10),
 		"--sequential="+strconv.FormatBool(w.inOrder), "--value-size", strconv.Itoa(w.size),
 		"--to", cmp.Or(w.to, load.ToLeader), "--connections", strconv.Itoa(max(1, w.connections)),
-		"--http="+strconv.FormatBool(w.http), "-o", "json")
+		"-o", "json")
 }
 
 // runHere does the work that fencekv's own load tool doesn't know.
@@ -168,6 +174,31 @@ func (s *fencekv) runHere(ctx context.Context, w work) (result, error) {
 			return err
 		}
 		return lease.Release(ctx)
+	})
+}
+
+// runWrites does fenced writes with the Go client in this process, where a minuteLog can count them.
+func (s *fencekv) runWrites(ctx context.Context, w work) (result, error) {
+	leader, err := s.leaderURL(ctx)
+	if err != nil {
+		return result{}, err
+	}
+	config := s.config
+	config.Endpoints, config.OnlyEndpoints = []string{leader}, true
+	c, err := client.New(config)
+	if err != nil {
+		return result{}, err
+	}
+	defer c.Close()
+	lease, release, err := s.lockKeys(ctx, w)
+	if err != nil {
+		return result{}, err
+	}
+	defer release()
+	fence := lease.Fence()
+	return w.loop(ctx, func(ctx context.Context, _ int, key string) error {
+		_, err := c.Put(ctx, key, load.RandomValue(w.size), fence)
+		return err
 	})
 }
 

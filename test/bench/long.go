@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -14,18 +16,21 @@ const (
 	memoryKeys      = 500_000
 	memoryRate      = 2_500
 	memoryTime      = 150 * time.Second
-	memoryTarget    = 1.3  // times etcd's
-	memoryP99Target = 0.28 // likewise
+	memoryTarget    = 0.9  // times etcd's
+	memoryP99Target = 19.0 // milliseconds, unless -before gives the figure to keep
 )
 
 // measureLong runs the long rows, and adds their tables to the report.
 func (p *peersRun) measureLong(ctx context.Context, keys *credentials) error {
+	if err := p.measureSteady(ctx, keys); err != nil {
+		return err
+	}
 	if p.wants("held", p.setting == loopback, false) {
 		if err := p.measureHeld(ctx, keys); err != nil {
 			return err
 		}
 	}
-	if p.wants("memory", p.setting == zones, false) {
+	if p.wants("memory", p.setting == loopback, false) {
 		return p.measureMemory(ctx, keys)
 	}
 	return nil
@@ -47,11 +52,12 @@ func alone(start func() (store, error), use func(store) error) error {
 // runs before and after it, because the speed of a machine drifts.
 func (p *peersRun) measureHeld(ctx context.Context, keys *credentials) error {
 	var all series
+	duration := cmp.Or(p.longTime, heldTime)
 	for _, keys := range []*credentials{nil, keys, nil} {
 		if all.work = p.workOf(rows[0], 64); keys != nil {
-			all.work.duration = heldTime
+			all.work.duration = duration
 		} else {
-			all.work.duration = heldTime / 10
+			all.work.duration = duration / 10
 		}
 		start := func() (store, error) { return p.startFencekv(ctx, "fencekv", p.fencekv, keys) }
 		if err := alone(start, func(s store) error { all.store = s; return all.addRun(ctx, "") }); err != nil {
@@ -59,46 +65,53 @@ func (p *peersRun) measureHeld(ctx context.Context, keys *credentials) error {
 		}
 	}
 	held, open := all.runs[1].PerSecond, (all.runs[0].PerSecond+all.runs[2].PerSecond)/2
-	fmt.Fprintf(&p.long, "\nOne principal with 64 callers writes for %s, with TLS and default settings.\n\n", heldTime)
-	p.long.head("a second", "without access control", "share", "failed", "target")
-	p.long.row(fmt.Sprintf("%.0f", held), fmt.Sprintf("%.0f", open), fmt.Sprintf("%.2f", held/open), failures(&all),
+	t := &table{}
+	fmt.Fprintf(t, "\nOne principal with 64 callers writes for %s, with TLS and default settings.\n\n", duration)
+	t.head("a second", "without access control", "share", "failed", "target")
+	t.row(fmt.Sprintf("%.0f", held), fmt.Sprintf("%.0f", open), fmt.Sprintf("%.2f", held/open), failures(&all),
 		verdict(fmt.Sprint("≥ ", heldTarget), held/open >= heldTarget))
+	p.addLong(t)
 	return nil
 }
 
 // measureMemory fills each store, and then overwrites its keys at a fixed rate.
 func (p *peersRun) measureMemory(ctx context.Context, keys *credentials) error {
-	fmt.Fprintf(&p.long, "\n%d keys, after %s of %d fenced writes a second, with TLS and credentials.\n\n", memoryKeys, memoryTime, memoryRate)
-	p.long.head("store", "resident MB of the largest node", "p50 ms", "p99 ms", "longest ms", "failed or not sent")
-	var megabytes, slow []float64
+	duration := cmp.Or(p.longTime, memoryTime)
+	t, minutes := &table{}, &table{}
+	fmt.Fprintf(t, "\n%d keys, after %s of %d fenced writes a second, with TLS and credentials.\n\n", p.keys, duration, memoryRate)
+	t.head("store", "resident MB of the largest node", "p50 ms", "p99 ms", "longest ms", "failed or not sent")
+	megabytes, slow := map[string]float64{}, map[string]float64{}
 	for _, start := range p.starters(ctx, keys) {
 		err := alone(start, func(s store) error {
 			w := p.workOf(rows[0], usualInFlight)
-			w.keys = memoryKeys
+			w.keys = p.keys
 			if err := fillKeys(ctx, s, w); err != nil {
 				return err
 			}
-			w.rate, w.duration = memoryRate, memoryTime
+			w.rate, w.duration, w.log = memoryRate, duration, &minuteLog{store: s}
 			run := series{store: s, work: w}
 			if err := run.addRun(ctx, ""); err != nil {
 				return err
 			}
 			largest, err := largestResident(s)
 			r := run.runs[0]
-			megabytes, slow = append(megabytes, largest), append(slow, r.P99)
-			p.long.row(s.name(), fmt.Sprintf("%.0f", largest), fmt.Sprintf("%.1f", r.P50), fmt.Sprintf("%.1f", r.P99), fmt.Sprintf("%.0f", r.Max), failures(&run))
+			megabytes[s.name()], slow[s.name()] = math.RoundToEven(largest), r.P99
+			t.row(s.name(), fmt.Sprintf("%.0f", largest), fmt.Sprintf("%.1f", r.P50), fmt.Sprintf("%.1f", r.P99), fmt.Sprintf("%.0f", r.Max), failures(&run))
+			w.log.write(minutes)
 			return err
 		})
 		if err != nil {
 			return err
 		}
 	}
-	if last := len(slow) - 1; last > 0 {
-		atMost := func(ratio, target float64) string {
-			return verdict(fmt.Sprintf("%.2f, ≤ %g", ratio, target), ratio <= target)
-		}
-		p.long.row("first ÷ last", atMost(megabytes[0]/megabytes[last], memoryTarget), "", atMost(slow[0]/slow[last], memoryP99Target), "", "")
+	ofEtcd, mostP99 := "–", cmp.Or(slow[beforeName], memoryP99Target)
+	if peer := megabytes["etcd"]; peer > 0 {
+		share := megabytes["fencekv"] / peer
+		ofEtcd = verdict(fmt.Sprintf("%.2f of etcd's, ≤ %g", share, memoryTarget), share <= memoryTarget)
 	}
+	t.row("targets", ofEtcd, "", verdict(fmt.Sprintf("≤ %.1f", mostP99), slow["fencekv"] <= mostP99), "", "")
+	t.Write(minutes.Bytes())
+	p.addLong(t)
 	return nil
 }
 

@@ -43,6 +43,8 @@ type options struct {
 	reports  string        // directory for tables and plots; empty to print only
 	rounds   int           // of each measurement
 	duration time.Duration // of one
+	longTime time.Duration // of each long row of peers; 0 for its usual time
+	etcdTime time.Duration // of etcd in the steady rows; 0 for the same
 	keys     int64         // of the large state
 	watchers int           // on all replicas together
 	settings []string      // of peers; nil for all
@@ -78,9 +80,10 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 0 || commands[args[0]] == nil {
 		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, replicas, restart?")
 	}
-	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second}
+	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000}
 	if args[0] == "peers" {
 		o.callers, o.duration = nil, 10*time.Second // a busy node takes a snapshot in that time
+		o.keys = memoryKeys
 	}
 	if args[0] == "registrations" {
 		o.callers, o.duration = []int{1, 100, 1000}, 15*time.Second
@@ -96,7 +99,9 @@ func run(ctx context.Context, args []string) error {
 	f.StringVar(&o.reports, "reports", "", "`directory` for the tables and plots; empty to print them only")
 	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
 	f.DurationVar(&o.duration, "duration", o.duration, "how long to measure one thing")
-	f.Int64Var(&o.keys, "keys", 1_000_000, "`number` of keys of the large state")
+	f.DurationVar(&o.longTime, "long", 0, "how long to measure the rows steady, steady-no-id, held and memory\n(default: 12m, 12m, 5m and 150s)")
+	f.DurationVar(&o.etcdTime, "steady-etcd", 0, "how long to measure etcd, once for steady and steady-no-id (default: as long as those)")
+	f.Int64Var(&o.keys, "keys", o.keys, "`number` of keys of the large state")
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
 	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of the slowest store's highest rate)")
@@ -104,13 +109,16 @@ func run(ctx context.Context, args []string) error {
 	f.Func("peers", "`list` of the stores to compare with: etcd, nats, or none", o.setList(&o.peers, append(peerNames, "none")))
 	f.Func("callers", "`list` of the numbers of callers for peers, protection, encryption and registrations, such as 1,64", o.setCallers)
 	f.IntVar(&o.watchers, "watchers", 40_000, "`number` of watchers on all replicas together")
-	f.BoolVar(&o.open, "open", false, "use no TLS or credentials between zones and regions, except in the long rows")
+	f.BoolVar(&o.open, "open", false, "use no TLS or credentials between zones and regions, except in the long rows and with plain HTTP")
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
 	if o.rounds < 1 || o.duration <= 0 {
 		return errors.New("-rounds and -duration must be above zero")
+	}
+	if o.longTime < 0 || o.etcdTime < 0 || o.keys < 1 {
+		return errors.New("-long, -steady-etcd and -keys must be above zero")
 	}
 	if o.rate != 0 && !(o.rate >= 1 && o.rate <= 1e6) {
 		return errors.New("-rate must be 1 to 1000000")

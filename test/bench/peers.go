@@ -81,13 +81,14 @@ func (p *peersRun) run(ctx context.Context) (err error) {
 	if err := p.compare(ctx, protected, keys); err != nil {
 		return err
 	}
+	p.printShort()
 	return p.measureLong(ctx, keys)
 }
 
 // protects reports whether both stores have TLS and credentials in a row. Clusters on a network always do.
 // The programs for wrk and Python have no credentials.
 func (p *peersRun) protects(r *row) bool {
-	return r.name == "tls" || p.setting != loopback && !p.open && !r.work.wrk && !r.work.python
+	return r.protected || p.setting != loopback && !p.open && !r.work.wrk && !r.work.python
 }
 
 // labelOf names a row, and how its cluster differs from a protected one with default settings.
@@ -95,7 +96,7 @@ func (p *peersRun) labelOf(c *comparison) string {
 	switch {
 	case !p.protects(c.row):
 		return c.row.label + " (no TLS or credentials)"
-	case c.ours.work.clients > usualInFlight:
+	case c.ours.work.inFlight() > 0:
 		return c.row.label + " (`inFlight` raised)"
 	}
 	return c.row.label

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,21 @@ func reportPeers(runs []*peersRun, dir string) error {
 		return err
 	}
 	return runs[0].plot(dir)
+}
+
+// printShort shows the short rows with the progress, because the report may be half an hour away.
+func (p *peersRun) printShort() {
+	if len(p.series) > 0 || len(p.failover) > 0 {
+		t := &table{}
+		p.write(t)
+		fmt.Fprintln(os.Stderr, t)
+	}
+}
+
+// addLong adds the table of a long row to the report, and shows it with the progress.
+func (p *peersRun) addLong(t *table) {
+	p.long.Write(t.Bytes())
+	fmt.Fprintln(os.Stderr, t)
 }
 
 func (p *peersRun) write(t *table) {
@@ -105,10 +121,10 @@ func (c *comparison) verdicts(in setting) string {
 	switch target := c.row.targets[in][c.ours.work.clients]; {
 	case target == 0:
 	case c.alone != nil:
-		share := median(c.ours.ratiosTo(c.alone, perSecond))
+		share := c.ours.ratioTo(c.alone, perSecond)
 		all = append(all, verdict(fmt.Sprintf("≥ %g of one caller's writes, is %.2f", target, share), share >= target))
 	case c.etcd != nil:
-		all = append(all, verdict(fmt.Sprint("≥ ", target), median(c.ours.ratiosTo(c.etcd, perSecond)) >= target))
+		all = append(all, verdict(fmt.Sprint("≥ ", target), c.ours.ratioTo(c.etcd, perSecond) >= target))
 	}
 	if most := c.row.maxP99[in][c.ours.work.clients]; most > 0 {
 		all = append(all, verdict(fmt.Sprintf("p99 ≤ %g ms", most), c.ours.median(p99) <= most))
@@ -122,10 +138,11 @@ func (c *comparison) failureVerdict() []string {
 	if slices.ContainsFunc(c.ours.runs, func(r result) bool { return r.Throttled }) {
 		return []string{verdict("not throttled", false)}
 	}
-	if c.ours.total().Errors == 0 {
+	failed := c.ours.total().Errors > 0
+	if !failed && !c.row.work.usualLimits {
 		return nil
 	}
-	return []string{verdict("no failure", false)}
+	return []string{verdict("no failure", !failed)}
 }
 
 // on returns the series of a store, or nil.
@@ -171,7 +188,7 @@ func ratio(s, to *series) string {
 	if s == nil || to == nil {
 		return "–"
 	}
-	return spread(s.ratiosTo(to, perSecond))
+	return s.showRatio(to, perSecond)
 }
 
 func verdict(target string, met bool) string {

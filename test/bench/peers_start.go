@@ -8,12 +8,18 @@ import (
 // starters returns a function for fencekv, the binary of -before and etcd, as far as they are chosen. Each
 // starts a cluster, which is open if keys is nil. The caller must discard it, also after an error.
 func (p *peersRun) starters(ctx context.Context, keys *credentials) []func() (store, error) {
+	all := p.ownStarters(ctx, keys)
+	if slices.Contains(p.peers, "etcd") {
+		all = append(all, func() (store, error) { return p.startEtcd(ctx, keys) })
+	}
+	return all
+}
+
+// ownStarters is starters without etcd.
+func (p *peersRun) ownStarters(ctx context.Context, keys *credentials) []func() (store, error) {
 	all := []func() (store, error){func() (store, error) { return p.startFencekv(ctx, "fencekv", p.fencekv, keys) }}
 	if p.before != "" {
 		all = append(all, func() (store, error) { return p.startFencekv(ctx, beforeName, p.before, keys) })
-	}
-	if slices.Contains(p.peers, "etcd") {
-		all = append(all, func() (store, error) { return p.startEtcd(ctx, keys) })
 	}
 	return all
 }

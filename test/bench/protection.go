@@ -17,8 +17,8 @@ import (
 )
 
 // protection compares writes to an open cluster with writes to clusters that ask who the client is.
-// In each round, every cluster does the same work. Ratios are those within a round, because the speed
-// of a shared machine changes from one round to the next.
+// In each round, every cluster does the same work. The range of a ratio compares within
+// rounds, because the speed of a shared machine changes from one round to the next.
 func protection(ctx context.Context, o *options) error {
 	dir, err := scratch(o.data, "credentials")
 	if err != nil {
@@ -56,16 +56,16 @@ func protection(ctx context.Context, o *options) error {
 		slices.Reverse(order)
 	}
 	t := &table{}
-	fmt.Fprintf(t, "Medians of %d rounds of %s; ratio is to the open cluster in the same round, the least and the most in brackets. %s\n\n",
+	fmt.Fprintf(t, "Medians of %d rounds of %s; ratio is to the open cluster, with the least and the most of a round in brackets. %s\n\n",
 		o.rounds, o.duration, machine())
 	t.head("cluster", "clients", "fenced writes/s", "ratio", "p50 / p99 ms", "server CPU s/10k", "ratio", "client CPU s/10k")
 	for group := range slices.Chunk(all, len(stores)) {
 		open := group[0]
 		for _, s := range group {
 			t.row(s.store.name(), fmt.Sprint(s.work.clients),
-				fmt.Sprintf("%.0f", s.median(perSecond)), spread(s.ratiosTo(open, perSecond)),
+				fmt.Sprintf("%.0f", s.median(perSecond)), s.showRatio(open, perSecond),
 				fmt.Sprintf("%.2f / %.2f", s.median(p50), s.median(p99)),
-				fmt.Sprintf("%.2f", s.median(result.serverCPUPer10k)), spread(s.ratiosTo(open, result.serverCPUPer10k)),
+				fmt.Sprintf("%.2f", s.median(result.serverCPUPer10k)), s.showRatio(open, result.serverCPUPer10k),
 				fmt.Sprintf("%.2f", s.median(result.clientCPUPer10k)))
 		}
 	}
@@ -75,11 +75,16 @@ func protection(ctx context.Context, o *options) error {
 // usualInFlight is how many requests a principal may have at a node by default.
 const usualInFlight = fsm.DefaultPrincipalInFlight
 
-// allowCallers raises admin's limit inFlight if it is too low for so many callers, or else resets it.
-func (s *fencekv) allowCallers(ctx context.Context, callers int) error {
-	if callers <= usualInFlight {
-		callers = 0
+// inFlight returns the limit that lets all callers of w have a request under way, or 0 for the default.
+func (w work) inFlight() int {
+	if w.clients <= usualInFlight || w.usualLimits {
+		return 0
 	}
+	return w.clients
+}
+
+// allowCallers sets admin's limit inFlight, or resets it with 0.
+func (s *fencekv) allowCallers(ctx context.Context, callers int) error {
 	if s.secret == "" || callers == s.inFlight {
 		return nil
 	}
@@ -166,6 +171,7 @@ func (c *credentials) newFencekv(o *options, useTLS bool) (*fencekv, error) {
 	}
 	s.secret, s.env = c.secret, []string{"FENCEKV_AUTH_TOKEN=" + c.secret, "FENCEKV_CACERT=" + c.client.CA}
 	s.config.AuthToken, s.config.TLS.CA = c.secret, c.client.CA
+	s.trust = c.trust
 	s.client.Transport = &http.Transport{TLSClientConfig: c.trust.Clone()}
 	return s, nil
 }

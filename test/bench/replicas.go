@@ -45,7 +45,7 @@ func replicas(ctx context.Context, o *options) error {
 	if err != nil {
 		return err
 	}
-	var without, with, ratios, events []float64
+	var without, with, events []float64
 	for range o.rounds {
 		idle, _, err := s.leaderMicros(ctx, o.duration)
 		if err != nil {
@@ -55,13 +55,13 @@ func replicas(ctx context.Context, o *options) error {
 		if err != nil {
 			return err
 		}
-		without, with, ratios, events = append(without, idle), append(with, busy), append(ratios, busy/idle), append(events, perWrite)
+		without, with, events = append(without, idle), append(with, busy), append(events, perWrite)
 	}
 	t := &table{}
 	fmt.Fprintf(t, "Microseconds of the leader's processor for a write, with %d replicas and up to %d writes a second, median of %d rounds. %s\n\n",
 		replicaCount, time.Second/watchedWriteEvery, o.rounds, machine())
 	t.head("no watchers", fmt.Sprintf("%d watchers", o.watchers), "ratio", "target", "events received for each write")
-	t.row(fmt.Sprintf("%.0f", median(without)), fmt.Sprintf("%.0f", median(with)), spread(ratios),
+	t.row(fmt.Sprintf("%.0f", median(without)), fmt.Sprintf("%.0f", median(with)), showRatio(with, without),
 		fmt.Sprintf("%.2f", replicaTarget), fmt.Sprintf("%.1f", median(events)))
 	return t.publish(o.reports, "replicas")
 }

@@ -56,6 +56,16 @@ func spread(values []float64) string {
 	return fmt.Sprintf("**%.2f** (%.2f–%.2f)", median(values), slices.Min(values), slices.Max(values))
 }
 
+// showRatio shows the ratio of two medians, which a table has beside it. The range in brackets compares
+// the values of each round, because the speed of a machine drifts.
+func showRatio(values, others []float64) string {
+	var rounds []float64
+	for i, value := range values {
+		rounds = append(rounds, value/others[i])
+	}
+	return fmt.Sprintf("**%.2f** (%.2f–%.2f)", median(values)/median(others), slices.Min(rounds), slices.Max(rounds))
+}
+
 // machine says what the numbers were measured on.
 func machine() string {
 	model, memory, kernel := "unknown CPU", uint64(0), ""

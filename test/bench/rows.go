@@ -20,6 +20,8 @@ type row struct {
 
 	fixed bool // calls arrive at a fixed rate, after the callers of targets have found the highest one
 
+	protected bool // has TLS and credentials in every setting
+
 	// loopbackOnly is for rows whose callers are not next to the leader.
 	loopbackOnly bool
 
@@ -49,8 +51,12 @@ var rows = []*row{
 		targets: targets{loopback: {16: 2.6, 64: 2.8, 256: 3}},
 	},
 	{
-		name: "http", label: "fenced write, `PlainHTTP`", work: work{kind: fencedWrite, route: route{http: true}},
-		targets: targets{zones: {64: 1.8, 256: 2}, regions: {2048: 1.2}, loopback: {256: 1.7, 2048: 1.3}},
+		name: "http", label: "fenced PUT, plain HTTP", work: work{kind: fencedWrite, route: route{http: true}}, protected: true,
+		targets: targets{zones: {64: 1.8, 256: 2.5}, regions: {2048: 1.2}, loopback: {256: 1.7, 2048: 1.3}},
+	},
+	{
+		name: "crowd", label: "fenced PUT, plain HTTP, default limits", work: work{kind: fencedWrite, route: route{http: true}, usualLimits: true},
+		targets: targets{zones: {512: 0}, loopback: {512: 0}}, protected: true,
 	},
 	{
 		name: "followers", label: followersWrites, work: work{kind: followersWrites, route: route{to: load.ToFollowers}},
@@ -61,7 +67,7 @@ var rows = []*row{
 		targets: targets{zones: {16: 1.8, 256: 3.5}, regions: {16: 1.8}, loopback: {1: 0, 16: 0, 64: 10, 256: 12}},
 	},
 	{
-		name: "http", label: "linearizable read, `PlainHTTP`", work: work{kind: linearizable, route: route{http: true}},
+		name: "http-read", label: "linearizable GET, plain HTTP", work: work{kind: linearizable, route: route{http: true}}, protected: true,
 		targets: targets{zones: {256: 1.1}, loopback: {64: 1.2, 256: 1.1}},
 	},
 	{name: "tree", label: "read a tree of 10,000 keys", work: treeWork(viaTree), targets: targets{loopback: {1: 2}}},
@@ -89,7 +95,7 @@ var rows = []*row{
 		name: "python", label: "linearizable read, Python", work: work{kind: linearizable, route: route{python: true}},
 		targets: targets{loopback: {1: 0}},
 	},
-	{name: "tls", label: "fenced write, TLS and credentials", work: work{kind: fencedWrite}, targets: targets{loopback: {64: 0}}},
+	{name: "tls", label: "fenced write, TLS and credentials", work: work{kind: fencedWrite}, targets: targets{loopback: {64: 0}}, protected: true},
 	{
 		name: "fixed-write", label: fencedWrite, work: work{kind: fencedWrite}, fixed: true,
 		targets: targets{zones: {256: 0}, regions: {2048: 0}},
@@ -105,7 +111,7 @@ func treeWork(via treeCall) work { return work{kind: treeRead, prefix: "tree", k
 // rowNames returns the values of -rows.
 func rowNames() []string {
 	names := []string{"failover", "held", "memory"}
-	for _, r := range rows {
+	for _, r := range slices.Concat(steadyRows, rows) {
 		if !slices.Contains(names, r.name) {
 			names = append(names, r.name)
 		}
@@ -144,7 +150,7 @@ func (r *row) workOf(callers int, d time.Duration) work {
 
 // suitsNATS reports whether NATS can do the work. It has no locks, and its reads may be stale.
 func (r *row) suitsNATS() bool {
-	return r.work.kind == fencedWrite && r.name != "tls" && !r.work.python
+	return r.work.kind == fencedWrite && !r.protected && !r.work.python
 }
 
 // fill writes each key that the row reads.

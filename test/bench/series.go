@@ -80,6 +80,9 @@ func (s *series) addRun(ctx context.Context, profiles string) error {
 	}
 	fmt.Fprintf(os.Stderr, "%-8s %-32s %-6s %7.0f/s  p99 %6.2f ms  CPU %4.0f + %3.0f µs  %d errors\n",
 		s.store.name(), s.work.cell(), s.work.describe(), found.PerSecond, found.P99, serverMicros(found), clientMicros(found), found.Errors)
+	if found.Errors > 0 {
+		fmt.Fprintf(os.Stderr, "         %.300s\n", fmt.Sprint(found.Codes))
+	}
 	if found.Throttled {
 		fmt.Fprintln(os.Stderr, "         a limit of the principal has slowed that run")
 	}
@@ -89,11 +92,10 @@ func (s *series) addRun(ctx context.Context, profiles string) error {
 
 func (s *series) median(of func(result) float64) float64 { return median(each(s.runs, of)) }
 
-// ratiosTo compares each run with the other one of its round. Runs of different rounds can't be
-// compared, because the speed of a machine drifts.
-func (s *series) ratiosTo(other *series, of func(result) float64) (ratios []float64) {
-	for i, r := range s.runs {
-		ratios = append(ratios, of(r)/of(other.runs[i]))
-	}
-	return ratios
+func (s *series) ratioTo(other *series, of func(result) float64) float64 {
+	return s.median(of) / other.median(of)
+}
+
+func (s *series) showRatio(other *series, of func(result) float64) string {
+	return showRatio(each(s.runs, of), each(other.runs, of))
 }

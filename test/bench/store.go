@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/fencekv/fencekv/internal/ops/load"
@@ -61,6 +62,9 @@ type work struct {
 	via      treeCall
 	rate     float64 // calls that arrive in a second, at random; 0 for a closed loop
 	route
+
+	usualLimits bool       // inFlight is not raised, however many clients there are
+	log         *minuteLog // nil unless the run is long
 }
 
 // cell names a kind of work with its number of clients or its rate.
@@ -82,8 +86,17 @@ func (w work) asLoop() load.Loop {
 
 // loop does w with the loop of fencekv bench.
 func (w work) loop(ctx context.Context, operate func(ctx context.Context, caller int, key string) error) (result, error) {
+	if w.log != nil {
+		var recorder sync.WaitGroup
+		recorder.Go(func() { w.log.record(w, ctx.Done()) })
+		defer recorder.Wait()
+	}
 	return resultOf(w.asLoop().Run(ctx, func(ctx context.Context, caller int, key string) string {
-		if err := operate(ctx, caller, key); err != nil {
+		err := operate(ctx, caller, key)
+		if w.log != nil {
+			w.log.count(err)
+		}
+		if err != nil {
 			return err.Error()
 		}
 		return ""
@@ -102,7 +115,8 @@ func (w work) checkCount(keys int) error {
 type route struct {
 	to          string // load.ToLeader, load.ToFollowers or load.ToAll
 	connections int    // to each of these nodes
-	http        bool   // plain HTTP, only for fencekv
+	http        bool   // a plainLoad, only for fencekv
+	noID        bool   // its writes have no request ID
 	wrk         bool   // plain HTTP from wrk, only for writes to fencekv
 	python      bool   // the store's Python client, only for writes and reads
 }
@@ -154,6 +168,15 @@ func resultOf(r *load.Report) result {
 		found.Errors += n
 	}
 	return found
+}
+
+// addUntimed counts an operation outside the measured time, which has failed unless err is nil.
+func (r *result) addUntimed(err error) {
+	r.Sent++
+	if err != nil {
+		r.Errors++
+		r.Codes[err.Error()]++
+	}
 }
 
 // serverCPUPer10k is the members' processor time for 10,000 operations.

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -38,16 +37,11 @@ func (s *fencekv) runWrk(ctx context.Context, w work) (found result, err error) 
 	if err != nil {
 		return found, err
 	}
-	c, err := client.New(s.config)
+	lease, release, err := s.lockKeys(ctx, w)
 	if err != nil {
 		return found, err
 	}
-	defer c.Close()
-	lease, err := c.Lock(ctx, w.keyPrefix()+"/", client.LockOptions{Holder: "wrk"})
-	if err != nil {
-		return found, err
-	}
-	defer lease.Release(ctx)
+	defer release()
 	script := filepath.Join(s.dir, "put.lua")
 	text := fmt.Sprintf(wrkScript, wire.RouteKV+"/"+w.keyPrefix()+"/", w.keys, w.size, wire.HeaderToken, lease.Token())
 	if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
