@@ -168,6 +168,7 @@ func (c Config) limits() admit.Limits {
 	return admit.Limits{
 		Requests: c.MaxRequests, Waiters: c.MaxWaiters, Failures: c.MaxFailures,
 		Bodies: c.MaxBodies, SmallBody: call.FirstBodyPart, Answers: c.MaxAnswers, Lists: c.MaxLists,
+		Members: func() int { return len(c.Node.Members()) },
 	}
 }
 

@@ -33,6 +33,8 @@ type Limits struct {
 	Answers   int64 // bytes of long answers
 	Lists     int64 // bytes of old states from which callers read lists
 	Failures  int64 // to authenticate, per second and address
+
+	Members func() int // counts those of the cluster; required if a Caller has MayExceed
 }
 
 // Gate counts what all requests of a node use. It is safe for concurrent use.
@@ -49,6 +51,7 @@ type Gate struct {
 	bodies   memoryLimit
 	answers  memoryLimit
 	builders semaphore // of long lists
+	spare    *sparePlaces
 
 	// By principal.
 	inFlight        inUse[string] // requests, without those that wait
@@ -76,7 +79,7 @@ type Gate struct {
 // NewGate returns a gate. When draining ends, it stops delaying refusals.
 func NewGate(draining context.Context, limits Limits) *Gate {
 	return &Gate{
-		limits: limits, draining: draining,
+		limits: limits, draining: draining, spare: newSparePlaces(limits),
 		maxDelayed: memory.Share(maxDelayed*delayedBytes, 16) / delayedBytes,
 		bodies: memoryLimit{
 			name: "bodies", what: "long request bodies", most: limits.Bodies, mostOfOne: limits.Bodies / 4,

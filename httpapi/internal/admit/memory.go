@@ -27,7 +27,13 @@ type memoryShare struct {
 }
 
 // HoldBody sets how much memory the body of the request uses.
-func (t *Ticket) HoldBody(bytes int64) error { return t.reserve(&t.gate.bodies, &t.body, bytes) }
+func (t *Ticket) HoldBody(bytes int64) error {
+	grows := bytes > t.body.bytes
+	if err := t.reserve(&t.gate.bodies, &t.body, bytes); err != nil || !grows {
+		return err
+	}
+	return t.checkSpareBody()
+}
 
 // HoldAnswer sets how much memory the answer to the request uses.
 func (t *Ticket) HoldAnswer(bytes int64) error { return t.reserve(&t.gate.answers, &t.answer, bytes) }

@@ -26,6 +26,7 @@ const (
 type Caller struct {
 	Principal string
 	Limits    fsm.PrincipalLimits // of Principal
+	MayExceed bool                // Limits.InFlight is only the default, see sparePlaces
 	Stranger  netip.Prefix        // the caller's network, if the request needs no right
 
 	// OnlyForRecords says that Limits.Rate only saves request records. Renewals and releases then pass.
@@ -61,9 +62,8 @@ func (t *Ticket) countFor(caller Caller) error {
 	if t.class == Holder {
 		most *= 2
 	}
-	if t.startInFlight(caller.Principal) > most {
-		t.gate.NoteThrottled(caller.Principal, "inFlight", most)
-		return t.gate.refuseQuota(caller.Principal, "inFlight", most, "requests at once")
+	if !t.startInFlight(caller, most) {
+		return t.gate.refuseInFlight(caller.Principal, most)
 	}
 	return nil
 }
@@ -94,17 +94,18 @@ func (t *Ticket) inFlightCount() *inUse[string] {
 	return &t.gate.inFlight
 }
 
-// startInFlight returns how many requests the principal has with this one.
-func (t *Ticket) startInFlight(principal string) int64 {
-	t.principal, t.inFlight = principal, true
-	return t.inFlightCount().add(principal, 1)
+// startInFlight counts the request for its principal, and reports whether it has a place.
+func (t *Ticket) startInFlight(caller Caller, most int64) bool {
+	t.principal, t.inFlight = caller.Principal, true
+	count := t.inFlightCount().add(caller.Principal, 1)
+	return count <= most || t.takeSparePlace(caller, count)
 }
 
 func (t *Ticket) endInFlight() {
 	if t.inFlight {
 		t.inFlightCount().add(t.principal, -1)
 	}
-	t.principal, t.inFlight = "", false
+	t.principal, t.inFlight, t.spare = "", false, false
 }
 
 // HasPrincipal reports whether the request counts for a principal.
@@ -113,7 +114,7 @@ func (t *Ticket) HasPrincipal() bool { return t.principal != "" }
 // Resume counts a request for its principal again after it has waited for a lock, and reports whether
 // that is within the limit. Otherwise a caller could leave any number of answers unread.
 func (t *Ticket) Resume(caller Caller) bool {
-	return caller.Principal == "" || t.startInFlight(caller.Principal) <= caller.Limits.InFlight
+	return caller.Principal == "" || t.startInFlight(caller, caller.Limits.InFlight)
 }
 
 // Borrow counts up to most further requests for the principal, until giveBack. It leaves half of the
@@ -145,6 +146,11 @@ func (t *Ticket) endWatch() {
 		t.gate.watches.add(t.watcher, -1)
 		t.watcher = ""
 	}
+}
+
+func (g *Gate) refuseInFlight(principal string, most int64) *Refusal {
+	g.NoteThrottled(principal, "inFlight", most)
+	return g.refuseQuota(principal, "inFlight", most, "requests at once")
 }
 
 func (g *Gate) refuseQuota(principal, limit string, most int64, what string) *Refusal {

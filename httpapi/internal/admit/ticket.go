@@ -47,6 +47,7 @@ type Ticket struct {
 
 	principal string       // whose rate and memory it uses; empty for none
 	inFlight  bool         // counts as a request of principal
+	spare     bool         // is above the principal's limit, see sparePlaces
 	watcher   string       // the principal in Gate.watches
 	stranger  netip.Prefix // in Gate.strangers; not valid for none
 
@@ -58,7 +59,9 @@ type Ticket struct {
 func (g *Gate) NewTicket(class Class) Ticket { return Ticket{gate: g, class: class} }
 
 // Part returns a ticket for one of the writes of a batch. Its memory counts for the same principal.
-func (t *Ticket) Part() Ticket { return Ticket{gate: t.gate, class: t.class, principal: t.principal} }
+func (t *Ticket) Part() Ticket {
+	return Ticket{gate: t.gate, class: t.class, principal: t.principal, spare: t.spare}
+}
 
 // Enter counts the request for the node, unless it counts already. A sixteenth of the limit is
 // reserved for lock holders, and a few Vital requests may exceed it.

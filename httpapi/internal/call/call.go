@@ -91,6 +91,8 @@ type Permission struct {
 	Until    time.Time // when the credential expires; zero for never
 	Limits   fsm.PrincipalLimits
 	Checked  time.Time
+
+	DefaultInFlight bool // no administrator has set Limits.InFlight
 }
 
 // Holds reports whether p is valid by these rules too.
@@ -167,7 +169,7 @@ func (c *Call) CountsFor() admit.Caller {
 	case c.Needs == nil: // everybody may send it, so nobody has looked who did
 		return admit.Caller{Stranger: c.Network()}
 	}
-	return admit.Caller{Principal: c.Who.Principal, Limits: c.Permission.Limits}
+	return admit.Caller{Principal: c.Who.Principal, Limits: c.Permission.Limits, MayExceed: c.Permission.DefaultInFlight}
 }
 
 // Handler answers a request, or returns why it can't.
