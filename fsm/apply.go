@@ -25,6 +25,7 @@ type Batch struct {
 	cmd    *Command
 	key    string // Record.Key
 	id     string
+	hash   lazyHash   // of key
 	caller *Principal // see checkNeeds
 
 	accessRevision uint64 // before the command
@@ -94,6 +95,7 @@ func (b *Batch) Apply(at Position, c *Command) (d Decision) {
 // run decides on one request, after the clock has moved.
 func (b *Batch) run(c *Command) Decision {
 	b.cmd, b.key, b.id, b.caller = c, "", "", nobody
+	b.hash = lazyHash{}
 	if _, renews := c.Op.(*Renew); renews { // it has no record
 		b.id = c.Request.ID
 	} else if id := c.Request.ID; id != "" {

@@ -162,7 +162,7 @@ var ErrRecordTwice = errors.New("one request has two records")
 // State returns the finished state. The builder must not be used afterwards.
 func (b *Builder) State() (*State, error) {
 	lasting, brief := &b.s.lasting, &b.s.brief
-	if !lasting.byKey.load(&lasting.byAge) || !brief.byKey.load(&brief.byAge) {
+	if !lasting.byKey.load(&lasting.byAge) || !brief.byKey.load(&brief.byAge) || !lasting.short.Reindex() || !brief.short.Reindex() {
 		return nil, ErrRecordTwice
 	}
 	for r := range brief.byAge.all() {

@@ -64,6 +64,9 @@ func (b *Batch) addToSum(d *Decision) {
 		e.Int(b.s.brief.total.count)
 		e.Uint(uint64(b.s.gaps.Len()))
 	}
+	if b.s.level >= Level5 {
+		e.Int(b.s.recordUse().short)
+	}
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
 	}

@@ -33,10 +33,14 @@ const (
 	// records early (request_brief.go), and is slowed only if it would push out others (request_throttle.go).
 	// A put that states no type keeps that of its key (key_type.go).
 	Level4 = 4
+
+	// Level5 gives simple writes short request records (request_short.go). A brief record is dropped early only
+	// if the store is full, and its gap counts for every caller (request_brief.go).
+	Level5 = 5
 )
 
 // KnownLevel returns the highest level that this build knows.
-func KnownLevel() uint64 { return Level4 }
+func KnownLevel() uint64 { return Level5 }
 
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }

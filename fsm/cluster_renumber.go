@@ -49,6 +49,11 @@ func renumber(image *State, above uint64) renumbering {
 	for r := range image.Records() {
 		all = append(all, r.Revision)
 	}
+	for _, brief := range []bool{false, true} {
+		for r := range image.ShortRecords(brief) {
+			all = append(all, r.Revision)
+		}
+	}
 	slices.Sort(all)
 	all = slices.Compact(all)
 	return renumbering{above: above, old: all, last: above + uint64(len(all))}

@@ -74,11 +74,7 @@ func (d *draft) cleanUpRest(rest stretch) string {
 // cleanUp forgets request records, fences, retained values and deleted keys whose time is over, at most limit
 // of each.
 func (d *draft) cleanUp(limit int) {
-	for range limit {
-		if !d.s.dropRecord(d.s.clockMs, &d.s.settings) {
-			break
-		}
-	}
+	d.s.dropRecords(limit)
 	for range limit {
 		next, ok := d.s.idle.Min()
 		if !ok || next.atMs > d.s.clockMs {
@@ -123,9 +119,9 @@ func (s *State) NextCleanup() (int64, bool) {
 	if d, ok := s.deletions.Min(); ok {
 		earliest(d.atMs + DeletedKeptMs)
 	}
-	for _, r := range [...]*Record{s.lasting.byAge.first(), s.brief.byAge.first()} {
-		if r != nil {
-			earliest(r.AtMs + s.settings.RequestRetentionMs)
+	for _, l := range [...]*recordList{&s.lasting, &s.brief} {
+		if atMs, ok := l.oldestMs(); ok {
+			earliest(atMs + s.settings.RequestRetentionMs)
 		}
 	}
 	return next, found

@@ -70,19 +70,20 @@ func (w *logWriter) types() {
 
 // flood ends a history with a fast writer, which gives up its records and is then refused.
 func (w *logWriter) flood() {
-	w.do("", &fsm.Configure{Settings: fsm.Settings{RequestRetentionMs: 600_000, MaxRequests: 300, MaxValue: 4, MaxSize: 1 << 30}})
+	w.do("", &fsm.Configure{Settings: fsm.Settings{RequestRetentionMs: 600_000, MaxRequests: 262, MaxValue: 4, MaxSize: 1 << 30}})
 	put := func(id string, base uint64) {
 		w.send(fsm.NewCommand(fsm.Request{ID: id, HasBase: true, Base: base, Author: "root", Credential: "of-root"}, &fsm.Put{Key: "flood"}))
 	}
 	before := w.s.Revision()
-	for i := range uint64(60) {
-		w.author.clock += 1_000
+	for i := range uint64(400) {
+		w.author.clock += 100
 		put(briefID(i), w.s.Revision())
 	}
-	put(briefID(30), before)
+	put(briefID(17), before)
+	put(briefID(300), before)
 	w.snapshot()
-	for i := range 300 {
-		put(fmt.Sprint("own", i), w.s.Revision())
+	for i := range 300 { // only whole records fill the store soon
+		w.send(byRoot(fmt.Sprint("own", i), &fsm.Delete{Key: "missing"}))
 	}
 }
 

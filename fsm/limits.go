@@ -102,7 +102,7 @@ const (
 // same on all nodes. The leader therefore sends its flags through the log, in a Configure command.
 type Settings struct {
 	RequestRetentionMs int64 // how long a request record is kept
-	MaxRequests        int64 // request records that are kept at most
+	MaxRequests        int64 // whole request records that are kept at most, see shortPerWhole
 	History            int64 // earlier values that are kept of each key
 	MaxValue           int64 // bytes of a value, at most MaxValueBytes
 	MaxSize            int64 // bytes of the whole store, see size.go

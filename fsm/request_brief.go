@@ -10,12 +10,12 @@ import (
 // others. That concerns only requests whose ID declares it, see package briefid.
 //
 //  1. Such a record is an ordinary, lasting one while its principal has few of those. Otherwise it is brief.
-//  2. A brief record is dropped after BriefRecordMs, unless there are only few.
+//  2. A brief record is dropped after BriefRecordMs, if the store is full. Level4 keeps only few any longer.
 //  3. That leaves a RecordGap, which refuses every resend. So no request runs twice that a lasting record
 //     would have replayed, even if the resend has no base.
 
 const (
-	// BriefRecordMs is how long a brief record stays. Clients retry for 10 s, with a base that is up to 5 s old.
+	// BriefRecordMs is how long a brief record stays at least. Clients retry for 10 s, with a base that is up to 5 s old.
 	BriefRecordMs = 15_000
 
 	// MaxRecordGaps limits the principals with their own RecordGap. All others share one more.
@@ -43,27 +43,30 @@ func (t *recordTable) HorizonOf(scope, id string) uint64 {
 }
 
 // MayHaveForgotten reports whether a request without a record may have had one. One without a base is
-// taken for a new one, unless it falls into a gap of its author. Without an author, every gap counts.
-func (t *recordTable) MayHaveForgotten(scope string, r *Request) bool {
+// taken for a new one, unless it falls into a gap. At Level4, a request with an author misses the gaps of others.
+func (s *State) MayHaveForgotten(scope string, r *Request) bool {
 	author := r.Author
-	if r.Credential == SocketCredential {
+	if r.Credential == SocketCredential || s.level >= Level5 {
 		author = ""
 	}
 	if !r.HasBase {
-		return t.gapAfter(author, scope, r.ID, 0) != 0
+		return s.gapAfter(author, scope, r.ID, 0) != 0
 	}
-	return r.Base < t.horizon || t.gapAfter(author, scope, r.ID, r.Base) != 0
+	return r.Base < s.horizon || s.gapAfter(author, scope, r.ID, r.Base) != 0
 }
 
 // KeptUntilMs returns until when a record of s stays, unless there are too many.
 func (s *State) KeptUntilMs(r *Record) int64 {
-	if s.brief.find(r.Key) != nil {
+	if s.level < Level5 && s.brief.find(r.Key) != nil {
 		return r.AtMs + s.settings.briefMs()
 	}
 	return r.AtMs + s.settings.RequestRetentionMs
 }
 
 func (s *Settings) briefMs() int64 { return min(BriefRecordMs, s.RequestRetentionMs) }
+
+// hasSpareRecord reports whether a brief record has stayed for as long as it must.
+func (s *State) hasSpareRecord() bool { return s.brief.reachesBack(s.clockMs - BriefRecordMs) }
 
 // staysBriefly reports whether a new record is brief. A seal never is, because its caller relies on it.
 func (s *State) staysBriefly(r *Record) bool {
@@ -97,19 +100,17 @@ func (t *recordTable) gapAfter(author, scope, id string, base uint64) uint64 {
 	return horizon
 }
 
-// widenGap notes that r was dropped early.
-func (t *recordTable) widenGap(r *Record) {
-	principal, scope := r.Principal, r.Scope()
-	gap, found := t.gaps.Get(principal)
+// widenGap adds the gap of a record that was dropped early to that of its principal.
+func (t *recordTable) widenGap(gap RecordGap) {
+	old, found := t.gaps.Get(gap.Principal)
 	if !found && t.gaps.Len() >= MaxRecordGaps {
-		principal = ""
-		gap, found = t.gaps.Get(principal)
+		gap.Principal = ""
+		old, found = t.gaps.Get("")
 	}
-	if !found {
-		gap = RecordGap{Principal: principal, First: scope, Last: scope}
+	if found {
+		gap.First, gap.Last = min(gap.First, old.First), max(gap.Last, old.Last)
+		gap.Horizon = max(gap.Horizon, old.Horizon)
 	}
-	gap.First, gap.Last = min(gap.First, scope), max(gap.Last, scope)
-	gap.Horizon, gap.AtMs = max(gap.Horizon, r.Revision), r.AtMs
 	t.putGap(gap)
 }
 
@@ -146,5 +147,8 @@ func (b *Builder) addRecordsOf(image *State, numbers *renumbering, laterMs int64
 			gap.Horizon, gap.AtMs = b.s.horizon, gap.AtMs+laterMs
 			b.AddRecordGap(gap)
 		}
+	}
+	if b.s.level >= Level5 {
+		b.addShortRecordsOf(image, numbers, laterMs)
 	}
 }

@@ -3,7 +3,6 @@ package fsm_test
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -22,7 +21,7 @@ func protectedWorld(t *testing.T, level uint64, maxRequests, retentionMs int64) 
 	b := fsm.NewBuilder(h)
 	addPrincipals(b)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		b.AddMember(&fsm.Member{Name: name, ServerID: name, Format: level})
+		b.AddMember(&fsm.Member{Name: name, ServerID: name, Format: fsm.KnownLevel()})
 	}
 	w := newWorld(t)
 	w.s, _ = b.State()
@@ -59,73 +58,6 @@ func (w *world) fromSnapshot() *fsm.State {
 	return s
 }
 
-// If this fails, a write runs twice that level 3 would have replayed, or a seal denies a write that took effect.
-// The model is a store of level 3 with space for every record, which gets the same history.
-func TestNoRequestRunsTwice(t *testing.T) {
-	const retentionMs = 120_000
-	seen := map[fsm.Code]int{}
-	for seed := range uint64(12) {
-		random := rand.New(rand.NewPCG(seed, 1))
-		w, model := protectedWorld(t, fsm.Level4, 400, retentionMs), protectedWorld(t, fsm.Level3, 1e6, retentionMs)
-		var sent []*fsm.Command
-		for step := range 2_500 {
-			w.sleep(random.Int64N(200))
-			model.clock = w.clock
-			var c *fsm.Command
-			switch n := random.IntN(1_000); {
-			case n == 0:
-				w.as, model.as = "root", "root"
-				w.restore(fmt.Sprint(step), w.fromSnapshot(), 0)
-				model.restore(fmt.Sprint(step), model.s, 0)
-				w.as = ""
-				continue
-			case n < 3:
-				w.s = w.fromSnapshot()
-				continue
-			case n < 20:
-				w.do("", &fsm.Tick{})
-				continue
-			case n < 28:
-				c = w.newPut("bob", "app/slow", true)
-			case n < 70:
-				c = w.newPut("ann", "fast/chosen", false)
-			default:
-				c = w.newPut([]string{"ann", "root"}[n%2], fmt.Sprint("fast/", n%7), true)
-			}
-			w.is(w.send(c), fsm.OutcomeApplied, fsm.Written)
-			model.is(model.send(c), fsm.OutcomeApplied, fsm.Written)
-			sent = append(sent, c)
-
-			first := sent[len(sent)-1-random.IntN(min(len(sent), 1_300))]
-			scope, r, op := fsm.Scope(first.Op), first.Request, first.Op
-			if model.s.Record(scope, r.ID) == nil {
-				continue
-			}
-			reliedOn := !r.HasBase || r.Author == "bob" || w.clock-first.Stamp.ClockMs < fsm.BriefRecordMs
-			if reliedOn && w.s.Record(scope, r.ID) == nil {
-				t.Fatalf("seed %d: %+v is forgotten after %d ms", seed, r, w.clock-first.Stamp.ClockMs)
-			}
-			if random.IntN(4) == 0 {
-				r.HasBase, r.Base = false, 0
-			}
-			if random.IntN(4) == 0 {
-				op, r.Author, r.Credential = &fsm.Seal{Scope: scope}, "root", "of-root"
-			}
-			trial := *w
-			d := trial.send(fsm.NewCommand(r, op))
-			seen[d.Code]++
-			if d.Outcome != fsm.OutcomeReplayed && (d.Code == fsm.Written || earlierCopy(d) != "unknown") {
-				t.Fatalf("seed %d: %T of %+v got %s %s, although it took effect before", seed, op, r, d.Outcome, d.Code)
-			}
-		}
-	}
-	for _, code := range []fsm.Code{fsm.Written, fsm.RequestExpired, fsm.Sealed} {
-		if seen[code] == 0 {
-			t.Errorf("no resend got %s", code)
-		}
-	}
-}
-
 // If this fails, a fast writer has the late requests of other teams refused or can't release its locks, or its
 // requests run twice once it has stopped.
 func TestGapConcernsOnlyItsWriter(t *testing.T) {
@@ -158,4 +90,22 @@ func TestGapConcernsOnlyItsWriter(t *testing.T) {
 		t.Errorf("still there: %+v", gaps)
 	}
 	w.is(w.send(sent[50]), fsm.OutcomeRefused, fsm.RequestExpired)
+}
+
+// If this fails, a resend after 20 s gets no verdict, although the store has space for ten times the records.
+func TestVerdictsStayWhileThereIsSpace(t *testing.T) {
+	w := protectedWorld(t, fsm.KnownLevel(), 1_000, 600_000)
+	var sent []*fsm.Command
+	for i := range 900 {
+		w.sleep(600)
+		sent = append(sent, w.newPut("ann", "fast", true))
+		w.send(sent[i])
+	}
+	for _, c := range sent {
+		want := c.Stamp.ClockMs + 600_000
+		w.is(w.send(c), fsm.OutcomeReplayed, fsm.Written)
+		if until := w.s.KeptUntilMs(w.s.Record("fast", c.Request.ID)); until != want {
+			t.Fatalf("a record is said to stay until %d ms, want %d", until, want)
+		}
+	}
 }

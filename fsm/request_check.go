@@ -6,7 +6,7 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 	if b.id == "" {
 		return nil, nil
 	}
-	record := b.s.findRecord(b.key)
+	record := b.s.findHashed(b.key, &b.hash)
 	switch {
 	case record == nil && b.isLockRequest():
 		return nil, b.refuse(RequestMismatch)
@@ -20,7 +20,7 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 		refusal := b.refuse(RequestSealed)
 		refusal.Horizon = record.horizon()
 		return nil, refusal
-	case !b.isResend(record.Fingerprint):
+	case !b.isResendOf(record):
 		return nil, b.refuse(RequestMismatch)
 	}
 	return record, nil
@@ -31,6 +31,16 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 func (b *Batch) isResend(first [32]byte) bool {
 	r := &b.cmd.Request
 	return first == r.Fingerprint || r.Author != "" && first == fingerprint("", b.cmd.Op)
+}
+
+// isResendOf is isResend for a record. A short one has only the beginning of the fingerprint.
+func (b *Batch) isResendOf(record *Record) bool {
+	r, first := &b.cmd.Request, record.Fingerprint
+	if b.isResend(first) {
+		return true
+	}
+	return b.s.level >= Level5 && record.Op == b.cmd.Op.Kind() &&
+		(first == shortened(r.Fingerprint) || r.Author != "" && first == shortened(fingerprint("", b.cmd.Op)))
 }
 
 // isLockRequest reports whether the request ID belongs to an acquire that holds its lock or waits
@@ -77,7 +87,7 @@ func (b *Batch) findOutcome(refusal *Decision) {
 		key = recordKey(Scope(b.cmd.Op), b.id)
 	}
 	switch r := b.s.findRecord(key); {
-	case r != nil && r.Verdict == VerdictApplied && b.isResend(r.Fingerprint):
+	case r != nil && r.Verdict == VerdictApplied && b.isResendOf(r):
 		refusal.Applied = &Applied{Revision: r.Revision, Version: r.Version, Token: r.Token}
 	case r != nil:
 		refusal.Horizon = r.horizon()
@@ -112,7 +122,11 @@ func (b *Batch) recordRequest(r Record) {
 	r.Fingerprint = b.cmd.Request.Fingerprint
 	r.Principal = b.caller.Name
 	r.AtMs = b.s.clockMs
-	b.s.addRecord(r)
+	if b.s.staysShort(&r) {
+		b.addShortRecord(&r)
+	} else {
+		b.s.addRecord(r)
+	}
 }
 
 // recordLockDecision records the decision on a command about a lock.

@@ -10,8 +10,8 @@ type Record struct {
 	Op          Kind
 	Verdict     Verdict
 	Created     bool
-	Fingerprint [32]byte
-	Revision    uint64 // unique, because every recorded verdict takes a revision
+	Fingerprint [32]byte // of a short record, all but the first 8 bytes are zero
+	Revision    uint64   // unique, because every recorded verdict takes a revision
 	Version     uint64
 	Token       uint64
 	AtMs        int64 // cluster clock when it was recorded

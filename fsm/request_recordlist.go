@@ -1,22 +1,28 @@
 package fsm
 
+import "github.com/fencekv/fencekv/internal/state/shortrecord"
+
 // recordList holds request records that are dropped in the order in which they came.
 type recordList struct {
-	byAge       recordQueue
-	byKey       recordMap // the records in byAge
+	byAge       recordQueue // the whole ones
+	byKey       recordMap   // the records in byAge
+	short       shortList
 	total       recordUse
 	byPrincipal sortedMap[string, recordUse]
 }
 
 func newRecordList() recordList {
-	return recordList{byAge: newRecordQueue(), byKey: recordMap{hash: hashRecordKey}, byPrincipal: newSortedMap[string, recordUse]()}
+	return recordList{
+		byAge: newRecordQueue(), byKey: recordMap{hash: hashRecordKey}, short: newShortList(),
+		byPrincipal: newSortedMap[string, recordUse](),
+	}
 }
 
 func (l *recordList) copy() recordList {
-	return recordList{l.byAge.copy(), l.byKey.copy(), l.total, l.byPrincipal.Copy()}
+	return recordList{l.byAge.copy(), l.byKey.copy(), l.short.copy(), l.total, l.byPrincipal.Copy()}
 }
 
-// find returns the record with a Record.Key, or nil.
+// find returns the whole record with a Record.Key, or nil.
 func (l *recordList) find(key string) *Record { return l.byKey.get(key, &l.byAge) }
 
 // add adds r, which must be newer than all others.
@@ -28,22 +34,49 @@ func (l *recordList) add(r Record) {
 // push is add for a Builder, which fills byKey at the end.
 func (l *recordList) push(r Record) {
 	l.byAge.push(r)
-	l.charge(r.Principal, recordUse{1, r.Size()})
+	l.charge(r.Principal, recordUse{count: 1, bytes: r.Size()})
 }
 
-// pop drops the oldest record, and returns it. There must be one.
-func (l *recordList) pop() *Record {
-	oldest := l.byAge.first()
+// pop drops the oldest record, and returns a gap that stands for it. There must be one.
+func (l *recordList) pop() RecordGap {
+	whole, short := l.byAge.first(), l.short.Oldest()
+	if short != nil && (whole == nil || short.Revision < whole.Revision) {
+		return l.popShort()
+	}
 	l.byAge.pop()
-	l.byKey.removeOldest(oldest.Key)
-	l.charge(oldest.Principal, recordUse{-1, -oldest.Size()})
-	return oldest
+	l.byKey.removeOldest(whole.Key)
+	l.charge(whole.Principal, recordUse{count: -1, bytes: -whole.Size()})
+	scope := whole.Scope()
+	return RecordGap{Principal: whole.Principal, First: scope, Last: scope, Horizon: whole.Revision, AtMs: whole.AtMs}
+}
+
+func (l *recordList) popShort() RecordGap {
+	oldest := *l.short.Oldest()
+	w, _ := l.short.writers.Get(l.short.principalOf(&oldest))
+	l.short.Pop()
+	l.charge(w.Principal, shortUse(-1))
+	if l.useOf(w.Principal).short == 0 {
+		l.short.removeWriter(w)
+	}
+	return RecordGap{Principal: w.Principal, First: w.First, Last: w.Last, Horizon: oldest.Revision, AtMs: oldest.AtMs}
+}
+
+// oldestMs returns the time of the oldest record, and whether there is one.
+func (l *recordList) oldestMs() (int64, bool) {
+	whole, short := l.byAge.first(), l.short.Oldest()
+	switch {
+	case short != nil && (whole == nil || short.Revision < whole.Revision):
+		return short.AtMs, true
+	case whole != nil:
+		return whole.AtMs, true
+	}
+	return 0, false
 }
 
 // reachesBack reports whether there is a record from this time or before.
 func (l *recordList) reachesBack(clockMs int64) bool {
-	oldest := l.byAge.first()
-	return oldest != nil && oldest.AtMs <= clockMs
+	atMs, found := l.oldestMs()
+	return found && atMs <= clockMs
 }
 
 func (l *recordList) useOf(principal string) recordUse {
@@ -60,25 +93,38 @@ func (l *recordList) charge(principal string, change recordUse) {
 	}
 }
 
-// capacity returns how many records of the list's average size the limits allow.
-func (l *recordList) capacity(limits *Settings) int64 {
-	if l.total.count == 0 {
-		return limits.MaxRequests
-	}
-	return min(limits.MaxRequests, limits.recordShare()/(l.total.bytes/l.total.count))
-}
-
-// recordUse is what some records take of the two limits.
-type recordUse struct{ count, bytes int64 }
+// recordUse is what some records take of the two limits. short is a part of count.
+type recordUse struct{ count, short, bytes int64 }
 
 // fullLoad is the load of records that reach a limit. Rules use no floating point.
 const fullLoad = 1 << 20
 
+func shortUse(count int64) recordUse { return recordUse{count, count, count * shortrecord.Size} }
+
 func (u recordUse) plus(more recordUse) recordUse {
-	return recordUse{u.count + more.count, u.bytes + more.bytes}
+	return recordUse{u.count + more.count, u.short + more.short, u.bytes + more.bytes}
 }
+
+// weight returns what the records count towards Settings.MaxRequests.
+func (u recordUse) weight() int64 { return u.count - u.short + (u.short+shortPerWhole-1)/shortPerWhole }
 
 // load returns the share of the limit that u comes closer to, from 0 to about fullLoad.
 func (u recordUse) load(limits *Settings) int64 {
-	return max(u.count*fullLoad/max(1, limits.MaxRequests), u.bytes*fullLoad/max(1, limits.recordShare()))
+	return max(u.weight()*fullLoad/max(1, limits.MaxRequests), u.bytes*fullLoad/max(1, limits.recordShare()))
+}
+
+// countLimit returns how many records Settings.MaxRequests allows, if the same share of them is short.
+func (u recordUse) countLimit(limits *Settings) int64 {
+	if u.count == 0 {
+		return limits.MaxRequests
+	}
+	return limits.MaxRequests * u.count / u.weight()
+}
+
+// capacity returns how many records like these both limits allow.
+func (u recordUse) capacity(limits *Settings) int64 {
+	if u.count == 0 {
+		return limits.MaxRequests
+	}
+	return min(u.countLimit(limits), limits.recordShare()/(u.bytes/u.count))
 }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"iter"
 	"slices"
+
+	"github.com/fencekv/fencekv/internal/state/shortrecord"
 )
 
 // recordTable holds the request records. Both lists share the limits of Settings.
@@ -14,6 +16,8 @@ type recordTable struct {
 	brief      recordList
 	gaps       sortedMap[string, RecordGap] // by principal
 	gapHorizon uint64                       // no gap has a higher one; only saves searches
+
+	hashKey shortrecord.Key // from Level5 on, see request_short.go
 }
 
 func newRecordTable() recordTable {
@@ -30,7 +34,7 @@ func (t *recordTable) copy() recordTable {
 // first sent before this revision may have taken effect and been forgotten. For a brief ID, use HorizonOf.
 func (t *recordTable) Horizon() uint64 { return t.horizon }
 
-// Records yields the request records, the oldest first.
+// Records yields the whole request records, the oldest first. A busy store also has ShortRecords.
 func (t *recordTable) Records() iter.Seq[*Record] {
 	return func(yield func(*Record) bool) {
 		brief := slices.Collect(t.brief.byAge.all())
@@ -51,60 +55,66 @@ func (t *recordTable) Records() iter.Seq[*Record] {
 // LastingRecords yields those of Records that are not brief.
 func (t *recordTable) LastingRecords() iter.Seq[*Record] { return t.lasting.byAge.all() }
 
-// findRecord returns the record with a Record.Key, or nil.
-func (t *recordTable) findRecord(key string) *Record {
-	if r := t.lasting.find(key); r != nil || t.brief.total.count == 0 {
-		return r
+// RecordLimit returns how many records Settings.MaxRequests allows. That is more if some are short.
+func (s *State) RecordLimit() int64 { return s.recordUse().countLimit(&s.settings) }
+
+func (t *recordTable) list(brief bool) *recordList {
+	if brief {
+		return &t.brief
 	}
-	return t.brief.find(key)
+	return &t.lasting
+}
+
+// findRecord returns the record with a Record.Key, or nil.
+func (t *recordTable) findRecord(key string) *Record { return t.findHashed(key, new(lazyHash)) }
+
+// findHashed is findRecord for a caller that needs the hash again.
+func (t *recordTable) findHashed(key string, hash *lazyHash) *Record {
+	for _, l := range [...]*recordList{&t.lasting, &t.brief} {
+		var r *Record
+		if l.byAge.len() > 0 {
+			r = l.find(key)
+		}
+		if r == nil && l.short.Len() > 0 {
+			r = l.short.find(key, hash.get(&t.hashKey, key))
+		}
+		if r != nil {
+			return r
+		}
+	}
+	return nil
 }
 
 func (t *recordTable) recordUse() recordUse { return t.lasting.total.plus(t.brief.total) }
 
-// addRecord adds r, which must be newer than all others.
-func (s *State) addRecord(r Record) {
-	if s.staysBriefly(&r) {
-		s.brief.add(r)
-	} else {
-		s.lasting.add(r)
+// addRecord adds r as a whole record. It must be newer than all others.
+func (s *State) addRecord(r Record) { s.list(s.staysBriefly(&r)).add(r) }
+
+// dropRecords calls dropRecord for up to so many whole records, or the short ones that count as much.
+func (s *State) dropRecords(most int) {
+	least := s.recordUse().weight() - int64(most)
+	for s.dropRecord() && s.recordUse().weight() > least {
 	}
 }
 
 // dropRecord drops one record whose time is over, or an old one if there are too many. It reports
 // whether it did. Brief ones above their reserve go first, because their requests still can't run twice.
-func (t *recordTable) dropRecord(clockMs int64, limits *Settings) bool {
-	use, expiredMs := t.recordUse(), clockMs-limits.RequestRetentionMs
-	tooMany := use.count > limits.MaxRequests || use.bytes > limits.recordShare()
+func (s *State) dropRecord() bool {
+	t, limits := &s.recordTable, &s.settings
+	use, expiredMs := t.recordUse(), s.clockMs-limits.RequestRetentionMs
+	tooMany := use.weight() > limits.MaxRequests || use.bytes > limits.recordShare()
 	switch {
 	case t.lasting.reachesBack(expiredMs):
-		t.horizon = max(t.horizon, t.lasting.pop().Revision)
+		t.horizon = max(t.horizon, t.lasting.pop().Horizon)
 	case t.brief.reachesBack(expiredMs):
-		t.horizon = max(t.horizon, t.brief.pop().Revision)
-	case t.brief.reachesBack(clockMs-BriefRecordMs) && (tooMany || t.brief.total.load(limits) > t.allowance(limits)),
+		t.horizon = max(t.horizon, t.brief.pop().Horizon)
+	case s.hasSpareRecord() && (tooMany || s.level < Level5 && t.brief.total.load(limits) > t.allowance(limits)),
 		tooMany && t.brief.total.load(limits) > briefReserve:
 		t.widenGap(t.brief.pop())
 	case tooMany:
-		t.horizon = max(t.horizon, t.lasting.pop().Revision)
+		t.horizon = max(t.horizon, t.lasting.pop().Horizon)
 	default:
 		return false
 	}
 	return true
-}
-
-// rateSample is how many of the newest records show the current rate of writes. A store that
-// may keep only a few records uses fewer.
-const rateSample = 10_000
-
-// requestWindow returns for how many milliseconds a lasting record written now will be kept. That is as
-// long as the settings say, or less if new records will push it out before that at the current
-// rate of writes.
-func (t *recordTable) requestWindow(clockMs int64, limits *Settings) int64 {
-	kept, records := limits.RequestRetentionMs, &t.lasting
-	most := records.capacity(limits)
-	sample := max(1, min(rateSample, most/2))
-	if records.total.count < sample {
-		return kept
-	}
-	span := max(1, clockMs-records.byAge.at(records.byAge.next-uint64(sample)).AtMs)
-	return min(kept, (most-min(t.brief.total.count, most/2))*span/sample)
 }

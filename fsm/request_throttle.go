@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"math"
-
-	"github.com/fencekv/fencekv/internal/state/briefid"
-)
+import "github.com/fencekv/fencekv/internal/state/briefid"
 
 // From Level4 on, a principal without a rate of its own is slowed only if its records would push out others
 // before their time. The state says who that is and how fast it may write, and the nodes delay its writes.
@@ -37,7 +33,7 @@ func (a *Access) WriteRate(principal, requestID string) (rate int64, fixed bool)
 	return a.throttles.lasting[principal], false
 }
 
-// findThrottles decides who is slowed. evenRate is the fixed rate of the levels before.
+// findThrottles decides who is slowed. evenRate is the fixed rate to one node of the levels before.
 //
 // Lasting records leave briefReserve free, and brief ones a quarter of what lasting ones leave. That is for
 // slow writers, and for writes that are under way.
@@ -56,46 +52,33 @@ func (s *State) findThrottles(evenRate int64) *throttles {
 
 // throttleList returns the rates with which a list stays within a load, or nil if nobody needs one.
 //
-//  1. Its largest writers are slowed once half of its steadyRate is used up. Waiting until it is full would stop
-//     them altogether, until their first records expire.
-//  2. If the store is too small for all of them to write at evenRate, records stay only as long as they would
-//     at that rate. So neither the time nor the average rate is much below that of the levels before.
-//  3. Only the largest writer is slowed below evenRate, so that a flood spares a steady writer. Of two floods, the
-//     smaller one can only catch up.
+//  1. Its largest writers are slowed once a burst has used up a part of its steadyRate. Waiting until it is full
+//     would stop them altogether, until their first records expire. That part is a half with whole records, and a
+//     quarter with short ones. A quarter of those is still the longer burst, and leaves a more even rate.
+//  2. They keep evenRate. If the store is too small for that, records stay for a shorter time.
+//  3. Where checkRecordShare would refuse the largest one, it is slowed further instead, until it has made up for
+//     its burst. With more writers than nodes that would not save any record.
 func (s *State) throttleList(l *recordList, load, keptMs, evenRate int64) map[string]int64 {
-	capacity := l.capacity(&s.settings)
+	capacity := l.total.capacity(&s.settings)
 	space := capacity * load / fullLoad
-	if l.total.count <= space/2 {
+	burst := space/2 - space/4*l.total.short/max(1, l.total.count)
+	if l.total.count <= burst {
+		return nil
+	}
+	rate := l.steadyRate(space, keptMs, s.clockMs)
+	if rate > (space-burst)*1000/max(1, keptMs) {
 		return nil
 	}
 	names, largest := l.largestWriters(&s.settings)
-	writers, nodes := int64(len(names)), max(1, int64(s.members.Len()))
-	keptMs = max(1, min(keptMs, capacity*1000/evenRate/writers))
-	rate := l.steadyRate(space, keptMs, s.clockMs)
-	if rate > space*1000/keptMs/2 {
-		return nil
-	}
-	rates := make(map[string]int64, writers)
+	share := rate / int64(len(names)) / max(1, int64(s.members.Len()))
+	rates := make(map[string]int64, len(names))
 	for _, name := range names {
-		rates[name] = max(evenRate, rate/writers/nodes)
+		rates[name] = max(evenRate, share)
 	}
-	rates[largest] = max(1, evenRate/8, rate/writers/nodes)
+	if s.settings.guardsShares(capacity) && len(names) <= s.members.Len() {
+		rates[largest] = max(1, evenRate/8, share)
+	}
 	return rates
-}
-
-// steadyRate returns how many records a second can be added from now on, if each stays for keptMs and there
-// is space for so many. It divides the list into parts, and lets each expire with its newest record.
-func (l *recordList) steadyRate(space, keptMs, clockMs int64) int64 {
-	const parts = 32
-	rate, count := int64(math.MaxInt64), l.total.count
-	step := count/parts + 1
-	for expired := int64(0); expired < count; expired += step {
-		newest := l.byAge.at(l.byAge.oldest + uint64(min(expired+step, count)-1))
-		if leftMs := newest.AtMs + keptMs - clockMs; leftMs > 0 {
-			rate = min(rate, max(0, space-count+expired)*1000/leftMs)
-		}
-	}
-	return rate
 }
 
 // largestWriters returns the principals that use at least half as much as the largest one, and that one.
@@ -120,7 +103,7 @@ func (l *recordList) largestWriters(limits *Settings) (names []string, largest s
 // That may always have one for each request under way, end locks, and change access to lift the limit.
 func (b *Batch) checkRecordShare() *Decision {
 	most, name := b.s.settings.MaxRequests, b.caller.Name
-	if b.s.level < Level4 || b.s.recordUse().count < most-most/64 || name == "" || b.caller.Limits.Rate != 0 {
+	if b.s.level < Level4 || b.s.recordUse().count < nearly(most) || name == "" || b.caller.Limits.Rate != 0 {
 		return nil
 	}
 	if kind := b.cmd.Op.Kind(); kind == KindRelease || kind == KindRevoke || kind == KindChangeAccess {
@@ -129,5 +112,27 @@ func (b *Batch) checkRecordShare() *Decision {
 	if b.s.lasting.useOf(name).count+b.s.brief.useOf(name).count <= max(most/2, DefaultPrincipalInFlight) {
 		return nil
 	}
+	if b.s.level >= Level5 && !b.s.isFilledBy(name) {
+		return nil
+	}
 	return b.refuseLimit(LimitRequests, most)
 }
+
+// isFilledBy reports whether the records that must stay nearly reach a limit, and a principal has most of them.
+// Their number alone doesn't say that, if some are short or spare.
+func (s *State) isFilledBy(principal string) bool {
+	all, own := s.lasting.total, s.lasting.useOf(principal)
+	if !s.hasSpareRecord() {
+		all, own = all.plus(s.brief.total), own.plus(s.brief.useOf(principal))
+	}
+	limits := &s.settings
+	return limits.guardsShares(all.count) && all.load(limits) >= nearly(fullLoad) && own.load(limits) > fullLoad/2
+}
+
+// guardsShares reports whether checkRecordShare may refuse requests in a store with so many records. It never does
+// if the store is too small for MaxRequests whole ones, because evenRate alone could fill that.
+func (s *Settings) guardsShares(count int64) bool {
+	return min(count, s.recordShare()/leastRecordSize) >= nearly(s.MaxRequests)
+}
+
+func nearly(limit int64) int64 { return limit - limit/64 }

@@ -7,10 +7,11 @@ import (
 )
 
 // If this fails, a writer is slowed although there is space, stands still, or pushes out the records of others.
-// The store has space for 120 lasting records a second.
+// The store has space for 120 whole records a second that last, or 1,920 short ones.
 func TestThrottle(t *testing.T) {
 	const retentionMs, stepMs = 60_000, 100
 	for name, c := range map[string]struct {
+		level             uint64
 		writers           []string
 		brief             bool
 		offered, nodes    int64 // writes a second of each writer, and over how many nodes it spreads them
@@ -18,23 +19,25 @@ func TestThrottle(t *testing.T) {
 		leastInTwoSeconds int64
 		maxSize           int64
 	}{
-		"steady":           {[]string{"ann"}, false, 100, 1, false, 200, 1 << 30},
-		"fast with bases":  {[]string{"ann"}, true, 300, 1, false, 600, 1 << 30},
-		"flood":            {[]string{"ann"}, false, 600, 1, true, 20, 1 << 30},
-		"flood everywhere": {[]string{"ann"}, false, 600, 3, true, 60, 1 << 30},
-		"two floods":       {[]string{"ann", "root"}, false, 600, 1, true, 10, 1 << 30},
-		"flood with bases": {[]string{"ann"}, true, 600, 3, true, 200, 1 << 30},
-		"small store":      {[]string{"ann"}, false, 300, 1, true, 10, 8 * 180 * 2_500}, // at the fixed rate, it would just suffice
+		"steady":           {fsm.Level4, []string{"ann"}, false, 100, 1, false, 200, 1 << 30},
+		"fast with bases":  {fsm.Level4, []string{"ann"}, true, 300, 1, false, 600, 1 << 30},
+		"flood":            {fsm.Level4, []string{"ann"}, false, 600, 1, true, 20, 1 << 30},
+		"flood everywhere": {fsm.Level4, []string{"ann"}, false, 600, 3, true, 60, 1 << 30},
+		"two floods":       {fsm.Level4, []string{"ann", "root"}, false, 600, 1, true, 10, 1 << 30},
+		"flood with bases": {fsm.Level4, []string{"ann"}, true, 600, 3, true, 200, 1 << 30},
+
+		"short, steady":      {fsm.Level5, []string{"ann"}, false, 1_500, 1, false, 3_000, 1 << 30},
+		"short, with bases":  {fsm.Level5, []string{"ann"}, true, 2_500, 1, false, 5_000, 1 << 30},
+		"short, flood":       {fsm.Level5, []string{"ann"}, false, 2_000, 3, true, 1_000, 8 * 40 * 50_000},
+		"short, two floods":  {fsm.Level5, []string{"ann", "root"}, false, 1_000, 3, true, 500, 8 * 40 * 50_000},
+		"short, small store": {fsm.Level5, []string{"ann"}, false, 300, 1, true, 80, 8 * 180 * 2_500},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := protectedWorld(t, fsm.Level4, 7_200, retentionMs)
+			w := protectedWorld(t, c.level, 7_200, retentionMs)
 			w.limit(c.maxSize)
 			b := w.s.Begin()
 			write := func(principal string, brief bool) {
-				command := w.newPut(principal, "app/"+principal, brief)
-				w.at.Index++
-				command.Request.Base, command.Stamp = w.at.Index-2, fsm.Stamp{Term: 1, ClockMs: w.clock}
-				if d := b.Apply(w.at, command); d.Outcome != fsm.OutcomeApplied {
+				if d := w.applyTo(b, w.newPut(principal, "app/"+principal, brief)); d.Outcome != fsm.OutcomeApplied {
 					t.Fatalf("at %d ms, %s got %s", w.clock, principal, d.Code)
 				}
 			}
@@ -123,15 +126,23 @@ func TestFloodSparesSteadyWriter(t *testing.T) {
 
 // If this fails, the records of others depend on each node keeping the pace, or nobody can lift the limit.
 func TestFloodIsRefusedInTheLog(t *testing.T) {
-	w := protectedWorld(t, fsm.Level4, 640, 600_000)
+	t.Run("whole records", func(t *testing.T) { refuseFlood(t, fsm.Level4, 630) })
+	t.Run("short records", func(t *testing.T) { refuseFlood(t, fsm.Level5, 6_225) })
+}
+
+func refuseFlood(t *testing.T, level uint64, records int64) {
+	w := protectedWorld(t, level, 640, 600_000)
 	slow := w.newPut("bob", "app/slow", false)
 	w.send(slow)
 	w.as = "root"
 	lock := w.lock("held", "A", fsm.ModeIssue)
 	first := w.newPut("root", "k", false)
 	d := w.send(first)
-	for range 1_000 {
+	for range records + 300 {
 		d = w.send(w.newPut("root", "k", false))
+	}
+	if got := w.s.Counts().Requests; got != records {
+		t.Errorf("the flood was stopped at %d records, want %d", got, records)
 	}
 	w.is(d, fsm.OutcomeRefused, fsm.LimitExceeded)
 	w.is(w.do("seal", &fsm.Seal{Scope: "k"}), fsm.OutcomeRefused, fsm.LimitExceeded)
@@ -151,4 +162,37 @@ func TestFloodIsRefusedInTheLog(t *testing.T) {
 	if rate, fixed := fsm.AccessOf(protectedWorld(t, fsm.Level3, 1e6, 600_000).s).WriteRate("ann", ""); rate != 555 || !fixed {
 		t.Errorf("the rate of level 3 is %d, fixed: %v", rate, fixed)
 	}
+}
+
+// If this fails, a writer on small nodes is slower than with the fixed rate of level 3, or is refused.
+func TestSmallStoreKeepsTheFixedRate(t *testing.T) {
+	const stepMs, nodes, fixedRate = 100, 3, 40
+	for _, level := range []uint64{fsm.Level4, fsm.KnownLevel()} {
+		for _, wholeRecords := range []int64{400, 1_200, 1_700, 2_500} {
+			w := protectedWorld(t, level, 7_200, 60_000)
+			w.limit(8 * 180 * wholeRecords)
+			b, throttled := w.s.Begin(), false
+			for w.clock = stepMs; w.clock <= 90_000; w.clock += stepMs {
+				offered := int64(600)
+				if rate, _ := b.Head().Access.WriteRate("ann", ""); rate >= fixedRate {
+					offered, throttled = rate*nodes, true
+				} else if rate != 0 {
+					t.Fatalf("level %d with space for %d records: at %d ms, the rate is %d", level, wholeRecords, w.clock, rate)
+				}
+				for range offered * stepMs / 1000 {
+					w.is(w.applyTo(b, w.newPut("ann", "app/ann", false)), fsm.OutcomeApplied, fsm.Written)
+				}
+			}
+			if !throttled {
+				t.Errorf("level %d with space for %d records: the flood was never throttled", level, wholeRecords)
+			}
+		}
+	}
+}
+
+// applyTo is a quicker send for long histories, in which each command takes a revision.
+func (w *world) applyTo(b *fsm.Batch, c *fsm.Command) fsm.Decision {
+	w.at.Index++
+	c.Request.Base, c.Stamp = w.at.Index-2, fsm.Stamp{Term: 1, ClockMs: w.clock}
+	return b.Apply(w.at, c)
 }

@@ -100,9 +100,12 @@ func (w *Waiter) Size() int64 {
 		int64(2*len(w.Principal)+len(w.Credential)) + 2*textsSize(w.Delegates)
 }
 
+// leastRecordSize is the size of a whole request record without its texts.
+const leastRecordSize = 160
+
 // Size returns how much the request record adds to the size of the store.
 func (r *Record) Size() int64 {
-	n := 160 + len(r.Key) + len(r.Principal)
+	n := leastRecordSize + len(r.Key) + len(r.Principal)
 	if m := r.More; m != nil {
 		n += 128 + len(m.Holder) + len(m.Key) + 8*len(m.Versions)
 	}

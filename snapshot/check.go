@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/shortrecord"
 )
 
 var (
@@ -37,8 +38,10 @@ type checker struct {
 	issuers                                   []string // their names so far
 	mappings, logins, uses, leasedForgettings int      // so far
 
+	short map[bool]*shortChecks // true for brief ones; nil before the key of their hashes
+
 	state  stateCounts // of the records so far
-	upload int64       // bytes of the uploaded parts and the sweeps so far
+	upload int64       // bytes of the uploaded parts, the sweeps and surplus writers so far
 	limit  int64       // for state and upload together
 }
 
@@ -96,6 +99,12 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = errors.Join(c.checkRequestOrder(k, record), c.checkRequest(record))
 	case fsm.RecordGap:
 		err = c.checkRecordGap(record)
+	case shortrecord.Key:
+		err = c.checkHashKey(record)
+	case shortWriter:
+		err = c.checkShortWriter(record)
+	case *shortRun:
+		err = c.checkShortRun(record)
 	case *fsm.Waiter:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkWaiter(record))
 	case *fsm.Member:

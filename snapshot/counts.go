@@ -1,6 +1,9 @@
 package snapshot
 
-import "github.com/fencekv/fencekv/fsm"
+import (
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/shortrecord"
+)
 
 // stateCounts adds up the records of a snapshot to what State.Counts returns.
 type stateCounts fsm.Counts
@@ -32,6 +35,9 @@ func (t *stateCounts) add(record any) {
 	case *fsm.Record:
 		t.Requests++
 		t.RequestBytes += record.Size()
+	case *shortRun:
+		t.Requests += int64(len(record.records))
+		t.RequestBytes += int64(len(record.records)) * shortrecord.Size
 	case *fsm.Waiter:
 		t.Waiters++
 		t.Bytes += record.Size()

@@ -80,6 +80,11 @@ const (
 	kindBriefRequest
 	kindRecordGap
 
+	// From format 5 on.
+	kindHashKey
+	kindShortWriter
+	kindShortRun
+
 	kinds // one more than the highest
 )
 
@@ -93,6 +98,7 @@ var kindNames = [...]string{
 	kindRetained: "retained value", kindPolicy: "policy", kindForgetting: "forgotten folder", kindErasure: "erasure",
 	kindSweep: "sweep", kindLeasedForgetting: "forgotten folder of leased keys", kindLifetime: "lifetime of a key",
 	kindLoginLimit: "limit of logins", kindBriefRequest: "brief request record", kindRecordGap: "gap in the request records",
+	kindHashKey: "key of request hashes", kindShortWriter: "writer of short request records", kindShortRun: "short request records",
 }
 
 func (k kind) String() string {
@@ -113,7 +119,10 @@ func (k kind) format() uint64 {
 	if k <= kindLoginLimit {
 		return fsm.Level3
 	}
-	return fsm.Level4
+	if k <= kindRecordGap {
+		return fsm.Level4
+	}
+	return fsm.Level5
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the

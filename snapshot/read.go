@@ -16,6 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/fsm/codec"
+	"github.com/fencekv/fencekv/internal/state/shortrecord"
 )
 
 // NoLimit accepts a snapshot of any size.
@@ -55,6 +56,14 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			builder.AddBriefRecord(record.Record)
 		case fsm.RecordGap:
 			builder.AddRecordGap(record)
+		case shortrecord.Key:
+			builder.SetHashKey(record)
+		case shortWriter:
+			builder.AddShortWriter(record.brief, record.Writer)
+		case *shortRun:
+			for i := range record.records {
+				builder.AddShortRecord(record.brief, &record.records[i])
+			}
 		case *fsm.Waiter:
 			builder.AddWaiter(record)
 		case *fsm.Member:
@@ -97,7 +106,8 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 type required string
 
 // Verify checks everything that Read checks, without building the state. The only memory that grows
-// with the file is a hash for each request record, to find two with the same key.
+// with the file is a hash for each whole request record, to find two with the same key. Only Read finds two
+// short ones with the same hash, because that takes about as much memory as to keep them.
 func Verify(r io.Reader, limit int64) (Info, error) {
 	seed := maphash.MakeSeed()
 	var keys []uint64
@@ -193,6 +203,7 @@ type reader struct {
 	offset int64
 	buffer []byte                          // reused
 	head   [1 + binary.MaxVarintLen64]byte // reused
+	run    shortRun                        // reused
 
 	// The current record.
 	kind   kind
@@ -325,6 +336,12 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeRecordGap(d)
 	case kindRequest, kindBriefRequest:
 		record = decodeRequest(d, r.intern)
+	case kindHashKey:
+		record = decodeHashKey(d)
+	case kindShortWriter:
+		record = decodeShortWriter(d)
+	case kindShortRun:
+		record = decodeShortRun(d, &r.run)
 	case kindWaiter:
 		record = decodeWaiter(d, r.intern)
 	case kindMember:

@@ -64,6 +64,7 @@ type writer struct {
 	state  stateCounts
 	record codec.Encoder // reused
 	head   []byte        // reused
+	run    []byte        // reused
 	err    error
 }
 
@@ -172,6 +173,7 @@ func (w *writer) writeState(s *fsm.State) {
 	w.writeLeased(s)
 	w.writeLoginLimits(s)
 	w.writeBrief(s)
+	w.writeShort(s)
 }
 
 func (w *writer) writeRequests(k kind, records iter.Seq[*fsm.Record]) {

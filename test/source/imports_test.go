@@ -35,8 +35,8 @@ func imports() map[string][]string {
 		"cluster/storage":    {"internal/sys/dirkeys", "internal/sys/durable", "internal/sys/memory", "internal/sys/platform"},
 		"cluster/transport":  {"internal/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/text/document", "internal/text/textfile"},
-		"snapshot":           {"fsm"},
-		"fsm":                {"internal/state/briefid", "internal/text/document"},
+		"snapshot":           {"fsm", "internal/state/shortrecord"},
+		"fsm":                {"internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
 		"client":             {"httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
@@ -58,6 +58,7 @@ func imports() map[string][]string {
 		"internal/state/jobs":          {},
 		"internal/state/storeid":       {},
 		"internal/compat":              {},
+		"internal/state/shortrecord":   {},
 		"internal/state/briefid":       {},
 		"internal/sys/coalesce":        {},
 		"internal/calltrace":           {},

@@ -54,13 +54,18 @@ func TestFastWriter(t *testing.T) {
 		if again := put("fast", client.RequestID(ids[600])); again.Version != 601 {
 			t.Errorf("a retry after an election got %+v", again)
 		}
-		if _, err := kv.Put(ctx, "fast", nil, client.RequestID(ids[100])); client.CodeOf(err) != wire.CodeRequestExpired {
-			t.Errorf("a late resend without its base: %v", err)
+		if again := put("fast", client.RequestID(ids[100])); again.Version != 101 {
+			t.Errorf("a late resend got %+v, although there is space", again)
 		}
 
 		time.Sleep(20 * time.Second)
-		for i := range 280 {
-			put("flood", client.RequestID(fmt.Sprint(i)))
+		for i := range 420 { // a refusal leaves a whole record
+			if _, err := kv.Delete(ctx, "flood", client.RequestID(fmt.Sprint(i))); client.CodeOf(err) != wire.CodeKeyNotFound {
+				t.Fatal(err)
+			}
+		}
+		if _, err := kv.Put(ctx, "fast", nil, client.RequestID(ids[100])); client.CodeOf(err) != wire.CodeRequestExpired {
+			t.Errorf("a late resend to a full store, without its base: %v", err)
 		}
 		if again := put("chosen", client.RequestID("mine")); again.Version != 1 {
 			t.Errorf("a chosen ID ran again: %+v", again)

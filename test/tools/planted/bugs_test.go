@@ -48,11 +48,19 @@ var bugs = []bug{
 	},
 	{
 		what: "a request takes effect twice if its record was the last to be forgotten",
-		file: "fsm/request_brief.go", old: "return r.Base < t.horizon", new: "return r.Base+1 < t.horizon",
+		file: "fsm/request_brief.go", old: "return r.Base < s.horizon", new: "return r.Base+1 < s.horizon",
 	},
 	{
 		what: "a brief request takes effect twice if it is sent again without its base",
-		file: "fsm/request_brief.go", old: "return t.gapAfter(author, scope, r.ID, 0) != 0", new: "return false",
+		file: "fsm/request_brief.go", old: "return s.gapAfter(author, scope, r.ID, 0) != 0", new: "return false",
+	},
+	{
+		what: "a brief request takes effect twice if another principal sends it again",
+		file: "fsm/request_brief.go", old: " || s.level >= Level5 {", new: " {",
+	},
+	{
+		what: "a write with a short record takes effect twice after a restore",
+		file: "fsm/request_short.go", old: "b.SetHashKey(image.hashKey)", new: "b.SetHashKey(shortrecord.Key{1})",
 	},
 	{
 		what: "an acquire that was sealed gets its lock later",
@@ -60,7 +68,7 @@ var bugs = []bug{
 	},
 	{
 		what: "the horizon is one too low after a record was forgotten",
-		file: "fsm/request_recordtable.go", old: "t.lasting.pop().Revision)\n\tcase", new: "t.lasting.pop().Revision-1)\n\tcase",
+		file: "fsm/request_recordtable.go", old: "t.lasting.pop().Horizon)\n\tcase", new: "t.lasting.pop().Horizon-1)\n\tcase",
 	},
 	{
 		what: "a late command of an old leader moves the clock, and leases end early",

@@ -95,7 +95,7 @@ func (c *serveConfig) define(f *pflag.FlagSet) {
 	standard, settings := fsm.DefaultSettings(), &c.node.Settings
 	retention := time.Duration(standard.RequestRetentionMs) * time.Millisecond
 	f.Func("request-retention", fmt.Sprintf("`duration` for which responses stay recorded (cluster-wide, default %s)", retention), c.setting(&settings.RequestRetentionMs, parseMilliseconds))
-	f.Func("max-requests", fmt.Sprintf("`number` of responses that stay recorded at most (cluster-wide, default %d)", standard.MaxRequests), c.setting(&settings.MaxRequests, parseNumber))
+	f.Func("max-requests", fmt.Sprintf("`number` of responses that stay recorded at most; in a busy store, 16 puts count as one (cluster-wide, default %d)", standard.MaxRequests), c.setting(&settings.MaxRequests, parseNumber))
 	f.Func("history", fmt.Sprintf("`number` of earlier values kept of each key (cluster-wide, default %d)", standard.History), c.setting(&settings.History, parseNumber))
 	f.Func("max-value", fmt.Sprintf("`bytes` that a value may have (cluster-wide, default %d)", standard.MaxValue), c.setting(&settings.MaxValue, cli.ParseSize))
 	f.Func("max-size", fmt.Sprintf("`bytes` that the whole store may have, at least %d (cluster-wide, default a seventh of the bootstrapping node's memory)", cli.LeastMaxSize), c.setting(&settings.MaxSize, cli.ParseSize))

@@ -1,0 +1,112 @@
+package shortrecord
+
+import (
+	"hash/maphash"
+	"iter"
+	"math/bits"
+	"slices"
+	"sync/atomic"
+)
+
+// index says in which blocks a hash may be. Each write searches it, and nearly always finds nothing.
+//
+// It is a few hash tables, the oldest first. A table only gains entries, and is dropped with its last record. So
+// all copies of a queue can share it: an entry that belongs to another copy only costs the search of a block.
+type index []*table
+
+// table uses linear probing. A slot is 0, or has some bits of a code above the position of a block.
+type table struct {
+	slots     []atomic.Uint32
+	blockMask uint32
+	from      uint64 // number of its first record
+	free      int64  // how many more it takes; owned by the goroutine that changes queues
+}
+
+// quickToIndex is how many records take only a few milliseconds to index again. Fewer need only one table.
+const quickToIndex = 1 << 15
+
+// codeSeed differs between processes, so that nobody can choose IDs that crowd one part of a table.
+var codeSeed = maphash.MakeSeed()
+
+func codeOf(hash Hash) uint64 { return maphash.Comparable(codeSeed, hash) }
+
+func newTable(from uint64, records int64) *table {
+	blockBits := bits.Len64(uint64(records)/blockLen + 2)
+	return &table{slots: make([]atomic.Uint32, records*4/3+1), blockMask: 1<<blockBits - 1, from: from, free: records}
+}
+
+func (t *table) add(hash Hash, number uint64) {
+	code := codeOf(hash)
+	i := t.home(code)
+	for t.slots[i].Load() != 0 {
+		i = t.after(i)
+	}
+	t.slots[i].Store(uint32(code)&^t.blockMask | uint32(number/blockLen-t.from/blockLen+1))
+	t.free--
+}
+
+// candidates yields the first number of each block that may have a code.
+func (t *table) candidates(code uint64) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i := t.home(code); ; i = t.after(i) {
+			slot := t.slots[i].Load()
+			if slot == 0 {
+				return
+			}
+			matches := (slot^uint32(code))&^t.blockMask == 0
+			if matches && !yield((t.from/blockLen+uint64(slot&t.blockMask)-1)*blockLen) {
+				return
+			}
+		}
+	}
+}
+
+func (t *table) home(code uint64) int {
+	i, _ := bits.Mul64(code, uint64(len(t.slots)))
+	return int(i)
+}
+
+func (t *table) after(i int) int {
+	if i+1 == len(t.slots) {
+		return 0
+	}
+	return i + 1
+}
+
+func (x index) newest() *table { return x[len(x)-1] }
+
+// Reindex replaces the index by one table, and reports whether all hashes differ. If not, the queue is unusable.
+func (q *Queue) Reindex() bool {
+	t := newTable(q.oldest, q.Len()+min(q.Len(), quickToIndex)+blockLen)
+	for number, r := range q.between(q.oldest, q.next) {
+		for first := range t.candidates(codeOf(r.Hash)) {
+			if _, twice := q.search(first, number, r.Hash); twice {
+				return false
+			}
+		}
+		t.add(r.Hash, number)
+	}
+	q.index = index{t}
+	return true
+}
+
+// makeRoomInIndex sees to it that the newest table takes another record. At a steady rate, there are three tables.
+func (q *Queue) makeRoomInIndex() {
+	switch {
+	case len(q.index) > 0 && q.index.newest().free > 0:
+	case q.Len() <= quickToIndex:
+		q.Reindex()
+	default:
+		q.index = append(slices.Clip(q.index), newTable(q.next, q.Len()/2))
+	}
+}
+
+// shrinkIndex frees a table whose records are gone, or a large one that is left from a burst.
+func (q *Queue) shrinkIndex() {
+	switch {
+	case len(q.index) > 1 && q.index[1].from <= q.oldest:
+		q.index = slices.Clone(q.index[1:])
+	case q.Len() <= quickToIndex && len(q.index.newest().slots) > 8*quickToIndex:
+		q.Reindex()
+	}
+}
