@@ -45,8 +45,12 @@ func (t *recordTable) HorizonOf(scope, id string) uint64 {
 // MayHaveForgotten reports whether a request without a record may have had one. One without a base is
 // taken for a new one, unless it falls into a gap. At Level4, a request with an author misses the gaps of others.
 func (s *State) MayHaveForgotten(scope string, r *Request) bool {
+	return s.mayHaveForgotten(scope, r, s.level >= Level5)
+}
+
+func (s *State) mayHaveForgotten(scope string, r *Request, everyGap bool) bool {
 	author := r.Author
-	if r.Credential == SocketCredential || s.level >= Level5 {
+	if everyGap || r.Credential == SocketCredential {
 		author = ""
 	}
 	if !r.HasBase {
@@ -57,7 +61,7 @@ func (s *State) MayHaveForgotten(scope string, r *Request) bool {
 
 // KeptUntilMs returns until when a record of s stays, unless there are too many.
 func (s *State) KeptUntilMs(r *Record) int64 {
-	if s.level < Level5 && s.brief.find(r.Key) != nil {
+	if s.findIn(&s.brief, r.Key, new(lazyHash)) != nil {
 		return r.AtMs + s.settings.briefMs()
 	}
 	return r.AtMs + s.settings.RequestRetentionMs

@@ -102,10 +102,25 @@ func TestVerdictsStayWhileThereIsSpace(t *testing.T) {
 		w.send(sent[i])
 	}
 	for _, c := range sent {
-		want := c.Stamp.ClockMs + 600_000
 		w.is(w.send(c), fsm.OutcomeReplayed, fsm.Written)
-		if until := w.s.KeptUntilMs(w.s.Record("fast", c.Request.ID)); until != want {
-			t.Fatalf("a record is said to stay until %d ms, want %d", until, want)
+	}
+	last := w.s.Record("fast", sent[899].Request.ID)
+	if leftMs := w.s.KeptUntilMs(last) - w.clock; leftMs != fsm.BriefRecordMs {
+		t.Errorf("a brief record is promised for %d ms, although a flood would push it out", leftMs)
+	}
+}
+
+// If this fails, a fast writer takes the verdicts from the releases of other teams, which have no base.
+func TestGapSparesReleasesOfOthers(t *testing.T) {
+	w := protectedWorld(t, fsm.KnownLevel(), 50, 600_000)
+	for i := range 100 {
+		w.sleep(1_000)
+		w.send(w.newPut("ann", []string{"a", "z"}[i%2], true))
+	}
+	for principal, want := range map[string]string{"bob": "not applied", "ann": "unknown"} {
+		w.as = principal
+		if d := w.do(briefID(1_000), &fsm.Release{Resource: "app/lock", LeaseID: "over"}); earlierCopy(d) != want {
+			t.Errorf("the release of %s got %s, %s", principal, d.Code, earlierCopy(d))
 		}
 	}
 }

@@ -62,11 +62,14 @@ func (b *Batch) isLockRequest() bool {
 // mayBeForgotten reports whether the request may have taken effect before, with a record that was
 // dropped since.
 func (b *Batch) mayBeForgotten() bool {
-	r := b.cmd.Request
-	if b.cmd.Op.Kind() == KindSeal { // an administrator may seal anybody's request
-		r.Author = ""
+	scope, r := Scope(b.cmd.Op), &b.cmd.Request
+	switch kind := b.cmd.Op.Kind(); {
+	case kind == KindSeal: // an administrator may seal anybody's request
+		return b.s.mayHaveForgotten(scope, r, true)
+	case kind == KindRelease && !r.HasBase: // it can't run twice, and would never get past the gaps of others
+		return b.s.mayHaveForgotten(scope, r, false)
 	}
-	return b.s.MayHaveForgotten(Scope(b.cmd.Op), &r)
+	return b.s.MayHaveForgotten(scope, r)
 }
 
 // refuseExpired refuses a request that may be forgotten.

@@ -105,6 +105,8 @@ func (u recordUse) plus(more recordUse) recordUse {
 	return recordUse{u.count + more.count, u.short + more.short, u.bytes + more.bytes}
 }
 
+func (u recordUse) whole() recordUse { return u.plus(shortUse(-u.short)) }
+
 // weight returns what the records count towards Settings.MaxRequests.
 func (u recordUse) weight() int64 { return u.count - u.short + (u.short+shortPerWhole-1)/shortPerWhole }
 

@@ -70,19 +70,17 @@ func (t *recordTable) findRecord(key string) *Record { return t.findHashed(key, 
 
 // findHashed is findRecord for a caller that needs the hash again.
 func (t *recordTable) findHashed(key string, hash *lazyHash) *Record {
-	for _, l := range [...]*recordList{&t.lasting, &t.brief} {
-		var r *Record
-		if l.byAge.len() > 0 {
-			r = l.find(key)
-		}
-		if r == nil && l.short.Len() > 0 {
-			r = l.short.find(key, hash.get(&t.hashKey, key))
-		}
-		if r != nil {
-			return r
-		}
+	if r := t.findIn(&t.lasting, key, hash); r != nil || t.brief.total.count == 0 {
+		return r
 	}
-	return nil
+	return t.findIn(&t.brief, key, hash)
+}
+
+func (t *recordTable) findIn(l *recordList, key string, hash *lazyHash) *Record {
+	if r := l.find(key); r != nil || l.short.Len() == 0 {
+		return r
+	}
+	return l.short.find(key, hash.get(&t.hashKey, key))
 }
 
 func (t *recordTable) recordUse() recordUse { return t.lasting.total.plus(t.brief.total) }

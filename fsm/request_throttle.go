@@ -55,7 +55,8 @@ func (s *State) findThrottles(evenRate int64) *throttles {
 //  1. Its largest writers are slowed once a burst has used up a part of its steadyRate. Waiting until it is full
 //     would stop them altogether, until their first records expire. That part is a half with whole records, and a
 //     quarter with short ones. A quarter of those is still the longer burst, and leaves a more even rate.
-//  2. They keep evenRate. If the store is too small for that, records stay for a shorter time.
+//  2. Each gets the same share of the load, but keeps evenRate. If the store is too small for that, records stay
+//     for a shorter time.
 //  3. Where checkRecordShare would refuse the largest one, it is slowed further instead, until it has made up for
 //     its burst. With more writers than nodes that would not save any record.
 func (s *State) throttleList(l *recordList, load, keptMs, evenRate int64) map[string]int64 {
@@ -73,15 +74,17 @@ func (s *State) throttleList(l *recordList, load, keptMs, evenRate int64) map[st
 	share := rate / int64(len(names)) / max(1, int64(s.members.Len()))
 	rates := make(map[string]int64, len(names))
 	for _, name := range names {
-		rates[name] = max(evenRate, share)
-	}
-	if s.settings.guardsShares(capacity) && len(names) <= s.members.Len() {
-		rates[largest] = max(1, evenRate/8, share)
+		own, least := l.useOf(name), evenRate
+		if name == largest && own.isMostlyWhole(&s.settings) && own.fitsEvenRate(&s.settings) && len(names) <= s.members.Len() {
+			least = max(1, evenRate/8)
+		}
+		rates[name] = max(least, share*own.capacity(&s.settings)/max(1, capacity))
 	}
 	return rates
 }
 
-// largestWriters returns the principals that use at least half as much as the largest one, and that one.
+// largestWriters returns the principals that use at least half as much as the largest one or could use up
+// briefReserve, and the largest one.
 func (l *recordList) largestWriters(limits *Settings) (names []string, largest string) {
 	most := int64(-1)
 	l.byPrincipal.Ascend("", func(name string, use recordUse) bool {
@@ -91,7 +94,7 @@ func (l *recordList) largestWriters(limits *Settings) (names []string, largest s
 		return true
 	})
 	l.byPrincipal.Ascend("", func(name string, use recordUse) bool {
-		if 2*use.load(limits) >= most {
+		if load := use.load(limits); 2*load >= most || load >= briefReserve {
 			names = append(names, name)
 		}
 		return true
@@ -118,21 +121,31 @@ func (b *Batch) checkRecordShare() *Decision {
 	return b.refuseLimit(LimitRequests, most)
 }
 
-// isFilledBy reports whether the records that must stay nearly reach a limit, and a principal has most of them.
-// Their number alone doesn't say that, if some are short or spare.
+// isFilledBy reports whether the records that must stay nearly reach a limit because of a principal. Their number
+// alone doesn't say that, if some are short or spare. Short records that come at evenRate fill no store that is large
+// enough. So a writer of those is only to blame if it has more than the throttle allows.
 func (s *State) isFilledBy(principal string) bool {
 	all, own := s.lasting.total, s.lasting.useOf(principal)
 	if !s.hasSpareRecord() {
 		all, own = all.plus(s.brief.total), own.plus(s.brief.useOf(principal))
 	}
-	limits := &s.settings
-	return limits.guardsShares(all.count) && all.load(limits) >= nearly(fullLoad) && own.load(limits) > fullLoad/2
+	limits, allowed := &s.settings, int64(fullLoad-briefReserve)
+	if own.isMostlyWhole(limits) {
+		allowed = fullLoad / 2
+	}
+	return all.load(limits) >= nearly(fullLoad) && own.load(limits) > allowed && own.fitsEvenRate(limits)
 }
 
-// guardsShares reports whether checkRecordShare may refuse requests in a store with so many records. It never does
-// if the store is too small for MaxRequests whole ones, because evenRate alone could fill that.
-func (s *Settings) guardsShares(count int64) bool {
-	return min(count, s.recordShare()/leastRecordSize) >= nearly(s.MaxRequests)
+func (u recordUse) isMostlyWhole(limits *Settings) bool {
+	return 2*u.whole().load(limits) > u.load(limits)
+}
+
+// fitsEvenRate reports whether the store is large enough to keep whole records like those of u, if they come at
+// evenRate. A smaller one refuses nobody.
+func (u recordUse) fitsEvenRate(limits *Settings) bool {
+	whole := u.whole()
+	size := max(leastRecordSize, whole.bytes/max(1, whole.count))
+	return limits.recordShare()/size >= nearly(limits.MaxRequests)
 }
 
 func nearly(limit int64) int64 { return limit - limit/64 }

@@ -190,6 +190,39 @@ func TestSmallStoreKeepsTheFixedRate(t *testing.T) {
 	}
 }
 
+// If this fails, a flood of whole records goes unchecked beside a writer with many short ones, which is slowed below
+// the fixed rate or refused in its place.
+func TestFloodOfWholeRecordsSparesPuts(t *testing.T) {
+	const retentionMs, stepMs, nodes, fixedRate = 20_000, 100, 3, 40
+	w := protectedWorld(t, fsm.Level5, 2_400, retentionMs)
+	b := w.s.Begin()
+	for w.clock = stepMs; w.clock <= 3*retentionMs; w.clock += stepMs {
+		access := b.Head().Access
+		writes := func(principal string, offered int64) int64 {
+			if rate, _ := access.WriteRate(principal, ""); rate != 0 {
+				offered = min(offered, rate*nodes)
+			}
+			return offered * stepMs / 1000
+		}
+		if rate, _ := access.WriteRate("ann", ""); rate != 0 && rate < fixedRate {
+			t.Fatalf("at %d ms, puts are limited to %d", w.clock, rate)
+		}
+		for range writes("ann", 1_400) {
+			w.is(w.applyTo(b, w.newPut("ann", "app/ann", false)), fsm.OutcomeApplied, fsm.Written)
+		}
+		if w.clock < retentionMs*3/2 {
+			continue
+		}
+		for range writes("root", 600) {
+			w.applyTo(b, fsm.NewCommand(w.newPut("root", "k", false).Request, &fsm.Delete{Key: "missing"}))
+		}
+		expiresMs, _ := b.State().NextCleanup()
+		if early := expiresMs - w.clock; early > retentionMs/4 {
+			t.Fatalf("at %d ms, records are dropped %d ms early", w.clock, early)
+		}
+	}
+}
+
 // applyTo is a quicker send for long histories, in which each command takes a revision.
 func (w *world) applyTo(b *fsm.Batch, c *fsm.Command) fsm.Decision {
 	w.at.Index++

@@ -49,7 +49,7 @@ func (l *recordList) useSince(clockMs int64) recordUse {
 
 // estimate returns what so many whole records of average size and so many short ones take.
 func (l *recordList) estimate(whole, short int64) recordUse {
-	all := l.total.plus(shortUse(-l.total.short))
+	all := l.total.whole()
 	return shortUse(short).plus(recordUse{count: whole, bytes: whole * (all.bytes / max(1, all.count))})
 }
 

@@ -56,7 +56,7 @@ var bugs = []bug{
 	},
 	{
 		what: "a brief request takes effect twice if another principal sends it again",
-		file: "fsm/request_brief.go", old: " || s.level >= Level5 {", new: " {",
+		file: "fsm/request_brief.go", old: "r, s.level >= Level5)", new: "r, false)",
 	},
 	{
 		what: "a write with a short record takes effect twice after a restore",
