@@ -52,6 +52,7 @@ func (d *postgresGuard) connect(ctx context.Context, url string) error {
 	if err != nil { // as when the role may have only one connection
 		d.warn("the way to the database could not be checked for a pooler: " + err.Error())
 	}
+	db.SetMaxIdleConns(1) // only that check needs two
 	d.mixesNames = append(d.mixesNames, mixes)
 	if mixes {
 		return nil
