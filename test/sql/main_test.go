@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	for _, pair := range os.Environ() { // a test must never reach a database or a cluster of whoever runs it
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "FENCEKV_") && name != "FENCEKV_BINARY" && name != counterparts.Variable {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "FENCEKV_") && name != "FENCEKV_BINARY" {
 			os.Unsetenv(name)
 		}
 	}

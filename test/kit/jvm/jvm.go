@@ -55,6 +55,7 @@ type ClassPath []string
 
 // Client compiles the Java client. It returns its classes and the jars of /usr/share/java with the
 // given names, such as "postgresql". It skips the test if the JDK or a jar is missing.
+// A chosen driver for PostgreSQL replaces Debian's.
 func Client(t testing.TB, jars ...string) ClassPath {
 	t.Helper()
 	if counterparts.Chosen(t, "java") == nil && !hasJDK() {
@@ -62,6 +63,10 @@ func Client(t testing.TB, jars ...string) ClassPath {
 	}
 	var libraries ClassPath
 	for _, name := range jars {
+		if driver := counterparts.Chosen(t, "pgjdbc"); driver != nil && name == "postgresql" {
+			libraries = append(libraries, driver.Jars...)
+			continue
+		}
 		jar, err := filepath.EvalSymlinks("/usr/share/java/" + name + ".jar")
 		if err != nil {
 			t.Skipf("needs Debian's %s.jar", name)

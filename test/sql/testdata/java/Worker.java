@@ -30,7 +30,7 @@ class Worker {
     void run() throws Exception;
   }
 
-  public static void main(String[] args) {
+  public static void main(String[] args) throws Exception {
     Worker worker = URL.contains("postgresql") ? new OnPostgres() : new OnMariadb();
     for (Scanner input = new Scanner(System.in); input.hasNextLine();) {
       System.out.println(state(() -> worker.run(input.nextLine())));

@@ -19,6 +19,7 @@ import java.util.Arrays;
 import java.util.Base64;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -43,10 +44,10 @@ final class Certificates implements Supplier<SSLContext> {
   private final Path key;
   private final Trouble trouble = new Trouble("the previous files for TLS stay in use");
 
-  // Guarded by this.
+  private final ReentrantLock loading = new ReentrantLock(); // guards changes of the rest
   private long readAt;
   private List<String> contents;
-  private SSLContext context;
+  private volatile SSLContext context;
 
   Certificates(Platform platform, Path ca, Path cert, Path key) {
     this.platform = platform;
@@ -57,13 +58,17 @@ final class Certificates implements Supplier<SSLContext> {
   }
 
   @Override
-  public synchronized SSLContext get() {
-    if (platform.monotonic() - readAt >= REREAD_AFTER) {
+  public SSLContext get() {
+    if (loading.tryLock()) { // no renewal waits while another thread reads the files
       try {
-        load();
-        trouble.clear();
+        if (platform.monotonic() - readAt >= REREAD_AFTER) {
+          load();
+          trouble.clear();
+        }
       } catch (IllegalArgumentException e) { // somebody may be replacing the files right now
         trouble.report(new UnavailableException(e.getMessage(), e));
+      } finally {
+        loading.unlock();
       }
     }
     return context;

@@ -34,7 +34,7 @@ final class FencedConnection {
     this.loan = loan;
     this.beforeStatement = beforeStatement;
     this.onClose = onClose;
-    this.view = wrap(Connection.class, loan.connection(), null);
+    this.view = wrap(Connection.class, loan.connection(), null, null);
   }
 
   /** Returns the connection that the program uses. */
@@ -66,19 +66,21 @@ final class FencedConnection {
     loan.connection().close();
   }
 
-  private <T> T wrap(Class<T> type, Object target, Object parent) {
+  private <T> T wrap(Class<T> type, Object target, Object parent, String sql) {
     return type.cast(Proxy.newProxyInstance(FencedConnection.class.getClassLoader(),
-        new Class<?>[] {type}, new Forwarder(target, parent)));
+        new Class<?>[] {type}, new Forwarder(target, parent, sql)));
   }
 
   /** Handles the calls to the connection, or to an object that came from it. */
   private final class Forwarder implements InvocationHandler {
     private final Object target;
     private final Object parent;
+    private final String prepared; // null unless the target is a prepared statement
 
-    Forwarder(Object target, Object parent) {
+    Forwarder(Object target, Object parent, String sql) {
       this.target = target;
       this.parent = parent;
+      this.prepared = target instanceof PreparedStatement ? sql : null;
     }
 
     @Override
@@ -100,8 +102,9 @@ final class FencedConnection {
       if (Sql.sendsStatement(name) || name.equals("unwrap")) {
         beforeStatement.run();
       }
-      Object result = loan.interceptor().intercept(name, args, () -> forward(method, args));
-      return wrapResult(method.getReturnType(), result, proxy);
+      String sql = Sql.takesSql(name, args) ? (String) args[0] : prepared;
+      Object result = loan.interceptor().intercept(name, args, sql, () -> forward(method, args));
+      return wrapResult(method.getReturnType(), result, proxy, sql);
     }
 
     private Object forward(Method method, Object[] args) throws SQLException {
@@ -119,13 +122,13 @@ final class FencedConnection {
       }
     }
 
-    private Object wrapResult(Class<?> type, Object result, Object proxy) {
+    private Object wrapResult(Class<?> type, Object result, Object proxy, String sql) {
       if (type == Connection.class) {
         return view;
       } else if (type == Statement.class && parent instanceof Statement) {
         return parent;
       }
-      return result != null && WRAPPED.contains(type) ? wrap(type, result, proxy) : result;
+      return result != null && WRAPPED.contains(type) ? wrap(type, result, proxy, sql) : result;
     }
   }
 

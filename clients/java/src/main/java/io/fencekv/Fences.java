@@ -4,6 +4,7 @@ import java.sql.SQLException;
 import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
 
 /** Implements {@link Lease#fence}. A repeated call does only the steps that are still missing. */
@@ -29,24 +30,29 @@ final class Fences {
 
   /** The progress with one data source. A slow database holds up no other. */
   private final class Fence {
+    private final ReentrantLock lock = new ReentrantLock(); // guards the rest
     private FencedDataSource fenced;
     private String point;
     private boolean reported;
     private boolean inDoubt;
 
-    synchronized FencedDataSource complete(DataSource source, DataSourceFactory factory)
-        throws SQLException {
-      lease.check();
-      if (fenced == null) {
-        var attempt = new FencedDataSource(lease, source, factory);
-        point = attempt.register(() -> retireAtRelease(attempt));
-        fenced = attempt;
+    FencedDataSource complete(DataSource source, DataSourceFactory factory) throws SQLException {
+      lock.lock();
+      try {
+        lease.check();
+        if (fenced == null) {
+          var attempt = new FencedDataSource(lease, source, factory);
+          point = attempt.register(() -> retireAtRelease(attempt));
+          fenced = attempt;
+        }
+        if (!reported) {
+          lease.reportEnforced(point);
+          reported = true;
+        }
+        return fenced;
+      } finally {
+        lock.unlock();
       }
-      if (!reported) {
-        lease.reportEnforced(point);
-        reported = true;
-      }
-      return fenced;
     }
 
     // Not at once, because the caller may try again with the same token.

@@ -3,6 +3,7 @@ package io.fencekv;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -18,7 +19,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   private final LiveSource<T> source;
   private final Trouble trouble;
   private final List<Consumer<? super T>> listeners = new CopyOnWriteArrayList<>();
-  private final Object notifying = new Object(); // keeps the values in order for each listener
+  private final ReentrantLock notifying = new ReentrantLock(); // keeps a listener's values in order
   private volatile T value;
   private volatile Watch watch;
   private volatile boolean closed;
@@ -42,9 +43,12 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
 
   /** Calls a listener with the value now, and from the daemon thread after each change. */
   public void subscribe(Consumer<? super T> listener) {
-    synchronized (notifying) {
+    notifying.lock();
+    try {
       listener.accept(value);
       listeners.add(listener);
+    } finally {
+      notifying.unlock();
     }
   }
 
@@ -113,11 +117,14 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
       return;
     }
     trouble.clear();
-    synchronized (notifying) {
+    notifying.lock();
+    try {
       if (!closed && !next.equals(value)) {
         value = next;
         listeners.forEach(listener -> Log.notifyListener(listener, next));
       }
+    } finally {
+      notifying.unlock();
     }
   }
 }

@@ -49,25 +49,37 @@ final class Pool {
     return new Connection(platform.connect(endpoint, address, context, limit), context);
   }
 
-  synchronized void putBack(Lane lane, Connection connection) {
-    Deque<Idle> kept = idle.computeIfAbsent(lane, unused -> new ArrayDeque<>());
+  void putBack(Lane lane, Connection connection) {
     connection.setDeadline(platform.running() + IDLE_TIMEOUT + CONNECT_TIMEOUT);
-    kept.push(new Idle(connection, platform.now()));
-    if (closed || kept.size() > MAX_IDLE) {
-      kept.removeLast().connection().close();
+    Idle surplus;
+    synchronized (this) {
+      Deque<Idle> kept = idle.computeIfAbsent(lane, unused -> new ArrayDeque<>());
+      kept.push(new Idle(connection, platform.now()));
+      surplus = closed || kept.size() > MAX_IDLE ? kept.removeLast() : null;
+    }
+    if (surplus != null) {
+      surplus.connection().close();
     }
   }
 
   /** Makes the next try in a lane look its name up, and use a new connection. */
-  synchronized void drop(Lane lane) {
-    for (Idle next = pollIdle(lane); next != null; next = pollIdle(lane)) {
-      next.connection().close();
+  void drop(Lane lane) {
+    Deque<Idle> dropped;
+    synchronized (this) {
+      dropped = idle.remove(lane);
+    }
+    if (dropped != null) {
+      dropped.forEach(each -> each.connection().close());
     }
   }
 
-  synchronized void close() {
-    closed = true;
-    idle.keySet().forEach(this::drop);
+  void close() {
+    List<Lane> lanes;
+    synchronized (this) {
+      closed = true;
+      lanes = List.copyOf(idle.keySet());
+    }
+    lanes.forEach(this::drop);
   }
 
   /** Returns how many addresses a host had at its last lookup, or 0 before the first. */

@@ -6,7 +6,7 @@ import java.sql.SQLWarning;
 import java.util.List;
 import javax.sql.DataSource;
 
-/** Registers a token with the guard in PostgreSQL. {@link PostgresTransactions} shows it. */
+/** Registers a token with the guard in PostgreSQL. {@link PostgresSession} shows it. */
 final class PostgresGuard implements SqlGuard {
   private static final String NO_SUCH_FUNCTION = "42883";
 
@@ -29,10 +29,17 @@ final class PostgresGuard implements SqlGuard {
         set_config('client_min_messages', 'warning', true),
         set_config('fencekv.cluster', ?, true)""";
 
+  /** Replaces fencekv_gaps for the guards before version 3, whose age alone is no gap. */
+  private static final String GAP_OF_OLD_GUARD = """
+      SELECT 'The guard is outdated, and ignores --per-transaction. Run fencekv postgres repair.'
+      FROM pg_trigger WHERE position(convert_to(?::text, getdatabaseencoding())
+        || decode('00', 'hex') || 'per-transaction'::bytea IN tgargs) = 1 LIMIT 1""";
+
   private final Lease lease;
   private final Platform platform;
   private final String storeId;
   private final DataSource pool;
+  private final PostgresPoolers poolers = new PostgresPoolers();
   private final Thread unblocker = new Thread(this::unblock, "fencekv-unblock");
   private volatile boolean retired;
 
@@ -65,14 +72,16 @@ final class PostgresGuard implements SqlGuard {
   @Override
   public List<String> gaps() throws SQLException {
     try {
-      // No pooler matters, because the token is in the transactions.
+      // No pooler matters, because a session gets the token only where that is safe.
       return Sql.once(pool, connection -> call(connection, "fencekv_gaps", false)).lines().toList();
     } catch (SQLException e) {
       if (!Sql.state(e).equals(NO_SUCH_FUNCTION)) {
         throw e;
       }
-      return List.of(
-          "The guard is outdated, and can't list its gaps. Run fencekv postgres repair.");
+      return Sql.once(pool, connection -> {
+        connection.setAutoCommit(true);
+        return Sql.row(connection, GAP_OF_OLD_GUARD, lease.resource());
+      });
     }
   }
 
@@ -80,14 +89,17 @@ final class PostgresGuard implements SqlGuard {
   public Loan borrow(List<Long> tokens) throws SQLException {
     Connection connection = pool.getConnection();
     try {
-      Sql.limited(connection, used -> {
+      PostgresSession session = Sql.limited(connection, used -> {
         checkNoWrites(used);
         used.setAutoCommit(true); // ends the transaction of that check
-        return null;
+        String name = PostgresNames.withTokens(tokens, used);
+        if (!poolers.keepNamePrivate(used)) {
+          return PostgresSession.unnamed(used, name);
+        }
+        boolean nested = tokens.size() > 1 || !PostgresNames.outerTokens().isEmpty();
+        return PostgresSession.named(used, name, nested ? null : lease.resource());
       });
-      var transactions =
-          new PostgresTransactions(connection, PostgresNames.withTokens(tokens, connection));
-      return new Loan(connection, transactions::cleanUp, transactions);
+      return new Loan(connection, session::cleanUp, session);
     } catch (SQLException | RuntimeException e) {
       Sql.discard(connection);
       throw e;

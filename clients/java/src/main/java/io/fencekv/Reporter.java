@@ -4,6 +4,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
 
 /** Keeps the newest report of a consumer in a registered key. */
 final class Reporter {
@@ -13,7 +14,7 @@ final class Reporter {
   private final Tasks tasks;
   private final String key;
 
-  // Guarded by this.
+  private final ReentrantLock lock = new ReentrantLock(); // guards the rest
   private Map<String, Object> report;
   private Registration registration; // null before the first report
   private boolean closed;
@@ -43,21 +44,32 @@ final class Reporter {
     if (healthy) {
       fields.putAll(Map.of("running", revision, "runningHeld", view.held()));
     }
-    Registration updated = update(fields, healthy);
+    Registration updated;
+    lock.lock();
+    try {
+      updated = update(fields, healthy);
+    } finally {
+      lock.unlock();
+    }
     if (updated != null && !healthy) {
       updated.awaitPut();
     }
   }
 
-  synchronized void close() {
-    closed = true;
-    if (registration != null) {
-      registration.close();
+  void close() {
+    lock.lock();
+    try {
+      closed = true;
+      if (registration != null) {
+        registration.close();
+      }
+    } finally {
+      lock.unlock();
     }
   }
 
   /** Returns null if there was nothing to write. */
-  private synchronized Registration update(Map<String, Object> fields, boolean healthy) {
+  private Registration update(Map<String, Object> fields, boolean healthy) {
     var next = new HashMap<>(report);
     next.putAll(fields);
     next.values().removeIf(value -> "".equals(value) || List.of().equals(value));

@@ -4,6 +4,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -36,6 +37,19 @@ final class Sql {
   static boolean sendsStatement(String method) {
     return method.startsWith("execute") || method.equals("insertRow")
         || method.equals("updateRow") || method.equals("deleteRow");
+  }
+
+  /** Reports whether the first argument of a call is SQL that will be run. */
+  static boolean takesSql(String method, Object[] args) {
+    return args != null && args[0] instanceof String && (method.startsWith("execute")
+        || method.startsWith("prepare") || method.equals("addBatch"));
+  }
+
+  /** Runs a statement without parameters. */
+  static void send(Connection connection, String sql) throws SQLException {
+    try (Statement statement = connection.createStatement()) {
+      statement.execute(sql);
+    }
   }
 
   /** Runs work that can safely run twice, until the database has decided on it. */

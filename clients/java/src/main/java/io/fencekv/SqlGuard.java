@@ -26,9 +26,10 @@ interface SqlGuard {
 
   /** Surrounds the program's calls to a connection, its statements and their results. */
   interface Interceptor {
-    Interceptor NONE = (method, args, call) -> call.run();
+    Interceptor NONE = (method, args, sql, call) -> call.run();
 
-    Object intercept(String method, Object[] args, Invocation call) throws SQLException;
+    /** The SQL is that of the call or of its prepared statement, or null. */
+    Object intercept(String method, Object[] args, String sql, Invocation call) throws SQLException;
   }
 
   /** One call to the driver. */

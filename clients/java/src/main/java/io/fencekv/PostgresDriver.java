@@ -1,0 +1,42 @@
+package io.fencekv;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+
+/** Asks PostgreSQL's driver for what JDBC doesn't say, without depending on it. */
+final class PostgresDriver {
+  /** The driver's own connection, and the process that has greeted it. A pooler makes one up. */
+  record Greeting(Object connection, String pid) {}
+
+  private PostgresDriver() {}
+
+  /** Returns null for another driver. */
+  static Greeting greetingOf(Connection connection) {
+    try {
+      Class<?> type = Class.forName(
+          "org.postgresql.PGConnection", false, connection.getClass().getClassLoader());
+      Object own = connection.unwrap(type);
+      return new Greeting(own, type.getMethod("getBackendPID").invoke(own).toString());
+    } catch (ReflectiveOperationException | SQLException e) {
+      return null;
+    }
+  }
+
+  /**
+   * Reports whether the server has refused to start a statement, because a transaction is open. The
+   * SQLSTATE alone doesn't prove that, because a procedure can raise it in the middle of its work.
+   */
+  static boolean refusesToStartInTransaction(SQLException e) {
+    try {
+      Object error = get(e, "getServerErrorMessage");
+      return error != null && "PreventInTransactionBlock".equals(get(error, "getRoutine"))
+          && get(error, "getWhere") == null;
+    } catch (ReflectiveOperationException otherDriver) {
+      return false;
+    }
+  }
+
+  private static Object get(Object target, String method) throws ReflectiveOperationException {
+    return target.getClass().getMethod(method).invoke(target);
+  }
+}

@@ -1,0 +1,136 @@
+package sql_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
+	"github.com/fencekv/fencekv/test/kit/jvm"
+)
+
+// javaOutput runs a JVM that must succeed, and returns its lines.
+func javaOutput(s *stage, url string, line []string) []string {
+	s.t.Helper()
+	cmd := s.command(s.place, append([]string{"JDBC_URL=" + url}, line...)...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	output, err := cmd.Output()
+	if err != nil {
+		s.t.Fatalf("java: %v\n%s%s", err, output, &stderr)
+	}
+	return strings.FieldsFunc(string(output), func(r rune) bool { return r == '\n' })
+}
+
+// If this fails, an application with virtual threads hangs under its lease. Later versions of Java
+// would hide that, and Debian's driver blocks inside its own monitors.
+func TestJavaVirtualThreads(t *testing.T) {
+	t.Parallel()
+	java, driver := counterparts.Need(t, "java-21"), counterparts.Need(t, "pgjdbc-42.7")
+	classes := javaClasses(t)
+	if counterparts.Chosen(t, "pgjdbc") == nil {
+		classes = slices.Concat(jvm.ClassPath(driver.Jars), classes)
+	}
+	line := classes.Command("-Djdk.virtualThreadScheduler.maxPoolSize=1", "VirtualThreads").Args
+	line[0] = java.Program("java")
+	for _, perTransaction := range []bool{false, true} {
+		s := unprotectedStage(t, newDatabase(t))
+		s.owner.must(pgguard.Rule{Lock: daily, PerTransaction: perTransaction}.Protect("reports"))
+		versions := javaOutput(s, javaURL(s.place), line)
+		java.Met(t, versions[0])
+		driver.Met(t, versions[1])
+		s.checkReport("empty!!!!!!")
+	}
+}
+
+// If this fails, a fenced connection starts work twice, or differs from a bare one in a way that the
+// manual doesn't name.
+func TestJavaSameAsBare(t *testing.T) {
+	t.Parallel()
+	const objects = `CREATE SCHEMA @; CREATE TABLE @.items (id int PRIMARY KEY); CREATE SEQUENCE @.starts;
+		CREATE PROCEDURE @.work(commits boolean) LANGUAGE plpgsql AS $$ BEGIN
+			INSERT INTO @.items VALUES (nextval('@.starts'));
+			IF commits THEN COMMIT; END IF;
+			INSERT INTO @.items VALUES (0);
+		END $$`
+	inTransactions := []string{
+		"COPY: [FK428] rows=0 starts=0",
+		"LOCK without a transaction: [00000] rows=0 starts=0",
+		"block that commits: [2D000] rows=0 starts=1",
+		"long batch: [22012, 0] rows=0 starts=300",
+		"prepared procedure: [2D000] rows=0 starts=1",
+		"procedure that commits: [2D000] rows=0 starts=1",
+		"script in a transaction: [00000, FK428] rows=1 starts=1",
+		"script with COMMIT: [FK428] rows=1 starts=1",
+	}
+	for name, c := range map[string]struct {
+		way            func(testing.TB, place) place
+		perTransaction bool
+		differences    []string
+	}{
+		"direct":    {ways["direct"], false, []string{}},
+		"PgBouncer": {ways["PgBouncer"], false, []string{}},
+		"per transaction": {ways["direct"], true, append([]string{
+			"BEGIN: [00000, FK428, 00000, 00000, FK428, 00000] rows=0 starts=0",
+			"new column: [00000, 0A000] rows=0 starts=0",
+		}, inTransactions...)},
+		"forgetful pooler": {forgetfulPoolers["own name"], false, append([]string{
+			"BEGIN: [0A000, 0A000, 0A000, 0A000, 0A000, 0A000] rows=0 starts=0",
+		}, inTransactions...)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := unprotectedStage(t, newDatabase(t))
+			s.owner.must(strings.ReplaceAll(objects, "@", "bare"))
+			s.owner.must(strings.ReplaceAll(objects, "@", "fenced"))
+			s.owner.must(pgguard.Rule{Lock: daily, PerTransaction: c.perTransaction}.Protect("fenced.items"))
+			s.owner.must(pgguard.Rule{Lock: "unrelated", PerTransaction: true}.Protect("reports"))
+			p := c.way(t, s.place)
+			url := javaURL(p)
+			if p == s.place {
+				url = strings.Replace(url, "prepareThreshold=0&", "", 1)
+			}
+			got := javaOutput(s, url, javaClasses(t).Command("SameAsBare").Args)
+			slices.Sort(got)
+			slices.Sort(c.differences)
+			if diff := cmp.Diff(c.differences, got); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+}
+
+// If this fails, a frozen holder's advisory lock, such as that of a migration tool, blocks its successor.
+func TestJavaAdvisoryLock(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	a, b := javaStart(s, javaURL(s.place)), javaStart(s, javaURL(s.place))
+	for _, perTransaction := range []bool{false, true} {
+		s.owner.must(pgguard.Rule{Lock: daily, PerTransaction: perTransaction}.Protect("reports"))
+		a.must("fence", `SELECT pg_advisory_lock(7)`)
+		javaTakeOver(s, a, b)
+		b.must(`SET lock_timeout = '1min'`, `SELECT pg_advisory_xact_lock(7)`, "release")
+		a.expect(update, javaEnded...)
+	}
+}
+
+// Without its two settings, PgBouncer passes a session's name on. If this fails, the client takes a
+// change of the server's connection for proof that it doesn't.
+func TestJavaBehindLeakingPgBouncer(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	pooled := s.behindPooler(t, "server_round_robin = 1", "default_pool_size = 3")
+	nameless := []session{pooled.session(t, ""), pooled.session(t, ""), pooled.session(t, "")}
+	for _, statement := range []string{`BEGIN`, `COMMIT`} { // fills the pool
+		for _, other := range nameless {
+			other.must(statement)
+		}
+	}
+	javaStart(s, javaURL(pooled)).must("fence", `COMMIT`, update)
+	for _, other := range nameless {
+		other.expect(noToken, update)
+	}
+}
