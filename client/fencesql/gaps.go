@@ -8,6 +8,13 @@ import (
 	"github.com/fencekv/fencekv/internal/sqlguard/pgcheck"
 )
 
+// gapOfOldGuard replaces fencekv_gaps for the guards before version 3. Their age is a gap only if a
+// table of the lock has --per-transaction, or a pooler calls for that.
+const gapOfOldGuard = `SELECT CASE WHEN EXISTS (SELECT FROM pg_trigger WHERE position(
+		convert_to($1::text, getdatabaseencoding()) || decode('00', 'hex') || 'per-transaction'::bytea IN tgargs) = 1)
+	THEN 'The guard is outdated, and ignores --per-transaction. Run fencekv postgres repair.'
+	WHEN $2::boolean THEN 'A pooler mixes up names. Protect the tables again, with --per-transaction.' ELSE '' END`
+
 // logGaps warns of the ways around the guard. The lock works without this check. It returns
 // whether one of them is a pooler that mixes up names.
 func (db guarded) logGaps(ctx context.Context, lock string) (mixesNames bool) {
@@ -20,8 +27,10 @@ func (db guarded) logGaps(ctx context.Context, lock string) (mixesNames bool) {
 	var gaps string
 	err := db.QueryRowContext(ctx, `SELECT `+db.home+`fencekv_gaps($1, $2)`, lock, mixesNames).Scan(&gaps)
 	if sqlState(err) == "42883" {
-		gaps = "The guard is outdated, and can't list its gaps. Run fencekv postgres repair."
-	} else if err != nil {
+		slog.DebugContext(ctx, "fencekv: the guard is outdated, and can't list its gaps", "lock", lock)
+		err = db.QueryRowContext(ctx, gapOfOldGuard, lock, mixesNames).Scan(&gaps)
+	}
+	if err != nil {
 		slog.WarnContext(ctx, "fencekv: the guard could not be checked", "lock", lock, "reason", err)
 	}
 	for gap := range strings.Lines(gaps) {

@@ -3,6 +3,7 @@ package sql_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,8 +31,8 @@ func TestUpgrade(t *testing.T) {
 		admin := s.as("postgres").session(t, "")
 		s.owner.must(releasedGuard(t))
 		admin.must(releasedGuard(t))
-		s.fencekv(s.place, 8, "The guard is outdated", "postgres", "status", "--exit-code")
-		s.locked(s.place, 0, "The guard is outdated", "psql", "-Xc", update)
+		s.fencekv(s.place, 0, "The guard is outdated", "postgres", "status", "--exit-code")
+		s.locked(s.place, 0, "UPDATE 1", "psql", "-Xc", update)
 		s.owner.must(`SELECT fencekv_register($1, 100)`, daily)
 		open := s.session(t, "fencekv:100")
 		open.must(`BEGIN; INSERT INTO reports VALUES (2)`)
@@ -107,11 +108,10 @@ func TestUpgradeFromVersion2(t *testing.T) {
 	admin.must(guardOf(t, "145e8b72"))
 	admin.must(`GRANT ALL ON fencekv_fences, fencekv_holders TO app`)
 
-	const outdated = "The guard is outdated, and can't list its gaps. Run fencekv postgres repair."
-	s.locked(pooled, 0, "The guard is outdated", "sh", "-c", `psql -Xc "SELECT fencekv_use('$PGAPPNAME'); $0"`, update)
+	s.locked(pooled, 0, "A pooler passes", "sh", "-c", `psql -Xc "SELECT fencekv_use('$PGAPPNAME'); $0"`, update)
 	output, err := s.command(pooled, "PYTHONPATH=../../clients/python/src", python, "-B", "testdata/take_over.py").CombinedOutput()
-	checkHas(t, fmt.Sprint(err, " ", string(output)), "<nil> the guard of 'reports/daily' has a gap: "+outdated)
-	a, b := javaStart(s, javaURL(pooled), "GAPS="+outdated), javaStart(s, javaURL(pooled))
+	checkHas(t, fmt.Sprint(err, " ", string(output)), "<nil> the guard of 'reports/daily' has a gap: A pooler mixes up names")
+	a, b := javaStart(s, javaURL(pooled), "GAPS="), javaStart(s, javaURL(pooled))
 	a.must("gaps", "fence", update)
 	javaTakeOver(s, a, b)
 	a.expect(update, stale)
@@ -119,7 +119,7 @@ func TestUpgradeFromVersion2(t *testing.T) {
 	b.must("begin", update)
 	s.fencekv(s.as("postgres"), 0, "", "postgres", "repair")
 	b.must(update, "commit")
-	admin.must(`DO $$ BEGIN ASSERT fencekv_guard_version() = 3; END $$`)
+	admin.must(`DO $$ BEGIN ASSERT fencekv_guard_version() > 2; END $$`)
 	admin.must(guardOf(t, "145e8b72"))
 	admin.must(`SELECT fencekv_gaps('', false)`)
 	b.must(update, "commit")
@@ -127,4 +127,55 @@ func TestUpgradeFromVersion2(t *testing.T) {
 	if status := s.fencekv(s.place, 0, "", "postgres", "status"); strings.Contains(status, "outdated") {
 		t.Errorf("after the upgrade:\n%s", status)
 	}
+}
+
+// If this fails, a new release makes monitoring fail and each job warn, or hides a rule that the old
+// guard ignores. It is not parallel, because it replaces the default logger.
+func TestAgeIsNoGap(t *testing.T) {
+	drivers["psycopg2"].skipIfMissing(t)
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	s := unprotectedStage(t, newDatabase(t))
+	s.owner.must(guardOf(t, "145e8b72"))
+	warnings := func() map[string]string {
+		log.Reset()
+		s.takeOver(daily)
+		ofLock := s.locked(s.place, 0, "", "true")
+		ofPython, err := s.command(s.place, "PYTHONPATH=../../clients/python/src", python, "-B", "testdata/take_over.py").CombinedOutput()
+		check(t, err)
+		return map[string]string{"Go": log.String(), "lock": ofLock, "Python": string(ofPython)}
+	}
+
+	for holder, said := range warnings() {
+		if said != "" {
+			t.Errorf("%s says: %s", holder, said)
+		}
+	}
+	javaStart(s, javaURL(s.place), "GAPS=").must("gaps")
+	s.fencekv(s.place, 0, "The guard is outdated", "postgres", "status", "--exit-code")
+
+	// This is what protect does for a role that may not upgrade the guard.
+	s.owner.must(`SELECT fencekv_protect_with('reports', ARRAY[$1, 'per-transaction'])`, daily)
+	const ignored = "The guard is outdated, and ignores --per-transaction"
+	for _, said := range warnings() {
+		checkHas(t, said, ignored)
+	}
+	javaStart(s, javaURL(s.place), "GAPS="+ignored+". Run fencekv postgres repair.").must("gaps")
+	s.fencekv(s.place, 8, ignored, "postgres", "status", "--exit-code")
+	s.fencekv(s.place, 0, "", "postgres", "repair")
+	s.fencekv(s.place, 0, "", "postgres", "status", "--exit-code")
+}
+
+// If this fails, the status says that DDL is covered on a table that the event triggers of 0.3.0 don't see.
+func TestOldGuardForDDL(t *testing.T) {
+	t.Parallel()
+	s := unprotectedStage(t, newDatabase(t))
+	s.owner.must(releasedGuard(t))
+	s.as("postgres").session(t, "").must(releasedGuard(t))
+	s.protect("app", "reports")
+	s.fencekv(s.place, 0, "The guard for DDL is outdated", "postgres", "status", "--exit-code")
+	s.protect("app", "reports", "--shared-with", "other")
+	s.owner.must(`ALTER TABLE reports ADD unnoticed int`)
+	s.fencekv(s.place, 8, "overlooks reports", "postgres", "status", "--exit-code")
 }

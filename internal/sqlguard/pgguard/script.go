@@ -18,8 +18,9 @@ import (
 )
 
 // The versions of the guard's parts. Release 0.3.0 has version 1 of each, and 0.4.0 version 2.
+// Release 0.5.0 has version 3 of the first.
 const (
-	version       = "3"
+	version       = "4"
 	ddlVersion    = "2" // of ddl.sql
 	fencesVersion = "2" // of the SQL in package fencesql
 )

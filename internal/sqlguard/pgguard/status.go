@@ -16,7 +16,7 @@ type Status struct {
 	CoversDDL  bool     `json:"coversDDL"` // and partitions that are added later
 	LeaksNames bool     `json:"leaksNames"`
 	Gaps       []string `json:"gaps"`            // ways around the triggers, as sentences
-	Notes      []string `json:"notes,omitempty"` // what the guard means for other work, and the last overrides
+	Notes      []string `json:"notes,omitempty"` // what the guard means for other work, its age, and the last overrides
 }
 
 // Table is a protected table. It stands for its partitions, too.

@@ -43,6 +43,14 @@ _HOME = """SELECT coalesce((
           FROM pg_database WHERE datname = current_database()))
     ORDER BY array_position(current_schemas(false), nspname), p.oid LIMIT 1), '')"""
 
+# Replaces fencekv_gaps for the guards before version 3, whose age alone is no gap.
+_GAP_OF_OLD_GUARD = """SELECT CASE WHEN EXISTS (SELECT FROM pg_trigger
+      WHERE position(convert_to(%s::text, getdatabaseencoding()) || decode('00', 'hex')
+        || 'per-transaction'::bytea IN tgargs) = 1)
+    THEN 'The guard is outdated, and ignores --per-transaction. Run fencekv postgres repair.'
+    WHEN %s THEN 'A pooler mixes up names. Protect the tables again, with --per-transaction.'
+    ELSE '' END"""
+
 
 def register(lease: Lease | AsyncLease, *connect: Callable[[], Any]) -> Registration:
     """Do for this program what `fencekv lock --postgres` does for a command.
@@ -146,17 +154,26 @@ class Registration:
                     with suppress(connection.Error), closing(connect()) as second:
                         mixes_names = _mixes_names(connection, second)
                 try:
-                    gaps = self._execute(connection, "fencekv_gaps", mixes_names)
+                    gaps = self._read_gaps(connection, mixes_names)
                 finally:
                     connection.rollback()
         except Exception as error:  # the lock works without this check
             gaps = f"The guard could not be checked: {' '.join(str(error).split())}"
-            if _sqlstate(error) == "42883":
-                gaps = "The guard is outdated, and can't list its gaps. "
-                gaps += "Run fencekv postgres repair."
         for gap in gaps.splitlines():
             _log.warning("the guard of %r has a gap: %s", self._lease.resource, gap)
         return mixes_names
+
+    def _read_gaps(self, connection: Any, mixes_names: bool) -> str:
+        try:
+            return str(self._execute(connection, "fencekv_gaps", mixes_names))
+        except Exception as error:
+            if _sqlstate(error) != "42883":
+                raise
+        _log.debug("the guard of %r is outdated, and can't list its gaps", self._lease.resource)
+        connection.rollback()
+        cursor = connection.cursor()
+        cursor.execute(_GAP_OF_OLD_GUARD, (self._lease.resource, mixes_names))
+        return str(_fetch_value(cursor))
 
     def _unblock(self, connect: Callable[[], Any]) -> None:
         """End the sessions of older holders that block this one, twice a second."""

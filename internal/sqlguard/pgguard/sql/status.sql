@@ -17,6 +17,8 @@ WITH triggers AS ({{triggers}}
 ), versions AS (
   SELECT pronamespace AS home, proname, substring(prosrc FROM '[0-9]+')::numeric AS version FROM pg_proc
   WHERE proname IN ('fencekv_guard_version', 'fencekv_fences_version', 'version')
+), ddl AS (
+  SELECT coalesce(max(version), 1) AS version FROM versions WHERE home = to_regnamespace('fencekv_ddl')
 ), events AS (
   SELECT count(*) > 0 AS installed, count(*) FILTER (WHERE evtenabled IN ('O', 'A')) = 3 AS complete
   FROM pg_event_trigger WHERE evtname IN ('fencekv_change', 'fencekv_before_drop', 'fencekv_drop')
@@ -36,11 +38,13 @@ WITH triggers AS ({{triggers}}
     FROM guards GROUP BY lock HAVING count(*) > 1
   UNION SELECT lock, format('The guard runs as %s, which may no longer update fencekv_fences.', owner) FROM guards
     WHERE NOT has_table_privilege(owner, fences, 'UPDATE')
-  UNION SELECT lock, format('The guard is outdated. To upgrade it, run fencekv postgres repair as %s.', owner) FROM guards g
-    WHERE (SELECT count(*) FROM versions v WHERE v.home = g.home
-           AND version >= CASE proname WHEN 'fencekv_guard_version' THEN {{version}} WHEN 'fencekv_fences_version' THEN {{fencesVersion}} END) < 2
+  UNION SELECT lock, format('The guard is outdated, and ignores --per-transaction on %s. Run fencekv postgres repair as %s.', relation, owner)
+    FROM roots JOIN guards g USING (home, lock) WHERE rule[2] = 'per-transaction'
+      AND NOT EXISTS (SELECT FROM versions v WHERE v.home = g.home AND proname = 'fencekv_guard_version' AND version >= 3)
+  UNION SELECT lock, format('The guard for DDL is outdated, and overlooks %s. Run fencekv postgres repair as a superuser.', relation)
+    FROM roots, events, ddl WHERE complete AND version < 2 AND cardinality(rule) > 1
   UNION SELECT $1::text, 'The guard for DDL is outdated or disabled. Run fencekv postgres repair as a superuser.' FROM events
-    WHERE installed AND NOT (complete AND EXISTS (SELECT FROM versions WHERE home = to_regnamespace('fencekv_ddl') AND version >= {{ddlVersion}}))
+    WHERE installed AND NOT complete
   UNION SELECT lock, format('A pooler passes one client''s application_name on to others, so a name can''t safely show a token. '
                             'Begin each transaction with fencekv_use, and protect %s with --per-transaction.', relation) FROM roots
     WHERE $2::boolean AND rule[2] IS DISTINCT FROM 'per-transaction'
@@ -50,6 +54,11 @@ WITH triggers AS ({{triggers}}
 ), notes(note) AS (
   SELECT format('%I.%I is gone. A new table of that name will be protected, unless you unprotect that full name.', schema, name)
     FROM rules WHERE relation IS NULL
+  UNION SELECT format('The guard is outdated. To upgrade it, run fencekv postgres repair as %s.', owner) FROM guards g
+    WHERE (SELECT count(*) FROM versions v WHERE v.home = g.home
+           AND version >= CASE proname WHEN 'fencekv_guard_version' THEN {{version}} WHEN 'fencekv_fences_version' THEN {{fencesVersion}} END) < 2
+  UNION SELECT 'The guard for DDL is outdated. To upgrade it, run fencekv postgres repair as a superuser.' FROM events, ddl
+    WHERE complete AND version < {{ddlVersion}}
   UNION SELECT format('A change of %s needs the lock if it cascades to rows of %s.', confrelid::regclass, relation)
     FROM roots JOIN pg_constraint ON conrelid = relation AND contype = 'f'
     WHERE (confdeltype IN ('c', 'n', 'd') OR confupdtype IN ('c', 'n', 'd')) AND confrelid NOT IN (SELECT relation FROM protected)
