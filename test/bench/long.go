@@ -76,9 +76,9 @@ func (p *peersRun) measureHeld(ctx context.Context, keys *credentials) error {
 
 // measureMemory fills each store, and then overwrites its keys at a fixed rate.
 func (p *peersRun) measureMemory(ctx context.Context, keys *credentials) error {
-	duration := cmp.Or(p.longTime, memoryTime)
+	duration, written := cmp.Or(p.longTime, memoryTime), min(p.keys, cmp.Or(p.written, p.keys))
 	t, minutes := &table{}, &table{}
-	fmt.Fprintf(t, "\n%d keys, after %s of %d fenced writes a second, with TLS and credentials.\n\n", p.keys, duration, memoryRate)
+	fmt.Fprintf(t, "\n%d keys, after %s of %d fenced writes a second to %d of them, with TLS and credentials.\n\n", p.keys, duration, memoryRate, written)
 	t.head("store", "resident MB of the largest node", "p50 ms", "p99 ms", "longest ms", "failed or not sent")
 	megabytes, slow := map[string]float64{}, map[string]float64{}
 	for _, start := range p.starters(ctx, keys) {
@@ -88,7 +88,7 @@ func (p *peersRun) measureMemory(ctx context.Context, keys *credentials) error {
 			if err := fillKeys(ctx, s, w); err != nil {
 				return err
 			}
-			w.rate, w.duration, w.log = memoryRate, duration, &minuteLog{store: s}
+			w.keys, w.rate, w.duration, w.log = written, memoryRate, duration, &minuteLog{store: s}
 			run := series{store: s, work: w}
 			if err := run.addRun(ctx, ""); err != nil {
 				return err

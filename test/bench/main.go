@@ -46,6 +46,7 @@ type options struct {
 	longTime time.Duration // of each long row of peers; 0 for its usual time
 	etcdTime time.Duration // of etcd in the steady rows; 0 for the same
 	keys     int64         // of the large state
+	written  int64         // keys that the row memory overwrites; 0 for all
 	watchers int           // on all replicas together
 	settings []string      // of peers; nil for all
 	rate     float64       // of the rows with a fixed rate; 0 for half of the highest
@@ -102,6 +103,7 @@ func run(ctx context.Context, args []string) error {
 	f.DurationVar(&o.longTime, "long", 0, "how long to measure the rows steady, steady-no-id, held and memory\n(default: 12m, 12m, 5m and 150s)")
 	f.DurationVar(&o.etcdTime, "steady-etcd", 0, "how long to measure etcd, once for steady and steady-no-id (default: as long as those)")
 	f.Int64Var(&o.keys, "keys", o.keys, "`number` of keys of the large state")
+	f.Int64Var(&o.written, "written", 0, "`number` of those keys that the row memory overwrites (default: all)")
 	f.Func("settings", "`list` of the settings of peers: zones, regions, loopback\n(default: all, and loopback gets half of -duration)",
 		o.setList(&o.settings, settingNames()))
 	f.Float64Var(&o.rate, "rate", 0, "`calls` a second in the rows fixed-write and fixed-read\n(default: half of the slowest store's highest rate)")
@@ -117,8 +119,8 @@ func run(ctx context.Context, args []string) error {
 	if o.rounds < 1 || o.duration <= 0 {
 		return errors.New("-rounds and -duration must be above zero")
 	}
-	if o.longTime < 0 || o.etcdTime < 0 || o.keys < 1 {
-		return errors.New("-long, -steady-etcd and -keys must be above zero")
+	if o.longTime < 0 || o.etcdTime < 0 || o.keys < 1 || o.written < 0 {
+		return errors.New("-long, -steady-etcd, -keys and -written must be above zero")
 	}
 	if o.rate != 0 && !(o.rate >= 1 && o.rate <= 1e6) {
 		return errors.New("-rate must be 1 to 1000000")
