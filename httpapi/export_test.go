@@ -16,9 +16,8 @@ func (h *Handler) Watchers() int { return int(h.gate.Usage().Watchers) }
 // Routes returns the templates of all paths that h serves.
 func (h *Handler) Routes() (paths []string) {
 	h.routes.Walk(func(r *mux.Route, _ *mux.Router, _ []*mux.Route) error {
-		path, err := r.GetPathTemplate()
-		paths = append(paths, path)
-		return err
+		paths = append(paths, r.GetName())
+		return nil
 	})
 	return paths
 }

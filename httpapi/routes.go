@@ -27,6 +27,19 @@ const (
 	oneSegment  = "{arg:[^/]*}"
 )
 
+// matches reports whether a request is for r. Given the pattern, mux would run a regular expression twice
+// and fill a map, see BenchmarkPlainPut.
+func (r route) matches(request *http.Request, _ *mux.RouteMatch) bool {
+	argument, found := strings.CutPrefix(request.URL.EscapedPath(), r.path)
+	switch r.argument {
+	case anySegments:
+		return found
+	case oneSegment:
+		return found && !strings.Contains(argument, "/")
+	}
+	return found && argument == ""
+}
+
 // endpoint is one method of a route, with the query parameters and protocol headers that it
 // accepts. Any others are refused. If a precondition were silently ignored, its caller would
 // rely on it.
@@ -67,7 +80,7 @@ func (h *Handler) addRoute(m *mux.Router, r route) {
 			allow = append(allow, http.MethodHead)
 		}
 	}
-	h.paths[m.Path(r.path+r.argument)] = &routePath{route: r.path, endpoints: r.endpoints, allow: strings.Join(allow, ", ")}
+	h.paths[m.Name(r.path+r.argument).MatcherFunc(r.matches)] = &routePath{route: r.path, endpoints: r.endpoints, allow: strings.Join(allow, ", ")}
 	if early != call.Ordinary {
 		h.early = append(h.early, earlyRoute{r.path, r.argument != "", early})
 	}
@@ -106,7 +119,7 @@ func (h *Handler) findEndpoint(w http.ResponseWriter, c *call.Call) (*endpoint, 
 	path := h.paths[match.Route]
 	for i := range path.endpoints {
 		if e := &path.endpoints[i]; c.Method == e.method || c.Method == http.MethodHead && e.method == http.MethodGet {
-			c.Request = mux.SetURLVars(c.Request, match.Vars) // a copy, which handlers may change
+			c.Request = c.WithContext(c.Context()) // a copy, which handlers may change
 			c.Route, c.Traits, c.Accepted = path.route, e.traits, e.headers
 			return e, nil
 		}
@@ -118,7 +131,7 @@ func (h *Handler) findEndpoint(w http.ResponseWriter, c *call.Call) (*endpoint, 
 // serve checks what all endpoints have in common, and calls the handler of e.
 func (h *Handler) serve(w http.ResponseWriter, c *call.Call, e *endpoint) {
 	start := time.Now()
-	err := c.Parse(w, e.params, mux.Vars(c.Request)["arg"])
+	err := c.Parse(w, e.params, strings.TrimPrefix(c.URL.EscapedPath(), c.Route))
 	if err == nil {
 		c.Needs, err = e.needs(c)
 	}

@@ -28,11 +28,11 @@ import (
 
 // pki is a CA with a certificate for a node and one for a client.
 type pki struct {
-	t            *testing.T
+	t            testing.TB
 	node, client certs.Files
 }
 
-func newPKI(t *testing.T) pki {
+func newPKI(t testing.TB) pki {
 	t.Helper()
 	ca, err := authority.Create(filepath.Join(t.TempDir(), "tls"))
 	if err != nil {
@@ -71,7 +71,7 @@ func (p pki) clientConfig() *tls.Config {
 	return content.ClientConfig()
 }
 
-func startTLS(t *testing.T, files certs.Files) *Server {
+func startTLS(t testing.TB, files certs.Files) *Server {
 	t.Helper()
 	s, err := Start(Options{
 		HTTP: "127.0.0.1:0", TLS: files, Node: cluster.Config{Name: "n1", Dir: t.TempDir(), RaftBind: "127.0.0.1:0", Build: "test"},
