@@ -168,8 +168,21 @@ func (c Config) limits() admit.Limits {
 	return admit.Limits{
 		Requests: c.MaxRequests, Waiters: c.MaxWaiters, Failures: c.MaxFailures,
 		Bodies: c.MaxBodies, SmallBody: call.FirstBodyPart, Answers: c.MaxAnswers, Lists: c.MaxLists,
-		Members: func() int { return len(c.Node.Members()) },
+		Members: c.countMembers,
 	}
+}
+
+func (c Config) countMembers() (count admit.Members) {
+	self := c.Node.Hello().Name
+	for _, m := range c.Node.Members() {
+		if m.Replica {
+			count.Replicas++
+			count.IsReplica = count.IsReplica || m.Name == self
+		} else {
+			count.Voters++
+		}
+	}
+	return count
 }
 
 func (c Config) validate() error {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime/debug"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -29,26 +30,29 @@ func (b stalledBody) Read([]byte) (int, error) {
 // oneOfMembers is a node in a cluster of some size.
 type oneOfMembers struct {
 	httpapi.Node
-	size int
+	voters, replicas int
 }
 
-func (n oneOfMembers) Members() []cluster.MemberStatus { return make([]cluster.MemberStatus, n.size) }
+func (n oneOfMembers) Members() []cluster.MemberStatus {
+	return append(make([]cluster.MemberStatus, n.voters), slices.Repeat([]cluster.MemberStatus{{Replica: true}}, n.replicas)...)
+}
 
 // If this fails, a service with many callers gets 429 from an idle node. Or it exceeds the limit that an
 // administrator has set, or takes the places or the memory of others.
 func TestSparePlaces(t *testing.T) {
 	for name, test := range map[string]struct {
 		inFlight, maxRequests, memory, body int64
-		members                             int
+		voters, replicas                    int
 
 		accepted []int64 // of two principals that send too much, one after the other
 	}{
 		"default":        {body: 256, accepted: []int64{1024, 256}},
 		"explicit limit": {inFlight: 256, body: 256, accepted: []int64{256, 256}},
-		"five members":   {members: 5, body: 256, accepted: []int64{614, 256}},
+		"four replicas":  {voters: 3, replicas: 4, body: 256, accepted: []int64{682, 256}},
+		"five voters":    {voters: 5, body: 256, accepted: []int64{614, 256}},
 		"few places":     {maxRequests: 1024, body: 256, accepted: []int64{256, 256}},
 		"small node":     {memory: 200 << 20, body: 256, accepted: []int64{800, 256}},
-		"long bodies":    {memory: 200 << 20, body: 16 << 10, accepted: []int64{256, 256}},
+		"long bodies":    {memory: 200 << 20, body: 16 << 10, accepted: []int64{275, 256}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -58,7 +62,7 @@ func TestSparePlaces(t *testing.T) {
 				}
 				g := newGuarded(t, func(c *httpapi.Config) {
 					c.MaxRequests = test.maxRequests
-					c.Node = oneOfMembers{c.Node, test.members}
+					c.Node = oneOfMembers{c.Node, test.voters, test.replicas}
 				})
 				debug.SetMemoryLimit(usual)
 				for i, who := range []string{"bill", "web"} {

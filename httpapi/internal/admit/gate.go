@@ -34,7 +34,7 @@ type Limits struct {
 	Lists     int64 // bytes of old states from which callers read lists
 	Failures  int64 // to authenticate, per second and address
 
-	Members func() int // counts those of the cluster; required if a Caller has MayExceed
+	Members func() Members // required if a Caller has MayExceed
 }
 
 // Gate counts what all requests of a node use. It is safe for concurrent use.

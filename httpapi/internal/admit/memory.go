@@ -28,11 +28,10 @@ type memoryShare struct {
 
 // HoldBody sets how much memory the body of the request uses.
 func (t *Ticket) HoldBody(bytes int64) error {
-	grows := bytes > t.body.bytes
-	if err := t.reserve(&t.gate.bodies, &t.body, bytes); err != nil || !grows {
+	if err := t.reserve(&t.gate.bodies, &t.body, bytes); err != nil {
 		return err
 	}
-	return t.checkSpareBody()
+	return t.holdSpareBody(bytes)
 }
 
 // HoldAnswer sets how much memory the answer to the request uses.

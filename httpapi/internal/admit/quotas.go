@@ -42,7 +42,7 @@ func (t *Ticket) Admit(caller Caller, write bool) (time.Duration, error) {
 		if err := t.Enter(); err != nil {
 			return 0, err
 		}
-		if err := t.countFor(caller); err != nil {
+		if err := t.countFor(caller, write); err != nil {
 			return 0, err
 		}
 		t.admitted = true
@@ -54,7 +54,7 @@ func (t *Ticket) Admit(caller Caller, write bool) (time.Duration, error) {
 }
 
 // countFor counts the request for its caller. Renewals and releases may be twice as many as others.
-func (t *Ticket) countFor(caller Caller) error {
+func (t *Ticket) countFor(caller Caller, write bool) error {
 	if caller.Principal == "" {
 		return t.StartStranger(caller.Stranger)
 	}
@@ -62,7 +62,7 @@ func (t *Ticket) countFor(caller Caller) error {
 	if t.class == Holder {
 		most *= 2
 	}
-	if !t.startInFlight(caller, most) {
+	if !t.startInFlight(caller, most, write) {
 		return t.gate.refuseInFlight(caller.Principal, most)
 	}
 	return nil
@@ -95,17 +95,18 @@ func (t *Ticket) inFlightCount() *inUse[string] {
 }
 
 // startInFlight counts the request for its principal, and reports whether it has a place.
-func (t *Ticket) startInFlight(caller Caller, most int64) bool {
+func (t *Ticket) startInFlight(caller Caller, most int64, write bool) bool {
 	t.principal, t.inFlight = caller.Principal, true
 	count := t.inFlightCount().add(caller.Principal, 1)
-	return count <= most || t.takeSparePlace(caller, count)
+	return count <= most || t.takeSparePlace(caller, count, write)
 }
 
 func (t *Ticket) endInFlight() {
 	if t.inFlight {
 		t.inFlightCount().add(t.principal, -1)
 	}
-	t.principal, t.inFlight, t.spare = "", false, false
+	t.endSpare()
+	t.principal, t.inFlight = "", false
 }
 
 // HasPrincipal reports whether the request counts for a principal.
@@ -114,7 +115,7 @@ func (t *Ticket) HasPrincipal() bool { return t.principal != "" }
 // Resume counts a request for its principal again after it has waited for a lock, and reports whether
 // that is within the limit. Otherwise a caller could leave any number of answers unread.
 func (t *Ticket) Resume(caller Caller) bool {
-	return caller.Principal == "" || t.startInFlight(caller, caller.Limits.InFlight)
+	return caller.Principal == "" || t.startInFlight(caller, caller.Limits.InFlight, false)
 }
 
 // Borrow counts up to most further requests for the principal, until giveBack. It leaves half of the

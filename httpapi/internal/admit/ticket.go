@@ -52,6 +52,7 @@ type Ticket struct {
 	stranger  netip.Prefix // in Gate.strangers; not valid for none
 
 	body, answer memoryShare
+	spareBytes   int64  // of body, in sparePlaces.bodies
 	endBuilding  func() // nil unless it builds a long list
 }
 
