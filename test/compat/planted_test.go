@@ -88,6 +88,18 @@ var plantedBuilds = []struct {
 		},
 	},
 	{
+		"changes what 0.5.0 has stored",
+		[]edit{
+			{"cluster/storage/cipher.go", "stored[size:], head)", "stored[size:], head[1:])"},
+			{"cluster/storage/cipher.go", "sealed, head[:])", "sealed, head[1:])"},
+			{"internal/state/jobs/record.go", "fencekv.job+json", "fencekv.run+json"},
+			{"internal/state/rollouts/record.go", `json:"stages,`, `json:"steps,`},
+		},
+		map[string][]string{
+			"TestKeptFiles/0.5.0/(encrypted|jobs|stages)": {"can't be decrypted", "jobs.json.jobs", `held back is "2`},
+		},
+	},
+	{
 		"breaks the programs of 0.4.0",
 		[]edit{
 			{javaSources + "LockOptions.java", "withHolder(String holder)", "withHolder(String holder, String... more)"}, // still compiles
