@@ -16,7 +16,7 @@ import { Follower } from "./lib/follow.js";
 import { cleanupSignal, Lock } from "./lib/lock.js";
 import { Nodes } from "./lib/nodes.js";
 import { registeredKey, Registration } from "./lib/register.js";
-import { process } from "./lib/retries.js";
+import { process } from "./lib/runtime.js";
 import { backoff, sleep, until } from "./lib/time.js";
 import { Turns } from "./lib/turns.js";
 

@@ -3,7 +3,6 @@
 package clients
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,6 +13,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/documents"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/seed"
@@ -63,8 +63,8 @@ func TestClientsGetTheDocument(t *testing.T) {
 		}
 	}
 	for language, command := range map[string][]string{
-		"Python":     {*python, "-B", "-c", pythonReader},
-		"JavaScript": {cmp.Or(os.Getenv("NODE"), "node"), "--input-type=module", "-e", javaScriptReader},
+		"Python":     {counterparts.Python(t), "-B", "-c", pythonReader},
+		"JavaScript": counterparts.JavaScript(t).Eval(javaScriptReader),
 	} {
 		t.Run(language, func(t *testing.T) {
 			if _, err := exec.LookPath(command[0]); err != nil {
@@ -98,7 +98,7 @@ func checkDocuments(t *testing.T, program *exec.Cmd, want []any) {
 
 // If this fails, a typed export is the same document only to the TOML library that fencekv itself uses.
 func TestPythonReadsTheSameTOML(t *testing.T) {
-	if exec.CommandContext(t.Context(), *python, "-c", "import tomllib").Run() != nil {
+	if exec.CommandContext(t.Context(), counterparts.Python(t), "-c", "import tomllib").Run() != nil {
 		t.Skip("needs Python 3.11: apt-get install python3")
 	}
 	node, dir := harness.Start(t, 1).Nodes[0].Endpoint(), t.TempDir()
@@ -113,7 +113,7 @@ func TestPythonReadsTheSameTOML(t *testing.T) {
 				t.Fatalf("%v\n%s", err, output)
 			}
 		}
-		output, err := exec.CommandContext(t.Context(), *python, "-X", "utf8", "../kit/documents/print_toml.py", file, export).CombinedOutput()
+		output, err := exec.CommandContext(t.Context(), counterparts.Python(t), "-X", "utf8", "../kit/documents/print_toml.py", file, export).CombinedOutput()
 		want, got, _ := strings.Cut(strings.TrimSpace(string(output)), "\n")
 		if diff := gocmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%v (-want +got):\n%s", err, diff)

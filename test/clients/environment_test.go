@@ -24,6 +24,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/internal/ops/authority"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -65,8 +66,8 @@ for await (const event of Client.fromEnv().watch({ prefix: "app/js", after: revi
 		binary := os.Getenv(harness.BinaryVariable)
 		for name, words := range map[string][]string{
 			"command line": {binary, "lock", "app/cli", "--", binary, "put", "app/cli", "v"},
-			"Python":       {*python, "-B", "-c", inPython},
-			"JavaScript":   {"node", "--input-type=module", "-e", inJavaScript},
+			"Python":       {counterparts.Python(t), "-B", "-c", inPython},
+			"JavaScript":   counterparts.JavaScript(t).Eval(inJavaScript),
 		} {
 			t.Run(name, func(t *testing.T) {
 				if _, err := exec.LookPath(words[0]); err != nil {

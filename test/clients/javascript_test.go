@@ -3,7 +3,6 @@
 package clients
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -17,16 +16,17 @@ import (
 
 	"github.com/fencekv/fencekv/clients/javascript"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 // If this fails, a program in Node.js writes twice, learns the wrong outcome or works without its
-// lock, or an example in docs/develop/javascript.md is wrong. The variable NODE chooses another Node.js.
+// lock, or an example in docs/develop/javascript.md is wrong.
 func TestJavaScript(t *testing.T) {
-	node, err := exec.LookPath(cmp.Or(os.Getenv("NODE"), "node"))
-	if err != nil {
+	command := counterparts.JavaScript(t).Run("main.js")
+	if _, err := exec.LookPath(command[0]); err != nil {
 		t.Skip("needs Node.js: apt-get install nodejs")
 	}
-	stories := exec.Command(node, "main.js")
+	stories := exec.Command(command[0], command[1:]...)
 	stories.Dir = newNodeProject(t).dir
 	t.Log(drive(t, stories))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/issuer"
 )
@@ -92,8 +93,8 @@ func TestLoginAgain(t *testing.T) {
 	harness.Decode[wire.AccessChanged](t, node.Send(t, "POST", wire.RouteAccess, nil, change))
 	programs := map[string][]string{
 		"shell":  {binary, "lock", "shell/held", "--", "sh", "-c", shellWorkload, binary},
-		"python": {*python, "-B", "-c", pythonWorkload},
-		"js":     {"node", "--input-type=module", "-e", javaScriptWorkload},
+		"python": {counterparts.Python(t), "-B", "-c", pythonWorkload},
+		"js":     counterparts.JavaScript(t).Eval(javaScriptWorkload),
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -129,7 +130,7 @@ func TestLoginWithFunction(t *testing.T) {
 	}))
 	token := i.Token("job", time.Now().Add(time.Hour), map[string]any{"groups": strings.Repeat("g", 47<<10)})
 	for name, program := range map[string][]string{
-		"python": {*python, "-B", "-c", `import concurrent.futures, fencekv, os, time, unittest
+		"python": {counterparts.Python(t), "-B", "-c", `import concurrent.futures, fencekv, os, time, unittest
 kv = fencekv.Client(login_token=lambda: tokens[0])
 for tokens in [], [None], [""], ["hidden word"], ["hidden" * 11000]:
     with unittest.TestCase().assertRaisesRegex(fencekv.UnavailableError, "token can't be read(?!.*hidden)"):
@@ -148,7 +149,7 @@ next(kv.watch("job/", after=revision - 1))
 time.time = lambda real=time.time: real() + 7200
 list(concurrent.futures.ThreadPoolExecutor(40).map(kv.get, ["job/python"] * 40))
 assert 3 < len(calls) < 12, len(calls)`},
-		"js": {"node", "--input-type=module", "-e", `import { Client } from "../../clients/javascript/fencekv.js";
+		"js": counterparts.JavaScript(t).Eval(`import { Client } from "../../clients/javascript/fencekv.js";
 import { rejects } from "node:assert";
 let tokens;
 const kv = Client.fromEnv({ loginToken: async () => tokens[0] });
@@ -163,7 +164,7 @@ Date.now = () => now() + 7_200_000; // the login has expired
 tokens = null;
 const onRetry = () => (tokens = [process.env.TOKEN]);
 for await (const _ of kv.watch({ prefix: "job/", after: revision - 1, onRetry })) break;
-if (!tokens) throw new Error("the watch has not logged in");`},
+if (!tokens) throw new Error("the watch has not logged in");`),
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), program[0], program[1:]...)

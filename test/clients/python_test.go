@@ -3,7 +3,6 @@
 package clients
 
 import (
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,10 +13,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
-
-var python = flag.String("python", "python3", "the Python that runs the stories of its client")
 
 // If TestPython fails, the package that Python users install breaks a promise of the Go client. The
 // stories run against the wheel, in an environment that has nothing else.
@@ -37,7 +35,7 @@ func TestPython(t *testing.T) {
 		return drive(t, cmd)
 	}
 	installed := dir + "/venv/bin/python"
-	run(t, *python, "-m", "venv", "--without-pip", "venv")
+	run(t, counterparts.Python(t), "-m", "venv", "--without-pip", "venv")
 	packages := strings.TrimSpace(run(t, installed, "-c", "import site; print(site.getsitepackages()[0])"))
 	run(t, tools, "-m", "build", "--wheel", "--no-isolation", "--outdir", "wheels", "source")
 	run(t, tools, "-m", "pip", "--isolated", "install", "--no-index", "--find-links", "wheels", "--target", packages, "fencekv")

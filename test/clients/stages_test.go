@@ -4,7 +4,6 @@ package clients
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
@@ -38,9 +38,9 @@ type consumer struct {
 func startConsumer(t *testing.T, language string, env ...string) *consumer {
 	t.Helper()
 	words := map[string][]string{
-		"Python":     {*python, "-B", "consumers/consumer.py"},
-		"asyncio":    {*python, "-B", "consumers/consumer.py", "asyncio"},
-		"JavaScript": {cmp.Or(os.Getenv("NODE"), "node"), "consumers/consumer.mjs"},
+		"Python":     {counterparts.Python(t), "-B", "consumers/consumer.py"},
+		"asyncio":    {counterparts.Python(t), "-B", "consumers/consumer.py", "asyncio"},
+		"JavaScript": counterparts.JavaScript(t).Run("consumers/consumer.mjs"),
 	}[language]
 	c := &consumer{name: language, shown: make(chan string, 100)}
 	if language == "Java" {

@@ -1,10 +1,10 @@
-// The connections of a client in Node.js.
+// The connections of a client in Node.js and Bun.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { encode, present } from "./encoding.js";
 import { invalid } from "./errors.js";
 import { Files, noFileError } from "./files.js";
-import { process, RESENDS_SILENTLY } from "./retries.js";
+import { Bun, process, RESENDS_SILENTLY } from "./runtime.js";
 import { onAbort, sleep, Stopwatch } from "./time.js";
 
 const FILE_POLL_MS = 250; // between two looks for a free file
@@ -29,7 +29,7 @@ export class DirectHttp {
   // Returns a function like fetch, unless only fetch itself will do.
   fetchFor({ url, address }, lane, exchange) {
     const needed = address || (this.#files.length > 0 && url.startsWith("https:"));
-    if (!needed && (RESENDS_SILENTLY || isFetchConfigured())) return undefined;
+    if (!needed && needsFetch()) return undefined;
     return (href, init) => this.#send(new URL(href), address, lane, exchange, init);
   }
 
@@ -129,6 +129,21 @@ function newAgents(http) {
     };
     return [lane, agent];
   }));
+}
+
+// Deno would ask for permission to read the environment and to count files.
+function needsFetch() {
+  return Bun ? bunNeedsFetch() : RESENDS_SILENTLY || isFetchConfigured();
+}
+
+const PROXY_VARIABLES = ["http_proxy", "https_proxy", "all_proxy"];
+
+// Bun's fetch takes a proxy from the environment. Its agents are only tested from version 1.4 on.
+function bunNeedsFetch() {
+  const isOriginal = /^function fetch\(\) \{\s*\[native code\]/.test(String(fetch)) &&
+    "preconnect" in fetch && !("mock" in fetch);
+  return !isOriginal || !Bun.semver?.satisfies(Bun.version, ">=1.4") ||
+    PROXY_VARIABLES.some((name) => process.env[name] || process.env[name.toUpperCase()]);
 }
 
 const plainDispatchers = new WeakMap();

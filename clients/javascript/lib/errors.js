@@ -1,6 +1,10 @@
 // The errors that callers get, and those of single attempts.
 
+import { OWN_VIA } from "./runtime.js";
+
 const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
+const UNTRUSTED_CODES = /^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT|^ERR_TLS_CERT_ALTNAME/;
+const UNTRUSTED_IN_DENO = /: invalid peer certificate: /; // its fetch gives no code
 
 export class FencekvError extends Error {
   constructor(problem, { requestBase, ...options } = /** @type {any} */ ({})) {
@@ -25,7 +29,7 @@ export class OutcomeUnknownError extends FencekvError {}
 
 // The node says so, and for older nodes the headers that only proxies add.
 function passedProxy(headers) {
-  return ["Fence-Proxied", "Server", "Via"].some((name) => headers.has(name));
+  return Boolean(OWN_VIA) || ["Fence-Proxied", "Server", "Via"].some((name) => headers.has(name));
 }
 
 const hints = new WeakMap();
@@ -47,7 +51,7 @@ export function failureOf(endpoint, cause, unsent = false) {
   if (cause instanceof FencekvError) return cause;
   const reason = cause?.cause ?? cause;
   const why = reason?.code ?? reason?.message;
-  if (/^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT|^ERR_TLS_CERT_ALTNAME/.test(reason?.code)) {
+  if (UNTRUSTED_CODES.test(reason?.code) || UNTRUSTED_IN_DENO.test(why)) {
     const detail = `The certificate of ${endpoint} is not trusted (${why}).\n` +
       "Check the address, and pass the file of your CA as cacert or in FENCEKV_CACERT.";
     return errorOf({ code: "bad_endpoint", title: "Not trusted", detail }, { cause });

@@ -19,6 +19,7 @@ export class Lock {
   #releaseId;
   #released; // the answer to the release
   #ended = new AbortController();
+  #hasEnded = false;
   #sent; // a Stopwatch, started with the last answered request
   #lastsMs; // from then on
   #renewing = false;
@@ -76,7 +77,7 @@ export class Lock {
 
   async release(options) {
     this.#lastsMs = 0;
-    this.#ended.abort(new DOMException("The lock was released.", "AbortError"));
+    this.#end(new DOMException("The lock was released.", "AbortError"));
     const requestId = await (this.#releaseId ??= briefId());
     this.#released ??= await this.#client.release(this.#lease, { ...options, requestId });
   }
@@ -94,7 +95,7 @@ export class Lock {
   }
 
   #keepAlive(callerSignal) {
-    const unlisten = onAbort(callerSignal, () => this.#ended.abort(callerSignal.reason));
+    const unlisten = onAbort(callerSignal, () => this.#end(callerSignal.reason));
     onAbort(this.signal, () => {
       this.#cancelTick?.();
       unlisten();
@@ -164,16 +165,23 @@ export class Lock {
   }
 
   #endIfExpired() {
-    if (this.remainingMs > this.#graceMs || this.signal.reason !== undefined) return;
+    if (this.remainingMs > this.#graceMs || this.#hasEnded) return;
     const why = this.#renewing
       ? "no renewal was confirmed in time"
       : "the event loop was blocked, the process was paused, or the clock was set forward";
-    this.#ended.abort(this.#lostError(why, this.#renewalError));
+    this.#end(this.#lostError(why, this.#renewalError));
   }
 
   #endByRefusal(refusal) {
     this.#lastsMs = 0;
-    this.#ended.abort(this.#lostError(`the store responded with ${refusal.code}`, refusal));
+    this.#end(this.#lostError(`the store responded with ${refusal.code}`, refusal));
+  }
+
+  // Deno's abort first asks the signal whether it is aborted, which must not end the lock again.
+  /** @param {unknown} reason */
+  #end(reason) {
+    this.#hasEnded = true;
+    this.#ended.abort(reason);
   }
 
   #lostError(why, cause) {

@@ -12,7 +12,8 @@ import { lacksFile } from "./files.js";
 import { hedge } from "./hedge.js";
 import { Exchange, linesOf } from "./http.js";
 import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
-import { mayHaveApplied, RESENDS_SILENTLY } from "./retries.js";
+import { mayHaveApplied } from "./retries.js";
+import { OWN_VIA, RESENDS_SILENTLY } from "./runtime.js";
 import { Deadline, pauseSince, sleep, Stopwatch, until } from "./time.js";
 
 const MAX_BRIEF_TIMEOUT_MS = 10_000; // later attempts would find no record
@@ -461,6 +462,7 @@ function headersOf({ headers, requestId, requestBase, storeId }, secret) {
     "Request-Id": /^(\||00-)/.test(requestId ?? "") ? JSON.stringify(requestId) : requestId,
     "Request-Base": requestBase,
     "Fence-Store": storeId,
+    Via: OWN_VIA,
     Authorization: secret && `Bearer ${secret}`,
   });
   const [bad] = fields.find(([, value]) => /[^ -~\x80-\xff]/.test(value)) ?? [];

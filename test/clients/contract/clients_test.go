@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/fencekv/fencekv/clients/javascript"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 )
 
 const pythonSource = "../../../clients/python/src"
@@ -27,15 +28,16 @@ func TestGo(t *testing.T) {
 }
 
 func TestPython(t *testing.T) {
-	if _, err := exec.LookPath("python3"); err != nil {
+	python := counterparts.Python(t)
+	if _, err := exec.LookPath(python); err != nil {
 		t.Skip("needs Python: apt-get install python3")
 	}
 	t.Setenv("PYTHONPATH", pythonSource)
-	runProgram(t, "python3", "-B", "adapter.py")
+	runProgram(t, python, "-B", "adapter.py")
 }
 
 func TestJavaScript(t *testing.T) {
-	runProgram(t, needNode(t), "adapter.js", "../../../clients/javascript/fencekv.js")
+	runJavaScript(t, "../../../clients/javascript/fencekv.js")
 }
 
 // The console loads the client as one file.
@@ -44,15 +46,15 @@ func TestJavaScriptInOneFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte(javascript.Source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	runProgram(t, needNode(t), "adapter.js", file)
+	runJavaScript(t, file)
 }
 
-func needNode(t *testing.T) string {
-	node, err := exec.LookPath(cmp.Or(os.Getenv("NODE"), "node"))
-	if err != nil {
+func runJavaScript(t *testing.T, client string) {
+	command := counterparts.JavaScript(t).Run("adapter.js", client)
+	if _, err := exec.LookPath(command[0]); err != nil {
 		t.Skip("needs Node.js: apt-get install nodejs")
 	}
-	return node
+	runProgram(t, command[0], command[1:]...)
 }
 
 // runProgram runs all cases against an adapter that is a program.

@@ -2,20 +2,19 @@
 // bypasses a proxy. Most stories are processes, see programs.js.
 
 import assert from "node:assert/strict";
-import { execPath } from "node:process";
-import { run, setUp, shared, startCluster, until } from "./driver.js";
+import { isNode, run, runtime, setUp, shared, startCluster, until } from "./driver.js";
 
 /** @param {string} name @param {object} [options] for a cluster of its own */
 const program = (name, options) => async (t) => {
   const cluster = JSON.stringify(options ? await startCluster(options) : shared);
-  const command = [execPath, "programs.js", name, cluster];
+  const command = [...runtime, "programs.js", name, cluster];
   await run("sh", ["-c", 'ulimit -n 128 && exec "$@"', "sh", ...command], { signal: t.signal });
 };
 
 export default {
   "synchronous steps": program("steps", { access: true, tls: true }),
   "few files and a frozen leader": program("files", { nodes: 3 }),
-  "fetch is used only if the program has configured it": program("fetch"),
+  "fetch is used only if the program has configured it": program(isNode ? "fetch" : "proxy"),
 
   async "registrations take turns"({ signal }) {
     const { kv, gate, key } = await setUp();

@@ -3,10 +3,11 @@
 
 import assert from "node:assert/strict";
 import fs from "node:fs";
-import { env, execPath } from "node:process";
+import { env } from "node:process";
 import { inspect } from "node:util";
 import { Client } from "fencekv";
-import { fails, run, shared, startCluster, until } from "./driver.js";
+import { fails, isNode, neverArrived, run, runtime, setUp } from "./driver.js";
+import { shared, startCluster, until } from "./driver.js";
 import { valuesOf } from "./watches.js";
 
 function access({ endpoints, secret, tlsDir }, ...words) {
@@ -40,14 +41,14 @@ const leaderFails = (fault) => async (t) => {
   await fails(alone.get("count"), "FencekvError unreachable not_applied");
   // An attempt that got no connection leaves no doubt.
   const put = newClient().put("count", "v", { requestId: "a" });
-  await fails(put, "FencekvError token_required not_applied");
+  await fails(put, neverArrived("token_required"));
 };
 
 export default {
   "the leader gets SIGSTOP": leaderFails("pause"),
   "the leader gets SIGKILL": leaderFails("kill"),
 
-  async "TLS, and the examples of the guide"(t) {
+  async "TLS, and the examples of the guide"() {
     const cluster = await startCluster({ access: true, tls: true });
     const [endpoint] = cluster.endpoints;
     await access(cluster, "grant", "bill", "app/", "read");
@@ -55,7 +56,7 @@ export default {
     await access(cluster, "secret", "bill", "bill.secret");
     for (const wrong of [endpoint, endpoint.replace("https", "http")]) {
       const put = new Client(wrong).put("a", "v", { requestId: "a" });
-      await fails(put, "FencekvError bad_endpoint not_applied");
+      await fails(put, neverArrived("bad_endpoint"));
     }
 
     fs.symlinkSync(cluster.tlsDir, "tls");
@@ -65,11 +66,25 @@ export default {
         .replaceAll("https://127.0.0.1:8700", endpoint)
         .replace(/http:\/\/127.0.0.1:87(\d)0/g, (_, node) => shared.endpoints[node]);
       fs.writeFileSync(file, code);
-      await t.test(file, async () => {
-        const { stdout } = await run(execPath, [file]);
-        assert.equal(stdout, fs.readFileSync(`${file}.out`, "utf8"));
-      });
+      const { stdout } = await run("env", ["NO_COLOR=1", ...runtime, file]);
+      assert.deepEqual([file, stdout], [file, fs.readFileSync(`${file}.out`, "utf8")]);
     }
+  },
+
+  // Bun and Deno may resend the write by themselves, because its connection has been used before.
+  async "a write takes effect, and its resend finds the secret revoked"() {
+    const cluster = await startCluster({ access: true });
+    await access(cluster, "grant", "lee", "app/", "read,write");
+    await access(cluster, "secret", "lee", "lee.secret");
+    const secret = fs.readFileSync("lee.secret", "utf8");
+    const options = { secret, timeoutMs: 180_000, ...(!isNode && { fetch }) };
+    const { kv, gate } = await setUp(options, cluster);
+    await kv.put("app/first", "v");
+    await gate.faults({ match: "PUT", do: "hold-answer" });
+    const put = fails(kv.put("app/second", "v"), "OutcomeUnknownError unauthenticated unknown");
+    await gate.decided("PUT /v1/kv/app%2Fsecond");
+    await access(cluster, "revoke", "lee");
+    await Promise.all([gate.cut(), put]);
   },
 
   async "a secret is replaced, and then revoked"(t) {

@@ -2,12 +2,16 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { env } from "node:process";
+import { env, execPath, versions } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client } from "fencekv";
 
 export const run = promisify(execFile);
+
+export const isNode = !versions.bun && !versions.deno;
+/** The start of a command line that runs a file. */
+export const runtime = versions.deno ? [execPath, "run", "--allow-all"] : [execPath];
 
 async function post(url, body = {}) {
   const response = await fetch(url, { method: "POST", body: JSON.stringify(body) });
@@ -56,6 +60,11 @@ export async function until(condition) {
   for (const end = performance.now() + 30_000; !(await condition()); await sleep(30)) {
     assert.ok(performance.now() < end, `timed out: ${condition}`);
   }
+}
+
+/** The failure of a write with an attempt that reached no node. Only Node.js can be sure. */
+export function neverArrived(code) {
+  return isNode ? `FencekvError ${code} not_applied` : `OutcomeUnknownError ${code} unknown`;
 }
 
 /** Checks the class, code and outcome of a failure, and returns the error. */

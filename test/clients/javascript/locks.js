@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
+import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fails, other, problem, setUp, shared, until } from "./driver.js";
+import { fails, isNode, other, problem, setUp, shared, until } from "./driver.js";
 
 const ACQUIRE = "POST /v1/acquire";
 const RENEW = "POST /v1/renew";
@@ -96,7 +97,7 @@ export default {
   async "a worker is stopped with SIGSTOP"() {
     const { worker, succeeded } = await startWorker("stopped", "stop");
     await other.put("stopped", "new", { token: (await takeOver("stopped")).token });
-    worker.kill("SIGCONT");
+    process.kill(worker.pid, "SIGCONT");
     await succeeded();
     assert.equal((await other.get("stopped")).text, "new");
   },
@@ -127,7 +128,8 @@ export default {
     await other.release(lease);
     assert.ok((await first) < (await second).token);
     const [before, after] = (await gate.requests(ACQUIRE)).map(({ body }) => JSON.parse(body));
-    assert.ok(after.waitMs < before.waitMs);
+    // A silent resend has the same body.
+    assert.ok(isNode ? after.waitMs < before.waitMs : after.waitMs <= before.waitMs);
   },
 
   async "a waiter asks again if its unheard lease has ended"() {

@@ -1,12 +1,15 @@
-// Runs the stories. Most of them wait for timers, so several run at once.
+// Runs the stories, or those whose names match the variable STORIES. Most of them wait for timers,
+// so several run at once. Bun's node:test would neither do that nor say which one has failed.
 
-import { exit } from "node:process";
-import { test } from "node:test";
+import assert from "node:assert/strict";
+import { env, exit, versions } from "node:process";
 import { setTimeout } from "node:timers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
 import busy from "./busy.js";
 import cluster from "./cluster.js";
 import documents from "./document.js";
-import { gates } from "./driver.js";
+import { gates, isNode } from "./driver.js";
 import endpoints from "./endpoints.js";
 import history from "./history.js";
 import locks from "./locks.js";
@@ -16,20 +19,47 @@ import stores from "./stores.js";
 import watches from "./watches.js";
 
 // Early versions of Node.js 18 lack these.
-Reflect.deleteProperty(globalThis, "crypto");
-Reflect.deleteProperty(AbortSignal, "any");
+if (isNode) {
+  Reflect.deleteProperty(globalThis, "crypto");
+  Reflect.deleteProperty(AbortSignal, "any");
+}
+
+// The guide says that these runtimes lack these features.
+if (!isNode) Reflect.deleteProperty(endpoints, "the first address of a name hangs");
+if (versions.deno) Reflect.deleteProperty(busy, "few files and a frozen leader");
 
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
   ...register, ...busy, ...locks,
 });
-test("client", { concurrency: 16 }, async (t) => {
-  await Promise.all(stories.map(([name, story]) => t.test(name, { timeout: 180_000 }, story)));
-  // Node.js 18 may keep the connection of an aborted request until its answer comes.
-  await Promise.all(gates.map((gate) => gate.release()));
-  setTimeout(() => {
-    console.error("A lock, a timer or a connection keeps the process running.");
-    exit(1);
-  }, 10_000).unref();
-});
+const chosen = stories.filter(([name]) => new RegExp(env.STORIES ?? "").test(name));
+assert.ok(chosen.length > 0, "no story matches STORIES");
+let failed = false;
+
+async function runStory(name, story) {
+  const ended = new AbortController();
+  const { signal } = ended;
+  const timeout = sleep(150_000, null, { signal }).then(() => assert.fail("timed out"));
+  try {
+    await Promise.race([timeout, story({ signal })]);
+    console.log(`ok: ${name}`);
+  } catch (error) {
+    failed = true;
+    console.log(`FAILED: ${name}\n${inspect(error)}`);
+  }
+  ended.abort();
+}
+
+const queue = chosen.values();
+await Promise.all(Array.from({ length: 16 }, async () => {
+  for (const [name, story] of queue) await runStory(name, story);
+}));
+if (failed) exit(1);
+
+// Node.js 18 may keep the connection of an aborted request until its answer comes.
+await Promise.all(gates.map((gate) => gate.release()));
+setTimeout(() => {
+  console.error("A lock, a timer or a connection keeps the process running.");
+  exit(1);
+}, 10_000).unref();

@@ -3,8 +3,10 @@
 /* global Atomics, SharedArrayBuffer */
 import assert from "node:assert/strict";
 import channels from "node:diagnostics_channel";
+import { once } from "node:events";
 import { openSync } from "node:fs";
-import { argv, exit } from "node:process";
+import http from "node:http";
+import { argv, env, exit } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "fencekv";
 
@@ -76,6 +78,23 @@ const programs = {
     assert.equal(await usesFetch(), true, "with certificates");
     globalThis[slot] = new (class ProxyAgent extends Agent {})();
     assert.equal(await usesFetch(), true, "with another dispatcher");
+  },
+
+  // Bun and Deno have no dispatchers, and take a proxy from the environment.
+  async proxy() {
+    const [original, kv] = [fetch, new Client(endpoints)];
+    const answer = { headers: { "Fencekv-Node": "n1" } };
+    globalThis.fetch = async () => new Response('{"node":"replaced"}', answer);
+    assert.deepEqual(await kv.status(), { node: "replaced" });
+    globalThis.fetch = original;
+
+    const proxy = http.createServer((_, response) =>
+      response.writeHead(200, answer.headers).end('{"node":"proxy"}'));
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    env.HTTP_PROXY = env.http_proxy = `http://127.0.0.1:${proxy.address().port}`;
+    env.NO_PROXY = env.no_proxy = "";
+    assert.deepEqual(await kv.status(), { node: "proxy" });
+    exit(0);
   },
 };
 await programs[argv[2]]();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { Client, bytesOf } from "fencekv";
-import { fails, other, problem, setUp, shared } from "./driver.js";
+import { fails, neverArrived, other, problem, setUp, shared } from "./driver.js";
 
 const lost = { do: "lose-answer" };
 const dropped = { do: "lose-request" };
@@ -57,7 +57,7 @@ export default {
   "only the copy is refused": write([lost, limit], "OutcomeUnknownError limit_exceeded unknown"),
   "the store has forgotten": write(
     [problem(409, "stale_owner", "unknown")], "LockLostError stale_owner unknown"),
-  "no redirects": write(thrice(stranger(307)), "FencekvError bad_endpoint not_applied"),
+  "no redirects": write(thrice(stranger(307)), neverArrived("bad_endpoint")),
   "another server says 200": write(
     thrice(stranger(200)), "OutcomeUnknownError bad_endpoint unknown"),
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Client } from "fencekv";
-import { fails, other, setUp, shared, startCluster } from "./driver.js";
+import { fails, isNode, other, setUp, shared, startCluster } from "./driver.js";
 import { valuesOf } from "./watches.js";
 
 const PATIENT = { timeoutMs: 45_000 }; // the machine may be busy
@@ -44,6 +44,11 @@ async function behind(...faults) {
   return story;
 }
 
+// Where a request may have been resent silently, only the program's next write has a new base.
+async function failUnlessRestarted(kv, key) {
+  if (!isNode) await fails(kv.put(key, "v"), "OutcomeUnknownError request_expired unknown");
+}
+
 export default {
   "a watch ends at a newer cluster": watchAcross(shared, newer),
   "a watch ends at an older cluster": watchAcross(newer, shared),
@@ -66,12 +71,14 @@ export default {
     const { kv, gate, key } = await setUp(PATIENT);
     const header = { "Fencekv-Node": "n1", "Fence-Revision": String(9e14), "Fence-Store": "x" };
     await gate.faults({ match: "GET", do: "answer", status: 200, header, body: "{}" });
+    await failUnlessRestarted(kv, key);
     const { revision } = await kv.put(key, "v");
     assert.ok(Number((await gate.requests("PUT")).at(-1)?.header["Request-Base"]) < revision);
   },
 
   async "a write with an outdated base starts again"() {
     const { kv, key } = await behind();
+    await failUnlessRestarted(kv, key);
     assert.equal((await kv.put(key, "v")).version, 1);
   },
 
