@@ -27,6 +27,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/demo"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
@@ -45,6 +46,10 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	chooser := writeChooser(t)
+	var sops string
+	if chosen := counterparts.Chosen(t, "sops"); chosen != nil {
+		sops = chosen.Main(t)
+	}
 	testscript.Run(t, testscript.Params{
 		Dir: scriptsDir(t),
 		Setup: func(env *testscript.Env) error {
@@ -65,6 +70,7 @@ func TestScripts(t *testing.T) {
 			env.Setenv("HOST", n.Flag("--http"))
 			env.Setenv(cli.EnvAddr, n.Endpoint())
 			env.Setenv("EXAMPLES", examples)
+			env.Setenv("SOPS", sops)
 			env.Setenv("USER", "kim")
 			failOnRaces(t, env)
 			env.Defer(n.Kill)

@@ -6,14 +6,12 @@ import (
 	"crypto/md5"
 	"crypto/rand"
 	"encoding/base64"
-	"flag"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
-	"github.com/fencekv/fencekv/test/kit/page"
 )
 
 // The lock documents, in the form in which the tools send them.
@@ -46,8 +44,8 @@ func sendAsTool(t *testing.T, n *harness.Node, method, state, body string, statu
 	return string(a.Body)
 }
 
-// If this fails, an apply that wakes up late replaces a newer state. It replays the requests of the
-// story that TestTofu runs with the real tool.
+// If this fails, an apply that wakes up late replaces a newer state. Unlike the real tools in TestTofu and
+// TestTerraformItself, it sends each request twice, to different nodes.
 func TestTerraformReplay(t *testing.T) {
 	t.Parallel()
 	c := harness.StartProduction(t)
@@ -114,42 +112,4 @@ func TestTerraformLargestState(t *testing.T) {
 	if sendAsTool(t, other, "GET", "big", "", 200) != state {
 		t.Error("the state has changed")
 	}
-}
-
-var tofu = flag.String("tofu", "", "absolute path of OpenTofu for TestTofu")
-
-// If this fails, docs/configure/terraform.md does not work with the real tool.
-func TestTofu(t *testing.T) {
-	if *tofu == "" {
-		t.Skip("needs OpenTofu: make suite NAME=tofu TOFU=/path/to/tofu")
-	}
-	setup := fmt.Sprintf("ln -s %q bin/tofu\ntouch tofurc\nexport TF_CLI_CONFIG_FILE=$PWD/tofurc\n", *tofu)
-	t.Run("late apply", func(t *testing.T) { followPage(t, "configure/terraform", setup) })
-	t.Run("production", func(t *testing.T) {
-		script := setup + `exec >all.out 2>&1
-fencekv tls init tls --node n1=127.0.0.1
-fencekv serve --name n1 --data n1 --peers n1=https://127.0.0.1:8700 --http 127.0.0.1:8700 --raft 127.0.0.1:8701 \
-  --tls-cert tls/nodes/n1/cert.pem --tls-key tls/nodes/n1/key.pem --tls-ca tls/ca.pem --tls-client-ca tls/ca.pem 2>n1.log &
-export FENCEKV_ADDR=https://127.0.0.1:8700 FENCEKV_CACERT=tls/ca.pem TF_VAR_passphrase='sixteen characters'
-fencekv list --timeout 1m
-fencekv access enable --data n1
-export FENCEKV_AUTH_TOKEN=$(cat n1/admin.secret)
-`
-		var applies string // one for each kind of credential
-		for i, block := range page.Blocks(readPage(t, "configure/terraform")) {
-			switch language, text := block.Language, block.Text; language {
-			case "hcl":
-				script += fmt.Sprintf("cat >%d.tf <<'END'\n%sEND\n", i, strings.ReplaceAll(text, "http://", "https://"))
-			case "bash":
-				applies += fmt.Sprintf("%stofu init\ntofu apply -auto-approve -var server=private%d\n", text, i)
-			}
-		}
-		runPage(t, t.TempDir(), withFreePorts(t, script+applies+`
-fencekv terraform diff shop/prod v1 v2 >diff
-grep encrypted_data diff
-grep private diff && exit 1
-fencekv terraform rollback shop/prod v1
-tofu state list | grep private
-`))
-	})
 }
