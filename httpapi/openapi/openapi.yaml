@@ -43,6 +43,8 @@ info:
     - Nodes refuse parameters and fields that they don't know. Clients must ignore fields that they
       don't know, because later versions add some.
     - Tokens and revisions have up to 15 digits, so they need 64 bits.
+    - A boolean parameter without a value, as in `?dry-run`, is true.
+    - In a request, a field that is `null` counts as missing. A condition must not be `null`.
     - `HEAD` is handled like `GET`, without the body.
 servers:
   - {url: 'http://localhost:8700', description: The first node of `fencekv dev`}
@@ -115,10 +117,12 @@ paths:
         - name: shallow
           in: query
           description: Only the first key of each folder, which ends at the next slash after `prefix`.
+          allowEmptyValue: true
           schema: {type: boolean}
         - name: values
           in: query
           description: Include the values.
+          allowEmptyValue: true
           schema: {type: boolean}
         - name: revision
           in: query
@@ -164,6 +168,7 @@ paths:
         - name: meta
           in: query
           description: Return an `Entry` in JSON instead of the value.
+          allowEmptyValue: true
           schema: {type: boolean}
         - name: revision
           in: query
@@ -224,7 +229,11 @@ paths:
       x-traits: [Ordinary]
       x-values: false
       description: >-
-        Stores the body and its `Content-Type`, which can be any. Needs the right `write`.
+        Stores the body and its `Content-Type`, with two exceptions.
+        `application/x-www-form-urlencoded` counts as no content type. And a number, boolean, date
+        or list keeps its type and its old content type if the new text fits, and the request has no
+        content type, `application/octet-stream`, or `text/plain` with a charset. Needs the right
+        `write`.
       parameters:
         - $ref: '#/components/parameters/Key'
         - $ref: '#/components/parameters/FenceToken'
@@ -327,6 +336,7 @@ paths:
         - name: undo
           in: query
           description: The dry run also needs space to write the keys under the resource back.
+          allowEmptyValue: true
           schema: {type: boolean}
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
@@ -417,6 +427,7 @@ paths:
         - name: values
           in: query
           description: Include the values.
+          allowEmptyValue: true
           schema: {type: boolean}
         - $ref: '#/components/parameters/Limit'
         - $ref: '#/components/parameters/After'
@@ -950,6 +961,7 @@ paths:
         - name: all
           in: query
           description: Add the other resources that refuse writes without a token.
+          allowEmptyValue: true
           schema: {type: boolean}
         - $ref: '#/components/parameters/Consistency'
       responses:
@@ -1146,6 +1158,7 @@ paths:
         - name: late
           in: query
           description: Only late writes. Nodes before 0.5.0 refuse it.
+          allowEmptyValue: true
           schema: {type: boolean}
       responses:
         '200':
@@ -1384,6 +1397,7 @@ paths:
         - name: stages
           in: query
           description: Add what a pipeline must know for a rollout in stages.
+          allowEmptyValue: true
           schema: {type: boolean}
       responses:
         '200':
@@ -1465,6 +1479,7 @@ paths:
         - name: history
           in: query
           description: List the versions instead.
+          allowEmptyValue: true
           schema: {type: boolean}
       responses:
         '200':
@@ -1632,6 +1647,7 @@ paths:
         - name: access
           in: query
           description: Add missing principals and credentials. Needs the right `access`, too.
+          allowEmptyValue: true
           schema: {type: boolean}
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/RequestId'
@@ -2099,6 +2115,7 @@ paths:
         - name: verbose
           in: query
           description: Add a line for each check, if the caller has the right `metrics`.
+          allowEmptyValue: true
           schema: {type: boolean}
       responses:
         '200':
@@ -2385,11 +2402,13 @@ components:
       description: >-
         Include the keys that expire, with a TTL or with a lease. The default is false, unless the
         node runs with `FENCEKV_COMPAT` set to 0.3 or lower. Nodes before 0.5.0 refuse the parameter.
+      allowEmptyValue: true
       schema: {type: boolean}
     DryRun:
       name: dry-run
       in: query
       description: Change nothing, and say what would happen.
+      allowEmptyValue: true
       schema: {type: boolean}
     FenceToken:
       name: Fence-Token
