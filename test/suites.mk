@@ -1,5 +1,5 @@
-# For make suite NAME=…. .ci/run full runs all but the last five.
-.PHONY: system races platforms compat lint deploy sql ui modules conformance openapi tofu telegraf otelcol traefik
+# For make suite NAME=…. .ci/run full runs all but the last four.
+.PHONY: system races platforms compat lint deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
 system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Python and JavaScript
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
@@ -50,13 +50,12 @@ modules: $(BUILT) ## client/buckets on mock servers, and client/koanf
 conformance: build ## does every installed store still answer late writes as docs/understand/comparison.md says?
 	cd conformance && $(GO) run . check
 
+matrix: $(BUILT) ## installs current databases, runtimes and tools, and tests with each; ROW=deno runs one row of test/kit/counterparts/matrix.txt
+	$(WITH_BINARY) GO='$(GO)' test/kit/counterparts/matrix $(ROW)
+
 openapi: ## checks the OpenAPI description, generates a client from it, and runs that against a node
 	$(GO) run github.com/getkin/kin-openapi/cmd/validate@v0.153.0 httpapi/openapi/openapi.yaml
 	$(GO) test ./test/system -run GeneratedClient -count=1 -args -generate
-
-tofu: ## docs/configure/terraform.md with the real OpenTofu; TOFU=/path/to/tofu, unless it is in the PATH
-	@command -v '$(or $(TOFU),tofu)' >/dev/null || { echo 'OpenTofu was not found. Name it with TOFU=/path/to/tofu'; exit 1; }
-	$(GO) test ./test/system -run Tofu -count=1 -v -args -tofu '$(abspath $(shell command -v '$(or $(TOFU),tofu)'))'
 
 telegraf: $(if $(TELEGRAF),,bin/telegraf) ## docs/tools/telegraf.md with the real tool, which it builds unless TELEGRAF is a path
 	$(GO) test ./test/system -run ToolPages/telegraf -count=1 -v -args -telegraf '$(abspath $(or $(TELEGRAF),bin/telegraf))'

@@ -26,10 +26,11 @@ esac
 // runCI runs a copy of .ci/run with fake tools. It returns the output and the exit code.
 func runCI(t *testing.T, failing string, stages ...string) (string, int) {
 	t.Helper()
-	const prepare = `mkdir -p .ci bin fencekv/node-pg/usr/share/nodejs/xtend
+	const prepare = `mkdir -p .ci bin test/kit/counterparts fencekv/node-pg/usr/share/nodejs/xtend
 		printf %s "$SCRIPT" >.ci/run
-		for tool in go strictgo make install npm dpkg-query apt-get; do printf %s "$TOOL" >bin/$tool; done
+		for tool in go strictgo make install npm mvn dpkg-query apt-get; do printf %s "$TOOL" >bin/$tool; done
 		chmod +x bin/*
+		cp bin/install test/kit/counterparts
 		exec bash .ci/run "$@"`
 	cmd := exec.Command("sh", append([]string{"-ec", prepare, "sh"}, stages...)...)
 	cmd.Dir = t.TempDir()
@@ -77,7 +78,7 @@ func TestStagesOfCI(t *testing.T) {
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
 		"":     {"packages build test system ui sql modules compat races check lint", "", "1"},
-		"full": {"packages build test system ui sql modules compat conformance deploy soak check lint platforms planted yaml explore", "1", ""},
+		"full": {"packages build test system ui sql modules compat conformance deploy soak matrix check lint platforms planted yaml explore", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
