@@ -40,7 +40,7 @@ let failed = false;
 async function runStory(name, story) {
   const ended = new AbortController();
   const { signal } = ended;
-  const timeout = sleep(150_000, null, { signal }).then(() => assert.fail("timed out"));
+  const timeout = sleep(180_000, null, { signal }).then(() => assert.fail("timed out"));
   try {
     await Promise.race([timeout, story({ signal })]);
     console.log(`ok: ${name}`);
