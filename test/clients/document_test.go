@@ -36,8 +36,9 @@ with fencekv.Client([sys.argv[1]]) as kv:
 	javaScriptReader = `
 import assert from "node:assert/strict";
 import { Client } from "../../clients/javascript/fencekv.js";
-const kv = new Client(process.argv[1]);
-for (const prefix of process.argv.slice(2)) {
+const [node, ...prefixes] = globalThis.Deno?.args ?? process.argv.slice(1);
+const kv = new Client(node);
+for (const prefix of prefixes) {
   const { value, text } = await kv.document(prefix);
   const rounded = JSON.stringify(value, (_, v) => (typeof v === "bigint" ? Number(v) : v));
   assert.deepEqual(JSON.parse(rounded), JSON.parse(text));
