@@ -147,5 +147,9 @@ func useMySQLGuard(d *desk) {
 		client: client + ` -u "$MYSQL_USER" shop -e`, identity: "MYSQL_USER=$MYSQL_USER MYSQL_PWD=$MYSQL_PWD", refusal: "Access denied",
 	}
 	upgradeGuard(g)
+	d.run("sh", "-c", client+" -u root <protect.sql")
+	if status := g.administer(thisBuild(), "status"); strings.Contains(status, "outdated") {
+		d.t.Errorf("the stored SQL has downgraded the guard:\n%s", status)
+	}
 	d.fencekv(g.locked(g.client + " 'SELECT * FROM other'")...)
 }

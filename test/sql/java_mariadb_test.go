@@ -17,11 +17,11 @@ import (
 // another account or less security than it should.
 func TestJavaOnMariaDB(t *testing.T) {
 	t.Parallel()
-	server := startServer(t, servers.MariaDB)
+	server := startMaria(t)
 	cert, key := javaCertificate(t, server.Data)
 	restartMaria(t, server, "--ssl-cert="+cert, "--ssl-key="+key)
 	m, url := javaMaria(t, server)
-	url += "&serverSslCert=" + cert
+	url += either("&serverSslCert="+cert, "")
 	s := &stage{t: t, server: m.store, store: m.store.Client()}
 	a, b := javaStart(s, url), javaStart(s, url)
 
@@ -29,7 +29,7 @@ func TestJavaOnMariaDB(t *testing.T) {
 	a.must("checkCallersTransaction", "checkSpringProxy", "checkRepeatedFence", "checkWarningWhileWaiting")
 	for _, retiring := range []string{"checkLeftOpen", "checkUnknownOutcome"} {
 		a.must(retiring)
-		m.expect("0", `SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'fencekv%' AND is_role = 'N'`)
+		m.expect("0", `SELECT COUNT(*) FROM mysql.user WHERE user REGEXP '^fencekv_.+_'`)
 	}
 	m.fencekv("root", 0, "mysql:", "locks", "show", daily)
 
@@ -50,29 +50,39 @@ func TestJavaOnMariaDB(t *testing.T) {
 		CREATE TABLE parents (id INT PRIMARY KEY); INSERT INTO parents VALUES (1);
 		ALTER TABLE reports ADD FOREIGN KEY (id) REFERENCES parents (id) ON DELETE CASCADE; SET GLOBAL innodb_flush_log_at_trx_commit = 2`)
 	m.fencekv("root", 0, "", "mysql", "protect", "reports", "gone", "--lock", daily, "--runner", m.name+"@%", "--shared-with", "batch")
-	m.must(`DROP TABLE gone; UPDATE fencekv.guard SET version = version - 1`)
+	m.must(`DROP TABLE gone`)
 	admin, err := mysqlguard.Connect(t.Context(), "mysql://root@"+m.address, os.Getenv, func(string) {})
 	check(t, err)
 	defer admin.Close()
 	status, err := admin.StatusOf(t.Context(), daily)
 	check(t, err)
 	gaps := status.Gaps
-	for _, part := range []string{m.name + "@% can change", "web@% can change", "cascade", "no longer exists", "anonymous", "A crash", "outdated"} {
+	for _, part := range []string{m.name + "@% can change", "web@% can change", "cascade", "no longer exists", "anonymous", "A crash"} {
 		checkHas(t, strings.Join(gaps, "\n"), part)
 	}
 	javaStart(s, url, "GAPS="+strings.Join(gaps, "\n")).must("gaps")
+
+	// The age of a guard is no gap.
+	m.must("DROP DATABASE fencekv; DROP USER ''@'192.0.2.1'; SET GLOBAL innodb_flush_log_at_trx_commit = 1")
+	m.must("CREATE DATABASE shop; CREATE TABLE shop.reports (body TEXT); CREATE USER jobs")
+	check(t, admin.Run(t.Context(), storedProtect(t)[1]))
+	javaStart(s, jdbcScheme+m.address+"/?user=jobs"+ownDriver, "GAPS=").must("gaps")
 }
+
+// ownDriver keeps the driver of MariaDB from taking a URL that is meant for Connector/J.
+var ownDriver = either("", "&disableMariaDbDriver=true")
 
 // javaMaria returns a database with the tables that the Java programs use, and the runner's URL.
 func javaMaria(t *testing.T, server *servers.Server) (*maria, string) {
+	jdbcDriver(t) // is chosen
 	m := newMaria(t, server)
-	m.must(`CREATE TABLE others (id INT); GRANT SELECT ON reports TO ` + m.name + ` IDENTIFIED BY 'secret'`)
+	m.must(`CREATE TABLE others (id INT); GRANT SELECT ON reports TO ` + m.name + `; ALTER USER ` + m.name + ` IDENTIFIED BY 'secret'`)
 	m.must(`CREATE TABLE drafts (id INT); GRANT SELECT, INSERT ON drafts TO ` + m.name)
 	m.fencekv("root", 0, "", "mysql", "unprotect", "reports")
 	for table, lock := range map[string]string{"reports": daily, "others": "others"} {
 		m.fencekv("root", 0, "", "mysql", "protect", table, "--lock", lock, "--runner", m.name+"@%")
 	}
-	return m, "jdbc:mariadb://" + m.address + "/" + m.name + "?user=" + m.name + "&password=secret"
+	return m, jdbcScheme + m.address + "/" + m.name + "?user=" + m.name + "&password=secret" + ownDriver
 }
 
 // javaCertificate saves the certificate that package httptest has for 127.0.0.1, and its key.

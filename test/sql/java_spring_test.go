@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, the beans of a Spring application write without their thread's token, commit what
@@ -27,9 +26,12 @@ func TestSpringOnPostgres(t *testing.T) {
 // The application's account is the runner. If this fails, the same goes wrong on MariaDB.
 func TestSpringOnMariaDB(t *testing.T) {
 	t.Parallel()
-	m, url := javaMaria(t, startServer(t, servers.MariaDB))
+	m, url := javaMaria(t, startMaria(t))
 	s := &stage{t: t, server: m.store, store: m.store.Client()}
 	refusals := []string{"08", "28000", "70100"} // the account is gone
+	if realMySQL != nil {
+		refusals = append(refusals, "HY000") // see checkDropped
+	}
 	checkSpring(s, url, refusals, func(want string) { m.expect(want, `SELECT body FROM reports`) })
 }
 

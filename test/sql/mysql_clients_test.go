@@ -37,7 +37,7 @@ func mariaOptionFiles(t *testing.T, m *maria) {
 		check(t, os.MkdirAll(filepath.Dir(filepath.Join(home, name)), 0o700))
 		check(t, os.WriteFile(filepath.Join(home, name), []byte(text), 0o600))
 	}
-	client := "mariadb --protocol=tcp -Ne 'SELECT CURRENT_USER()'"
+	client := mariaProgram + " --protocol=tcp -Ne 'SELECT CURRENT_USER()'"
 	as := func(user string) string { return strings.Replace(client, " ", " -u "+user+" ", 1) }
 	script := filepath.Join(home, "job.sh")
 	check(t, os.WriteFile(script, []byte(client), 0o600))
@@ -49,7 +49,7 @@ func mariaOptionFiles(t *testing.T, m *maria) {
 		{"client", "", "sh " + script, true},
 		{"client", "", mariaClient + " -e 'DO 0'; " + client, true},
 		{"include", "", client, true},
-		{"dump", "", "mysqldump --protocol=tcp " + m.name + " >/dev/null && echo " + admin + "@%", true},
+		{"dump", "", realMySQL.Program("mysqldump") + " " + either("", "--set-gtid-purged=OFF") + " --protocol=tcp " + m.name + " >/dev/null && echo " + admin + "@%", true},
 		{"suffix", "MYSQL_GROUP_SUFFIX=_prod", client, true},
 		{"none", "MYSQL_HOME=" + home + "/home", client, true},
 		{"none", "", strings.Replace(client, " ", " --defaults-extra-file="+home+"/client/.my.cnf ", 1), true},
@@ -75,7 +75,7 @@ func mariaOptionFiles(t *testing.T, m *maria) {
 		}
 	}
 	m.must(fmt.Sprintf("REVOKE ALL ON %[1]s.* FROM %[2]s; CREATE ROLE %[1]s_writers; GRANT ALL ON %[1]s.* TO %[1]s_writers; GRANT %[1]s_writers TO %[2]s", m.name, admin))
-	m.fencekv(m.name, 0, "without the fence", "lock", m.name, "--mysql", "--", "mariadb", "--defaults-file="+home+"/with space.cnf", "--version")
+	m.fencekv(m.name, 0, "without the fence", "lock", m.name, "--mysql", "--", mariaProgram, "--defaults-file="+home+"/with space.cnf", "--version")
 }
 
 // If this fails, fencekv refuses the URL of a program, the program refuses that of fencekv, or one of them
@@ -87,7 +87,7 @@ func TestMySQLURLs(t *testing.T) {
 			t.Skip("needs apt-get install python3-pymysql python3-sqlalchemy")
 		}
 	}
-	server := startServer(t, servers.MariaDB)
+	server := startMaria(t)
 	ca, otherCA := serveTLS(t, server)
 	m := newMaria(t, server)
 	_, port, _ := net.SplitHostPort(m.address)
@@ -130,22 +130,20 @@ func TestMySQLURLs(t *testing.T) {
 		lock(1, "CERTIFICATE_VERIFY_FAILED", url, "{sqlalchemy_url}", "sh", "-c", `DATABASE_URL=$(printenv DATABASE_URL | sed "$0") "$@"`, edit, python, program)
 	}
 
-	const jar = "/usr/share/java/mariadb-java-client.jar"
-	lock(0, "written", "jdbc:mariadb://ADDRESS/SHOP?user=SHOP&useSsl=true&trustServerCertificate=true", "{url}",
+	jar := jdbcDriver(t)
+	lock(0, "written", jdbcScheme+"ADDRESS/SHOP?user=SHOP&"+either("useSsl=true&trustServerCertificate=true", "sslMode=REQUIRED"), "{url}",
 		"sh", "-c", `JDBC_URL=$DATABASE_URL java -XX:TieredStopAtLevel=1 -cp "$0" testdata/mysql/Write.java "$1"`, jar, update)
 	forGo := lock(0, "parseTime=true", "SHOP@tcp(ADDRESS)/SHOP?parseTime=true&tls=skip-verify", "{url}", "printenv", "DATABASE_URL")
 	db, err := sql.Open("mysql", strings.TrimSpace(forGo))
 	check(t, err)
 	defer db.Close()
-	if err := db.Ping(); err == nil || !strings.Contains(err.Error(), "denied for user '"+mysqlguard.Role(m.name)) {
-		t.Errorf("with the URL of a retired holder, Go's driver gets %v", err)
-	}
+	checkDropped(t, fmt.Sprint(db.Ping()), mysqlguard.Role(m.name))
 
 	// On a socket, a client without any option logs in as the user of the operating system.
 	me, err := user.Current()
 	check(t, err)
-	m.must("CREATE USER IF NOT EXISTS `" + me.Username + "`@localhost IDENTIFIED VIA unix_socket; GRANT ALL ON *.* TO `" + me.Username + "`@localhost")
-	lock(0, "Because of the socket", "mysql://SHOP@/SHOP?socket=SOCKET", "{url}", "sh", "-c", "mariadb --no-defaults --version")
+	m.must("CREATE USER IF NOT EXISTS `" + me.Username + "`@localhost /*M! IDENTIFIED VIA unix_socket */; GRANT ALL ON *.* TO `" + me.Username + "`@localhost")
+	lock(0, "Because of the socket", "mysql://SHOP@/SHOP?socket=SOCKET", "{url}", "sh", "-c", mariaProgram+" --no-defaults --version")
 }
 
 // hashedDir returns a directory in which OpenSSL finds a certificate of serveTLS. It looks for a hash of the

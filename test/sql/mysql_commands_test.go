@@ -11,14 +11,14 @@ import (
 
 	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
+	"github.com/fencekv/fencekv/test/kit/counterparts"
 	"github.com/fencekv/fencekv/test/kit/page"
-	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, an unmodified program can't write under the lock, or commits after it has lost it.
 func mariaDrivers(t *testing.T, m *maria) {
-	const jar, pymysql = "/usr/share/java/mariadb-java-client.jar", "/usr/lib/python3/dist-packages/pymysql"
-	for _, path := range []string{jar, pymysql} {
+	jar := jdbcDriver(t)
+	for _, path := range append(strings.Split(jar, ":"), "/usr/lib/python3/dist-packages/pymysql") {
 		if _, err := os.Stat(path); err != nil {
 			t.Skip("needs apt-get install libmariadb-java python3-pymysql")
 		}
@@ -27,12 +27,14 @@ func mariaDrivers(t *testing.T, m *maria) {
 		"mariadb": {"--", "sh", "-c", `{ echo "BEGIN; $0; SELECT 'written';"; read -r _; echo 'COMMIT;'; } | ` + mariaClient + ` -nN`},
 		"PyMySQL": {"--mysql-env", "DATABASE_URL={url}", "--", python, "testdata/mysql/write.py"},
 		"JDBC": {
-			"--mysql-env", "JDBC_URL=jdbc:mariadb://" + m.address + "/" + m.name + "?user={user}&password={password}",
-			"--", "java", "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/mysql/Write.java",
+			"--mysql-env", "JDBC_URL=" + jdbcScheme + m.address + "/" + m.name + "?user={user}&password={password}",
+			"--", counterparts.Chosen(t, "java").Program("java"), "-XX:TieredStopAtLevel=1", "-cp", jar, "testdata/mysql/Write.java",
 		},
 	} {
 		line = append(append([]string{"lock", m.name, "--ttl=1h", "--on-lost=keep", "--mysql"}, line...), "UPDATE reports SET body = '"+name+"'")
-		m.fencekv(m.name, 0, "written", line...)
+		if output := m.fencekv(m.name, 0, "written", line...); name == "JDBC" {
+			connectorJ.Met(t, output)
+		}
 		m.expect(name, "SELECT body FROM reports")
 
 		late := m.command(m.name, append([]string{"fencekv", "--timeout=" + patience.String()}, line...)...)
@@ -50,7 +52,7 @@ func mariaDrivers(t *testing.T, m *maria) {
 		m.expect("changed", "SELECT body FROM reports")
 		m.expect("0", m.accounts())
 	}
-	dump, err := m.command("root", "sh", "-c", `mariadb-dump --no-defaults -uroot -h "$MYSQL_HOST" -P "$MYSQL_TCP_PORT" `+m.name).Output()
+	dump, err := m.command("root", "sh", "-c", mariaDump+` --no-defaults `+either("", "--set-gtid-purged=OFF")+` -uroot -h "$MYSQL_HOST" -P "$MYSQL_TCP_PORT" `+m.name).Output()
 	check(t, err)
 	m.job(m.name, 0, "", string(dump))
 	m.expect("changed", "SELECT body FROM reports")
@@ -61,8 +63,9 @@ func mariaDrivers(t *testing.T, m *maria) {
 // than it was given.
 func mariaRefusals(t *testing.T, m *maria) {
 	m.must("CREATE TABLE others (id INT); CREATE VIEW summary AS SELECT 1")
-	other, url := m.name+"-other", "mysql://nobody:secret@"+m.address
+	other, url := m.name+"-other", "mysql://"+m.name+":secret@"+m.address
 	m.fencekv("root", 0, "", "mysql", "protect", "others", "--lock", other)
+	untrusted := either("does not support TLS", "certificate") // MySQL makes itself one
 	for want, args := range map[string][]string{
 		"may not run its jobs":  {other, "--mysql"},
 		"protect a table first": {"typo", "--mysql=mysql://root@" + m.address},
@@ -73,7 +76,7 @@ func mariaRefusals(t *testing.T, m *maria) {
 		"Access denied":         {m.name, "--mysql=" + url},
 		"is not valid":          {m.name, "--mysql=odbc:" + url},
 		"unknown option":        {m.name, "--mysql=" + url + "?ssl-crl=revoked.pem"},
-		"does not support TLS":  {m.name, "--mysql=" + url + "?ssl-mode=required"},
+		untrusted:               {m.name, "--mysql=" + url + "?ssl-mode=" + either("required", "verify_ca")},
 		"needs --mysql":         {m.name, "--mysql-env=A={user}"},
 		"needs a name":          {m.name, "--mysql", "--mysql-env=A=user"},
 	} {
@@ -82,7 +85,7 @@ func mariaRefusals(t *testing.T, m *maria) {
 			t.Errorf("%q prints:\n%s", args, output)
 		}
 	}
-	for _, statement := range []string{"DELETE FROM " + m.name + ".others", "CREATE USER extra", "DELETE FROM fencekv.fences", "CALL fencekv.run('DO 0')"} {
+	for _, statement := range []string{"DELETE FROM " + m.name + ".others", "CREATE USER extra", "DELETE FROM fencekv.fences", "CALL fencekv.v3_run('DO 0')", "CALL fencekv.dispatch('', '', 1, '')"} {
 		m.job(m.name, 1, "denied", statement)
 		_, err := m.runner.Exec(statement)
 		checkHas(t, fmt.Sprint(err), "denied")
@@ -106,13 +109,13 @@ func mariaStatus(t *testing.T, m *maria) {
 		GRANT DELETE ON reports TO %[1]s_a; GRANT UPDATE (body) ON reports TO %[1]s_b; GRANT DROP ON _%[2]s.* TO %[1]s_c;
 		GRANT INSERT ON %[1]s.* TO %[1]s_d; GRANT SELECT ON reports TO %[1]s_reader;
 		CREATE TABLE users (id INT PRIMARY KEY); CREATE TABLE gone (id INT);
-		ALTER TABLE reports ADD author INT REFERENCES users (id) ON DELETE CASCADE`, m.name, m.name[1:]))
+		ALTER TABLE reports ADD author INT, ADD FOREIGN KEY (author) REFERENCES users (id) ON DELETE CASCADE`, m.name, m.name[1:]))
 	m.fencekv("root", 0, "", "mysql", "protect", "reports", "gone", "--lock", m.name, "--shared-with", m.name+"_a", "--shared-with", m.name+"_d")
 	m.must("DROP TABLE gone")
 	var status mysqlguard.Status
 	check(t, json.Unmarshal([]byte(m.fencekv(m.name, 8, "root@localhost", "mysql", "status", "--exit-code", "-o", "json")), &status))
 	short := func(texts []string) string { return strings.ReplaceAll(strings.Join(texts, " "), m.name, "") }
-	if got, want := short(status.Tables[1].Writers), "_a@% _b@% _c@% _d"; got != want || len(status.Gaps) != 5 {
+	if got, want := short(status.Tables[1].Writers), "_a@% _b@% _c@% _d"+either("", "@%"); got != want || len(status.Gaps) != 5 {
 		t.Errorf("got the writers %s and the gaps %q, want %s and five", got, status.Gaps, want)
 	}
 	for _, gap := range []string{"_b@% can change .reports", "_c@% can change .gone", ".users cascade to .reports", ".gone no longer exists"} {
@@ -149,14 +152,13 @@ func mariaOtherCluster(t *testing.T, m *maria) {
 		m.job(m.name, 0, "", update)
 	}
 	m.refuses("FK421", 1<<52)
-	checkHas(t, fmt.Sprint(m.pool(old).Ping()), "denied")
+	checkDropped(t, fmt.Sprint(m.pool(old).Ping()), old.User)
 }
 
 // If this fails, the guard needs SUPER, which hosted servers don't grant, or works blindly with too few rights.
 func mariaAdministrator(_ *testing.T, m *maria) {
 	admin := m.name + "_admin"
-	m.must(fmt.Sprintf(`CREATE TABLE others (id INT); CREATE USER %[1]s; GRANT SELECT, TRIGGER, PROCESS, CREATE USER, CONNECTION ADMIN ON *.* TO %[1]s;
-		GRANT ALL ON fencekv.* TO %[1]s WITH GRANT OPTION; GRANT ALL ON %[2]s.* TO %[1]s WITH GRANT OPTION; GRANT UPDATE ON mysql.* TO %[1]s`, admin, m.name))
+	m.must("CREATE TABLE others (id INT); CREATE USER " + admin + "; " + m.administratorRights(admin))
 	protect := []string{"mysql", "protect", "others", "--lock", admin, "--runner", m.name}
 	m.fencekv(admin, 0, "", protect...)
 	m.fencekv("root", 0, "", protect...)
@@ -171,12 +173,15 @@ func mariaAdministrator(_ *testing.T, m *maria) {
 	m.job(admin, 0, "", "TRUNCATE others")
 }
 
-// If this fails, the commands of docs/develop/mysql.md don't work, or an older fencekv replaces a newer guard.
+// If this fails, the commands of docs/develop/mysql.md don't work.
 func TestMySQLPage(t *testing.T) {
 	t.Parallel()
-	m := &maria{t: t, address: start(t, servers.MariaDB), store: clienttest.New(t)}
+	m := &maria{t: t, address: startMaria(t).Address, store: clienttest.New(t)}
 	m.root = m.pool(mysqlguard.Account{User: "root"})
-	m.must("DELETE FROM mysql.global_priv WHERE host <> 'localhost'; FLUSH PRIVILEGES") // as the packages of Linux install it
+	if realMySQL == nil {
+		m.must("DELETE FROM mysql.global_priv WHERE host <> 'localhost'; FLUSH PRIVILEGES") // as the packages of Linux install it
+	}
+	fill := strings.NewReplacer("./build_report", "printenv DB_PASSWORD", "'mysql ", "'"+mariaProgram+" ")
 	text, err := os.ReadFile("../../docs/develop/mysql.md")
 	check(t, err)
 	blocks, compared := page.Blocks(string(text)), 0
@@ -187,7 +192,7 @@ func TestMySQLPage(t *testing.T) {
 		if block.Language != "sh" {
 			continue
 		}
-		output, err := m.command("root", "sh", "-ec", strings.ReplaceAll(block.Text, "./build_report", "printenv DB_PASSWORD")).CombinedOutput()
+		output, err := m.command("root", "sh", "-ec", fill.Replace(block.Text)).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", block.Text, err, output)
 		}
@@ -203,8 +208,6 @@ func TestMySQLPage(t *testing.T) {
 	m.must("DELETE FROM shop.reports; INSERT INTO shop.reports VALUES ('triggered')") // its creator is gone
 	m.expect("TRIGGERED", "SELECT body FROM shop.reports")
 
-	m.must("UPDATE fencekv.guard SET version = version + 1")
-	m.fencekv("root", 1, "a newer fencekv", "mysql", "protect", "shop.reports", "--lock", daily)
 	m.must("SET GLOBAL innodb_flush_log_at_trx_commit = 2; CREATE USER ''@localhost, web; GRANT DELETE ON *.* TO web")
 	warnings := m.fencekv("root", 0, "A crash can", "lock", daily, "--ttl=1h", "--mysql", "--", "true")
 	checkHas(t, warnings, "anonymous account")
@@ -234,11 +237,12 @@ func mariaProtectTogether(t *testing.T, m *maria) {
 // If this fails, a command fails because another session has defined something at the same time.
 func mariaDeadlocks(t *testing.T, m *maria) {
 	id := strings.TrimPrefix(mysqlguard.Role(m.name), "fencekv_")
-	procedure := "PROCEDURE fencekv.lock_" + id + "(step TEXT, token BIGINT, store TEXT) BEGIN CALL fencekv.serve('" + id + "', step, token, store); "
-	m.must(`CREATE SEQUENCE calls; CREATE PROCEDURE deadlock(period INT) IF NEXTVAL(calls) % period <> 0 THEN
-		SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = 'Deadlock found'; END IF`)
-	m.must("CREATE OR REPLACE " + procedure + "CALL " + m.name + ".deadlock(3); END")
-	defer m.must("CREATE OR REPLACE " + procedure + "END")
+	procedure := "PROCEDURE fencekv.lock_" + id
+	replace := "DROP " + procedure + "; CREATE " + procedure + "(step TEXT, token BIGINT, store TEXT) BEGIN CALL fencekv.dispatch('" + id + "', step, token, store); "
+	m.must(`CREATE TABLE calls (n SERIAL); CREATE PROCEDURE deadlock(period INT) BEGIN INSERT INTO calls VALUES (); IF LAST_INSERT_ID() % period <> 0 THEN
+		SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = 'Deadlock found'; END IF; END`)
+	m.must(replace + "CALL " + m.name + ".deadlock(3); END")
+	defer m.must("DROP " + procedure)
 	admin, err := mysqlguard.Connect(t.Context(), "mysql://root@"+m.address+"/"+m.name, os.Getenv, nil)
 	check(t, err)
 	defer admin.Close()

@@ -3,15 +3,10 @@ package sql_test
 import (
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
-	"github.com/fencekv/fencekv/test/compat/frozen"
-	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // mariaMigration creates an object of each kind. The triggers show their order, their mode and their encoding.
@@ -24,25 +19,29 @@ const mariaMigration = `CREATE TABLE ticks (n INT);
 	CREATE EVENT tick ON SCHEDULE EVERY 1 SECOND ON COMPLETION PRESERVE DO INSERT INTO ticks VALUES (1);
 	SET sql_mode = 'ANSI';
 	CREATE TRIGGER "a for each row` + "`" + `" BEFORE INSERT ON reports FOR EACH ROW PRECEDES second SET NEW."body" = NEW.body || 'a';
-	CREATE DEFINER = CURRENT_ROLE TRIGGER third BEFORE INSERT ON reports FOR EACH ROW SET NEW.body = NEW.body || 'c'`
+	CREATE /*M! DEFINER = CURRENT_ROLE */ TRIGGER third BEFORE INSERT ON reports FOR EACH ROW SET NEW.body = NEW.body || 'c'`
+
+// trustCreators lets holders create triggers and functions, although the server has a binary log.
+func (m *maria) trustCreators() { m.must("SET GLOBAL log_bin_trust_function_creators = ON") }
 
 // paste runs the command with which a text ends its first advice, as root.
 func (m *maria) paste(text string) {
 	m.t.Helper()
 	_, advice, found := strings.Cut(text, "As an administrator, run: ")
 	line, _, _ := strings.Cut(advice, "\n")
-	if output, err := m.command("root", "sh", "-c", line).CombinedOutput(); !found || err != nil {
+	if output, err := m.command("root", "sh", "-c", line+" --timeout="+patience.String()).CombinedOutput(); !found || err != nil {
 		m.t.Fatalf("%q: %v\n%s\nThe advice came from:\n%s", line, err, output, text)
 	}
 }
 
 // If this fails, a migration breaks inserts and dumps without a word, or the repair changes what it has created.
 func mariaDefiners(t *testing.T, m *maria) {
+	m.trustCreators()
 	m.must("GRANT ALL ON " + m.name + ".* TO " + mysqlguard.Role(m.name))
 	m.must("ALTER TABLE reports CONVERT TO CHARACTER SET utf8mb4")
 	dump := func() (string, error) {
 		host, port, _ := net.SplitHostPort(m.address)
-		text, err := m.command("root", "mariadb-dump", "--no-defaults", "-uroot", "-h", host, "-P", port, "--routines", "--events", m.name).CombinedOutput()
+		text, err := m.command("root", mariaDump, "--no-defaults", "-uroot", "-h", host, "-P", port, "--routines", "--events", m.name).CombinedOutput()
 		return string(text), err
 	}
 	warnings := m.job(m.name, 0, "", mariaMigration)
@@ -56,7 +55,7 @@ func mariaDefiners(t *testing.T, m *maria) {
 		for _, object := range []string{"trigger %s.second", "trigger %s.a for each row`", "view %s.summary", "procedure %s.build", "function %s.total", "event %s.tick"} {
 			checkHas(t, text, fmt.Sprintf(object, m.name)+" is broken")
 		}
-		if count := strings.Count(text, "is broken"); count != 6 {
+		if count := strings.Count(text, "is broken"); count != either(6, 8) { // with third and harmless
 			t.Errorf("%d objects are reported:\n%s", count, text)
 		}
 	}
@@ -84,13 +83,14 @@ func mariaDefiners(t *testing.T, m *maria) {
 
 // If this fails, an open transaction makes a repair hang, with all users of the object behind it, or lose it.
 func mariaRepairInUse(t *testing.T, m *maria) {
+	m.trustCreators()
 	m.must("GRANT ALL ON " + m.name + ".* TO " + mysqlguard.Role(m.name))
-	m.job(m.name, 0, "is broken", `CREATE VIEW summary AS SELECT id FROM reports; CREATE FUNCTION one() RETURNS INT RETURN 1;
+	m.job(m.name, 0, "is broken", `CREATE VIEW summary AS SELECT id FROM reports; CREATE FUNCTION unit() RETURNS INT RETURN 1;
 		CREATE TRIGGER audit BEFORE DELETE ON reports FOR EACH ROW DO 0`)
 	// The objects work only while their definer exists.
 	definer := m.read("SELECT SUBSTRING_INDEX(definer, '@', 1) FROM information_schema.views WHERE table_schema = DATABASE()")
 	m.must("CREATE USER " + definer + "; GRANT ALL ON " + m.name + ".* TO " + definer)
-	open := m.session(mysqlguard.Account{User: "root"}, "BEGIN; SELECT one() INTO @one FROM summary")
+	open := m.session(mysqlguard.Account{User: "root"}, "BEGIN; SELECT unit() INTO @one FROM summary")
 	m.must("DROP USER " + definer)
 	output := m.fencekv("root", 1, "", "mysql", "repair")
 	if count := strings.Count(output, "is in use"); count != 3 || strings.Contains(output, "no longer exists") {
@@ -99,11 +99,12 @@ func mariaRepairInUse(t *testing.T, m *maria) {
 	_, err := open.ExecContext(t.Context(), "COMMIT")
 	check(t, err)
 	checkHas(t, m.fencekv("root", 0, "", "mysql", "repair"), ".audit now has")
-	m.expect("1", "SELECT one() FROM summary")
+	m.expect("1", "SELECT unit() FROM summary")
 }
 
 // If this fails, nobody hears of what a killed holder has defined, or a holder hides inside a repaired trigger.
 func mariaDefinersAfterTakeover(t *testing.T, m *maria) {
+	m.trustCreators()
 	role, other := mysqlguard.Role(m.name), m.name+"_other"
 	m.must(fmt.Sprintf(`CREATE DATABASE %[1]s; CREATE ROLE %[1]s; GRANT %[1]s TO %[2]s; GRANT CREATE VIEW ON %[1]s.* TO %[1]s;
 		GRANT TRIGGER ON reports TO %[2]s`, other, role))
@@ -127,54 +128,18 @@ func mariaDefinersAfterTakeover(t *testing.T, m *maria) {
 	m.checkSuccessorWaits(m.hideAs(role+"_definer", update))
 }
 
-// If this fails, a guard of 0.4.0 stops working with this build, or its upgrade disturbs a holder.
-func mariaUpgrade(t *testing.T, server *servers.Server) {
-	dir := t.TempDir()
-	frozen.Unpack(t, "../compat/testdata/145e8b72/kept-mysqlguard.tar.zst", dir)
-	script, err := os.ReadFile(filepath.Join(dir, "protect.sql"))
-	check(t, err)
-	m := &maria{t: t, name: "shop", address: server.Address, store: clienttest.New(t)}
-	_, err = openSQL(t, "mysql", "root@tcp("+m.address+")/").Exec("CREATE DATABASE shop")
-	check(t, err)
-	m.root = m.pool(mysqlguard.Account{User: "root"})
-	m.must("CREATE TABLE reports (body TEXT); INSERT INTO reports VALUES ('empty'); CREATE USER jobs, shop")
-	m.fencekv("root", 1, "sees no guard", "mysql", "repair")
-	admin, err := mysqlguard.Connect(t.Context(), "mysql://root@"+m.address, os.Getenv, nil)
-	check(t, err)
-	defer admin.Close()
-	check(t, admin.Run(t.Context(), string(script)))
-	m.must("GRANT EXECUTE ON PROCEDURE fencekv.lock_0aa37d396834 TO shop; GRANT TRIGGER ON shop.* TO " + mysqlguard.Role(daily))
-	m.job(daily, 0, "The guard is outdated", "CREATE TRIGGER old BEFORE INSERT ON reports FOR EACH ROW DO 0")
-	advice := m.fencekv("jobs", 8, "The guard is outdated", "mysql", "status", "--exit-code")
-
-	// A takeover must work after each statement of an upgrade.
-	upgrade, err := mysqlguard.Rule{Lock: daily}.Protect("shop.reports")
-	check(t, err)
-	session := m.session(mysqlguard.Account{User: "root"}, "DO 0")
-	holder := mysqlguard.Holder{Lock: daily, StoreID: m.read("SELECT store_id FROM fencekv.fences"), Token: 1 << 52}
-	var account mysqlguard.Account
-	for statement := range strings.SplitSeq(strings.TrimSuffix(strings.TrimPrefix(upgrade, "DELIMITER ;;\n"), ";;\nDELIMITER ;\n"), ";;\n") {
-		if strings.Contains(statement, "START TRANSACTION") {
-			break
-		}
-		_, err := session.ExecContext(t.Context(), statement)
-		check(t, err)
-		if strings.Contains(statement, "OR REPLACE") {
-			holder.Token++
-			account, err = admin.Register(t.Context(), holder, patience)
-			check(t, err)
-			m.session(account, "DO 0")
-			_, err = admin.StatusOf(t.Context(), daily)
-			check(t, err)
-		}
+// If this fails, the jobs of a lock stay down because MySQL keeps the account that has defined a view.
+func mysqlKeptDefiner(t *testing.T, m *maria) {
+	admin := m.name + "_admin"
+	m.must("CREATE USER " + admin + "; " + m.administratorRights(admin))
+	m.fencekv(admin, 0, "", m.handOver()...)
+	m.must("GRANT CREATE VIEW ON " + m.name + ".* TO " + mysqlguard.Role(m.name))
+	old := m.session(m.register(1), "CREATE VIEW summary AS SELECT body FROM reports; BEGIN; "+update)
+	_, err := m.tryRegister(2)
+	m.paste(fmt.Sprint(err))
+	m.register(2)
+	if _, err := old.ExecContext(t.Context(), "COMMIT"); err == nil {
+		t.Error("the older holder has committed")
 	}
-
-	m.must("UPDATE fencekv.guard SET version = 1")
-	check(t, admin.Run(t.Context(), string(script)))
-	running := m.session(account, "DO 0")
-	m.paste(advice)
-	m.fencekv("jobs", 0, "that token", "mysql", "status", "--exit-code")
-	_, err = running.ExecContext(t.Context(), "INSERT INTO reports VALUES ('kept')")
-	check(t, err)
-	checkHas(t, fmt.Sprint(admin.Run(t.Context(), string(script))), "a newer fencekv")
+	m.expect("empty", "SELECT body FROM summary")
 }

@@ -4,17 +4,19 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 	"github.com/fencekv/fencekv/test/kit/proxy"
-	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // If this fails, a paused holder blocks its successor, or changes the table after it.
@@ -34,7 +36,8 @@ func mariaPausedHolder(t *testing.T, m *maria) {
 		m.expect("newer", "SELECT body FROM reports")
 		m.expect("1", m.accounts())
 	}
-	unread, err := m.pool(m.register(100)).Query("SELECT REPEAT(body, 10000) FROM reports, seq_1_to_100000 FOR UPDATE")
+	digits := "(SELECT 0" + strings.Repeat(" UNION ALL SELECT 0", 49) + ")"
+	unread, err := m.pool(m.register(100)).Query("SELECT REPEAT(body, 10000) FROM reports, " + digits + " a, " + digits + " b, " + digits + " c FOR UPDATE")
 	check(t, err)
 	defer unread.Close()
 	m.session(m.register(101), update)
@@ -100,7 +103,8 @@ func (c mariaPausingConn) Write(data []byte) (int, error) {
 
 // If this fails, a holder that is paused while it logs in is overlooked.
 func mariaPausedLogin(t *testing.T, m *maria) {
-	for packet := range uint64(2) {
+	m.must("GRANT ALL ON " + m.name + ".* TO " + mysqlguard.Role(m.name))
+	for packet := range either[uint64](2, 4) { // caching_sha2_password asks for a key, and sends the password
 		a, config, sent := m.register(2*packet+1), mysql.NewConfig(), uint64(0)
 		config.User, config.Passwd, config.Net, config.Addr, config.DBName = a.User, a.Password, "tcp", m.address, m.name
 		config.DialFunc = func(_ context.Context, network, address string) (net.Conn, error) {
@@ -122,9 +126,29 @@ func mariaPausedLogin(t *testing.T, m *maria) {
 }
 
 // If this fails, a wrapper that is paused after a cancelled call blocks all successors.
-func mariaKeptTurn(_ *testing.T, m *maria) {
-	m.session(mysqlguard.Account{User: "root"}, "DO GET_LOCK('"+mysqlguard.Role(m.name)+"', 0)")
+func mariaKeptTurn(t *testing.T, m *maria) {
+	keepTurn := "DO GET_LOCK('" + mysqlguard.Role(m.name) + "', 60)"
+	m.must("GRANT SELECT ON reports TO " + m.name)
+	m.session(mysqlguard.Account{User: m.name}, keepTurn)
 	m.session(m.register(1), update)
+
+	m.session(mysqlguard.Account{User: "root"}, keepTurn)
+	registered := make(chan error, 1)
+	go func() {
+		_, err := m.tryRegister(2)
+		registered <- err
+	}()
+	for {
+		select {
+		case err := <-registered:
+			check(t, err)
+			return
+		case reason := <-m.waits: // in MySQL, no runner can end a session of root
+			if kill := regexp.MustCompile(`KILL \d+`).FindString(reason); kill != "" && realMySQL != nil {
+				m.must(kill)
+			}
+		}
+	}
 }
 
 const mariaTrigger = "TRIGGER audit AFTER UPDATE ON reports FOR EACH ROW"
@@ -133,6 +157,9 @@ const mariaTrigger = "TRIGGER audit AFTER UPDATE ON reports FOR EACH ROW"
 func (m *maria) hide(program, statement string) (old *sql.Conn, leave func()) {
 	m.must(fmt.Sprintf(`CREATE USER %[1]s_owner; GRANT TRIGGER, EXECUTE ON %[1]s.* TO %[1]s_owner, %[3]s;
 		CREATE DEFINER = %[1]s_owner %[2]s DO GET_LOCK(DATABASE(), 600)`, m.name, program, mysqlguard.Role(m.name)))
+	if realMySQL != nil {
+		m.must("GRANT SYSTEM_USER ON *.* TO " + m.name + "_owner") // like root
+	}
 	return m.hideAs(m.name+"_owner", statement)
 }
 
@@ -163,13 +190,24 @@ func mariaHiddenSession(t *testing.T, m *maria) {
 // If this fails, a holder survives inside a procedure that a migration has dropped meanwhile.
 func mariaDroppedProcedure(_ *testing.T, m *maria) {
 	old, leave := m.hide("PROCEDURE build()", update+"; CALL build()")
-	m.must("DROP PROCEDURE build; DROP USER " + m.name + "_owner")
+	if realMySQL != nil { // which keeps a procedure while it runs
+		m.fails("Lock wait timeout", "SET lock_wait_timeout = 1; DROP PROCEDURE build")
+	} else {
+		m.must("DROP PROCEDURE build; DROP USER " + m.name + "_owner")
+	}
 	m.checkSuccessorWaits(old, leave)
 }
 
 func (m *maria) checkSuccessorWaits(old *sql.Conn, leave func()) {
 	registered := make(chan error, 1)
 	go func() { _, err := m.tryRegister(2); registered <- err }()
+	if m.read("@@performance_schema + 0") == "1" { // so the successor finds the session, and ends it
+		check(m.t, <-registered)
+		leave()
+		_, _ = old.ExecContext(m.t.Context(), "COMMIT")
+		m.expect("empty", "SELECT body FROM reports")
+		return
+	}
 	select {
 	case err := <-registered:
 		m.t.Fatalf("the successor has not waited: %v", err)
@@ -186,10 +224,10 @@ func (m *maria) checkSuccessorWaits(old *sql.Conn, leave func()) {
 // If this fails, a password is logged, replication stops, or a crash or failover lets an older holder in.
 func TestMySQLWithReplica(t *testing.T) {
 	t.Parallel()
-	primary, replica := startServer(t, servers.MariaDB), startServer(t, servers.MariaDB)
-	restartMaria(t, primary, "--server-id=7", "--log-bin=log", "--performance-schema", "--sql-mode=ANSI,NO_BACKSLASH_ESCAPES",
-		"--general-log", "--general-log-file=log.general", "--log-disabled-statements=",
-		"--slow-query-log", "--slow-query-log-file=log.slow", "--long-query-time=0", "--log-slow-disabled-statements=")
+	flags := either([]string{"--log-disabled-statements=", "--log-slow-disabled-statements="}, []string{"--gtid-mode=ON", "--enforce-gtid-consistency"})
+	replica := startMariaWith(t, flags...)
+	primary := startMariaWith(t, append(flags, "--server-id=7", "--log-bin=log", "--performance-schema", "--sql-mode=ANSI,NO_BACKSLASH_ESCAPES",
+		"--general-log", "--general-log-file=log.general", "--slow-query-log", "--slow-query-log-file=log.slow", "--long-query-time=0")...)
 	m := newMaria(t, primary)
 	old, leave := m.hide(mariaTrigger, update)
 	b := m.register(2) // with the Performance Schema, it need not wait
@@ -204,7 +242,7 @@ func TestMySQLWithReplica(t *testing.T) {
 		check(t, err)
 		logged.Write(text)
 	}
-	if !strings.Contains(logged.String(), "CREATE USER "+c.User) || strings.Contains(logged.String(), c.Password) {
+	if !strings.Contains(logged.String(), either("CREATE USER ", "CREATE USER '")+c.User) || strings.Contains(logged.String(), c.Password) {
 		t.Errorf("%s must have the account, and not its password", logs)
 	}
 	checkFence := func() {
@@ -218,16 +256,51 @@ func TestMySQLWithReplica(t *testing.T) {
 	restartMaria(t, primary)
 	checkFence()
 
-	position := m.read("@@gtid_binlog_pos")
+	position := m.read(either("@@gtid_binlog_pos", "@@GLOBAL.gtid_executed"))
 	_, port, _ := net.SplitHostPort(primary.Address)
 	m.address, m.root = replica.Address, openSQL(t, "mysql", "root@tcp("+replica.Address+")/?multiStatements=true")
-	m.must("SET GLOBAL read_only = 1; CHANGE MASTER TO master_host = '127.0.0.1', master_user = 'root', master_port = " + port + "; START SLAVE")
-	m.await(position, "@@gtid_slave_pos")
+	m.must("SET GLOBAL read_only = 1; " + either("CHANGE MASTER TO master_host = '127.0.0.1', master_user = 'root', master_port = ",
+		"CHANGE REPLICATION SOURCE TO source_host = '127.0.0.1', source_user = 'root', source_port = ") + port + "; START REPLICA")
+	m.await(position, either("@@gtid_slave_pos", "@@GLOBAL.gtid_executed"))
 	m.runner = m.connect(replica.Address)
 	m.refuses("FK405", 4)
-	m.must("STOP SLAVE; SET GLOBAL read_only = 0")
+	m.must("STOP REPLICA; SET GLOBAL read_only = 0")
 	checkFence()
 	if d := m.register(4); d.Point != c.Point || m.pool(c).Ping() == nil {
 		t.Errorf("after the failover, the older holder can log in, or the point %s has become %s", c.Point, d.Point)
 	}
+}
+
+// If this fails, a job that is frozen during a takeover commits afterwards.
+func mariaFrozenJob(t *testing.T, m *maria) {
+	m.must("CREATE TABLE runs (body TEXT)")
+	m.fencekv("root", 0, "", "mysql", "protect", "runs", "--lock", "frozen", "--runner", m.name)
+	late := m.command(m.name, "fencekv", "--timeout="+patience.String(), "lock", "frozen", "--ttl=1h", "--on-lost=keep", "--mysql", "--",
+		"sh", "-c", "echo $$ $MYSQL_USER $MYSQL_PWD; exec "+mariaClient+" -nN --force 2>&1")
+	input, err := late.StdinPipe()
+	check(t, err)
+	output, err := late.StdoutPipe()
+	check(t, err)
+	check(t, late.Start())
+	fmt.Fprintln(input, "BEGIN; INSERT INTO runs VALUES ('late'); SELECT COUNT(*) FROM runs;")
+	var client, rows int
+	var account mysqlguard.Account
+	_, err = fmt.Fscan(output, &client, &account.User, &account.Password, &rows)
+	check(t, err)
+	signal := func(s syscall.Signal) {
+		check(t, late.Process.Signal(s))
+		check(t, syscall.Kill(client, s))
+	}
+
+	signal(syscall.SIGSTOP)
+	check(t, takeLock(t, m.store.Client(), "frozen").Release(t.Context()))
+	m.job("frozen", 0, "", "TRUNCATE runs; INSERT INTO runs VALUES ('newer')")
+	checkDropped(t, fmt.Sprint(m.pool(account).Ping()), account.User)
+	fmt.Fprintln(input, "COMMIT;\nINSERT INTO runs VALUES ('later');")
+	signal(syscall.SIGCONT)
+	check(t, input.Close())
+	refusals, _ := io.ReadAll(output)
+	_ = late.Wait()
+	checkHas(t, string(refusals), "at line 2")
+	m.expect("newer", "SELECT GROUP_CONCAT(body) FROM runs")
 }

@@ -4,8 +4,6 @@ import (
 	"flag"
 	"strconv"
 	"testing"
-
-	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 var mariaRuns = flag.Int("mysql-runs", 10, "how many holders run in each half of the test of the server's memory")
@@ -13,8 +11,8 @@ var mariaRuns = flag.Int("mysql-runs", 10, "how many holders run in each half of
 // If this fails, each run takes memory from the server without a warning, or the advice doesn't end that.
 func TestMySQLMemory(t *testing.T) {
 	t.Parallel()
-	server := startServer(t, servers.MariaDB)
-	restartMaria(t, server, "--performance-schema")
+	server := startMariaWith(t, "--performance-schema") // these are the defaults of MySQL
+	t.Run("frozen job", func(t *testing.T) { mariaFrozenJob(t, newMaria(t, server)) })
 	m, token := newMaria(t, server), uint64(0)
 	run := func(count int) {
 		for range count {
@@ -45,7 +43,7 @@ func TestMySQLMemory(t *testing.T) {
 	m.fencekv("root", 0, "", "mysql", "protect", "others", "--lock", "other", "--runner", m.name)
 	m.job("other", 0, advice, "TRUNCATE others")
 
-	restartMaria(t, server, "--performance-schema-accounts-size=0", "--performance-schema-users-size=0")
+	restartMaria(t, server, advisedLimits...)
 	m.fencekv(m.name, 0, "", "mysql", "status", "--exit-code")
 	if rows, bytes := growth(); rows != 0 || bytes != 0 {
 		t.Errorf("with the advice, the Performance Schema grows by %d rows and %d bytes", rows, bytes)
@@ -69,7 +67,8 @@ func (m *maria) memory() (used mariaMemory) {
 		return n
 	}
 	used.rows = number("SELECT COUNT(*) + (SELECT COUNT(*) FROM performance_schema.users) FROM performance_schema.accounts")
-	used.otherBytes = number("SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'MEMORY_USED'")
+	used.otherBytes = number(either("SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'MEMORY_USED'",
+		"SELECT SUM(current_number_of_bytes_used) FROM performance_schema.memory_summary_global_by_event_name WHERE event_name NOT LIKE 'memory/performance%'"))
 	rows, err := m.root.Query("SHOW ENGINE PERFORMANCE_SCHEMA STATUS")
 	check(m.t, err)
 	defer rows.Close()

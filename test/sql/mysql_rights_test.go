@@ -9,6 +9,14 @@ import (
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 )
 
+// administratorRights returns the statements that grant what the help of protect lists.
+func (m *maria) administratorRights(account string) string {
+	return fmt.Sprintf(`GRANT SELECT, TRIGGER, PROCESS, CREATE USER ON *.* TO %[1]s;
+		GRANT ALL ON fencekv.* TO %[1]s WITH GRANT OPTION; GRANT ALL ON %[2]s.* TO %[1]s WITH GRANT OPTION; `+either(
+		"GRANT CONNECTION ADMIN ON *.* TO %[1]s; GRANT UPDATE ON mysql.* TO %[1]s",
+		"GRANT CONNECTION_ADMIN, ROLE_ADMIN, EVENT ON *.* TO %[1]s"), account, m.name)
+}
+
 // handOver makes another account the administrator of the lock, as the help of protect says. It returns the
 // arguments of protect.
 func (m *maria) handOver() (protect []string) {
@@ -20,31 +28,36 @@ func (m *maria) handOver() (protect []string) {
 // If this fails, status or protect is content with an administrator who can't take over from a frozen holder.
 func mariaRights(t *testing.T, m *maria) {
 	admin, role := m.name+"_admin", mysqlguard.Role(m.name)
-	grantAll := fmt.Sprintf(`GRANT SELECT, TRIGGER, PROCESS, CREATE USER, CONNECTION ADMIN ON *.* TO %[1]s; GRANT UPDATE ON mysql.* TO %[1]s;
-		GRANT ALL ON fencekv.* TO %[1]s WITH GRANT OPTION; GRANT ALL ON %[2]s.* TO %[1]s WITH GRANT OPTION`, admin, m.name)
+	grantAll := m.administratorRights(admin)
 	m.must("CREATE USER " + admin + "; " + grantAll)
 	protect := m.handOver()
 	m.fencekv(admin, 0, "", protect...)
-	m.must("INSERT INTO mysql.roles_mapping VALUES ('localhost', 'root', '" + role + "', 'Y'); FLUSH PRIVILEGES") // to grant it again
 	revoke := func(rights string) [2]string { return [2]string{"REVOKE " + rights + " FROM " + admin, grantAll} }
 	gaps := func() string {
 		status, err := m.runner.Status(t.Context())
 		check(t, err)
 		return strings.Join(status.Gaps, "\n")
 	}
+	kill := either("CONNECTION ADMIN", "CONNECTION_ADMIN")
+	changes := map[string][2]string{
+		"needs " + kill + " on *.*": revoke(kill + " ON *.*"),
+		"needs PROCESS on *.*":      revoke("PROCESS ON *.*"),
+		"needs CREATE USER on *.*":  revoke("CREATE USER ON *.*"),
+		"needs UPDATE on fencekv":   revoke("UPDATE ON fencekv.*"),
+		"needs LOCK TABLES":         revoke("LOCK TABLES ON " + m.name + ".*"),
+		"INDEX, REFERENCES":         revoke("INDEX ON " + m.name + ".*"),
+		"GRANT OPTION on":           revoke("GRANT OPTION ON " + m.name + ".*"),
+	}
+	if realMySQL != nil {
+		changes["needs ROLE_ADMIN on *.*"] = revoke("ROLE_ADMIN ON *.*")
+	} else {
+		m.must("INSERT INTO mysql.roles_mapping VALUES ('localhost', 'root', '" + role + "', 'Y'); FLUSH PRIVILEGES") // to grant it again
+		changes["needs UPDATE on mysql.*"] = revoke("UPDATE ON mysql.*")
+		changes["can't grant the role"] = [2]string{"REVOKE ADMIN OPTION FOR " + role + " FROM " + admin, "GRANT " + role + " TO " + admin + " WITH ADMIN OPTION"}
+		changes["a password plugin"] = [2]string{"INSTALL SONAME 'simple_password_check'", "UNINSTALL SONAME 'simple_password_check'"}
+	}
 	token := uint64(0)
-	for gap, change := range map[string][2]string{
-		"needs CONNECTION ADMIN on *.*": revoke("CONNECTION ADMIN ON *.*"),
-		"needs PROCESS on *.*":          revoke("PROCESS ON *.*"),
-		"needs CREATE USER on *.*":      revoke("CREATE USER ON *.*"),
-		"needs UPDATE on mysql.*":       revoke("UPDATE ON mysql.*"),
-		"needs UPDATE on fencekv":       revoke("UPDATE ON fencekv.*"),
-		"needs LOCK TABLES":             revoke("LOCK TABLES ON " + m.name + ".*"),
-		"INDEX, REFERENCES":             revoke("INDEX ON " + m.name + ".*"),
-		"GRANT OPTION on":               revoke("GRANT OPTION ON " + m.name + ".*"),
-		"can't grant the role":          {"REVOKE ADMIN OPTION FOR " + role + " FROM " + admin, "GRANT " + role + " TO " + admin + " WITH ADMIN OPTION"},
-		"a password plugin":             {"INSTALL SONAME 'simple_password_check'", "UNINSTALL SONAME 'simple_password_check'"},
-	} {
+	for gap, change := range changes {
 		token += 2
 		m.session(m.register(token), "BEGIN")
 		if before := gaps(); before != "" {
@@ -70,6 +83,10 @@ func mariaRDS(t *testing.T, m *maria) {
 	m.must("CREATE USER " + master + `; GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER,
 		SHOW DATABASES, CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, CREATE ROUTINE,
 		ALTER ROUTINE, CREATE USER, EVENT, TRIGGER, REPLICATION SLAVE ON *.* TO ` + master + " WITH GRANT OPTION")
+	if realMySQL != nil {
+		m.must("GRANT ROLE_ADMIN, SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER ON *.* TO " + master)
+	}
+	m.trustCreators()
 	m.must("CREATE PROCEDURE mysql.rds_kill(thread BIGINT) KILL thread")
 	protect := m.handOver()
 	m.fencekv(master, 0, "", protect...)
@@ -90,7 +107,7 @@ func mariaRDS(t *testing.T, m *maria) {
 	m.fencekv(m.name, 0, "", "mysql", "status", "--exit-code")
 	m.must("INSERT INTO reports VALUES (2, '')")
 
-	m.must("CREATE OR REPLACE PROCEDURE mysql.rds_kill(thread BIGINT) SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'out of order'")
+	m.must("DROP PROCEDURE mysql.rds_kill; CREATE PROCEDURE mysql.rds_kill(thread BIGINT) SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'out of order'")
 	m.fencekv(master, 1, "out of order", protect...)
 	m.must("DROP PROCEDURE mysql.rds_kill")
 	m.fencekv(master, 1, "may not end the sessions", protect...)
@@ -108,7 +125,7 @@ func mariaRehearsal(t *testing.T, m *maria) {
 	var abandoned mysqlguard.Account // by a protect that was killed
 	check(t, m.runner.QueryRow("CALL "+strings.Replace(role, "_", ".lock_", 1)+"('begin_rehearsal', NULL, NULL)").Scan(&abandoned.User, &abandoned.Password))
 	_, err := openSQL(t, "mysql", abandoned.User+":"+abandoned.Password+"@tcp("+m.address+")/").Exec("SET ROLE " + role)
-	checkHas(t, fmt.Sprint(err), "role")
+	checkHas(t, fmt.Sprint(err), either("role", "is not granted"))
 	m.expect("0", "SELECT COUNT(*) FROM mysql.tables_priv WHERE user = '"+abandoned.User+"'")
 
 	var rehearsals sync.WaitGroup

@@ -31,7 +31,7 @@ func init() {
 // TestMySQL has the tests that can share a server.
 func TestMySQL(t *testing.T) {
 	t.Parallel()
-	server := startServer(t, servers.MariaDB)
+	server := startMaria(t)
 	for name, test := range map[string]func(*testing.T, *maria){
 		"paused holder": mariaPausedHolder, "late steps": mariaLateSteps, "lost responses": mariaLostResponses,
 		"paused login": mariaPausedLogin, "kept turn": mariaKeptTurn, "hidden session": mariaHiddenSession, "dropped procedure": mariaDroppedProcedure,
@@ -49,11 +49,15 @@ func TestMySQL(t *testing.T) {
 // TestMySQLAlone has the tests that concern a whole server. They use it one after the other.
 func TestMySQLAlone(t *testing.T) {
 	t.Parallel()
-	server := startServer(t, servers.MariaDB)
-	t.Run("upgrade", func(t *testing.T) { mariaUpgrade(t, server) })
+	server := startMariaWith(t, "--performance-schema=OFF") // as on many hosted servers
+	t.Run("upgrade", func(t *testing.T) { mariaUpgrades(t, server) })
 	t.Run("definers", func(t *testing.T) { mariaDefiners(t, newMaria(t, server)) })
 	t.Run("definers after a takeover", func(t *testing.T) { mariaDefinersAfterTakeover(t, newMaria(t, server)) })
 	t.Run("repair in use", func(t *testing.T) { mariaRepairInUse(t, newMaria(t, server)) })
+	if realMySQL != nil {
+		t.Run("hidden session", func(t *testing.T) { mariaHiddenSession(t, newMaria(t, server)) })
+		t.Run("kept definer", func(t *testing.T) { mysqlKeptDefiner(t, newMaria(t, server)) })
+	}
 	t.Run("deadlocks", func(t *testing.T) { mariaDeadlocks(t, newMaria(t, server)) })
 	t.Run("rights", func(t *testing.T) { mariaRights(t, newMaria(t, server)) })
 	t.Run("Amazon RDS", func(t *testing.T) { mariaRDS(t, newMaria(t, server)) })
@@ -181,7 +185,7 @@ func (m *maria) fencekv(user string, code int, part string, args ...string) stri
 }
 
 // mariaClient is the unmodified client, with the account of the environment.
-const mariaClient = `mariadb --no-defaults --default-character-set=utf8mb4 -u "$MYSQL_USER" "$MYSQL_DATABASE"`
+var mariaClient = mariaProgram + ` --no-defaults --default-character-set=utf8mb4 -u "$MYSQL_USER" "$MYSQL_DATABASE"`
 
 // job runs SQL under a lock, as the runner.
 func (m *maria) job(lock string, code int, part, statements string) string {
@@ -201,4 +205,5 @@ func restartMaria(t *testing.T, server *servers.Server, flags ...string) {
 	server.Kill()
 	server.Args = append(server.Args, flags...)
 	check(t, server.Start())
+	openSQL(t, "mysql", "root@tcp("+server.Address+")/")
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/fencekv/fencekv/internal/ops/local"
 	"github.com/fencekv/fencekv/internal/sqlguard/mysqlguard"
 	"github.com/fencekv/fencekv/internal/sqlguard/pgguard"
-	"github.com/fencekv/fencekv/test/kit/servers"
 )
 
 // guarded is a database of either kind. Its tables are a, b, c and unused.
@@ -48,7 +47,7 @@ func TestAdoptAfterRecover(t *testing.T) {
 	})
 	t.Run("mysql", func(t *testing.T) {
 		t.Parallel()
-		m := newMaria(t, startServer(t, servers.MariaDB)) // --all would see the locks of other tests
+		m := newMaria(t, startMaria(t)) // --all would see the locks of other tests
 		m.must(tables)
 		m.fencekv(m.name, 1, "administrator", "mysql", "adopt", "--all")
 		url := "mysql://root@" + m.address

@@ -121,7 +121,7 @@ func startServer(t testing.TB, launch func(dir string) (*servers.Server, error))
 
 // startMariaDB starts a MariaDB server and returns the address of an empty database.
 func startMariaDB(t *testing.T) string {
-	return fmt.Sprintf("root@tcp(%s)/test", start(t, servers.MariaDB))
+	return fmt.Sprintf("root@tcp(%s)/test", startMaria(t).Address)
 }
 
 // openSQL opens a database, and waits until its server answers.

@@ -104,9 +104,11 @@ const stateBusy = "FK503"
 // The numbers of the server's errors.
 const (
 	errDatabaseDenied  = 1044
+	errNoDatabase      = 1049
 	errKillDenied      = 1095
 	errNoAccount       = 1133
 	errTableDenied     = 1142
+	errNoTable         = 1146
 	errLockWait        = 1205
 	errDeadlock        = 1213
 	errNeedsPrivilege  = 1227
@@ -114,6 +116,7 @@ const (
 	errNoProcedure     = 1305
 	errTriggerExists   = 1359
 	errProcedureDenied = 1370
+	errNoGrantee       = 1410 // only in MySQL
 	errNoDefiner       = 1449
 	errSignal          = 1644
 	errIsDefiner       = 4006 // only in MySQL
@@ -169,7 +172,7 @@ func explain(err error) error {
 	case n == errProcedureDenied:
 		r.advice = "The lock protects no table, or this account may not run its jobs.\n" +
 			"For the rights of runners and administrators, see fencekv mysql protect --help."
-	case n == errNoAccount:
+	case n == errNoAccount, n == errNoGrantee:
 		r.advice = "Create the runner's account first, and name it as USER@HOST."
 	case n == errNoDefiner:
 		r.advice = "The guard runs as the administrator who first protected a table with this lock. See fencekv mysql protect --help."

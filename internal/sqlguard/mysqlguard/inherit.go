@@ -36,7 +36,11 @@ func (d *Database) Inherit(ctx context.Context, lock, previous, storeID string, 
 	defer conn.Close() // ends the session, and with it the turn
 
 	// The step continues with this turn, so nobody can move the fence after the check. If this process
-	// pauses in between, the next caller ends its session.
+	// pauses in between, the next caller ends its session. MySQL lets no runner end one of root, so the
+	// server must do that.
+	if _, err := conn.ExecContext(ctx, "SET wait_timeout = 10"); err != nil {
+		return err
+	}
 	takeTurn := "CALL fencekv.take_turn(" + literal(Role(lock)) + ")"
 	_, err = conn.ExecContext(ctx, takeTurn)
 	for stateOf(err) == stateBusy {

@@ -207,6 +207,6 @@ func (s Status) canWrite(user string) bool {
 	isUser := func(account string) bool {
 		return strings.HasPrefix(account, user+"@") || !strings.Contains(account, "@")
 	}
-	return slices.ContainsFunc(s.Administrators, isUser) ||
-		slices.ContainsFunc(s.Tables, func(t Table) bool { return slices.ContainsFunc(t.Writers, isUser) })
+	return s.roleWrites || slices.ContainsFunc(s.Administrators, isUser) ||
+		slices.ContainsFunc(s.Tables, func(t Table) bool { return s.roleWrites || slices.ContainsFunc(t.Writers, isUser) })
 }

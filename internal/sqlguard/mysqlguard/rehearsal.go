@@ -13,7 +13,9 @@ import (
 // Rehearse goes through a takeover with the rights of the lock's procedure: it creates an account, logs in,
 // drops the account and ends the session. It touches neither the fence nor a holder.
 func (d *Database) Rehearse(ctx context.Context, lock string) error {
-	if err := d.rehearse(ctx, lockID(lock)); err != nil {
+	if err := d.rehearse(ctx, lockID(lock)); stateOf(err) == "FK400" { // version 1, of another administrator
+		d.warn(fmt.Sprintf("the guard of %q is too old to rehearse a takeover", lock))
+	} else if err != nil {
 		return fmt.Errorf("the rehearsal of a takeover of %q failed: %w", lock, explain(err))
 	}
 	return nil

@@ -16,14 +16,17 @@ import (
 // Repair upgrades the guard, gives the objects that holders have defined a definer that lasts, and rehearses
 // a takeover of each lock. It calls repaired with a sentence for each object, and continues after a failure.
 func (d *Database) Repair(ctx context.Context, repaired func(string)) error {
+	if err := d.Upgrade(ctx); err != nil {
+		return err
+	}
 	ids, err := d.lockIDs(ctx)
 	if err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
+		return fmt.Errorf("no table or fence was changed: %w", err)
 	}
 	if len(ids) == 0 {
 		return errors.New("nothing was changed, because this account sees no guard on the server\nConnect as an administrator, or protect a table first")
 	}
-	if err := d.Run(ctx, setMode+install()+restoreMode); err != nil {
+	if err := d.Run(ctx, setMode+install()+"COMMIT"+delimiter); err != nil {
 		return err
 	}
 	var failures []error
@@ -95,7 +98,8 @@ func (d *Database) redefine(ctx context.Context, o object, definer string) error
 		}
 	}
 	if hasNumber(err, errNeedsPrivilege) {
-		return fmt.Errorf("%w\nRun this as root, or as the administrator who first protected a table with this lock", err)
+		return fmt.Errorf("%w\nRun this as root, or as the administrator who first protected a table with this lock. "+
+			"In MySQL, that account needs SET_ANY_DEFINER", err)
 	}
 	return err
 }
@@ -249,7 +253,7 @@ func (e editor) placeOfTrigger(ctx context.Context) (lock []string, order string
 // grants returns the statements that restore the rights on a routine, which MySQL drops with it.
 func (e editor) grants(ctx context.Context) (statements []string, err error) {
 	rows, err := e.conn.QueryContext(ctx, `SELECT REPLACE(proc_priv, 'Grant', 'GRANT OPTION'), user, host FROM mysql.procs_priv
-		WHERE db = ? AND routine_name = ? AND routine_type = ? AND proc_priv <> '' /*M! AND FALSE */`, e.schema, e.name, e.kind)
+		WHERE db = ? AND routine_name = ? AND routine_type = ? AND proc_priv <> '' /*M! AND FALSE */`, e.schema, e.name, strings.ToUpper(e.kind))
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // version is that of the SQL.
-const version = 2
+const version = 3
 
 //go:embed sql
 var files embed.FS
@@ -37,6 +37,16 @@ const isLate = `(user REGEXP CONCAT('^fencekv_', lock_id, '_[0-9]+$')
 // hasRDSKill is the condition that the server has the procedure with which Amazon RDS ends a session.
 const hasRDSKill = `EXISTS (SELECT 1 FROM information_schema.routines WHERE routine_schema = 'mysql' AND routine_name = 'rds_kill')`
 
+// entryMark is the comment of the procedures that have no version in their name. Those of versions 1 and 2
+// lack it. It must never change.
+const entryMark = "'An entry to the guard'"
+
+// Parts of queries for the guard's procedures.
+const (
+	oldRoutines = "information_schema.routines WHERE routine_schema = 'fencekv' AND routine_comment <> " + entryMark
+	isLock      = "routine_name REGEXP '^lock_[0-9a-f]{12}$'"
+)
+
 // tableRights are those of a holder on each table of its lock.
 const tableRights = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES"
 
@@ -53,16 +63,16 @@ type Rule struct {
 	SharedWith []string // accounts that are meant to write without the lock
 }
 
-// Protect returns the SQL that installs or upgrades the guard and gives tables the rule. It can run again.
+// Protect returns the SQL that installs what the guard lacks, and gives tables the rule. It can run again.
 func (r Rule) Protect(tables ...string) (string, error) {
 	id := lockID(r.Lock)
-	script := setMode + install() + strings.NewReplacer("{{id}}", id, "{{name}}", literal(r.Lock)).Replace(source("lock"))
+	script := setMode + install() + strings.NewReplacer("{{id}}", id, "{{lock_procedure}}", lockProcedure(id), "{{name}}", literal(r.Lock)).Replace(source("lock"))
 	for _, text := range r.Runners {
 		runner, err := parseAccount(text)
 		if err != nil {
 			return "", err
 		}
-		script += call("run", literal("GRANT EXECUTE ON PROCEDURE fencekv.lock_"+id+" TO "+runner.quoted()))
+		script += call(versioned("run"), literal("GRANT EXECUTE ON PROCEDURE fencekv.lock_"+id+" TO "+runner.quoted()))
 	}
 	sharers := []string{}
 	for _, text := range r.SharedWith {
@@ -73,13 +83,13 @@ func (r Rule) Protect(tables ...string) (string, error) {
 		sharers = append(sharers, sharer.String())
 	}
 	list, _ := json.Marshal(sharers) // can't fail
-	change, err := assign(tables, literal(id), literal(string(list)))
+	change, err := assign(versioned("assign"), tables, literal(id), literal(string(list)))
 	return opening + script + restoreMode + change + closing, err
 }
 
-// Unprotect returns the SQL that takes tables from their locks.
+// Unprotect returns the SQL that takes tables from their locks, in any version of the guard.
 func Unprotect(tables ...string) (string, error) {
-	change, err := assign(tables, "NULL", "NULL")
+	change, err := assign("assign", tables, "NULL", "NULL")
 	return opening + change + call("retire_unused") + closing, err
 }
 
@@ -97,26 +107,40 @@ func lockID(lock string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// install returns the shared part of the guard. Holders call it during an upgrade, so a new procedure
-// comes before the old ones that call it.
-func install() string {
+// lockProcedure returns the definition of a lock's procedure, from its name on.
+func lockProcedure(id string) string {
+	return fmt.Sprintf("fencekv.lock_%[1]s(step TEXT, token BIGINT, store TEXT) SQL SECURITY DEFINER COMMENT %[2]s\n"+
+		"CALL fencekv.dispatch('%[1]s', step, token, store)", id, entryMark)
+}
+
+// install returns the shared part of the guard. It replaces nothing, and its last statement puts it to use.
+func install() string { return procedures() + expand(source("entries")) }
+
+// procedures returns the tables, and the procedures of this version. They call only each other.
+func procedures() string {
 	var script string
 	for _, name := range []string{"install", "accounts", "rehearsal", "rights", "definers", "holders", "sessions", "status"} {
 		script += source(name)
 	}
-	// Only MySQL reads the first kind of comment, and only MariaDB the second.
-	script = regexp.MustCompile(`{{procedure (\w+)}}`).ReplaceAllString(script,
-		"/*!80000 DROP PROCEDURE IF EXISTS fencekv.$1 */ /*M! DO 0 */;;\nCREATE /*M! OR REPLACE */ PROCEDURE fencekv.$1")
+	script = regexp.MustCompile(`{{procedure (\w+)}}`).ReplaceAllString(script, "CREATE PROCEDURE IF NOT EXISTS fencekv."+versioned("$1"))
+	return expand(strings.ReplaceAll(script, "CALL fencekv.", "CALL fencekv."+versioned("")))
+}
+
+func versioned(procedure string) string { return fmt.Sprintf("v%d_%s", version, procedure) }
+
+// expand fills in the placeholders. In the SQL, only MySQL reads /*!80000 this */, and only MariaDB /*M! this */.
+func expand(script string) string {
 	// The server's own tables have several collations, which can't be compared.
 	script = regexp.MustCompile(`{{text (\S+?)}}`).ReplaceAllString(script, "CONVERT($1 USING utf8mb4) COLLATE utf8mb4_bin")
 	script = regexp.MustCompile(`{{quoted (\w+)}}`).ReplaceAllString(script, "CONCAT('`', REPLACE($1, '`', '``'), '`')")
 	return strings.NewReplacer(
 		"{{version}}", strconv.Itoa(version), "{{is_late}}", isLate, "{{has_rds_kill}}", hasRDSKill, "{{table_rights}}", tableRights,
+		"{{entry}}", "SQL SECURITY INVOKER COMMENT "+entryMark, "{{old_routines}}", oldRoutines, "{{is_lock}}", isLock,
 	).Replace(script)
 }
 
 // assign changes all tables or none.
-func assign(tables []string, lock, sharers string) (string, error) {
+func assign(procedure string, tables []string, lock, sharers string) (string, error) {
 	script := "START TRANSACTION" + delimiter
 	for _, table := range tables {
 		schema, name, err := parseTable(table)
@@ -127,7 +151,7 @@ func assign(tables []string, lock, sharers string) (string, error) {
 		if schema != "" {
 			in = literal(schema)
 		}
-		script += call("assign", in, literal(name), lock, sharers)
+		script += call(procedure, in, literal(name), lock, sharers)
 	}
 	return script + "COMMIT" + delimiter, nil
 }

@@ -1,6 +1,7 @@
 package mysqlguard
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -14,13 +15,14 @@ import (
 
 // Status says what the guard of a server covers.
 type Status struct {
-	Version        int      `json:"version,omitempty"` // of the guard
+	Version        int      `json:"version,omitempty"` // of the guard; the oldest, if locks differ
 	Tables         []Table  `json:"tables"`
 	Administrators []string `json:"administrators"`  // who can write, and could give themselves the right
 	Gaps           []string `json:"gaps"`            // ways around the guard, and what harms jobs or the server, as sentences
 	Notes          []string `json:"notes,omitempty"` // risks that may be intended
 
-	defined []object // by holders
+	defined    []object // by holders
+	roleWrites bool     // in MySQL
 }
 
 // Table is a protected table.
@@ -80,7 +82,7 @@ func (d *Database) inspectOne(ctx context.Context, id, scope string) (s Status, 
 // lockIDs lists the locks whose procedures this account can see.
 func (d *Database) lockIDs(ctx context.Context) ([]string, error) {
 	return readColumn(d.QueryContext(ctx, `SELECT SUBSTRING(routine_name, 6) FROM information_schema.routines
-		WHERE routine_schema = 'fencekv' AND routine_name REGEXP '^lock_[0-9a-f]{12}$' ORDER BY 1`))
+		WHERE routine_schema = 'fencekv' AND `+isLock+` ORDER BY 1`))
 }
 
 func readColumn(rows *sql.Rows, err error) (values []string, _ error) {
@@ -112,10 +114,11 @@ func (d *Database) inspect(ctx context.Context, id, scope string, s *Status) err
 	}
 	defer rows.Close()
 	var tables []Table
+	var installed int
 	for rows.Next() {
 		var t Table
 		var sharers []byte
-		if err := rows.Scan(&t.Name, &t.Lock, &t.Token, &t.Retired, &sharers, &s.Version); err != nil {
+		if err := rows.Scan(&t.Name, &t.Lock, &t.Token, &t.Retired, &sharers, &installed); err != nil {
 			return err
 		}
 		if err := json.Unmarshal(sharers, &t.SharedWith); err != nil {
@@ -133,11 +136,22 @@ func (d *Database) inspect(ctx context.Context, id, scope string, s *Status) err
 			s.addFinding(tables, kind, table, other)
 		}
 	}
-	if len(tables) > 0 && s.Version < version {
-		s.Gaps = appendNew(s.Gaps, "The guard is outdated, and overlooks some gaps. As an administrator, run: fencekv mysql repair")
+	if len(tables) > 0 {
+		s.addVersion(installed)
 	}
 	s.Tables = append(s.Tables, tables...)
 	return rows.Err()
+}
+
+// addVersion adds the version of a lock's guard. Each version refuses late writes, so age is no gap.
+func (s *Status) addVersion(installed int) {
+	s.Version = min(cmp.Or(s.Version, installed), installed)
+	switch {
+	case installed == 1:
+		s.Notes = appendNew(s.Notes, "The guard is outdated, and overlooks some gaps. As an administrator, run: fencekv mysql repair")
+	case installed < version:
+		s.Notes = appendNew(s.Notes, "The guard is outdated. As an administrator, run: fencekv mysql repair")
+	}
 }
 
 // addFinding adds a row of the procedure inspect about the tables of one lock.
@@ -153,6 +167,7 @@ func (s *Status) addFinding(tables []Table, kind, table, other string) {
 		}
 	case kind == "note":
 		s.Notes = appendNew(s.Notes, other)
+		s.roleWrites = s.roleWrites || table == "role"
 	case kind == "administrator":
 		s.Administrators = appendNew(s.Administrators, other)
 	case kind == "writer" && find(table) >= 0:

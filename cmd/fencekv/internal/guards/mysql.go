@@ -88,6 +88,9 @@ your grants to the role.`,
 				return e.change(a, cmd, nil, script)
 			}
 			return e.withDatabase(a, cmd, func(ctx context.Context, db database) error {
+				if err := db.(mysql).Upgrade(ctx); err != nil {
+					return err
+				}
 				if err := db.Run(ctx, script); err != nil {
 					return err
 				}
@@ -141,7 +144,8 @@ holder's account is dropped. repair gives it the definer fencekv_ID_definer, a
 role with the rights of a holder, and changes nothing else about it. A repaired
 event runs again, without the lock.
 
-Run it as root, or as the administrator who first ran protect.`,
+Run it as root, or as the administrator who first ran protect. To mend an object
+in MySQL, that account also needs SET_ANY_DEFINER.`,
 		Example: "  fencekv mysql repair",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

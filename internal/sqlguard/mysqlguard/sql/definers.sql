@@ -62,7 +62,12 @@ END;;
 COMMENT 'Creates a role that has the rights of a holder, and lasts. Nobody can log in with it'
 BEGIN
   DECLARE new_role TEXT DEFAULT CONCAT('fencekv_', this_lock, '_definer');
-  CALL fencekv.run(CONCAT('CREATE ROLE IF NOT EXISTS ', new_role));
+  IF FALSE /*M! OR TRUE */ THEN
+    CALL fencekv.run(CONCAT('CREATE ROLE IF NOT EXISTS ', new_role));
+  ELSE -- MySQL cannot prepare CREATE ROLE. Its roles are locked accounts, and a policy may ask for a password.
+    SET @fencekv_statement = CONCAT('CREATE USER IF NOT EXISTS ', new_role, ' IDENTIFIED BY ''Fk-0', HEX(RANDOM_BYTES(16)), ''' ACCOUNT LOCK');
+    CALL fencekv.run(NULL);
+  END IF;
   CALL fencekv.run(CONCAT('GRANT fencekv_', this_lock, ' TO ', new_role));
   IF TRUE /*M! AND FALSE */ THEN
     CALL fencekv.run(CONCAT('ALTER USER ', new_role, ' DEFAULT ROLE ALL'));

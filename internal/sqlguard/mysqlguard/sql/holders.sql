@@ -47,13 +47,16 @@ END;;
 {{procedure take_turn}}(turn TEXT) SQL SECURITY INVOKER
 BEGIN
   DECLARE keeper BIGINT;
+  DECLARE reason TEXT DEFAULT 'another call is changing the accounts of this lock';
+  -- To end a session of root, MySQL asks for SYSTEM_USER from the caller, and not from the definer.
+  DECLARE CONTINUE HANDLER FOR 1095 SET reason = CONCAT('an idle session blocks this lock, so an administrator must run KILL ', keeper);
   IF (IS_USED_LOCK(turn) <=> CONNECTION_ID() OR GET_LOCK(turn, 1)) IS NOT TRUE THEN
     -- A cancelled call runs no handler, so its idle session keeps the turn.
     SET keeper = IS_USED_LOCK(turn);
     IF EXISTS (SELECT 1 FROM information_schema.processlist WHERE id = keeper AND command = 'Sleep') AND keeper = IS_USED_LOCK(turn) THEN
       CALL fencekv.end_session(keeper);
     END IF;
-    SIGNAL SQLSTATE 'FK503' SET MESSAGE_TEXT = 'another call is changing the accounts of this lock';
+    SIGNAL SQLSTATE 'FK503' SET MESSAGE_TEXT = reason;
   END IF;
 END;;
 
@@ -103,19 +106,4 @@ BEGIN
   WHERE lock_id = this_lock;
   SET new_account = (SELECT CONCAT('fencekv_', this_lock, '_', last_account) FROM fences WHERE lock_id = this_lock);
   CALL fencekv.add_account(this_lock, new_account);
-END;;
-
-{{procedure retire_unused}}() SQL SECURITY INVOKER
-COMMENT 'Retires the tokens of locks without tables, because no later holder would drop their accounts'
-BEGIN
-  DECLARE this_lock, store TEXT;
-  DECLARE token BIGINT;
-  DECLARE unused CURSOR FOR SELECT lock_id, max_token, store_id FROM fences
-    WHERE max_token > 0 AND lock_id NOT IN (SELECT lock_id FROM protected_tables);
-  DECLARE EXIT HANDLER FOR NOT FOUND BEGIN END;
-  OPEN unused;
-  LOOP
-    FETCH unused INTO this_lock, token, store;
-    CALL fencekv.serve(this_lock, 'retire', token, store);
-  END LOOP;
 END;;

@@ -2,20 +2,22 @@ CREATE DATABASE IF NOT EXISTS fencekv CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
 
 CREATE TABLE IF NOT EXISTS fencekv.guard (
   id INT PRIMARY KEY,
-  version INT NOT NULL,
+  version INT NOT NULL COMMENT 'of the procedures that versions 1 and 2 share, or 0',
   point VARCHAR(64) NOT NULL COMMENT 'the name of this server and its replicas as an enforcement point'
 ) ENGINE InnoDB;;
 
-CREATE PROCEDURE IF NOT EXISTS fencekv.raise_version(wanted INT) SQL SECURITY INVOKER
-BEGIN
-  DECLARE new_point TEXT DEFAULT CONCAT('mysql:', LOWER(HEX(RANDOM_BYTES(4))));
-  IF wanted < (SELECT version FROM guard) THEN
-    SIGNAL SQLSTATE 'FK505' SET MESSAGE_TEXT = 'a newer fencekv has installed the guard, so use that one';
-  END IF;
-  INSERT INTO guard VALUES (1, wanted, new_point) ON DUPLICATE KEY UPDATE version = wanted;
-END;;
+SET @fencekv_point = CONCAT('mysql:', LOWER(HEX(RANDOM_BYTES(4))));;
+INSERT INTO fencekv.guard VALUES (1, 0, @fencekv_point) ON DUPLICATE KEY UPDATE id = id;;
 
-CALL fencekv.raise_version({{version}});;
+CREATE TABLE IF NOT EXISTS fencekv.versions (
+  version INT PRIMARY KEY COMMENT 'of which all procedures were created'
+) ENGINE InnoDB;;
+
+CREATE TABLE IF NOT EXISTS fencekv.upgrades (
+  lock_id CHAR(12) PRIMARY KEY COMMENT 'whose procedure is being replaced',
+  its_definer TEXT NOT NULL,
+  its_grants MEDIUMTEXT NOT NULL COMMENT 'a JSON array of statements'
+) ENGINE InnoDB;;
 
 CREATE TABLE IF NOT EXISTS fencekv.fences (
   lock_id CHAR(12) PRIMARY KEY,

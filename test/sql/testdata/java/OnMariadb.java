@@ -8,7 +8,21 @@ import org.mariadb.jdbc.MariaDbDataSource;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 
 final class OnMariadb extends OnAnyDatabase {
-  private static final String WITHOUT_ACCOUNT = URL.substring(0, URL.indexOf('?'));
+  private static final String WITHOUT_ACCOUNT = URL.replaceAll("(user|password)=[^&]*&?", "");
+  static final boolean MYSQL = URL.startsWith("jdbc:mysql:");
+
+  /** Returns the driver's own data source. Connector/J is there only with MySQL. */
+  private static DataSource plain() throws Exception {
+    if (!MYSQL) {
+      return new MariaDbDataSource(URL);
+    }
+    Class<?> type = Class.forName("com.mysql.cj.jdbc.MysqlDataSource");
+    Object source = type.getConstructor().newInstance();
+    type.getMethod("setUrl", String.class).invoke(source, WITHOUT_ACCOUNT); // a URL's account wins
+    type.getMethod("setUser", String.class).invoke(source, URL.replaceAll(".*user=|&.*", ""));
+    type.getMethod("setPassword", String.class).invoke(source, "secret");
+    return (DataSource) source;
+  }
 
   @Override
   void expectNoToken(DataSource pool) {
@@ -22,7 +36,8 @@ final class OnMariadb extends OnAnyDatabase {
       DataSource fenced = lease.fence(pool);
       expect("TLS shop", read(fenced, """
           SELECT CONCAT_WS(' ', LEFT(variable_value, 3), @tenant)
-          FROM information_schema.session_status WHERE variable_name = 'ssl_version'"""));
+          FROM %s_schema.session_status WHERE variable_name = 'ssl_version'"""
+          .formatted(MYSQL ? "performance" : "information")));
       expect(read(fenced, "SELECT CONNECTION_ID()"), read(fenced, "SELECT CONNECTION_ID()"));
     }
   }
@@ -30,7 +45,7 @@ final class OnMariadb extends OnAnyDatabase {
   public void checkOtherDataSources() throws Exception {
     try (HikariDataSource pool = pool(1); HikariDataSource own = pool(1)) {
       try (Lease lease = lock(DAILY)) {
-        DataSource plain = new MariaDbDataSource(URL);
+        DataSource plain = plain();
         execute(lease.fence(plain), UPDATE);
         expectNoToken(plain);
 
@@ -50,7 +65,7 @@ final class OnMariadb extends OnAnyDatabase {
   }
 
   public void checkWarningWhileWaiting() throws Exception {
-    DataSource busy = new DelegatingDataSource(new MariaDbDataSource(URL)) {
+    DataSource busy = new DelegatingDataSource(plain()) {
       private int tries = -1; // the first connection only asks for the product
 
       @Override

@@ -41,7 +41,7 @@ public class Shop {
   @Bean
   PlatformTransactionManager transactionManager(DataSource dataSource) {
     var manager = new DataSourceTransactionManager(dataSource);
-    manager.setEnforceReadOnly(true);
+    manager.setEnforceReadOnly(!OnMariadb.MYSQL); // Connector/J does that, and refuses Spring's way
     return manager;
   }
 

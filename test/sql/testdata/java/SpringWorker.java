@@ -87,7 +87,8 @@ final class SpringWorker extends Worker {
       expect(DuplicateKeyException.class,
           jdbc.getExceptionTranslator().translate("insert", "", duplicate).getClass());
     } else { // Spring 4.3 has no codes for MariaDB, so repeat its lookup
-      expect("MariaDB", JdbcUtils.extractDatabaseMetaData(source, "getDatabaseProductName"));
+      expect(OnMariadb.MYSQL ? "MySQL" : "MariaDB",
+          JdbcUtils.extractDatabaseMetaData(source, "getDatabaseProductName"));
     }
   }
 
@@ -117,7 +118,8 @@ final class SpringWorker extends Worker {
       service.required(() -> write("committed"));
       expect("IllegalStateException", state(() -> service.required(() -> fail("rolled back"))));
       expect("committed", service.readOnly(this::body));
-      expect("25006", state(() -> service.readOnly(() -> "" + jdbc.update(UPDATE))));
+      expect(OnMariadb.MYSQL ? "S1009" : "25006",
+          state(() -> service.readOnly(() -> "" + jdbc.update(UPDATE))));
       service.required(() -> {
         state(() -> service.nested(() -> fail("before the savepoint's rollback")));
         expect("committed", body());

@@ -10,7 +10,7 @@ public final class Write {
         try (Connection db = DriverManager.getConnection(System.getenv("JDBC_URL"))) {
             db.setAutoCommit(false);
             db.createStatement().execute(args[0]);
-            System.out.println("written");
+            System.out.println("written with " + db.getMetaData().getDriverVersion());
             System.in.read();
             db.commit();
         }

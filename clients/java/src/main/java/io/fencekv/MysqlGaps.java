@@ -13,8 +13,6 @@ import java.util.Set;
 
 /** Puts the findings of the MySQL guard into the words of the command line. */
 final class MysqlGaps {
-  private static final int GUARD_VERSION = 2;
-
   /** For each protected table, the accounts that it is shared with. */
   private final Map<String, List<?>> sharers = new HashMap<>();
   private final Set<String> gaps = new LinkedHashSet<>();
@@ -24,22 +22,16 @@ final class MysqlGaps {
   /** Calls the step status of a lock's procedure. */
   static List<String> read(Connection connection, String procedure) throws SQLException {
     var found = new MysqlGaps();
-    boolean outdated = false;
     try (Statement statement = connection.createStatement()) {
       statement.execute("CALL " + procedure + "('status', NULL, NULL)");
       for (ResultSet tables = statement.getResultSet(); tables.next();) {
         found.sharers.put(tables.getString(1), parseList(tables.getString(5)));
-        outdated = tables.getInt(6) < GUARD_VERSION;
       }
       while (statement.getMoreResults()) {
         for (ResultSet rows = statement.getResultSet(); rows.next();) {
           found.add(rows.getString(1), rows.getString(2), rows.getString(3));
         }
       }
-    }
-    if (outdated) {
-      found.gaps.add("The guard is outdated, and overlooks some gaps. As an administrator, run: "
-          + "fencekv mysql repair");
     }
     return List.copyOf(found.gaps);
   }
