@@ -364,6 +364,7 @@ func agreeing(ran everyop.Tally) observer {
 // TestAgreesWithModel compares the package with a second implementation of its rules. If it fails,
 // either breaks a rule of DESIGN.md, or the histories lack an operation. Then give its entry a draw.
 func TestAgreesWithModel(t *testing.T) {
+	packFrom(t, 2)
 	ran := everyop.Tally{}
 	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history"), ran) })
 	for n := 0; n < 300 && len(ran.Missing()) > 0; n++ { // the same histories in every run, so bad luck fails nothing

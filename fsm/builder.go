@@ -62,7 +62,7 @@ func (b *Builder) AddEntry(e *Entry) {
 		return
 	}
 	b.s.schemas.update(e)
-	b.s.entries.Load(e.Key, e) // needs no search if the keys come in order
+	b.s.entries.replace(e)
 	b.s.entryBytes += e.Size()
 }
 

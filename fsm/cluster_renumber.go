@@ -37,7 +37,7 @@ type renumbering struct {
 // restoring the backup of another cluster every night would soon use up all numbers.
 func renumber(image *State, above uint64) renumbering {
 	var all []uint64
-	for e := range image.Entries("", "") {
+	for e := range image.ScanEntries("", "") {
 		all = append(all, e.CreateRevision, e.Now.Revision)
 		for _, v := range e.Earlier {
 			all = append(all, v.Revision)

@@ -206,7 +206,7 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 		if image.LeavesOut(e, s.level) {
 			continue
 		}
-		b.AddEntry(e.renumbered(numbers.image, laterMs))
+		b.addEntryOf(image, e, numbers.image, laterMs)
 		if e.Now.Leased && s.level >= Level3 {
 			leased = append(leased, e.Key)
 		}
@@ -239,6 +239,22 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 		d.deleteLeased(key, 0, "", false)
 	}
 	return next, changes
+}
+
+// addEntryOf adds e, an entry of image. It packs nothing, because there may be no memory for a copy of all values.
+func (b *Builder) addEntryOf(image *State, e *Entry, numbers renumbering, laterMs int64) {
+	next := e.renumbered(numbers, laterMs)
+	if e.Now.Deleted {
+		b.AddEntry(next)
+		return
+	}
+	stored := wholeEntry(next)
+	if next == e {
+		stored = image.entries.find(e.Key).value
+	}
+	b.s.schemas.update(next)
+	b.s.entries.put(e.Key, stored)
+	b.s.entryBytes += next.Size()
 }
 
 // addAccessOf adds the principals of image that t does not have, with their credentials. It returns
@@ -331,7 +347,7 @@ func evidenceAfterRestore(running, image *State) *State {
 
 // countKeys counts the keys that differ between s and image.
 func (r *Restoration) countKeys(s, image *State) {
-	for e := range withPrefix(image.entries, "", "") {
+	for e := range image.entries.withPrefix("", "", toScan) {
 		switch was, existed := s.entries.Get(e.Key); {
 		case e.Now.Leased:
 		case !existed:
@@ -340,7 +356,7 @@ func (r *Restoration) countKeys(s, image *State) {
 			r.Changed++
 		}
 	}
-	for was := range withPrefix(s.entries, "", "") {
+	for was := range s.entries.withPrefix("", "", toScan) {
 		if e, exists := image.entries.Get(was.Key); !exists || e.Now.Leased {
 			r.Removed++
 		}

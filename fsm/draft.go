@@ -151,9 +151,8 @@ func (s *State) fenceInUse(f *Fence) bool {
 		if l := s.Lifetime(f.Resource); l != nil {
 			return l.Token < f.Issued
 		}
-		_, exists := s.entries.Get(f.Resource)
-		return exists
+		return s.entries.has(f.Resource)
 	}
-	return hasPrefix(s.lifetimes, f.Resource, "") || hasPrefix(s.entries, f.Resource, "") ||
+	return hasPrefix(s.lifetimes, f.Resource, "") || s.entries.hasPrefix(f.Resource) ||
 		hasPrefix(s.fences, f.Resource, f.Resource)
 }

@@ -32,8 +32,11 @@ func (s *State) Changes(prefix string, after uint64) (changes []Change, complete
 	if !s.knowsChangesUnder(prefix, after) {
 		return nil, false
 	}
-	for e := range s.Entries(prefix, "") {
-		if changes, complete = s.appendChanges(changes, e, after); !complete {
+	for e := range s.ScanEntries(prefix, "") {
+		if e.Now.Revision <= after {
+			continue
+		}
+		if changes, complete = s.appendChanges(changes, s.Entry(e.Key), after); !complete {
 			return nil, false
 		}
 	}
@@ -46,9 +49,6 @@ func (s *State) Changes(prefix string, after uint64) (changes []Change, complete
 // appendChanges appends the entry's values after a revision, and reports whether these are all
 // there were. They are if the value before them is kept too, or if there was none.
 func (t *keyTable) appendChanges(to []Change, e *Entry, after uint64) ([]Change, bool) {
-	if e.Now.Revision <= after {
-		return to, true
-	}
 	version := e.Now.Version
 	for v := range t.Values(e) {
 		if v.Version != version || v.Revision <= after {

@@ -12,7 +12,8 @@ type Entry struct {
 	DeletedMs      int64    // cluster clock of the deletion, 0 while the key exists; but see IsRetained
 }
 
-// Value is what one write stored. It never changes, and successive entries of a key share it.
+// Value is what one write stored. It never changes, and successive entries of a key share it. Only a node
+// may have several copies (key_packed.go), so its code compares revisions and not addresses.
 type Value struct {
 	*Attributes // never nil
 

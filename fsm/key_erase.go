@@ -45,7 +45,7 @@ func (op *Erase) apply(b *Batch) Decision {
 	d.Current = d.Revision
 	b.s.dropRetained(op.Key)
 	if e := b.s.Entry(op.Key); e != nil {
-		b.s.setEntry(&Entry{Key: e.Key, CreateRevision: e.CreateRevision, Now: e.Now, DeletedMs: e.DeletedMs})
+		b.s.setEntry(&Entry{Key: e.Key, CreateRevision: e.CreateRevision, Now: e.Now.detached(), DeletedMs: e.DeletedMs})
 		d.Version, d.Current = e.Now.Version, e.Now.Revision
 	}
 	b.s.erasedIndex = b.s.index

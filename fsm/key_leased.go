@@ -30,7 +30,7 @@ func (d *draft) leasedEntry(key string, v Value, a Attributes) *Entry {
 
 // deleteLeased deletes key at the newest revision, unless its holder has done that.
 func (d *draft) deleteLeased(key string, token uint64, holder string, expired bool) {
-	if _, exists := d.s.entries.Get(key); !exists {
+	if !d.s.entries.has(key) {
 		return
 	}
 	a := Attributes{Deleted: true, Holder: holder, Reason: leaseEnded}

@@ -46,7 +46,7 @@ func (e *Entry) usage() Usage {
 
 // usageIn counts what the keys in r use.
 func (t *keyTable) usageIn(r stretch) (u Usage) {
-	for _, e := range within(t.entries, r) {
+	for e := range t.entries.scan(r) {
 		u = u.plus(e.usage())
 	}
 	for _, e := range within(t.deleted, r) {
@@ -62,7 +62,7 @@ func (t *keyTable) usageIn(r stretch) (u Usage) {
 // usage is too low. So its quota may let a write pass, but never refuses one that fits.
 func (s *State) countKeys(prefix string, rest stretch) string {
 	most := s.stride(TaskCountKeys)
-	r := shorten(shorten(rest, s.entries, most), s.deleted, most)
+	r := shorten(s.entries.shorten(rest, most), s.deleted, most)
 	p, _ := s.policies.Get(prefix)
 	p.Usage = p.Usage.plus(s.usageIn(r))
 	s.policies.Set(prefix, p)

@@ -100,7 +100,7 @@ func (s *State) retainedGrowth(e *Entry) (bytes int64) {
 // retainDropped retains the values that e drops. e must not be in a state yet.
 func (s *State) retainDropped(e *Entry) {
 	for _, v := range s.droppedBy(e) {
-		s.addRetained(&RetainedValue{e.Key, v, s.clockMs})
+		s.addRetained(&RetainedValue{e.Key, v.detached(), s.clockMs})
 	}
 	if e.Now.Deleted {
 		e.Earlier, e.DeletedMs = nil, retainedTombstone

@@ -35,7 +35,7 @@ func (s *State) rolloutBytesIn(r stretch) int64 { return s.usageIn(r).Bytes + s.
 // countRollouts is countKeys for TaskCountRollouts, whose prefix begins with rollouts/.
 func (s *State) countRollouts(prefix string, rest stretch) string {
 	most := s.stride(TaskCountRollouts)
-	r := shorten(shorten(rest, s.entries, most), s.deleted, most)
+	r := shorten(s.entries.shorten(rest, most), s.deleted, most)
 	r = shorten(shorten(r, s.fences, most), s.queueLengths.counts, most)
 	if p, found := s.policies.Get(strings.TrimPrefix(prefix, rolloutsPrefix)); found {
 		p.RolloutBytes += s.rolloutBytesIn(r)
@@ -58,7 +58,7 @@ func (s *State) chargeRollouts(name string, bytes int64) {
 // need a grant under rollouts/, where an operator can set a quota too.
 func (s *State) rolloutRoom(p Policy, name string) int64 {
 	parsed, _ := parseRolloutName(name)
-	_, exists := s.entries.Get(name)
+	exists := s.entries.has(name)
 	switch {
 	case s.level < Level3 || parsed.role == roleOther:
 		return 0

@@ -9,7 +9,7 @@ import (
 
 // keyTable holds the entries of all keys.
 type keyTable struct {
-	entries   sortedMap[string, *Entry] // keys that exist
+	entries   existingKeys
 	deleted   sortedMap[string, *Entry] // keys that were deleted lately, with their history
 	deletions sortedSet[deadline]       // the deleted keys that are not retained, by time of deletion
 	schemas   schemaIndex
@@ -30,7 +30,6 @@ type keyTable struct {
 
 func newKeyTable() keyTable {
 	return keyTable{
-		entries:           newSortedMap[string, *Entry](),
 		deleted:           newSortedMap[string, *Entry](),
 		deletions:         newDeadlines(),
 		forgettings:       newForgettings(),
@@ -44,7 +43,7 @@ func newKeyTable() keyTable {
 
 func (t *keyTable) copy() keyTable {
 	next := *t
-	next.entries, next.deleted, next.deletions = t.entries.Copy(), t.deleted.Copy(), t.deletions.Copy()
+	next.entries, next.deleted, next.deletions = t.entries.copy(), t.deleted.Copy(), t.deletions.Copy()
 	next.schemas = t.schemas.copy()
 	next.forgettings, next.leasedForgettings, next.policies = t.forgettings.copy(), t.leasedForgettings.copy(), t.policies.Copy()
 	next.retained, next.expiries = t.retained.Copy(), t.expiries.Copy()
@@ -68,20 +67,34 @@ func (t *keyTable) Entry(key string) *Entry {
 // Entries yields the entries, in order of key, whose key starts with prefix and is greater than
 // after. Deleted keys are among them, as long as their history is kept.
 func (t *keyTable) Entries(prefix, after string) iter.Seq[*Entry] {
+	return t.allEntries(prefix, after, toKeep)
+}
+
+// ScanEntries is like Entries. It makes no garbage, because each entry and its values are only valid until
+// the next.
+func (t *keyTable) ScanEntries(prefix, after string) iter.Seq[*Entry] {
+	return t.allEntries(prefix, after, toScan)
+}
+
+func (t *keyTable) allEntries(prefix, after string, use entryUse) iter.Seq[*Entry] {
 	if t.deleted.Len() == 0 {
-		return withPrefix(t.entries, prefix, after)
+		return t.entries.withPrefix(prefix, after, use)
 	}
 	return func(yield func(*Entry) bool) {
-		existing, deleted := seek(t.entries, prefix, after), seek(t.deleted, prefix, after)
-		for {
-			next := existing
-			if !existing.found || deleted.found && deleted.at.Key() < existing.at.Key() {
-				next = deleted
+		deleted := seek(t.deleted, prefix, after)
+		for e := range t.entries.withPrefix(prefix, after, use) {
+			for deleted.found && deleted.at.Key() < e.Key {
+				if !yield(deleted.at.Value()) {
+					return
+				}
+				deleted.move(deleted.at.Next())
 			}
-			if !next.found || !yield(next.at.Value()) {
+			if !yield(e) {
 				return
 			}
-			next.move(next.at.Next())
+		}
+		for deleted.found && yield(deleted.at.Value()) {
+			deleted.move(deleted.at.Next())
 		}
 	}
 }
@@ -120,11 +133,8 @@ func (t *keyTable) addDeleted(e *Entry) {
 // deleted by that.
 func (s *State) setEntry(e *Entry) bool {
 	s.schemas.update(e)
-	var old *Entry
-	if e.Now.Deleted {
-		old, _ = s.entries.Delete(e.Key)
-	} else {
-		old, _ = s.entries.Set(e.Key, e)
+	old := s.entries.replace(e)
+	if !e.Now.Deleted {
 		s.entryBytes += e.Size()
 	}
 	existed := old != nil

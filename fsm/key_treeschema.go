@@ -39,7 +39,9 @@ type SchemaTree struct {
 func (s *State) TreesOf(key string) []SchemaTree { return s.schemas.trees.appendOf(nil, s.level, key) }
 
 // TreeEntries yields the entries of the keys that exist under prefix, in order of key.
-func (s *State) TreeEntries(prefix string) iter.Seq[*Entry] { return withPrefix(s.entries, prefix, "") }
+func (s *State) TreeEntries(prefix string) iter.Seq[*Entry] {
+	return s.entries.withPrefix(prefix, "", toKeep)
+}
 
 // TreesToCheck returns the trees that must be checked before op is applied, in order: those in which
 // it changes a key, and those whose schema it writes.
@@ -78,23 +80,23 @@ func (s *State) TreesToCheck(op Op) (trees []SchemaTree) {
 func (s *State) appendFolders(to []string, parent, pattern string) []string {
 	name, rest, more := strings.Cut(pattern, "/")
 	switch {
-	case !more && seek(s.entries, parent, "").found:
+	case !more && s.entries.hasPrefix(parent):
 		return append(to, parent)
 	case !more:
 		return to
 	case name != "*":
 		return s.appendFolders(to, parent+name+"/", rest)
 	}
-	for c := seek(s.entries, parent, ""); c.found; {
-		name, _, isFolder := strings.Cut(c.at.Key()[len(parent):], "/")
+	for key, found := s.entries.first(parent, ""); found; {
+		name, _, isFolder := strings.Cut(key[len(parent):], "/")
 		if !isFolder {
-			c.move(c.at.Next())
+			key, found = s.entries.first(parent, key+"\x00")
 			continue
 		}
 		if folder := parent + name + "/"; folder[0] != '_' {
 			to = s.appendFolders(to, folder, rest)
 		}
-		c.move(c.at.Seek(parent + name + "0")) // the character after the slash
+		key, found = s.entries.first(parent, parent+name+"0") // the character after the slash
 	}
 	return to
 }
@@ -117,7 +119,7 @@ func (s *State) TreeSum(trees []SchemaTree) uint64 {
 		if entry, exists := s.entries.Get(t.Schema); exists {
 			schema = entry.Now.Revision
 		}
-		for entry := range s.TreeEntries(t.Prefix) {
+		for entry := range s.entries.withPrefix(t.Prefix, "", toScan) {
 			if !entry.Now.Leased || s.level < Level3 {
 				keys, newest = keys+1, max(newest, entry.Now.Revision)
 			}

@@ -67,7 +67,7 @@ func (d *draft) checkUnchanged(trees []Unchanged) *Decision {
 		if by := d.s.floorSet; by != nil && by.Cause == CauseRestore {
 			newest = max(newest, by.Revision)
 		}
-		for e := range d.s.Entries(u.Prefix, "") {
+		for e := range d.s.ScanEntries(u.Prefix, "") {
 			if keys++; keys > MaxTxnTreeKeys {
 				return d.refuseLimit(LimitUnchangedKeys, MaxTxnTreeKeys)
 			}

@@ -193,7 +193,7 @@ func (s *State) evidenceFor(key string, rules *tokenRules) *Enforcement {
 		return by
 	}
 	return &Enforcement{
-		Resource: key, Token: rules.enforced, Holder: e.Now.Holder, RequestID: e.Now.RequestID,
+		Resource: key, Token: rules.enforced, Holder: e.Now.Holder, RequestID: strings.Clone(e.Now.RequestID),
 		Revision: e.Now.Revision, WallMs: e.Now.WallMs, Cause: CauseWrite,
 	}
 }

@@ -17,6 +17,7 @@ import (
 // applies one history command by command, in one batch, and as a follower may do it: decoded from
 // the log in groups of any size, with a snapshot installed on the way.
 func TestReplicasAgree(t *testing.T) {
+	packFrom(t, 2)
 	seed.Check(t, func(t *rapid.T) {
 		var first, last *fsm.State
 		var log []entry

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/packing"
 	"github.com/fencekv/fencekv/test/kit/apicheck"
 )
 
 // TestMain fails a run of all tests if the description has an answer that none of them got.
 func TestMain(m *testing.M) {
+	packing.From(2) // handlers must work with the entries of a large store too
 	code := m.Run()
 	partial := slices.ContainsFunc([]string{"test.run", "test.skip", "test.list", "test.fuzz"}, func(name string) bool {
 		return flag.Lookup(name).Value.String() != ""

@@ -76,7 +76,7 @@ func (w *writer) writeState(s *fsm.State) {
 	w.startRecord()
 	encodeHeader(&w.record, s.Header())
 	w.writeRecord(kindHeader, nil)
-	for e := range s.Entries("", "") {
+	for e := range s.ScanEntries("", "") {
 		if w.backup && s.LeavesOut(e, s.Level()) {
 			continue
 		}

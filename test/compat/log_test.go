@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/packing"
 	"github.com/fencekv/fencekv/snapshot"
 	"github.com/fencekv/fencekv/test/compat/frozen"
 )
@@ -18,6 +19,7 @@ import (
 // start, so if this fails, an upgrade changes what clients were told long ago. Keep the old rule or
 // layout, and use the new one only from a new level on.
 func TestStoredLog(t *testing.T) {
+	defer packing.From(packing.From(2)) // so there are entries of both forms
 	for _, r := range sameFormat() {
 		for i, history := range frozen.Load[frozen.Log](t, r.file(frozen.LogFile)) {
 			t.Run(fmt.Sprint(r.Version, "/", i), func(t *testing.T) {

@@ -18,7 +18,7 @@ const module = "github.com/fencekv/fencekv"
 func imports() map[string][]string {
 	return map[string][]string{
 		"cmd": {
-			"fsm", "snapshot", "cluster", "httpapi/wire", "client",
+			"fsm", "snapshot", "cluster", "httpapi/wire", "client", "internal/state/packing",
 			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
 			"internal/text/accessjson", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
 			"internal/ops/doctor", "internal/text/document", "internal/server", "internal/ops/survey", "internal/text/textfile", "internal/trouble", "internal/text/yamlfile", "internal/sys/platform",
@@ -36,7 +36,7 @@ func imports() map[string][]string {
 		"cluster/transport":  {"internal/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm", "internal/state/shortrecord"},
-		"fsm":                {"internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
+		"fsm":                {"internal/state/packing", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
 		"client":             {"httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
@@ -60,6 +60,7 @@ func imports() map[string][]string {
 		"internal/compat":              {},
 		"internal/state/shortrecord":   {},
 		"internal/state/briefid":       {},
+		"internal/state/packing":       {},
 		"internal/sys/coalesce":        {},
 		"internal/calltrace":           {},
 		"internal/sys/envproxy":        {},

@@ -28,7 +28,7 @@ type Write struct {
 // zero if the state knows all of its past.
 func (in Scope) CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
 	from := in.forgotten(s, prefix)
-	for e := range Entries(s, prefix, "") {
+	for e := range scanEntries(s, prefix) {
 		from = from.Later(in.knownFrom(s, e))
 	}
 	return from
@@ -39,22 +39,24 @@ func (in Scope) CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
 func (in Scope) Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var next cursors
-		for e := range Entries(s, prefix, "") {
+		for e := range scanEntries(s, prefix) {
 			if v, _ := in.keptAt(s, e, upTo); v != nil {
-				next = append(next, cursor{e, v})
+				next = append(next, cursor{e.Key, v.Revision})
 			}
 		}
 		heap.Init(&next)
 		for len(next) > 0 {
 			var writes []Write
-			for revision := next[0].value.Revision; len(next) > 0 && next[0].value.Revision == revision; {
+			for revision := next[0].revision; len(next) > 0 && next[0].revision == revision; {
 				at := &next[0]
-				before, known := in.keptAt(s, at.entry, revision-1)
-				writes = append(writes, Write{at.entry.Key, at.value, known && existing(before) == nil})
+				e := s.Entry(at.key)
+				v, _ := in.keptAt(s, e, revision)
+				before, known := in.keptAt(s, e, revision-1)
+				writes = append(writes, Write{e.Key, v, known && existing(before) == nil})
 				if before == nil {
 					heap.Pop(&next)
 				} else {
-					at.value = before
+					at.revision = before.Revision
 					heap.Fix(&next, 0)
 				}
 			}
@@ -73,10 +75,11 @@ func existing(v *fsm.Value) *fsm.Value {
 	return v
 }
 
-// cursor is at the newest value of a key that was not yielded yet.
+// cursor is at the newest value of a key that was not yielded yet. It holds no entry, because all keys of
+// a large tree would then be unpacked at once.
 type cursor struct {
-	entry *fsm.Entry
-	value *fsm.Value
+	key      string
+	revision uint64
 }
 
 // cursors is a heap with the newest value on top.
@@ -87,10 +90,10 @@ func (c cursors) Swap(i, j int) { c[i], c[j] = c[j], c[i] }
 func (c *cursors) Push(x any)   { *c = append(*c, x.(cursor)) }
 
 func (c cursors) Less(i, j int) bool {
-	if a, b := c[i].value.Revision, c[j].value.Revision; a != b {
+	if a, b := c[i].revision, c[j].revision; a != b {
 		return a > b
 	}
-	return c[i].entry.Key < c[j].entry.Key
+	return c[i].key < c[j].key
 }
 
 func (c *cursors) Pop() any {

@@ -19,8 +19,17 @@ const (
 // Entries is State.Entries without the records of jobs. They are no configuration, and a rollback must not make
 // a job repeat a run.
 func Entries(s *fsm.State, prefix, after string) iter.Seq[*fsm.Entry] {
+	return withoutJobs(s.Entries(prefix, after))
+}
+
+// scanEntries is Entries for a loop that keeps no entry or value, see State.ScanEntries.
+func scanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
+	return withoutJobs(s.ScanEntries(prefix, ""))
+}
+
+func withoutJobs(entries iter.Seq[*fsm.Entry]) iter.Seq[*fsm.Entry] {
 	return func(yield func(*fsm.Entry) bool) {
-		for e := range s.Entries(prefix, after) {
+		for e := range entries {
 			last := e.Now
 			if last.Deleted && len(e.Earlier) > 0 {
 				last = e.Earlier[0]

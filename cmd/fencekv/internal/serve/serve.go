@@ -20,6 +20,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/certs"
 	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/internal/state/packing"
 	"github.com/fencekv/fencekv/internal/sys/memory"
 	"github.com/fencekv/fencekv/internal/sys/platform"
 	"github.com/fencekv/fencekv/internal/trouble"
@@ -125,6 +126,7 @@ func serve(ctx context.Context, cfg serveConfig, logger hclog.Logger, queue *log
 	o := cfg.node
 	available := memory.Available()
 	logger.Info("memory", "available", available, "runtime_limit", memory.LimitRuntime(available))
+	packing.From(packing.LargeStore)
 	o.OnReplayed = paceCollector(ctx, available)
 	var err error
 	if o.HTTP, err = client.NewTransport(client.TLSFiles{CA: cfg.tlsCA}); err != nil {
