@@ -48,6 +48,25 @@ func growthAt(live, allocated int64) int {
 	return int(min(max(percent, calmGrowth), int64(growthFor(live))))
 }
 
+// Packed keys have few pointers, and are quick to collect (BenchmarkKeyMemory in fsm). So a node with time to
+// spare keeps less garbage, unless much of its heap has pointers.
+const (
+	busyRate        = 32 << 20 // bytes in paceEvery, from which a node has no time to spare
+	leanGarbageTime = 2 * time.Second
+	leanGarbage     = 32 << 20 // bytes, at least
+	leanGrowth      = 10       // percent, at least
+)
+
+// growthWith is growthAt for a heap of which so many bytes may have pointers, garbage included.
+func growthWith(live, allocated, scannable int64) int {
+	usual := growthAt(live, allocated)
+	if allocated >= busyRate {
+		return usual
+	}
+	percent := max(leanGarbage, scannable/2, allocated*int64(leanGarbageTime/paceEvery)) * 100 / max(live, 1)
+	return int(min(max(percent, leanGrowth), int64(usual)))
+}
+
 // adviseOnce guards adviseHugePages. A second call would touch all the memory of the first.
 var adviseOnce sync.Once
 
@@ -71,16 +90,16 @@ func paceCollector(ctx context.Context, memory int64) (replayed func()) {
 	return func() { time.AfterFunc(time.Since(begin)/4, started) }
 }
 
-// pace keeps the percentage at what growthAt returns, until ctx ends. It follows a rising rate of
+// pace keeps the percentage at what growthWith returns, until ctx ends. It follows a rising rate of
 // allocations at once, and a falling one slowly. A start allocates much.
 func pace(ctx context.Context) {
-	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 	current, rate, before := 0, int64(garbage), int64(0)
 	for tick := time.Tick(paceEvery); ; {
 		metrics.Read(heap)
 		live, total := int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())
 		rate, before = max(total-before, rate/4*3), total
-		if percent := growthAt(live, rate); percent != current {
+		if percent := growthWith(live, rate, int64(heap[2].Value.Uint64())); percent != current {
 			debug.SetGCPercent(percent)
 			current = percent
 		}

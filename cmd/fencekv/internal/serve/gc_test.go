@@ -35,3 +35,20 @@ func TestGrowthFollowsAllocations(t *testing.T) {
 		t.Errorf("calm: %d %%, busy: %d %%", calm, busy)
 	}
 }
+
+// If this fails, a calm node with packed keys wastes memory, or another node collects too often.
+func TestGrowthFollowsPointers(t *testing.T) {
+	const live = 400 << 20
+	for name, c := range map[string]struct {
+		allocated, scannable int64
+		want                 int
+	}{
+		"calm, few pointers":  {10 << 20, 30 << 20, leanGrowth},
+		"calm, many pointers": {10 << 20, 200 << 20, calmGrowth},
+		"busy, few pointers":  {200 << 20, 30 << 20, growthFor(live)},
+	} {
+		if got := growthWith(live, c.allocated, c.scannable); got != c.want {
+			t.Errorf("%s: %d %%, want %d", name, got, c.want)
+		}
+	}
+}
