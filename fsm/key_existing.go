@@ -34,8 +34,7 @@ func (x *existingKeys) replace(e *Entry) *Entry {
 	case e.Now.Deleted:
 		old = x.remove(e.Key)
 	case packing.Applies(x.Len()+1) && e.isPackable():
-		key := strings.Clone(e.Key) // it may be part of a Record.Key
-		return x.put(key, x.packer.pack(e)).entry(key)
+		return x.put(e.Key, x.packer.pack(e)).entry(e.Key)
 	default:
 		old = x.put(e.Key, wholeEntry(e))
 	}

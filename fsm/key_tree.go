@@ -1,6 +1,9 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // keyTree is a B+ tree of the keys that exist. Copies share what is unchanged.
 //
@@ -81,8 +84,11 @@ func (t *keyTree) putUnder(n *keyNode, key string, value storedEntry) (old store
 	i, found := n.placeOf(key)
 	if found {
 		old = n.entries[i].value
-		n.entries[i] = keyed[storedEntry]{key, value}
+		n.entries[i].value = value
 		return old
+	}
+	if value.isPacked() {
+		key = strings.Clone(key) // it may be part of a Record.Key, whose request ID the entry has copied
 	}
 	n.entries = slices.Insert(n.entries, i, keyed[storedEntry]{key, value})
 	t.length++
