@@ -4409,6 +4409,12 @@ components:
           type: integer
           format: int64
           description: How long a request is remembered at the current rate of writes.
+        requestLimit:
+          type: integer
+          format: int64
+          description: >-
+            How many requests `maxRequests` allows now. It is absent unless some have short records,
+            which count less.
         clockMs: {type: integer, format: int64, description: The cluster's own clock.}
         counts: {$ref: '#/components/schemas/Counts'}
         settings: {$ref: '#/components/schemas/Settings'}

@@ -70,6 +70,9 @@ type Status struct {
 	Level      uint64 `json:"level,omitempty"`      // of the cluster
 	KnownLevel uint64 `json:"knownLevel,omitempty"` // the highest that this node's build knows
 
+	// RequestLimit replaces Settings.MaxRequests as the limit of Counts.Requests, while some records are short.
+	RequestLimit int64 `json:"requestLimit,omitempty"`
+
 	Members           []Member         `json:"members"`
 	LogWrites         LogWrites        `json:"logWrites"`
 	WallClock         WallClock        `json:"wallClock"`

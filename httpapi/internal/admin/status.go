@@ -120,6 +120,9 @@ func (h *Health) fullStatus(state *fsm.State) *wire.Status {
 			status.Troubles = append(status.Troubles, wire.Trouble{Kind: c.Name, Message: message, Advice: c.Advice, AgeMs: c.Age.Milliseconds()})
 		}
 	}
+	if limit := state.RecordLimit(); limit > settings.MaxRequests {
+		status.RequestLimit = limit
+	}
 	status.FoundsAlone = s.FoundsAlone && len(status.Members) > 1
 	status.AuditReads = h.AuditReads
 	addExpiring(status, state)

@@ -1,6 +1,7 @@
 package bubble_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -49,6 +50,11 @@ func TestFastWriter(t *testing.T) {
 		}
 		if took := time.Since(began); took > time.Minute {
 			t.Errorf("35 s of writes took %s", took)
+		}
+		var status wire.Status
+		err = json.Unmarshal(c.Leader().Send(t, "GET", wire.RouteStatus, bearer(admin), nil).Body, &status)
+		if err != nil || status.Counts.Requests < 700 || status.RequestLimit < status.Counts.Requests {
+			t.Errorf("the status has %d of %d requests: %v", status.Counts.Requests, status.RequestLimit, err)
 		}
 		c.Leader().Kill()
 		if again := put("fast", client.RequestID(ids[600])); again.Version != 601 {

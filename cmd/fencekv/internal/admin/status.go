@@ -158,7 +158,7 @@ func nodeSheet(n wire.Status) term.Sheet {
 		{"clock", term.Duration(n.ClockMs)},
 		{"keys", fmt.Sprintf("%d, and %d tombstones", n.Counts.Keys, n.Counts.Tombstones)},
 		{"locks", fmt.Sprintf("%d held, %d waiters, %d fences", n.Counts.Locks, n.Counts.Waiters, n.Counts.Fences)},
-		{"requests", fmt.Sprintf("%d of %d, kept for %s", n.Counts.Requests, n.Settings.MaxRequests, term.Duration(n.RequestWindow))},
+		{"requests", fmt.Sprintf("%d of %d, kept for %s", n.Counts.Requests, max(n.RequestLimit, n.Settings.MaxRequests), term.Duration(n.RequestWindow))},
 		{"history", fmt.Sprintf("%d earlier values a key", n.Settings.History)},
 		{"max value", fmt.Sprintf("%d bytes", n.Settings.MaxValue)},
 		{"encrypted to", n.EncryptedTo},
