@@ -42,7 +42,7 @@ func TestSlowReadersAreBounded(t *testing.T) {
 		bound  int64 // two answers fit
 	}{
 		"list":    {"/v1/kv?values=true&limit=1000", 1 << 20},
-		"history": {"/v1/watch?after=0", 600 << 10},
+		"history": {"/v1/watch?after=0", 900 << 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -184,4 +184,14 @@ func TestListEndsWithItsCaller(t *testing.T) {
 	if caller.calls < -10 {
 		t.Errorf("the list went on for %d keys", -caller.calls)
 	}
+}
+
+// If this fails, a watcher with a long history can never resume.
+func TestOneHistoryMayExceedTheLimit(t *testing.T) {
+	s := newSite(t, func(c *httpapi.Config) { c.MaxAnswers = 1 })
+	s.node.keep(2)
+	for i := range 500 {
+		s.do("PUT", fmt.Sprint("/v1/kv/k", i), "x").is(201, wire.Applied)
+	}
+	s.do("HEAD", "/v1/watch?after=0", "").is(200, "")
 }

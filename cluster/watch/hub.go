@@ -222,7 +222,7 @@ func (h *Hub) remove(w *Watcher) {
 
 // past returns the events after the revision after, up to upTo. It takes them from the recent
 // events, or if those don't reach back far enough, from the state. Events from the state are not
-// shared with other watchers. history is about how many bytes they use, without the values.
+// shared with other watchers. history is about how many bytes they use, without the values' data.
 func (h *Hub) past(ctx context.Context, prefix string, after, upTo uint64) (events []*Event, history int, err error) {
 	h.recent.mu.Lock()
 	isRecent := after >= h.recent.start
@@ -241,7 +241,10 @@ func (h *Hub) past(ctx context.Context, prefix string, after, upTo uint64) (even
 		if !complete {
 			return nil, 0, ErrCompacted
 		}
-		const bytesPerEvent, bytesPerChange = 112, 24
+		for i, c := range changes {
+			changes[i].Value = new(*c.Value) // or it would keep a whole unpacked entry in memory
+		}
+		const bytesPerEvent, bytesPerChange = 112, 24 + 80 // a Change and its Value
 		events = AppendEvents(nil, changes)
 		history = bytesPerEvent*len(events) + bytesPerChange*len(changes)
 	}
