@@ -28,7 +28,7 @@ type Write struct {
 // zero if the state knows all of its past.
 func (in Scope) CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
 	from := in.forgotten(s, prefix)
-	for e := range scanEntries(s, prefix) {
+	for e := range ScanEntries(s, prefix) {
 		from = from.Later(in.knownFrom(s, e))
 	}
 	return from
@@ -39,7 +39,7 @@ func (in Scope) CompleteFrom(s *fsm.State, prefix string) fsm.Moment {
 func (in Scope) Changes(s *fsm.State, prefix string, upTo uint64) iter.Seq[[]Write] {
 	return func(yield func([]Write) bool) {
 		var next cursors
-		for e := range scanEntries(s, prefix) {
+		for e := range ScanEntries(s, prefix) {
 			if v, _ := in.keptAt(s, e, upTo); v != nil {
 				next = append(next, cursor{e.Key, v.Revision})
 			}

@@ -22,8 +22,8 @@ func Entries(s *fsm.State, prefix, after string) iter.Seq[*fsm.Entry] {
 	return withoutJobs(s.Entries(prefix, after))
 }
 
-// scanEntries is Entries for a loop that keeps no entry or value, see State.ScanEntries.
-func scanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
+// ScanEntries is Entries for a loop that keeps no entry or value, see State.ScanEntries.
+func ScanEntries(s *fsm.State, prefix string) iter.Seq[*fsm.Entry] {
 	return withoutJobs(s.ScanEntries(prefix, ""))
 }
 

@@ -67,7 +67,7 @@ func undoAt(s *fsm.State, prefix string, upTo uint64) (u Undo) {
 		return u
 	}
 	// Under another lock, the same change may have been made once before. Under the same one, it is an earlier part.
-	for e := range scanEntries(s, prefix) {
+	for e := range ScanEntries(s, prefix) {
 		if v, _ := s.TreeValueAt(e, u.To); v != nil && isSameChange(first, v) && v.Token == first.Token {
 			u.To, u.Interleaved = v.Revision-1, true
 		}
@@ -87,7 +87,7 @@ func SkipParts(s *fsm.State, prefix string, since, id uint64) uint64 {
 		return since
 	}
 	last := since
-	for e := range scanEntries(s, prefix) {
+	for e := range ScanEntries(s, prefix) {
 		if changed := s.TreeChanged(e).Revision; changed > since {
 			if v, _ := s.TreeValueAt(e, changed); v == nil || v.PartOf != id {
 				return since

@@ -67,14 +67,14 @@ type detective struct {
 	s *fsm.State
 
 	healthy  map[string]*report       // by service, the instance that has worked with the newest keys
-	entries  map[string][]*fsm.Entry  // by prefix, the last one written first
+	written  map[string][]lastWrite   // by prefix, the last one written first
 	findings map[string]*finding      // by prefixes and window, which most consumers share
 	rollouts map[string]*wire.Rollout // by prefix; nil if it has none
 	staged   map[string][]uint64      // by prefix, the changes around it that stages hold back
 }
 
 func newDetective(s *fsm.State, reports []*report) *detective {
-	d := &detective{s, map[string]*report{}, map[string][]*fsm.Entry{}, map[string]*finding{}, map[string]*wire.Rollout{}, map[string][]uint64{}}
+	d := &detective{s, map[string]*report{}, map[string][]lastWrite{}, map[string]*finding{}, map[string]*wire.Rollout{}, map[string][]uint64{}}
 	for _, r := range reports {
 		if r.Running > s.Revision() { // it is about another store
 			continue
@@ -185,7 +185,8 @@ func (d *detective) compareUpTo(layers []string, w window, upTo uint64) *finding
 		if d.s.TreeForgotten(layer).Revision > w.ran {
 			return &finding{noUndo: whyForgotten}
 		}
-		for _, e := range d.writtenAfter(layer, w.earliest()) {
+		for _, written := range d.writtenAfter(layer, w.earliest()) {
+			e := d.s.Entry(written.key)
 			if slices.ContainsFunc(layers, func(other string) bool { return len(other) > len(layer) && strings.HasPrefix(e.Key, other) }) {
 				continue // it counts there
 			}
@@ -239,14 +240,24 @@ func (d *detective) hadThroughout(key string, w window, upTo uint64) bool {
 	return has(last) && has(d.valueAt(key, w.forKey(last).ran))
 }
 
-// writtenAfter returns the entries under a prefix that were written after a revision.
-func (d *detective) writtenAfter(prefix string, revision uint64) []*fsm.Entry {
-	all, known := d.entries[prefix]
+// lastWrite is the newest revision of a key. It holds no entry, because all keys of a large tree would
+// then be unpacked at once.
+type lastWrite struct {
+	key      string
+	revision uint64
+}
+
+// writtenAfter returns the keys under a prefix that were written after a revision.
+func (d *detective) writtenAfter(prefix string, revision uint64) []lastWrite {
+	all, known := d.written[prefix]
 	if !known {
-		all = slices.SortedStableFunc(history.Entries(d.s, prefix, ""), func(a, b *fsm.Entry) int { return cmp.Compare(b.Now.Revision, a.Now.Revision) })
-		d.entries[prefix] = all
+		for e := range history.ScanEntries(d.s, prefix) {
+			all = append(all, lastWrite{e.Key, e.Now.Revision})
+		}
+		slices.SortStableFunc(all, func(a, b lastWrite) int { return cmp.Compare(b.revision, a.revision) })
+		d.written[prefix] = all
 	}
-	if end := slices.IndexFunc(all, func(e *fsm.Entry) bool { return e.Now.Revision <= revision }); end >= 0 {
+	if end := slices.IndexFunc(all, func(w lastWrite) bool { return w.revision <= revision }); end >= 0 {
 		return all[:end]
 	}
 	return all
