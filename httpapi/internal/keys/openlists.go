@@ -26,8 +26,12 @@ const (
 // the value that the next page needs is soon gone, and nobody could read the prefix.
 //
 // An old state shares with the newest one whatever has not changed. So all open lists together
-// take at most as much memory as was written since the oldest one was opened. If that is too much,
+// count as much memory as was written since the oldest one was opened. If that is too much,
 // the oldest one is dropped. Its caller may then get "compacted" and has to start again.
+//
+// That is too little if small writes replace large values or packed entries, see
+// docs/reference/limits.md. Counting a packed entry for each write would drop lists because of one
+// busy key, of which each holds only one entry.
 type openLists struct {
 	node interface{ Status() cluster.Status }
 	gate *admit.Gate
