@@ -201,7 +201,12 @@ func (s *oldShop) interruptedUpgrade() {
 	s.fencekv("root", 1, "Run the command again", "mysql", "repair")
 	// Only MySQL has a moment without the procedure.
 	s.must("DROP TRIGGER fencekv.cut; DROP USER shop" + either("", "; DROP "+dailyProcedure))
-	s.fencekv("root", 0, "", "mysql", "repair")
+	advice := s.fencekv("root", 8, "is unfinished", "mysql", "status", "--exit-code")
+	s.must(s.administratorRights("deputy"))
+	s.fencekv("deputy", 1, "is incomplete", "mysql", "repair")
+	checkHas(s.t, fmt.Sprint(s.as("root").Run(s.t.Context(), s.stored[1])), "would downgrade")
+	s.run("root", strings.ReplaceAll(s.stored[2], "`jobs`", "`deputy`")) // with another definer and runner
+	s.paste(advice)
 	s.wantVersion(daily, currentGuard)
 	s.takeOver()
 	s.expect("keeper@%", dailyDefiner)

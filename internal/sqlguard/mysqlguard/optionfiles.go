@@ -208,5 +208,5 @@ func (s Status) canWrite(user string) bool {
 		return strings.HasPrefix(account, user+"@") || !strings.Contains(account, "@")
 	}
 	return s.roleWrites || slices.ContainsFunc(s.Administrators, isUser) ||
-		slices.ContainsFunc(s.Tables, func(t Table) bool { return s.roleWrites || slices.ContainsFunc(t.Writers, isUser) })
+		slices.ContainsFunc(s.Tables, func(t Table) bool { return slices.ContainsFunc(t.Writers, isUser) })
 }

@@ -61,6 +61,13 @@ func (d *Database) inspectAll(ctx context.Context) (Status, error) {
 			return s, err
 		}
 	}
+	begun, err := d.halfUpgraded(ctx)
+	if err != nil {
+		return s, err
+	}
+	for _, name := range begun {
+		s.Gaps = append(s.Gaps, "The upgrade of fencekv."+name+" is unfinished, so its jobs may fail. As an administrator, run: fencekv mysql repair")
+	}
 	slices.SortFunc(s.Tables, func(a, b Table) int { return strings.Compare(a.Name, b.Name) })
 	return s, nil
 }

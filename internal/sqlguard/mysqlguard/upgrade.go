@@ -51,9 +51,13 @@ func (d *Database) upgrade(ctx context.Context) error {
 	if err := (editor{conn: conn}).run(ctx, statements(script)...); err != nil {
 		return err
 	}
+	begun, err := d.halfUpgraded(ctx)
+	if err != nil {
+		return err
+	}
 	for _, id := range ids {
 		err := upgradeLock(ctx, conn, id)
-		if hasNumber(err, errNeedsPrivilege) {
+		if hasNumber(err, errNeedsPrivilege) && !slices.Contains(begun, "lock_"+id) {
 			d.warn(fmt.Sprintf("the procedure fencekv.lock_%s was not upgraded: %v\n"+
 				"Run fencekv mysql repair as root, or as the administrator who first protected a table with its lock.", id, err))
 		} else if err != nil {
@@ -70,13 +74,22 @@ func (d *Database) outdated(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	begun, err := readColumn(d.QueryContext(ctx, "SELECT CONCAT('lock_', lock_id) FROM fencekv.upgrades"))
-	if err != nil && !hasNumber(err, errNoDatabase, errNoTable, errTableDenied) {
+	begun, err := d.halfUpgraded(ctx)
+	if err != nil {
 		return nil, err
 	}
 	names = append(names, begun...)
 	slices.Sort(names)
 	return slices.Compact(names), nil
+}
+
+// halfUpgraded lists the procedures whose replacement has begun. Only administrators can see them.
+func (d *Database) halfUpgraded(ctx context.Context) ([]string, error) {
+	names, err := readColumn(d.QueryContext(ctx, "SELECT CONCAT('lock_', lock_id) FROM fencekv.upgrades ORDER BY 1"))
+	if hasNumber(err, errNoDatabase, errNoTable, errTableDenied, errDatabaseDenied) {
+		return nil, nil
+	}
+	return names, err
 }
 
 // upgradeLock replaces the procedure of a lock. MySQL must drop it first, and its grants with it. So the
@@ -116,14 +129,14 @@ func upgradeLock(ctx context.Context, conn *sql.Conn, id string) error {
 	return e.run(ctx, "DELETE FROM upgrades WHERE lock_id = "+literal(id), "COMMIT")
 }
 
-// originOf returns the definer of a lock's old procedure. If an interrupted upgrade has dropped that, it
-// also returns the grants that it had.
+// originOf returns the definer of a lock's old procedure. After an interrupted upgrade, it returns the saved
+// definer and grants, because a script may have created the procedure again without them.
 func originOf(ctx context.Context, e editor, id string) (definer grantee, grants []string, err error) {
 	var account string
 	list := []byte("[]")
-	err = e.conn.QueryRowContext(ctx, "SELECT definer FROM "+oldRoutines+" AND "+e.isIn("routine")).Scan(&account)
+	err = e.conn.QueryRowContext(ctx, "SELECT its_definer, its_grants FROM upgrades WHERE lock_id = "+literal(id)).Scan(&account, &list)
 	if errors.Is(err, sql.ErrNoRows) {
-		err = e.conn.QueryRowContext(ctx, "SELECT its_definer, its_grants FROM upgrades WHERE lock_id = "+literal(id)).Scan(&account, &list)
+		err = e.conn.QueryRowContext(ctx, "SELECT definer FROM "+oldRoutines+" AND "+e.isIn("routine")).Scan(&account)
 	}
 	if err != nil {
 		return definer, nil, err

@@ -31,7 +31,8 @@ END;;
 
 CREATE PROCEDURE IF NOT EXISTS fencekv.raise_version(wanted INT) {{entry}}
 BEGIN -- The scripts of versions 1 and 2 call this, and then overwrite the procedures that those two share.
-  IF wanted < (SELECT version FROM guard) AND EXISTS (SELECT 1 FROM {{old_routines}} AND {{is_lock}}) THEN
+  IF wanted < (SELECT version FROM guard)
+      AND (EXISTS (SELECT 1 FROM upgrades) OR EXISTS (SELECT 1 FROM {{old_routines}} AND {{is_lock}})) THEN
     SIGNAL SQLSTATE 'FK505' SET MESSAGE_TEXT = 'this would downgrade a lock of a newer fencekv, so first run fencekv mysql repair with 0.6.0 or later';
   END IF;
   UPDATE guard SET version = wanted WHERE id = 1;
