@@ -1,8 +1,10 @@
 package sql_test
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -133,4 +135,42 @@ func TestJavaBehindLeakingPgBouncer(t *testing.T) {
 	for _, other := range nameless {
 		other.expect(noToken, update)
 	}
+}
+
+// If this fails, two clients that try PgBouncer out at once take each other's marks for a reset.
+func TestJavaBesideAnotherProbe(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	pooled := s.pooled()
+	other, w := pooled.session(t, "other"), javaStart(s, javaURL(pooled))
+	func() {
+		var probing sync.WaitGroup
+		defer probing.Wait()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		probing.Go(func() {
+			for ctx.Err() == nil { // it keeps the only session so long that the two take turns
+				if err := other.run(`SELECT set_config('fencekv.probe', 'other', false), pg_sleep(0.05)`); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+		w.must("fence")
+	}()
+	nameless := pooled.session(t, "")
+	w.must(update)
+	nameless.expect(noToken, update)
+}
+
+// If this fails, a late holder passes for a sharer of a table that has begun to ignore names.
+func TestJavaWhenNamesStopCounting(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	w := javaStart(s, javaURL(s.place))
+	w.must("fence", update)
+	s.protect("app", "reports", "--per-transaction", "--shared-with", "app")
+	s.takeOver(daily)
+	w.expect(update, noToken)
+	s.owner.must(update)
 }

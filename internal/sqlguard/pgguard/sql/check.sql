@@ -168,6 +168,7 @@
       names := fencekv_names();
       IF strpos(names, 'fencekv:') = 0 THEN
         EXIT WHEN strpos(fencekv_initial('application_name'), 'fencekv:') > 0; -- a holder that has lost its token
+        EXIT WHEN strpos(current_setting('application_name'), 'fencekv:') > 0; -- or whose name the table ignores
         RETURN true;
       END IF;
       PERFORM FROM fencekv_fences WHERE resource = rule[1] AND fencekv_names_token(names, max_token);

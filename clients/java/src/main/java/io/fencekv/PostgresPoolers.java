@@ -15,10 +15,13 @@ final class PostgresPoolers {
   /** Enough to meet a session twice in a pool of usual size, even if they take turns. */
   private static final int MAX_PROBES = 200;
 
+  /** One reset may be the work of another client. */
+  private static final int RESETS = 5;
+
   /** Reads what the session has, and then marks it. */
   private static final String PROBE = """
       SELECT pg_backend_pid(), current_setting('application_name'),
-        current_setting('fencekv.probe', true),
+        coalesce(current_setting('fencekv.probe', true), ''),
         set_config('application_name', ?, false), set_config('fencekv.probe', ?, false)""";
 
   private final Map<Object, Boolean> tried = Collections.synchronizedMap(new WeakHashMap<>());
@@ -54,17 +57,19 @@ final class PostgresPoolers {
 
   /**
    * If a session has lost our other setting and has our name, the pooler has reset it and restored
-   * the name. A session that we meet for the first time proves no reset.
+   * the name. A session that we meet for the first time proves no reset, and anybody's mark
+   * disproves it.
    */
   private static boolean followsClient(Connection connection) throws SQLException {
     String mark = "fencekv-" + UUID.randomUUID();
     Set<String> marked = new HashSet<>();
     marked.add(Sql.row(connection, PROBE, mark, mark).get(0));
+    int resets = 0;
     while (marked.size() < MAX_PROBES) {
       List<String> found = Sql.row(connection, PROBE, mark, mark);
-      if (!mark.equals(found.get(1)) || mark.equals(found.get(2))) {
+      if (!mark.equals(found.get(1)) || !found.get(2).isEmpty()) {
         return false;
-      } else if (!marked.add(found.get(0))) {
+      } else if (!marked.add(found.get(0)) && ++resets == RESETS) {
         return true;
       }
     }
