@@ -23,7 +23,7 @@ var (
 	}
 	Throttled = Kind{
 		"throttled", "a principal is throttled",
-		"Raise that limit of the principal with `fencekv access apply`. If it has no `rate` of its own, request records are short: finalize any upgrade, update its clients, or raise --max-requests and --max-size.", hclog.Warn, 0,
+		"Raise that limit of the principal with `fencekv access apply`. If it has no `rate` of its own, the space for request records is running out: finalize any upgrade, update its clients, or raise --max-requests and --max-size.", hclog.Warn, 0,
 	}
 	Member = Kind{
 		"member", "this leader can't reach a member",
