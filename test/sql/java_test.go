@@ -18,9 +18,13 @@ import (
 
 // javaClasses has the client, the libraries that its users have, and testdata/java.
 func javaClasses(t testing.TB) jvm.ClassPath {
-	return jvm.Client(t, "postgresql", "mariadb-java-client", "HikariCP", "slf4j-api", "slf4j-nop", "quartz2",
+	all := jvm.Client(t, "postgresql", "mariadb-java-client", "HikariCP", "slf4j-api", "slf4j-nop", "quartz2",
 		"spring3-jdbc", "spring3-transaction", "spring3-beans", "spring3-core", "spring3-context", "spring3-aop",
 		"spring3-expression", "aopalliance", "commons-logging").Compile(t, "testdata/java")
+	if connectorJ != nil {
+		all = append(all, connectorJ.Jars...)
+	}
+	return all
 }
 
 // javaURL needs no named statements, which PgBouncer 1.18 would lose.
