@@ -44,7 +44,11 @@ func TestExamples(t *testing.T) {
 						runPostgresExample(t, r, dir)
 						return
 					}
-					if output := run(t, dir, "go", "test", "-count=1", "-vet=off", "-v", "."); !strings.Contains(output, "--- PASS") && canRun(t, source, example) {
+					command := []string{"go", "test", "-count=1", "-vet=off", "-v", "."}
+					if example == "client/example_test.go" { // from 0.5.0 on, it expects an empty store
+						command = append([]string{"env", "FENCEKV_ADDR=" + harness.Start(t, 1).Nodes[0].Endpoint()}, command...)
+					}
+					if output := run(t, dir, command[0], command[1:]...); !strings.Contains(output, "--- PASS") && canRun(t, source, example) {
 						t.Errorf("no test runs it:\n%s", output)
 					}
 				})

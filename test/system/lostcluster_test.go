@@ -49,7 +49,7 @@ func TestLostClusterComesBackWithOfflineKey(t *testing.T) {
 		nodeKey = filepath.Join(t.TempDir(), "node.key")
 		run(nil, "access", "new-key", nodeKey)
 		return harness.StartProtected(t, 3, "--encryption-key-file", nodeKey,
-			"--backup-dir", t.TempDir(), "--backup-interval", "1s", "--backup-recipient", offline, "--backup-command", "cp {} "+bucket), nodeKey
+			"--backup-dir", t.TempDir(), "--backup-interval", "1s", "--backup-recipient", offline, "--backup-command", "cp {} "+bucket+"/"), nodeKey
 	}
 
 	lost, lostKey := start()
@@ -106,4 +106,7 @@ func TestLostClusterComesBackWithOfflineKey(t *testing.T) {
 		t.Errorf("token %d follows %d, so a database would accept the old one", token, old)
 	}
 	harness.Decode[wire.Written](t, put(next.Nodes[0], token, "new"))
+	for _, n := range next.Nodes { // after a kill, cp could still write while the bucket is removed
+		n.Stop()
+	}
 }
