@@ -36,7 +36,6 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache
-            /root/.m2/repository
             /var/cache/fencekv
           key: go-${{ hashFiles('**/go.sum', 'go.mod', 'test/compat/release.go', 'test/kit/counterparts/pins.txt') }}-${{ env.FORM }}
           restore-keys: go-
