@@ -195,8 +195,7 @@ paths:
       responses:
         '200':
           description: >-
-            The value, with the content type that it was written with. With `meta`, decode the bytes
-            as an `Entry`.
+            The value, with its stored content type. With `meta`, decode the bytes as an `Entry`.
           headers: &keyHeaders
             ETag: {$ref: '#/components/headers/ETag'}
             Last-Modified: {$ref: '#/components/headers/Last-Modified'}
@@ -232,8 +231,9 @@ paths:
         Stores the body and its `Content-Type`, with two exceptions.
         `application/x-www-form-urlencoded` counts as no content type. And a number, boolean, date
         or list keeps its type and its old content type if the new text fits, and the request has no
-        content type, `application/octet-stream`, or `text/plain` with a charset. Needs the right
-        `write`.
+        content type, `application/octet-stream`, or `text/plain` with a charset. That holds if a
+        file, a schema or a transaction gave the key its type, and for a number or boolean that has
+        no content type. It doesn't hold for a put with a TTL. Needs the right `write`.
       parameters:
         - $ref: '#/components/parameters/Key'
         - $ref: '#/components/parameters/FenceToken'
