@@ -43,13 +43,14 @@ BUILT := $(if $(FENCEKV_BINARY),,build)
 WITH_BINARY = FENCEKV_BINARY='$(or $(FENCEKV_BINARY),$(CURDIR)/$(BIN))'
 
 # Only the compiler and the linker get that setting, because some tests measure memory. make check runs go vet.
-TEST_FLAGS = -timeout 20m -vet=off -toolexec 'env GOGC=400' $(if $(COUNT),-count=$(COUNT))
-PLAIN_TEST = $(WITH_BINARY) $(GO) test $(TEST_FLAGS)
+TEST_FLAGS = -vet=off -toolexec 'env GOGC=400' $(if $(COUNT),-count=$(COUNT))
+PLAIN_TEST = $(WITH_BINARY) $(GO) test -timeout 20m $(TEST_FLAGS)
 
 # Go 1.26 gives all timers of a synctest bubble one context in the race detector, which crashes if two
 # threads use it at once (go.dev/issue/78156). So each package runs its goroutines on one thread.
 # Unless the caller names a binary, the nodes and commands of scripts have the race detector, too.
-RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test $(TEST_FLAGS) -race -cpu 1
+# The timeout is for all tests of a package together, and the detector multiplies their work.
+RACE_TEST = CGO_ENABLED=1 FENCEKV_TEST_PROCESSES=1 $(GO) test -timeout 60m $(TEST_FLAGS) -race -cpu 1
 GO_TEST = $(if $(RACE),$(RACE_TEST),$(PLAIN_TEST))
 
 # The slowest packages start first.
