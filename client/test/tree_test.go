@@ -4,25 +4,25 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/proxy"
 )
 
 // If this fails, Tree returns something else in the compact form than in JSON, mixes two states of the
 // store, doesn't work with older nodes, or needs many round trips.
-func TestTreeInBothForms(t *testing.T) {
-	server := clienttest.New(t)
-	c := clientOf(t, server)
+func TestTreeInBothForms(t *testing.T) { synctest.Test(t, treeInBothForms) }
+
+func treeInBothForms(t *testing.T) {
+	server, c := simulate(t)
 	want := &client.Tree{Keys: map[string]client.TreeKey{}}
 	put := func(key string, value []byte, contentType string) {
 		t.Helper()
@@ -63,8 +63,8 @@ func TestTreeInBothForms(t *testing.T) {
 	}{{"compact", true, 2}, {"older node", false, 4}} {
 		put("app/zürich", []byte(way.name), "text/plain")
 		var pages atomic.Int64
-		forward := proxy.HTTP(server.URL)
-		front := httptest.NewServer(proxy.WithoutLinks(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		forward := server.Nodes[0].Proxy()
+		front := server.Serve(proxy.WithoutLinks(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if !way.accept {
 				r.Header.Del("Accept")
 			}
@@ -75,11 +75,7 @@ func TestTreeInBothForms(t *testing.T) {
 			}
 			forward.ServeHTTP(w, r)
 		})))
-		defer front.Close()
-		behind, err := connect(t, client.Config{Endpoints: []string{front.URL}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		behind := server.Connect(client.Config{Endpoints: []string{front}})
 		for _, reader := range []*client.Client{c, behind} {
 			got, err := reader.Tree(t.Context(), "app/")
 			if err != nil {
@@ -97,8 +93,10 @@ func TestTreeInBothForms(t *testing.T) {
 }
 
 // If this fails, Tree loses keys where their names, and not their values, fill a page.
-func TestTreeOfLongNames(t *testing.T) {
-	c := clientOf(t, clienttest.New(t))
+func TestTreeOfLongNames(t *testing.T) { synctest.Test(t, treeOfLongNames) }
+
+func treeOfLongNames(t *testing.T) {
+	_, c := simulate(t)
 	const keys = 8500
 	for first := 0; first < keys; first += 500 {
 		var ops []client.Op

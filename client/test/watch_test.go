@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
-	"github.com/fencekv/fencekv/client/clienttest"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -73,12 +72,10 @@ func TestWatch(t *testing.T) {
 // If this fails, a service that reads its configuration sees half of a large change, or its watch
 // can never get past the change. The transaction is as large as it can be: in JSON its values
 // become twice as long.
-func TestLargestTxnArrivesAtOnce(t *testing.T) {
-	c, err := connect(t, client.Config{Endpoints: []string{clienttest.New(t).URL}, Timeout: time.Minute}) // it is slow with -race
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+func TestLargestTxnArrivesAtOnce(t *testing.T) { synctest.Test(t, largestTxnArrivesAtOnce) }
+
+func largestTxnArrivesAtOnce(t *testing.T) {
+	_, c := simulate(t)
 	ops := make([]client.Op, fsm.MaxTxnOps)
 	for i := range ops {
 		key := fmt.Sprintf("app/%04d", i)
