@@ -232,8 +232,8 @@ paths:
         `application/x-www-form-urlencoded` counts as no content type. And a number, boolean, date
         or list keeps its type and its old content type if the new text fits, and the request has no
         content type, `application/octet-stream`, or `text/plain` with a charset. That holds if a
-        file, a schema or a transaction gave the key its type, and for a number or boolean that has
-        no content type. It doesn't hold for a put with a TTL. Needs the right `write`.
+        file or a transaction's `kind` gave the key its type, and for a number or boolean that has no
+        content type. Needs the right `write`.
       parameters:
         - $ref: '#/components/parameters/Key'
         - $ref: '#/components/parameters/FenceToken'
