@@ -77,6 +77,9 @@ func (p *typedPut) advice(a *cli.App, warning string, wanted document.Type, chan
 		flag = "--content-type " + wire.TypeJSON
 	}
 	if p.plainOnly { // a command without the other flags would do something else
+		if wanted == document.Date { // no content type states it
+			flag += ", and without --ttl or --sequence"
+		}
 		return []string{fmt.Sprintf("%s To store %s, write one with %s", warning, nameOf(wanted), flag)}
 	}
 	return []string{
