@@ -73,7 +73,11 @@ func (t *transcript) add(test, line string) {
 	if _, known := t.lines[test]; !known && test != "" {
 		t.tests = append(t.tests, test)
 	}
-	t.lines[test] = append(t.lines[test], line)
+	at := len(t.lines[test])
+	if strings.HasPrefix(line, "--- FAIL: ") {
+		at = 0 // next to the reason, and not after the long logs that a cleanup adds
+	}
+	t.lines[test] = slices.Insert(t.lines[test], at, line)
 }
 
 // forget drops the log of a test that has not failed. Lines of a log are indented. Others were written

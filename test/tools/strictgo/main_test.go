@@ -72,6 +72,9 @@ func TestFailuresAreShown(t *testing.T) {
 				t.Errorf("%s: want %q once in\n%s", flag, want, out)
 			}
 		}
+		if flag != "-v" && !regexp.MustCompile(`--- FAIL: TestFails .*\n.*wrong result`).MatchString(out) {
+			t.Errorf("the reason doesn't follow the line FAIL:\n%s", out)
+		}
 		if strings.Contains(out, "log of a pass") != (flag == "-v") {
 			t.Errorf("%s: only -v shows the logs of other tests:\n%s", flag, out)
 		}
