@@ -65,6 +65,10 @@ $ echo 'port: 80' >config/shop.yaml
 $ become stage && ./pipeline.sh stage 'A new service' && fencekv get cfg/staging/shop/port
 …
 80
+$ web=$(pgrep -P $(jobs -p) -f web.py); kill -STOP $web
+$ ps -Lo state= $web | sort -u   # repeat until paused, so that any thread may get the next signal
+T
+$ kill $web; kill -CONT $web; while kill -0 $web 2>/dev/null; do sleep 0.1; done
 $ kill $(jobs -p); wait
 …
 $ become oncall && fencekv rollout status cfg/

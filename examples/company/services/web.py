@@ -2,6 +2,7 @@
 
 import signal
 import sys
+import time
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -39,7 +40,8 @@ def main(env: str, name: str) -> None:
     layers = [f"cfg/{env}/defaults/", f"cfg/{env}/web/", f"secrets/{env}/web/"]
     with kv.config(layers, name=name, check=check, cache=f"{name}.json", on_change=show) as config:
         show(config.current)
-        signal.pause()  # a real service reads config.current once for each request
+        while True:  # a real service reads config.current once for each request
+            time.sleep(0.5)  # signal.pause would miss a SIGTERM that reaches another thread
 
 
 if __name__ == "__main__":
