@@ -5,6 +5,7 @@ import os
 import queue
 import signal
 import sys
+from contextlib import suppress
 
 import fencekv
 
@@ -40,13 +41,20 @@ def follow(kind):
     )
 
 
+def await_end():
+    while True:
+        with suppress(queue.Empty):  # Python may sleep through a signal
+            return ends.get(timeout=0.1)
+
+
 def work(config):
     show("started", config.current)
-    if ends.get() == "crash":
+    if await_end() == "crash":
         raise RuntimeError("crash")
 
 
 async def work_in_loop():
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, ends.put, "stop")
     async with follow(fencekv.AsyncClient) as config:
         await asyncio.to_thread(work, config)
     return config
