@@ -4,11 +4,10 @@
 import { encode, present } from "./encoding.js";
 import { invalid } from "./errors.js";
 import { sendBlocking } from "./exit.js";
-import { Files, noFileError } from "./files.js";
+import { FILE_POLL_MS, Files, FileWaiters, noFileError } from "./files.js";
 import { Bun, process, RESENDS_SILENTLY } from "./runtime.js";
 import { onAbort, sleep, Stopwatch } from "./time.js";
 
-const FILE_POLL_MS = 250; // between two looks for a free file
 const FILE_POLLS = 8; // in one attempt
 
 /** @type {any} */
@@ -22,6 +21,7 @@ export class DirectHttp {
   #read; // a Stopwatch, started when the files were last read
   #agents = {}; // by protocol and lane
   #fullUntil = {}; // by lane, so that hundreds of waiting requests don't all count files
+  waiters = new FileWaiters();
 
   constructor(files) {
     this.#files = present(files);
@@ -48,9 +48,11 @@ export class DirectHttp {
     const http = url.protocol === "https:" ? runtime.https : runtime.http;
     const options = this.#optionsFor(url, address, { method, headers });
     const agents = (this.#agents[url.protocol] ??= newAgents(http));
+    const choose = () => this.#choose(agents, lane, options);
     let agent;
     // Without a free file, another node would be no better.
-    for (let polls = 0; !signal.aborted && !(agent = this.#choose(agents, lane, options)); ) {
+    for (let polls = 0; !signal.aborted && !(agent = choose()); ) {
+      if (lane === "wait") this.waiters.canConnect = choose;
       if (polls++ === FILE_POLLS) throw noFileError();
       await sleep(FILE_POLL_MS, signal);
     }

@@ -1,11 +1,15 @@
 // Shares the process's limit of open files, so that a renewal always gets a connection.
 
+import { onAbort, sleep } from "./time.js";
+
 /** @typedef {"renewal" | "call" | "wait"} Lane Requests that share connections. */
 
 // The files that a lane leaves to others. With any number of waits for locks and events, a holder
 // must still be able to write and release.
 const FILES_LEFT = { renewal: 0, call: 12, wait: 24 };
 const SPARE_FILES = 8; // for the copies of a renewal, and the lookup of a name
+export const FILE_POLL_MS = 250; // between two looks for a free file
+const MAX_FILE_WAIT_MS = 600_000; // a timer can't be endless
 
 export class Files {
   #fs;
@@ -47,6 +51,34 @@ export class Files {
     } catch (/** @type {any} */ error) {
       return error.code !== "EMFILE";
     }
+  }
+}
+
+// The waits for locks and events that have found no file. One timer looks for all of them,
+// because hundreds of retries would keep the event loop from renewing leases.
+export class FileWaiters {
+  /** @type {() => unknown} */
+  canConnect = () => true;
+  /** @type {Set<AbortController>} */
+  #waiters = new Set();
+  #timer;
+
+  /**
+   * Returns when the next attempt may get a connection, or after ms.
+   * @param {number} ms @param {AbortSignal} [signal]
+   */
+  async rest(ms, signal) {
+    if (this.canConnect()) return;
+    const woken = new AbortController();
+    const unlisten = onAbort(signal, () => woken.abort());
+    if (this.#waiters.add(woken).size === 1) {
+      const look = () => this.canConnect() && this.#waiters.forEach((each) => each.abort());
+      this.#timer = setInterval(look, FILE_POLL_MS);
+    }
+    await sleep(Math.min(ms, MAX_FILE_WAIT_MS), woken.signal);
+    unlisten();
+    this.#waiters.delete(woken);
+    if (this.#waiters.size === 0) clearInterval(this.#timer);
   }
 }
 

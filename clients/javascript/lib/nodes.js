@@ -155,6 +155,10 @@ export class Nodes {
       const wakeAt = performance.now() + Math.min(pauseMs, spareMs);
       await sleep(until(wakeAt), signal);
       deadline.postpone(pauseSince(wakeAt));
+      if (lacksFile(error) && until(waitEnd) > 0) {
+        await this.#direct.waiters.rest(until(waitEnd), signal);
+        deadline.postpone(pauseSince(waitEnd));
+      }
     }
     if (!state.inDoubt && !state.queued) throw signal.reason;
     const detail = "The request was aborted after it was sent.\nResend or seal it.";
@@ -219,6 +223,7 @@ export class Nodes {
   // can succeed, it sets watch.final. The first node that names its store sets watch.storeId, and
   // other stores then refuse the watch.
   async *events(query, watch, signal) {
+    if (watch.lackedFile) await this.#direct.waiters.rest(Infinity, signal);
     const { storeId, state = FIRST_ATTEMPT } = watch;
     const [endpoint = this.#endpoints.current] = this.#endpoints.untried(state.tried);
     const headers = { Accept: "application/x-ndjson" };
@@ -244,6 +249,7 @@ export class Nodes {
       const before = watch.state ?? FIRST_ATTEMPT;
       const next = await this.#afterFailure(before, request, endpoint, error, this.#timeoutMs / 3);
       watch.state = next.state;
+      watch.lackedFile = lacksFile(error);
       if (next.step === "fail") watch.final = next.error;
       throw error;
     } finally {

@@ -14,6 +14,7 @@ const program = (name, options) => async (t) => {
 export default {
   "synchronous steps": program("steps", { access: true, tls: true }),
   "few files and a frozen leader": program("files", { nodes: 3 }),
+  "waits rest until a file is free": program("idle"),
   "fetch is used only if the program has configured it": program(isNode ? "fetch" : "proxy"),
 
   async "registrations take turns"({ signal }) {

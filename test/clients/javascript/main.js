@@ -27,7 +27,10 @@ if (isNode) {
 
 // The guide says that these runtimes lack these features.
 if (!isNode) Reflect.deleteProperty(endpoints, "the first address of a name hangs");
-if (versions.deno) Reflect.deleteProperty(busy, "few files and a frozen leader");
+if (versions.deno) {
+  Reflect.deleteProperty(busy, "few files and a frozen leader");
+  Reflect.deleteProperty(busy, "waits rest until a file is free");
+}
 
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
@@ -52,10 +55,13 @@ async function runStory(name, story) {
   ended.abort();
 }
 
-const queue = chosen.values();
-await Promise.all(Array.from({ length: 16 }, async () => {
-  for (const [name, story] of queue) await runStory(name, story);
-}));
+// The busy programs come last, because they would take the processor from those with short leases.
+for (const isBusy of [false, true]) {
+  const queue = chosen.filter(([name]) => (name in busy) === isBusy).values();
+  await Promise.all(Array.from({ length: 16 }, async () => {
+    for (const [name, story] of queue) await runStory(name, story);
+  }));
+}
 if (failed) exit(1);
 
 // Node.js 18 may keep the connection of an aborted request until its answer comes.

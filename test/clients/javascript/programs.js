@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import channels from "node:diagnostics_channel";
 import { once } from "node:events";
-import { openSync } from "node:fs";
+import { closeSync, openSync } from "node:fs";
 import http from "node:http";
 import { argv, env, exit } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,6 +15,14 @@ const drive = async (action, body = {}) =>
   (await fetch(`${url}/${action}`, { method: "POST", body: JSON.stringify(body) })).json();
 /** @param {number} ms */
 const compute = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+function takeAllFiles() {
+  const files = [];
+  assert.throws(() => {
+    for (;;) files.push(openSync("/dev/null"));
+  }, { code: "EMFILE" });
+  return files;
+}
 
 const programs = {
   async steps() {
@@ -34,9 +42,10 @@ const programs = {
     const leader = await drive("leader");
     const kv = new Client([endpoints[leader.node], ...endpoints]);
     await kv.lock("queue", { ttlMs: 3_600_000 });
-    const lock = await kv.lock("held", { ttlMs: 12_000 });
     for (let i = 0; i < 300; i++) kv.lock("queue", { waitMs: 3_600_000 });
     const server = await kv.register("web/", "a", { ttlMs: 2000 });
+    while (!server.listed) await sleep(50); // the start of so many waits blocks the event loop
+    const lock = await kv.lock("held", { ttlMs: 12_000 });
     const renewed = async () => {
       const end = performance.now() + 12_000;
       while (performance.now() + lock.remainingMs < end || !server.listed) {
@@ -46,10 +55,36 @@ const programs = {
     await renewed();
     await lock.put("held", "v");
     await drive("pause", leader);
-    assert.throws(() => {
-      for (;;) openSync("/dev/null"); // the program itself takes the rest
-    }, { code: "EMFILE" });
+    takeAllFiles();
     await renewed();
+    exit(0);
+  },
+
+  async idle() {
+    const kv = new Client(endpoints, { secret });
+    const { revision } = await kv.put("idle", "v");
+    const [files, { setTimeout }, cancel] = [takeAllFiles(), globalThis, new AbortController()];
+    for (const file of files.splice(0, 16)) closeSync(file); // enough for calls, but not for waits
+    let timers = 0;
+    globalThis.setTimeout = (...args) => {
+      timers++;
+      return setTimeout(...args);
+    };
+    const acquire = (name, signal) => kv.lock(`idle-${name}`, { waitMs: 600_000, signal });
+    const cancelled = assert.rejects(acquire("x", cancel.signal), { name: "AbortError" });
+    const waits = Array.from({ length: 30 }, (_, i) => acquire(i));
+    waits.push(kv.watch({ prefix: "idle", after: revision - 1 }).next());
+    // Pauses of the program stretch these steps, and the client's timers with them.
+    for (let step = 0, quiet = 0; quiet < 16; step++) {
+      assert.ok(step < 100, "the waits never come to rest");
+      timers = 0;
+      await sleep(250);
+      quiet = timers === 0 ? quiet + 1 : 0;
+    }
+    cancel.abort();
+    await cancelled;
+    for (const file of files) closeSync(file);
+    await Promise.all(waits);
     exit(0);
   },
 
