@@ -9,7 +9,7 @@ import { onAbort, sleep } from "./time.js";
 const FILES_LEFT = { renewal: 0, call: 12, wait: 24 };
 const SPARE_FILES = 8; // for the copies of a renewal, and the lookup of a name
 export const FILE_POLL_MS = 250; // between two looks for a free file
-const MAX_FILE_WAIT_MS = 600_000; // a timer can't be endless
+const MAX_FILE_WAIT_MS = 600_000; // timers have a limit
 
 export class Files {
   #fs;
@@ -54,8 +54,8 @@ export class Files {
   }
 }
 
-// The waits for locks and events that have found no file. One timer looks for all of them,
-// because hundreds of retries would keep the event loop from renewing leases.
+// The waits for locks that have found no file. One timer looks for all of them, because hundreds
+// of retries would keep the event loop from renewing leases. A watch must retry, to call onRetry.
 export class FileWaiters {
   /** @type {() => unknown} */
   canConnect = () => true;
@@ -68,17 +68,23 @@ export class FileWaiters {
    * @param {number} ms @param {AbortSignal} [signal]
    */
   async rest(ms, signal) {
-    if (this.canConnect()) return;
+    if (this.#waiters.size === 0 && this.canConnect()) return;
     const woken = new AbortController();
     const unlisten = onAbort(signal, () => woken.abort());
-    if (this.#waiters.add(woken).size === 1) {
-      const look = () => this.canConnect() && this.#waiters.forEach((each) => each.abort());
-      this.#timer = setInterval(look, FILE_POLL_MS);
-    }
+    if (this.#waiters.add(woken).size === 1) this.#keepLooking();
     await sleep(Math.min(ms, MAX_FILE_WAIT_MS), woken.signal);
     unlisten();
     this.#waiters.delete(woken);
     if (this.#waiters.size === 0) clearInterval(this.#timer);
+  }
+
+  // Often just one file is free. So wake the oldest, and twice as many each time that room is left.
+  #keepLooking() {
+    let count = 0;
+    this.#timer = setInterval(() => {
+      count = this.canConnect() ? 2 * count || 1 : 0;
+      for (const each of [...this.#waiters].slice(0, count)) each.abort();
+    }, FILE_POLL_MS);
   }
 }
 

@@ -223,7 +223,6 @@ export class Nodes {
   // can succeed, it sets watch.final. The first node that names its store sets watch.storeId, and
   // other stores then refuse the watch.
   async *events(query, watch, signal) {
-    if (watch.lackedFile) await this.#direct.waiters.rest(Infinity, signal);
     const { storeId, state = FIRST_ATTEMPT } = watch;
     const [endpoint = this.#endpoints.current] = this.#endpoints.untried(state.tried);
     const headers = { Accept: "application/x-ndjson" };
@@ -249,7 +248,6 @@ export class Nodes {
       const before = watch.state ?? FIRST_ATTEMPT;
       const next = await this.#afterFailure(before, request, endpoint, error, this.#timeoutMs / 3);
       watch.state = next.state;
-      watch.lackedFile = lacksFile(error);
       if (next.step === "fail") watch.final = next.error;
       throw error;
     } finally {

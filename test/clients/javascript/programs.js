@@ -62,7 +62,7 @@ const programs = {
 
   async idle() {
     const kv = new Client(endpoints, { secret });
-    const { revision } = await kv.put("idle", "v");
+    await kv.put("idle", "v");
     const [files, { setTimeout }, cancel] = [takeAllFiles(), globalThis, new AbortController()];
     for (const file of files.splice(0, 16)) closeSync(file); // enough for calls, but not for waits
     let timers = 0;
@@ -73,7 +73,9 @@ const programs = {
     const acquire = (name, signal) => kv.lock(`idle-${name}`, { waitMs: 600_000, signal });
     const cancelled = assert.rejects(acquire("x", cancel.signal), { name: "AbortError" });
     const waits = Array.from({ length: 30 }, (_, i) => acquire(i));
-    waits.push(kv.watch({ prefix: "idle", after: revision - 1 }).next());
+    let retries = 0;
+    const onRetry = () => assert.ok(++retries < 2, "gives up");
+    await assert.rejects(kv.watch({ prefix: "idle", onRetry }).next(), /gives up/);
     // Pauses of the program stretch these steps, and the client's timers with them.
     for (let step = 0, quiet = 0; quiet < 16; step++) {
       assert.ok(step < 100, "the waits never come to rest");
