@@ -233,7 +233,8 @@ paths:
         or list keeps its type and its old content type if the new text fits, and the request has no
         content type, `application/octet-stream`, or `text/plain` with a charset. That holds if a
         file or a transaction's `kind` gave the key its type, and for a number or boolean that has no
-        content type. Needs the right `write`.
+        content type. If the key has a schema, that decides which types it can have. Needs the right
+        `write`.
       parameters:
         - $ref: '#/components/parameters/Key'
         - $ref: '#/components/parameters/FenceToken'
