@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -51,6 +52,51 @@ func TestAllAddressesChange(t *testing.T) {
 				t.Errorf("%s is shown at %s, want %s", m.Name, m.RaftAddress, net.address(m.Name))
 			}
 		}
+		return true
+	})
+}
+
+// keepsUp checks that a node gets each write at once, as soon as its log names the leader as a member.
+func (w *simWorld) keepsUp(name, leader string) {
+	node := w.net.node(name)
+	await := func(what string, limit time.Duration, has func() bool) {
+		for begun := time.Now(); !has(); time.Sleep(5 * time.Millisecond) {
+			if time.Since(begun) > limit {
+				w.t.Fatalf("after %s, %s still lacks %s", limit, name, what)
+			}
+		}
+	}
+	await("the leader as a member", 15*time.Second, func() bool {
+		return slices.ContainsFunc(node.Members(), func(m cluster.MemberStatus) bool { return m.Name == leader })
+	})
+	for i := range 20 {
+		id := fmt.Sprint("write-", i)
+		if _, err := w.put(leader, id); err != nil {
+			w.t.Fatal(err)
+		}
+		await(id, 200*time.Millisecond, func() bool {
+			state, _ := node.Stale()
+			return state.Record("k", id) != nil
+		})
+	}
+}
+
+// If this fails, a member that returns refuses a leader that has joined and moved while it was down.
+func TestLaterLeaderHasMoved(t *testing.T) {
+	runStory(t, func(w *simWorld, net *simNet) bool {
+		w.agree("at the beginning")
+		absent, _ := w.followers(w.awaitLeader(""))
+		net.crash(absent)
+		w.addVoter("n4")
+		net.crash("n4")
+		net.SetMachines(slices.Insert(slices.Clone(net.names), net.Place("n4"), "nobody"))
+		net.start("n4")
+		time.Sleep(5 * time.Second)
+		if err := net.node(w.awaitLeader("")).Transfer(w.t.Context(), "n4"); err != nil {
+			return false
+		}
+		net.start(absent)
+		w.keepsUp(absent, "n4")
 		return true
 	})
 }

@@ -56,6 +56,17 @@ func TestNewcomerMoves(t *testing.T) {
 	})
 }
 
+// If this fails, a new node refuses its leader for seconds, because its first entries name the address at which
+// that leader has joined. A leader that needs the new node steps down meanwhile.
+func TestNewcomerMeetsMovedLeader(t *testing.T) {
+	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
+		net.crashAll()
+		net.rotateAddresses()
+		w.recover()
+		w.keepsUp(name, w.awaitLeader(""))
+	})
+}
+
 // If this fails, a new node without --tls-ca waits for ever if it restarts before it has heard a leader.
 func TestNewcomerRestartsWithoutCA(t *testing.T) {
 	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
@@ -74,15 +85,21 @@ func TestCopyOfNewcomer(t *testing.T) {
 	})
 }
 
+// addVoter lets a further machine join, and gives it the time to get its vote.
+func (w *simWorld) addVoter(name string) {
+	net := w.net
+	net.mu.Lock()
+	net.setNames(append(slices.Clone(net.names), name))
+	net.nodes[name] = &simNode{name: name, free: 1 << 40}
+	net.mu.Unlock()
+	w.rejoin(name)
+	time.Sleep(5 * time.Second)
+}
+
 // If this fails, a new node never accepts a leader that has joined while it was down.
 func TestNewcomerMeetsLaterLeader(t *testing.T) {
 	runNewcomerStory(t, func(w *simWorld, net *simNet, name string) {
-		net.mu.Lock()
-		net.setNames(append(slices.Clone(net.names), "n4"))
-		net.nodes["n4"] = &simNode{name: "n4", free: 1 << 40}
-		net.mu.Unlock()
-		w.rejoin("n4")
-		time.Sleep(5 * time.Second)
+		w.addVoter("n4")
 		if err := net.node(w.awaitLeader("")).Transfer(w.t.Context(), "n4"); err != nil {
 			w.t.Fatal(err)
 		}

@@ -133,7 +133,7 @@ func (n *Node) startRaft() error {
 	err := n.members.Start(raftfix.Hooks{
 		Machine: measure.Store{Store: n.store, Watch: n.cfg.Stores.Watch, Members: n.members, Metrics: n.metrics},
 		Address: n.peers.Address, AddressOf: n.peers.AddressOf, LastApplied: n.store.LastApplied.Load,
-		Transfers: n.transfers, Fail: n.fail, Forked: n.forked,
+		Transfers: n.transfers, Fail: n.fail, Forked: n.forked, OnElsewhere: n.announcer.CheckMove,
 		OnState: n.metrics.NoteState, OnVote: n.continuity.NoteVote, OnStored: n.metrics.Lag.NoteStored,
 		OnLeader: func(r raftfix.Handle, known bool) {
 			if known {

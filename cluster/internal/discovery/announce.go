@@ -42,6 +42,8 @@ type Announcer struct {
 	doubted      sync.Map               // server IDs of the members for which that was logged
 
 	Record fsm.Member // of this node, but for Moves
+
+	checking sync.Map // server IDs of the members that CheckMove is asking
 }
 
 // CheckNoOriginal bans this node if another process answers at the address where it ran last. This data
@@ -156,22 +158,10 @@ func (a *Announcer) ServeAnnounce(ctx context.Context, from raftfix.ServerID, pa
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.findMember(ctx, from, announced.RaftAddress)
+	found, err := a.adopt(ctx, from, announced.RaftAddress)
 	if err != nil {
 		return nil, err
 	}
-	if !a.Members.Expects(from) { // it may have delayed its answer
-		return nil, fmt.Errorf("%s is no member any more", from)
-	}
-	a.Peers.UpdateFromState(a.Store.Head.Load())
-	if a.Contradicted(found) {
-		if _, warned := a.doubted.LoadOrStore(from, true); !warned {
-			a.Log.Warn("a member runs at another URL than --peers names: correct --peers, or stop it if it is an old copy",
-				"server", from, "url", found.HTTPAddress)
-		}
-		return nil, fmt.Errorf("%s is expected at another URL than %s", from, found.HTTPAddress)
-	}
-	a.Peers.Update(false, found)
 	known, leads := string(a.Peers.AddressOf(from)), a.Members.Leads()
 	m := a.Store.Head.Load().Member(found.Name)
 	if leads && known == found.RaftAddress && (m == nil || *m != *found) {
@@ -190,6 +180,42 @@ func (a *Announcer) ServeAnnounce(ctx context.Context, from raftfix.ServerID, pa
 		return json.Marshal(announceReply{Elsewhere: known})
 	}
 	return nil, fmt.Errorf("%s still runs at %s", from, known)
+}
+
+// CheckMove treats a call of Raft from an unexpected address as an announcement, and does not wait for the result.
+// A node that catches up learns where its leader has joined before it learns of a later move. That leader's own
+// announcement may come too late, or wait for a commit that needs this node.
+func (a *Announcer) CheckMove(from raftfix.ServerID, address raftfix.ServerAddress) {
+	if _, busy := a.checking.LoadOrStore(from, true); busy {
+		return
+	}
+	a.Life.Run(func() {
+		defer a.checking.Delete(from)
+		if _, err := a.adopt(a.Life.Ctx, from, string(address)); err != nil {
+			a.Log.Debug("check a move", "server", from, "error", err)
+		}
+	})
+}
+
+// adopt finds out where a member runs that has named this address, and updates the address book.
+func (a *Announcer) adopt(ctx context.Context, from raftfix.ServerID, address string) (*fsm.Member, error) {
+	found, err := a.findMember(ctx, from, address)
+	if err != nil {
+		return nil, err
+	}
+	if !a.Members.Expects(from) { // it may have delayed its answer
+		return nil, fmt.Errorf("%s is no member any more", from)
+	}
+	a.Peers.UpdateFromState(a.Store.Head.Load())
+	if a.Contradicted(found) {
+		if _, warned := a.doubted.LoadOrStore(from, true); !warned {
+			a.Log.Warn("a member runs at another URL than --peers names: correct --peers, or stop it if it is an old copy",
+				"server", from, "url", found.HTTPAddress)
+		}
+		return nil, fmt.Errorf("%s is expected at another URL than %s", from, found.HTTPAddress)
+	}
+	a.Peers.Update(false, found)
+	return found, nil
 }
 
 // findMember asks a member for its record at its known address. If there is no answer, it asks at

@@ -82,6 +82,9 @@ type Hooks struct {
 	OnStored   func(by raft.ServerID, index uint64)  // a member has confirmed entries
 	OnWrite    func(took time.Duration)              // this node has written entries
 	OnTruncate func(wasted int64)                    // see guardedLog.DeleteRange
+
+	// OnElsewhere reports a call that checkSender has refused. It must not block either.
+	OnElsewhere func(from raft.ServerID, address raft.ServerAddress)
 }
 
 // Handle has the calls of Raft that the rest of the node may make. The others need a guard.

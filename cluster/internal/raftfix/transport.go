@@ -209,12 +209,13 @@ func checkConfiguration(data []byte) (err error) {
 
 // checkSender refuses a member that runs at another address than the known one. It may be an old
 // copy, whose vote or acknowledgement must not count beside the other's. A member that has moved
-// announces itself, and is accepted after that.
+// is accepted once this node has checked that.
 func (t *guardedTransport) checkSender(from raft.RPCHeader) error {
 	known := t.node.hooks.AddressOf(raft.ServerID(from.ID))
 	if known == "" || string(known) == string(from.Addr) {
 		return nil
 	}
+	t.node.hooks.OnElsewhere(raft.ServerID(from.ID), raft.ServerAddress(from.Addr))
 	return fmt.Errorf("%s is known at %s, not at %s", from.ID, known, from.Addr)
 }
 
