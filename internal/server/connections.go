@@ -29,11 +29,13 @@ const (
 // boundedListener refuses new connections while too many are open. A process without free file
 // descriptors can't write its log, so idle clients could end one leader after the other.
 //
-// It doesn't limit how fast they come. Many clients and proxies open one for each request.
+// It doesn't limit how fast they come. Many clients and proxies open one for each request. Only their TLS
+// handshakes wait while the node is busy.
 type boundedListener struct {
 	net.Listener
 	most, mostFrom int            // of all addresses, and of one; 0 for no limit
 	proxies        []netip.Prefix // speak for many clients, so mostFrom does not apply to them
+	handshakes     *handshakes
 
 	onSurplus func(limit string) // says which limit a connection exceeds; replace it before Accept
 	exceeded  atomic.Uint64      // connections that were surplus
@@ -57,8 +59,8 @@ func (o *openConns) add(surplus bool, change int) {
 // client is an address with open connections. For IPv6, it is a /64 network.
 type client struct {
 	openConns
-	network    netip.Prefix
-	handshakes permits
+	network netip.Prefix
+	isProxy bool
 }
 
 // newBoundedListener leaves a quarter of the file descriptors to the node and to surplus connections,
@@ -68,7 +70,7 @@ func newBoundedListener(l net.Listener, most, mostFrom int, proxies []netip.Pref
 		most = int(min(uint64(most), files/4*3))
 	}
 	return &boundedListener{
-		Listener: l, most: most, mostFrom: mostFrom, proxies: proxies,
+		Listener: l, most: most, mostFrom: mostFrom, proxies: proxies, handshakes: newHandshakes(),
 		onSurplus: func(string) {}, of: make(map[netip.Prefix]*client),
 	}
 }
@@ -79,7 +81,7 @@ func (l *boundedListener) metrics() []prometheus.Collector {
 	if l.most > 0 {
 		limit = float64(l.most)
 	}
-	return []prometheus.Collector{
+	return append(l.handshakes.metrics(),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fencekv_connections", Help: "Open connections of clients, without those above a limit.",
 		}, func() float64 {
@@ -93,7 +95,7 @@ func (l *boundedListener) metrics() []prometheus.Collector {
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "fencekv_connections_refused_total", Help: "Connections above a limit. They only serve probes and metrics.",
 		}, func() float64 { return float64(l.exceeded.Load()) }),
-	}
+	)
 }
 
 // Accept implements net.Listener.
@@ -103,7 +105,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
-	counted := &countedConn{Conn: coalesce.Conn{Conn: socket.Direct(conn)}, closed: make(chan struct{})}
+	counted := &countedConn{Conn: coalesce.Conn{Conn: socket.Direct(conn)}, socket: conn, listener: l}
 	counted.leave = sync.OnceFunc(func() { l.leave(counted) })
 	limit, displaced := l.enter(counted, remote.Addr().Unmap().WithZone(""))
 	if displaced != nil {
@@ -129,7 +131,7 @@ func (l *boundedListener) enter(conn *countedConn, address netip.Addr) (limit st
 	defer l.mu.Unlock()
 	c := l.of[network]
 	if c == nil {
-		c = &client{network: network, handshakes: newPermits()}
+		c = &client{network: network, isProxy: isProxy}
 		l.of[network] = c
 	}
 	switch {
@@ -153,7 +155,6 @@ func (l *boundedListener) enter(conn *countedConn, address netip.Addr) (limit st
 }
 
 func (l *boundedListener) leave(conn *countedConn) {
-	close(conn.closed)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if conn.surplus {
@@ -165,26 +166,52 @@ func (l *boundedListener) leave(conn *countedConn) {
 	}
 }
 
-// countedConn tells the listener when it closes.
+func (l *boundedListener) originOf(conn *countedConn) origin {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := conn.from
+	return origin{network: c.network, isProxy: c.isProxy, isAlone: c.served+c.surplus == 1}
+}
+
+// countedConn tells the listener when it closes, and when it has computed its TLS handshake.
 type countedConn struct {
 	coalesce.Conn
-	from    *client
-	surplus bool
-	leave   func()
-	closed  chan struct{} // closed by leave
-	permit  permit
+	socket   net.Conn // without the wrappers
+	listener *boundedListener
+	from     *client
+	surplus  bool
+	leave    func()
+	turn     atomic.Pointer[turn] // nil unless it has begun and not ended
+}
+
+// beginTurn waits until the node has time for the TLS handshake. The turn ends with the next Write or Close.
+func (c *countedConn) beginTurn() error {
+	t, err := c.listener.handshakes.begin(c.listener.originOf(c), c.hasHungUp)
+	c.turn.Store(t)
+	return err
+}
+
+func (c *countedConn) hasHungUp() bool { return socket.HasHungUp(c.socket) }
+
+func (c *countedConn) endTurn() {
+	if c.turn.Load() == nil {
+		return
+	}
+	if t := c.turn.Swap(nil); t != nil {
+		c.listener.handshakes.end(t)
+	}
 }
 
 // Write implements net.Conn.
 func (c *countedConn) Write(b []byte) (int, error) {
-	c.permit.end()
+	c.endTurn()
 	return c.Conn.Write(b)
 }
 
 // Close implements net.Conn.
 func (c *countedConn) Close() error {
 	defer c.leave()
-	c.permit.end()
+	c.endTurn()
 	return c.Conn.Close()
 }
 

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bufio"
-	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -21,7 +19,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/fencekv/fencekv/cluster"
-	"github.com/fencekv/fencekv/httpapi"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -149,43 +146,6 @@ func TestNewConnectionsDoNotWait(t *testing.T) {
 		if all.Wait(); time.Since(start) != 0 {
 			t.Errorf("the connections waited %s", time.Since(start))
 		}
-	})
-}
-
-// If this fails, a client that begins thousands of TLS handshakes at once keeps the node busy until it loses
-// its leadership, or makes other clients wait.
-func TestHandshakesAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		most := cap(newPermits())
-		l := newBoundedListener(&oneByOne{from: append(slices.Repeat([]string{"192.0.2.1:1"}, most+3), "192.0.2.2:1")}, 0, 0, nil)
-		config := limitingHandshakes(&tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }})
-		var conns []net.Conn
-		var begun, refused atomic.Int64
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			conns = append(conns, conn)
-			go func() {
-				if _, err := config.GetConfigForClient(&tls.ClientHelloInfo{Conn: conn}); err == nil {
-					begun.Add(1)
-				} else {
-					refused.Add(1)
-				}
-			}()
-			synctest.Wait()
-		}
-		check := func(when string, want ...int) {
-			synctest.Wait()
-			if got := []int{int(begun.Load()), int(refused.Load())}; !slices.Equal(got, want) {
-				t.Errorf("%s: begun and refused are %d, want %d", when, got, want)
-			}
-		}
-		check("at first", most+1, 0)
-		conns[0].Write([]byte("hello"))
-		check("after one has answered", most+2, 0)
-		conns[0].Close()
-		conns[most].Close()
-		check("after one has closed", most+3, 0)
-		time.Sleep(httpapi.NewHTTPServer("", nil).ReadHeaderTimeout)
-		check("in the end", most+3, 1)
 	})
 }
 

@@ -3,67 +3,189 @@ package server
 import (
 	"crypto/tls"
 	"errors"
-	"net"
 	"runtime"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/fencekv/fencekv/internal/sys/platform"
+	"github.com/fencekv/fencekv/internal/sys/socket"
 )
 
-// permitTimeout leaves time for the rest of a handshake, which may take 5 s in all.
-const permitTimeout = 4 * time.Second
+const (
+	// handshakeWait is how long a hello may wait for its turn.
+	handshakeWait = 4 * time.Second
+	// handshakeRest is how long the client then has for the rest of the handshake.
+	handshakeRest = 5 * time.Second
+	// longWait is the wait from which a dropped handshake is the node's fault.
+	longWait = time.Second
 
-var errNoPermit = errors.New("too many TLS handshakes from this address")
+	// maxPause limits the time between two turns on one processor, so a busy node still gets new clients.
+	maxPause = 10 * time.Millisecond
+	// minPause is the shortest time that Go can sleep.
+	minPause = time.Millisecond
+	// pausePerStall is how much longer handshakes pause than other processes have held them up.
+	pausePerStall = 2
+	// maxOwed limits how long a stall is remembered.
+	maxOwed = 10 * maxPause
+)
 
-// permits lets the TLS handshakes of one address use half of the processors. A client that opens thousands
-// of connections at once would otherwise leave Raft no time.
+var (
+	errNoTurn = errors.New("the node is too busy for a TLS handshake")
+	errHungUp = errors.New("the client hung up before its TLS handshake began")
+)
+
+// handshakes gives TLS handshakes the processor time that other work leaves. Clients answer slowness with
+// new connections. If those slowed the node further, it would never recover.
 //
-// A permit lasts from the complete hello of the client until the node begins to send its own. That is
-// only computing, so slow and idle clients keep nobody waiting.
-type permits chan struct{}
+// Each processor serves one turn at a time. A turn lasts from the complete hello of the client until the
+// node begins to send its own. That is only computing, so slow and silent clients keep nobody waiting.
+// After each turn the processor gives way to other work, see pause. handshakeQueue says whose turn is next.
+type handshakes struct {
+	// Replace these before the first turn.
+	onOverload func()                    // a client has waited long, and in vain
+	yield      func(limit time.Duration) // socket.Yield
+	cpuTime    func() time.Duration      // of the process
 
-func newPermits() permits { return make(permits, max(1, runtime.GOMAXPROCS(0)/2)) }
+	results *prometheus.CounterVec
 
-// permit belongs to one connection.
-type permit struct {
-	of atomic.Pointer[permits] // nil unless it has begun and not ended
+	mu    sync.Mutex // guards the fields below
+	idle  int        // processors without a turn or a pause
+	queue handshakeQueue
+	owed  time.Duration // pauses that are still to be made
 }
 
-// begin waits for a permit, in order of arrival, until the connection is closed.
-func (t *permit) begin(of permits, closed <-chan struct{}) error {
-	select {
-	case of <- struct{}{}:
-		t.of.Store(&of)
-		return nil
-	case <-closed:
-		return net.ErrClosed
-	case <-time.After(permitTimeout):
-		return errNoPermit
-	}
+// turn is the right to compute one handshake.
+type turn struct {
+	began   time.Time
+	cpuTime time.Duration // of the process, when it began
 }
 
-// end lets the next connection begin. It does nothing without a permit.
-func (t *permit) end() {
-	if t.of.Load() == nil {
-		return
+func newHandshakes() *handshakes {
+	h := &handshakes{
+		onOverload: func() {}, yield: socket.Yield, cpuTime: platform.CPUTime, idle: runtime.GOMAXPROCS(0),
+		results: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "fencekv_handshakes_total", Help: "TLS handshakes of clients that the node has begun, or has dropped because the client had left or waited too long.",
+		}, []string{"result"}),
 	}
-	if of := t.of.Swap(nil); of != nil {
-		<-*of
+	for _, result := range []string{"begun", "left", "timeout"} {
+		h.results.WithLabelValues(result)
 	}
+	return h
 }
 
-// limitingHandshakes makes each handshake with config wait for a permit. It is for a boundedListener.
+// metrics returns the numbers of the handshakes for Prometheus.
+func (h *handshakes) metrics() []prometheus.Collector {
+	return []prometheus.Collector{h.results, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "fencekv_handshakes_waiting", Help: "TLS handshakes of clients that wait for a processor.",
+	}, func() float64 {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return float64(h.queue.waiting)
+	})}
+}
+
+// limitingHandshakes makes each handshake with config wait for its turn. It is for a boundedListener.
 func limitingHandshakes(config *tls.Config) *tls.Config {
 	choose := config.GetConfigForClient
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		conn := hello.Conn.(*countedConn)
-		if err := conn.permit.begin(conn.from.handshakes, conn.closed); err != nil {
+		if err := conn.beginTurn(); err != nil {
 			return nil, err
 		}
-		if slices.Contains(hello.SupportedProtos, "h2") { // which the node prefers
+		_ = conn.SetDeadline(time.Now().Add(handshakeRest)) // if this fails, so does the handshake
+		if slices.Contains(hello.SupportedProtos, "h2") {   // which the node prefers
 			conn.Conn.Start()
 		}
 		return choose(hello)
 	}
 	return config
+}
+
+// begin waits for a turn. Call end afterwards, unless it fails.
+func (h *handshakes) begin(from origin, hasHungUp func() bool) (*turn, error) {
+	w := &hello{arrived: time.Now(), hasHungUp: hasHungUp, decided: make(chan error, 1)}
+	h.mu.Lock()
+	h.queue.add(w, from)
+	h.startTurns()
+	h.mu.Unlock()
+	timeout := time.AfterFunc(handshakeWait, func() { h.expire(w) })
+	err := <-w.decided
+	timeout.Stop()
+	if err != nil {
+		if time.Since(w.arrived) >= longWait {
+			h.onOverload()
+		}
+		return nil, err
+	}
+	return &turn{began: time.Now(), cpuTime: h.cpuTime()}, nil
+}
+
+// end ends a turn. It doesn't wait for the pause.
+func (h *handshakes) end(t *turn) {
+	stalled := time.Since(t.began) - (h.cpuTime() - t.cpuTime)
+	go func() {
+		h.pause(max(stalled, 0))
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.idle++
+		if h.queue.waiting == 0 {
+			h.owed = 0
+		}
+		h.startTurns()
+	}()
+}
+
+// pause gives way to two kinds of work, and takes no time if there is none:
+//
+//  1. Other processes, such as the leader on the same machine. They have stalled the last turn, which means
+//     that it took longer than the processor time of this process.
+//  2. Everything in this process that is ready to run, such as Raft and the requests on open connections.
+func (h *handshakes) pause(stalled time.Duration) {
+	var sleep time.Duration
+	h.mu.Lock()
+	h.owed = min(h.owed+pausePerStall*stalled, maxOwed)
+	if h.owed >= minPause {
+		sleep = min(h.owed, maxPause)
+		h.owed -= sleep
+	}
+	h.mu.Unlock()
+	time.Sleep(sleep)
+	h.yield(maxPause - sleep)
+}
+
+// startTurns gives the idle processors to waiting hellos. It needs h.mu.
+func (h *handshakes) startTurns() {
+	for h.idle > 0 && h.queue.waiting > 0 {
+		w := h.queue.next()
+		if w.hasHungUp() {
+			h.drop(w, errHungUp, "left")
+			continue
+		}
+		h.idle--
+		h.queue.serve(w)
+		h.results.WithLabelValues("begun").Inc()
+		w.decided <- nil
+	}
+}
+
+func (h *handshakes) expire(w *hello) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case !w.isWaiting():
+	case w.hasHungUp():
+		h.drop(w, errHungUp, "left")
+	default:
+		h.drop(w, errNoTurn, "timeout")
+	}
+}
+
+// drop refuses a waiting hello. It needs h.mu.
+func (h *handshakes) drop(w *hello, err error, result string) {
+	h.queue.drop(w)
+	h.results.WithLabelValues(result).Inc()
+	w.decided <- err
 }

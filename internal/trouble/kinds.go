@@ -21,6 +21,10 @@ var (
 		"connections", "new connections are refused",
 		"Look for a client that leaks connections, or raise the limit.", hclog.Warn, 0,
 	}
+	Handshakes = Kind{
+		"handshakes", "new connections are dropped, because the node has no processor time for their TLS handshakes",
+		"This passes after a restart or an election. If it lasts, give the node more processors, update the clients, or let them reuse their connections.", hclog.Warn, 0,
+	}
 	Throttled = Kind{
 		"throttled", "a principal is throttled",
 		"Raise that limit of the principal with `fencekv access apply`. If it has no `rate` of its own, the space for request records is running out: finalize any upgrade, update its clients, or raise --max-requests and --max-size.", hclog.Warn, 0,
@@ -100,7 +104,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn}
+	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.
