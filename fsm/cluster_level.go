@@ -39,10 +39,13 @@ const (
 	// The record of a job is no change of its tree (key_unchanged.go).
 	// People sign in, and values and events name them (access_people.go). There is RightAudit.
 	Level5 = 5
+
+	// Level6 is the level of 0.7.0.
+	Level6 = 6
 )
 
 // KnownLevel returns the highest level that this build knows.
-func KnownLevel() uint64 { return Level5 }
+func KnownLevel() uint64 { return Level6 }
 
 // Level returns the level of the store. It never falls, not even by a restore.
 func (s *State) Level() uint64 { return s.level }

@@ -33,6 +33,8 @@ func TestNewKindsNeedTheNewestLevel(t *testing.T) {
 			least = fsm.Level1
 		case kind <= 30, kind >= 33 && kind <= 35:
 			least = fsm.Level2
+		case kind == 36, kind == 37:
+			least = fsm.Level5
 		}
 		if got := fsm.LevelOf(op); got < least {
 			t.Errorf("%s has level %d, want at least %d", kind, got, least)
