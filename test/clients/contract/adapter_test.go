@@ -84,6 +84,12 @@ func (a *goAdapter) call(o order) (err error) {
 		_, err = a.client.Lock(ctx, "k", client.LockOptions{TTL: time.Hour, Wait: duration(o.WaitMs)})
 	case "hold":
 		err = a.hold(ctx, duration(o.GraceMs))
+	case "follow":
+		err = a.follow(ctx, duration(o.ForMs))
+	case "register":
+		err = a.register(duration(o.ForMs))
+	case "keep":
+		err = a.keep(ctx, duration(o.ForMs))
 	default:
 		a.t.Fatalf("there is no call %s", o.Call)
 	}
@@ -99,6 +105,38 @@ func (a *goAdapter) hold(ctx context.Context, grace time.Duration) error {
 	}
 	<-time.After(duration(holdMs))
 	return context.Cause(lease.Context())
+}
+
+func (a *goAdapter) follow(ctx context.Context, d time.Duration) error {
+	options := client.ConfigOptions[map[string]any]{Layers: []string{"k/"}, Name: "adapter", OnError: func(error) {}}
+	config, err := client.FollowConfig(ctx, a.client, options)
+	if err != nil {
+		return err
+	}
+	<-time.After(d)
+	config.Close()
+	return nil
+}
+
+func (a *goAdapter) register(d time.Duration) error {
+	registration, err := a.client.Register("k", nil, client.RegisterOptions{})
+	if err != nil {
+		return err
+	}
+	<-time.After(d)
+	return registration.Close()
+}
+
+func (a *goAdapter) keep(ctx context.Context, d time.Duration) error {
+	lease, err := a.client.Lock(ctx, "k", client.LockOptions{})
+	if err != nil {
+		return err
+	}
+	<-time.After(d)
+	if lost := context.Cause(lease.Context()); lost != nil {
+		return lost
+	}
+	return lease.Release(ctx)
 }
 
 // ask lets one try at a time talk to the network.

@@ -25,6 +25,11 @@ func TestGo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runCase(t, c, newGoAdapter(t)) })
 		})
 	}
+	for _, c := range loadCases {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { runLoadCase(t, c, newGoAdapter(t)) })
+		})
+	}
 }
 
 func TestPython(t *testing.T) {
@@ -89,6 +94,12 @@ func runProgram(t *testing.T, name string, args ...string) {
 	}
 	for _, c := range readCases(t) {
 		if t.Run(c.name, func(t *testing.T) { runCase(t, c, program) }); broken != nil {
+			t.Fatal(broken)
+		}
+	}
+	for _, c := range loadCases {
+		t.Run(c.name, func(t *testing.T) { runLoadCase(t, c, program) })
+		if broken != nil {
 			t.Fatal(broken)
 		}
 	}

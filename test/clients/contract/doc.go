@@ -23,4 +23,7 @@
 // before. With the fault "cut" the connection breaks instead, and with "half" it breaks after the body,
 // which is incomplete. The outcome is applied, not_applied, unknown or lost. The code is that of a refusal,
 // and the request ID that of an unknown outcome.
+//
+// The cases in load_test.go count tries and connections during faults. Their calls have the default TTL, last
+// for "forMs", and then end in an orderly way: follow (the layer "k/", with its report), register, and keep (a lock).
 package contract

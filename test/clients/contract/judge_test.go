@@ -23,6 +23,7 @@ type order struct {
 	WaitMs    float64  `json:"waitMs"`
 	GraceMs   float64  `json:"graceMs"`
 	Watches   int      `json:"watches"`
+	ForMs     float64  `json:"forMs"`
 }
 
 // event is a connection, a request or a verdict.
@@ -72,13 +73,10 @@ type judge struct {
 
 func runCase(t *testing.T, c testCase, client adapter) {
 	j := &judge{t: t}
-	var endpoints []string
-	for n := range c.nodes {
-		endpoints = append(endpoints, endpointPrefix+strconv.Itoa(n+1))
-	}
+	endpoints := endpointsOf(c.nodes)
 	for _, next := range c.calls {
 		j.call, j.done, j.began = next, 0, math.NaN()
-		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches"))}
+		o := order{next.kind, endpoints, next.options.number("idle"), next.options["id"], next.options.number("wait"), cmp.Or(next.options.number("grace"), holdTTLMs/10), int(next.options.number("watches")), 0}
 		if verdict := client(o, j.respond); !t.Failed() {
 			j.checkVerdict(verdict)
 		}
@@ -86,6 +84,13 @@ func runCase(t *testing.T, c testCase, client adapter) {
 			return
 		}
 	}
+}
+
+func endpointsOf(nodes int) (endpoints []string) {
+	for n := range nodes {
+		endpoints = append(endpoints, endpointPrefix+strconv.Itoa(n+1))
+	}
+	return endpoints
 }
 
 func (j *judge) respond(e event) reply {
