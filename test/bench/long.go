@@ -30,6 +30,13 @@ func (p *peersRun) measureLong(ctx context.Context, keys *credentials) error {
 			return err
 		}
 	}
+	if p.wants("fleet", p.setting == loopback, true) {
+		t := &table{}
+		if _, err := measureFleets(ctx, &p.options, keys, t); err != nil { // the table says who did not recover
+			return err
+		}
+		p.addLong(t)
+	}
 	if p.wants("memory", p.setting == loopback, false) {
 		return p.measureMemory(ctx, keys)
 	}

@@ -10,6 +10,7 @@
 //	bench endurance   what full rate for long leaves behind
 //	bench leases      what 100,000 live leases cost the writes
 //	bench registrations what 10,000 registrations cost the leader
+//	bench fleet       what a failover and a restart do under 1,000 separate clients
 //	bench replicas    what watchers on replicas cost the leader
 //	bench restart     the memory of a large store, and its restart after kill -9
 //
@@ -52,6 +53,7 @@ type options struct {
 	rate     float64       // of the rows with a fixed rate; 0 for half of the highest
 	rows     []string      // of peers; nil for those of each setting
 	callers  []int         // of peers, protection and registrations; nil for those of each row
+	fleet    fleetOptions  // of fleet, and of that row of peers
 	partial  bool          // settings, rows, peers or callers were chosen, or a row was skipped
 	quick    bool
 	open     bool // no TLS or credentials between zones and regions
@@ -77,9 +79,10 @@ func run(ctx context.Context, args []string) error {
 	commands := map[string]func(context.Context, *options) error{
 		"peers": peers, "protection": protection, "encryption": encryption, "overload": overload, "growth": growth, "endurance": endurance,
 		"restart": restart, "leases": leases, "connections": connections, "replicas": replicas, "registrations": registrations,
+		"fleet": fleets,
 	}
 	if len(args) == 0 || commands[args[0]] == nil {
-		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, replicas, restart?")
+		return errors.New("which of peers, protection, encryption, overload, connections, growth, endurance, leases, registrations, fleet, replicas, restart?")
 	}
 	o := options{peers: peerNames, callers: []int{1, 64}, duration: 5 * time.Second, keys: 1_000_000}
 	if args[0] == "peers" {
@@ -95,7 +98,7 @@ func run(ctx context.Context, args []string) error {
 	f.StringVar(&o.python, "python", "/usr/bin/python3", "`binary` that can import etcd3, for the row python")
 	f.StringVar(&o.etcd, "etcd", "../../bin/etcd", "`binary` to compare with")
 	f.StringVar(&o.nats, "nats", "../../bin/nats-server", "`binary` to compare with")
-	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection")
+	f.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of fencekv's leader in each run of peers and protection,\nand for profiles of all nodes in each phase of a fleet")
 	f.StringVar(&o.data, "data", "../../bin/bench-data", "scratch `directory`, on the disk to measure")
 	f.StringVar(&o.reports, "reports", "", "`directory` for the tables and plots; empty to print them only")
 	f.IntVar(&o.rounds, "rounds", 3, "`times` to measure each thing")
@@ -113,7 +116,11 @@ func run(ctx context.Context, args []string) error {
 	f.IntVar(&o.watchers, "watchers", 40_000, "`number` of watchers on all replicas together")
 	f.BoolVar(&o.open, "open", false, "use no TLS or credentials between zones and regions, except in the long rows and with plain HTTP")
 	f.BoolVar(&o.quick, "quick", false, "use one connection instead of looking for the best number")
+	o.addFleetFlags(f, args[0])
 	if err := f.Parse(args[1:]); err != nil {
+		return err
+	}
+	if err := o.fleet.check(); err != nil {
 		return err
 	}
 	if o.rounds < 1 || o.duration <= 0 {
@@ -126,7 +133,7 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("-rate must be 1 to 1000000")
 	}
 	o.pprof = o.profiles != "" || args[0] == "endurance"
-	for _, binary := range []*string{&o.fencekv, &o.before, &o.etcd, &o.nats} {
+	for _, binary := range []*string{&o.fencekv, &o.before, &o.etcd, &o.nats, &o.fleet.clients, &o.fleet.exec} {
 		if *binary == "" {
 			continue
 		}

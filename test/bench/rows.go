@@ -110,7 +110,7 @@ func treeWork(via treeCall) work { return work{kind: treeRead, prefix: "tree", k
 
 // rowNames returns the values of -rows.
 func rowNames() []string {
-	names := []string{"failover", "held", "memory"}
+	names := []string{"failover", "held", "memory", "fleet"}
 	for _, r := range slices.Concat(steadyRows, rows) {
 		if !slices.Contains(names, r.name) {
 			names = append(names, r.name)

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fencekv/fencekv/test/bench/fleet"
+)
+
+const maxInstances = 60_000 // each has an address in 127.1.0.0/16
+
+// The values of the flags for fleets.
+var (
+	fleetKinds     = []string{fleet.Config, fleet.Exec, fleet.Registrations, fleet.Locks}
+	fleetAddresses = []string{"many", "one"}
+	fleetStores    = []string{"fencekv", "etcd"}
+	fleetPhases    = []string{"idle", "change", "failover", "restart"}
+)
+
+// fleetOptions are the options of the command fleet, and of that row of peers.
+type fleetOptions struct {
+	instances     int
+	kinds         []string
+	addresses     []string
+	stores        []string // nil for fencekv, and etcd if it is among the peers
+	phases        []string // after the start
+	clients       string   // binary of fleet/program
+	exec          string   // binary; empty for that of the nodes
+	nodeCPUs      string
+	instanceCPUs  string
+	followerFirst bool          // among the endpoints; otherwise the leader
+	bound         time.Duration // of a recovery
+}
+
+func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
+	o.fleet = fleetOptions{kinds: fleetKinds, addresses: fleetAddresses, phases: fleetPhases}
+	if command == "fleet" {
+		o.fleet.kinds = fleetKinds[:1]
+		o.fleet.addresses = fleetAddresses[:1]
+	}
+	list := func(name, what string, chosen *[]string, names []string) {
+		usage := fmt.Sprintf("`list` of %s: %s", what, strings.Join(names, ", "))
+		if *chosen != nil {
+			usage += fmt.Sprintf(" (default %s)", strings.Join(*chosen, ","))
+		}
+		f.Func(name, usage, o.setList(chosen, names))
+	}
+	list("kinds", "the kinds of fleet", &o.fleet.kinds, fleetKinds)
+	list("addresses", "how many loopback addresses a fleet calls from", &o.fleet.addresses, fleetAddresses)
+	list("stores", "the stores under a fleet", &o.fleet.stores, fleetStores)
+	list("phases", "the phases after a fleet's start", &o.fleet.phases, slices.Concat(fleetPhases, []string{"none"}))
+	f.IntVar(&o.fleet.instances, "instances", 1000, "`number` of instances in a fleet")
+	f.StringVar(&o.fleet.clients, "clients", "../../bin/fencekv-fleet", "`binary` of ./fleet/program, with the Go client of a fleet and its bystander")
+	f.StringVar(&o.fleet.exec, "exec", "", "fencekv `binary` for a fleet of exec --watch (default: that of -fencekv)")
+	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes under a fleet, as for taskset -c")
+	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances")
+	f.BoolVar(&o.fleet.followerFirst, "follower-first", false, "make a follower the first endpoint of a fleet, instead of the leader")
+	f.DurationVar(&o.fleet.bound, "bound", time.Minute, "how long a fleet may take to recover")
+}
+
+func (o *fleetOptions) check() error {
+	if o.instances < 1 || o.instances > maxInstances {
+		return fmt.Errorf("-instances must be 1 to %d", maxInstances)
+	}
+	if o.bound <= 0 {
+		return errors.New("-bound must be above zero")
+	}
+	return nil
+}
+
+// fleets measures many instances with one client each, through a failover and a restart. It fails if
+// one of fencekv's fleets doesn't recover.
+func fleets(ctx context.Context, o *options) error {
+	dir, err := scratch(o.data, "credentials")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	keys, err := newCredentials(o.fencekv, dir)
+	if err != nil {
+		return err
+	}
+	t := &table{}
+	fmt.Fprintln(t, machine())
+	recovered, err := measureFleets(ctx, o, keys, t)
+	if err == nil && !recovered {
+		err = fmt.Errorf("a fleet of fencekv did not recover within %s", o.fleet.bound)
+	}
+	return errors.Join(err, t.publish(o.reports, "fleet"))
+}
+
+// measureFleets adds a table for each chosen fleet to t, and reports whether all of fencekv's recovered.
+func measureFleets(ctx context.Context, o *options, keys *credentials, t *table) (recovered bool, err error) {
+	recovered = true
+	for _, kind := range o.fleet.kinds {
+		addresses := o.fleet.addresses
+		if kind == fleet.Exec { // the command has no flag for its source address
+			addresses = []string{"one"}
+		}
+		for _, from := range addresses {
+			plan := fleet.Plan{Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many"}
+			var runs []*fleetRun
+			for _, name := range o.storesUnder(kind) {
+				plan.Etcd = name == "etcd"
+				run := &fleetRun{options: o, plan: plan, name: name, figures: map[figureID]figure{}}
+				if err := run.measure(ctx, keys); err != nil {
+					return false, fmt.Errorf("%s of %s: %w", kind, name, err)
+				}
+				recovered = recovered && (plan.Etcd || len(run.failures) == 0)
+				runs = append(runs, run)
+			}
+			writeFleet(t, runs)
+		}
+	}
+	return recovered, nil
+}
+
+// storesUnder returns the stores to measure with a kind of fleet. etcd has nothing like exec --watch.
+func (o *options) storesUnder(kind string) (names []string) {
+	for _, name := range fleetStores {
+		chosen := slices.Contains(o.fleet.stores, name)
+		if o.fleet.stores == nil {
+			chosen = name == "fencekv" || slices.Contains(o.peers, name)
+		}
+		if chosen && (name == "fencekv" || kind != fleet.Exec) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/ops/local"
+	"github.com/fencekv/fencekv/test/bench/fleet"
+)
+
+// startStore starts the cluster with TLS, and completes the plan. The caller must discard r.store unless
+// that is nil, also after an error.
+func (r *fleetRun) startStore(ctx context.Context, keys *credentials) error {
+	r.plan.CA = keys.client.CA
+	r.plan.Binary = cmp.Or(r.fleet.exec, r.fencekv)
+	if r.plan.Etcd {
+		e, err := newEtcd(r.options)
+		if err != nil {
+			return err
+		}
+		e.useTLS(keys)
+		r.dir = e.dir
+		return r.startPinned(ctx, e, e.endpoints)
+	}
+	f, err := keys.newFencekv(r.options, true)
+	if err != nil {
+		return err
+	}
+	r.dir = f.dir
+	if err := r.startPinned(ctx, f, f.http); err != nil {
+		return err
+	}
+	r.plan.AdminSecret = keys.secret
+	r.plan.Secrets, err = f.addServices(ctx)
+	return err
+}
+
+// startPinned starts the nodes on their processors. It orders the endpoints, because fencekv's clients
+// follow at the first: a failover costs most if that is the leader.
+func (r *fleetRun) startPinned(ctx context.Context, s store, endpoints []string) error {
+	r.store = s
+	for _, p := range s.processes() {
+		p.Args = append([]string{"-c", r.fleet.nodeCPUs, p.Binary}, p.Args...)
+		p.Binary = "taskset"
+	}
+	if err := s.start(ctx); err != nil {
+		return err
+	}
+	leader, _, err := s.leader(ctx)
+	if err != nil {
+		return err
+	}
+	first := slices.Index(s.processes(), leader)
+	if r.fleet.followerFirst {
+		first = (first + 1) % len(endpoints)
+	}
+	r.firstNode = s.processes()[first]
+	r.plan.Endpoints = slices.Concat(endpoints[first:], endpoints[:first])
+	return nil
+}
+
+// addServices gives each service of a fleet a principal with the default limits, and returns their secrets.
+func (s *fencekv) addServices(ctx context.Context) (secrets []string, err error) {
+	var change wire.AccessChange
+	for service := range fleet.Services {
+		name := fmt.Sprint("service-", service)
+		secret := wire.NewSecret()
+		change.Principals = append(change.Principals, wire.Principal{Name: name, Grants: []wire.Grant{
+			{Prefix: fleet.ConfigPrefix, Rights: []string{"read"}},
+			{Prefix: fleet.Layers(service)[2], Rights: []string{"rollout"}},
+			{Prefix: fleet.InstancePrefix, Rights: []string{"read", "write", "lock"}},
+		}})
+		change.Credentials = append(change.Credentials, wire.Credential{ID: secret.ID, Principal: name, Sum: secret.Sum[:]})
+		secrets = append(secrets, secret.Text)
+	}
+	body, err := json.Marshal(change)
+	if err != nil {
+		return nil, err
+	}
+	var changed wire.AccessChanged
+	if err := s.send(ctx, http.MethodPost, s.http[0]+wire.RouteAccess, string(body), &changed); err != nil {
+		return nil, fmt.Errorf("add the services: %w", err)
+	}
+	return secrets, nil
+}
+
+// fleetProcess is a running fleet/program.
+type fleetProcess struct {
+	name      string
+	log       string // file
+	cmd       *exec.Cmd
+	requests  io.Writer
+	responses *json.Decoder
+}
+
+func startFleetProcess(ctx context.Context, name, dir string, plan fleet.Plan, command ...string) (*fleetProcess, error) {
+	p := &fleetProcess{name: name, log: filepath.Join(dir, name+".log"), cmd: exec.CommandContext(ctx, command[0], command[1:]...)}
+	log, err := os.Create(p.log)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	p.cmd.Stderr = log
+	p.cmd.SysProcAttr = local.ChildAttributes()
+	if p.requests, err = p.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	responses, err := p.cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	p.responses = json.NewDecoder(responses)
+	if err := p.cmd.Start(); err != nil {
+		return nil, fmt.Errorf("start the %s: %w", name, err)
+	}
+	if err := json.NewEncoder(p.requests).Encode(plan); err != nil {
+		p.kill()
+		return nil, p.explain(err)
+	}
+	return p, nil
+}
+
+func (p *fleetProcess) ask(request fleet.Request) (status fleet.Status, err error) {
+	if err := json.NewEncoder(p.requests).Encode(request); err != nil {
+		return status, p.explain(err)
+	}
+	if err := p.responses.Decode(&status); err != nil {
+		return status, p.explain(err)
+	}
+	return status, nil
+}
+
+func (p *fleetProcess) explain(err error) error {
+	return fmt.Errorf("the process of the %s: %w\n%s", p.name, err, (&local.Process{Log: p.log}).LogEnd())
+}
+
+func (p *fleetProcess) kill() {
+	_ = p.cmd.Process.Kill() // fails if it has ended
+	_ = p.cmd.Wait()
+}
