@@ -35,6 +35,7 @@ type fleetOptions struct {
 	nodeCPUs      string
 	instanceCPUs  string
 	followerFirst bool          // among the endpoints; otherwise the leader
+	ramp          time.Duration // of the start
 	bound         time.Duration // of a recovery
 }
 
@@ -61,6 +62,7 @@ func (o *options) addFleetFlags(f *flag.FlagSet, command string) {
 	f.StringVar(&o.fleet.nodeCPUs, "node-cpus", "0", "`processors` of the nodes under a fleet, as for taskset -c")
 	f.StringVar(&o.fleet.instanceCPUs, "instance-cpus", "1", "`processors` of a fleet's instances")
 	f.BoolVar(&o.fleet.followerFirst, "follower-first", false, "make a follower the first endpoint of a fleet, instead of the leader")
+	f.DurationVar(&o.fleet.ramp, "ramp", 0, "spread the start of a fleet over this time, which counts towards -bound (default: all at once)")
 	f.DurationVar(&o.fleet.bound, "bound", time.Minute, "how long a fleet may take to recover")
 }
 
@@ -68,8 +70,8 @@ func (o *fleetOptions) check() error {
 	if o.instances < 1 || o.instances > maxInstances {
 		return fmt.Errorf("-instances must be 1 to %d", maxInstances)
 	}
-	if o.bound <= 0 {
-		return errors.New("-bound must be above zero")
+	if o.ramp < 0 || o.bound <= o.ramp {
+		return errors.New("-ramp must not be negative, and -bound must be above it")
 	}
 	return nil
 }
@@ -104,7 +106,7 @@ func measureFleets(ctx context.Context, o *options, keys *credentials, t *table)
 			addresses = []string{"one"}
 		}
 		for _, from := range addresses {
-			plan := fleet.Plan{Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many"}
+			plan := fleet.Plan{Kind: kind, Instances: o.fleet.instances, ManyAddresses: from == "many", Ramp: o.fleet.ramp}
 			var runs []*fleetRun
 			for _, name := range o.storesUnder(kind) {
 				plan.Etcd = name == "etcd"

@@ -150,8 +150,19 @@ func (s etcdStore) withLock(ctx context.Context, name string, work func(held con
 }
 
 // put gives up soon, because etcd's client would wait for seconds for a write that a dead leader has lost.
-func (s etcdStore) put(ctx context.Context, key, value string) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+// Each retry gets twice the time, so that a slow cluster still succeeds.
+func (s etcdStore) put(ctx context.Context, key, value string) (revision int64, err error) {
+	for timeout := time.Second; timeout < callTimeout; timeout *= 2 {
+		revision, err = s.putWithin(ctx, timeout, key, value)
+		if err == nil {
+			break
+		}
+	}
+	return revision, err
+}
+
+func (s etcdStore) putWithin(ctx context.Context, timeout time.Duration, key, value string) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	written, err := s.Put(ctx, key, value)
 	if err != nil {

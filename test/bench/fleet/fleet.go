@@ -45,7 +45,8 @@ type Plan struct {
 	Etcd          bool // otherwise fencekv
 	Kind          string
 	Instances     int
-	ManyAddresses bool // each instance calls from its own loopback address
+	ManyAddresses bool          // each instance calls from its own loopback address
+	Ramp          time.Duration // over which the instances start
 	Endpoints     []string
 	CA            string   // file
 	AdminSecret   string   // of the bystander

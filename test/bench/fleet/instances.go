@@ -79,8 +79,9 @@ func startInstances(ctx context.Context, plan *Plan) (responder, error) {
 		}
 		lives = append(lives, life)
 	}
-	for _, life := range lives {
+	for n, life := range lives {
 		go func() {
+			time.Sleep(plan.Ramp * time.Duration(n) / time.Duration(len(lives)))
 			for {
 				f.note(life(ctx))
 				time.Sleep(retryPause)
