@@ -40,6 +40,14 @@ func TestExamples(t *testing.T) {
 						runPublishScripts(t, filepath.Join(source, example))
 						return
 					}
+					if example == "examples/company" {
+						runCompanyServices(t, dir)
+						return
+					}
+					if example == "examples/spring-boot" {
+						checkBootExample(t, dir)
+						return
+					}
 					if example == "examples/postgres" {
 						runPostgresExample(t, r, dir)
 						return
@@ -119,6 +127,46 @@ func runPublishScripts(t *testing.T, scripts string) {
 	fencekv("lock", "reports/daily", "--", "./cleanup.sh", reports)
 	if exists(files[0]) || !exists(files[1]) {
 		t.Errorf("want only the second of %q to be left", files)
+	}
+}
+
+// runCompanyServices gives the services in Python and JavaScript their configuration, and then a change.
+func runCompanyServices(t *testing.T, dir string) {
+	d := newDesk(t, thisBuild())
+	d.dir = dir
+	d.start()
+	d.env = append(d.env, "PYTHONPATH="+filepath.Join(Root(t), "clients/python/src"), "PYTHONDONTWRITEBYTECODE=1")
+	check(t, os.Mkdir(d.path("node_modules"), 0o700))
+	check(t, os.Symlink(filepath.Join(Root(t), "clients/javascript"), d.path("node_modules/fencekv")))
+	d.write("database", "hunter2\n")
+	d.write("store.yaml", `defaults: {timeout: 5}
+web: {db: {host: database, pool: 2}}
+api: {payments: {url: "https://pay.test"}}`)
+	d.write("secrets.yaml", "web: {db: {password: hunter2}}\napi: {payments: {key: hunter3}}")
+	d.fencekv("apply", "store.yaml", "cfg/prod/")
+	d.fencekv("apply", "secrets.yaml", "secrets/prod/")
+	for file, runtime := range map[string]string{"web.py": "python3", "api.mjs": "node"} {
+		d.fencekv("put", "cfg/prod/defaults/timeout", "5")
+		service := d.backgroundProgram(file, needTool(t, runtime), "services/"+file, "prod", file)
+		defer service.Kill()
+		awaitOutput := func(text string) {
+			harness.Await(t, file+" to print "+text, func() bool {
+				if !service.Runs() {
+					t.Fatalf("%s has ended:\n%s", file, service.LogEnd())
+				}
+				return strings.Contains(service.LogEnd(), text)
+			})
+		}
+		awaitOutput("timeout=5")
+		d.fencekv("put", "cfg/prod/defaults/timeout", "7")
+		awaitOutput("timeout=7")
+	}
+}
+
+// checkBootExample relies on test/sql, which builds today's example with Maven and runs it.
+func checkBootExample(t *testing.T, dir string) {
+	if sumOfFiles(t, dir+"/src") != sumOfFiles(t, Root(t)+"/examples/spring-boot/src") {
+		t.Error("today's example differs, so nothing runs this one any more. Let test/sql run both")
 	}
 }
 

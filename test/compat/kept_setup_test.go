@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/test/kit/harness"
 	"github.com/fencekv/fencekv/test/kit/issuer"
+	"github.com/fencekv/fencekv/test/kit/provider"
 )
 
 // writeContexts also writes the files that go with access control: secrets, and the grants.
@@ -86,6 +87,54 @@ func useLogins(d *desk) {
 	for _, source := range []string{"token-file", "token-command"} {
 		d.fencekv("context", "set", source, "--addr", d.node.Endpoint())
 		d.same("the greeting with "+source, strings.TrimSpace(d.fencekv("get", "app/greeting", "--context", source)), "hello")
+	}
+}
+
+const (
+	absentProvider = "https://127.0.0.1:0"
+	providerSecret = "hunter#2"
+	consoleAddress = "https://kv.test/ui/"
+)
+
+// writePeople writes the files for sign-on: grants with roles for groups, and the secret for the provider.
+func writePeople(d *desk) {
+	d.write("admin.secret", wire.NewSecret().Text+"\n")
+	d.write("client-secrets", "# corp\n"+absentProvider+" "+provider.ClientID+" "+providerSecret+"\n")
+	d.start("--admin-secret-file", d.path("admin.secret"), "--client-secrets-file", d.path("client-secrets"))
+	asAdmin := func(args ...string) string { return d.fencekv(append(args, "--auth-token-file", "admin.secret")...) }
+	asAdmin("put", "app/greeting", "hello")
+	d.write("access.yaml", fmt.Sprintf(`principals:
+  - name: reviewer
+    grants: [{prefix: "", rights: [audit]}, {prefix: app/, rights: [read]}]
+issuers:
+  - name: corp
+    url: %s
+    audience: %s
+    signOn: {returnUrls: [%q], groupsClaim: teams}
+    groups: [{group: On Call, principal: reviewer}]
+`, absentProvider, provider.ClientID, consoleAddress))
+	asAdmin("access", "apply", "access.yaml")
+	d.write("access.json", asAdmin("access", "ls", "-o", "json"))
+}
+
+// usePeople moves the issuer to a provider that runs, with each file of grants, and signs in there.
+func usePeople(d *desk) {
+	p := provider.Start(d.t, providerSecret)
+	p.SetUser("kim", provider.Claims{"teams": "On Call"})
+	for _, file := range []string{"client-secrets", "access.yaml", "access.json"} {
+		d.write(file, strings.ReplaceAll(d.read(file), absentProvider, p.URL))
+	}
+	d.start("--client-secrets-file", d.path("client-secrets"))
+	for _, file := range []string{"access.yaml", "access.json"} {
+		d.fencekv("access", "apply", file, "--auth-token-file", "admin.secret")
+		begin := wire.SignOnBegin{Issuer: "corp", ReturnURL: consoleAddress}
+		begun := harness.Decode[wire.SignOnBegun](d.t, d.node.Send(d.t, "POST", wire.RouteSignOnBegin, nil, begin))
+		finish := wire.SignOnFinish{SignOnBegin: begin, Verifier: begun.Verifier, Response: p.SignIn(d.t, begun.URL, "kim").Encode()}
+		d.write("kim.secret", harness.Decode[wire.LoggedIn](d.t, d.node.Send(d.t, "POST", wire.RouteSignOnFinish, nil, finish)).Secret)
+		d.same("the greeting", strings.TrimSpace(d.fencekv("get", "app/greeting", "--auth-token-file", "kim.secret")), "hello")
+		d.fencekv("access", "apply", file, "--dry-run", "--auth-token-file", "kim.secret")
+		d.refused("forbidden", d.binary, "put", "app/greeting", "bye", "--auth-token-file", "kim.secret")
+		d.fencekv("access", "issuer", "rm", "corp", "--auth-token-file", "admin.secret")
 	}
 }
 

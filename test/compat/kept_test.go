@@ -44,6 +44,10 @@ var keptKinds = []keptKind{
 	{"promotion", "0.5.0", writePromotion, usePromotion},
 	{"brief", "0.5.0", writeBriefRequest, useBriefRequest},
 	{"pgpooled", "0.5.0", writePerTransaction, usePerTransaction},
+	{"layers", "0.6.0", writeLayerCaches, useLayerCaches},
+	{"each", "0.6.0", writeStagesByService, useStages},
+	{"months", "0.6.0", writeMonthlyJob, useMonthlyJob},
+	{"people", "0.6.0", writePeople, usePeople},
 }
 
 func (k keptKind) archive(r Release) string { return r.file("kept-" + k.name + ".tar.zst") }

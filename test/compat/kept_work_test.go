@@ -35,11 +35,31 @@ func useJobs(d *desk) {
 	d.refused("--force-run", d.binary, job("cron/", "1")...)
 }
 
+// billMonth returns a command that runs a monthly job for a day, in a time zone that is ahead of UTC.
+func (d *desk) billMonth(day string) []string {
+	return []string{"TZ=Europe/Berlin", d.binary, "lock", "bill/", "--once-per", "1mo", "--at", day, "--", "printenv", "FENCEKV_RUN"}
+}
+
+func writeMonthlyJob(d *desk) {
+	d.start()
+	d.run("env", d.billMonth("2025-07-01")...)
+}
+
+func useMonthlyJob(d *desk) {
+	d.start()
+	d.same("the output in a month that is done", d.run("env", d.billMonth("2025-07-31")...), "")
+	d.same("the output in the next month", d.run("env", d.billMonth("2025-08-01")...), "2025-08-01T00:00:00+02:00\n")
+}
+
 var printRelease = []string{"exec", "--prefix", "prod/", "--cache", "held.cache", "--", "printenv", "RELEASE"}
 
-// writeStages leaves a rollout whose pipeline has died in the first stage, and the cache of a consumer
+func writeStages(d *desk) { abandonStages(d, "1") }
+
+func writeStagesByService(d *desk) { abandonStages(d, wire.StageEach) }
+
+// abandonStages leaves a rollout whose pipeline has died in the first stage, and the cache of a consumer
 // that it holds back.
-func writeStages(d *desk) {
+func abandonStages(d *desk, size string) {
 	d.start()
 	d.fencekv("put", "prod/release", "1")
 	d.write("release.tmpl", `{{key "release"}}`)
@@ -50,7 +70,7 @@ func writeStages(d *desk) {
 	harness.Await(d.t, "two consumers", func() bool {
 		return decode[wire.RolloutStatus](d.t, d.node.Send(d.t, "GET", wire.RouteRollouts+"/prod/", nil, nil).Body).Counts.Healthy == 2
 	})
-	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--stages", "1", "--bake", "1h")
+	pipeline := d.background("apply", "apply", "prod.yaml", "prod/", "--rollout", "--stages", size, "--bake", "1h")
 	defer pipeline.Kill()
 	harness.Await(d.t, "the first stage", func() bool { return d.read("a") != d.read("b") })
 	d.same("the release that is held back", d.fencekv(printRelease...), "1\n")
@@ -68,8 +88,13 @@ func useStages(d *desk) {
 
 // background starts a command that keeps running.
 func (d *desk) background(name string, args ...string) *local.Process {
+	return d.backgroundProgram(name, d.binary, args...)
+}
+
+// backgroundProgram is like background, for any program.
+func (d *desk) backgroundProgram(name, program string, args ...string) *local.Process {
 	p := &local.Process{Name: name, Binary: "env", Log: d.t.TempDir() + "/log"}
-	p.Args = slices.Concat([]string{"-C", d.dir}, d.env, []string{d.binary}, args)
+	p.Args = slices.Concat([]string{"-C", d.dir}, d.env, []string{program}, args)
 	check(d.t, p.Start())
 	return p
 }

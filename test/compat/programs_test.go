@@ -48,12 +48,18 @@ func (r Release) goProgram(t *testing.T, file string) string {
 	}) + "/program"
 }
 
+// jar returns the path of the release's Java client.
+func (r Release) jar(t *testing.T) string {
+	dir := r.cached(t, "jar", func(dir string) { run(t, r.Source(t), "make", "jar", "JAR="+dir+"/fencekv.jar") })
+	return dir + "/fencekv.jar"
+}
+
 // javaPrograms compiles the programs against the jar of the release. It returns them with that jar, and
 // the same classes with this build's client in its place.
 func (r Release) javaPrograms(t *testing.T) (withOldJar, withNewJar jvm.ClassPath) {
-	dir := r.cached(t, "jar", func(dir string) { run(t, r.Source(t), "make", "jar", "JAR="+dir+"/fencekv.jar") })
+	jar := r.jar(t)
 	today := thisJavaClient(t, "postgresql", "mariadb-java-client")
-	withOldJar = append(jvm.ClassPath{dir + "/fencekv.jar"}, today[1:]...).Compile(t, "testdata/programs/java")
+	withOldJar = append(jvm.ClassPath{jar}, today[1:]...).Compile(t, "testdata/programs/java")
 	return withOldJar, slices.Concat(withOldJar[:1], today)
 }
 

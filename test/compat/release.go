@@ -31,6 +31,7 @@ func Releases() []Release {
 		{Version: "0.3.0", Commit: "6b4d896f", Format: 10},
 		{Version: "0.4.0", Commit: "145e8b72", Format: 10},
 		{Version: "0.5.0", Commit: "95d1fb93", Format: 10},
+		{Version: "0.6.0", Commit: "0e980f88", Format: 10},
 	}
 }
 

@@ -30,7 +30,7 @@ const releasedAlerts = `BackupOld CannotCommit CertificateEnding ChangeRefused C
 	NodeMissing QuotaNear RequestWindowShort RequestsFailing RolloutStuck SnapshotsFailing Unprotected
 	JobOverdue JobRunsLong TwoClusters`
 
-// releasedPages are the pages in folders that 0.5.0 names in its messages, packages and files for operators.
+// releasedPages are the pages in folders that releases name in their messages, packages and files for operators.
 const releasedPages = `configure/templates develop/databases develop/javascript develop/mysql develop/openapi
 	develop/other-stores develop/postgres develop/python operate/logs operate/monitoring reference/cli reference/errors
 	reference/routes setup/docker setup/encryption setup/endpoints setup/install setup/kubernetes setup/proxies`
