@@ -20,6 +20,7 @@ import { registeredKey, Registration } from "./lib/register.js";
 import { Reporter } from "./lib/report.js";
 import { process } from "./lib/runtime.js";
 import { backoff, sleep, until } from "./lib/time.js";
+import { REPORT_TTL_MS, TRAFFIC, URGENT } from "./lib/traffic.js";
 import { Turns } from "./lib/turns.js";
 
 export { bytesOf } from "./lib/encoding.js";
@@ -29,11 +30,11 @@ export { isConfidential } from "./lib/nodes.js";
 export const VERSION = "0.7.0";
 
 const LIST_ATTEMPTS = 5; // of listAll, if its revision is gone before the last page
-const REPORT_TTL_MS = 15_000;
 
 export class Client {
   #nodes;
   #turns = new Turns();
+  #reportTurns = new Turns(); // a report that waits patiently must not hold up a registration
 
   constructor(endpoints, options = {}) {
     this.#nodes = new Nodes([endpoints].flat(), options);
@@ -182,7 +183,7 @@ export class Client {
   async *watch({ prefix, after, signal, onRetry, ...others } = {}) {
     const { storeId = after > 0 ? this.storeId : undefined, ...unknown } = others;
     checkNoOptions(unknown);
-    const source = { storeId };
+    const source = { storeId, traffic: others[TRAFFIC] };
     let failures = 0;
     while (!signal?.aborted) {
       try {
@@ -195,6 +196,7 @@ export class Client {
       } catch (error) {
         if (signal?.aborted) return;
         if (source.final) throw source.final;
+        if (source.skipped) continue;
         onRetry?.(error);
       }
       await sleep(backoff(failures++), signal);
@@ -315,12 +317,12 @@ export class Client {
       throw invalid(`A follower of "${prefix}" can't report.\nPass a prefix such as "app/".`);
     }
     const fields = { ttlMs: REPORT_TTL_MS, contentType: "application/json" };
-    const options = { ttlMs: REPORT_TTL_MS, onError, signal: undefined };
+    const options = { ttlMs: REPORT_TTL_MS, onError, signal: undefined, isReport: true };
     return new Reporter(key, {
       name: String(name || (await defaultHolder())),
       prefixes,
       put: (value) => ttlRequest(key, encode(value), fields),
-      register: (put) => new Registration(this.#nodes, this.#turns, key, put, options),
+      register: (put) => new Registration(this.#nodes, this.#reportTurns, key, put, options),
     });
   }
 
@@ -363,7 +365,7 @@ export class Client {
     }
     if (value !== undefined) fields.valueBase64 = btoa(latin1(encode(value)));
     fields.holder ??= await defaultHolder();
-    const request = post(pathOf("acquire", resource), fields);
+    const request = { ...post(pathOf("acquire", resource), fields), traffic: URGENT };
     const waitEnd = waitMs ? performance.now() + waitMs : undefined;
     // Each attempt asks only for the rest of the wait.
     const body = () =>

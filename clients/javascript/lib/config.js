@@ -9,6 +9,7 @@ import { identityOf, OFFER_WAIT_MS, Offers } from "./offers.js";
 import { FAILED, STOPPED, reasonFor } from "./report.js";
 import { process } from "./runtime.js";
 import { backoff, onAbort, sleep } from "./time.js";
+import { EAGER } from "./traffic.js";
 
 /** @typedef {import("./offers.js").Offer} ConfigOffer */
 
@@ -61,7 +62,7 @@ export class Config {
   async #begin() {
     let failure;
     try {
-      failure = await this.#consider(await this.#offers.ask());
+      failure = await this.#consider(await this.#offers.ask(EAGER));
     } catch (/** @type {any} */ error) {
       if (error.status === 400 || this.#closed.signal.aborted) throw error;
       this.#trouble = error.code ?? error.name;

@@ -4,6 +4,7 @@
 import { jsonOf } from "./encoding.js";
 import { STOPPED, reasonFor } from "./report.js";
 import { backoff, Deadline, onAbort, sleep } from "./time.js";
+import { PATIENT } from "./traffic.js";
 
 const POLL_MS = 25_000; // proxies take a longer silence for a failure of the node
 const POLL_ATTEMPT_MS = POLL_MS + 5000;
@@ -115,7 +116,8 @@ class Admission {
     const query = { ...this.#query, revision, ...wait };
     const request = { method: "GET", path: "/v1/admission", query, storeId, signal, ...patience };
     try {
-      return jsonOf(await this.#nodes.send({ ...request, reads: true, optional: true }));
+      const kind = { reads: true, optional: true, traffic: PATIENT };
+      return jsonOf(await this.#nodes.send({ ...request, ...kind }));
     } catch (/** @type {any} */ error) {
       if (error?.code !== "route_not_found") throw error;
       return { keys: [], revision, held: [] }; // a cluster with such a node has no stages

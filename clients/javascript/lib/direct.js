@@ -1,11 +1,12 @@
 // The connections of a client in Node.js and Bun.
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { Dialer } from "./dialer.js";
 import { encode, present } from "./encoding.js";
 import { invalid } from "./errors.js";
 import { sendBlocking } from "./exit.js";
 import { FILE_POLL_MS, Files, FileWaiters, noFileError } from "./files.js";
-import { Bun, process, RESENDS_SILENTLY } from "./runtime.js";
+import { Bun, Deno, process, RESENDS_SILENTLY } from "./runtime.js";
 import { onAbort, sleep, Stopwatch } from "./time.js";
 
 const FILE_POLLS = 8; // in one attempt
@@ -20,6 +21,7 @@ export class DirectHttp {
   #contents;
   #read; // a Stopwatch, started when the files were last read
   #agents = {}; // by protocol and lane
+  #dialer = new Dialer();
   #fullUntil = {}; // by lane, so that hundreds of waiting requests don't all count files
   waiters = new FileWaiters();
 
@@ -44,11 +46,12 @@ export class DirectHttp {
 
   async #send(url, address, lane, exchange, { method, headers, body, signal }) {
     exchange.unsent = true;
+    exchange.reached = false;
     if (!runtime) await loadRuntime();
     const http = url.protocol === "https:" ? runtime.https : runtime.http;
     const options = this.#optionsFor(url, address, { method, headers });
-    const agents = (this.#agents[url.protocol] ??= newAgents(http));
-    const choose = () => this.#choose(agents, lane, options);
+    const agents = (this.#agents[url.protocol] ??= newAgents(http, this.#dialer));
+    const choose = () => this.#choose(agents, lane, options, exchange.traffic?.patient);
     let agent;
     // Without a free file, another node would be no better.
     for (let polls = 0; !signal.aborted && !(agent = choose()); ) {
@@ -58,8 +61,9 @@ export class DirectHttp {
     }
     signal.throwIfAborted();
     exchange.unsent = false;
+    exchange.reached = true;
     const response = await new Promise((resolve, reject) => {
-      const request = http.request({ ...options, agent }, resolve).on("error", reject);
+      const request = http.request({ ...options, agent, exchange }, resolve).on("error", reject);
       onAbort(signal, () => request.res?.complete || request.destroy());
       request.end(body === undefined ? undefined : encode(body));
     });
@@ -87,13 +91,17 @@ export class DirectHttp {
   }
 
   // Returns an agent that has an idle connection or may open one, if there is any. A renewal also
-  // borrows from other lanes, because a busy event loop takes long to connect.
-  #choose(agents, lane, options) {
-    const ready = (lane === "renewal" ? Object.values(agents) : [agents[lane]]).find((agent) =>
-      agent.freeSockets[agent.getName(options)]?.some((socket) => !socket.destroyed));
+  // borrows from other lanes, because a busy event loop takes long to connect. Patient calls and
+  // polls share their connections while files are to spare, so that a follower needs only two.
+  #choose(agents, lane, options, patient) {
+    const hasIdle = (agent) =>
+      agent.freeSockets[agent.getName(options)]?.some((socket) => !socket.destroyed);
+    const ready = (lane === "renewal" ? Object.values(agents) : [agents[lane]]).find(hasIdle);
     if (ready) return ready;
     if (performance.now() < this.#fullUntil[lane]) return undefined;
-    if (runtime.files.hasRoom(lane, 1)) return agents[lane];
+    const shared = patient && [agents.call, agents.wait].find(hasIdle);
+    if (runtime.files.hasRoom(lane, 1)) return shared || agents[lane];
+    this.#dialer.closeLeft();
     for (const agent of Object.values(agents)) {
       for (const idle of Object.values(agent.freeSockets)) {
         for (const socket of idle.slice(agent === agents.renewal ? 1 : 0)) socket.destroy();
@@ -130,12 +138,12 @@ async function loadRuntime() {
   runtime ??= { fs, http, https, net, tls, threads, files: new Files(fs, os.devNull) };
 }
 
-function newAgents(http) {
+function newAgents(http, dialer) {
   return Object.fromEntries(["renewal", "call", "wait"].map((lane) => {
     const agent = new http.Agent({ keepAlive: true, timeout: 60_000 });
     const connect = agent.createConnection.bind(agent);
     // Many requests may have seen the same room. So each looks again once its socket has a file.
-    agent.createConnection = (options, ...rest) => {
+    const open = (options, ...rest) => {
       const socket = connect(options, ...rest);
       const check = () =>
         process.nextTick(() => runtime.files.hasRoom(lane, 0) || socket.destroy(noFileError()));
@@ -143,6 +151,9 @@ function newAgents(http) {
       else socket.once("lookup", check);
       return socket;
     };
+    const dial = ({ exchange, ...options }, done) =>
+      dialer.connect(agent.getName(options), () => open(options), exchange, done);
+    agent.createConnection = Deno ? open : dial;
     return [lane, agent];
   }));
 }

@@ -1,6 +1,7 @@
 // A tree as one typed document.
 
 import { patiently } from "./follow.js";
+import { PATIENT, TRAFFIC } from "./traffic.js";
 
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
@@ -26,7 +27,8 @@ export async function* documentsOf(client, prefix, { signal, onRetry }) {
     const state = JSON.stringify([storeId, configured.map(({ key, revision }) => [key, revision])]);
     if (state === known) continue;
     known = state;
-    const read = patiently(() => client.document(prefix, { signal }), { signal, onRetry });
+    const options = { signal, [TRAFFIC]: PATIENT };
+    const read = patiently(() => client.document(prefix, options), { signal, onRetry });
     const document = await read.catch((error) => {
       if (error.code !== "key_not_found" || shown === undefined) throw error;
       onRetry?.(error);

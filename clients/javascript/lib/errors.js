@@ -1,5 +1,6 @@
 // The errors that callers get, and those of single attempts.
 
+import { lacksFile } from "./files.js";
 import { OWN_VIA } from "./runtime.js";
 
 const LOCK_LOST_CODES = ["stale_owner", "token_retired", "not_holder", "lock_lost"];
@@ -56,11 +57,26 @@ export function failureOf(endpoint, cause, unsent = false) {
       "Check the address, and pass the file of your CA as cacert or in FENCEKV_CACERT.";
     return errorOf({ code: "bad_endpoint", title: "Not trusted", detail }, { cause });
   }
-  unsent ||= (reason?.errors ?? [reason]).every((error) =>
-    ["connect", "getaddrinfo"].includes(error?.syscall));
+  unsent ||= failedToConnect(cause);
   const detail = `${endpoint} does not respond (${why}).\nCheck the network, or use another node.`;
   const outcome = unsent ? "not_applied" : "unknown";
   return errorOf({ code: "unreachable", title: "No response", detail, outcome }, { cause });
+}
+
+export function failedToConnect(cause) {
+  const reason = cause?.cause ?? cause;
+  return (reason?.errors ?? [reason]).every((error) =>
+    ["connect", "getaddrinfo"].includes(error?.syscall));
+}
+
+// Reports whether a try has ended without a word from a node.
+export function isSilence(error) {
+  return !error.status && ["unreachable", "bad_endpoint"].includes(error.code) && !lacksFile(error);
+}
+
+// A try that was skipped fails like the last one at its endpoint.
+export function skipError({ problem, cause }) {
+  return errorOf({ ...problem, outcome: "not_applied" }, { cause });
 }
 
 export function replacedError() {

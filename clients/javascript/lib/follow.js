@@ -2,6 +2,7 @@
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { backoff, onAbort, sleep, Stopwatch } from "./time.js";
+import { EAGER, PATIENT, TRAFFIC } from "./traffic.js";
 
 // client/follow_leased.go gives the reasons for these.
 const MISSING_MS = 10_000; // how long keys may be missing after a break
@@ -29,7 +30,11 @@ export class Follower {
   // With afterEachList, it also yields if a list has only brought a new revision.
   async *trees({ afterEachList = false } = {}) {
     const { prefix, signal } = this.#options;
-    const read = () => this.#client.listAll({ prefix, values: true, signal });
+    let reads = 0;
+    const read = () => {
+      const traffic = reads++ === 0 ? EAGER : PATIENT;
+      return this.#client.listAll({ prefix, values: true, signal, [TRAFFIC]: traffic });
+    };
     for (let list; (list = await patiently(read, this.#options)); ) {
       this.#beginWith(list);
       this.#changed ||= afterEachList;
@@ -92,7 +97,7 @@ export class Follower {
   // This continues while the caller is busy, so the caller always gets the newest keys.
   async #applyChanges(storeId, signal) {
     const { prefix, onRetry } = this.#options;
-    const options = { prefix, after: this.#revision, storeId, signal, onRetry };
+    const options = { prefix, after: this.#revision, storeId, signal, onRetry, [TRAFFIC]: PATIENT };
     for await (const { revision, changes = [] } of this.#client.watch(options)) {
       if (this.#lostContact()) return;
       for (const change of changes) this.#apply(change);
@@ -119,8 +124,9 @@ export class Follower {
   // Notices a short outage. A watch can't, because it is silent for ten seconds at a time.
   async #probe(signal) {
     const { prefix } = this.#options;
+    const options = { prefix, limit: 1, signal, [TRAFFIC]: PATIENT };
     for (await sleep(PROBE_MS, signal); !signal.aborted; await sleep(PROBE_MS, signal)) {
-      const page = await this.#client.list({ prefix, limit: 1, signal }).catch(() => {});
+      const page = await this.#client.list(options).catch(() => {});
       if (page && !this.#lostContact()) this.#heard = new Stopwatch();
     }
   }

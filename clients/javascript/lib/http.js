@@ -11,6 +11,11 @@ export class Exchange {
   #unlisten;
   #reader;
   unsent = false; // the request still waits for a login or a file
+  connecting = false; // it still waits for a dial or a handshake
+  reached = false; // it has a TCP connection, as far as anybody can tell
+  /** @type {import("./traffic.js").Traffic | undefined} */
+  traffic;
+  mayConnectAgain = () => true; // although another request has left a handshake
   signal = this.#controller.signal;
 
   constructor(callerSignal) {

@@ -2,6 +2,7 @@
 import { briefId, jsonOf, pathOf, post } from "./encoding.js";
 import { errorOf, LockLostError } from "./errors.js";
 import { Deadline, onAbort, pauseSince, startTimer, within } from "./time.js";
+import { URGENT, urgentPace } from "./traffic.js";
 
 const CLEANUP_MS = 5000; // to give back a lock. By default, that is enough to try a second node
 const CLOCK_CHECK_MS = 250; // timers stop during a suspend, so a lock looks at the clocks often
@@ -147,7 +148,8 @@ export class Lock {
       this.#renewalError = error;
       return endsLease(error);
     };
-    const answer = await this.#nodes.hedge(request, { ttlMs, isFinal, harmless: true });
+    const pacing = { traffic: URGENT, pace: urgentPace(ttlMs), owner: signal };
+    const answer = await this.#nodes.hedge(request, { ...pacing, isFinal, harmless: true });
     if (!this.signal.aborted) this.#countFrom(answer);
   }
 

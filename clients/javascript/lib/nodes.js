@@ -11,17 +11,19 @@ import { watchEndError } from "./errors.js";
 import { lacksFile } from "./files.js";
 import { hedge } from "./hedge.js";
 import { Exchange, linesOf } from "./http.js";
+import { Login } from "./login.js";
+import { Pacer } from "./pacer.js";
 import { decide, ENDPOINT_CODES, finalError, FIRST_ATTEMPT, isPassing } from "./retries.js";
 import { mayHaveApplied } from "./retries.js";
 import { OWN_VIA, RESENDS_SILENTLY } from "./runtime.js";
 import { Deadline, pauseSince, sleep, Stopwatch, until } from "./time.js";
+import { TRAFFIC } from "./traffic.js";
 
 const MAX_BRIEF_TIMEOUT_MS = 10_000; // later attempts would find no record
 const MAX_BASE_AGE_MS = 5000; // the store keeps its records of requests for at least 15 s
 const MAX_SILENCE_MS = 25_000; // of a watch. Then the node may have stopped
 const MAX_PART_MS = 7000; // of a wait. After a frozen leader, the place is kept for 10 s
 const MIN_CONTACT_MS = 250; // the least time that an endpoint gets to show that it works
-const LOGIN_PAUSE_MS = 250; // between logins in the background, and after one without a token
 
 // Nodes forward requests to the leader, so the secret never goes to an address that the caller has
 // not listed.
@@ -34,12 +36,10 @@ export class Nodes {
   #retryReads;
   #readSecret;
   #secret; // the latest result of readSecret
-  #tokenSource; // a file or a function, to log in with
-  #session; // of the last login: its secret, a Stopwatch, and lastsMs and renewAfterMs on that
-  #hasLoggedIn = false; // then the settings are right, and a failure to get a token may pass
-  #loggingIn; // a promise, while a login is under way
+  #login; // if the client has a token instead of a secret
   #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
   storeId; // of the store that the last revision came from
+  pacer;
 
   constructor(endpoints, options) {
     const { secret, loginTokenFile, allowPlaintext, timeoutMs = 10_000, ...others } = options;
@@ -52,6 +52,7 @@ export class Nodes {
     if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
     const urls = [...new Set(endpoints.map(parseEndpoint))];
     this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
+    this.pacer = new Pacer(this.#endpoints);
     this.#census = new Census(this.#endpoints, this.#identify.bind(this));
     this.#direct = new DirectHttp({ ca: cacert, cert, key });
     if (secret && loginTokenFile) {
@@ -60,8 +61,9 @@ export class Nodes {
     if (loginToken && (typeof loginToken !== "function" || secret || loginTokenFile)) {
       throw invalid("loginToken can't be used.\nPass a function, and no other credential.");
     }
-    this.#tokenSource = loginToken || loginTokenFile;
-    if ((secret || this.#tokenSource) && !allowPlaintext && !urls.every(isConfidential)) {
+    const tokenSource = loginToken || loginTokenFile;
+    if (tokenSource) this.#login = new Login(tokenSource, timeoutMs, this.#attempt.bind(this));
+    if ((secret || tokenSource) && !allowPlaintext && !urls.every(isConfidential)) {
       throw invalid("A secret must not cross the network unencrypted.\nUse an https:// address.");
     }
     if (typeof secret === "function") this.#readSecret = secret;
@@ -75,7 +77,8 @@ export class Nodes {
     checkNotString(request.query);
     const once = !this.#retryReads && { attemptMs: this.#timeoutMs, once: true };
     const storeId = request.query?.revision ? this.storeId : undefined;
-    return this.send({ method: "GET", storeId, ...request, ...once, reads: true });
+    const traffic = request.query?.[TRAFFIC];
+    return this.send({ method: "GET", storeId, traffic, ...request, ...once, reads: true });
   }
 
   // Gives all attempts the same ID and base, so that the write takes effect at most once.
@@ -86,8 +89,9 @@ export class Nodes {
       if (!request.requestId) throw invalid("requestId is empty.\nLeave it out to get a new one.");
       return this.send({ ...request, deadline, inDoubt: request.requestBase !== undefined });
     }
+    const { signal, traffic } = request;
     const readBase = async () =>
-      baseOf(await this.read({ path: "/v1/access/whoami", deadline, signal: request.signal }));
+      baseOf(await this.read({ path: "/v1/access/whoami", deadline, signal, traffic }));
     // A browser can't begin again with a new base, so it needs a fresher one.
     if (!(this.#base?.age.elapsedMs <= (RESENDS_SILENTLY ? 1000 : MAX_BASE_AGE_MS))) {
       this.#base = await readBase();
@@ -112,16 +116,19 @@ export class Nodes {
   // - optional: if one node lacks its route, no other needs to be asked
   // - lists: parameters that are repeated for each of their values
   // - lane: whose connections it uses, see files.js
+  // - traffic: its kind, see traffic.js
   async send(request) {
     const { signal, waitEnd = 0, once } = request;
     const { deadline = new Deadline(this.#timeoutMs) } = request;
     request = { ...request, deadline, lane: waitEnd ? "wait" : request.lane };
     const { attemptMs = Math.max(this.#timeoutMs / 3, 1000) } = request;
+    const leastMs = Math.min(attemptMs, this.#timeoutMs) / 3; // that an attempt needs
     let state = { ...FIRST_ATTEMPT, inDoubt: request.inDoubt ?? false };
     while (!signal?.aborted) {
       const [endpoint = this.#endpoints.current, spare] = this.#endpoints.untried(state.tried);
       let next;
       try {
+        await this.pacer.admit(endpoint, request, deadline - leastMs);
         if (!once) await this.#probe(endpoint, spare, request, attemptMs, deadline);
         const waitMs = until(waitEnd);
         const limitMs = waitMs ? Math.min(attemptMs + waitMs, MAX_PART_MS) : attemptMs;
@@ -148,7 +155,7 @@ export class Nodes {
       if (step === "fail" || once) throw finalError(request, error, state.inDoubt);
       // An attempt without time for an answer would only put the outcome in doubt. So the last
       // pause is shortened, unless the node has asked for it.
-      const spareMs = until(deadline) - Math.min(attemptMs, this.#timeoutMs) / 3;
+      const spareMs = until(deadline) - leastMs;
       if (spareMs <= Math.min(pauseMs, hintsOf(error).retryAfterMs)) {
         throw finalError(request, state.report ?? state.fault ?? error, state.inDoubt);
       }
@@ -166,31 +173,33 @@ export class Nodes {
     throw finalError(request, error, true);
   }
 
-  // Sends a request that keeps something alive for ttlMs, see hedge. One that is harmless may even
-  // reach another cluster.
-  hedge(request, { ttlMs, isFinal, harmless = false }) {
-    request = { ...request, lane: "renewal" };
+  // Sends a request that keeps something alive, see hedge. One that is harmless may even reach
+  // another cluster. Its copies may linger until the signal `owner` aborts.
+  hedge(request, options) {
+    const { traffic, pace, isFinal, harmless, owner } = options;
     const { signal } = request;
-    const attemptMs = Math.max(this.#timeoutMs / 3, ttlMs / 6, 1000);
-    const attempt = async (endpoint) => {
+    const attemptMs = Math.max(this.#timeoutMs / 3, pace.attemptMs);
+    const lane = traffic.patient ? "call" : "renewal";
+    const attempt = async (endpoint, pacing) => {
+      const copy = { ...request, ...pacing, traffic, lane, owner };
       try {
-        if (!harmless) await this.#probe(endpoint, undefined, request, attemptMs, Infinity);
-        return await this.#attempt(endpoint, request, attemptMs);
+        if (!harmless) await this.#probe(endpoint, undefined, copy, attemptMs, Infinity);
+        return await this.#attempt(endpoint, copy, attemptMs);
       } catch (/** @type {any} */ error) {
         const lasting = this.#isLasting(error);
         if (!signal.aborted && (lasting || !isFinal(error)) && !isLocal(error)) {
-          await this.#endpoints.leave(endpoint, !error.status || lasting, ttlMs / 24);
+          await this.#endpoints.leave(endpoint, !error.status || lasting, pace.ttlMs / 24);
         }
         throw error;
       }
     };
-    return hedge(this.#endpoints, attempt, { ttlMs, isFinal, signal });
+    return hedge(this.#endpoints, this.pacer, attempt, { ...options, signal });
   }
 
   // Blocks an exiting program until one of some harmless requests has succeeded. fetch can't.
   sendAtExit(requests) {
     if (this.#fetch) return;
-    const secret = this.#session?.secret ?? this.#secret;
+    const secret = this.#login?.latestSecret ?? this.#secret;
     const complete = requests.map((each) => ({ ...each, headers: headersOf(each, secret) }));
     this.#direct.sendAtExit(this.#endpoints.untried(new Map()), complete);
   }
@@ -223,15 +232,19 @@ export class Nodes {
   // can succeed, it sets watch.final. The first node that names its store sets watch.storeId, and
   // other stores then refuse the watch.
   async *events(query, watch, signal) {
-    const { storeId, state = FIRST_ATTEMPT } = watch;
+    const { storeId, traffic, state = FIRST_ATTEMPT } = watch;
     const [endpoint = this.#endpoints.current] = this.#endpoints.untried(state.tried);
     const headers = { Accept: "application/x-ndjson" };
     const request = { method: "GET", path: "/v1/watch", query, headers, storeId, signal };
     const exchange = new Exchange(signal);
+    let tracked;
     try {
+      await this.pacer.admit(endpoint, { traffic, signal }, Infinity);
+      tracked = this.pacer.track(endpoint, { traffic, signal }, exchange);
       const response = this.#open(endpoint, { ...request, lane: "wait" }, exchange);
       const attemptMs = Math.max(this.#timeoutMs / 3, 1000);
       const named = storeIdOf(await exchange.limit(attemptMs, response));
+      tracked.succeeded();
       watch.storeId ||= named;
       const lines = linesOf(exchange.chunks());
       for (;;) {
@@ -245,10 +258,12 @@ export class Nodes {
       }
     } catch (cause) {
       const error = finalError(request, failureOf(endpoint.url, cause), false);
+      tracked?.failed(error);
       const before = watch.state ?? FIRST_ATTEMPT;
       const next = await this.#afterFailure(before, request, endpoint, error, this.#timeoutMs / 3);
       watch.state = next.state;
       if (next.step === "fail") watch.final = next.error;
+      watch.skipped = !tracked;
       throw error;
     } finally {
       exchange.close();
@@ -259,7 +274,7 @@ export class Nodes {
   // must not go to another cluster, nor be put in doubt by a server that is no node. And an
   // endpoint that hangs must leave time for the next one.
   async #probe(endpoint, spare, request, attemptMs, deadline) {
-    const { method, signal, lane } = request;
+    const { method, signal, lane, traffic, owner, slowAt, paid } = request;
     if (endpoint.confirmed || !(this.#endpoints.several || endpoint.unresolved)) return;
     const shareMs = Math.max(until(deadline) / 2, MIN_CONTACT_MS);
     const hurried = (spare || endpoint.unresolved) && shareMs < attemptMs;
@@ -267,7 +282,7 @@ export class Nodes {
     const limitMs = Math.min(hurried ? shareMs : attemptMs, until(deadline));
     try {
       const probe = { method: "GET", path: "/v1/status", signal, lane, deadline: request.deadline };
-      await this.#attempt(endpoint, probe, limitMs);
+      await this.#attempt(endpoint, { ...probe, traffic, owner, slowAt, paid }, limitMs);
     } catch (/** @type {any} */ error) {
       if (error.status && !this.#isLasting(error)) return; // a node of the store has answered
       throw errorOf({ ...error.problem, outcome: "not_applied" }, { cause: error.cause });
@@ -290,25 +305,31 @@ export class Nodes {
 
   async #attempt(endpoint, request, limitMs) {
     const sent = new Stopwatch();
-    const exchange = new Exchange(request.signal);
+    const wait = new Exchange(request.signal);
+    const exchange = request.owner ? new Exchange(request.owner) : wait;
+    const tracked = this.pacer.track(endpoint, request, exchange);
+    const answer = this.#open(endpoint, request, exchange).then(async (response) =>
+      ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
     try {
-      const answer = this.#open(endpoint, request, exchange).then(async (response) =>
-        ({ sent, headers: response.headers, bytes: await exchange.bytes() }));
-      const whole = await exchange.limit(limitMs, answer, request.deadline);
+      const whole = await wait.limit(limitMs, answer, request.deadline);
       if (request.method !== "GET") jsonOf(whole); // a proxy may have cut it short
+      tracked.succeeded();
       return whole;
     } catch (cause) {
-      throw failureOf(endpoint.url, cause, exchange.unsent);
+      const error = failureOf(endpoint.url, cause, exchange.unsent);
+      tracked.failed(error);
+      throw error;
     } finally {
-      exchange.close();
+      tracked.end(wait.signal.aborted && answer);
+      wait.close();
     }
   }
 
   // Returns a node's successful response. Its body is left for `exchange` to read.
   async #open(endpoint, request, exchange, mayRefresh = !request.loginToken) {
     const { method, path, query = {}, body, lane = "call" } = request;
-    const secret = request.loginToken ?? (this.#tokenSource
-      ? await this.#sessionSecret(endpoint, exchange)
+    const secret = request.loginToken ?? (this.#login
+      ? await this.#login.secret(endpoint, exchange)
       : this.#secret ?? (await this.#refreshSecret()));
     const url = new URL(endpoint.url + path);
     url.search = String(new URLSearchParams(present(query)));
@@ -317,6 +338,7 @@ export class Nodes {
     }
     const send = this.#fetch ?? this.#direct.fetchFor(endpoint, lane, exchange) ?? fetch;
     const sent = new Stopwatch();
+    exchange.reached = true;
     const response = await send(url.href, {
       method,
       headers: headersOf(request, secret),
@@ -326,6 +348,7 @@ export class Nodes {
     });
     exchange.adopt(response);
     if (!response.headers.has("Fencekv-Node")) throw strangerError(endpoint.url, response);
+    this.pacer.heard(endpoint);
     if (!this.#endpoints.accepts(endpoint, storeIdOf(response))) {
       throw otherStoreError(endpoint.url, response);
     }
@@ -339,8 +362,8 @@ export class Nodes {
     if (!problem.code || !problem.outcome) throw strangerError(endpoint.url, response);
     const error = problemError(problem, response.headers);
     if (response.status !== 401 || !mayRefresh) throw error;
-    if (this.#tokenSource) {
-      if (this.#session?.secret === secret) this.#session = undefined;
+    if (this.#login) {
+      this.#login.forget(secret);
       if (mayHaveApplied(request, error)) throw replacedError();
       return this.#open(endpoint, request, exchange, false);
     }
@@ -352,52 +375,6 @@ export class Nodes {
     // A proxy may have sent a first copy with a valid secret, so the doubt must reach the caller.
     if ((await this.#refreshSecret().catch(() => secret)) === secret) throw error;
     throw replacedError();
-  }
-
-  // Returns a valid secret, and logs in at the endpoint if there is none. Once half of a session is
-  // over, it gets the next one in the background. So renewals don't wait for a login.
-  async #sessionSecret(endpoint, exchange) {
-    const logIn = () =>
-      (this.#loggingIn ??= this.#logIn(endpoint).finally(() => (this.#loggingIn = undefined)));
-    const session = this.#session;
-    const ageMs = session?.age.elapsedMs;
-    if (!(ageMs < session?.lastsMs)) {
-      exchange.unsent = true;
-      const secret = await logIn();
-      exchange.signal.throwIfAborted();
-      exchange.unsent = false;
-      return secret;
-    }
-    if (ageMs >= session.renewAfterMs) {
-      session.renewAfterMs = ageMs + Math.max((session.lastsMs - ageMs) / 8, LOGIN_PAUSE_MS);
-      logIn().catch(() => {}); // the old secret stays in use
-    }
-    return session.secret;
-  }
-
-  // A failure counts as that of a request that was never sent.
-  async #logIn(endpoint) {
-    const loginToken = await readToken(this.#tokenSource, this.#timeoutMs).catch(async (error) => {
-      if (!this.#hasLoggedIn) throw error;
-      await sleep(LOGIN_PAUSE_MS); // meanwhile all requests share this failure
-      const { problem, cause } = error;
-      throw errorOf({ ...problem, code: "no_token", title: "No login token" }, { cause });
-    });
-    try {
-      const request = { ...post("/v1/access/login"), loginToken, lane: "renewal" };
-      const answer = await this.#attempt(endpoint, request, Math.max(this.#timeoutMs / 3, 1000));
-      const { secret, remainingMs: lastsMs } = jsonOf(answer);
-      const renewAfterMs = Math.max(lastsMs / 2, LOGIN_PAUSE_MS);
-      this.#session = { secret, age: answer.sent, lastsMs, renewAfterMs };
-      this.#hasLoggedIn = true;
-      return secret;
-    } catch (error) {
-      const { problem, cause } = failureOf(endpoint.url, error);
-      const detail = problem.code === "route_not_found"
-        ? "The node is too old for a login with a token.\nUse a secret, or upgrade the cluster."
-        : `The login failed: ${problem.detail}`;
-      throw errorOf({ ...problem, detail, outcome: "not_applied" }, { cause });
-    }
   }
 
   async #refreshSecret() {
@@ -447,23 +424,6 @@ function parseEndpoint(text) {
 function parseSecret(text) {
   if (typeof text === "string" && /^[!-~]*$/.test(text.trim())) return text.trim();
   throw invalid("This is not a secret.\nA secret is one word that begins with fkv_.");
-}
-
-// All requests share one login, so a function that hangs must not hold it up for ever.
-async function readToken(source, limitMs) {
-  const isFunction = typeof source === "function";
-  const read = async () =>
-    isFunction ? source() : (await import("node:fs/promises")).readFile(source, "utf8");
-  try {
-    const text = await new Exchange().limit(limitMs, read());
-    const token = typeof text === "string" ? text.trim() : "";
-    if (token.length > 64 * 1024) throw new Error("it is larger than 64 KiB");
-    if (/^[!-~]+$/.test(token)) return token;
-    throw new Error("it is not one word of visible ASCII");
-  } catch (cause) {
-    const where = isFunction ? 'the option "loginToken"' : `the file ${source}`;
-    throw invalid(`The login token can't be read: ${cause}\nCheck ${where}.`, { cause });
-  }
 }
 
 export function isConfidential(endpoint) {

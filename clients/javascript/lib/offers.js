@@ -4,6 +4,7 @@
 import { parseDocument } from "./document.js";
 import { jsonOf } from "./encoding.js";
 import { Deadline } from "./time.js";
+import { PATIENT } from "./traffic.js";
 
 export const OFFER_WAIT_MS = 25_000; // proxies take a longer silence for a failure of the node
 
@@ -36,11 +37,12 @@ export class Offers {
   /** @param {any} nodes @param {object} lists @param {AbortSignal} signal */
   constructor(nodes, lists, signal) {
     this.#nodes = nodes;
-    this.#request = { method: "GET", path: "/v1/config", reads: true, lists, signal };
+    const traffic = PATIENT;
+    this.#request = { method: "GET", path: "/v1/config", reads: true, traffic, lists, signal };
   }
 
-  ask() {
-    return this.#send(this.#request);
+  ask(traffic = PATIENT) {
+    return this.#send({ ...this.#request, traffic });
   }
 
   // Waits for news at one node. If that fails, ask shows whether the others work.

@@ -4,24 +4,30 @@
 import { hexOf, jsonOf, latin1, pathOf, post, randomId, webCrypto } from "./encoding.js";
 import { errorOf, invalid } from "./errors.js";
 import { ENDPOINT_CODES, isPassing } from "./retries.js";
-import { Deadline, onAbort, sleep, Stopwatch, within } from "./time.js";
+import { backoff, Deadline, onAbort, sleep, sleepUnless, Stopwatch } from "./time.js";
+import { until, within } from "./time.js";
+import { PATIENT, REPORT_PACE, REPORT_PASSES_MS, URGENT, urgentPace } from "./traffic.js";
 
-const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries
+const HORIZON_MS = 4500; // a longer TTL doesn't slow down renewals and retries, except of a report
 const STRETCHES = [1, 2, 4]; // of a turn, in horizons. The store may only be slow
 const CLOSE_PATIENCE_MS = 3000; // enough for an election
 const ONE_REQUEST_CODES = ["not_holder", "request_expired", "request_sealed"];
 // A lock ends soon, and a secret is often replaced soon.
 const REFUSAL_PAUSES_MS = { lock_held: 1000, unauthenticated: 10_000 };
+const EVERY_VALUE_CODES = ["unauthenticated", "forbidden", "cluster_conflict"];
+const MAX_PUT_PAUSE_MS = 5000; // of a report
 
 export class Registration {
   #nodes;
   #turns;
   #put;
-  #horizonMs;
+  #traffic;
+  #pace;
   #onError;
   #closed = new AbortController();
   #givenUp = new AbortController(); // some time after close
   #outdated = new AbortController(); // the value of the last put, or all after close
+  #news = new AbortController(); // ends a pause between two tries, after a new value or close
   #onPut = new AbortController(); // aborts after a put of the newest value, or after trouble
   #farewell; // the reason with which close deletes the key, if it does
   #done;
@@ -31,12 +37,13 @@ export class Registration {
   #lastsMs = 0; // from then on
   #reported; // the code of the last trouble since a success
 
-  constructor(nodes, turns, key, put, { ttlMs, onError, signal }) {
+  constructor(nodes, turns, key, put, { ttlMs, onError, signal, isReport = false }) {
     this.key = key;
     this.#nodes = nodes;
     this.#turns = turns;
     this.#put = put;
-    this.#horizonMs = Math.min(ttlMs, HORIZON_MS);
+    this.#traffic = { ...(isReport ? PATIENT : URGENT) };
+    this.#pace = isReport ? REPORT_PACE : urgentPace(Math.min(ttlMs, HORIZON_MS));
     this.#onError = onError ??
       ((error) => console.warn(`fencekv: "${key}" may not be listed: ${error.message}`));
     const unlisten = onAbort(signal, () => this.close());
@@ -48,10 +55,12 @@ export class Registration {
   static replace(registration, put) {
     registration.#put = put;
     registration.#outdated.abort();
+    registration.#news.abort();
   }
 
   // Waits a moment until the value that was just given is stored, unless there is trouble.
   static async awaitPut(registration) {
+    registration.#hurry();
     registration.#onPut = new AbortController();
     if (!registration.#reported) await sleep(CLOSE_PATIENCE_MS, registration.#onPut.signal);
   }
@@ -72,17 +81,27 @@ export class Registration {
   }
 
   async close() {
-    for (const each of [this.#closed, this.#outdated, this.#onPut]) each.abort();
+    for (const each of [this.#closed, this.#outdated, this.#news, this.#onPut]) each.abort();
+    this.#hurry();
     const cancel = new Deadline(CLOSE_PATIENCE_MS).onExpiry(() => this.#givenUp.abort());
     await this.#done;
     cancel();
     this.#givenUp.abort(); // ends the copies that are still under way
   }
 
+  // Lets a report skip the backoff for as long as the program waits for it.
+  #hurry() {
+    if (!this.#traffic.patient) return;
+    this.#traffic.eagerUntil = performance.now() + CLOSE_PATIENCE_MS;
+    this.#nodes.pacer.notify();
+  }
+
   async #run() {
     const { signal } = this.#closed;
+    const [firstMs, mostMs] = this.#traffic.patient ? [30_000, 300_000] : [2000, 30_000];
     for (let refusals = 0; !signal.aborted; ) {
       let pauseMs = 100;
+      let pauseEnd = signal;
       try {
         if (await this.#putKey()) {
           refusals = 0;
@@ -92,14 +111,15 @@ export class Registration {
       } catch (/** @type {any} */ error) {
         if (!ONE_REQUEST_CODES.includes(error.code)) {
           this.#report(error);
-          pauseMs = Math.min(2000 * 1.6 ** refusals++, REFUSAL_PAUSES_MS[error.code] ?? 30_000);
+          pauseMs = Math.min(firstMs * 1.6 ** refusals++, REFUSAL_PAUSES_MS[error.code] ?? mostMs);
+          if (!EVERY_VALUE_CODES.includes(error.code)) pauseEnd = this.#outdated.signal;
         }
       }
-      await sleep(pauseMs * (0.5 + Math.random()), signal);
+      await sleep(pauseMs * (0.5 + Math.random()), pauseEnd);
     }
     if (!this.#leaseId) return;
     // If these fail, the key ends with its TTL.
-    const sendLast = (request) => this.#send(request, this.#givenUp, true).catch(() => {});
+    const sendLast = (request) => this.#send(request, this.#givenUp, "end").catch(() => {});
     for (const request of this.#deleteRequests(this.#farewell)) {
       if (await sendLast({ ...request, requestId: await randomId() })) break;
     }
@@ -111,7 +131,7 @@ export class Registration {
   async #putKey() {
     const put = this.#put;
     this.#outdated = new AbortController();
-    const answer = await this.#send({ ...put, requestId: await randomId() }, this.#givenUp);
+    const answer = await this.#send({ ...put, requestId: await randomId() }, this.#givenUp, "put");
     const { leaseId, token } = jsonOf(answer);
     if (!leaseId) return false; // the key has ended since a first copy
     [this.#leaseId, this.#token] = [leaseId, token];
@@ -125,9 +145,11 @@ export class Registration {
     const { signal } = this.#outdated;
     try {
       for (;;) {
-        await sleep(Math.max(0, this.#horizonMs / 3 - this.#sent.elapsedMs), signal);
+        await sleep(Math.max(0, this.#pace.ttlMs / 3 - this.#sent.elapsedMs), signal);
         if (signal.aborted) return;
-        this.#confirm(await this.#send(this.#leaseRequest("renew"), this.#closed, true));
+        const answer = await this.#send(this.#leaseRequest("renew"), this.#closed, "renewal");
+        if (!answer) return;
+        this.#confirm(answer);
       }
     } catch (/** @type {any} */ error) {
       if (error.code === "not_holder") [this.#leaseId, this.#lastsMs] = [undefined, 0];
@@ -150,10 +172,19 @@ export class Registration {
     this.#sent = answer.sent;
     this.#lastsMs = jsonOf(answer).remainingMs;
     this.#reported = undefined;
+    const sentAt = performance.now() - answer.sent.elapsedMs;
+    if (this.#traffic.patient) this.#traffic.passes = REPORT_PASSES_MS.map((ms) => sentAt + ms);
   }
 
-  // Repeats a request. While the key is not listed, that needs a turn, except after close.
-  async #send(request, { signal }, harmless = false) {
+  /**
+   * Repeats a request. While the key is not listed, that needs a turn, except after close.
+   * The renewal of a report returns nothing once the key has expired.
+   * @param {object} request @param {AbortController} end
+   * @param {"put" | "renewal" | "end"} job
+   */
+  async #send(request, { signal }, job) {
+    const { patient } = this.#traffic;
+    const harmless = job !== "put";
     const detail = "The nodes are silent.\nCheck the network.";
     let last = errorOf({ code: "unreachable", title: "No response", detail });
     const isFinal = (error) => {
@@ -161,7 +192,17 @@ export class Registration {
       if (!isRefusal(error)) this.#turns.record(false);
       return isRefusal(error);
     };
-    const options = { ttlMs: this.#horizonMs, isFinal, harmless };
+    let failures = 0;
+    const pause = (usualMs, limit) => {
+      const isSlowPut = patient && job === "put" && until(this.#traffic.eagerUntil) === 0;
+      const putMs = () => Math.min(backoff(failures++, MAX_PUT_PAUSE_MS), MAX_PUT_PAUSE_MS);
+      const untilPass = Math.min(...this.#traffic.passes.map(until));
+      this.#news = new AbortController();
+      const ms = Math.min(isSlowPut ? putMs() : usualMs, untilPass);
+      return sleepUnless(ms, [limit, this.#news.signal]);
+    };
+    const pacing = { traffic: this.#traffic, pace: this.#pace, owner: this.#givenUp.signal, pause };
+    const options = { ...pacing, isFinal, harmless };
     const tryFor = async (ms) => {
       const limit = within(ms, signal);
       try {
@@ -179,10 +220,12 @@ export class Registration {
     const cancel = new Deadline(HORIZON_MS).onExpiry(() => this.#reported || this.#report(last));
     try {
       let answer = this.listed && (await tryFor(this.#lastsMs - this.#sent.elapsedMs));
+      if (patient && job === "renewal") return answer;
       for (let turn = 0; !answer; turn++) {
         answer = await this.#turns.run(this.#closed.signal, () => {
           if (turn === 0 && !harmless) this.#closed.signal.throwIfAborted(); // nothing was sent
-          return tryFor(STRETCHES[turn % STRETCHES.length] * HORIZON_MS);
+          const horizonMs = Math.max(HORIZON_MS, this.#pace.ttlMs);
+          return tryFor(STRETCHES[turn % STRETCHES.length] * horizonMs);
         });
       }
       return answer;

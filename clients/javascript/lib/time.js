@@ -11,6 +11,7 @@ export class Stopwatch {
   }
 }
 
+const MAX_TIMER_MS = 2 ** 31 - 1;
 const MIN_PAUSE_MS = 100; // a timer that is later than this shows a pause of the program
 
 /**
@@ -133,12 +134,19 @@ export function backoff(failures, mostMs = 2000) {
 }
 
 // Ends early if `signal` aborts.
-export async function sleep(ms, signal) {
-  let cancel = () => {}, unlisten = () => {};
+export function sleep(ms, signal) {
+  return sleepUnless(ms, [signal]);
+}
+
+/**
+ * Ends early if any of the signals aborts.
+ * @param {number} ms may be infinite @param {(AbortSignal | undefined)[]} signals
+ */
+export async function sleepUnless(ms, signals) {
+  const stops = [];
   await new Promise((resolve) => {
-    cancel = startTimer(() => resolve(undefined), ms);
-    unlisten = onAbort(signal, resolve);
+    stops.push(startTimer(() => resolve(undefined), Math.min(ms, MAX_TIMER_MS)));
+    for (const signal of signals) stops.push(onAbort(signal, () => resolve(undefined)));
   });
-  cancel();
-  unlisten();
+  for (const stop of stops) stop();
 }

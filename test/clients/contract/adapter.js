@@ -35,6 +35,15 @@ async function simulate(promise) {
   }
 }
 
+function sleep(ms) {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+async function keepFor(ms, lock) {
+  await sleep(ms);
+  if (lock.signal.aborted) throw Object.assign(new Error(), { outcome: "lost" });
+}
+
 function tell(event) {
   writeSync(1, `${JSON.stringify({ atMs: now, ...event })}\n`);
 }
@@ -63,7 +72,7 @@ async function fakeFetch(url, { method, headers, body }) {
   headers = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, `${value}`]));
   tell({ method, url, headers, body: Buffer.from(body ?? "").toString() });
   const reply = hear();
-  await new Promise((resolve) => setTimeout(resolve, reply.afterMs));
+  await sleep(reply.afterMs);
   if (reply.fault === "cut") throw failure({ code: "ECONNRESET" });
   const chunks = [Buffer.from(reply.body)];
   const pull = (stream) => {
@@ -71,7 +80,7 @@ async function fakeFetch(url, { method, headers, body }) {
     else if (reply.fault === "half") stream.error(failure({ code: "ECONNRESET" }));
     else stream.close();
   };
-  return new Response(new ReadableStream({ pull }), reply);
+  return new Response(reply.status === 304 ? null : new ReadableStream({ pull }), reply);
 }
 
 const { Client } = await import(pathToFileURL(process.argv[2]).href);
@@ -85,8 +94,22 @@ const calls = {
   lock: (kv, { waitMs }) => kv.lock("k", { ttlMs: 3_600_000, waitMs, holder: "adapter" }),
   async hold(kv, { graceMs }) {
     const lock = await kv.lock("k", { ttlMs: 6000, graceMs, holder: "adapter" });
-    await new Promise((resolve) => setTimeout(resolve, 5900));
-    if (lock.signal.aborted) throw Object.assign(new Error(), { outcome: "lost" });
+    await keepFor(5900, lock);
+  },
+  async keep(kv, { forMs }) {
+    const lock = await kv.lock("k", { holder: "adapter" });
+    await keepFor(forMs, lock);
+    await lock.release();
+  },
+  async follow(kv, { forMs }) {
+    const config = await kv.config("k/", { name: "adapter", onError() {} });
+    await sleep(forMs);
+    await config.close();
+  },
+  async register(kv, { forMs }) {
+    const registration = await kv.register("k", "", { onError() {} });
+    await sleep(forMs);
+    await registration.close();
   },
 };
 

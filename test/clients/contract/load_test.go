@@ -75,8 +75,6 @@ var notYet = []string{
 
 	"TestPython",
 
-	"TestJavaScript",
-
 	"TestJava/",
 }
 

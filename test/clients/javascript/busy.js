@@ -15,6 +15,7 @@ export default {
   "synchronous steps": program("steps", { access: true, tls: true }),
   "few files and a frozen leader": program("files", { nodes: 3 }),
   "waits rest until a file is free": program("idle"),
+  "a handshake that nobody waits for lets the program exit": program("exit"),
   "fetch is used only if the program has configured it": program(isNode ? "fetch" : "proxy"),
 
   async "registrations take turns"({ signal }) {

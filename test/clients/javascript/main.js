@@ -9,6 +9,7 @@ import { inspect } from "node:util";
 import busy from "./busy.js";
 import cluster from "./cluster.js";
 import config from "./config.js";
+import connections from "./connections.js";
 import documents from "./document.js";
 import { gates, isNode } from "./driver.js";
 import endpoints from "./endpoints.js";
@@ -28,6 +29,7 @@ if (isNode) {
 // The guide says that these runtimes lack these features.
 if (!isNode) Reflect.deleteProperty(endpoints, "the first address of a name hangs");
 if (versions.deno) {
+  Reflect.deleteProperty(connections, "a call that gives up leaves its handshake to the next one");
   Reflect.deleteProperty(busy, "few files and a frozen leader");
   Reflect.deleteProperty(busy, "waits rest until a file is free");
 }
@@ -35,7 +37,7 @@ if (versions.deno) {
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
-  ...config, ...register, ...busy, ...locks,
+  ...config, ...connections, ...register, ...busy, ...locks,
 });
 const chosen = stories.filter(([name]) => new RegExp(env.STORIES ?? "").test(name));
 assert.ok(chosen.length > 0, "no story matches STORIES");

@@ -6,7 +6,9 @@ import channels from "node:diagnostics_channel";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import http from "node:http";
+import net from "node:net";
 import { argv, env, exit } from "node:process";
+import { setTimeout as startTimer } from "node:timers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "fencekv";
 
@@ -88,6 +90,15 @@ const programs = {
     for (const file of files) closeSync(file);
     await Promise.all(waits);
     exit(0);
+  },
+
+  async exit() {
+    const stop = new AbortController();
+    const silent = net.createServer((socket) => socket.unref().once("data", () => stop.abort()));
+    await once(silent.listen(0, "127.0.0.1").unref(), "listening");
+    const kv = new Client(`https://127.0.0.1:${silent.address().port}`);
+    await assert.rejects(kv.get("k", { signal: stop.signal }), { name: "AbortError" });
+    startTimer(() => assert.fail("the program still runs"), 3000).unref();
   },
 
   async fetch() {

@@ -1,0 +1,201 @@
+// Decides when an endpoint may get a patient or an urgent try. traffic.js declares those.
+
+/* eslint-disable no-dupe-class-members */ // it takes all private methods for one
+import { failedToConnect, isSilence, skipError } from "./errors.js";
+import { sleepUnless, until } from "./time.js";
+import { BUDGET_TOKENS, LINGER_MS, SILENCE_PAUSES_MS, TOKEN_MS } from "./traffic.js";
+
+const MAX_LINGERING = 16; // requests. Each holds a file
+
+/** @typedef {import("./traffic.js").Traffic} PacedTraffic */
+
+// What the tries at one endpoint have shown.
+class Target {
+  responses = 0;
+  turn = 0; // of the last patient try
+  /** @type {any} */
+  silence; // the error of a patient try, unless a node has responded since
+  /** @type {Set<{exchange: any, slowAt: number}>} */
+  unanswered = new Set(); // the open copies of hedged requests since the last response
+
+  // A dial that hangs costs the node nothing, so urgent traffic doesn't count it.
+  /** @param {boolean} patient */
+  isSlow(patient) {
+    const now = performance.now();
+    for (const { exchange, slowAt } of this.unanswered) {
+      if (slowAt <= now && (patient || exchange.reached)) return true;
+    }
+    return false;
+  }
+}
+
+export class Pacer {
+  #endpoints;
+  /** @type {WeakMap<object, Target>} */
+  #targets = new WeakMap();
+  #turns = 0;
+  #pauses = 0; // of the backoff, since the last patient success
+  #pauseEnd = 0;
+  #fullAt = 0; // when the budget has all its tokens again
+  #lingering = 0;
+  #changed = new AbortController();
+
+  /** @param {import("./endpoints.js").Endpoints} endpoints */
+  constructor(endpoints) {
+    this.#endpoints = endpoints;
+  }
+
+  // Aborts when a try may have become ready earlier.
+  get changed() {
+    return this.#changed.signal;
+  }
+
+  notify() {
+    const before = this.#changed;
+    this.#changed = new AbortController();
+    before.abort();
+  }
+
+  /**
+   * Begins a try of a call that has its own loop. It waits for the backoff, but throws if that
+   * lasts beyond latest, or if another endpoint is the better choice.
+   * @param {object} endpoint @param {{traffic?: PacedTraffic, signal?: AbortSignal}} request
+   * @param {number} latest
+   */
+  async admit(endpoint, { traffic, signal }, latest) {
+    if (!traffic) return;
+    for (let readyAt; (readyAt = this.#backoffEnd(endpoint, traffic)) > 0; ) {
+      const hasChoice = readyAt === Infinity || this.#all().some(({ silence }) => !silence);
+      if (hasChoice || signal?.aborted || until(latest) === 0) {
+        throw skipError(this.#target(endpoint).silence);
+      }
+      await sleepUnless(until(Math.min(readyAt, latest)), [signal, this.changed]);
+    }
+    this.#takeTurn(endpoint, traffic);
+  }
+
+  /**
+   * Returns when the endpoint may get a copy of a hedged request, or 0 if that is now.
+   * @param {object} endpoint @param {PacedTraffic} traffic
+   */
+  readyAt(endpoint, traffic) {
+    const backoffEnd = this.#backoffEnd(endpoint, traffic);
+    if (!this.#target(endpoint).isSlow(traffic.patient)) return backoffEnd;
+    if (traffic.patient && this.#endpoints.several) return Infinity;
+    return Math.max(backoffEnd, this.#tokenAt());
+  }
+
+  /**
+   * Begins a copy that is ready, and reports whether it has paid a token.
+   * @param {object} endpoint @param {PacedTraffic} traffic
+   */
+  beginCopy(endpoint, traffic) {
+    this.#takeTurn(endpoint, traffic);
+    return this.#target(endpoint).isSlow(traffic.patient) && this.#pay();
+  }
+
+  /**
+   * Follows an exchange. Call failed or succeeded with its result. Then end closes it, but may
+   * first let it linger for an answer that the caller has given up on, to keep its connection.
+   * @param {object} endpoint @param {any} request @param {any} exchange
+   */
+  track(endpoint, { traffic, signal, slowAt, paid }, exchange) {
+    const target = this.#target(endpoint);
+    const { responses } = target;
+    const lingerEnd = performance.now() + LINGER_MS;
+    const copy = { exchange, slowAt };
+    if (slowAt) target.unanswered.add(copy);
+    exchange.traffic = traffic;
+    // The only endpoint may be a load balancer, where another connection gets another node.
+    exchange.mayConnectAgain = () => !traffic || paid || (!this.#endpoints.several && this.#pay());
+    return {
+      succeeded: () => {
+        if (traffic?.patient) this.#pauses = 0;
+        if (this.#target(this.#endpoints.current).silence) this.#endpoints.current = endpoint;
+      },
+      failed: (/** @type {any} */ error) => {
+        if (paid && (!exchange.reached || failedToConnect(error.cause))) this.#refund();
+        if (!traffic?.patient || signal?.aborted || target.responses !== responses) return;
+        if (isSilence(error)) target.silence = error;
+      },
+      end: async (/** @type {Promise<unknown> | false} */ lateAnswer) => {
+        const isSent = !exchange.unsent && !exchange.connecting;
+        const mayLinger = isSent && !exchange.signal.aborted && until(lingerEnd) > 0;
+        if (lateAnswer && mayLinger && this.#lingering < MAX_LINGERING) {
+          this.#lingering++;
+          await exchange.limit(until(lingerEnd), lateAnswer).catch(() => {});
+          this.#lingering--;
+        }
+        exchange.close();
+        const wasOpen = target.unanswered.delete(copy);
+        if (wasOpen && until(slowAt) === 0) this.notify();
+      },
+    };
+  }
+
+  /** Notes any response from a node. @param {object} endpoint */
+  heard(endpoint) {
+    const target = this.#target(endpoint);
+    const wasHeldBack = target.silence || target.isSlow(true);
+    target.responses++;
+    target.silence = undefined;
+    target.unanswered.clear();
+    if (wasHeldBack) this.notify();
+  }
+
+  /**
+   * Returns 0 if a try may begin. Silent endpoints take turns, but not while they have a copy.
+   * @param {object} endpoint @param {PacedTraffic} traffic
+   */
+  #backoffEnd(endpoint, { eagerUntil, passes }) {
+    const { silence, turn } = this.#target(endpoint);
+    if (!silence || until(eagerUntil) > 0) return 0;
+    const isAhead = (/** @type {Target} */ other) =>
+      other.silence && other.turn < turn && other.unanswered.size === 0;
+    if (this.#all().some(isAhead)) return Infinity;
+    const end = Math.min(this.#pauseEnd, ...passes);
+    return until(end) > 0 ? end : 0;
+  }
+
+  /** @param {object} endpoint @param {PacedTraffic} traffic */
+  #takeTurn(endpoint, { patient, eagerUntil, passes }) {
+    if (!patient) return;
+    const target = this.#target(endpoint);
+    target.turn = ++this.#turns;
+    while (until(passes[0] ?? Infinity) === 0) passes.shift();
+    if (!target.silence) return;
+    if (until(eagerUntil) === 0 && until(this.#pauseEnd) === 0) {
+      const usualMs = SILENCE_PAUSES_MS[Math.min(this.#pauses++, SILENCE_PAUSES_MS.length - 1)];
+      this.#pauseEnd = performance.now() + usualMs * (1 - Math.random() / 2);
+    }
+    this.notify(); // it is the turn of another endpoint
+  }
+
+  // Returns when the budget has a token, or 0 if that is now.
+  #tokenAt() {
+    const time = this.#fullAt - (BUDGET_TOKENS - 1) * TOKEN_MS;
+    return until(time) > 0 ? time : 0;
+  }
+
+  #pay() {
+    if (this.#tokenAt() > 0) return false;
+    this.#fullAt = Math.max(this.#fullAt, performance.now()) + TOKEN_MS;
+    return true;
+  }
+
+  #refund() {
+    this.#fullAt -= TOKEN_MS;
+    this.notify();
+  }
+
+  #all() {
+    return this.#endpoints.untried(new Set()).map((endpoint) => this.#target(endpoint));
+  }
+
+  /** @param {object} endpoint */
+  #target(endpoint) {
+    const target = this.#targets.get(endpoint) ?? new Target();
+    this.#targets.set(endpoint, target);
+    return target;
+  }
+}
