@@ -26,7 +26,7 @@ import (
 func (c *linkCall) startCompact(compact *link.Call) bool {
 	h, own := c.conn.h, &c.call
 	c.op, c.start = compact.Op, time.Now()
-	*own = h.newCall(c.conn.requests[c.op])
+	*own = h.newCall(c.conn.compactRequest(c.op))
 	own.Route, own.Traits, own.Arg, own.RequestID = own.URL.Path, h.links.routes[c.op].traits, compact.Key, compact.RequestID
 	var err error
 	if own.Needs, err = h.links.routes[c.op].needs(own); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
 	"github.com/fencekv/fencekv/httpapi/internal/call"
 	"github.com/fencekv/fencekv/httpapi/wire/link"
+	"github.com/fencekv/fencekv/internal/sys/worker"
 )
 
 // lingerTime is how long a closing link waits for its client to hang up, after the last answer. If
@@ -32,33 +33,47 @@ type linkConn struct {
 	h        *Handler
 	upgrade  *http.Request
 	frames   *link.Conn
-	requests [link.Ops]*http.Request // shared by all compact calls of an operation, for the checks
-	wake     chan struct{}           // for answerLoop
+	answerer *worker.Worker // runs answerFinished
+	ended    chan struct{}  // closed when nothing is read any more
 	// spare holds calls that ended with a result. Only the goroutine that reads frames uses them
 	// again, because it may be about to cancel one.
 	spare sync.Pool
 
-	noise      atomic.Int64 // pings and invalid calls that paceNoise has not waited for
-	noisePacer admit.Pacer  // owned by the goroutine that reads frames
+	noise atomic.Int64 // pings and invalid calls that paceNoise has not waited for
+
+	// Owned by the goroutine that reads frames.
+	requests   [link.Ops]*http.Request // see compactRequest
+	noisePacer admit.Pacer
+
+	// Owned by answerFinished.
+	batch   []*linkCall
+	payload []byte
 
 	mu       sync.Mutex // guards the fields below
 	calls    map[uint32]*linkCall
 	bytes    int         // the sum of their cost
-	finished []*linkCall // for answerLoop
+	finished []*linkCall // for answerFinished
+	idle     *time.Timer // runs closeIfIdle
 	node     link.Node   // as the client knows it
-	used     bool        // a call has come since answerLoop last looked
+	used     bool        // a call has come since closeIfIdle last looked
 	closing  bool        // new calls are rejected
 	broken   bool        // nothing is read any more
 }
 
 func newLinkConn(h *Handler, upgrade *http.Request, frames *link.Conn) *linkConn {
-	l := &linkConn{h: h, upgrade: upgrade, frames: frames, wake: make(chan struct{}, 1), calls: make(map[uint32]*linkCall)}
+	l := &linkConn{h: h, upgrade: upgrade, frames: frames, ended: make(chan struct{}), calls: make(map[uint32]*linkCall)}
 	l.spare.New = func() any { return new(linkCall) }
-	for op := range link.Ops {
+	l.answerer = worker.New(l.answerFinished, l.ended)
+	return l
+}
+
+// compactRequest returns the request that all compact calls of an operation share for the checks.
+func (l *linkConn) compactRequest(op link.Op) *http.Request {
+	if l.requests[op] == nil {
 		method, route := op.Route()
 		l.requests[op] = l.newRequest(method, &url.URL{Path: route}, http.Header{})
 	}
-	return l
+	return l.requests[op]
 }
 
 // newRequest returns a request from the caller who opened the link. It claims to be HTTP/2, because
@@ -76,7 +91,9 @@ func (l *linkConn) newRequest(method string, target *url.URL, header http.Header
 func (l *linkConn) serve() error {
 	l.queueNode(true)
 	l.frames.Flush()
-	go l.answerLoop()
+	l.mu.Lock()
+	l.idle = time.AfterFunc(call.IdleTimeout, l.closeIfIdle)
+	l.mu.Unlock()
 	defer l.cancelAll()
 	defer context.AfterFunc(l.h.draining, l.beginClosing)()
 	for {
@@ -178,7 +195,7 @@ func (l *linkConn) remove(c *linkCall) {
 	delete(l.calls, c.id)
 	l.bytes -= c.cost
 	if l.closing && len(l.calls) == 0 {
-		l.wakeAnswerLoop()
+		l.answerer.Wake()
 	}
 }
 
@@ -191,59 +208,41 @@ func (l *linkConn) find(id uint32) (*linkCall, *link.Stream) {
 	return nil, nil
 }
 
-// addFinished passes a compact call to answerLoop. It never waits, because the cluster calls it.
+// addFinished passes a compact call to answerFinished. It never waits, because the cluster calls it.
 func (l *linkConn) addFinished(c *linkCall) {
 	l.mu.Lock()
 	l.finished = append(l.finished, c)
 	l.mu.Unlock()
-	l.wakeAnswerLoop()
+	l.answerer.Wake()
 }
 
-func (l *linkConn) wakeAnswerLoop() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
+// answerFinished answers the finished compact calls. It closes a link that is closing and has no calls.
+func (l *linkConn) answerFinished() {
+	l.mu.Lock()
+	l.batch, l.finished = l.finished, l.batch[:0]
+	over, broken := l.closing && len(l.calls) == 0, l.broken
+	l.mu.Unlock()
+	if over {
+		if !broken {
+			time.AfterFunc(lingerTime, l.frames.Close)
+		}
+		return
 	}
-}
-
-// answerLoop answers compact calls, until the link is closing and has no calls.
-func (l *linkConn) answerLoop() {
-	idle := time.NewTicker(call.IdleTimeout)
-	defer idle.Stop()
-	var batch []*linkCall
-	var payload []byte
-	for {
-		select {
-		case <-l.wake:
-		case <-idle.C:
-			l.closeIfIdle()
+	l.queueNode(false)
+	for _, c := range l.batch {
+		if time.Since(c.start) > call.AnswerTimeout {
+			l.frames.Close() // the client reads too slowly, and its calls keep others out
 		}
-		l.mu.Lock()
-		batch, l.finished = l.finished, batch[:0]
-		over, broken := l.closing && len(l.calls) == 0, l.broken
-		l.mu.Unlock()
-		if over {
-			if !broken {
-				time.AfterFunc(lingerTime, l.frames.Close)
-			}
-			return
+		if result, ok := c.finishCompact(); ok {
+			l.payload = result.Append(l.payload[:0], c.op)
+			l.remove(c)
+			l.frames.Queue(link.Frame{Kind: link.KindResult, ID: c.id, Payload: l.payload})
+			l.spare.Put(c)
+			l.frames.Pace()
 		}
-		l.queueNode(false)
-		for _, c := range batch {
-			if time.Since(c.start) > call.AnswerTimeout {
-				l.frames.Close() // the client reads too slowly, and its calls keep others out
-			}
-			if result, ok := c.finishCompact(); ok {
-				payload = result.Append(payload[:0], c.op)
-				l.remove(c)
-				l.frames.Queue(link.Frame{Kind: link.KindResult, ID: c.id, Payload: payload})
-				l.spare.Put(c)
-				l.frames.Pace()
-			}
-		}
-		clear(batch)
-		l.frames.Flush()
 	}
+	clear(l.batch)
+	l.frames.Flush()
 }
 
 // queueNode tells the client who leads if that has changed, or always.
@@ -262,10 +261,14 @@ func (l *linkConn) closeIfIdle() {
 	l.mu.Lock()
 	idle := !l.used && len(l.calls) == 0
 	l.used = false
+	if !l.closing {
+		l.idle.Reset(call.IdleTimeout)
+	}
 	l.mu.Unlock()
 	if idle {
 		l.beginClosing()
 	}
+	l.answerer.Wake() // the leader may have changed
 }
 
 // beginClosing rejects all further calls. The open ones still get their answers.
@@ -275,18 +278,20 @@ func (l *linkConn) beginClosing() {
 	if !l.closing {
 		l.closing = true
 		l.frames.Send(link.Frame{Kind: link.KindClosing})
-		l.wakeAnswerLoop()
+		l.answerer.Wake()
 	}
 }
 
 func (l *linkConn) cancelAll() {
 	l.frames.Close()
+	close(l.ended)
 	l.mu.Lock()
 	l.closing, l.broken = true, true
+	l.idle.Stop()
 	calls := slices.Collect(maps.Values(l.calls))
 	l.mu.Unlock()
 	for _, c := range calls {
 		c.cancel()
 	}
-	l.wakeAnswerLoop()
+	l.answerer.Wake()
 }

@@ -74,7 +74,7 @@ func (l *links) upgrade(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return fmt.Errorf("take over the connection: %w", err)
 	}
-	frames := link.NewConn(conn, buffered)
+	frames := link.NewConn(conn, buffered.Reader)
 	defer frames.Close()
 	defer context.AfterFunc(l.closed, frames.Close)()
 	_ = conn.SetWriteDeadline(time.Now().Add(call.PieceTimeout)) // if this fails, so does the write

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/fencekv/fencekv/internal/sys/worker"
 )
 
 const (
@@ -18,7 +20,13 @@ const (
 	writeTimeout = 5 * time.Second
 	// longQueue is the number of queued bytes from which Pace waits.
 	longQueue = 2 * MaxPayload
+	// firstReadSize is the size of the buffer for reading, until that is too small once. A node gets a
+	// buffer of this size from net/http.
+	firstReadSize = 4 << 10
 )
+
+// queues are shared, so that an idle link has none.
+var queues = sync.Pool{New: func() any { return new([]byte) }}
 
 // Conn reads and writes frames. Frames that are queued together leave in one system call. One
 // goroutine may read, and any number may write. A failed write closes the connection, so only Read
@@ -26,26 +34,24 @@ const (
 type Conn struct {
 	conn   net.Conn
 	in     *bufio.Reader
-	wake   chan struct{} // for writeLoop
+	writer *worker.Worker
 	closed chan struct{}
 	once   sync.Once
 
 	// pieces is locked by a Stream while it queues a piece. So bodies wait here, not in the queue.
 	pieces sync.Mutex
 
-	// writing is full during a write, and guards spare. Waiting for a mutex would stop simulated time.
+	// writing is full during a write. Waiting for a mutex would stop simulated time.
 	writing chan struct{}
-	spare   []byte
 
 	mu    sync.Mutex // guards queue
-	queue []byte
+	queue *[]byte    // nil while it is empty
 }
 
 // NewConn returns a Conn that writes to conn. It reads from in, which may have buffered some of conn.
 func NewConn(conn net.Conn, in io.Reader) *Conn {
-	c := &Conn{conn: conn, in: bufio.NewReaderSize(in, HeaderSize+MaxPayload), wake: make(chan struct{}, 1), closed: make(chan struct{})}
-	c.writing = make(chan struct{}, 1)
-	go c.writeLoop()
+	c := &Conn{conn: conn, in: bufio.NewReaderSize(in, firstReadSize), closed: make(chan struct{}), writing: make(chan struct{}, 1)}
+	c.writer = worker.New(c.flushAfterOthers, c.closed)
 	return c
 }
 
@@ -58,6 +64,9 @@ func (c *Conn) Read() (Frame, error) {
 	length := int(binary.BigEndian.Uint32(b) & 0xffffff)
 	if length > MaxPayload {
 		return Frame{}, ErrProtocol
+	}
+	if size := c.in.Size(); HeaderSize+length > size || c.in.Buffered() == size {
+		c.in = bufio.NewReaderSize(c.in, HeaderSize+MaxPayload) // does nothing if it is that large
 	}
 	if b, err = c.in.Peek(HeaderSize + length); err != nil {
 		return Frame{}, err
@@ -73,19 +82,22 @@ func (c *Conn) Send(f Frame) {
 }
 
 // FlushSoon lets another goroutine write the queued frames. It never waits.
-func (c *Conn) FlushSoon() { signal(c.wake) }
+func (c *Conn) FlushSoon() { c.writer.Wake() }
 
 // Queue queues a copy of f. Call Flush afterwards.
 func (c *Conn) Queue(f Frame) {
 	c.mu.Lock()
-	c.queue = f.Append(c.queue)
+	if c.queue == nil {
+		c.queue = queues.Get().(*[]byte)
+	}
+	*c.queue = f.Append(*c.queue)
 	c.mu.Unlock()
 }
 
 // Pace flushes if the queue is long. It slows the caller down to the speed of the other end.
 func (c *Conn) Pace() {
 	c.mu.Lock()
-	long := len(c.queue) >= longQueue
+	long := c.queue != nil && len(*c.queue) >= longQueue
 	c.mu.Unlock()
 	if long {
 		c.Flush()
@@ -98,30 +110,27 @@ func (c *Conn) Flush() {
 	defer func() { <-c.writing }()
 	c.mu.Lock()
 	out := c.queue
-	c.queue, c.spare = c.spare[:0], nil
+	c.queue = nil
 	c.mu.Unlock()
-	for part := range slices.Chunk(out, writeSize) {
+	if out == nil {
+		return
+	}
+	for part := range slices.Chunk(*out, writeSize) {
 		_ = c.conn.SetWriteDeadline(time.Now().Add(writeTimeout)) // if this fails, so does the write
 		if _, err := c.conn.Write(part); err != nil {
 			c.Close()
 			return
 		}
 	}
-	if cap(out) <= 2*writeSize {
-		c.spare = out
+	if cap(*out) <= 2*writeSize {
+		*out = (*out)[:0]
+		queues.Put(out)
 	}
 }
 
-func (c *Conn) writeLoop() {
-	for {
-		select {
-		case <-c.wake:
-			runtime.Gosched() // callers that are ready to run add their frames first
-			c.Flush()
-		case <-c.closed:
-			return
-		}
-	}
+func (c *Conn) flushAfterOthers() {
+	runtime.Gosched() // callers that are ready to run add their frames first
+	c.Flush()
 }
 
 // Close closes the connection at once, and drops the queued frames.
