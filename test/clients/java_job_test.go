@@ -12,23 +12,25 @@ import (
 )
 
 // If this fails, a job that a shutdown hook has stopped counts as done, and nobody finishes it.
+// Or one that the hook has let finish runs again.
 func TestJavaJobIsStopped(t *testing.T) {
 	node := harness.Start(t, 1).Nodes[0]
-	record := func() string { return string(node.Send(t, "GET", wire.RouteKV+"/job", nil, nil).Body) }
+	record := func(job string) string { return string(node.Send(t, "GET", wire.RouteKV+"/"+job, nil, nil).Body) }
 	cmd := java(t, []string{"FENCEKV_ADDR=" + node.URL}, "io.fencekv.StoppedJobProgram")
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	harness.Await(t, "the run has started", func() bool { return strings.Contains(record(), `"running"`) })
+	for _, job := range []string{"stopped", "drained", "interrupted"} {
+		harness.Await(t, "the run has started", func() bool { return strings.Contains(record(job), `"running"`) })
+	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // the JVM exits with 143
-	if got := record(); !strings.Contains(got, `"failed"`) {
-		t.Errorf("the record is %s", got)
-	}
-	if got := string(node.Send(t, "GET", wire.RouteKV+"/cleanup", nil, nil).Body); !strings.Contains(got, `"state":"done"`) {
-		t.Errorf("the record of the hook's own job is %s", got)
+	for job, want := range map[string]string{"stopped": "failed", "drained": "done", "interrupted": "failed", "cleanup": "done"} {
+		if got := record(job); !strings.Contains(got, `"state":"`+want+`"`) {
+			t.Errorf("the job %s should be %s, but its record is %s", job, want, got)
+		}
 	}
 }

@@ -94,7 +94,8 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
    * @throws IllegalStateException if the record doesn't fit the run, or if the period is more than
    *     a minute ahead of the cluster's clock. The job has not started
    * @throws java.util.concurrent.CancellationException if the job returns with its thread
-   *     interrupted, or while the JVM shuts down, because it may have stopped early
+   *     interrupted, or while the JVM shuts down, because it may have stopped early. See {@link
+   *     RunOptions#withDrain}
    * @throws FencekvException as {@link #lock} does, or if the success may not have been recorded
    */
   public <E extends Exception> RunResult runOnce(

@@ -101,8 +101,10 @@ final class JobRunner {
       if (Platform.isInterrupted()) {
         throw new CancellationException("the job was interrupted, so its run is not done");
       }
-      if (!calledInShutdown && isShuttingDown()) { // a hook may have told the job to return
-        throw new CancellationException("the JVM is shutting down, so the job's run is not done");
+      // A hook may have told the job to return.
+      if (!options.drains() && !calledInShutdown && isShuttingDown()) {
+        throw new CancellationException("the JVM is shutting down, so the job's run is not done\n"
+            + "If a shutdown lets the job finish, use RunOptions.withDrain.");
       }
     } catch (Exception | Error e) {
       boolean overTime = acquire.term().isOverTime();

@@ -16,15 +16,17 @@ public final class RunOptions {
   private final ZoneId zone; // null for that of at
   private final Duration overdueAfter; // zero for never
   private final boolean force;
+  private final boolean drains;
 
   private RunOptions(Duration period, long number, ZonedDateTime at, ZoneId zone,
-      Duration overdueAfter, boolean force) {
+      Duration overdueAfter, boolean force, boolean drains) {
     this.period = period;
     this.number = number;
     this.at = at;
     this.zone = zone;
     this.overdueAfter = overdueAfter;
     this.force = force;
+    this.drains = drains;
   }
 
   /**
@@ -42,7 +44,8 @@ public final class RunOptions {
   }
 
   private static RunOptions ofLength(Duration period) {
-    return new RunOptions(period, 0, null, null, period.multipliedBy(3).dividedBy(2), false);
+    Duration overdueAfter = period.multipliedBy(3).dividedBy(2);
+    return new RunOptions(period, 0, null, null, overdueAfter, false, false);
   }
 
   /** Names a run by a number that rises, such as the count of commits. */
@@ -50,7 +53,7 @@ public final class RunOptions {
     if (number < 1 || number > MAX_NUMBER) {
       throw new IllegalArgumentException("a run number must be from 1, with up to 15 digits");
     }
-    return new RunOptions(null, number, null, null, Duration.ZERO, false);
+    return new RunOptions(null, number, null, null, Duration.ZERO, false, false);
   }
 
   /**
@@ -60,7 +63,7 @@ public final class RunOptions {
    */
   public RunOptions at(ZonedDateTime due) {
     Objects.requireNonNull(due, "due");
-    return new RunOptions(period, number, due, zone, overdueAfter, force);
+    return new RunOptions(period, number, due, zone, overdueAfter, force, drains);
   }
 
   /**
@@ -69,7 +72,7 @@ public final class RunOptions {
    */
   public RunOptions withZone(ZoneId calendar) {
     Objects.requireNonNull(calendar, "calendar");
-    return new RunOptions(period, number, at, calendar, overdueAfter, force);
+    return new RunOptions(period, number, at, calendar, overdueAfter, force, drains);
   }
 
   /**
@@ -80,12 +83,22 @@ public final class RunOptions {
     if (time.isNegative() || time.isZero()) {
       throw new IllegalArgumentException("the time until a job is overdue must be positive");
     }
-    return new RunOptions(period, number, at, zone, time, force);
+    return new RunOptions(period, number, at, zone, time, force, drains);
   }
 
   /** Starts the run whatever the record says, and makes it the newest one. */
   public RunOptions withForce() {
-    return new RunOptions(period, number, at, zone, overdueAfter, true);
+    return new RunOptions(period, number, at, zone, overdueAfter, true, drains);
+  }
+
+  /**
+   * Says that a shutdown of the JVM lets the job finish, so a job that returns then is done. By
+   * default it has failed, because a shutdown hook may have told it to stop. The hook must wait
+   * until runOnce returns, before it closes the client. A job that stops early must throw, or
+   * leave its thread interrupted.
+   */
+  public RunOptions withDrain() {
+    return new RunOptions(period, number, at, zone, overdueAfter, force, true);
   }
 
   JobRecord.Due due(Instant now) {
@@ -103,5 +116,9 @@ public final class RunOptions {
 
   boolean isForced() {
     return force;
+  }
+
+  boolean drains() {
+    return drains;
   }
 }
