@@ -90,6 +90,11 @@ var (
 		Name: "stated-types", Since: "0.4", Until: "0.4",
 		Result: "`diff` and `apply` don't guess that a file is an edited export. Only unchanged values in a file with nothing but text keep their types",
 	}
+	// JavaBatches is read by the Java client, in Compat.java.
+	JavaBatches = &Case{
+		Name: "java-batches", Since: "0.5", Until: "0.5",
+		Result: "In Java, a batch that fails on PostgreSQL in auto-commit mode is rolled back as a whole",
+	}
 )
 
 // Cases returns all cases, in the order of the upgrade guide.
@@ -100,5 +105,6 @@ func Cases() []*Case {
 		NullText, LastPrefix, CapitalNames, TemplateBytes, RenderTimeouts, RenderHangup, LockLeftovers,
 		LeasedHistory, RolloutTable, TLSHeading,
 		PutGuess, StatedTypes,
+		JavaBatches,
 	}
 }

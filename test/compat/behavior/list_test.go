@@ -13,6 +13,7 @@ import (
 
 // notInCorpus has the cases of the switch that no step shows, with the reason.
 var notInCorpus = map[string]string{
+	"java-batches":    "it needs PostgreSQL. TestJavaBatchesOf05 checks it instead",
 	"render-timeouts": "a step would wait for minutes. TestDefaultsOfTheSwitchExist checks the flags instead",
 }
 
