@@ -1,11 +1,15 @@
 package sql_test
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -14,15 +18,30 @@ import (
 // forgetfulPoolers lead to a database through a transaction pooler that tracks no settings, so a
 // session's application_name stays on the server's connection for its next client.
 var forgetfulPoolers = map[string]func(testing.TB, place) place{
-	"own name":          func(t testing.TB, p place) place { return p.behindForgetfulPooler(t, "pooler") },
-	"first client name": func(t testing.TB, p place) place { return p.behindForgetfulPooler(t, "") },
+	"own name":          func(t testing.TB, p place) place { return p.behindForgetfulPooler(t, habits{name: "pooler"}).front },
+	"first client name": func(t testing.TB, p place) place { return p.behindForgetfulPooler(t, habits{}).front },
 }
 
-// forgetfulPooler serves one database and one role. Each login adds a connection to the server, and each
-// transaction gets the one that came back last.
+// habits are what such poolers differ in. Without any, each login adds a connection to the server, and
+// gets a made-up process ID. Each transaction gets the connection that came back last.
+type habits struct {
+	name       string // of its connections. If it is empty, each has the name of its first client
+	realPID    bool   // the greeting has the process ID of the login's connection
+	answersPID bool   // the greeting has a counter, which also answers a query that begins with askPID
+	reuses     bool   // a login takes an idle connection, if there is one
+	sticks     bool   // a client gets the connection of its login, until the pooler is busy
+}
+
+const askPID = "SELECT pg_backend_pid()"
+
+// forgetfulPooler serves one database and one role.
 type forgetfulPooler struct {
-	place
-	name string // of its connections. If it is empty, each has the name of its first client
+	habits
+	server, front place
+
+	logins atomic.Uint32
+	writer atomic.Pointer[backend] // has run the last update before the pooler got busy
+	busy   atomic.Bool             // everybody gets the writer, which is the worst that a busy pool can do
 
 	mu   sync.Mutex
 	idle []*backend
@@ -31,15 +50,23 @@ type forgetfulPooler struct {
 type backend struct {
 	net.Conn
 	greeting []byte // the server's settings
+	pid      uint32
 }
 
-func (p place) behindForgetfulPooler(t testing.TB, name string) place {
+// login is what the pooler knows about a client.
+type login struct {
+	name    string
+	pid     uint32 // in its greeting
+	backend *backend
+}
+
+func (p place) behindForgetfulPooler(t testing.TB, h habits) *forgetfulPooler {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
-	pooler := &forgetfulPooler{place: p, name: name}
+	pooler := &forgetfulPooler{habits: h, server: p, front: p.at(listener.Addr().String())}
 	t.Cleanup(func() {
 		listener.Close()
-		for b := pooler.takeIdle(); b != nil; b = pooler.takeIdle() {
+		for b := pooler.takeIdle(nil); b != nil; b = pooler.takeIdle(nil) {
 			b.Close()
 		}
 	})
@@ -48,12 +75,12 @@ func (p place) behindForgetfulPooler(t testing.TB, name string) place {
 			go pooler.serve(client)
 		}
 	}()
-	return p.at(listener.Addr().String())
+	return pooler
 }
 
 func (p *forgetfulPooler) serve(client net.Conn) {
 	defer client.Close()
-	name, err := p.greet(client)
+	who, err := p.greet(client)
 	if err != nil {
 		return
 	}
@@ -88,7 +115,7 @@ func (p *forgetfulPooler) serve(client net.Conn) {
 		if err == nil && message[0] == 'X' {
 			err = io.EOF
 		} else if err == nil && server == nil {
-			if server, err = p.acquire(name); err == nil {
+			if server, err = p.acquire(who); err == nil {
 				go respond(server)
 			}
 		}
@@ -102,7 +129,10 @@ func (p *forgetfulPooler) serve(client net.Conn) {
 		}
 		mu.Unlock()
 		if err == nil {
-			_, err = b.Write(message)
+			if bytes.Contains(message, []byte("UPDATE reports")) && !p.busy.Load() {
+				p.writer.Store(b)
+			}
+			_, err = b.Write(p.rewrite(message, who))
 		}
 		if err != nil {
 			if b != nil {
@@ -113,42 +143,70 @@ func (p *forgetfulPooler) serve(client net.Conn) {
 	}
 }
 
-// greet lets a client in, and returns its application_name.
-func (p *forgetfulPooler) greet(client net.Conn) (string, error) {
+// rewrite makes the server give the pooler's own answer to askPID.
+func (p *forgetfulPooler) rewrite(message []byte, who login) []byte {
+	query := message[5:]
+	if message[0] == 'P' {
+		_, query, _ = bytes.Cut(query, []byte{0}) // the statement's name
+	}
+	if p.answersPID && bytes.HasPrefix(query, []byte(askPID)) {
+		copy(query, fmt.Sprintf("SELECT %16d", who.pid)) // of the same length
+	}
+	return message
+}
+
+// greet lets a client in.
+func (p *forgetfulPooler) greet(client net.Conn) (login, error) {
 	for protocol := pgproto3.NewBackend(client, client); ; {
 		message, err := protocol.ReceiveStartupMessage()
 		if _, cancels := message.(*pgproto3.CancelRequest); err != nil || cancels {
-			return "", io.EOF
+			return login{}, io.EOF
 		}
 		startup, ok := message.(*pgproto3.StartupMessage)
 		if !ok {
 			_, _ = client.Write([]byte("N")) // no encryption
 			continue
 		}
-		name := startup.Parameters["application_name"]
-		b, err := p.open(name)
-		if err != nil {
-			return "", err
+		who := login{name: startup.Parameters["application_name"], pid: 1 << 30}
+		if p.reuses {
+			who.backend, err = p.acquire(who)
+		} else {
+			who.backend, err = p.open(who.name)
 		}
-		p.release(b)
-		_, err = client.Write(append(b.greeting, "K\x00\x00\x00\x0cnonenoneZ\x00\x00\x00\x05I"...))
-		return name, err
+		if err != nil {
+			return login{}, err
+		}
+		p.release(who.backend)
+		if p.realPID {
+			who.pid = who.backend.pid
+		} else if p.answersPID {
+			who.pid = p.logins.Add(1)
+		}
+		pid := binary.BigEndian.AppendUint32(nil, who.pid)
+		_, err = client.Write(slices.Concat(who.backend.greeting, []byte("K\x00\x00\x00\x0c"), pid, []byte("noneZ\x00\x00\x00\x05I")))
+		return who, err
 	}
 }
 
-func (p *forgetfulPooler) acquire(clientsName string) (*backend, error) {
-	if b := p.takeIdle(); b != nil {
+func (p *forgetfulPooler) acquire(who login) (*backend, error) {
+	var preferred *backend
+	if p.busy.Load() {
+		preferred = p.writer.Load()
+	} else if p.sticks {
+		preferred = who.backend
+	}
+	if b := p.takeIdle(preferred); b != nil {
 		return b, nil
 	}
-	return p.open(clientsName)
+	return p.open(who.name)
 }
 
 func (p *forgetfulPooler) open(clientsName string) (*backend, error) {
-	conn, err := net.Dial("tcp", p.address)
+	conn, err := net.Dial("tcp", p.server.address)
 	if err != nil {
 		return nil, err
 	}
-	settings := map[string]string{"user": p.user, "database": p.place.name, "application_name": p.name, "client_encoding": "UTF8"}
+	settings := map[string]string{"user": p.server.user, "database": p.server.name, "application_name": p.name, "client_encoding": "UTF8"}
 	if p.name == "" {
 		settings["application_name"] = clientsName
 	}
@@ -157,19 +215,28 @@ func (p *forgetfulPooler) open(clientsName string) (*backend, error) {
 	for _, err = conn.Write(message); err == nil; {
 		if message, err = readMessage(conn); err == nil && message[0] == 'Z' {
 			return b, nil
-		} else if err == nil && message[0] != 'K' {
+		} else if err == nil && message[0] == 'K' {
+			b.pid = binary.BigEndian.Uint32(message[5:])
+		} else if err == nil {
 			b.greeting = append(b.greeting, message...)
 		}
 	}
 	return nil, errors.Join(err, conn.Close())
 }
 
-func (p *forgetfulPooler) takeIdle() (b *backend) {
+// takeIdle returns the preferred connection if that is idle, or else the one that came back last, or nil.
+func (p *forgetfulPooler) takeIdle(preferred *backend) *backend {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if last := len(p.idle) - 1; last >= 0 {
-		b, p.idle = p.idle[last], p.idle[:last]
+	if len(p.idle) == 0 {
+		return nil
 	}
+	i := slices.Index(p.idle, preferred)
+	if i < 0 {
+		i = len(p.idle) - 1
+	}
+	b := p.idle[i]
+	p.idle = slices.Delete(p.idle, i, i+1)
 	return b
 }
 

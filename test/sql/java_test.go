@@ -119,6 +119,10 @@ func TestJavaOnPostgres(t *testing.T) {
 		s.owner.must(pgguard.Protect("others", "others"))
 		a.must("checkRefusals", "checkSpring", "checkRollback", "checkWaysToClose", "checkNested")
 		a.must("checkCallersTransaction", "checkSpringProxy", "checkRepeatedFence", "checkStatements", "checkOutsideTransactions")
+		a.must("checkPartialBatch", "checkNoSecondConnection")
+		if s.address == sharedPostgres.Address { // PgBouncer can't listen
+			a.must("checkNotifications")
+		}
 		nested := javaStart(s, javaURL(s.place), "PGAPPNAME=fencekv:17371219599201,fencekv:17371219599201,job")
 		nested.must("checkNested")
 		for _, retiring := range []string{"checkLeftOpen", "checkUnknownOutcome"} {

@@ -77,11 +77,12 @@ func connect(ctx context.Context, db *sql.DB, optional bool) (*sql.Conn, error) 
 }
 
 // shareSessions reports whether the clients lack a session of their own. It changes nothing.
+// The query doesn't begin with the process ID, because ProxySQL would answer that itself.
 func shareSessions(ctx context.Context, clients *[2]client) (bool, error) {
 	var sessions [2][]int
 	for _, i := range turns {
 		var pid int
-		err := clients[i].QueryRowContext(ctx, `SELECT pg_backend_pid(), current_setting('application_name')`).Scan(&pid, &clients[i].name)
+		err := clients[i].QueryRowContext(ctx, `SELECT current_setting('application_name'), pg_backend_pid()`).Scan(&clients[i].name, &pid)
 		if err != nil {
 			return false, err
 		}

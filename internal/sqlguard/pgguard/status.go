@@ -36,6 +36,9 @@ type Table struct {
 // Status inspects the guard.
 func (d *Database) Status(ctx context.Context) (Status, error) {
 	mixesNames, err := d.MixesNames(ctx)
+	if err == nil && !mixesNames {
+		mixesNames, err = d.hidesPooler(ctx)
+	}
 	if err != nil {
 		return Status{}, err
 	}

@@ -1,8 +1,10 @@
 """Checks that a holder's transactions pass, and that those of the one before don't.
 
-An argument is the SQLSTATE for a connection that has the holder's name.
+An argument is the SQLSTATE for a connection that has the holder's name. PER_TRANSACTION=true says
+that the table ignores names.
 """
 
+import os
 import sys
 from contextlib import closing
 from typing import Any
@@ -30,11 +32,15 @@ def write(name: str, first: str = "") -> str:
     return "00000"
 
 
+beginnings = ["SELECT fencekv_use(%s)"]
+if os.environ.get("PER_TRANSACTION") != "true":
+    beginnings.append("SELECT set_config('application_name', %s, true)")
+
 with fencekv.Client(timeout=60) as kv:
     with kv.lock("reports/daily", ttl=3600) as a, postgres.register(a, connect) as late:
         pass
     with kv.lock("reports/daily", ttl=3600) as b, postgres.register(b, connect) as current:
-        for first in "SELECT fencekv_use(%s)", "SELECT set_config('application_name', %s, true)":
+        for first in beginnings:
             states = write(current, first), write(late, first), write("web")
             assert states == ("00000", "FK409", "FK428"), states
         for state in sys.argv[1:]:

@@ -222,7 +222,8 @@ def _mixes_names(*clients: Any) -> bool:
         cursor.execute(f"SELECT {expression}", arguments)
         return _fetch_value(cursor)
 
-    sessions = {(i, ask(i, "pg_backend_pid()")) for i in _TURNS}
+    # ProxySQL would answer a plain SELECT pg_backend_pid() itself.
+    sessions = {(i, ask(i, "pid FROM pg_backend_pid() pid")) for i in _TURNS}
     if len(sessions) == len({pid for _, pid in sessions}) == 2:
         return False  # each has its own
     get_name = "current_setting('application_name')"

@@ -152,6 +152,55 @@ final class OnPostgres extends OnAnyDatabase {
     }
   }
 
+  /** Trying the pool out must neither swallow the program's notifications, nor add any. */
+  public void checkNotifications() throws Exception {
+    for (boolean listens : List.of(true, false)) {
+      try (var pool = pool(2); Lease lease = lock("others")) {
+        if (listens) {
+          execute(pool, "LISTEN news; NOTIFY news");
+        }
+        try (Connection c = lease.fence(pool).getConnection()) {
+          expect(listens ? "1" : "0", read(new SingleConnectionDataSource(c, true),
+              "SELECT count(*) FROM pg_listening_channels()"));
+          expect(listens ? 1 : 0, c.unwrap(PGConnection.class).getNotifications().length);
+          copy(c);
+        }
+      }
+    }
+  }
+
+  /** Without a second connection, a direct one still shows the token itself, lease after lease. */
+  public void checkNoSecondConnection() throws Exception {
+    try (var pool = pool(2); Connection taken = pool.getConnection()) {
+      for (DataSource source : List.of(pool, pool, new SingleConnectionDataSource(taken, true))) {
+        try (Lease lease = lock("others"); Connection c = lease.fence(source).getConnection()) {
+          copy(c);
+        }
+      }
+    }
+  }
+
+  public void checkAtomicBatch() throws Exception {
+    expect("0", rowsAfterFailedBatch());
+  }
+
+  public void checkPartialBatch() throws Exception {
+    expect(false, rowsAfterFailedBatch().equals("0"));
+  }
+
+  private String rowsAfterFailedBatch() throws Exception {
+    try (var pool = pool(1); Lease lease = lock("others")) {
+      try (Connection c = lease.fence(pool).getConnection(); var batch = c.createStatement()) {
+        execute(c, "DELETE FROM others");
+        for (int i = -300; i <= 0; i++) { // the driver commits so many in parts
+          batch.addBatch("INSERT INTO others VALUES (1 / " + i + ")");
+        }
+        expect("22012", state(batch::executeBatch));
+      }
+      return read(pool, "SELECT count(*) FROM others");
+    }
+  }
+
   public void checkOutsideTransactions() throws Exception {
     expect("00000 00000 00000", outsideTransactions());
   }

@@ -6,6 +6,7 @@ import io.fencekv.LockOptions;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.Scanner;
@@ -21,7 +22,7 @@ class Worker {
   static final String URL = System.getenv("JDBC_URL");
 
   private final Fencekv kv = Fencekv.fromEnvironment();
-  private final DataSource shared = pool(4);
+  private DataSource shared = pool(4);
   private Lease held;
   private DataSource fenced;
   private Connection session;
@@ -40,6 +41,11 @@ class Worker {
   private void run(String line) throws Exception {
     if (line.startsWith("check")) {
       getClass().getMethod(line).invoke(this);
+      return;
+    }
+    if (line.startsWith("pool ")) {
+      String[] words = line.split(" ");
+      shared = filledPool(Integer.parseInt(words[1]), words[2]);
       return;
     }
     switch (line) {
@@ -106,6 +112,20 @@ class Worker {
     pool.setJdbcUrl(URL);
     pool.setMaximumPoolSize(size);
     pool.setMinimumIdle(0);
+    return pool;
+  }
+
+  /** Opens all connections first, so that a slow machine doesn't make the pool look used up. */
+  private static DataSource filledPool(int size, String url) throws SQLException {
+    HikariDataSource pool = pool(size);
+    pool.setJdbcUrl(url);
+    List<Connection> all = new ArrayList<>();
+    while (all.size() < size) {
+      all.add(pool.getConnection());
+    }
+    for (Connection connection : all) {
+      connection.close();
+    }
     return pool;
   }
 

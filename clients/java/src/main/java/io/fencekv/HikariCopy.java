@@ -32,6 +32,16 @@ final class HikariCopy implements DataSourceFactory {
     return Optional.empty();
   }
 
+  /** Reports whether this is HikariCP, and waiting for a second connection would be in vain. */
+  static boolean hasOneConnection(DataSource pool) {
+    try {
+      return of(pool).orElse(null) instanceof HikariCopy hikari
+          && hikari.get(pool, "MaximumPoolSize").equals(1);
+    } catch (ReflectiveOperationException e) {
+      return false;
+    }
+  }
+
   @Override
   public DataSource create(String user, String password) throws SQLException {
     try {

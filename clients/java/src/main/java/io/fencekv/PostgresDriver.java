@@ -2,10 +2,12 @@ package io.fencekv;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
 
 /** Asks PostgreSQL's driver for what JDBC doesn't say, without depending on it. */
 final class PostgresDriver {
-  /** The driver's own connection, and the process that has greeted it. A pooler makes one up. */
+  /** The driver's own connection, and the process ID in its greeting, which proves nothing. */
   record Greeting(Object connection, String pid) {}
 
   private PostgresDriver() {}
@@ -19,6 +21,21 @@ final class PostgresDriver {
       return new Greeting(own, type.getMethod("getBackendPID").invoke(own).toString());
     } catch (ReflectiveOperationException | SQLException e) {
       return null;
+    }
+  }
+
+  /** Returns the channels of new notifications. It sends nothing, and with -1 doesn't wait. */
+  static List<String> takeNotifications(Greeting greeting, int millis) throws SQLException {
+    try {
+      Object own = greeting.connection();
+      Object taken = own.getClass().getMethod("getNotifications", int.class).invoke(own, millis);
+      List<String> channels = new ArrayList<>();
+      for (Object notification : taken == null ? new Object[0] : (Object[]) taken) {
+        channels.add(get(notification, "getName").toString());
+      }
+      return channels;
+    } catch (ReflectiveOperationException e) {
+      throw e.getCause() instanceof SQLException failure ? failure : new SQLException(e);
     }
   }
 

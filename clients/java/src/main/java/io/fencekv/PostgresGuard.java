@@ -65,8 +65,22 @@ final class PostgresGuard implements SqlGuard {
 
   @Override
   public void start() {
+    lookForPooler(); // first, while the pool is most likely to have two connections free
     unblocker.setDaemon(true);
     unblocker.start();
+  }
+
+  private void lookForPooler() {
+    try {
+      Sql.retry(platform, pool, connection -> {
+        checkNoWrites(connection);
+        connection.setAutoCommit(true);
+        poolers.examine(connection, pool, platform);
+        return null;
+      });
+    } catch (SQLException e) { // as when a proxy refuses LISTEN
+      Log.warn("can't rule out a pooler for " + lease + ". Behind one, use --per-transaction", e);
+    }
   }
 
   @Override

@@ -1,5 +1,6 @@
 package io.fencekv;
 
+import io.fencekv.PostgresWitness.Sessions;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Collections;
@@ -9,6 +10,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.WeakHashMap;
+import javax.sql.DataSource;
 
 /** Finds out what poolers would do with a session's name. A lease tries each connection once. */
 final class PostgresPoolers {
@@ -18,39 +20,86 @@ final class PostgresPoolers {
   /** One reset may be the work of another client. */
   private static final int RESETS = 5;
 
+  /**
+   * Reads which connection has claimed the session, and then claims it. No query begins with the
+   * process ID, because ProxySQL would answer that itself.
+   */
+  private static final String CLAIM = """
+      SELECT current_setting('application_name'), pg_backend_pid(),
+        coalesce(current_setting('fencekv.client', true), ''),
+        set_config('fencekv.client', ?, false)""";
+
   /** Reads what the session has, and then marks it. */
   private static final String PROBE = """
-      SELECT pg_backend_pid(), current_setting('application_name'),
+      SELECT current_setting('application_name'), pg_backend_pid(),
         coalesce(current_setting('fencekv.probe', true), ''),
         set_config('application_name', ?, false), set_config('fencekv.probe', ?, false)""";
 
+  private static final String PROCESS = describeProcess();
+
   private final Map<Object, Boolean> tried = Collections.synchronizedMap(new WeakHashMap<>());
+  private volatile Sessions sessions = Sessions.UNKNOWN;
+
+  /** Must run first, with a connection of the pool in auto-commit mode. */
+  void examine(Connection connection, DataSource pool, Platform clock) throws SQLException {
+    sessions = PostgresWitness.examine(connection, pool, clock);
+  }
 
   /**
-   * Reports whether a name provably stays with this client, and reaches no other. The connection
-   * must be in auto-commit mode.
+   * Reports whether a name stays with this client, and reaches no other. The connection must be in
+   * auto-commit mode.
    */
   boolean keepNamePrivate(Connection connection) throws SQLException {
     PostgresDriver.Greeting greeting = PostgresDriver.greetingOf(connection);
     if (greeting == null) {
-      return tryOut(connection, null);
+      return followsAndRestores(connection,
+          Sql.row(connection, "SELECT current_setting('application_name')").get(0));
     }
     Boolean result = tried.get(greeting.connection());
     if (result == null) {
-      result = tryOut(connection, greeting.pid());
+      result = tryOut(connection, greeting);
       tried.put(greeting.connection(), result);
     }
     return result;
   }
 
-  private static boolean tryOut(Connection connection, String greeter) throws SQLException {
-    List<String> session =
-        Sql.row(connection, "SELECT pg_backend_pid(), current_setting('application_name')");
-    if (session.get(0).equals(greeter)) { // there is no pooler
+  /**
+   * Without a witness, a pooler shows only if it hands out another session than that of the
+   * greeting, or one that another connection has claimed. Then we distrust the whole pool.
+   */
+  private boolean tryOut(Connection connection, PostgresDriver.Greeting greeting)
+      throws SQLException {
+    String claim = claimOf(greeting);
+    List<String> session = Sql.row(connection, CLAIM, claim);
+    boolean greeted = session.get(1).equals(greeting.pid());
+    boolean shared = !session.get(2).isEmpty() && !session.get(2).equals(claim);
+    if (sessions == Sessions.UNKNOWN && (!greeted || shared)) {
+      sessions = Sessions.POOLED;
+      tried.clear();
+    }
+    if (greeted && sessions != Sessions.POOLED) {
       return true;
     }
+    return followsAndRestores(connection, session.get(0));
+  }
+
+  /** Is the same in all class loaders, because the applications of a server can share a pool. */
+  private static String claimOf(PostgresDriver.Greeting greeting) {
+    return PROCESS + " " + System.identityHashCode(greeting.connection());
+  }
+
+  private static String describeProcess() {
+    try {
+      ProcessHandle process = ProcessHandle.current();
+      return process.pid() + " " + process.info().startInstant().map(String::valueOf).orElse("");
+    } catch (SecurityException e) {
+      return UUID.randomUUID().toString();
+    }
+  }
+
+  private static boolean followsAndRestores(Connection connection, String before)
+      throws SQLException {
     boolean follows = followsClient(connection);
-    String before = session.get(1);
     PostgresNames.set(connection, follows ? before : PostgresNames.withoutTokens(before));
     return follows;
   }
@@ -63,13 +112,13 @@ final class PostgresPoolers {
   private static boolean followsClient(Connection connection) throws SQLException {
     String mark = "fencekv-" + UUID.randomUUID();
     Set<String> marked = new HashSet<>();
-    marked.add(Sql.row(connection, PROBE, mark, mark).get(0));
+    marked.add(Sql.row(connection, PROBE, mark, mark).get(1));
     int resets = 0;
     while (marked.size() < MAX_PROBES) {
       List<String> found = Sql.row(connection, PROBE, mark, mark);
-      if (!mark.equals(found.get(1)) || !found.get(2).isEmpty()) {
+      if (!mark.equals(found.get(0)) || !found.get(2).isEmpty()) {
         return false;
-      } else if (!marked.add(found.get(0)) && ++resets == RESETS) {
+      } else if (!marked.add(found.get(1)) && ++resets == RESETS) {
         return true;
       }
     }
