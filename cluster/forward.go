@@ -140,7 +140,7 @@ func (p *proposer) serveForwarded(payload []byte, answer transport.Answer) {
 		go p.serveInTurn(min(patience, maxPatience), c, done)
 		return
 	}
-	p.enqueue(time.Now().Add(min(patience, maxPatience)), c.Op.Kind(), entry, done)
+	p.enqueue(time.Now().Add(min(patience, maxPatience)), c.Op, entry, done)
 }
 
 func encodeForwarded(c *fsm.Command, patience time.Duration) []byte {

@@ -27,7 +27,7 @@ func TestGathering(t *testing.T) {
 			for range groups {
 				time.AfterFunc(back, func() {
 					for range c.comeBack {
-						if err := q.add(write, fsm.KindPut); err != nil {
+						if err := q.add(write, &fsm.Put{}); err != nil {
 							t.Error(err)
 						}
 					}

@@ -68,6 +68,9 @@ func (p *proposer) run() {
 		case first := <-p.queue.renewals:
 			g.renewals.add(first)
 			g.writes = renewals.awaitOthers(p.queue, nil)
+		case first := <-p.queue.reports:
+			g.renewals.add(first)
+			g.writes = renewals.awaitReports(p.queue, &g.renewals)
 		}
 		p.store.Unasked.Store(false)
 		open.newest = time.Now()
@@ -107,6 +110,7 @@ func (p *proposer) awaitSpace(open *underWay) {
 // beginGroup adds the waiting proposals to g, up to so many bytes, and gives them to Raft.
 func (p *proposer) beginGroup(g *group, space int) {
 	g.renewals.fill(p.queue.renewals)
+	g.renewals.fill(p.queue.reports)
 	renewals, bytes := len(g.renewals.claimed), g.renewals.size()
 	g.writes = p.queue.fillGroup(g.writes, raftfix.MaxGroup-min(1, renewals), space-bytes)
 	if !p.members.Transferring() {

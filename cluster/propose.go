@@ -55,14 +55,14 @@ func (p *proposer) startCommit(deadline time.Time, c *fsm.Command, done decided)
 		done(nil, err)
 		return lifetime.Refused{}
 	}
-	return p.enqueue(deadline, c.Op.Kind(), fsm.Encode(c), done)
+	return p.enqueue(deadline, c.Op, fsm.Encode(c), done)
 }
 
 // enqueue proposes the log entry of a command that has passed checkCommit. It keeps entry.
-func (p *proposer) enqueue(deadline time.Time, kind fsm.Kind, entry []byte, done decided) lifetime.Call {
+func (p *proposer) enqueue(deadline time.Time, op fsm.Op, entry []byte, done decided) lifetime.Call {
 	waiting := &proposal{proposer: p, entry: entry, began: time.Now(), done: done}
 	p.unproven.Store(true)
-	if err := p.queue.add(waiting, kind); err != nil {
+	if err := p.queue.add(waiting, op); err != nil {
 		done(nil, err)
 		return lifetime.Refused{}
 	}

@@ -24,27 +24,33 @@ type proposalQueue struct {
 	maxBytes int64
 	gatherer gatherer
 	renewals chan *proposal // they are small, so only their number counts
+	reports  chan *proposal // the renewals of reports, which can wait
 }
 
 func newProposalQueue(most int, maxBytes int64) *proposalQueue {
 	q := &proposalQueue{waiting: make(chan *proposal, most), maxBytes: memory.Share(maxBytes, 16), renewals: make(chan *proposal, maxPendingRenewals)}
+	q.reports = make(chan *proposal, maxPendingRenewals)
 	q.gatherer.complete = make(chan struct{}, 1)
 	return q
 }
 
 // add puts p into the queue, or refuses it. The last sixteenth is for releases, because a lock that
 // is not released keeps others waiting.
-func (q *proposalQueue) add(p *proposal, kind fsm.Kind) error {
-	if kind == fsm.KindRenew {
+func (q *proposalQueue) add(p *proposal, op fsm.Op) error {
+	if renewal, ok := op.(*fsm.Renew); ok {
+		queue := q.renewals
+		if fsm.IsReport(renewal.Resource) {
+			queue = q.reports
+		}
 		select {
-		case q.renewals <- p:
+		case queue <- p:
 			return nil
 		default:
 			return &Error{Reason: Overloaded, RetryAfter: time.Second}
 		}
 	}
 	most, maxBytes := cap(q.waiting), q.maxBytes
-	if kind != fsm.KindRelease {
+	if op.Kind() != fsm.KindRelease {
 		most -= most / 16
 		maxBytes -= maxBytes / 16
 	}
@@ -89,6 +95,7 @@ func (q *proposalQueue) refuseAll() {
 		select {
 		case p = <-q.waiting:
 		case p = <-q.renewals:
+		case p = <-q.reports:
 		default:
 			return
 		}

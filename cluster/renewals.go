@@ -21,6 +21,10 @@ const (
 	enoughRenewals = 256 // for an entry. A wait for more would slow down clients that catch up after an election
 )
 
+// reportSpacing is the time between two entries that only renew reports. Nothing waits for those, and an idle fleet
+// would otherwise cost a sync for each. The clients of 0.6.0 send a copy after 225 ms at the earliest.
+const reportSpacing = 100 * time.Millisecond
+
 // renewalGroup is the renewals that share one log entry.
 type renewalGroup struct {
 	claimed []*proposal
@@ -29,7 +33,8 @@ type renewalGroup struct {
 
 // renewalSchedule spaces those entries. The goroutine of the proposer owns it.
 type renewalSchedule struct {
-	nextAt time.Time // when the next entry is due, unless writes take it along
+	nextAt    time.Time // when the next entry is due, unless writes take it along
+	reportsAt time.Time // the same if it has only reports
 }
 
 // add adds p, unless its caller has given up.
@@ -41,7 +46,10 @@ func (g *renewalGroup) add(p *proposal) {
 
 // schedule sets the time of the entry that follows one with so many renewals.
 func (g *renewalSchedule) schedule(renewals int) {
-	if g.nextAt = time.Now(); renewals < enoughRenewals {
+	g.nextAt = time.Now()
+	g.reportsAt = g.nextAt
+	if renewals < enoughRenewals {
+		g.reportsAt = g.nextAt.Add(reportSpacing)
 		g.nextAt = g.nextAt.Add(min(time.Duration(renewals-1)*waitForRenewal, maxRenewalWait))
 	}
 }
@@ -56,6 +64,24 @@ func (g *renewalSchedule) awaitOthers(q *proposalQueue, writes []*proposal) []*p
 		}
 	}
 	return writes
+}
+
+// awaitReports waits until an entry of reports is due. Any other proposal takes them along: a renewal is added to
+// group, and a write is returned.
+func (g *renewalSchedule) awaitReports(q *proposalQueue, group *renewalGroup) (writes []*proposal) {
+	wait := time.Until(g.reportsAt)
+	if wait <= 0 || len(q.reports) >= enoughRenewals {
+		return nil
+	}
+	select {
+	case write := <-q.waiting:
+		return []*proposal{write}
+	case renewal := <-q.renewals:
+		group.add(renewal)
+		return g.awaitOthers(q, nil)
+	case <-time.After(wait):
+		return nil
+	}
 }
 
 // fill adds the renewals that are waiting, as far as they fit into the entry.

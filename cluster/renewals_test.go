@@ -111,3 +111,31 @@ func TestOnlyAStreamOfRenewalsWaits(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, an idle fleet costs a sync for each report, or a lock or a write waits for the reports.
+func TestReportsWaitForEachOther(t *testing.T) {
+	report := &fsm.Renew{Resource: "rollouts/app/@consumers/1"}
+	for name, c := range map[string]struct {
+		sinceLast time.Duration
+		next      fsm.Op // arrives 10 ms after the first report
+		want      time.Duration
+	}{
+		"a single report": {sinceLast: 5 * time.Second, next: report},
+		"a fleet":         {next: report, want: reportSpacing},
+		"a write":         {next: &fsm.Put{}, want: 10 * time.Millisecond},
+		"a lock":          {next: &fsm.Renew{Resource: "rollouts/app/@lock"}, want: 10 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := newProposalQueue(maxPending, maxPendingBytes)
+			var g renewalSchedule
+			g.schedule(1)
+			<-time.After(c.sinceLast)
+			defer time.AfterFunc(10*time.Millisecond, func() { _ = q.add(&proposal{}, c.next) }).Stop()
+			began := time.Now()
+			g.awaitReports(q, &renewalGroup{})
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: the entry is due after %s, want %s", name, got, c.want)
+			}
+		})
+	}
+}

@@ -46,6 +46,12 @@ func parseRolloutName(name string) (rolloutName, bool) {
 	return rolloutName{roleOther, folder, folder}, true
 }
 
+// IsReport reports whether key is the name of a consumer's report.
+func IsReport(key string) bool {
+	name, _ := parseRolloutName(key)
+	return name.role == roleReport
+}
+
 // RolloutGrant returns the grant on a tree that meets n, if n is about a report, a turn or the record or
 // lock of a pipeline. The caller needs all of its rights, which may come from several grants:
 //
