@@ -67,6 +67,10 @@ type Call struct {
 	// Deprecated: Use GetBody.
 	Open func() (io.ReadCloser, int64, error)
 
+	// traffic comes from the context in do. Whoever makes single tries sets it.
+	traffic traffic
+	// unhurried spares the node the pings during a Wait. Its silence then shows only in other calls, or at the deadline.
+	unhurried bool
 	// resent means that an earlier call with this RequestID may have taken effect.
 	resent bool
 	// store is the ID of the store that the revisions in the call come from; empty if it is not known.
@@ -147,6 +151,7 @@ func (c *Client) doTraced(ctx context.Context, op Call) (*Answer, error) {
 // do is Do for a call that states its scope and its wait.
 func (c *Client) do(ctx context.Context, op Call) (*Answer, error) {
 	start := time.Now()
+	op.traffic = trafficOf(ctx)
 	op.deadline = earlier(start.Add(c.cfg.Timeout+op.Wait), op.deadline) // a context would need a timer
 	if err := op.validate(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
@@ -213,7 +218,7 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 		case d.step == stepFail:
 			return last.answer, op.finalError(last.endpoint.url, last.err, false, s.inDoubt)
 		case s.inDoubt && op.AtMostOnce || ctx.Err() != nil || !time.Now().Before(op.deadline):
-		case d.pause == 0 || sleep(ctx, earlier(received.Add(patience), op.deadline), d.pause):
+		case d.pause == 0 || c.pause(ctx, op, earlier(received.Add(patience), op.deadline), d.pause):
 			continue
 		case !s.inDoubt && s.report.err != nil:
 			result = s.report
@@ -222,6 +227,17 @@ func (c *Client) repeat(ctx context.Context, op *Call, s retryState, start time.
 		}
 		return result.answer, op.finalError(result.endpoint.url, result.err, true, s.inDoubt)
 	}
+}
+
+// pause is sleep between two rounds of op. While all targets are silent, a patient call waits for the backoff instead.
+func (c *Client) pause(ctx context.Context, op *Call, until time.Time, usual time.Duration) bool {
+	if op.traffic != patient || !c.backoff.allSilent() {
+		return sleep(ctx, until, usual)
+	}
+	ctx, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+	c.backoff.wait(ctx, usual)
+	return ctx.Err() == nil
 }
 
 // validate finds mistakes that would make sending fail. If they were found later, the failure would

@@ -38,7 +38,8 @@ func (op *Call) needsCensus(ctx context.Context) bool {
 	if op.Endpoint != "" || op.Path == wire.RouteStatus || op.Path == wire.RouteLogin { // a census needs those
 		return false
 	}
-	return calltrace.WantsCensus(ctx) || op.compact != nil && op.compact.Op == link.Acquire || strings.HasPrefix(op.Path, wire.RouteAcquire)
+	acquires := op.compact != nil && op.compact.Op == link.Acquire || strings.HasPrefix(op.Path, wire.RouteAcquire)
+	return calltrace.WantsCensus(ctx) || acquires && !op.traffic.follows() // a report belongs to the store that is followed
 }
 
 // chooseCluster moves the client to the cluster that most of its endpoints belong to, before op takes a lock.

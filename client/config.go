@@ -100,6 +100,11 @@ type Client struct {
 	dials    dialTurns
 	putting  *putTurns
 
+	// See traffic.
+	backoff    *patientBackoff
+	budget     connectionBudget
+	urgentHTTP *urgentRequests
+
 	census   atomic.Pointer[census] // nil before the first lock
 	counting chan struct{}          // holds a value while a call updates census
 
@@ -148,6 +153,7 @@ func New(cfg Config) (*Client, error) {
 	c.links = &links{client: c, to: make(map[target]*upgrade)}
 	c.reservedLinks = &links{client: c, to: make(map[target]*upgrade)}
 	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)
+	c.backoff, c.urgentHTTP = newPatientBackoff(c.endpoints), newUrgentRequests(&c.budget)
 	if isDefault {
 		c.dialer = newDialer(c.endpoints)
 	}
@@ -189,6 +195,7 @@ func (e plaintextError) Error() string {
 func (c *Client) Close() {
 	c.links.close()
 	c.reservedLinks.close()
+	c.urgentHTTP.close()
 	c.reservedHTTP.closeIdleConnections()
 	c.http.CloseIdleConnections()
 	c.dialer.closeIdleConnections()

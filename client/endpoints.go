@@ -188,6 +188,22 @@ func (e *endpoints) overtake(slow, fast target) {
 	}
 }
 
+// replaceCurrent makes the calls that stay at a listed target use to, if they would go to from.
+func (e *endpoints) replaceCurrent(from, to target) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.current == from && slices.Contains(e.listed, to) {
+		e.current = to
+	}
+}
+
+// followable returns all targets that following may use.
+func (e *endpoints) followable() []target {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.untried(routing{prefer: sameNode}, nil)
+}
+
 // markFaulty notes that t is silent, or can't serve this client.
 func (e *endpoints) markFaulty(t target) {
 	e.mu.Lock()

@@ -150,14 +150,14 @@ const unnamedStore = "unnamed"
 // does not get in contact with the cluster, run reads all keys again. Only the leader can answer
 // that, so it shows whether there is contact.
 func (f *follower) run(ctx context.Context) error {
-	calls, cancel := withoutDeadline(ctx)
+	calls, cancel := withoutDeadline(withTraffic(ctx, patient))
 	defer cancel()
 	defer f.grace.stop()
 	pause := newBackoff(100*time.Millisecond, 5*time.Second)
-	for ctx.Err() == nil {
+	for kind := prompt; ctx.Err() == nil; kind = patient {
 		var err error
 		if !f.watch.live {
-			err = f.read(calls)
+			err = f.read(calls, kind)
 		} else if f.watch.store == "" {
 			f.watch.store = unnamedStore
 		}
@@ -170,14 +170,14 @@ func (f *follower) run(ctx context.Context) error {
 		if f.watch.live || errors.Is(err, errContactLost) {
 			pause.Reset()
 		}
-		waitFor(ctx, pause.NextBackOff())
+		f.watch.client.backoff.wait(ctx, pause.NextBackOff())
 	}
 	return ctx.Err()
 }
 
 // read reads all keys and shows them, or reports why it can't.
-func (f *follower) read(ctx context.Context) error {
-	t, err := f.watch.client.Tree(ctx, f.watch.prefix)
+func (f *follower) read(ctx context.Context, kind traffic) error {
+	t, err := f.watch.client.Tree(withTraffic(ctx, kind), f.watch.prefix)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -12,16 +12,24 @@ import (
 //
 //  1. After each hedgeAfter, one more node gets a copy.
 //  2. A node whose copy has failed gets the next one after a short pause.
-//  3. A node that stays silent for repeatAfter gets another one, over a new connection.
+//  3. A node that stays silent for repeatAfter gets another one, over a new connection if the budget has one.
 //
 // The first copy that the store decides on counts, and later calls go to its node. test/clients/contract
 // holds every client to this.
 
 func (l *Lease) hedgeAfter() time.Duration {
+	if l.traffic == patient {
+		return reportHedgeAfter
+	}
 	return min(max(l.ttl/20, 100*time.Millisecond), time.Second)
 }
 
-func (l *Lease) repeatAfter() time.Duration { return max(l.ttl/6, 250*time.Millisecond) }
+func (l *Lease) repeatAfter() time.Duration {
+	if l.traffic == patient { // when all others have had a copy
+		return reportHedgeAfter * time.Duration(len(l.client.endpoints.all()))
+	}
+	return max(l.ttl/6, 250*time.Millisecond)
+}
 
 // hedge waits for first, a renewal that went to node at sent, and sends copies meanwhile. It returns when the
 // store has decided on one, or when all have failed. The others continue, and so find out which nodes are faulty.
@@ -55,7 +63,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 		tried := slices.Collect(maps.Keys(due))
 		next := slices.MinFunc(tried, func(a, b target) int { return due[a].Compare(due[b]) })
 		at := due[next]
-		if fresh, _ := l.client.endpoints.next(routing{}, tried); due[fresh].IsZero() && !at.Before(widenAt) {
+		if fresh, _ := l.client.endpoints.next(l.routing(), tried); due[fresh].IsZero() && !at.Before(widenAt) {
 			next, at = fresh, widenAt
 		}
 		if at.Before(busyUntil) {
@@ -66,7 +74,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			return ctx.Err()
 		case e := <-ended:
 			if e.err == nil && e.node != node {
-				l.client.endpoints.overtake(node, e.node)
+				l.moveOn(node, e.node)
 			}
 			if open--; e.err == nil || leaseEnded(e.err) || open == 0 {
 				return e.err
@@ -85,9 +93,26 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 				widenAt = now.Add(l.hedgeAfter())
 			}
 			start(next, now, func() error {
-				l.client.renewalLinks(next, l.client.AuthToken()).replaceIfSilent(ctx, next)
+				l.linksTo(next).replaceIfSilent(ctx, next)
 				return l.renewAtNode(ctx, next)
 			})
 		}
 	}
+}
+
+// moveOn makes the later calls of the lease's traffic go to fast, if they would go to slow.
+func (l *Lease) moveOn(slow, fast target) {
+	if l.traffic == patient {
+		l.client.endpoints.replaceCurrent(slow, fast)
+	} else {
+		l.client.endpoints.overtake(slow, fast)
+	}
+}
+
+// linksTo returns the links over which the renewals reach endpoint.
+func (l *Lease) linksTo(endpoint target) *links {
+	if l.traffic == patient {
+		return l.client.links
+	}
+	return l.client.renewalLinks(endpoint, l.client.AuthToken())
 }

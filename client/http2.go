@@ -66,8 +66,8 @@ func coalescing(dial dialFunc) dialFunc {
 
 // coalesceHTTP2 lets the requests on a connection share system calls, if it carries many at once.
 func coalesceHTTP2(conn net.Conn) {
-	if secure, ok := conn.(*tls.Conn); ok {
-		if inner, ok := secure.NetConn().(*coalesce.Conn); ok && secure.ConnectionState().NegotiatedProtocol == "h2" {
+	if speaksHTTP2(conn) {
+		if inner, ok := conn.(*tls.Conn).NetConn().(*coalesce.Conn); ok {
 			inner.Start()
 		}
 	}

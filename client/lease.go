@@ -32,6 +32,7 @@ type Lease struct {
 	ttl       time.Duration
 	grace     time.Duration
 	horizon   time.Duration // limits remaining, unless it is 0; see pace
+	traffic   traffic       // urgent, or patient for a report
 	isSlot    bool
 	releaseID string // request ID of the release, the same for every call of Release
 
@@ -41,6 +42,7 @@ type Lease struct {
 	mu        sync.Mutex    // guards the fields below
 	lastSent  time.Time     // when the last answered request was sent; use sentAt to count from it
 	remaining time.Duration // how long the lease lasted from then on, according to the answer
+	lastCalls int           // how many of reportLastCalls have been used since then
 	renewErr  error         // of the last renewal; nil if it succeeded
 	timer     *time.Timer   // calls endIfExpired; nil while the renewer or renewTogether watches the time
 
@@ -50,7 +52,7 @@ type Lease struct {
 // newLease returns the lease for an acquire that was sent at sent and answered with granted.
 func newLease(ctx context.Context, c *Client, granted *Granted, sent time.Time, o LockOptions) *Lease {
 	l := &Lease{
-		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, isSlot: o.Slots > 0, releaseID: newBriefID(),
+		client: c, granted: *granted, ttl: o.TTL, grace: o.Grace, traffic: urgent, isSlot: o.Slots > 0, releaseID: newBriefID(),
 		lastSent: sent, remaining: time.Duration(granted.RemainingMs) * time.Millisecond,
 	}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
@@ -161,7 +163,7 @@ func (l *Lease) scheduleRenewal(err error) {
 		if l.pause == nil {
 			l.pause = l.newBackoff()
 		}
-		pause = l.pause.NextBackOff()
+		pause = min(l.pause.NextBackOff(), l.untilLastCall())
 	}
 	l.client.renewer.finish(l, pause)
 }
@@ -177,7 +179,7 @@ func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 // The lease is over only if leaseEnded is true for the error. After any other error, for example a
 // lost answer, the renewal may have succeeded or not.
 func (l *Lease) renew(ctx context.Context) error {
-	node := l.client.nextEndpoint()
+	node, _ := l.client.endpoints.next(l.routing(), nil)
 	return l.hedge(ctx, node, nil, time.Now(), func() error { return l.renewAtNode(ctx, node) })
 }
 
@@ -185,7 +187,7 @@ func (l *Lease) renew(ctx context.Context) error {
 // would name the old end of the lease.
 func (l *Lease) renewAtNode(ctx context.Context, node target) error {
 	op := newCompact(&link.Call{Op: link.Renew, Key: l.granted.Resource, LeaseID: l.granted.LeaseID})
-	op.WithRequestID, op.RequestID = true, NewRequestID()
+	op.WithRequestID, op.RequestID, op.traffic = true, NewRequestID(), l.nextTraffic()
 	a, err := l.client.try(ctx, &op, node)
 	return l.noteRenewal(node, a, err)
 }
@@ -205,6 +207,7 @@ func (l *Lease) noteRenewal(node target, a *Answer, err error) error {
 	l.renewErr = err
 	if err == nil && !a.Sent.Before(l.lastSent) { // a later copy may have overtaken this one
 		l.lastSent, l.remaining = a.Sent, time.Duration(remainingMs)*time.Millisecond
+		l.lastCalls = 0
 		if l.horizon > 0 {
 			l.remaining = min(l.remaining, l.horizon)
 		}

@@ -13,14 +13,15 @@ import (
 
 // linkCall is one try of a call over a link.
 type linkCall struct {
-	conn     *linkConn
-	deadline time.Time
-	op       link.Op    // of a compact call
-	request  *link.Call // belongs to the caller
-	lane     *lane
-	cost     int
-	id       uint32
-	done     chan struct{} // gets one value, when the caller may continue
+	conn      *linkConn
+	deadline  time.Time
+	op        link.Op    // of a compact call
+	request   *link.Call // belongs to the caller
+	lane      *lane
+	cost      int
+	unhurried bool // see Call
+	id        uint32
+	done      chan struct{} // gets one value, when the caller may continue
 
 	// Guarded by conn.mu.
 	received uint64 // conn.received when the call was sent
@@ -75,7 +76,7 @@ func (call *linkCall) sendRequest(r *http.Request, op *Call) error {
 	}
 	call.lane, call.cost = &call.conn.requests, link.Cost(len(payload), r.ContentLength)
 	if op.Wait > 0 {
-		call.lane = &call.conn.waits
+		call.lane, call.unhurried = &call.conn.waits, op.unhurried
 	}
 	alone, err := call.conn.start(r.Context(), call, link.KindRequest, payload)
 	if err != nil {

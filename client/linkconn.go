@@ -49,12 +49,14 @@ func (l *lane) wakeOne() {
 // linkConn is the client's end of a link. It matches answers with calls, and ends the calls that
 // get none.
 type linkConn struct {
-	frames   *link.Conn
-	store    string // ID of the node's store; empty if the node names none
-	opened   time.Time
-	maxQuiet int         // value of quiet at which the link counts as broken
-	retired  atomic.Bool // it accepts no more calls; changes only under mu
-	spare    sync.Pool   // of *linkCall, see Answer.recycle
+	frames      *link.Conn
+	store       string // ID of the node's store; empty if the node names none
+	opened      time.Time
+	maxQuiet    int               // value of quiet at which the link counts as broken
+	retired     atomic.Bool       // it accepts no more calls; changes only under mu
+	budget      *connectionBudget // for replacing it; set before the first call
+	lacksConfig atomic.Bool       // the node is older than 0.7.0, and serves configuration only over plain HTTP
+	spare       sync.Pool         // of *linkCall, see Answer.recycle
 
 	holders  lane // renewals and releases
 	compact  lane // other compact calls
@@ -65,7 +67,7 @@ type linkConn struct {
 	node       *link.Node
 	calls      map[uint32]*linkCall // that the node has not ended; nil after close
 	wanted     int                  // calls whose caller has not given up
-	unanswered int                  // calls whose answer has not begun
+	unanswered int                  // calls whose answer is due and has not begun
 	crowded    bool                 // the newest call began while another had no answer
 	lastID     uint32
 	received   uint64      // number of frames
@@ -110,10 +112,11 @@ func (c *linkConn) start(ctx context.Context, call *linkCall, kind link.Kind, pa
 	if err := c.awaitPlace(ctx, call); err != nil {
 		return false, err
 	}
+	others := c.unanswered
 	c.queue(call, kind, payload)
 	// Callers that were answered together come back together, so the first of them is not alone.
-	alone = c.unanswered == 1 && !c.crowded
-	c.crowded = c.unanswered > 1
+	alone = others == 0 && !c.crowded
+	c.crowded = others > 0
 	if !alone {
 		c.frames.FlushSoon()
 	}
@@ -137,7 +140,7 @@ func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
 		c.lastID++
 	}
 	call.id, call.received = c.lastID, c.received
-	if c.askedAt.IsZero() {
+	if c.askedAt.IsZero() && !call.unhurried {
 		c.askedAt = call.answer.Sent
 	}
 	call.lane.calls--
@@ -147,7 +150,9 @@ func (c *linkConn) queue(call *linkCall, kind link.Kind, payload []byte) {
 	}
 	c.calls[call.id], c.idle = call, 0
 	c.wanted++
-	c.unanswered++
+	if !call.unhurried {
+		c.unanswered++
+	}
 	c.expireBy(call.deadline)
 	c.frames.Queue(link.Frame{Kind: kind, ID: call.id, Payload: payload})
 }
@@ -197,6 +202,14 @@ func (c *linkConn) retire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.retired.Store(true)
+	c.closeIfUnused()
+}
+
+// replace is retire for a link that is slow or of no use at the moment. It does nothing if the budget is used up.
+func (c *linkConn) replace() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.retireFromBudget()
 	c.closeIfUnused()
 }
 
@@ -311,8 +324,7 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 			call.stream = link.NewStream(c.frames, call.id, math.MaxInt64)
 		}
 		call.stream.Expect(announcedLength(call.head.Header))
-		call.answered = true
-		c.unanswered--
+		c.noteAnswer(call)
 		call.wake(nil)
 	default:
 		return link.ErrProtocol
@@ -320,12 +332,17 @@ func (c *linkConn) beginAnswer(call *linkCall, f link.Frame) error {
 	return nil
 }
 
+func (c *linkConn) noteAnswer(call *linkCall) {
+	if !call.answered && !call.unhurried {
+		c.unanswered--
+	}
+	call.answered = true
+}
+
 // end forgets a call that the node has ended.
 func (c *linkConn) end(call *linkCall, err error) {
 	delete(c.calls, call.id)
-	if !call.answered {
-		c.unanswered--
-	}
+	c.noteAnswer(call)
 	call.lane.calls++
 	call.lane.bytes += call.cost
 	call.lane.wakeOne()
@@ -340,7 +357,7 @@ func (c *linkConn) abandon(call *linkCall, err error) {
 	}
 	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errPaused)
 	if timedOut && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
-		c.retired.Store(true) // the next try must not vanish in the same connection
+		c.retireFromBudget() // the next try must not vanish in the same connection
 	}
 	c.frames.Send(link.Frame{Kind: link.KindCancel, ID: call.id})
 	call.finish(err)
@@ -352,6 +369,12 @@ func (c *linkConn) expireBy(deadline time.Time) {
 	if c.expireAt.IsZero() || deadline.Before(c.expireAt) {
 		c.expireAt = deadline
 		c.expirer.Reset(max(time.Until(deadline), deadlineStep))
+	}
+}
+
+func (c *linkConn) retireFromBudget() {
+	if !c.retired.Load() && c.budget.spend() {
+		c.retired.Store(true)
 	}
 }
 

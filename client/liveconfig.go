@@ -118,7 +118,7 @@ func (l *LiveConfig[T]) Close() {
 }
 
 func (l *LiveConfig[T]) start(ctx context.Context) error {
-	answer, err := l.source.read(ctx)
+	answer, err := l.source.read(withTraffic(ctx, prompt))
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
@@ -152,8 +152,8 @@ func (l *LiveConfig[T]) useCache() bool {
 }
 
 func (l *LiveConfig[T]) run() {
-	for {
-		answer, err := l.source.next(l.open)
+	for ctx := withTraffic(l.open, patient); ; {
+		answer, err := l.source.next(ctx)
 		switch {
 		case l.open.Err() != nil:
 			return

@@ -24,15 +24,12 @@ func (r *Reporter) leave(orderly bool) {
 	r.mu.Lock()
 	r.stopDelay()
 	r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), reportPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
-	if r.key.isCutOff() { // don't keep the program waiting
-		cancel()
-	}
 	r.key.flush(ctx) // a rollout must not miss a refusal
-	var farewell func(token uint64)
+	var farewell func(context.Context, uint64)
 	if orderly {
-		farewell = func(token uint64) { r.sayStopped(ctx, token) }
+		farewell = r.sayStopped
 	}
 	_ = r.key.remove(ctx, farewell) // if this fails, the key ends with its TTL
 }

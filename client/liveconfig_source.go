@@ -14,7 +14,7 @@ import (
 )
 
 // configSource asks the nodes for the document that a consumer may run. Its methods return a nil answer if
-// nothing has changed, and each error is a CutOffError.
+// nothing has changed, and each error is a CutOffError or that of the context.
 type configSource struct {
 	client *Client
 	query  url.Values
@@ -54,14 +54,18 @@ func (s *configSource) next(ctx context.Context) (*configAnswer, error) {
 			return answer, nil
 		}
 	}
-	waitFor(ctx, s.pause.NextBackOff())
+	s.client.backoff.wait(ctx, s.pause.NextBackOff())
+	if err := ctx.Err(); err != nil { // a call that fails would send the farewell to another node
+		return nil, err
+	}
 	return s.read(ctx) // one broken poll doesn't mean that contact is lost
 }
 
 // poll makes one try, because a second one would begin the whole wait again.
 func (s *configSource) poll(ctx context.Context) (*configAnswer, error) {
 	op := s.newCall()
-	op.Wait = admissionWait
+	op.Wait, op.traffic = admissionWait, patient
+	op.unhurried = true // the renewals of the report notice a frozen node
 	op.Query.Set("wait", op.Wait.String())
 	node, _ := s.client.endpoints.next(op.routing(), nil)
 	a, err := s.client.try(ctx, &op, node)

@@ -123,6 +123,9 @@ func (c *Client) Lock(ctx context.Context, resource string, o LockOptions) (*Lea
 	if err := o.normalize(); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
+	if trafficOf(ctx) != ordinary { // the context comes from a Gate
+		ctx = withTraffic(ctx, ordinary)
+	}
 	end, pause := time.Now().Add(o.Wait), newBackoff(100*time.Millisecond, 2*time.Second)
 	request := wire.Acquire{
 		Holder: o.Holder, TTLMs: o.TTL.Milliseconds(), WaitMs: o.Wait.Milliseconds(),

@@ -50,6 +50,7 @@ type Registration struct {
 	value   *[]byte       // the newest one; nil before the first
 	stored  *[]byte       // what the key has as long as lease lasts; nil if that is not known
 	lease   *Lease        // of the last put that succeeded; may have ended
+	prompt  bool          // the next put skips the backoff
 	running bool          // there is a goroutine in run
 	putting bool          // it waits for the store
 	err     error         // of the last put
@@ -58,12 +59,24 @@ type Registration struct {
 
 // pace says how soon a registration makes up for a lost key.
 type pace struct {
+	traffic traffic // urgent or patient
 	// horizon is the longest time for which it trusts a renewal. It renews after a third of that, and
 	// puts the key again at the end.
 	horizon time.Duration
+	// maxFault is the longest pause after a put that the store has not decided on.
+	maxFault time.Duration
 	// The pauses after a lasting refusal grow from the first to the second.
 	minRefused, maxRefused time.Duration
 }
+
+var (
+	registrationPace = pace{
+		traffic: urgent, horizon: 4500 * time.Millisecond, maxFault: 300 * time.Millisecond,
+		minRefused: 2 * time.Second, maxRefused: 30 * time.Second,
+	}
+	// No request depends on a report, and many programs have no right to one. So it takes its time.
+	reportPace = pace{traffic: patient, horizon: DefaultTTL, maxFault: maxPatientPause, minRefused: 30 * time.Second, maxRefused: 5 * time.Minute}
+)
 
 // doubtfulPut is a put that may have taken effect, or still may.
 type doubtfulPut struct {
@@ -90,7 +103,7 @@ func (c *Client) Register(name string, value []byte, o RegisterOptions) (*Regist
 	case o.TTL < MinTTL || o.TTL > MaxTTL:
 		return nil, fmt.Errorf("client: TTL %s must be %s to %s", o.TTL, MinTTL, MaxTTL)
 	}
-	r := c.newRegistration(wire.RegisteredKey(name, value), wire.TTLHolder, o, pace{4500 * time.Millisecond, 2 * time.Second, 30 * time.Second})
+	r := c.newRegistration(wire.RegisteredKey(name, value), wire.TTLHolder, o, registrationPace)
 	r.Update(value)
 	return r, nil
 }
@@ -110,10 +123,17 @@ func (r *Registration) Key() string { return r.key }
 
 // Update replaces the value in the background. The key stays the same. While the store refuses the new
 // value, the old one stays listed.
-func (r *Registration) Update(value []byte) {
+func (r *Registration) Update(value []byte) { r.update(value, false) }
+
+// update is Update. With isPrompt, the put skips the backoff of patient traffic.
+func (r *Registration) update(value []byte, isPrompt bool) {
 	r.edit(func() {
-		if r.value == nil || !bytes.Equal(*r.value, value) {
-			r.value = new(append([]byte{}, value...))
+		if r.value != nil && bytes.Equal(*r.value, value) {
+			return
+		}
+		r.value, r.prompt = new(append([]byte{}, value...)), r.prompt || isPrompt
+		if isPrompt && r.isCutOffLocked() && !r.client.backoff.allSilent() { // it is from before the backoff
+			r.err = nil
 		}
 	})
 }
@@ -140,8 +160,11 @@ func (r *Registration) Close() error {
 }
 
 // remove ends the registration and its key. It first calls farewell, if that is set and the key may exist.
-func (r *Registration) remove(ctx context.Context, farewell func(token uint64)) error {
+func (r *Registration) remove(ctx context.Context, farewell func(ctx context.Context, token uint64)) error {
 	r.edit(func() { r.close(errClosed) })
+	if r.pace.traffic == patient {
+		ctx = withTraffic(ctx, prompt)
+	}
 	var lease *Lease
 	var doubt *doubtfulPut
 	err := r.await(ctx, func() bool {
@@ -152,7 +175,7 @@ func (r *Registration) remove(ctx context.Context, farewell func(token uint64)) 
 	})
 	if lease != nil {
 		if farewell != nil {
-			farewell(lease.Token())
+			farewell(ctx, lease.Token())
 		}
 		err = r.release(ctx, lease)
 	}
@@ -174,7 +197,7 @@ func (r *Registration) remove(ctx context.Context, farewell func(token uint64)) 
 // release makes short tries, so that a silent node doesn't use up the time.
 func (r *Registration) release(ctx context.Context, lease *Lease) error {
 	end, _ := ctx.Deadline()
-	for pause := newFaultBackoff(); ; {
+	for pause := newFaultBackoff(registrationPace); ; {
 		try, cancel := context.WithTimeout(ctx, time.Second)
 		err := lease.Release(try)
 		cancel()
@@ -196,7 +219,7 @@ func (r *Registration) flush(ctx context.Context) {
 func (r *Registration) isCutOff() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.err != nil && !isRefusal(r.err)
+	return r.isCutOffLocked()
 }
 
 // edit changes the fields under r.mu. Then it wakes those who wait, and starts run if there is work.
@@ -236,6 +259,8 @@ func (r *Registration) await(ctx context.Context, done func() bool) error {
 }
 
 // The callers of the methods below hold r.mu.
+
+func (r *Registration) isCutOffLocked() bool { return r.err != nil && !isRefusal(r.err) }
 
 func (r *Registration) isListed() bool {
 	return r.stored == r.value && r.lease != nil && r.lease.ctx.Err() == nil

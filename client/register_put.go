@@ -26,10 +26,18 @@ func (r *Registration) run() {
 		if retries.isNews(err) && r.onError != nil && r.open.Err() == nil {
 			r.onError(err)
 		}
-		paused, cancel := context.WithTimeout(r.open, retries.pauseAfter(err))
+		paused, cancel := r.beginPause(retries.pauseAfter(err))
 		_ = r.await(paused, func() bool { return r.value != value && !refusesEveryValue(err) }) // or the pause is over
 		cancel()
 	}
+}
+
+// beginPause returns a context that ends when the next put is due.
+func (r *Registration) beginPause(usual time.Duration) (context.Context, context.CancelFunc) {
+	if r.pace.traffic == patient && r.isCutOff() {
+		return r.client.backoff.beginPause(r.open, usual)
+	}
+	return context.WithTimeout(r.open, usual)
 }
 
 // hasWork reports whether run must continue. If not, the next edit may start it again.
@@ -42,9 +50,13 @@ func (r *Registration) hasWork() bool {
 
 // putNewest puts the newest value and notes the result.
 func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err error) {
+	kind := r.pace.traffic
 	r.edit(func() {
 		if err = context.Cause(r.open); err == nil {
 			value, r.stored, r.putting = r.value, nil, true
+		}
+		if r.prompt {
+			kind, r.prompt = prompt, false
 		}
 	})
 	if err != nil {
@@ -52,7 +64,7 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 	}
 	request := r.request
 	request.SetValue(*value)
-	lease, err := r.put(request, patience)
+	lease, err := r.put(request, kind, patience)
 	r.edit(func() {
 		r.putting, r.err = false, err
 		if unknown, ok := errors.AsType[*UnknownError](err); ok {
@@ -72,9 +84,14 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 
 // put makes one short call, because the pauses within a long one would miss the return of the store. Close
 // doesn't interrupt it, or nobody would know the lease. It returns a lease if there is one to release.
-func (r *Registration) put(request wire.Acquire, patience time.Duration) (*Lease, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (r *Registration) put(request wire.Acquire, kind traffic, patience time.Duration) (*Lease, error) {
+	ctx, cancel := context.WithTimeout(withTraffic(context.Background(), kind), patience)
 	defer cancel()
+	defer context.AfterFunc(r.open, func() {
+		if kind == patient && r.client.backoff.allSilent() { // the farewell must not wait for the backoff
+			cancel()
+		}
+	})()
 	granted, a, err := r.client.acquire(ctx, r.key, request, "", "", nil)
 	if err != nil {
 		return nil, err
@@ -83,6 +100,7 @@ func (r *Registration) put(request wire.Acquire, patience time.Duration) (*Lease
 		return nil, errors.New("client: the key has expired before the store's response arrived")
 	}
 	l := newLease(r.open, r.client, granted, a.Sent, LockOptions{TTL: r.pace.horizon})
+	l.traffic = r.pace.traffic
 	l.horizon, l.remaining = r.pace.horizon, min(l.remaining, r.pace.horizon)
 	if err = l.start(ctx); err != nil {
 		l.cancel(err)
@@ -101,13 +119,13 @@ type putRetries struct {
 
 func newPutRetries(p pace) *putRetries {
 	return &putRetries{
-		fault: newFaultBackoff(), obstacle: newBackoff(250*time.Millisecond, time.Second), refusal: newBackoff(p.minRefused, p.maxRefused),
+		fault: newFaultBackoff(p), obstacle: newBackoff(250*time.Millisecond, max(time.Second, p.maxFault)), refusal: newBackoff(p.minRefused, p.maxRefused),
 		quietUntil: time.Now().Add(p.horizon),
 	}
 }
 
-func newFaultBackoff() *backoff.ExponentialBackOff {
-	return newBackoff(50*time.Millisecond, 300*time.Millisecond)
+func newFaultBackoff(p pace) *backoff.ExponentialBackOff {
+	return newBackoff(50*time.Millisecond, p.maxFault)
 }
 
 func (p *putRetries) pauseAfter(err error) time.Duration {

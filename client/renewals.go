@@ -32,7 +32,7 @@ type renewal struct {
 var spareRenewals = sync.Pool{New: func() any { return new(renewal) }}
 
 // renewTogether renews the leases with one goroutine and one system call. It only handles prompt
-// successes on a link. Any other renewal continues in its own goroutine.
+// successes of urgent leases on a link. Any other renewal continues in its own goroutine.
 func (c *Client) renewTogether(leases []*Lease) {
 	// In the order of their grants, leases are close in memory, here and in the store.
 	slices.SortFunc(leases, func(a, b *Lease) int { return cmp.Compare(a.Token(), b.Token()) })
@@ -50,10 +50,13 @@ func (c *Client) renewTogether(leases []*Lease) {
 		}
 	}
 	endpoint, token := c.nextEndpoint(), c.AuthToken()
-	conn := c.renewalLinks(endpoint, token).current(endpoint, token)
+	var conn *linkConn
+	if slices.ContainsFunc(leases, func(l *Lease) bool { return l.traffic == urgent }) {
+		conn = c.renewalLinks(endpoint, token).current(endpoint, token)
+	}
 	ids, started := randomid.Many(len(leases)), make([]*renewal, 0, len(leases))
 	for i, l := range leases {
-		if conn != nil && l.ctx.Err() == nil {
+		if conn != nil && l.traffic == urgent && l.ctx.Err() == nil {
 			r := spareRenewals.Get().(*renewal)
 			*r = renewal{lease: l, token: token}
 			if r.queue(conn, endpoint, ids[i], sent) {
@@ -129,7 +132,7 @@ func (r *renewal) finish(err error) error {
 		return l.renewUnlessEnded()
 	}
 	op := newCompact(&r.request)
-	op.WithRequestID, op.RequestID = true, r.request.RequestID
+	op.WithRequestID, op.RequestID, op.traffic = true, r.request.RequestID, l.traffic
 	endpoint := call.answer.endpoint
 	a, err := l.client.finishTry(l.ctx, &op, endpoint, r.token, call.answer.Sent, call.deadline, call, err)
 	return l.noteRenewal(endpoint, a, err)

@@ -32,6 +32,7 @@ type renewer struct {
 	queue    leaseQueue // the leases that are not due, and some that have ended
 	overdue  []*Lease   // those that wait because of maxRenewing, in order
 	renewing int
+	urgent   int         // how many of the leases need the reserved connection
 	timer    *time.Timer // calls run while there are leases
 	wakeAt   time.Time   // of timer
 
@@ -50,6 +51,9 @@ func (r *renewer) add(l *Lease) {
 		r.timer = time.AfterFunc(clockCheckInterval, func() { r.run(c) })
 	}
 	r.leases[l] = struct{}{}
+	if l.traffic == urgent {
+		r.urgent++
+	}
 	r.queue.add(l, l.rest())
 	r.wakeIfDue()
 }
@@ -59,6 +63,9 @@ func (r *renewer) remove(l *Lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.leases, l)
+	if l.traffic == urgent {
+		r.urgent--
+	}
 	if len(r.queue) > 2*len(r.leases) {
 		r.queue = slices.DeleteFunc(r.queue, func(q queuedLease) bool { return q.lease.ctx.Err() != nil })
 		heap.Init(&r.queue)
@@ -80,7 +87,9 @@ func (r *renewer) run(c *Client) {
 	if now.Sub(r.checked) >= clockCheckInterval {
 		r.checkClocks(now, c.wallTime)
 		r.renewing = 0
-		go c.reserveConnection()
+		if r.urgent > 0 {
+			go c.reserveConnection()
+		}
 	}
 	if len(r.queue) > 0 && !r.queue[0].due.After(now) {
 		for len(r.queue) > 0 && r.queue[0].due.Sub(now) < renewEarly {

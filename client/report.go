@@ -89,9 +89,8 @@ func (c *Client) NewReporter(o ReporterOptions) *Reporter {
 			o.OnError(err)
 		}
 	}
-	// No request depends on a report, and many programs have no right to one. So it takes its time.
 	r.key = c.newRegistration(key, fmt.Sprintf("%.64s", oneLine(o.Name)),
-		RegisterOptions{TTL: DefaultTTL, ContentType: wire.TypeJSON, OnError: onError}, pace{DefaultTTL, 30 * time.Second, 5 * time.Minute})
+		RegisterOptions{TTL: DefaultTTL, ContentType: wire.TypeJSON, OnError: onError}, reportPace)
 	return r
 }
 
@@ -141,18 +140,24 @@ func (r *Reporter) Close() {
 	r.stopDelay()
 	orderly := r.newest.State == wire.ConsumerHealthy || r.stopping && r.newest.State == wire.ConsumerTrying
 	r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), reportPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), r.closeTimeout())
 	defer cancel()
-	if r.key.isCutOff() { // don't keep the program waiting
-		cancel()
-	}
-	var farewell func(token uint64)
+	var farewell func(context.Context, uint64)
 	if orderly {
-		farewell = func(token uint64) { r.sayStopped(ctx, token) }
+		farewell = r.sayStopped
 	} else {
 		r.key.flush(ctx) // the last report must show how the program has ended
 	}
 	_ = r.key.remove(ctx, farewell) // if this fails, the key ends with its TTL
+}
+
+// closeTimeout returns how long the end of the report may keep the program waiting. If the last put has failed, the
+// store is likely to be away, but it may have returned during the backoff.
+func (r *Reporter) closeTimeout() time.Duration {
+	if r.key.isCutOff() {
+		return minContact
+	}
+	return reportPatience
 }
 
 // sayStopped deletes the report with a reason that tells rollouts not to miss the program. Below cluster
@@ -244,7 +249,7 @@ func (r *Reporter) sendWhenQuiet() {
 func (r *Reporter) send() {
 	r.stopDelay()
 	value, _ := json.Marshal(r.newest.ConsumerReport) // it has only texts and numbers
-	r.key.Update(value)
+	r.key.update(value, r.newest.State != wire.ConsumerHealthy)
 }
 
 func (r *Reporter) stopDelay() {

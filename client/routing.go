@@ -23,12 +23,14 @@ type preference int
 const (
 	anyLeader    preference = iota // other nodes would only forward the call
 	listedLeader                   // any node serves the call, but asks the leader whether it is current
-	sameNode                       // the call doesn't need the leader
+	sameNode                       // the call doesn't need the leader, or is not worth a connection to it
 )
 
 func (op *Call) routing() routing {
 	r := routing{only: op.Endpoint}
 	switch {
+	case op.traffic.follows():
+		r.prefer = sameNode
 	case op.Method != http.MethodGet && op.Method != http.MethodHead:
 	case op.Path == wire.RouteWatch, op.Path == wire.RouteConfig, op.compact != nil && op.compact.Stale, op.Query.Get("consistency") == "stale":
 		r.prefer = sameNode

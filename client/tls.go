@@ -122,6 +122,7 @@ func newHTTPTransport(content *certs.Content) *http.Transport {
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: maxIdleConnections,
 		IdleConnTimeout:     idleTimeout,
+		TLSHandshakeTimeout: idleTimeout, // a handshake outlasts its request, and then serves the next one
 		// Keep-alive probes notice within 4 s that a node has vanished. That is soon enough to ask
 		// another one before an acquire loses its place in the queue: see fsm.AbsenceMs.
 		DialContext: (&net.Dialer{

@@ -47,6 +47,25 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 	if err := ctx.Err(); err != nil {
 		return nil, &tryError{err: err}
 	}
+	if op.traffic == patient {
+		if err := c.backoff.admit(endpoint); err != nil {
+			return nil, err
+		}
+	}
+	a, err := c.tryNow(ctx, op, endpoint)
+	if op.traffic.follows() && a == nil && isNodesFault(err) && !errors.Is(err, errLoginToken) {
+		c.backoff.noteSilence(endpoint, err)
+	}
+	return a, err
+}
+
+// isNodesFault reports whether a try has failed, and not because of this process.
+func isNodesFault(err error) bool {
+	return err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errPaused)
+}
+
+// tryNow is try without the backoff.
+func (c *Client) tryNow(ctx context.Context, op *Call, endpoint target) (*Answer, error) {
 	token, refused, err := c.tokenFor(ctx, op, endpoint)
 	if err != nil {
 		return refused, err
@@ -61,7 +80,7 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 		return nil, &tryError{err: context.DeadlineExceeded}
 	}
 	links := c.links
-	if op.isRenewal() {
+	if op.isRenewal() && !op.traffic.follows() {
 		links = c.renewalLinks(endpoint, token)
 		if op.compact == nil || !c.awaitsReservedHTTP(endpoint) { // only a Lease has a connection opened for it
 			ctx = withReserved(ctx)
@@ -101,7 +120,7 @@ func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token str
 	}
 	ctx, cancel := context.WithDeadline(ctx, contact)
 	defer cancel()
-	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus}, endpoint, token)
+	response, err := c.sendHTTP(ctx, &Call{Method: http.MethodGet, Path: wire.RouteStatus, traffic: op.traffic}, endpoint, token)
 	if err == nil {
 		defer response.Body.Close()
 		err = c.checkSender(op, endpoint, response)
@@ -115,18 +134,34 @@ func (c *Client) probe(ctx context.Context, op *Call, endpoint target, token str
 
 // finishTry continues a try with what the link has returned.
 func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token string, sent, deadline time.Time, call *linkCall, err error) (*Answer, error) {
+	overHTTP := errors.Is(err, errUseHTTP)
 	a, err := c.receive(ctx, op, endpoint, token, sent, deadline, call, err)
-	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, errPaused) { // no fault of the node
+	if !isNodesFault(err) {
 		return a, err
 	}
 	if _, unanswered := errors.AsType[*tryError](err); unanswered && a == nil || c.isLastingFault(a, err) {
 		c.endpoints.markFaulty(endpoint)
+		if overHTTP && c.keepsConnections(op, err) {
+			return a, err
+		}
 		c.dialer.resolveAgain(endpoint)
 		if op.isRenewal() && (wasReceived(err) || c.isLastingFault(a, err)) { // after a failed dial, there may be no other
 			c.reservedHTTP.reconnect(endpoint)
 		}
 	}
 	return a, err
+}
+
+// keepsConnections reports whether the HTTP connections to a target stay after a try has failed there with err. To
+// close them also ends the handshakes that later calls could use.
+func (c *Client) keepsConnections(op *Call, err error) bool {
+	switch {
+	case !errors.Is(err, context.DeadlineExceeded):
+		return errors.Is(err, errSlow)
+	case !wasReceived(err):
+		return true
+	}
+	return op.traffic != ordinary && !c.budget.spend()
 }
 
 // receive reads the answer from the link, or gets it over plain HTTP.
@@ -136,6 +171,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 	case err == nil && call.answer.compact != nil:
 		c.learnRevision(call.conn.store, call.result.Revision)
 		c.endpoints.learn(endpoint, call.conn.store, call.node.Leader)
+		c.backoff.noteResponse(endpoint, true)
 		return &call.answer, nil
 	case err == nil:
 		var done func()
@@ -176,12 +212,13 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 			response.Body.Close()
 			again := *op
 			again.deadline, again.afterRefusal = deadline, true
-			return c.try(ctx, &again, endpoint)
+			return c.tryNow(ctx, &again, endpoint)
 		}
 	}
 	if err := c.checkSender(op, endpoint, response); err != nil {
 		return nil, err
 	}
+	c.backoff.noteResponse(endpoint, a.Status < http.StatusInternalServerError && a.Status != http.StatusTooManyRequests)
 	if op.Sink != nil && a.Status/100 == 2 {
 		if op.Endpoint == "" {
 			c.endpoints.learn(endpoint, a.Header.Get(wire.HeaderStore), "")
@@ -206,8 +243,12 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		return nil, &tryError{err: errors.New("read response: it is damaged"), sent: true}
 	}
 	err = c.checkAnswer(op, a, endpoint)
-	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge {
-		call.conn.retire() // a load balancer can choose another node only for a new link
+	if call != nil && op.Path == wire.RouteConfig && CodeOf(err) == wire.CodeRouteNotFound {
+		call.conn.lacksConfig.Store(true)
+		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, errUseHTTP)
+	}
+	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && !(op.traffic.follows() && len(c.endpoints.all()) > 1) {
+		call.conn.replace() // a load balancer can choose another node only for a new link
 	}
 	return a, err
 }
@@ -245,6 +286,9 @@ func isCutOff(err error) bool {
 
 // sendHTTP sends op as a plain HTTP request.
 func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token string) (*http.Response, error) {
+	if op.traffic == urgent && !c.urgentHTTP.admit(endpoint) {
+		return nil, &tryError{err: errSlow}
+	}
 	// A request was certainly not sent if the transport asked for a connection and got none. If the
 	// transport does not report its connections, assume that the request was sent.
 	var wanted, connected atomic.Bool
@@ -273,7 +317,12 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 	}
 	sender := *c.http
 	sender.Transport = c.reservedHTTP.choose(ctx, c.sharedTransport(endpoint), endpoint)
-	response, err := sender.Do(request)
+	var response *http.Response
+	if op.traffic == urgent {
+		response, err = c.urgentHTTP.send(&sender, request, endpoint)
+	} else {
+		response, err = sender.Do(request)
+	}
 	if err != nil {
 		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())
 	}

@@ -131,7 +131,7 @@ func (w *watch) readStream(ctx context.Context) error {
 	silence := newSilenceTimer(min(w.client.cfg.tryTimeout()+upgradeTimeout, maxSilence), func() { cancel(errSilent) })
 	defer silence.Stop()
 	op := &Call{
-		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store,
+		Method: http.MethodGet, Path: wire.RouteWatch, Wait: 24 * time.Hour, store: w.store, traffic: trafficOf(ctx),
 		Query:  url.Values{"prefix": {w.prefix}, "after": {wire.FormatNumber(w.after)}},
 		Header: http.Header{"Accept": {wire.TypeLines}},
 		Sink: func(stream io.Reader) error {

@@ -1305,6 +1305,7 @@ paths:
 
   /v1/config:
     x-constant: RouteConfig
+    x-link: true
     get:
       operationId: getConfig
       tags: [keys]

@@ -17,6 +17,7 @@ func Carries(path string) bool {
 		strings.HasPrefix(path, "/v1/touch/") ||
 		strings.HasPrefix(path, "/v1/requests/") ||
 		strings.HasPrefix(path, "/v1/seal/") ||
+		path == "/v1/config" ||
 		path == "/v1/admission" ||
 		path == "/v1/status" ||
 		false

@@ -1,0 +1,49 @@
+package client
+
+import (
+	"math"
+	"time"
+)
+
+// This file has what differs for the lease of a report. It is renewed after 5 s. Rollouts take it for overdue after
+// 7.5 s, and it expires after 15 s.
+
+// reportHedgeAfter lets a report leave a frozen node before it is overdue.
+const reportHedgeAfter = 1500 * time.Millisecond
+
+// reportLastCalls are the times since the last renewal at which one try skips the backoff.
+var reportLastCalls = [...]time.Duration{7 * time.Second, 13400 * time.Millisecond}
+
+func (l *Lease) routing() routing {
+	if l.traffic == patient {
+		return routing{prefer: sameNode}
+	}
+	return routing{}
+}
+
+// nextTraffic returns the traffic of the next try to renew.
+func (l *Lease) nextTraffic() traffic {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	kind := l.traffic
+	for l.untilLastCallLocked() <= 0 {
+		l.lastCalls++
+		kind = prompt
+	}
+	return kind
+}
+
+// untilLastCall limits the pause after a renewal that has failed. It is positive.
+func (l *Lease) untilLastCall() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(l.untilLastCallLocked(), time.Millisecond)
+}
+
+// untilLastCallLocked needs l.mu.
+func (l *Lease) untilLastCallLocked() time.Duration {
+	if l.traffic != patient || l.lastCalls == len(reportLastCalls) {
+		return math.MaxInt64
+	}
+	return reportLastCalls[l.lastCalls] - l.elapsed(time.Now())
+}
