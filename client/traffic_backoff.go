@@ -24,7 +24,8 @@ type patientBackoff struct {
 	mu        sync.Mutex     // guards the fields below
 	silent    []silentTarget // the one that was tried longest ago is first
 	pause     time.Duration  // the last one, without jitter; 0 after a success
-	until     time.Time      // when that ends
+	jittered  time.Duration
+	until     time.Time // when that ends
 	quiet     context.Context
 	responded context.CancelFunc // ends quiet when a silent target responds
 }
@@ -59,7 +60,8 @@ func (b *patientBackoff) admit(t target) error {
 	}
 	b.silent = append(b.silent[1:], last)
 	b.pause = min(max(2*b.pause, minPatientPause), maxPatientPause)
-	b.until = time.Now().Add(b.pause - rand.N(b.pause/2))
+	b.jittered = b.pause - rand.N(b.pause/2)
+	b.until = time.Now().Add(b.jittered)
 	return nil
 }
 
@@ -71,7 +73,9 @@ func (b *patientBackoff) noteSilence(t target, err error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.remove(t)
+	if b.remove(t) && errors.Is(err, context.DeadlineExceeded) { // its handshake may still end during the pause
+		b.until = time.Now().Add(b.jittered)
+	}
 	b.silent = append(b.silent, silentTarget{t, unanswered})
 	b.hasSilent.Store(true)
 }

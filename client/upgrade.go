@@ -114,6 +114,7 @@ func (u *upgrade) run(ctx context.Context, c *Client, endpoint target) {
 		if u.conn, err = newLinkConn(frames, response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
 			keepOpen()
 			u.conn.budget = &c.budget
+			c.backoff.noteResponse(endpoint, false) // the call that wanted the link may have given up
 			return
 		}
 	default:
