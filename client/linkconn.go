@@ -55,6 +55,7 @@ type linkConn struct {
 	maxQuiet    int               // value of quiet at which the link counts as broken
 	retired     atomic.Bool       // it accepts no more calls; changes only under mu
 	budget      *connectionBudget // for replacing it; set before the first call
+	lostCall    atomic.Bool       // one has timed out, and nothing has arrived since it was sent; changes only under mu
 	lacksConfig atomic.Bool       // the node is older than 0.7.0, and serves configuration only over plain HTTP
 	spare       sync.Pool         // of *linkCall, see Answer.recycle
 
@@ -217,7 +218,14 @@ func (c *linkConn) replace() {
 func (c *linkConn) isSilent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
+	return c.lostCall.Load() || !c.askedAt.IsZero() && time.Since(c.askedAt) >= minSilence
+}
+
+// nodeName returns the name of the node at the other end.
+func (c *linkConn) nodeName() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.node.Name
 }
 
 // advancedTo returns when the node last worked towards a renewal that was sent at that time. If a later one has
@@ -275,6 +283,9 @@ func (c *linkConn) checkSilence() {
 func (c *linkConn) receive(f link.Frame) error {
 	c.received++
 	c.quiet, c.askedAt = 0, time.Time{}
+	if c.lostCall.Load() { // a store for each frame would cost more
+		c.lostCall.Store(false)
+	}
 	call := c.calls[f.ID]
 	switch {
 	case f.Kind == link.KindNode:
@@ -357,7 +368,10 @@ func (c *linkConn) abandon(call *linkCall, err error) {
 	}
 	timedOut := errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errPaused)
 	if timedOut && call.received == c.received && time.Since(call.answer.Sent) >= minSilence {
-		c.retireFromBudget() // the next try must not vanish in the same connection
+		c.lostCall.Store(true)
+		if call.traffic == ordinary { // the others keep the link until a new one works, see links.connect
+			c.retireFromBudget() // the next try must not vanish in the same connection
+		}
 	}
 	c.frames.Send(link.Frame{Kind: link.KindCancel, ID: call.id})
 	call.finish(err)

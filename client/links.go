@@ -31,7 +31,7 @@ func (l *links) send(ctx context.Context, op *Call, endpoint target, token strin
 		return nil, errUseHTTP
 	}
 	for again := true; ; again = false {
-		conn, err := l.connect(ctx, endpoint, token, l.client.contactDeadline(ctx, op, sent, deadline))
+		conn, err := l.connect(ctx, op, endpoint, token, l.client.contactDeadline(ctx, op, sent, deadline))
 		if err == nil && op.Endpoint == "" {
 			if err = l.client.endpoints.checkStore(endpoint, conn.store); err != nil {
 				conn.retire()
@@ -44,7 +44,7 @@ func (l *links) send(ctx context.Context, op *Call, endpoint target, token strin
 			return nil, errUseHTTP
 		}
 		call := conn.spare.Get().(*linkCall)
-		*call = linkCall{conn: conn, done: call.done, deadline: deadline, answer: Answer{Sent: sent, endpoint: endpoint}}
+		*call = linkCall{conn: conn, done: call.done, deadline: deadline, traffic: op.traffic, answer: Answer{Sent: sent, endpoint: endpoint}}
 		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
 			var request *http.Request
 			if request, err = l.client.request(ctx, op, endpoint.url, ""); err == nil {
@@ -63,24 +63,45 @@ func (op *Call) fitsLink() bool {
 }
 
 // connect returns the link to endpoint. Calls that need a new one at the same time share it.
-func (l *links) connect(ctx context.Context, endpoint target, token string, deadline time.Time) (*linkConn, error) {
-	return l.open(endpoint, token).await(ctx, deadline, &l.client.budget)
+func (l *links) connect(ctx context.Context, op *Call, endpoint target, token string, deadline time.Time) (*linkConn, error) {
+	u := l.open(endpoint, token, op.traffic)
+	if u == nil {
+		return nil, &tryError{err: errSlow}
+	}
+	if op.traffic != ordinary && u.isDone() && u.conn != nil && u.conn.lostCall.Load() {
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		if replacement := l.replaceIfSilent(ctx, endpoint); replacement != nil {
+			u = replacement
+		}
+	}
+	return u.await(ctx, deadline, &l.client.budget)
 }
 
-// open begins to open a link to endpoint, unless there is one or a recent attempt.
-func (l *links) open(endpoint target, token string) *upgrade {
-	transport := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint)
+// open begins to open a link to endpoint, unless there is one or a recent attempt. Only ordinary calls open several
+// at a time for free. The result is nil if the budget has no connection for another one.
+func (l *links) open(endpoint target, token string, t traffic) *upgrade {
+	transport, budget := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint), &l.client.budget
 	l.mu.Lock()
-	u := l.to[endpoint]
-	if !u.isReusable(token, transport) || u.isSlow() && l.client.budget.spend() {
-		old := u
-		u = startUpgrade(l.client, endpoint, token, transport, old)
-		if old != nil {
-			go old.retire()
+	defer l.mu.Unlock()
+	old := l.to[endpoint]
+	var refundable bool
+	switch {
+	case old.isReusable(token, transport):
+		if !old.isSlow() || !budget.spendAbove(1) { // the last one is for other targets
+			return old
 		}
-		l.to[endpoint] = u
+	case t != ordinary && (old == nil || !old.usesHTTP()) && budget.isOpening():
+		refundable = budget.spend()
+		if !refundable {
+			return nil
+		}
 	}
-	l.mu.Unlock()
+	u := startUpgrade(l.client, endpoint, token, transport, old, refundable)
+	if old != nil {
+		go old.retire()
+	}
+	l.to[endpoint] = u
 	return u
 }
 
@@ -109,13 +130,13 @@ func (l *links) current(endpoint target, token string) *linkConn {
 
 // replaceIfSilent opens another link to endpoint if the current one is silent. The connection may be lost, or a
 // load balancer may have led it to a frozen node. The old link stays in use until the new one works,
-// because the line may only be slow.
-func (l *links) replaceIfSilent(ctx context.Context, endpoint target) {
+// because the line may only be slow. The result is the link to use, or nil.
+func (l *links) replaceIfSilent(ctx context.Context, endpoint target) *upgrade {
 	l.mu.Lock()
 	old := l.to[endpoint]
 	if old == nil || !old.isDone() || old.conn == nil || !old.conn.isSilent() {
 		l.mu.Unlock()
-		return
+		return old
 	}
 	if time.Since(old.replacingSince) >= minSilence && l.client.budget.spend() { // otherwise the callers share an attempt
 		old.replacingSince, old.replaced = time.Now(), make(chan struct{})
@@ -123,26 +144,31 @@ func (l *links) replaceIfSilent(ctx context.Context, endpoint target) {
 	}
 	replaced := old.replaced
 	l.mu.Unlock()
-	if replaced == nil {
-		return
+	if replaced != nil {
+		select {
+		case <-replaced:
+		case <-ctx.Done():
+		}
 	}
-	select {
-	case <-replaced:
-	case <-ctx.Done():
-	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.to[endpoint]
 }
 
 func (l *links) replace(endpoint target, old *upgrade, done chan<- struct{}) {
 	defer close(done)
-	u := startUpgrade(l.client, endpoint, old.token, old.transport, nil)
-	select {
-	case <-u.done:
-	case <-u.late: // it is no better than the old one
-	case <-time.After(time.Until(u.slowAt)):
+	u := startUpgrade(l.client, endpoint, old.token, old.transport, nil, false)
+	for !u.isDone() && old.conn.isSilent() && time.Now().Before(u.slowAt) {
+		select {
+		case <-u.done:
+		case <-time.After(minSilence / 2):
+		}
 	}
+	u.cancel() // unless it is done, it is no better than the old link
+	<-u.done
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if u.isDone() && u.conn != nil && l.to[endpoint] == old {
+	if u.conn != nil && l.to[endpoint] == old {
 		l.to[endpoint], u = u, old
 	}
 	go u.retire()

@@ -80,8 +80,8 @@ func (r *renewal) queue(conn *linkConn, endpoint target, id string, sent time.Ti
 	r.call = conn.spare.Get().(*linkCall)
 	*r.call = linkCall{
 		conn: conn, done: r.call.done, answer: Answer{Sent: sent, endpoint: endpoint},
-		deadline: sent.Add(l.client.cfg.tryTimeout()),
-		op:       link.Renew, request: &r.request, lane: &conn.holders, cost: link.Cost(len(payload), 0),
+		deadline: sent.Add(l.client.cfg.tryTimeout()), traffic: l.traffic,
+		op: link.Renew, request: &r.request, lane: &conn.holders, cost: link.Cost(len(payload), 0),
 	}
 	return conn.tryQueue(r.call, payload)
 }

@@ -25,7 +25,9 @@ func (c *Client) renewalLinks(endpoint target, token string) *links {
 	if c.reservedLinks.current(endpoint, token) != nil || c.links.current(endpoint, token) == nil {
 		return c.reservedLinks
 	}
-	c.reservedLinks.open(endpoint, token)
+	if !c.budget.isOpening() { // no call waits for this one
+		c.reservedLinks.open(endpoint, token, urgent)
+	}
 	return c.links
 }
 

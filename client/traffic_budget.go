@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"sync"
 	"time"
 )
@@ -8,31 +9,73 @@ import (
 const (
 	// budgetSize is enough for one failover behind a load balancer: both links, and each once more.
 	budgetSize   = 4
-	budgetRefill = 5 * time.Second // for one connection
+	budgetRefill = 15 * time.Second // for one connection
 
+	// slowAfter is how long a handshake may take, or urgent requests get no response, before a target counts as slow.
+	slowAfter = time.Second
 	// maxLinger is how long a handshake or an urgent request stays under way for the sake of later calls.
 	maxLinger = 20 * time.Second
 )
 
-// connectionBudget limits how often a client replaces a connection because that is slow. The node may be
-// overloaded, and a handshake costs it more than many calls. Connections that are refused or break cost nothing.
-// The zero value is full, and nil has no limit.
+var errSlow = errors.New("the client still waits for a node that is slow")
+
+// connectionBudget limits the connections that a client opens because another one is slow, or slow to open. The
+// node may be overloaded, and a handshake costs it more than many calls. Connections that are refused or break cost
+// nothing. The zero value is full, and nil has no limit.
 type connectionBudget struct {
-	mu     sync.Mutex
-	fullAt time.Time
+	mu      sync.Mutex // guards the fields below
+	fullAt  time.Time
+	opening map[*upgrade]struct{}
 }
 
-// spend reports whether a connection may be replaced now, and counts it.
-func (b *connectionBudget) spend() bool {
+// spend reports whether the budget has a connection, and counts it.
+func (b *connectionBudget) spend() bool { return b.spendAbove(0) }
+
+// spendAbove is spend, but leaves so many for other uses.
+func (b *connectionBudget) spendAbove(left int) bool {
 	if b == nil {
 		return true
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	missing := max(time.Until(b.fullAt), 0) + budgetRefill
-	if missing > budgetSize*budgetRefill {
+	if missing > time.Duration(budgetSize-left)*budgetRefill {
 		return false
 	}
 	b.fullAt = time.Now().Add(missing)
 	return true
+}
+
+// refund undoes spend, for a connection that has burdened no node.
+func (b *connectionBudget) refund() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.fullAt = b.fullAt.Add(-budgetRefill)
+}
+
+// isOpening reports whether calls wait for a link to any target.
+func (b *connectionBudget) isOpening() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for u := range b.opening {
+		if !u.background.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// noteOpening notes an attempt until end is called.
+func (b *connectionBudget) noteOpening(u *upgrade) (end func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.opening == nil {
+		b.opening = map[*upgrade]struct{}{}
+	}
+	b.opening[u] = struct{}{}
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		delete(b.opening, u)
+	}
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -15,11 +14,6 @@ import (
 
 // This file holds urgent requests over HTTP/1.1 to the connectionBudget. There, each request that is open has its
 // own connection, and to cancel it closes that.
-
-// slowAfter is how long a target may leave urgent requests without any response before it counts as slow.
-const slowAfter = time.Second
-
-var errSlow = errors.New("the node has not responded to earlier requests")
 
 // urgentRequests knows the urgent requests and their handshakes that have reached a target, and are still open.
 type urgentRequests struct {

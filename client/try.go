@@ -61,7 +61,7 @@ func (c *Client) try(ctx context.Context, op *Call, endpoint target) (*Answer, e
 
 // isNodesFault reports whether a try has failed, and not because of this process.
 func isNodesFault(err error) bool {
-	return err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errPaused)
+	return err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errPaused) && !errors.Is(err, errSlow)
 }
 
 // tryNow is try without the backoff.
@@ -157,7 +157,7 @@ func (c *Client) finishTry(ctx context.Context, op *Call, endpoint target, token
 func (c *Client) keepsConnections(op *Call, err error) bool {
 	switch {
 	case !errors.Is(err, context.DeadlineExceeded):
-		return errors.Is(err, errSlow)
+		return false
 	case !wasReceived(err):
 		return true
 	}

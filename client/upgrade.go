@@ -39,6 +39,7 @@ type upgrade struct {
 	slowAt    time.Time     // when that is
 	cancel    context.CancelFunc
 
+	reached     atomic.Bool   // a server has accepted the connection
 	background  atomic.Bool   // calls use plain HTTP meanwhile, because this attempt is late or the last one has failed
 	late        chan struct{} // closed after upgradeTimeout
 	fallingBack sync.Mutex
@@ -54,7 +55,8 @@ type upgrade struct {
 }
 
 // startUpgrade begins an attempt that follows last, which may be nil. It doesn't depend on any one caller's context.
-func startUpgrade(c *Client, endpoint target, token string, transport *http.Transport, last *upgrade) *upgrade {
+// If it is refundable, the budget gets its connection back unless a server is slow.
+func startUpgrade(c *Client, endpoint target, token string, transport *http.Transport, last *upgrade, refundable bool) *upgrade {
 	u := &upgrade{
 		token: token, transport: transport, timeout: c.cfg.tryTimeout() + upgradeTimeout,
 		late: make(chan struct{}), done: make(chan struct{}),
@@ -66,25 +68,35 @@ func startUpgrade(c *Client, endpoint target, token string, transport *http.Tran
 	u.background.Store(last != nil && last.usesHTTP())
 	var ctx context.Context
 	ctx, u.cancel = context.WithDeadline(context.Background(), u.slowAt.Add(maxLinger))
+	opened := c.budget.noteOpening(u)
 	go func() {
-		defer close(u.done)
-		defer u.cancel()
+		began := time.Now()
 		u.run(ctx, c, endpoint)
+		u.cancel()
+		opened()
+		if refundable && (!u.reached.Load() || time.Since(began) < slowAfter) {
+			c.budget.refund()
+		}
+		close(u.done)
 	}()
 	return u
 }
 
 // run connects to endpoint and asks for a link.
 func (u *upgrade) run(ctx context.Context, c *Client, endpoint target) {
-	unreached := time.AfterFunc(c.cfg.tryTimeout()+upgradeTimeout, u.cancel)
+	unreached := time.AfterFunc(c.cfg.tryTimeout()+upgradeTimeout, func() {
+		if !u.reached.Load() {
+			u.cancel()
+		}
+	})
 	defer unreached.Stop()
 	var conn net.Conn
 	var late *time.Timer
 	var keepOpen func() bool
 	traced := httptrace.WithClientTrace(u.route.Track(ctx), &httptrace.ClientTrace{
-		TLSHandshakeStart: func() { unreached.Stop() },
+		TLSHandshakeStart: func() { u.reached.Store(true) },
 		GotConn: func(info httptrace.GotConnInfo) {
-			unreached.Stop()
+			u.reached.Store(true)
 			conn, late = info.Conn, time.AfterFunc(upgradeTimeout, func() { close(u.late) })
 			keepOpen = context.AfterFunc(ctx, func() { _ = info.Conn.Close() })
 		},
