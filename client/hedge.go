@@ -79,7 +79,7 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			if open--; e.err == nil || leaseEnded(e.err) || open == 0 {
 				return e.err
 			}
-			due[e.node] = time.Now().Add(pause.NextBackOff())
+			due[e.node] = time.Now().Add(nextPause(pause, e.err))
 		case <-time.After(time.Until(at)):
 			now := time.Now()
 			if !excused && overslept(at) { // the response may be waiting to be read

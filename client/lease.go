@@ -163,7 +163,7 @@ func (l *Lease) scheduleRenewal(err error) {
 		if l.pause == nil {
 			l.pause = l.newBackoff()
 		}
-		pause = min(l.pause.NextBackOff(), l.untilLastCall())
+		pause = min(nextPause(l.pause, err), l.untilLastCall())
 	}
 	l.client.renewer.finish(l, pause)
 }
@@ -172,6 +172,15 @@ func (l *Lease) scheduleRenewal(err error) {
 // so that there are many more tries before it ends.
 func (l *Lease) newBackoff() *backoff.ExponentialBackOff {
 	return newBackoff(min(l.ttl/50, 100*time.Millisecond), min(l.ttl/20, time.Second))
+}
+
+// nextPause returns the pause after a renewal that has failed with err. It doesn't grow while the budget holds
+// renewals back, because the node may respond at any moment.
+func nextPause(pause *backoff.ExponentialBackOff, err error) time.Duration {
+	if errors.Is(err, errSlow) {
+		pause.Reset()
+	}
+	return pause.NextBackOff()
 }
 
 // renew sends one renewal, and copies of it if the response is late.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -41,8 +42,8 @@ func (u *urgentRequests) admit(t target) bool {
 	return since.IsZero() || time.Since(since) < slowAfter || u.budget.spend()
 }
 
-// send is sender.Do. If the caller gives up after the request has got a connection, the request stays under way. Its
-// response then ends the slowness, and frees the connection for the next one.
+// send is sender.Do. If the caller's time runs out after the request has got a connection, the request stays under way.
+// Its response then ends the slowness, and frees the connection for the next one.
 func (u *urgentRequests) send(sender *http.Client, request *http.Request, t target) (*http.Response, error) {
 	caller := request.Context()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
@@ -70,7 +71,7 @@ func (u *urgentRequests) send(sender *http.Client, request *http.Request, t targ
 		return result.response, result.err
 	case <-caller.Done():
 	}
-	if holdsConnection.Load() {
+	if holdsConnection.Load() && errors.Is(caller.Err(), context.DeadlineExceeded) {
 		u.linger(request, cancel, ended)
 	} else {
 		cancel()

@@ -56,13 +56,13 @@ var loadCases = []loadCase{
 		answered("farewell", 13_000, 13_200),
 	}},
 	{"a follower doesn't flood slow nodes", "follow", 3, 80_000, []fault{{slow, "123", 4000, 64_000}}, []limit{
-		atMost(6, connections, 4000, 64_000), atMost(45, tries, 4000, 64_000), answered("renew", 64_000, 75_000),
+		atMost(6, connections, 4000, 64_000), atMost(45, tries, 4000, 64_000), answered("renew", 64_000, 79_000), // a try, a pause, and 5 s
 	}},
 	{"a registration returns soon after an outage", "register", 3, 40_000, []fault{{down, "123", 2000, 32_000}}, []limit{
 		answered("put renew", 32_000, 34_000),
 	}},
 	{"a registration replaces slow connections from a budget", "register", 3, 70_000, []fault{{frozen, "123", 2000, 62_000}}, []limit{
-		atMost(26, connections, 2000, 62_000), answered("put renew", 62_001, 64_000),
+		atMost(36, connections, 2000, 62_000), answered("put renew", 62_001, 64_000),
 	}},
 	{"a lock replaces slow connections from a budget", "keep", 3, 20_000, []fault{{frozen, "123", 4000, 13_000}}, []limit{
 		atMost(8, kinds("renew"), 4000, 13_000), renewedEvery(13_500, 19_000),
