@@ -10,11 +10,14 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from http.client import parse_headers
+from types import SimpleNamespace
 
 import fencekv
 
 now = 0.0
+RealEvent = threading.Event
 
 
 class Turn:
@@ -23,7 +26,7 @@ class Turn:
     waiting: "list[Turn]" = []
 
     def __init__(self, seconds: float, ready: Callable[[], object] = bool) -> None:
-        self.at, self.ready, self.go = now + seconds, ready, threading.Event()
+        self.at, self.ready, self.go = now + seconds, ready, RealEvent()
         Turn.waiting.append(self)
 
     @staticmethod
@@ -47,9 +50,28 @@ def start_thread(thread: threading.Thread) -> None:
         try:
             thread.run()
         finally:
+            ended.append(True)
             Turn.give()
 
+    ended: list[bool] = []
+    thread.join = lambda timeout: sleep(timeout, ended.__len__)
+
     _thread.start_new_thread(run, (Turn(0),))
+
+
+class Event:
+    def __init__(self) -> None:
+        self.flag = False
+
+    def set(self) -> None:
+        self.flag = True
+
+    def is_set(self) -> bool:
+        return self.flag
+
+    def wait(self, timeout: float) -> bool:
+        sleep(timeout, self.is_set)
+        return self.flag
 
 
 class Queue(list[object]):
@@ -119,8 +141,16 @@ class Socket:
     def setsockopt(self, *_):
         pass
 
+    def shutdown(self, how: int) -> None:
+        pass
+
     def close(self):
         pass
+
+
+def run_for(block: AbstractContextManager[object], order: dict[str, float]) -> None:
+    with block:
+        sleep(order["forMs"] / 1000)
 
 
 def call(kv, order, last):
@@ -134,6 +164,9 @@ def call(kv, order, last):
         "txn": lambda: kv.txn("k", [fencekv.Delete("other")]),
         "lock": lambda: kv.lock("k", ttl=3600, wait=order["waitMs"] / 1000),
         "hold": lambda: kv.lock("k", ttl=6, grace=order["graceMs"] / 1000).sleep(5.9),
+        "follow": lambda: run_for(kv.config("k/", name="adapter", on_error=id), order),
+        "register": lambda: run_for(kv.register("k", "", on_error=id), order),
+        "keep": lambda: run_for(kv.lock("k"), order),
     }
     calls[order["call"]]()
 
@@ -142,6 +175,7 @@ def main():
     time.monotonic = time.time = lambda: now
     time.sleep, socket.socket = sleep, Socket
     threading.Thread.start, queue.SimpleQueue = start_thread, Queue
+    fencekv._cancel.threading = SimpleNamespace(Event=Event, Lock=threading.Lock)
     kv = last = None
     while line := sys.stdin.readline():
         order = json.loads(line)

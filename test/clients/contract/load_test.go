@@ -71,8 +71,6 @@ var loadCases = []loadCase{
 
 // notYet has the languages whose adapters lack these calls.
 var notYet = []string{
-	"TestPython",
-
 	"TestJava/",
 }
 

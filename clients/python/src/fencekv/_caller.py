@@ -11,8 +11,9 @@ from dataclasses import replace
 from . import _cancel, _clock
 from ._census import Census
 from ._errors import Error, UnavailableError, UnknownOutcomeError
-from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen
+from ._nodes import Answer, Call, Failure, Moment, Nodes, Seen, Skipped
 from ._retries import CONCLUSIVE, State, decide
+from ._traffic import Copy, Kind
 from ._transport import Endpoint
 from ._types import Fate, Request
 
@@ -20,27 +21,48 @@ _MIN_CONTACT = 0.25  # the least time that an endpoint gets to show that it work
 _MAX_PART = 7  # of a wait, at an old or frozen node. A new leader keeps the place for 10 s
 _MAX_BASE_AGE = 5  # the store keeps its records of requests for at least 15 s
 _MAX_BRIEF_TIMEOUT = 10  # later tries would find no record
+_BACKOFF_POLL = 0.1
 _BRIEF = "fe9ceb41ef"
 
 
 class Caller:
     """Repeats a call until a node decides on it, or its time is over."""
 
-    def __init__(self, nodes: Nodes, timeout: float) -> None:
+    def __init__(self, nodes: Nodes, timeout: float, kind: Kind = Kind.ORDINARY) -> None:
         self.nodes = nodes
+        self.kind = kind  # of the next call
         self._census = Census(nodes)
         self._timeout = timeout
         self.try_timeout = max(timeout / 3, 1)
 
+    def for_follower(self) -> Caller:
+        """Return a Caller for the reads of one new follower."""
+        return Caller(self.nodes, self._timeout, Kind.FIRST_READ)
+
     def run(self, call: Call, first: Endpoint | None = None) -> Answer:
         """Make a call. If it is a write without a request, set call.request to a new one."""
+        call.kind = self.kind
+        if self.kind is Kind.FIRST_READ:
+            self.kind = Kind.PATIENT
         return self._repeat(call, _clock.now() + self._timeout + call.wait(), first)
 
-    def send_once(self, call: Call, endpoint: Endpoint, harmless: bool = False) -> Answer:
+    def send_once(self, call: Call, copy: Copy, harmless: bool = False) -> Answer:
         """Make one try, or raise Failure. A harmless call may even reach another cluster."""
+        call = replace(call, kind=copy.kind, copy=copy)
         if not harmless:
-            self._probe(call, endpoint, State(), math.inf)
-        return self.nodes.send(call, endpoint, _clock.now() + self.try_timeout)
+            self._probe(call, copy.endpoint, State(), math.inf)
+        return self.nodes.send(call, copy.endpoint, _clock.now() + self.try_timeout)
+
+    def await_backoff(self, call: Call, endpoint: Endpoint, deadline: float) -> None:
+        """Return when a try may go to endpoint. Raise Skipped if the call should go on instead."""
+        brake = self.nodes.traffic.backoff
+        while call.kind is Kind.PATIENT and (last := brake.silent.get(endpoint)):
+            endpoints = self.nodes.endpoints
+            if brake.admit(endpoint, endpoints):
+                return
+            if _clock.now() >= deadline or not brake.is_worth_waiting(endpoint, endpoints):
+                raise Skipped.after(last)
+            _cancel.sleep(_BACKOFF_POLL)
 
     def seal(self, scope: str, request: Request) -> Fate:
         return parse_fate(self.run(Call("POST", "/v1/seal/" + scope, request=request)))
@@ -57,13 +79,16 @@ class Caller:
             call.request = new_request(seen.revision, seen.store_id, brief=brief)
             state = State(new_id=True)
         endpoint = first or self.nodes.first_for(call)
+        # A patient try gets all its time, because cutting it short would waste a connection.
+        cutoff = math.inf if call.kind is Kind.PATIENT else deadline
         while True:
             try:
-                self._probe(call, endpoint, state, deadline)
+                self.await_backoff(call, endpoint, deadline)
+                self._probe(call, endpoint, state, cutoff)
                 limit = self.try_timeout
                 if call.wait():
                     limit = min(limit + call.wait(), _MAX_PART)
-                answer = self.nodes.send(call, endpoint, min(_clock.now() + limit, deadline))
+                answer = self.nodes.send(call, endpoint, min(_clock.now() + limit, cutoff))
                 if not call.wait() or answer.headers["Fence-Outcome"] != "unknown":
                     return answer
                 state = State(state.new_id, state.in_doubt, queued=True)
@@ -112,7 +137,7 @@ class Caller:
         if len(set(nodes.endpoints) - set(state.tried)) > 1 or len(nodes.endpoints) == 1:
             limit = min(limit, max((deadline - now) / 2, _MIN_CONTACT))
         if limit < self.try_timeout or (call.method != "GET" and nodes.store.id):
-            nodes.probe(endpoint, call.lane, min(now + limit, deadline))
+            nodes.probe(endpoint, call, min(now + limit, deadline))
 
     def _recent_revision(self, deadline: float) -> Seen:
         seen = self.nodes.seen

@@ -26,6 +26,8 @@ from ._lease import Lease, acquire
 from ._nodes import Call, Credential, Login, Nodes, without_none
 from ._register import Registration, registered_key
 from ._report import Reporter
+from ._report_key import ReportKey
+from ._traffic import REPORT_TTL
 from ._transport import Certificates, Endpoint, File, Pool
 from ._turns import Turns
 from ._types import Entry, Fate, Receipt, Request, Tree, parse_entry
@@ -36,7 +38,6 @@ _T = TypeVar("_T")
 
 _DAY = 86400
 _TREE_TRIES = 5
-_REPORT_TTL = 15
 
 
 class Client(Writer):
@@ -310,7 +311,7 @@ class Client(Writer):
 
         The prefix ends in a slash. With parse_float=decimal.Decimal, no number is rounded.
         """
-        text = self._read_document(prefix, stale)
+        text = _read_document(self._caller, prefix, stale)
         document: dict[str, Any] = json.loads(text, parse_float=parse_float)
         return document
 
@@ -322,23 +323,17 @@ class Client(Writer):
         This outlasts outages like follow. An empty tree raises NotFoundError at the start, and is
         only logged later.
         """
-        follower = Follower(self._caller, prefix, self.tree, keep_leased=False)
-        with closing(follower.documents(self._read_document)) as texts:
+        caller = self._caller.for_follower()
+        follower = Follower(caller, prefix, partial(_read_current_tree, caller), keep_leased=False)
+        with closing(follower.documents(partial(_read_document, caller))) as texts:
             for text in texts:
                 yield json.loads(text, parse_float=parse_float)
-
-    def _read_document(self, prefix: str, stale: bool = False) -> bytes:
-        query = {"consistency": "stale" if stale else None}
-        return self._caller.run(Call("GET", "/v1/document/" + prefix, query)).body
 
     def tree(self, prefix: str, *, revision: int | None = None) -> Tree:
         """Read all keys that begin with prefix, as they are at one moment or were at a revision."""
         if revision is not None:
-            return self._read_tree(prefix, revision)
-        for _ in range(_TREE_TRIES - 1):
-            with suppress(CompactedError):  # the revision or the whole store went between pages
-                return self._read_tree(prefix)
-        return self._read_tree(prefix)
+            return _read_tree(self._caller, prefix, revision)
+        return _read_current_tree(self._caller, prefix)
 
     def changes(
         self,
@@ -444,20 +439,21 @@ class Client(Writer):
                 Any thread may close such a follower, which is an orderly end.
             name: What rollouts call this consumer. By default the program, host and process.
         """
+        caller = self._caller.for_follower()
+        read = partial(_read_current_tree, caller)
         if report is None:
-            return Follower(self._caller, prefix, self.tree, keep_leased).trees()
+            return Follower(caller, prefix, read, keep_leased).trees()
         if not callable(report) or inspect.iscoroutinefunction(report):
             raise TypeError("report is no plain function\nPass one, or use AsyncClient.")
         reporter = self._reporter([prefix], name, None)
-        return Consumer(Loop(self._caller, self.tree, keep_leased, reporter, report))
+        return Consumer(Loop(caller, read, keep_leased, reporter, report))
 
     def _reporter(
         self, prefixes: list[str], name: str | None, on_error: Callable[[Error], object] | None
     ) -> Reporter:
         name = name or f"{os.path.basename(sys.argv[0])}@{socket.gethostname()}:{os.getpid()}"
-        turns = self._turns.setdefault(os.getpid(), Turns())
-        put = partial(_put_with_ttl, ttl=_REPORT_TTL, content_type="application/json")
-        register = partial(Registration, self._caller, turns, ttl=_REPORT_TTL, on_error=on_error)
+        put = partial(_put_with_ttl, ttl=REPORT_TTL, content_type="application/json")
+        register = partial(ReportKey, self._caller, on_error=on_error)
         return Reporter(prefixes, name, put, register)
 
     def fate(self, scope: str, request: Request) -> Fate:
@@ -485,19 +481,32 @@ class Client(Writer):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _read_tree(self, prefix: str, revision: int | None = None) -> Tree:
-        query = {"prefix": prefix or None, "values": "true", "limit": 1000, "revision": revision}
-        entries: dict[str, Entry] = {}
-        endpoint = None  # only the node of the first page keeps its revision for us
-        store_id = "" if revision is None else self._caller.nodes.latest_store()
-        while True:
-            call = Call("GET", "/v1/kv", query, {"Fence-Store": store_id or None})
-            answer = self._caller.run(call, first=endpoint)
-            page, endpoint, store_id = answer.json(), answer.endpoint, answer.store_id()
-            entries.update((item["key"], parse_entry(item)) for item in page["keys"])
-            if not page.get("next"):
-                return Tree(entries, page["storeRevision"], store_id)
-            query.update(after=page["next"], revision=page["storeRevision"])
+
+def _read_document(caller: Caller, prefix: str, stale: bool = False) -> bytes:
+    query = {"consistency": "stale" if stale else None}
+    return caller.run(Call("GET", "/v1/document/" + prefix, query)).body
+
+
+def _read_current_tree(caller: Caller, prefix: str) -> Tree:
+    for _ in range(_TREE_TRIES - 1):
+        with suppress(CompactedError):  # the revision or the whole store went between pages
+            return _read_tree(caller, prefix)
+    return _read_tree(caller, prefix)
+
+
+def _read_tree(caller: Caller, prefix: str, revision: int | None = None) -> Tree:
+    query = {"prefix": prefix or None, "values": "true", "limit": 1000, "revision": revision}
+    entries: dict[str, Entry] = {}
+    endpoint = None  # only the node of the first page keeps its revision for us
+    store_id = "" if revision is None else caller.nodes.latest_store()
+    while True:
+        call = Call("GET", "/v1/kv", query, {"Fence-Store": store_id or None})
+        answer = caller.run(call, first=endpoint)
+        page, endpoint, store_id = answer.json(), answer.endpoint, answer.store_id()
+        entries.update((item["key"], parse_entry(item)) for item in page["keys"])
+        if not page.get("next"):
+            return Tree(entries, page["storeRevision"], store_id)
+        query.update(after=page["next"], revision=page["storeRevision"])
 
 
 def _put_with_ttl(

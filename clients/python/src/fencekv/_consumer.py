@@ -17,6 +17,7 @@ from ._follow import Follower
 from ._jobs import in_new_thread
 from ._nodes import Call
 from ._report import STOPPED, Reporter, reason_for
+from ._traffic import Kind
 from ._types import Tree, parse_entry
 
 _log = logging.getLogger("fencekv")
@@ -162,7 +163,7 @@ class _Admission:
 
     def __init__(self, caller: Caller, reporter: Reporter) -> None:
         self._caller = caller
-        self._patient = Caller(caller.nodes, 3 * (_POLL + caller.try_timeout))
+        self._patient = Caller(caller.nodes, 3 * (_POLL + caller.try_timeout), Kind.PATIENT)
         self._query = {"prefix": reporter.prefixes[0], "consumer": reporter.key}
         self._pauses = backoff(0.1, 5)
         self._failing = False

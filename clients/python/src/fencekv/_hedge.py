@@ -7,11 +7,14 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import ClassVar
 
-from . import _cancel, _clock, _files
-from ._caller import backoff
-from ._nodes import Answer, Failure, Nodes
+from . import _cancel, _clock, _files, _traffic
+from ._caller import Caller, backoff
+from ._nodes import Answer, Failure, Skipped
+from ._traffic import Copy, Exemptions, Kind
 from ._transport import Endpoint
 
 TICK = 0.25  # the longest sleep, because timers don't count the time of a suspend
@@ -23,80 +26,200 @@ class Hedge:
 
     1. After each twentieth of ttl, one more node gets a copy.
     2. A node whose copy has failed gets the next one after a short pause.
-    3. A node that stays silent for a sixth of ttl gets another one, over a new connection.
+    3. A node that stays silent for a sixth of ttl gets another one, if the budget allows it.
     """
 
-    nodes: Nodes
+    kind: ClassVar[Kind] = Kind.URGENT
+
+    caller: Caller
     ttl: float
-    send: Callable[[Endpoint], Answer]  # makes one try
+    send: Callable[[Copy], Answer]  # makes one try
     is_final: Callable[[Failure], bool]
     is_wanted: Callable[[], bool]
     last: Failure | None = None
+    _received: bool = False  # a copy that has failed may have taken effect
+    _under_way: list[Copy] = field(default_factory=list)
+    # The results of the current race. None only wakes it.
+    _ended: queue.SimpleQueue[tuple[Copy, Answer | Exception] | None] = field(
+        default_factory=queue.SimpleQueue
+    )
 
     def run(self) -> Answer | None:
         """Return the first answer, or None when none is wanted any more. Raise a final Failure."""
         pauses = self._backoff()
         while self.is_wanted():
-            if answer := self._race():
+            try:
+                answer = self._race()
+            finally:
+                while self._under_way:
+                    self._under_way.pop().wanted = False
+            if answer:
                 _files.keep_spares()
                 return answer
             if self.is_wanted():
-                _cancel.sleep(next(pauses))
+                self._pause(next(pauses))
         return None
+
+    def wake(self) -> None:
+        """Make run look again at what is wanted. Any thread or signal handler may call this."""
+        self._ended.put(None)
+
+    def is_in_doubt(self) -> bool:
+        """Report during run whether a copy may have taken effect, or may still do so."""
+        return self._received or bool(self._under_way)
 
     def _race(self) -> Answer | None:
         """Like run, but also return None when all copies have failed."""
-        ended: queue.SimpleQueue[Answer | Exception] = queue.SimpleQueue()
+        self._ended = queue.SimpleQueue()
         due: dict[Endpoint, float] = {}  # when the nodes that have had a copy get the next one
-        under_way, widen_at, pauses = 0, -math.inf, self._backoff()
+        widen_at, pauses, first = -math.inf, self._backoff(), self._first()
         while self.is_wanted():
-            endpoint, now = self._next(due, widen_at), time.monotonic()
-            if (wait := due.get(endpoint, widen_at) - now) <= 0:
+            now = time.monotonic()
+            if endpoint := self._choose(self._list_due(due, widen_at, now)):
                 if endpoint not in due:
-                    widen_at = now + min(max(self.ttl / 20, 0.1), 1)
-                else:
-                    self.nodes.reconnect(endpoint)
-                due[endpoint] = now + max(self.ttl / 6, 0.25)
-                under_way += 1
-                self._start(endpoint, ended)
+                    widen_at = now + self._widen_after()
+                due[endpoint] = now + self._overdue_after()
+                self._start(Copy(endpoint, self.kind, due[endpoint]))
                 continue
             _cancel.check()
-            try:
-                result = ended.get(timeout=_clock.announce(min(wait, TICK)))
-            except queue.Empty:
+            wait = min([TICK, *(at - now for at in (widen_at, *due.values()) if at > now)])
+            if not (ended := self._await_result(wait)):
                 continue
+            copy, result = ended
             if isinstance(result, Answer):
-                # Later calls must not wait for a silent node.
-                if len(due) > 1 and self.nodes.current in due:
-                    self.nodes.current = result.endpoint
+                if list(due) != [first]:  # later calls must not wait for a silent node
+                    self._move_to(result.endpoint, {first, *due})
                 return result
             if not isinstance(result, Failure) or self.is_final(result):
                 raise result
             self.last = result
-            if (under_way := under_way - 1) == 0:
+            self._received |= result.received
+            self._under_way.remove(copy)
+            if not self._under_way:
                 break
             due[result.endpoint] = time.monotonic() + next(pauses)
         return None
 
-    def _next(self, due: dict[Endpoint, float], widen_at: float) -> Endpoint:
-        listed, current = self.nodes.endpoints, self.nodes.current
-        first = listed.index(current) if current in listed else 0
-        return min([*listed[first:], *listed[:first]], key=lambda each: due.get(each, widen_at))
+    def _await_result(self, seconds: float) -> tuple[Copy, Answer | Exception] | None:
+        with suppress(queue.Empty):
+            return self._ended.get(timeout=_clock.announce(seconds))
+        return None
 
-    def _start(self, endpoint: Endpoint, ended: queue.SimpleQueue[Answer | Exception]) -> None:
+    def _list_due(self, due: dict[Endpoint, float], widen_at: float, now: float) -> list[Endpoint]:
+        """Return the nodes whose time for a copy has come, the most overdue one first."""
+        listed, first = self.caller.nodes.endpoints, self._first()
+        index = listed.index(first) if first in listed else 0
+        times = {each: due.get(each, widen_at) for each in [*listed[index:], *listed[:index]]}
+        return sorted((each for each in times if times[each] <= now), key=times.__getitem__)
+
+    def _start(self, copy: Copy) -> None:
+        ended = self._ended
+        nodes = self.caller.nodes
+        budget = nodes.traffic.budget
+
         # A copy that has lost the race continues, and so finds out whether its node is faulty.
         def run() -> None:
+            result: Answer | Exception
             try:
-                ended.put(self.send(endpoint))
+                result = self.send(copy)
+            except Skipped as error:
+                result = error
             except Exception as error:
                 if isinstance(error, Failure) and (error.lasting or not self.is_final(error)):
-                    self.nodes.switch_from(endpoint, error)
-                ended.put(error)
+                    nodes.switch_from(copy.endpoint, error)
+                result = error
+            budget.under_way.discard(copy)
+            ended.put((copy, result))
 
+        self._under_way.append(copy)
+        budget.under_way.add(copy)
         try:
             threading.Thread(target=run, name="fencekv", daemon=True).start()
         except RuntimeError:  # no thread starts while the program exits
             run()
 
+    # PatientHedge differs in the methods below.
+
+    def _first(self) -> Endpoint:
+        return self.caller.nodes.current
+
+    def _move_to(self, endpoint: Endpoint, passed: set[Endpoint]) -> None:
+        if self.caller.nodes.current in passed:
+            self.caller.nodes.current = endpoint
+
+    def _choose(self, due: list[Endpoint]) -> Endpoint | None:
+        budget = self.caller.nodes.traffic.budget
+        for endpoint in due:
+            if budget.has_token() or not budget.is_slow(endpoint, self.kind):
+                return endpoint
+        return None
+
+    def _widen_after(self) -> float:
+        return min(max(self.ttl / 20, 0.1), 1)
+
+    def _overdue_after(self) -> float:
+        return min(max(self.ttl / 6, 0.25), self.caller.try_timeout)
+
     def _backoff(self) -> Iterator[float]:
         return backoff(min(self.ttl / 50, 0.1), min(self.ttl / 20, 1))
+
+    def _pause(self, seconds: float) -> None:
+        _cancel.sleep(seconds)
+
+
+@dataclass
+class PatientHedge(Hedge):
+    """A Hedge for reports. It begins at the node that is being followed, and obeys the backoff.
+
+    A silent node gets no second copy, unless it is the only one, and so may be a load balancer.
+    """
+
+    kind: ClassVar[Kind] = Kind.PATIENT
+
+    exemptions: Exemptions = field(default_factory=Exemptions)
+    pauses: tuple[float, float] | None = None  # the first and the longest, if not the usual ones
+
+    def _list_due(self, due: dict[Endpoint, float], widen_at: float, now: float) -> list[Endpoint]:
+        if self.exemptions.is_due():
+            busy = {copy.endpoint for copy in self._under_way}
+            due = {each: at if each in busy else min(at, now) for each, at in due.items()}
+        return super()._list_due(due, widen_at, now)
+
+    def _first(self) -> Endpoint:
+        return self.caller.nodes.home
+
+    def _move_to(self, endpoint: Endpoint, passed: set[Endpoint]) -> None:
+        self.caller.nodes.home = endpoint
+
+    def _choose(self, due: list[Endpoint]) -> Endpoint | None:
+        traffic = self.caller.nodes.traffic
+        choices = [endpoint for endpoint in due if self._may_get_copy(endpoint)]
+        if choices and self.exemptions.use():
+            return choices[0]
+        for endpoint in choices:
+            if traffic.backoff.admit(endpoint, choices):
+                return endpoint
+        return None
+
+    def _may_get_copy(self, endpoint: Endpoint) -> bool:
+        budget = self.caller.nodes.traffic.budget
+        is_slow = budget.is_slow(endpoint, self.kind)
+        if len(self.caller.nodes.endpoints) == 1:
+            return budget.has_token() or not is_slow
+        return not is_slow and all(copy.endpoint != endpoint for copy in self._under_way)
+
+    def _widen_after(self) -> float:
+        return _traffic.REPORT_COPY_AFTER
+
+    def _overdue_after(self) -> float:
+        return _traffic.REPORT_COPY_AFTER
+
+    def _backoff(self) -> Iterator[float]:
+        return backoff(*self.pauses) if self.pauses else super()._backoff()
+
+    def _pause(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while self.is_wanted() and not self.exemptions.is_due():
+            if (left := end - time.monotonic()) <= 0:
+                return
+            self._await_result(min(left, TICK))  # only a wake ends this early

@@ -27,7 +27,7 @@ from ._errors import (
 from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._nodes import Answer, Call, Failure
-from ._transport import Endpoint
+from ._traffic import Copy
 from ._types import Receipt
 from ._writer import Writer
 
@@ -168,7 +168,7 @@ class Lease(Writer):
 
     def _renew(self, is_wanted: Callable[[], bool]) -> bool:
         send = partial(send_renewal, self._caller, self.resource, self._id)
-        self._renewal = Hedge(self._caller.nodes, self._ttl, send, _ends_lease, is_wanted)
+        self._renewal = Hedge(self._caller, self._ttl, send, _ends_lease, is_wanted)
         try:
             answer = self._renewal.run()
         except Failure as failure:
@@ -196,10 +196,10 @@ class Lease(Writer):
         return self._time_left() - (self._ttl - after)
 
 
-def send_renewal(caller: Caller, resource: str, lease_id: str, endpoint: Endpoint) -> Answer:
+def send_renewal(caller: Caller, resource: str, lease_id: str, copy: Copy) -> Answer:
     """Make one try. Each is a new request, because a replayed answer would name the old end."""
     call = Call("POST", "/v1/renew/" + resource, body={"leaseId": lease_id}, request=new_request())
-    return caller.send_once(replace(call, lane=Lane.RENEWAL), endpoint, harmless=True)
+    return caller.send_once(replace(call, lane=Lane.RENEWAL), copy, harmless=True)
 
 
 def _ends_lease(failure: Failure) -> bool:

@@ -6,12 +6,14 @@ import json
 import math
 import os
 import re
+import socket
 import ssl
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from http.client import HTTPMessage, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
@@ -20,7 +22,8 @@ from . import _cancel, _clock
 from ._errors import describe, typed_refusal
 from ._files import Lane, is_shortage
 from ._store import OwnStore
-from ._transport import NETWORK_ERRORS, Connection, Endpoint, File, Pool
+from ._traffic import LINGER, Copy, Kind, Traffic
+from ._transport import NETWORK_ERRORS, Connection, Demand, Endpoint, File, Group, Pool
 from ._types import Request
 
 _MAX_ANSWER = 64 << 20  # far more than any node sends
@@ -62,6 +65,11 @@ class Call:
     login_token: str = field(default="", repr=False)  # replaces the secret in a login
     lane: Lane = Lane.CALL
     optional: bool = False  # if one node lacks the route, no other needs to be asked
+    kind: Kind = Kind.ORDINARY
+    copy: Copy | None = None  # if a Hedge sends it
+
+    def group(self) -> Group:
+        return "patient" if self.kind.is_patient else self.lane
 
     def wait(self) -> float:
         return 0 if self.wait_until is None else max(self.wait_until - time.monotonic(), 0.001)
@@ -136,8 +144,10 @@ class Failure(Exception):
         pause: float = 0,
         store_id: str = "",
         proxied: bool = False,
+        silent: bool = False,
     ) -> None:
         super().__init__(f"{endpoint.url}: {why}")
+        self.silent = silent  # no node has responded
         self.endpoint = endpoint
         self.retry = retry  # another try is useful
         self.lasting = lasting  # it is not useful at this endpoint, but may be at another one
@@ -152,6 +162,18 @@ class Failure(Exception):
 
 class NoToken(Failure):
     """There is no token for a login. That says nothing about the node."""
+
+
+class Skipped(Failure):
+    """The client itself has held the try back. That says nothing new about the node."""
+
+    @staticmethod
+    def after(last: Failure) -> Skipped:
+        """Return a failure that repeats what the last try at its endpoint has found."""
+        skipped = Skipped(last.endpoint, "", retry=last.retry, received=False, lasting=last.lasting)
+        skipped.args = last.args
+        skipped.__cause__ = last.__cause__
+        return skipped
 
 
 class Credential:
@@ -247,12 +269,17 @@ class Nodes:
         self._listed = endpoints
         self.store = OwnStore()
         self.current = endpoints[0]  # gets the next try, and follows the leader
-        self.home = endpoints[0]  # serves watches and stale reads, until it fails
+        self.home = endpoints[0]  # serves watches, stale reads and patient calls, until it fails
         self.seen: Seen | None = None  # a recent revision of the store
         self._pool = pool
         self._credential = credential
         self._login = login
         self._avoid_until: dict[Endpoint, float] = {}
+        self._traffic: dict[int, Traffic] = {}  # by process, because a fork has no threads
+
+    @property
+    def traffic(self) -> Traffic:
+        return self._traffic.get(os.getpid()) or self._traffic.setdefault(os.getpid(), Traffic())
 
     @property
     def endpoints(self) -> list[Endpoint]:
@@ -270,7 +297,8 @@ class Nodes:
 
     def first_for(self, call: Call) -> Endpoint:
         """Return where a call begins. One that needs no leader stays where it was sent."""
-        return self.home if call.query.get("consistency") == "stale" else self.current
+        stays = call.kind.is_patient or call.query.get("consistency") == "stale"
+        return self.home if stays else self.current
 
     def switch_from(self, failed: Endpoint, why: Failure) -> Endpoint:
         """Return the node after failed. Later calls go there, unless they have already moved."""
@@ -287,14 +315,11 @@ class Nodes:
             self.home = following
         return following
 
-    def reconnect(self, endpoint: Endpoint) -> None:
-        """Make the next renewal at endpoint use a new connection."""
-        self._pool.drop(endpoint, Lane.RENEWAL)
-
-    def probe(self, endpoint: Endpoint, lane: Lane, deadline: float) -> None:
-        """Raise Failure unless a node of the client's store answers at endpoint."""
+    def probe(self, endpoint: Endpoint, call: Call, deadline: float) -> None:
+        """Raise Failure unless a node of the client's store answers where call is about to go."""
+        status = Call("GET", "/v1/status", lane=call.lane, kind=call.kind, copy=call.copy)
         try:
-            self.send(Call("GET", "/v1/status", lane=lane), endpoint, deadline)
+            self.send(status, endpoint, deadline)
         except Failure as failure:
             failure.received = False
             if not failure.code or failure.lasting:
@@ -329,20 +354,28 @@ class Nodes:
     ) -> tuple[Connection, HTTPResponse]:
         """Like send, but the caller reads the body and closes the connection."""
         try:
-            return self._open(call, endpoint, deadline)
-        except NoToken:
+            opened = self._open(call, endpoint, deadline)
+        except (NoToken, Skipped):
             raise
         except Failure as failure:
             if (failure.lasting or not failure.code) and not is_shortage(failure.__cause__):
-                self._avoid_until[endpoint] = time.monotonic() + _AVOID_FAULTY_FOR
-                self.store.mark_faulty(endpoint)
-                self._pool.drop(endpoint, call.lane)
+                self._note_fault(call, failure)
             raise
+        if call.kind.is_patient:
+            self.traffic.backoff.note_success()
+        return opened
+
+    def _note_fault(self, call: Call, failure: Failure) -> None:
+        self._avoid_until[failure.endpoint] = time.monotonic() + _AVOID_FAULTY_FOR
+        self.store.mark_faulty(failure.endpoint)
+        self._pool.drop(failure.endpoint, call.group())
+        if failure.silent and call.kind.is_patient:
+            self.traffic.backoff.note_silence(failure)
 
     def _open(
         self, call: Call, endpoint: Endpoint, deadline: float, after_refusal: bool = False
     ) -> tuple[Connection, HTTPResponse]:
-        secret = call.login_token or self._secret_for(endpoint, deadline)
+        secret = call.login_token or self._secret_for(call, endpoint, deadline)
         connection, response = self._exchange(call, secret, endpoint, deadline)
         if "Fencekv-Node" in response.headers:
             named, status = response.headers.get("Fence-Store", ""), response.status
@@ -377,17 +410,18 @@ class Nodes:
                 return self._open(call, endpoint, deadline, after_refusal=True)
         raise failure
 
-    def _secret_for(self, endpoint: Endpoint, deadline: float) -> str:
+    def _secret_for(self, call: Call, endpoint: Endpoint, deadline: float) -> str:
         """Return the secret for a try, and log in at its endpoint if there is no valid one.
 
         Once half of a session is over, a thread gets the next one. So renewals don't wait for it.
         """
         if not (login := self._login):
             return self._credential.secret
+        kind = call.kind
         while not (session := login.session) or (age := session.sent.elapsed()) >= session.lasts:
             if login.take_turn():
                 try:
-                    return self._log_in(login, endpoint, deadline)
+                    return self._log_in(login, kind, endpoint, deadline)
                 finally:
                     login.end_turn()
             if _clock.now() >= deadline:
@@ -396,18 +430,19 @@ class Nodes:
         if age >= session.renew_after:
             pause = max((session.lasts - age) / 8, _LOGIN_PAUSE)  # in case it fails
             login.session = session._replace(renew_after=age + pause)
+            renew = partial(self._renew, login, kind, endpoint)
             with suppress(RuntimeError):  # no thread starts while the program exits
-                threading.Thread(target=self._renew, args=(login, endpoint), daemon=True).start()
+                threading.Thread(target=renew, daemon=True).start()
         return session.secret
 
-    def _renew(self, login: Login, endpoint: Endpoint) -> None:
+    def _renew(self, login: Login, kind: Kind, endpoint: Endpoint) -> None:
         with suppress(Failure):  # the old secret stays in use
-            self._log_in(login, endpoint, _clock.now() + _LOGIN_TIMEOUT)
+            self._log_in(login, kind, endpoint, _clock.now() + _LOGIN_TIMEOUT)
 
-    def _log_in(self, login: Login, endpoint: Endpoint, deadline: float) -> str:
+    def _log_in(self, login: Login, kind: Kind, endpoint: Endpoint, deadline: float) -> str:
         """Return a new secret. A failure counts as that of a call that was never sent."""
         token = login.token_for(endpoint)
-        call = Call("POST", "/v1/access/login", login_token=token, lane=Lane.RENEWAL)
+        call = Call("POST", "/v1/access/login", login_token=token, lane=Lane.RENEWAL, kind=kind)
         try:
             answer = self.send(call, endpoint, deadline)
         except Failure as failure:
@@ -430,18 +465,87 @@ class Nodes:
     ) -> tuple[Connection, HTTPResponse]:
         request, connection = call.encode(secret), None
         try:
-            connection = self._pool.connect(endpoint, call.lane, deadline)
-            connection.set_deadline(deadline)
-            return connection, connection.send(*request)
+            connection = self._connect(call, endpoint, deadline)
+            linger = partial(self._linger, call, endpoint, _clock.now()) if call.copy else None
+            connection.set_deadline(deadline, linger)
+            response = connection.send(*request)
         except BaseException as error:
             if connection:
-                connection.close()
+                self._abandon(call, connection, error)
             if not isinstance(error, NETWORK_ERRORS):
                 raise
             untrusted = isinstance(error, ssl.SSLCertVerificationError)
             raise Failure(
-                endpoint, error, retry=not untrusted, received=bool(connection), lasting=untrusted
+                endpoint,
+                error,
+                retry=not untrusted,
+                received=bool(connection),
+                lasting=untrusted,
+                silent=True,
             ) from error
+        self._note_response(endpoint, response)
+        return connection, response
+
+    def _note_response(self, endpoint: Endpoint, response: HTTPResponse) -> None:
+        if "Fencekv-Node" in response.headers:
+            self.traffic.note_response(endpoint)
+            if self.home in self.traffic.backoff.silent:
+                self.home = endpoint
+
+    def _connect(self, call: Call, endpoint: Endpoint, deadline: float) -> Connection:
+        copy, budget = call.copy, self.traffic.budget
+        replaces = copy is not None and budget.is_slow(endpoint, call.kind)
+
+        def note_contact() -> None:  # so a dial that fails costs no token
+            if not copy:
+                return
+            if replaces and not budget.has_token():
+                raise Skipped(endpoint, "the node is slow", retry=True, received=False)
+            if replaces:
+                budget.pay()
+            copy.reached_at = time.monotonic()
+
+        if replaces:
+            self._pool.drop(endpoint, call.group())
+        waits = call.kind.awaits_handshake and not replaces
+        demand = Demand(endpoint, call.lane, call.group(), waits, note_contact, self._keep_open)
+        connection = self._pool.connect(demand, deadline)
+        if copy and not copy.wanted:
+            self._keep_open(connection)
+            raise Skipped(endpoint, "the call is over", retry=True, received=False)
+        return connection
+
+    def _linger(self, call: Call, endpoint: Endpoint, sent: float) -> float:
+        """Turn later calls away from a copy that has timed out, and return its last deadline."""
+        failure = Failure(endpoint, "timed out", retry=True, received=True, silent=True)
+        self._note_fault(call, failure)
+        self.switch_from(endpoint, failure)
+        return sent + LINGER
+
+    def _abandon(self, call: Call, connection: Connection, error: BaseException) -> None:
+        """Close the connection of a failed try, unless a follower's read may only be slow."""
+        is_read = call.kind.is_patient and call.lane is Lane.CALL and not call.copy
+        if is_read and isinstance(error, socket.timeout):
+            drain = partial(self._drain, connection, connection.receive)
+            with suppress(RuntimeError):  # no thread starts while the program exits
+                threading.Thread(target=drain, name="fencekv", daemon=True).start()
+                return
+        connection.close()
+
+    def _keep_open(self, connection: Connection) -> None:
+        """Pool a connection that no call waits for. A node soon closes one without any request."""
+        self._drain(connection, partial(connection.send, "GET", "/v1/status", {}, None))
+
+    def _drain(self, connection: Connection, receive: Callable[[], HTTPResponse]) -> None:
+        """Discard a response, so that its connection can serve later calls."""
+        connection.set_deadline(_clock.now() + LINGER)
+        try:
+            response = receive()
+            self._read(connection, response)
+        except (*NETWORK_ERRORS, Failure):
+            connection.close()
+        else:
+            self._note_response(connection.endpoint, response)
 
     def _read(self, connection: Connection, response: HTTPResponse) -> bytes:
         body = bytearray()
@@ -484,7 +588,10 @@ class Nodes:
             if b"HTTP request to an HTTPS server" in body:
                 why = "the server speaks only HTTPS, so its address must begin with https://"
             retry, received = status >= 500 or status in (408, 429), not 300 <= status < 500
-            return Failure(endpoint, why, retry=retry, received=received, lasting=not retry)
+            silent = "Fencekv-Node" not in response.headers
+            return Failure(
+                endpoint, why, retry=retry, received=received, lasting=not retry, silent=silent
+            )
         proxied = _passed_proxy(response)
         undecided = status in (429, 503) or problem["code"] == "removed_from_cluster"
         # A node needs the base to see that the credential has just ended.

@@ -11,6 +11,7 @@ from ._caller import Caller
 from ._errors import Error, RefusedError
 from ._files import Lane
 from ._nodes import Answer, Call, Failure
+from ._traffic import Kind
 
 POLL = 25  # seconds. Proxies take a longer silence for a failure of the node
 
@@ -37,7 +38,7 @@ class Offers:
     """ask and poll return the offer if it differs from the last one, and otherwise None."""
 
     def __init__(self, caller: Caller, layers: list[str], optional: list[str], key: str) -> None:
-        self._caller = caller
+        self._caller = caller.for_follower()
         self._query = {"layer": layers, "optional": optional, "consumer": key}
         self._etag: str | None = None
 
@@ -54,9 +55,12 @@ class Offers:
         """Wait for news at one node. After a Failure, ask shows whether the others work."""
         nodes, call = self._caller.nodes, self._call(wait=f"{POLL}s")
         call.lane = Lane.WAIT
-        deadline = _clock.now() + POLL + self._caller.try_timeout
+        call.kind = Kind.PATIENT
+        endpoint = nodes.home
         try:
-            return self._from_answer(nodes.send(call, nodes.home, deadline))
+            self._caller.await_backoff(call, endpoint, _clock.now())
+            deadline = _clock.now() + POLL + self._caller.try_timeout
+            return self._from_answer(nodes.send(call, endpoint, deadline))
         except Failure as failure:
             if failure.refusal and "etag" in failure.problem:
                 return self._from_fields(failure.problem, b"", failure.refusal)

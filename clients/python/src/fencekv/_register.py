@@ -16,14 +16,14 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from . import _cancel, _clock
+from . import _clock
 from ._caller import Caller, backoff, final_error, jitter, new_request
 from ._errors import Error, UnavailableError
 from ._files import Lane
 from ._hedge import TICK, Hedge
 from ._lease import release_call, send_renewal
-from ._nodes import Answer, Call, Failure, Moment
-from ._transport import Endpoint
+from ._nodes import Answer, Call, Failure, Moment, Skipped
+from ._traffic import Copy
 from ._turns import Turns
 
 _log = logging.getLogger("fencekv")
@@ -32,6 +32,9 @@ _HORIZON = 4.5  # a longer ttl doesn't slow down renewals and retries, so a lost
 _STRETCHES = 1, 2, 4  # of a turn, in horizons. The store may only be slow
 _CLOSE_PATIENCE = 3  # enough for an election
 _ABOUT_ONE_REQUEST = {"not_holder", "request_expired", "request_sealed"}
+_ABOUT_EVERY_VALUE = {"unauthenticated", "forbidden", "cluster_conflict"}
+
+Send = Callable[[Copy], Answer]
 
 
 class Registration:
@@ -42,6 +45,9 @@ class Registration:
     Attributes:
         key: The key that is listed.
     """
+
+    _max_horizon: float = _HORIZON
+    _refusal_pauses = 2, 30  # the first and the longest
 
     def __init__(
         self,
@@ -57,11 +63,10 @@ class Registration:
         self._caller = caller
         self._turns = turns
         self._put = put
-        self._horizon = min(ttl, _HORIZON)
+        self._horizon = min(ttl, self._max_horizon)
         self._on_error = on_error
         self._pid = os.getpid()
         self._give_up_at = math.inf  # set by close
-        self._farewell = ""  # if set, close deletes the key with this reason
         self._wake: queue.SimpleQueue[None] = queue.SimpleQueue()  # safe in a signal handler
 
         # Only the thread changes these.
@@ -83,7 +88,7 @@ class Registration:
         if os.getpid() != self._pid:  # a forked child must not remove its parent's key
             return
         self._give_up_at = min(self._give_up_at, time.monotonic() + _CLOSE_PATIENCE)
-        self._wake.put(None)
+        self._wake_thread()
         if threading.current_thread() is not self._thread:
             self._thread.join(max(self._give_up_at - time.monotonic(), 0))
 
@@ -96,46 +101,33 @@ class Registration:
     def __repr__(self) -> str:
         return f"<Registration of {self.key!r}>"
 
-    def _replace(self, put: Call) -> None:
-        self._put = put
+    def _wake_thread(self) -> None:
         self._wake.put(None)
 
-    def _await_put(self) -> None:
-        """Wait a moment until the newest value is stored, unless there is trouble."""
-        end = time.monotonic() + _CLOSE_PATIENCE
-        while self._stored is not self._put and not self._reported and time.monotonic() < end:
-            if not self._is_open():
-                return
-            _cancel.sleep(0.01)
-
     def _run(self) -> None:
-        pauses = backoff(2, 30)
+        pauses = backoff(*self._refusal_pauses)
         while self._is_open():
+            value, code = self._put, ""
             try:
                 if self._put_key():
-                    pauses = backoff(2, 30)
+                    pauses = backoff(*self._refusal_pauses)
                     self._keep_renewing()
                     continue
                 pause = 0.1 * jitter()
             except Failure as failure:
+                code = failure.code
                 pause = self._after_refusal(failure, next(pauses))
-            self._sleep(Moment.now(), pause, self._is_open)
+            self._sleep(Moment.now(), pause, partial(self._would_fail_again, value, code))
         if self._granted:
             self._remove(self._granted)
 
     def _remove(self, granted: Answer) -> None:
-        # The delete needs the token below cluster level 3. From then on, the token may be stale.
-        for token in (granted.json().get("token"), None) if self._farewell else ():
-            headers = {"Fence-Token": token, "Change-Reason": self._farewell}
-            delete = Call("DELETE", "/v1/kv/" + self.key, {}, headers, request=new_request())
-            if self._send_last(delete):
-                break
         self._send_last(release_call(granted))
 
     def _send_last(self, call: Call) -> Answer | None:
         send = partial(self._caller.send_once, call, harmless=True)
         with suppress(Failure):
-            return Hedge(self._caller.nodes, self._horizon, send, _is_refusal, self._has_time).run()
+            return Hedge(self._caller, self._horizon, send, is_refusal, self._has_time).run()
         return None
 
     def _put_key(self) -> bool:
@@ -143,7 +135,7 @@ class Registration:
         # after close, because only its answer names the lease to release.
         newest = self._put
         put = replace(newest, request=new_request(), lane=Lane.RENEWAL)
-        answer = self._send(partial(self._caller.send_once, put), self._has_time)
+        answer = self._send_put(partial(self._caller.send_once, put), newest)
         if not answer or not answer.json().get("leaseId"):  # the key has ended since a first copy
             return False
         self._granted, self._stored = answer, newest
@@ -156,7 +148,7 @@ class Registration:
         renew = partial(send_renewal, self._caller, self.key, self._granted.json()["leaseId"])
         try:
             self._sleep(self._term[0], self._horizon / 3, self._is_current)
-            while self._is_current() and (answer := self._send(renew, self._is_open)):
+            while self._is_current() and (answer := self._send_renewal(renew)):
                 self._confirm(answer)
                 self._sleep(answer.sent, self._horizon / 3, self._is_current)
         except Failure as failure:
@@ -166,28 +158,32 @@ class Registration:
     def _confirm(self, answer: Answer) -> None:
         self._term, self._reported = (answer.sent, answer.json()["remainingMs"] / 1000), ""
 
-    def _send(
-        self, send: Callable[[Endpoint], Answer], is_wanted: Callable[[], bool]
-    ) -> Answer | None:
+    def _send_put(self, send: Send, value: Call) -> Answer | None:
+        return self._send(send, self._has_time)
+
+    def _send_renewal(self, send: Send) -> Answer | None:
+        return self._send(send, self._is_open)
+
+    def _send(self, send: Send, is_wanted: Callable[[], bool]) -> Answer | None:
         """Repeat a put or a renewal. While the key is not listed, that needs a turn."""
         began, turn_end = _clock.now(), -math.inf
 
         def watch_outage() -> bool:
-            if _clock.now() - began > _HORIZON and not self._reported:
-                self._report("outage", UnavailableError(str(hedge.last or "the nodes are silent")))
+            self._report_outage(began, hedge)
             return is_wanted()
 
         def may_send() -> bool:
             return watch_outage() and (self.listed or _clock.now() < turn_end)
 
-        def try_once(endpoint: Endpoint) -> Answer:
+        def try_once(copy: Copy) -> Answer:
             try:
-                return send(endpoint)
+                return send(copy)
             except Failure as failure:
-                self._turns.record(responded=_is_refusal(failure))
+                if not isinstance(failure, Skipped):
+                    self._turns.record(responded=is_refusal(failure))
                 raise
 
-        hedge = Hedge(self._caller.nodes, self._horizon, try_once, _is_refusal, may_send)
+        hedge = Hedge(self._caller, self._horizon, try_once, is_refusal, may_send)
         answer, stretches, sent = hedge.run(), itertools.cycle(_STRETCHES), False
         while not answer and is_wanted():
             with self._turns.join(partial(self._wake.put, None)) as has_turn:
@@ -209,6 +205,10 @@ class Registration:
         # A lock ends soon, and a credential is often replaced soon.
         most = {"lock_held": 1, "unauthenticated": 10}.get(failure.code, math.inf)
         return min(long_pause, most * jitter())
+
+    def _report_outage(self, began: float, hedge: Hedge) -> None:
+        if _clock.now() - began > _HORIZON and not self._reported:
+            self._report("outage", UnavailableError(str(hedge.last or "the nodes are silent")))
 
     def _report(self, trouble: str, error: Error) -> None:
         if trouble == self._reported or not self._is_open():
@@ -233,6 +233,9 @@ class Registration:
     def _is_current(self) -> bool:
         return self._is_open() and self._stored is self._put
 
+    def _would_fail_again(self, value: Call, code: str) -> bool:
+        return self._is_open() and (self._put is value or code in _ABOUT_EVERY_VALUE)
+
     def _has_time(self) -> bool:
         return time.monotonic() < self._give_up_at
 
@@ -248,5 +251,5 @@ def registered_key(name: str, value: bytes) -> str:
     return name + hashlib.sha256(value).hexdigest()[:16]
 
 
-def _is_refusal(failure: Failure) -> bool:
+def is_refusal(failure: Failure) -> bool:
     return bool(failure.refusal) and (not failure.lasting or failure.code == "unauthenticated")

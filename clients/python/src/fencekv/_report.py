@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ._nodes import Call
-from ._register import Registration
+from ._report_key import ReportKey
 
 _MAX_FIELDS = 5  # in a reason
 
@@ -29,7 +29,7 @@ class Reporter:
         prefixes: list[str],
         name: str,
         put: Callable[[str, str], Call],
-        register: Callable[[str, Call], Registration],
+        register: Callable[[str, Call, bool], ReportKey],
     ) -> None:
         self.key = f"rollouts/{prefixes[-1]}@consumers/{secrets.token_hex(16)}"
         for prefix in prefixes:
@@ -40,7 +40,7 @@ class Reporter:
         self.prefixes = prefixes
         self._put = put
         self._register = register
-        self._registration: Registration | None = None
+        self._registration: ReportKey | None = None
         self._farewell: str | None = None  # set by the first close
         self._report: dict[str, object] = {"name": name, "prefixes": prefixes, "stages": True}
         self._report.update(startedMs=int(time.time() * 1000), running=0)
@@ -59,13 +59,14 @@ class Reporter:
         self._report = report
         present = {name: value for name, value in report.items() if value not in (None, "", [])}
         put = self._put(self.key, json.dumps(present))
+        pressing = state != "healthy"
         if self._registration:
-            self._registration._replace(put)
+            self._registration.replace(put, pressing)
         else:
-            self._registration = self._register(self.key, put)
+            self._registration = self._register(self.key, put, pressing)
             self._remove_if_closed()
-        if state != "healthy":
-            self._registration._await_put()
+        if pressing:
+            self._registration.await_put()
 
     def is_refusing_all(self) -> bool:
         """Report whether the consumer refuses its keys, and has never worked with others."""
@@ -79,8 +80,7 @@ class Reporter:
 
     def _remove_if_closed(self) -> None:
         if self._registration and self._farewell is not None:
-            self._registration._farewell = self._farewell
-            self._registration.close()
+            self._registration.leave(self._farewell)
 
 
 def reason_for(error: BaseException, list_keys: Callable[[], Iterable[str]] = list) -> str:

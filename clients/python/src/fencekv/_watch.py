@@ -12,7 +12,7 @@ from . import _clock
 from ._caller import Caller, backoff, final_error
 from ._errors import describe
 from ._files import Lane
-from ._nodes import Call, Failure
+from ._nodes import Call, Failure, Skipped
 from ._retries import State, decide
 from ._transport import NETWORK_ERRORS, Connection
 from ._types import Event, parse_entry
@@ -60,7 +60,8 @@ class Watch:
                     _log.warning(
                         "the watch of %r is cut off and retries: %s", self._prefix, failure
                     )
-                time.sleep(next(pauses))
+                if not isinstance(failure, Skipped):
+                    time.sleep(next(pauses))
                 continue
             pauses, failures, state = backoff(0.05, 2), 0, State()
             # Other types come from a newer release, so their fields may mean anything.
@@ -110,7 +111,8 @@ class Watch:
     def _open(self) -> tuple[Connection, HTTPResponse]:
         query = {"prefix": self._prefix, "after": self.revision}
         headers = {"Accept": "application/x-ndjson", "Fence-Store": self.store_id or None}
-        call = Call("GET", "/v1/watch", query, headers, lane=Lane.WAIT)
+        call = Call("GET", "/v1/watch", query, headers, lane=Lane.WAIT, kind=self._caller.kind)
+        self._caller.await_backoff(call, self._endpoint, _clock.now() + self._caller.try_timeout)
         deadline = _clock.now() + self._caller.try_timeout
         connection, response = self._caller.nodes.open(call, self._endpoint, deadline)
         self.store_id = self.store_id or response.headers.get("Fence-Store", "")

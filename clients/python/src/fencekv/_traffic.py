@@ -1,0 +1,164 @@
+"""The kinds of traffic, and their brakes. client/traffic.go has the same rules.
+
+Each new connection costs a node a TLS handshake. So a fleet that answers slowness with new
+connections can keep a cluster down.
+"""
+
+from __future__ import annotations
+
+import enum
+import math
+import random
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ._nodes import Failure
+    from ._transport import Endpoint
+
+LINGER = 20  # seconds that a slow handshake or request stays under way, to save its connection
+
+# The pace of a report, in seconds.
+REPORT_TTL = 15  # it is renewed after a third of that
+REPORT_COPY_AFTER = 1.5  # then one more node gets a copy
+REPORT_LAST_CHANCES = 7, 13.5  # after a confirmed send: before it is overdue, and before it expires
+REPORT_FAULT_PAUSES = 0.1, 5  # the first and the longest pause after a failed put
+REPORT_REFUSAL_PAUSES = 30, 300
+
+_FIRST_PAUSE, _MAX_PAUSE = 1, 5  # of the backoff
+_TOKENS, _TOKEN_EVERY = 4, 5  # of the budget
+
+
+class Kind(enum.Enum):
+    """Each call declares its kind."""
+
+    # Has no brake.
+    ORDINARY = enum.auto()
+    # Keeps a lock or a registration. It replaces slow connections from the Budget.
+    URGENT = enum.auto()
+    # Follows or reports. It stays at the node that is being followed, shares its connections, and
+    # obeys the Backoff.
+    PATIENT = enum.auto()
+    # Begins to follow. It is patient, but no brake delays a program's start.
+    FIRST_READ = enum.auto()
+
+    @property
+    def is_patient(self) -> bool:
+        return self in (Kind.PATIENT, Kind.FIRST_READ)
+
+    @property
+    def awaits_handshake(self) -> bool:
+        """Whether a try waits for a handshake that another one has left, instead of dialing."""
+        return self in (Kind.URGENT, Kind.PATIENT)
+
+
+class Traffic:
+    """The brakes of one client in one process.
+
+    Threads share them without a mutex. A race costs at most another try.
+    """
+
+    def __init__(self) -> None:
+        self.backoff = Backoff()
+        self.budget = Budget()
+
+    def note_response(self, endpoint: Endpoint) -> None:
+        """Note any response of a node, even a refusal, to a call of any kind."""
+        self.backoff.silent.pop(endpoint, None)
+        self.budget.responded[endpoint] = time.monotonic()
+
+
+class Backoff:
+    """Paces patient tries at silent endpoints, where the last one got no response from a node."""
+
+    def __init__(self) -> None:
+        self.silent: dict[Endpoint, Failure] = {}
+        self._tried: dict[Endpoint, float] = {}
+        self._pause = 0.0
+        self._paused_until = -math.inf
+
+    def note_silence(self, failure: Failure) -> None:
+        self._tried[failure.endpoint] = time.monotonic()
+        self.silent[failure.endpoint] = failure
+
+    def note_success(self) -> None:
+        self._pause = 0  # the pause under way stays
+
+    def admit(self, endpoint: Endpoint, choices: list[Endpoint]) -> bool:
+        """Report whether a try may go to endpoint now. If that is silent, the next pause begins."""
+        if endpoint not in self.silent:
+            return True
+        now = time.monotonic()
+        if now < self._paused_until or not self._is_next(endpoint, choices):
+            return False
+        self._tried[endpoint] = now
+        self._pause = min(max(2 * self._pause, _FIRST_PAUSE), _MAX_PAUSE)
+        self._paused_until = now + self._pause * random.SystemRandom().uniform(0.5, 1)
+        return True
+
+    def is_worth_waiting(self, endpoint: Endpoint, choices: list[Endpoint]) -> bool:
+        """Report whether none of the choices would be admitted before endpoint."""
+        return all(each in self.silent for each in choices) and self._is_next(endpoint, choices)
+
+    def _is_next(self, endpoint: Endpoint, choices: list[Endpoint]) -> bool:
+        tried = self._tried[endpoint]
+        return all(self._tried[each] >= tried for each in choices if each in self.silent)
+
+
+class Exemptions:
+    """Says when a report skips the backoff."""
+
+    def __init__(self) -> None:
+        self.until = -math.inf  # every try does
+        self.moments: list[float] = []  # at each, one try does, and it also skips its own pause
+
+    def is_due(self) -> bool:
+        return any(moment <= time.monotonic() for moment in self.moments)
+
+    def use(self) -> bool:
+        """Report whether a try that begins now is exempt."""
+        now = time.monotonic()
+        if not self.is_due():
+            return now < self.until
+        self.moments = [moment for moment in self.moments if moment > now]
+        return True
+
+
+@dataclass(eq=False)
+class Copy:
+    """One try of a hedged call. It has a thread, and stays under way if its call moves on."""
+
+    endpoint: Endpoint
+    kind: Kind
+    overdue_at: float
+    reached_at: float | None = None  # when it got a connection, even one without a handshake
+    wanted: bool = True  # otherwise it must not be sent any more
+
+
+class Budget:
+    """Limits the copies for slow endpoints, because each of them needs a new connection.
+
+    An endpoint is slow while a copy is overdue there, and nothing has responded there since.
+    """
+
+    def __init__(self) -> None:
+        self.under_way: set[Copy] = set()
+        self.responded: dict[Endpoint, float] = {}
+        self._empty_at = -math.inf  # the tokens have been growing since then
+
+    def is_slow(self, endpoint: Endpoint, kind: Kind) -> bool:
+        now = time.monotonic()
+        responded = self.responded.get(endpoint, -math.inf)
+        return any(
+            copy.overdue_at <= now and copy.reached_at is not None and copy.reached_at >= responded
+            for copy in self.under_way.copy()
+            if copy.endpoint == endpoint and copy.kind is kind
+        )
+
+    def has_token(self) -> bool:
+        return time.monotonic() >= self._empty_at + _TOKEN_EVERY
+
+    def pay(self) -> None:
+        full = time.monotonic() - _TOKENS * _TOKEN_EVERY
+        self._empty_at = max(self._empty_at, full) + _TOKEN_EVERY
