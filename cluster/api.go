@@ -72,7 +72,7 @@ type Status struct {
 	LastContact  time.Duration // since the leader was last heard; 0 on the leader
 	Leader       Peer          // zero if none is known
 	FreeSpace    uint64        // bytes free for the data directory; 0 if nobody watches them
-	StorageLow   bool          // they are below the low-water mark
+	StorageLow   bool          // they are below the low-water mark, or the disk has no space for the log
 	StorageMark  uint64        // that mark, in bytes
 	RecentWrites LogWrites
 	ClockSteps   ClockSteps

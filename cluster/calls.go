@@ -68,6 +68,9 @@ func (n *Node) ServePeer(ctx context.Context, from raftfix.ServerID, method byte
 		return n.leader.reach.Serve(ctx, from), nil
 	case roster.MethodStorage:
 		return n.disk.serve(), nil
+	case roster.MethodDiskFull:
+		n.disk.noteOtherFull()
+		return nil, nil
 	case roster.MethodAudit:
 		return n.comparer.Serve(), nil
 	}

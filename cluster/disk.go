@@ -26,6 +26,9 @@ import (
 // A full disk costs more than the writes that do not fit. Raft panics if it cannot record a term,
 // a node that was killed cannot start, and even deleting needs some space. So the cluster stops
 // growing before it depends on a node that is nearly full.
+//
+// The free space need not show a quota, and the mark may be 0. So a node also counts as full from an append that has
+// failed, until it can reserve space again. Clients' writes can't test that, because each failure costs an election.
 type diskGuard struct {
 	life      *lifetime.Lifetime
 	members   *roster.Membership
@@ -35,8 +38,16 @@ type diskGuard struct {
 	log       hclog.Logger
 	troubles  *trouble.Set
 
-	freeSpace func() (uint64, error)
-	mark      uint64 // bytes of free space below which a node counts as full; 0 for never
+	freeSpace  func() (uint64, error)
+	mark       uint64        // bytes of free space below which a node counts as full; 0 for never
+	checkSpace func() error  // see storage.Stores; may be nil
+	alarm      chan struct{} // makes run call checkSpace at once; holds one
+
+	// Owned by run.
+	free      uint64
+	belowMark bool
+
+	refusal atomic.Pointer[error] // why the disk has no space for the log; nil if it has
 
 	own  atomic.Pointer[space]  // this node's when last measured; nil before
 	full atomic.Pointer[string] // why the store may not grow, while this node leads; nil if it may
@@ -46,68 +57,144 @@ type diskGuard struct {
 type space struct {
 	name string
 	free uint64 // bytes
-	low  bool   // below the mark, or not yet a quarter above it again
+	low  bool   // below the mark, or not yet a quarter above it again, or without space for the log
 }
 
-func (s space) String() string { return fmt.Sprintf("%s has %d MiB free", s.name, s.free>>20) }
+// describe says why a node counts as full.
+func (g *diskGuard) describe(s space) string {
+	if s.free >= g.mark+g.mark/4 {
+		return s.name + " has no space for its log"
+	}
+	return fmt.Sprintf("%s has %d MiB free", s.name, s.free>>20)
+}
 
 // checkGrowth refuses op if it lets the store grow and there is no space for that.
 func (g *diskGuard) checkGrowth(op fsm.Op) error {
-	if why := g.full.Load(); why != nil && fsm.Grows(op) {
-		return &Error{Reason: StorageLow, RetryAfter: 5 * time.Second, Err: fmt.Errorf("%s; the mark is %d MiB", *why, g.mark>>20)}
+	why := g.full.Load()
+	if why == nil && g.refusal.Load() != nil { // a new leader has not asked the others yet
+		why = new(NameOf(g.members.Self) + " has no space for its log")
 	}
-	return nil
+	if why == nil || !fsm.Grows(op) {
+		return nil
+	}
+	return &Error{Reason: StorageLow, RetryAfter: 5 * time.Second, Err: fmt.Errorf("%s; the mark is %d MiB", *why, g.mark>>20)}
+}
+
+// noteRefusal notes that an append has failed.
+func (g *diskGuard) noteRefusal(err error) {
+	if before := g.refusal.Swap(&err); before == nil {
+		g.raiseAlarm()
+	}
+}
+
+// noteOtherFull notes that another member has no space for its log. This node stores the same data, so it may be next.
+func (g *diskGuard) noteOtherFull() {
+	if g.refusal.Load() == nil { // or two full nodes would wake each other without end
+		g.raiseAlarm()
+	}
+}
+
+func (g *diskGuard) raiseAlarm() {
+	select {
+	case g.alarm <- struct{}{}:
+	default:
+	}
 }
 
 // run measures the free space every second. While this node leads, it also decides whether the
 // store may grow. The mark leaves enough space for what is written in between.
 func (g *diskGuard) run() {
-	for {
-		g.measure()
-		switch {
-		case !g.members.Leads():
-			g.full.Store(nil)
-		case g.own.Load() != nil:
-			g.updateFull()
+	for alarmed := false; ; {
+		if alarmed || g.refusal.Load() != nil {
+			g.updateRefusal()
 		}
-		if !g.life.Pause(time.Second) {
+		g.measure()
+		if g.refusal.Load() != nil {
+			g.warnOthers()
+		}
+		if g.members.Leads() {
+			g.updateFull()
+		} else {
+			g.full.Store(nil)
+		}
+		select {
+		case <-g.alarm:
+			alarmed = true
+		case <-g.life.After(time.Second):
+			alarmed = false
+		case <-g.life.Ctx.Done():
 			return
 		}
 	}
 }
 
-// measure updates this node's own free space. If it cannot be measured, the last result stays.
+// updateRefusal finds out whether the disk has space for the log.
+func (g *diskGuard) updateRefusal() {
+	before := g.refusal.Load()
+	var err error
+	if g.checkSpace != nil {
+		err = g.checkSpace()
+	}
+	if err != nil {
+		g.refusal.Store(&err)
+	} else {
+		g.refusal.CompareAndSwap(before, nil) // unless an append has failed meanwhile
+	}
+	g.troubles.Check(g.log, trouble.DiskFull, "", err)
+}
+
+// warnOthers lets the other voters check their disks. Each has reserved the rest of a segment, so a full disk shows at
+// a different entry on each. Once a majority can't store an entry, no delete or renewal gets past it.
+func (g *diskGuard) warnOthers() {
+	ctx, cancel := context.WithTimeout(g.life.Ctx, g.heartbeat)
+	defer cancel()
+	roster.AskAll(g.otherVoters(), func(v raftfix.Server) error {
+		_, err := g.peers.Call(ctx, v, roster.MethodDiskFull, nil)
+		return err // the next round tries again
+	})
+}
+
+func (g *diskGuard) otherVoters() []raftfix.Server {
+	return slices.DeleteFunc(slices.Clone(g.members.Voters()), func(v raftfix.Server) bool { return v.ID == g.members.Self })
+}
+
+// measure updates this node's own space. If the free bytes cannot be measured, the last result stays.
 func (g *diskGuard) measure() {
+	if g.mark > 0 {
+		g.measureFree()
+	}
+	g.own.Store(&space{name: NameOf(g.members.Self), free: g.free, low: g.belowMark || g.refusal.Load() != nil})
+}
+
+func (g *diskGuard) measureFree() {
 	free, err := g.freeSpace()
 	g.troubles.Check(g.log, trouble.FreeSpace, "", err)
 	if err != nil {
 		return
 	}
-	was := g.own.Load()
-	wasLow := was != nil && was.low
-	now := &space{name: NameOf(g.members.Self), free: free, low: free < g.mark || wasLow && free < g.mark+g.mark/4}
-	g.own.Store(now)
-	if now.low != wasLow {
-		g.log.Warn("free space", "bytes", free, "low", now.low)
+	below := free < g.mark || g.belowMark && free < g.mark+g.mark/4
+	if below != g.belowMark {
+		g.log.Warn("free space", "bytes", free, "low", below)
 	}
+	g.free, g.belowMark = free, below
 }
 
 // updateFull decides whether the store may grow. It may if a majority of the voters has space. A
 // leader that has none itself transfers leadership to one that has.
 func (g *diskGuard) updateFull() {
 	voters := g.members.Voters()
-	others := slices.DeleteFunc(slices.Clone(voters), func(v raftfix.Server) bool { return v.ID == g.members.Self })
+	others := g.otherVoters()
 	own := *g.own.Load()
 	var low []string
 	var roomy []raftfix.Server // other voters that have space
 	if own.low {
-		low = append(low, own.String())
+		low = append(low, g.describe(own))
 	}
 	for i, s := range roster.AskAll(others, g.spaceOf) {
 		switch {
 		case s == nil:
 		case s.low:
-			low = append(low, s.String())
+			low = append(low, g.describe(*s))
 		default:
 			roomy = append(roomy, others[i])
 		}

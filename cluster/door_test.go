@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/hashicorp/raft"
 
+	"github.com/fencekv/fencekv/cluster/internal/raftfix"
 	"github.com/fencekv/fencekv/fsm"
 )
 
@@ -49,4 +50,4 @@ func (n *Node) LastIndex() uint64 { return n.members.Running().LastIndex() }
 func (n *Node) OpenCalls() int { return len(n.life.Calls.All()) }
 
 // SnapshotWithoutLog takes a snapshot and keeps no entry, as after an erase.
-func (n *Node) SnapshotWithoutLog() error { return n.members.TakeSnapshot(0) }
+func (n *Node) SnapshotWithoutLog() error { return n.members.TakeSnapshot(raftfix.Retention{}) }

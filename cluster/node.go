@@ -94,6 +94,7 @@ func newNode(cfg Config) *Node {
 	n.disk = &diskGuard{
 		life: life, members: members, peers: peers, transfers: n.transfers,
 		heartbeat: heartbeat, log: log, troubles: n.troubles, freeSpace: cfg.FreeSpace, mark: cfg.StorageLow,
+		checkSpace: cfg.Stores.CheckSpace, alarm: make(chan struct{}, 1),
 	}
 	n.rivals = &discovery.Rivals{
 		Life: life, Members: members, Store: store, Stable: cfg.Stores.Stable, StoreAt: n.storeAt, URLs: cfg.otherURLs(),
@@ -158,6 +159,7 @@ func newNode(cfg Config) *Node {
 	n.snapshotter = &machine.Snapshotter{
 		Life: life, Raft: members.Raft, Stores: cfg.Stores, Store: store, Elapsed: cfg.Elapsed, Log: log, Troubles: n.troubles,
 		Interval: cfg.SnapshotInterval, LeastEntries: cfg.SnapshotEntries, TrailingEntries: cfg.TrailingEntries,
+		FreeSpace: cfg.FreeSpace, StorageLow: cfg.StorageLow,
 	}
 	n.metrics.Flag("fencekv_erase_pending", "1 while files of this node may still have values that were erased.", n.snapshotter.HoldsErased)
 	n.writes = &recentWrites{elapsed: cfg.Elapsed}

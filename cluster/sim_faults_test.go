@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fencekv/fencekv/cluster"
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
@@ -46,7 +48,7 @@ func (w *simWorld) fault(rng *rand.Rand) {
 	if rng.IntN(2) == 0 {
 		victim = w.leader()
 	}
-	switch rng.IntN(12) {
+	switch rng.IntN(13) {
 	case 0:
 		w.net.crash(victim)
 	case 1:
@@ -69,6 +71,18 @@ func (w *simWorld) fault(rng *rand.Rand) {
 		w.net.logOf(victim).FailNext(new(pick(rng, []raft.LogType{raft.LogCommand, raft.LogCommand, raft.LogConfiguration})))
 	case 10, 11:
 		w.slowDown(rng, victim, other)
+	case 12:
+		w.fillDisk(rng, victim)
+	}
+}
+
+// fillDisk leaves a disk space for the clients' small entries, and sends a write that is too large for it.
+func (w *simWorld) fillDisk(rng *rand.Rand, victim string) {
+	left := 1<<10 + rng.IntN(16<<10)
+	w.net.logOf(victim).Fill(left)
+	if node := w.net.node(w.leader()); node != nil {
+		request := w.request(fmt.Sprint("admin-probe-", w.probes.Add(1)))
+		_, _ = node.Propose(context.Background(), 50*time.Millisecond, fsm.NewCommand(request, &fsm.Put{Key: "probe", Value: make([]byte, left)}))
 	}
 }
 
@@ -106,6 +120,7 @@ func (w *simWorld) recover() {
 	w.net.Heal()
 	for _, name := range w.net.names {
 		w.net.logOf(name).FailNext(nil)
+		w.net.logOf(name).Empty()
 		w.net.logOf(name).SetSync(0)
 		if w.net.node(name) == nil {
 			w.net.start(name)

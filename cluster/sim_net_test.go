@@ -66,6 +66,7 @@ const simDelay = 2 * time.Millisecond
 // Snapshots are frequent, so that even short runs have some.
 const (
 	simSnapshotEntries  = 64
+	simTrailingEntries  = 16
 	simSnapshotInterval = 5 * time.Second
 )
 
@@ -130,7 +131,7 @@ func (net *simNet) start(name string) {
 			Identity: machine.identity, Stores: machine.stores, Port: port, Greet: net.greet(name), AskJoin: net.askJoin(name),
 			FreeSpace:       func() (uint64, error) { net.mu.Lock(); defer net.mu.Unlock(); return machine.free, nil },
 			Wall:            func() time.Time { net.mu.Lock(); defer net.mu.Unlock(); return time.Now().Add(machine.ahead) },
-			TrailingEntries: 16, After: net.After,
+			TrailingEntries: simTrailingEntries, After: net.After,
 		},
 	})
 	if err != nil {

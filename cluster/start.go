@@ -104,9 +104,7 @@ func (n *Node) begin(form func(*formation) error) {
 		}
 		n.snapshotter.Run()
 	})
-	if n.cfg.StorageLow > 0 {
-		n.life.Run(n.disk.run)
-	}
+	n.life.Run(n.disk.run)
 }
 
 // awaitReplay ends the start when the node has applied its stored log, which ends at last. That may
@@ -145,6 +143,7 @@ func (n *Node) startRaft() error {
 			n.metrics.LogWrites.Observe(took.Seconds())
 			n.writes.add(took)
 		},
+		OnRefused:  n.disk.noteRefusal,
 		OnTruncate: func(wasted int64) { n.store.Backlog.Written.Add(wasted) },
 	})
 	if err != nil {

@@ -69,6 +69,34 @@ func TestDeleteOnFullDisk(t *testing.T) {
 	must(t, mustOpenStores(t, disk.Path()).Log.StoreLog(testEntry(11, 1)))
 }
 
+// If this fails, a node accepts large writes on a full disk, refuses them for good, or loses the small ones that still fit.
+func TestAppendOnFullDisk(t *testing.T) {
+	disk := harness.NewDisk(t, 16)
+	cfg := Config{Dir: disk.Path(), segmentSize: 1 << 20}
+	s, err := Open(cfg)
+	must(t, err)
+	faults := &faultRecorder{}
+	s.OnFault(faults.fatal)
+	must(t, s.CheckSpace())
+	disk.Fill(0)
+	if s.Log.StoreLog(&raft.Log{Index: 1, Term: 1, Data: make([]byte, 2<<20)}) == nil || s.CheckSpace() == nil {
+		t.Error("the full disk has space")
+	}
+	must(t, s.Log.StoreLog(testEntry(1, 2)))
+	disk.Empty()
+	must(t, errors.Join(s.CheckSpace(), s.Close()))
+	if len(faults.all()) > 0 {
+		t.Errorf("the node stops: %v", faults.all())
+	}
+	s, err = Open(cfg)
+	must(t, err)
+	var entry raft.Log
+	must(t, errors.Join(s.Log.GetLog(1, &entry), s.Close()))
+	if entry.Term != 2 {
+		t.Errorf("the log has an entry of term %d, want 2", entry.Term)
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -98,6 +98,9 @@ type Stores struct {
 
 	SegmentBytes int64 // disk space of each file of Log, however little it holds
 
+	// CheckSpace returns an error unless the disk has space for Log to continue in a new file. It may be nil.
+	CheckSpace func() error
+
 	recent *recentLog                       // nil for stores in memory
 	fault  *firstFault                      // nil for stores in memory
 	scrub  func(index uint64) (bool, error) // nil for stores in memory
@@ -220,6 +223,7 @@ func (s *Stores) open(cfg Config) error {
 		s.Snapshots = encryptedSnapshots{snapshots, cfg.Keys.Files}
 	}
 	s.Watch = watch
+	s.CheckSpace = func() error { return checkSpace(cfg.raftPath(), 2*uint64(cfg.segmentSize)) }
 	s.scrub = func(index uint64) (bool, error) { return scrub(snapshots, log.name, index) }
 	s.close = append(s.close, func() error {
 		watch.Stop()

@@ -4769,7 +4769,7 @@ components:
           type: integer
           format: int64
           description: In bytes, or 0 if the node does not check.
-        storageLow: {type: boolean, description: Whether `freeSpace` is below `storageMark`.}
+        storageLow: {type: boolean, description: Whether `freeSpace` is below `storageMark` or the disk has no space for the log.}
         storageMark: {type: integer, format: int64}
         accessControl: {type: boolean, description: Whether access control is on.}
         insecure: {type: boolean, description: The node serves a network without TLS.}

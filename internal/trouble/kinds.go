@@ -68,6 +68,14 @@ var (
 		"free-space", "can't measure the free space",
 		"Check the file system of the data directory.", hclog.Warn, 0,
 	}
+	DiskFull = Kind{
+		"disk-full", "the disk has no space for the log",
+		"Enlarge the volume or its quota, or remove other files from it. Delete nothing in the data directory.", hclog.Error, 0,
+	}
+	CatchUp = Kind{
+		"catch-up", "a member needs another snapshot, because this leader can't keep the log until it has caught up",
+		"Write less until the member has caught up, or give it a faster line or disk. If this leader lacks disk space, enlarge its volume.", hclog.Warn, time.Hour,
+	}
 	Expiry = Kind{
 		"expiry", "expired credentials are not removed, because the clock of this node differs from those of most voters by more than an hour, or they don't respond",
 		"Check the time service (NTP) on all nodes.", hclog.Warn, 0,
@@ -104,7 +112,7 @@ var (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn}
+	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

@@ -19,9 +19,6 @@ const (
 	stallNoticed = 2 * time.Second // before its metric says so
 	stallLimit   = 6 * time.Second // before it gives way, if there is no sign of work; the watchdog allows a write 5 s
 	workLimit    = time.Minute     // before it gives way in any case; twice as long each time until there is a commit
-
-	// abstainTimeouts is for how many heartbeat timeouts a node that gave way starts no election.
-	abstainTimeouts = 6
 )
 
 // CommitWatch makes a leader give way if it can't commit, whatever the cause. Raft itself is content as
@@ -83,10 +80,9 @@ func (w *CommitWatch) awaitsCommit() bool {
 
 // GiveWay ends this node's leadership, and leaves the next election to the others. It logs the reason.
 func (w *CommitWatch) GiveWay(term uint64, reason string, details ...any) {
-	resume := w.Members.GiveWay(term)
-	defer resume()
+	w.Members.GiveWay(term)
 	w.Log.Error(reason, append([]any{"term", term}, details...)...)
-	w.Life.Pause(abstainTimeouts * w.Heartbeat)
+	w.Life.Pause(raftfix.AbstainTimeouts * w.Heartbeat)
 }
 
 // CanCommit reports whether this node leads, and has no reason to doubt that it can commit.

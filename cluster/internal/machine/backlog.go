@@ -27,6 +27,12 @@ const (
 	// backlogPerHeld is how many bytes the log may have in any case for each key, fence and request record.
 	// Those make a snapshot slow although they are small, and large entries are quick to apply.
 	backlogPerHeld = 256
+
+	// A member that catches up can keep as much log as so many snapshots, or leastCatchUpSize if that is more. It lacks
+	// the entries from before its transfer, and those written meanwhile. If it can catch up at all, each part is
+	// about a snapshot at most. Raft may take as long again to count them as stored.
+	catchUpSnapshots = 4
+	leastCatchUpSize = 256 << 20
 )
 
 // backlog is what a node would have to apply again after a restart.
@@ -117,11 +123,30 @@ func (b *backlog) trailing(head uint64) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	least := b.Written.Load() - b.maxBytes()
-	b.marks = slices.DeleteFunc(b.marks, func(m mark) bool { return m.written < least })
-	if len(b.marks) == 0 || b.marks[0].index > head {
+	first := slices.IndexFunc(b.marks, func(m mark) bool { return m.written >= least })
+	if first < 0 || b.marks[first].index > head {
 		return 0
 	}
-	return head - b.marks[0].index
+	return head - b.marks[first].index
+}
+
+// catchUpBytes returns how many bytes of entries may stay for a member that catches up.
+func (b *backlog) catchUpBytes() int64 { return max(leastCatchUpSize, catchUpSnapshots*b.size.Load()) }
+
+// oldestForCatchUp returns the first entry that may stay for such a member, or 0 for any. It forgets the marks before it.
+func (b *backlog) oldestForCatchUp() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	least := b.Written.Load() - b.catchUpBytes()
+	beyond := 0
+	for beyond < len(b.marks) && b.marks[beyond].written < least {
+		beyond++
+	}
+	if beyond == 0 {
+		return 0
+	}
+	b.marks = slices.Delete(b.marks, 0, beyond-1)
+	return b.marks[0].index
 }
 
 // due reports whether a store at head should take a snapshot, because of the number of entries

@@ -76,3 +76,28 @@ func TestLogOutlastsRestart(t *testing.T) {
 		}
 	}
 }
+
+// If this fails, a member that can't catch up fills the leader's disk, or one that could is cut off.
+func TestLogForCatchingUpIsBounded(t *testing.T) {
+	entry := make([]byte, markEvery)
+	for _, c := range []struct {
+		written, snapshot int64
+		oldest            uint64
+	}{
+		{leastCatchUpSize, 0, 0},
+		{leastCatchUpSize + 10*markEvery, 0, 9},
+		{catchUpSnapshots << 30, 1 << 30, 0},
+		{catchUpSnapshots<<30 + 10*markEvery, 1 << 30, 9},
+	} {
+		var b backlog
+		b.noteSnapshot(snapshot.Info{Bytes: c.snapshot}, 0)
+		for i := range uint64(c.written / markEvery) {
+			b.add([]*raft.Log{{Index: i + 1, Data: entry}})
+		}
+		for range 2 { // the first call forgets marks
+			if got := b.oldestForCatchUp(); got != c.oldest {
+				t.Errorf("with %d MiB of log and a snapshot of %d MiB, entry %d may stay, want %d", c.written>>20, c.snapshot>>20, got, c.oldest)
+			}
+		}
+	}
+}

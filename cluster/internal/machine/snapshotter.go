@@ -2,6 +2,8 @@ package machine
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
@@ -29,6 +31,9 @@ type Snapshotter struct {
 	Interval        time.Duration // between two looks at the backlog
 	LeastEntries    uint64        // between two snapshots
 	TrailingEntries uint64        // that stay in the log behind a snapshot
+
+	FreeSpace  func() (uint64, error)
+	StorageLow uint64 // bytes of free space that the log for other members must leave
 
 	Failures  atomic.Uint64 // snapshots that could not be taken
 	scrubbing scrubbing
@@ -68,11 +73,19 @@ func (c *Snapshotter) Run() {
 
 // TakeSnapshot writes a snapshot and removes the log behind it, except for the entries that slow
 // followers may still need.
-func (c *Snapshotter) TakeSnapshot() error { return c.snapshotKeeping(c.TrailingEntries) }
-
-// snapshotKeeping is TakeSnapshot, but keeps at most so many entries.
-func (c *Snapshotter) snapshotKeeping(entries uint64) error {
-	return c.Raft.TakeSnapshot(min(entries, c.Store.Backlog.trailing(c.Store.Head.Load().Index)))
+func (c *Snapshotter) TakeSnapshot() error {
+	behind := &c.Store.Backlog
+	keep := raftfix.Retention{
+		Trailing: min(c.TrailingEntries, behind.trailing(c.Store.Head.Load().Index)),
+		Oldest:   behind.oldestForCatchUp(),
+		Limit:    fmt.Sprintf("it is more than %d MiB behind", behind.catchUpBytes()>>20),
+	}
+	// This snapshot must fit, and the next one, and the log in between.
+	needed := c.StorageLow + 2*uint64(behind.size.Load()+behind.maxBytes())
+	if free, err := c.FreeSpace(); err == nil && free < needed {
+		keep.Oldest, keep.Limit = math.MaxUint64, fmt.Sprintf("this leader has less than %d MiB free", needed>>20)
+	}
+	return c.Raft.TakeSnapshot(keep)
 }
 
 // scrubPause is the least time between two snapshots that are only taken to get rid of erased values.
@@ -107,7 +120,8 @@ func (c *Snapshotter) Scrub() {
 		if erased == s.tried {
 			s.pause = min(2*s.pause, snapshotMaxAge)
 		}
-		if err = c.snapshotKeeping(0); err == nil {
+		err = c.Raft.TakeSnapshot(raftfix.Retention{Oldest: math.MaxUint64, Limit: "the log had values that were erased"})
+		if err == nil {
 			clean, err = c.Stores.Scrub(erased)
 		}
 		s.tried, s.at = erased, c.Elapsed()

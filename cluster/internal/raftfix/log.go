@@ -21,6 +21,9 @@ type guardedLog struct {
 //
 // It stops a leader that could not store a change of the members, for example on a full disk. Raft would
 // use the new configuration all the same, although no log has it. A leader stores each one by itself.
+//
+// A node that could not store entries abstains. Otherwise it could win every election, because a new leader's
+// own entries are small enough to fit.
 func (l guardedLog) StoreLogs(entries []*raft.Log) error {
 	if len(entries) > 0 {
 		storage.AddChecksums(entries)
@@ -34,22 +37,68 @@ func (l guardedLog) StoreLogs(entries []*raft.Log) error {
 	if err == nil {
 		l.node.history.noteStored(entries)
 		l.node.worked.Store(true)
+		l.node.appendFailed.Store(false)
+		return nil
 	}
-	if err != nil && entries[0].Type == raft.LogConfiguration {
-		// Ask Raft, because the rest of the node learns only a moment later that it follows.
-		if r := l.node.raft.Load(); r != nil && r.State() == raft.Leader {
-			l.node.hooks.Fail(fmt.Errorf("a change of the members could not be stored: %w; start this node again", err))
+	// Ask Raft, because the rest of the node learns only a moment later that it follows.
+	r := l.node.raft.Load()
+	leads := r != nil && r.State() == raft.Leader
+	if leads && entries[0].Type == raft.LogConfiguration {
+		l.node.hooks.Fail(fmt.Errorf("a change of the members could not be stored: %w; start this node again", err))
+	}
+	// A follower gets the same entries again and again. That must not keep it out of elections for good.
+	again := l.node.appendFailed.Swap(true)
+	if leads || !again {
+		l.node.abstain()
+	}
+	l.node.hooks.OnRefused(err)
+	return err
+}
+
+// GetLog implements raft.LogStore. It leaves out the data of commands that are applied and in a snapshot. Raft reads
+// them only to compare terms or to send them, and then loads hundreds at once, whatever their size. loadData adds
+// the data to those that are sent.
+//
+// Raft also needs the term of the entry with which a member's snapshot ends. The log may begin just after it.
+func (l guardedLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.LogStore.GetLog(index, entry)
+	if errors.Is(err, raft.ErrLogNotFound) {
+		first, _ := l.FirstIndex() // Raft gets the first error
+		if term := l.node.catchUps.snapshotTerm(index); term != 0 && index+1 == first {
+			*entry = raft.Log{Index: index, Term: term}
+			return nil
+		}
+	}
+	if err == nil && entry.Type == raft.LogCommand && index <= loadMark(&l.node.history.snapshot).index {
+		if r := l.node.raft.Load(); r != nil && index <= r.AppliedIndex() {
+			entry.Data = nil
 		}
 	}
 	return err
 }
 
+// loadData returns the whole entry for one that GetLog has returned.
+func (g *Raft) loadData(entry *raft.Log) (*raft.Log, error) {
+	if entry.Type != raft.LogCommand || entry.Data != nil {
+		return entry, nil
+	}
+	whole := new(raft.Log)
+	return whole, g.cfg.Stores.Log.GetLog(entry.Index, whole)
+}
+
 // DeleteRange implements raft.LogStore. It reports a whole segment as wasted whenever Raft truncates the log,
 // as it does on a former leader. raft-wal then begins a new segment, and the old one keeps its full size until
 // a snapshot removes it. So frequent elections would fill the disk.
+//
+// When a leader removes its oldest entries, it keeps those for members that catch up.
 func (l guardedLog) DeleteRange(low, high uint64) error {
 	if first, err := l.FirstIndex(); err == nil && low > first {
 		l.node.hooks.OnTruncate(l.node.cfg.Stores.SegmentBytes)
+	} else if kept := l.node.catchUps.firstKept(high); kept <= high {
+		if kept <= low {
+			return nil
+		}
+		high = kept - 1
 	}
 	return l.LogStore.DeleteRange(low, high)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -55,5 +56,66 @@ func TestEmptiedLogHasNoLastEntry(t *testing.T) {
 	}
 	if last, err := stores.Log.LastIndex(); last != 0 || err != nil {
 		t.Errorf("the last entry is %d, %v", last, err)
+	}
+}
+
+// logBehindSnapshot returns the log of a Raft that has applied some commands, and has taken a snapshot after the first
+// ones. It also returns the last index in that snapshot.
+func logBehindSnapshot(t *testing.T) (guardedLog, uint64) {
+	t.Helper()
+	store := raft.NewInmemStore()
+	address, network := raft.NewInmemTransport("")
+	settings := Config{Self: "a", RTT: time.Millisecond, Heartbeat: 50 * time.Millisecond, Logger: hclog.NewNullLogger()}.settings()
+	r, err := raft.NewRaft(settings, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), network)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Shutdown().Error() })
+	if err := r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: address}}}).Error(); err != nil {
+		t.Fatal(err)
+	}
+	<-r.LeaderCh()
+	for range 4 {
+		if err := r.Apply([]byte("command"), 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	node := &Raft{cfg: Config{Stores: &storage.Stores{Log: store}}}
+	node.catchUps.node = node
+	node.raft.Store(r)
+	node.history.snapshot.Store(&mark{index: r.LastIndex() - 2, term: r.CurrentTerm()})
+	return guardedLog{LogStore: store, node: node}, r.LastIndex() - 2
+}
+
+// If this fails, a leader runs out of memory when a member catches up on large entries, or sends it empty ones.
+func TestOldEntriesAreLoadedWhenSent(t *testing.T) {
+	log, covered := logBehindSnapshot(t)
+	for index, want := range map[uint64]string{covered: "", covered + 1: "command"} {
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil || string(entry.Data) != want {
+			t.Errorf("Raft reads %q at %d, want %q: %v", entry.Data, index, want, err)
+		}
+		if whole, err := log.node.loadData(&entry); err != nil || string(whole.Data) != "command" {
+			t.Errorf("%q is sent at %d: %v", whole.Data, index, err)
+		}
+	}
+}
+
+// If this fails, a member gets a second snapshot, although the log has all entries after its first.
+func TestLogMayBeginAfterSnapshotOfMember(t *testing.T) {
+	log, covered := logBehindSnapshot(t)
+	if err := log.DeleteRange(1, covered); err != nil {
+		t.Fatal(err)
+	}
+	term := log.node.raft.Load().CurrentTerm()
+	log.node.catchUps.beginSnapshot("b", &raft.InstallSnapshotRequest{Term: term, LastLogIndex: covered, LastLogTerm: term})
+	if err := log.DeleteRange(covered+1, covered+2); err != nil {
+		t.Fatal(err)
+	}
+	for index := covered; index <= covered+2; index++ {
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil || entry.Term != term {
+			t.Errorf("entry %d has term %d, want %d: %v", index, entry.Term, term, err)
+		}
 	}
 }

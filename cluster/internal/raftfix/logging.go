@@ -21,8 +21,10 @@ func (g *Raft) reportTrouble(settings *raft.Config) *raft.Observer {
 			troubles.End(trouble.Member, string(seen.PeerID))
 		case raft.PeerObservation:
 			troubles.End(trouble.Member, string(seen.Peer.ID))
+			troubles.End(trouble.CatchUp, string(seen.Peer.ID))
 		case raft.LeaderObservation:
 			troubles.EndAll(trouble.Member)
+			troubles.EndAll(trouble.CatchUp)
 			if seen.LeaderID != "" {
 				lines.EndAll()
 			}

@@ -38,6 +38,7 @@ type Raft struct {
 
 	pipelines *pipelines
 	timers    *timers
+	catchUps  catchUps
 	history   history // see forks.go
 	ballot    atomic.Pointer[ballot]
 
@@ -47,10 +48,11 @@ type Raft struct {
 
 	transferring atomic.Bool // see Transferring
 
-	// See SawWork and GiveWay.
-	worked     atomic.Bool
-	givenUp    atomic.Uint64 // the newest term in which this node gave way
-	abstaining atomic.Bool
+	// See SawWork, GiveWay and abstain.
+	worked       atomic.Bool
+	givenUp      atomic.Uint64 // the newest term in which this node gave way
+	abstainUntil atomic.Int64  // by timers.now
+	appendFailed atomic.Bool   // the last one
 }
 
 // Config is what Raft runs on.
@@ -81,6 +83,7 @@ type Hooks struct {
 	OnVote     func(from raft.ServerID, term uint64) // a member has voted for this node
 	OnStored   func(by raft.ServerID, index uint64)  // a member has confirmed entries
 	OnWrite    func(took time.Duration)              // this node has written entries
+	OnRefused  func(err error)                       // its disk has refused entries
 	OnTruncate func(wasted int64)                    // see guardedLog.DeleteRange
 
 	// OnElsewhere reports a call that checkSender has refused. It must not block either.
@@ -107,6 +110,7 @@ type Handle interface {
 // New returns a Raft that has not started yet.
 func New(cfg Config) *Raft {
 	g := &Raft{Self: cfg.Self, cfg: cfg, log: cfg.Logger.Named("cluster")}
+	g.catchUps.node = g
 	cfg.Port.OnPulse(g.noteWork)
 	g.network = cfg.Port.RaftTransport(callLimit)
 	return g
@@ -196,14 +200,15 @@ func (g *Raft) HastenElection() {
 	g.timers.settings.wake() // no timeout is long enough for a follower that has never heard a leader
 }
 
-// TakeSnapshot writes a snapshot and removes the log behind it, except for so many trailing entries.
-func (g *Raft) TakeSnapshot(trailing uint64) error {
+// TakeSnapshot writes a snapshot and removes the log behind it, except for the entries to keep.
+func (g *Raft) TakeSnapshot(keep Retention) error {
 	if !g.busyWithSnapshot.CompareAndSwap(false, true) {
 		return raft.ErrNothingNewToSnapshot // the leader's is being installed
 	}
 	defer g.busyWithSnapshot.Store(false)
 	defer g.history.loadSnapshot(g.cfg.Stores)
-	g.timers.settings.change(func(c *raft.Config) { c.TrailingLogs = trailing })
+	g.catchUps.setRetention(keep)
+	g.timers.settings.change(func(c *raft.Config) { c.TrailingLogs = keep.Trailing })
 	return g.raft.Load().Snapshot().Error()
 }
 

@@ -14,8 +14,12 @@ import (
 
 var (
 	errFormerLeader = errors.New("this node no longer leads in that term")
-	errAbstaining   = errors.New("this node has given way, and leaves the election to the others")
+	errAbstaining   = errors.New("this node leaves the election to the others")
 )
+
+// AbstainTimeouts is for how many heartbeat timeouts a node starts no election, after it gave way or could not
+// store entries.
+const AbstainTimeouts = 6
 
 // checkLeads refuses a call of a term that is over, or in which this node gave way.
 //
@@ -52,6 +56,7 @@ func (t *guardedTransport) replicate(id raft.ServerID, to raft.ServerAddress, q 
 		t.search.end(id)
 		t.node.pipelines.open(id, q)
 	}
+	t.node.catchUps.noteAccepted(id, q)
 	t.node.hooks.Transfers.noteAccepted(id, q, due < MaxGroup && len(q.Entries) == due)
 	return nil
 }
@@ -80,6 +85,7 @@ func (g *Raft) noteStored(id raft.ServerID, call sentCall) {
 	g.hooks.OnStored(id, call.last)
 	if call.entries > 0 {
 		g.noteWork(id)
+		g.catchUps.noteProgress(id)
 		g.timers.noteWrite(id, call.at, time.Since(call.at))
 	}
 }
@@ -90,10 +96,16 @@ func (g *Raft) noteStored(id raft.ServerID, call sentCall) {
 func (t *guardedTransport) sendPart(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	size := 0
 	for i, entry := range q.Entries {
-		if size += len(entry.Data); size > MaxGroupBytes && i > 0 {
+		whole, err := t.node.loadData(entry)
+		if err != nil {
+			return err
+		}
+		size += len(whole.Data)
+		if size > MaxGroupBytes && i > 0 {
 			q.Entries = q.Entries[:i]
 			break
 		}
+		q.Entries[i] = whole
 	}
 	if isHeartbeat(q) {
 		id = transport.ForHeartbeats(id)
@@ -131,7 +143,9 @@ func (t *guardedTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddre
 	if p := t.node.pipelines.of(id, q.Term); p != nil {
 		p.close(errSendingSnapshot)
 	}
+	member := t.node.catchUps.beginSnapshot(id, q)
 	err := t.checkAnswer(t.NetworkTransport.InstallSnapshot(id, to, q, a, data), &a.Term)
+	t.node.catchUps.endSnapshot(member, err == nil && a.Success)
 	return t.retries.delay(raft.Server{ID: id, Address: to}, q.Term, err, func() {
 		if file, ok := data.(io.Closer); ok {
 			_ = file.Close() // Raft closes it again, and ignores the error
@@ -141,7 +155,7 @@ func (t *guardedTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddre
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *guardedTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-	if t.node.abstaining.Load() {
+	if t.node.abstains() {
 		return errAbstaining
 	}
 	return t.askVoter(votePart{id, true}, &a.Term, func() error { return t.NetworkTransport.RequestPreVote(id, to, q, a) })
@@ -184,15 +198,21 @@ func (g *Raft) awaitCommits() {
 	}
 }
 
-// GiveWay ends this node's leadership in term, and leaves elections to the others until resume is called.
+// GiveWay ends this node's leadership in term, and abstains.
 //
 // To step down or to transfer leadership needs a Raft that works. So the node stops sending as
 // the leader of its term. Its lease then expires, and the others elect a leader.
-func (g *Raft) GiveWay(term uint64) (resume func()) {
-	g.abstaining.Store(true)
+func (g *Raft) GiveWay(term uint64) {
+	g.abstain()
 	g.givenUp.Store(term)
-	return func() { g.abstaining.Store(false) }
 }
+
+// abstain leaves elections to the others for AbstainTimeouts. The node still votes.
+func (g *Raft) abstain() {
+	g.abstainUntil.Store(int64(g.timers.now() + AbstainTimeouts*g.cfg.Heartbeat))
+}
+
+func (g *Raft) abstains() bool { return g.timers.now() < time.Duration(g.abstainUntil.Load()) }
 
 // SawWork reports whether a voter has stored entries since the last call, or has been busy with a call of Raft.
 func (g *Raft) SawWork() bool { return g.worked.Swap(false) }

@@ -29,6 +29,7 @@ const (
 	MethodCallBack = 21 // → how many voters the node reaches if it can't dial the caller, or else 0
 
 	MethodAddresses = 22 // → the address of each member, as JSON
+	MethodDiskFull  = 23 // the caller has no space for its log
 )
 
 // PresenceLimit is how long a busy member may take to answer that it is there.

@@ -207,7 +207,7 @@ func gauges() []gauge {
 		newGauge("raft_last_contact_seconds", "Time since the last sign of the leader. 0 on the leader.", func(s sample) float64 { return s.contact }),
 		newGauge("age_seconds", "Time since the node last had applied everything that was committed. +Inf if it never had since its start.", sample.ageSeconds),
 		newGauge("storage_free_bytes", "Free disk space for the data directory.", func(s sample) float64 { return float64(s.free) }),
-		newGauge("storage_low", "1 if storage_free_bytes is below --storage-low.", func(s sample) float64 { return map[bool]float64{true: 1}[s.low] }),
+		newGauge("storage_low", "1 if storage_free_bytes is below --storage-low, or the disk has no space for the log.", func(s sample) float64 { return map[bool]float64{true: 1}[s.low] }),
 		newGauge("storage_encrypted", "1 if the data directory is encrypted.", func(s sample) float64 { return map[bool]float64{true: 1}[s.encrypted] }),
 		newGauge("http_requests_in_flight", "HTTP requests that are being handled.", func(s sample) float64 { return float64(s.requests) }),
 		newGauge("watchers", "Open watches and long polls.", func(s sample) float64 { return float64(s.watchers) }),

@@ -71,7 +71,10 @@ func checkDiskSpace(c *Check, f *facts) string {
 	for _, n := range f.seen {
 		s := n.Status
 		least = min(least, s.FreeSpace)
+		full := slices.IndexFunc(s.Troubles, func(t wire.Trouble) bool { return t.Kind == trouble.DiskFull.Name })
 		switch {
+		case full >= 0:
+			c.add(Fail, s.Troubles[full].Advice, "On %s, %s.", n, s.Troubles[full].Message)
 		case s.StorageLow:
 			c.add(Fail, advice, "%s has only %s free, and needs %s.", n, size(s.FreeSpace), size(s.StorageMark+s.StorageMark/4))
 		case s.FreeSpace == 0:
@@ -286,7 +289,8 @@ func checkEncryption(c *Check, f *facts) string {
 func checkTroubles(c *Check, f *facts) string {
 	for _, n := range f.seen {
 		for _, t := range n.Status.Troubles {
-			if t.Kind != trouble.Member.Name { // quorum and lag have asked the member itself
+			// quorum and lag have asked the member itself, and disk-space reports a full disk.
+			if t.Kind != trouble.Member.Name && t.Kind != trouble.DiskFull.Name {
 				c.add(failIf(trouble.IsSplit(t.Kind)), t.Advice, "On %s, for %s: %s.", n, span(millis(t.AgeMs)), t.Message)
 			}
 			if t.Kind == trouble.Stray.Name && hasState(n.Status) {

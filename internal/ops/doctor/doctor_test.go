@@ -14,6 +14,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/ops/survey"
 	"github.com/fencekv/fencekv/internal/state/epoch"
+	"github.com/fencekv/fencekv/internal/trouble"
 )
 
 func healthy(now time.Time) (nodes []node) {
@@ -64,6 +65,9 @@ func TestChecks(t *testing.T) {
 		{"disk-space", Warn, "200 MiB", 1, func(n *node) { n.Status.FreeSpace = 200 << 20 }},
 		{"disk-space", Warn, "does not measure", 1, func(n *node) { n.Status.FreeSpace = 0 }},
 		{"disk-space", Fail, "needs 160 MiB", 1, func(n *node) { n.Status.FreeSpace, n.Status.StorageLow = 0, true }},
+		{"disk-space", Fail, "or its quota", 1, func(n *node) {
+			n.Status.StorageLow, n.Status.Troubles = true, []wire.Trouble{{Kind: trouble.DiskFull.Name, Advice: trouble.DiskFull.Advice}}
+		}},
 		{"size", Warn, "--max-size", 3, func(n *node) { n.Status.Counts.Bytes = 81 }},
 		{"size", Fail, "--max-size", 3, func(n *node) { n.Status.Counts.Bytes = 99 }},
 		{"clock", Warn, "n1 is 2s behind", 1, func(n *node) { n.Ahead = -2 * time.Second }},

@@ -22,7 +22,7 @@ import (
 // write was synced.
 func NewStores() *storage.Stores {
 	log := &Log{InmemStore: raft.NewInmemStore()}
-	return &storage.Stores{Log: log, Stable: &stable{values: map[string][]byte{}, disk: log}, Snapshots: &snapshots{}}
+	return &storage.Stores{Log: log, Stable: &stable{values: map[string][]byte{}, disk: log}, Snapshots: &snapshots{}, CheckSpace: log.checkSpace}
 }
 
 // CopyStores copies the stores of a node that is down.
@@ -49,6 +49,44 @@ type Log struct {
 	hung  atomic.Pointer[chan struct{}]
 	fails atomic.Pointer[raft.LogType] // the next write that begins with such an entry, after a moment
 	syncs atomic.Int64                 // how long one takes
+	left  atomic.Pointer[atomic.Int64] // bytes that still fit; nil unless the disk is full
+}
+
+var errFull = errors.New("the disk is full")
+
+// Fill fills the disk, except for so many bytes at the end of the log's file. Small appends fit there and use
+// them up, and larger ones fail.
+func (l *Log) Fill(left int) {
+	bytes := new(atomic.Int64)
+	bytes.Store(int64(left))
+	l.left.Store(bytes)
+}
+
+// Empty ends a Fill.
+func (l *Log) Empty() { l.left.Store(nil) }
+
+func (l *Log) checkSpace() error {
+	if l.left.Load() != nil {
+		return errFull
+	}
+	return nil
+}
+
+// useSpace takes the space for entries, if they fit.
+func (l *Log) useSpace(entries []*raft.Log) error {
+	left := l.left.Load()
+	if left == nil {
+		return nil
+	}
+	var size int64
+	for _, entry := range entries {
+		size += int64(len(entry.Data))
+	}
+	if size > left.Load() {
+		return errFull
+	}
+	left.Add(-size)
+	return nil
 }
 
 // SetSync says how long the disk needs for a sync. A write to the log has one, and one of a term or a vote two.
@@ -76,7 +114,10 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if failing := l.fails.Load(); failing != nil && *failing == entries[0].Type {
 		l.fails.Store(nil)
 		time.Sleep(50 * time.Millisecond)
-		return errors.New("the disk is full")
+		return errFull
+	}
+	if err := l.useSpace(entries); err != nil {
+		return err
 	}
 	l.sync()
 	if check := l.check.Load(); check != nil {
