@@ -98,7 +98,7 @@ type Client struct {
 	renewer  renewer
 	plain    *plainCalls
 	dials    dialTurns
-	putting  *putTurns
+	putting  map[traffic]*putTurns // of registrations, and of reports
 
 	// See traffic.
 	backoff    *patientBackoff
@@ -137,7 +137,7 @@ func New(cfg Config) (*Client, error) {
 		cfg:        cfg,
 		credential: credential,
 		login:      login,
-		putting:    newPutTurns(),
+		putting:    map[traffic]*putTurns{urgent: newPutTurns(), patient: newPutTurns()},
 		http: &http.Client{
 			Transport: cfg.Transport,
 			// A redirect would lose the credential or turn a write into a read. fencekv never sends
@@ -329,6 +329,7 @@ func (c *Client) newRequestBase(ctx context.Context, op *Call) (seenRevision, er
 	c.mu.Lock()
 	switch asking := c.asking; {
 	case c.seen.isFresh():
+	case op.traffic == patient: // others must not wait for its backoff
 	case asking == nil:
 		c.asking = make(chan struct{})
 		defer func() {

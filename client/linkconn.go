@@ -54,7 +54,7 @@ type linkConn struct {
 	opened      time.Time
 	maxQuiet    int               // value of quiet at which the link counts as broken
 	retired     atomic.Bool       // it accepts no more calls; changes only under mu
-	budget      *connectionBudget // for replacing it; set before the first call
+	budget      *connectionBudget // for replacing it; nil if it opened quickly; set before the first call
 	lostCall    atomic.Bool       // one has timed out, and nothing has arrived since it was sent; changes only under mu
 	lacksConfig atomic.Bool       // the node is older than 0.7.0, and serves configuration only over plain HTTP
 	spare       sync.Pool         // of *linkCall, see Answer.recycle

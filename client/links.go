@@ -85,24 +85,30 @@ func (l *links) open(endpoint target, token string, t traffic) *upgrade {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.to[endpoint]
-	var refundable bool
+	price := free
 	switch {
 	case old.isReusable(token, transport):
-		if !old.isSlow() || !budget.spendAbove(1) { // the last one is for other targets
+		if !old.isSlow() || !l.spendOnReplacement() {
 			return old
 		}
+		price = paid
 	case t != ordinary && (old == nil || !old.usesHTTP()) && budget.isOpening():
-		refundable = budget.spend()
-		if !refundable {
+		if !budget.spend() {
 			return nil
 		}
+		price = unlessQuick
 	}
-	u := startUpgrade(l.client, endpoint, token, transport, old, refundable)
+	u := startUpgrade(l.client, endpoint, token, transport, old, price)
 	if old != nil {
 		go old.retire()
 	}
 	l.to[endpoint] = u
 	return u
+}
+
+// spendOnReplacement takes a connection from the budget. The last one is for other targets, if there are any.
+func (l *links) spendOnReplacement() bool {
+	return l.client.budget.spendAbove(min(len(l.client.endpoints.all())-1, 1))
 }
 
 // isRefused reports whether calls to endpoint use plain HTTP, because the last Upgrade has failed or is late.
@@ -138,7 +144,7 @@ func (l *links) replaceIfSilent(ctx context.Context, endpoint target) *upgrade {
 		l.mu.Unlock()
 		return old
 	}
-	if time.Since(old.replacingSince) >= minSilence && l.client.budget.spend() { // otherwise the callers share an attempt
+	if time.Since(old.replacingSince) >= minSilence && l.spendOnReplacement() { // otherwise the callers share an attempt
 		old.replacingSince, old.replaced = time.Now(), make(chan struct{})
 		go l.replace(endpoint, old, old.replaced)
 	}
@@ -157,7 +163,7 @@ func (l *links) replaceIfSilent(ctx context.Context, endpoint target) *upgrade {
 
 func (l *links) replace(endpoint target, old *upgrade, done chan<- struct{}) {
 	defer close(done)
-	u := startUpgrade(l.client, endpoint, old.token, old.transport, nil, false)
+	u := startUpgrade(l.client, endpoint, old.token, old.transport, nil, paid)
 	for !u.isDone() && old.conn.isSilent() && time.Now().Before(u.slowAt) {
 		select {
 		case <-u.done:

@@ -15,7 +15,7 @@ func (r *Registration) run() {
 	retries := newPutRetries(r.pace)
 	for r.hasWork() {
 		var value *[]byte
-		err := r.client.putting.do(r.open, max(r.pace.horizon/5, time.Second), func(patience time.Duration) (err error) {
+		err := r.client.putting[r.pace.traffic].do(r.open, max(r.pace.horizon/5, time.Second), func(patience time.Duration) (err error) {
 			value, err = r.putNewest(patience)
 			return err
 		})

@@ -19,7 +19,7 @@ const minPatientPause, maxPatientPause = time.Second, 5 * time.Second
 // and an election is waited out on the connections that exist.
 type patientBackoff struct {
 	endpoints *endpoints
-	hasSilent atomic.Bool // spares each response the lock
+	active    atomic.Bool // there is a silent target or a pause; spares each response the lock
 
 	mu        sync.Mutex     // guards the fields below
 	silent    []silentTarget // the one that was tried longest ago is first
@@ -44,7 +44,7 @@ func newPatientBackoff(e *endpoints) *patientBackoff {
 // admit returns nil if a patient try may go to t now. Otherwise the try fails like the last one there, unsent.
 // The silent targets take turns.
 func (b *patientBackoff) admit(t target) error {
-	if !b.hasSilent.Load() {
+	if !b.active.Load() {
 		return nil
 	}
 	b.mu.Lock()
@@ -77,12 +77,12 @@ func (b *patientBackoff) noteSilence(t target, err error) {
 		b.until = time.Now().Add(b.jittered)
 	}
 	b.silent = append(b.silent, silentTarget{t, unanswered})
-	b.hasSilent.Store(true)
+	b.active.Store(true)
 }
 
 // noteResponse notes that a node has responded at t, to any call. served is false if it is busy or has no leader.
 func (b *patientBackoff) noteResponse(t target, served bool) {
-	if !b.hasSilent.Load() {
+	if !b.active.Load() {
 		return
 	}
 	b.mu.Lock()
@@ -90,10 +90,11 @@ func (b *patientBackoff) noteResponse(t target, served bool) {
 	if served {
 		b.pause = 0
 	}
-	if !b.remove(t) {
+	wasSilent := b.remove(t)
+	b.active.Store(len(b.silent) > 0 || b.pause > 0)
+	if !wasSilent {
 		return
 	}
-	b.hasSilent.Store(len(b.silent) > 0)
 	if current := b.endpoints.currentListed(); b.index(current) >= 0 { // tries that were skipped have moved on
 		b.endpoints.replaceCurrent(current, t)
 	}

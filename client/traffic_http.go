@@ -34,24 +34,41 @@ func newUrgentRequests(budget *connectionBudget) *urgentRequests {
 	return &urgentRequests{budget: budget, at: map[target]openRequests{}, lingering: map[*http.Request]context.CancelFunc{}}
 }
 
-// admit reports whether another request may go to t. At a slow target it needs a new connection.
-func (u *urgentRequests) admit(t target) bool {
+// isSlow reports whether another request to t would need a new connection, because earlier ones get no response.
+func (u *urgentRequests) isSlow(t target) bool {
 	u.mu.Lock()
+	defer u.mu.Unlock()
 	since := u.at[t].since
-	u.mu.Unlock()
-	return since.IsZero() || time.Since(since) < slowAfter || u.budget.spend()
+	return !since.IsZero() && time.Since(since) >= slowAfter
 }
 
 // send is sender.Do. If the caller's time runs out after the request has got a connection, the request stays under way.
-// Its response then ends the slowness, and frees the connection for the next one.
-func (u *urgentRequests) send(sender *http.Client, request *http.Request, t target) (*http.Response, error) {
+// Its response then ends the slowness, and frees the connection for the next one. It sets connected as soon as the
+// request may be sent.
+func (u *urgentRequests) send(sender *http.Client, request *http.Request, t target, connected *atomic.Bool) (*http.Response, error) {
+	var reached atomic.Bool
+	if u.isSlow(t) {
+		if !u.budget.spend() {
+			return nil, errSlow
+		}
+		defer func() {
+			if !reached.Load() {
+				u.budget.refund()
+			}
+		}()
+	}
 	caller := request.Context()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
 	var holdsConnection atomic.Bool
 	request = request.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		TLSHandshakeStart: func() { u.begin(t) },
-		TLSHandshakeDone:  func(_ tls.ConnectionState, err error) { u.end(t, err == nil) },
+		TLSHandshakeStart: func() {
+			reached.Store(true)
+			u.begin(t)
+		},
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) { u.end(t, err == nil) },
 		GotConn: func(got httptrace.GotConnInfo) {
+			reached.Store(true)
+			connected.Store(true) // before it can linger
 			if !speaksHTTP2(got.Conn) && holdsConnection.CompareAndSwap(false, true) {
 				u.begin(t)
 			}

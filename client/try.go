@@ -247,7 +247,7 @@ func (c *Client) receive(ctx context.Context, op *Call, endpoint target, token s
 		call.conn.lacksConfig.Store(true)
 		return c.receive(ctx, op, endpoint, token, sent, deadline, nil, errUseHTTP)
 	}
-	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && !(op.traffic.follows() && len(c.endpoints.all()) > 1) {
+	if call != nil && isCutOff(err) && time.Since(call.conn.opened) >= minLinkAge && (op.traffic == ordinary || len(c.endpoints.all()) == 1) {
 		call.conn.replace() // a load balancer can choose another node only for a new link
 	}
 	return a, err
@@ -286,9 +286,6 @@ func isCutOff(err error) bool {
 
 // sendHTTP sends op as a plain HTTP request.
 func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token string) (*http.Response, error) {
-	if op.traffic == urgent && !c.urgentHTTP.admit(endpoint) {
-		return nil, &tryError{err: errSlow}
-	}
 	// A request was certainly not sent if the transport asked for a connection and got none. If the
 	// transport does not report its connections, assume that the request was sent.
 	var wanted, connected atomic.Bool
@@ -319,9 +316,12 @@ func (c *Client) sendHTTP(ctx context.Context, op *Call, endpoint target, token 
 	sender.Transport = c.reservedHTTP.choose(ctx, c.sharedTransport(endpoint), endpoint)
 	var response *http.Response
 	if op.traffic == urgent {
-		response, err = c.urgentHTTP.send(&sender, request, endpoint)
+		response, err = c.urgentHTTP.send(&sender, request, endpoint, &connected)
 	} else {
 		response, err = sender.Do(request)
+	}
+	if errors.Is(err, errSlow) {
+		return nil, &tryError{err: err}
 	}
 	if err != nil {
 		return nil, connectionError(blamePause(ctx, err), &route, connected.Load() || !wanted.Load())

@@ -35,6 +35,7 @@ type upgrade struct {
 	token     string          // the link is for this credential
 	transport *http.Transport // and for these certificates
 	route     envproxy.Route
+	began     time.Time
 	timeout   time.Duration // after which another attempt may replace it
 	slowAt    time.Time     // when that is
 	cancel    context.CancelFunc
@@ -54,12 +55,20 @@ type upgrade struct {
 	retryAt time.Time // with errUseHTTP
 }
 
+// payment says what an attempt has cost the budget. One that reaches no server is always refunded.
+type payment int
+
+const (
+	free payment = iota
+	paid
+	unlessQuick // it is also refunded if it ends before slowAfter
+)
+
 // startUpgrade begins an attempt that follows last, which may be nil. It doesn't depend on any one caller's context.
-// If it is refundable, the budget gets its connection back unless a server is slow.
-func startUpgrade(c *Client, endpoint target, token string, transport *http.Transport, last *upgrade, refundable bool) *upgrade {
+func startUpgrade(c *Client, endpoint target, token string, transport *http.Transport, last *upgrade, price payment) *upgrade {
 	u := &upgrade{
 		token: token, transport: transport, timeout: c.cfg.tryTimeout() + upgradeTimeout,
-		late: make(chan struct{}), done: make(chan struct{}),
+		began: time.Now(), late: make(chan struct{}), done: make(chan struct{}),
 	}
 	if last != nil && last.isSlow() { // with the same time, a node that is only slow would never finish
 		u.timeout = min(2*last.timeout, u.timeout+maxLinger)
@@ -70,11 +79,10 @@ func startUpgrade(c *Client, endpoint target, token string, transport *http.Tran
 	ctx, u.cancel = context.WithDeadline(context.Background(), u.slowAt.Add(maxLinger))
 	opened := c.budget.noteOpening(u)
 	go func() {
-		began := time.Now()
 		u.run(ctx, c, endpoint)
 		u.cancel()
 		opened()
-		if refundable && (!u.reached.Load() || time.Since(began) < slowAfter) {
+		if price != free && !u.reached.Load() || price == unlessQuick && time.Since(u.began) < slowAfter {
 			c.budget.refund()
 		}
 		close(u.done)
@@ -125,7 +133,9 @@ func (u *upgrade) run(ctx context.Context, c *Client, endpoint target) {
 		frames := link.NewConn(conn, bufio.NewReaderSize(response.Body, linkReadSize))
 		if u.conn, err = newLinkConn(frames, response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
 			keepOpen()
-			u.conn.budget = &c.budget
+			if time.Since(u.began) >= slowAfter { // otherwise the node is not short of time for handshakes
+				u.conn.budget = &c.budget
+			}
 			c.backoff.noteResponse(endpoint, false) // the call that wanted the link may have given up
 			return
 		}

@@ -133,3 +133,33 @@ func TestSlowLinkServesLaterCalls(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, a server that also follows configuration stays unlisted for seconds after an outage.
+func TestReportDelaysNoRegistration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubble.Start(t, 1)
+		kv := c.Connect(client.Config{})
+		for range 2 {
+			reporter := kv.NewReporter(client.ReporterOptions{Prefixes: []string{"web/"}})
+			defer reporter.Close()
+			reporter.Healthy(&client.Tree{Revision: 1})
+		}
+		registration, err := kv.Register("servers/", []byte("a"), client.RegisterOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer registration.Close()
+		for outage := range 6 {
+			<-time.After(10 * time.Second)
+			c.Nodes[0].Kill()
+			<-time.After(time.Duration(30+outage) * time.Second)
+			c.Nodes[0].Start()
+			c.AwaitReady()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if err := registration.Wait(ctx); err != nil {
+				t.Errorf("outage %d: %v", outage, err)
+			}
+			cancel()
+		}
+	})
+}

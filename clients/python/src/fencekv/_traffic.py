@@ -27,7 +27,7 @@ REPORT_FAULT_PAUSES = 0.1, 5  # the first and the longest pause after a failed p
 REPORT_REFUSAL_PAUSES = 30, 300
 
 _FIRST_PAUSE, _MAX_PAUSE = 1, 5  # of the backoff
-_TOKENS, _TOKEN_EVERY = 4, 5  # of the budget
+_TOKENS, _TOKEN_EVERY = 4, 15  # of the budget
 
 
 class Kind(enum.Enum):
