@@ -13,6 +13,7 @@ import (
 
 	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/packing"
 	"github.com/fencekv/fencekv/snapshot"
 )
 
@@ -48,6 +49,7 @@ func simNames(seed uint64) []string {
 }
 
 func simulate(t *testing.T, seed uint64) {
+	defer packing.From(packing.From([]int{0, 1, 8}[seed%3]))
 	net := newSimNet(t, seed, simNames(seed)...)
 	defer net.close()
 	if seed%5 < 3 { // so far that groups of writes and rounds of reads overlap
