@@ -139,6 +139,7 @@ func (p lostState) others(self raftfix.ServerID) (ids []string) {
 func replay(s *storage.Stores) (lostState, error) {
 	var broken error
 	applier := machine.NewStore(func(err error) { broken = err }, differs)
+	defer applier.Close()
 	end, err := raftfix.ReadStores(s, applier.Restore, func(entry *raftfix.Log) error {
 		applier.Apply(entry)
 		return broken

@@ -185,7 +185,10 @@ func (n *Node) Close(ctx context.Context) error {
 	if err = errors.Join(err, n.peers.Caller.Close(), lifetime.WaitFor(ctx, n.cfg.Port.Close)); err != nil {
 		return err
 	}
-	return lifetime.WaitFor(ctx, n.cfg.Stores.Close)
+	return lifetime.WaitFor(ctx, func() error {
+		n.store.Close()
+		return n.cfg.Stores.Close()
+	})
 }
 
 // fail stops the node because of a fault with which it cannot continue: damaged bytes, a disk that

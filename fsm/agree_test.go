@@ -31,6 +31,8 @@ type contents struct {
 	Fences   []*fsm.Fence
 	Required []string
 	Records  []*fsm.Record
+	Short    []uint64 // their revisions
+	Hashes   []int64  // their times
 	Waiters  []*fsm.Waiter
 	Members  []*fsm.Member
 	Locked   []string
@@ -76,6 +78,10 @@ func contentsOf(s *fsm.State) contents {
 		ErasedIndex: s.ErasedIndex(), Parts: s.Staged(), Sweeps: slices.Collect(s.Sweeps()),
 		Issuers: slices.Collect(s.Issuers()), Logins: slices.Collect(s.Logins()), Uses: slices.Collect(s.Uses()),
 		People: slices.Collect(s.People()),
+	}
+	w.Short = shortRevisions(s)
+	for r := range s.RequestHashes() {
+		w.Hashes = append(w.Hashes, r.AtMs)
 	}
 	for f := range s.Locks("", "") {
 		w.Locked = append(w.Locked, f.Resource)
@@ -125,7 +131,17 @@ func (m *model) contents() contents {
 	if len(m.sweeps) > 0 {
 		w.Sweeps, w.Due = m.sweeps, max(1, m.header.ClockMs)
 	}
-	w.Records = slices.Clone(m.records)
+	for _, r := range m.records {
+		if r.short {
+			w.Short = append(w.Short, r.Revision)
+		} else {
+			w.Records = append(w.Records, &r.Record)
+		}
+	}
+	for _, r := range m.hashes {
+		w.Hashes = append(w.Hashes, r.untilMs)
+	}
+	_, recordBytes := weigh(m.records)
 	w.Waiters = slices.SortedFunc(slices.Values(m.waiters), func(a, b *fsm.Waiter) int {
 		return strings.Compare(a.Resource+"\x00"+a.RequestID, b.Resource+"\x00"+b.RequestID)
 	})
@@ -147,7 +163,7 @@ func (m *model) contents() contents {
 		Fences: int64(len(m.fences)), Locks: int64(len(w.Locked)), Waiters: int64(len(m.waiters)), Requests: int64(len(m.records)),
 		Events: int64(len(m.events)), Members: int64(len(m.members)),
 		Principals: int64(len(m.principals)), Credentials: int64(len(m.credentials)), Lifetimes: int64(len(m.lifetimes)),
-		Bytes: m.contentBytes(), DeletedBytes: m.deletedBytes(), RequestBytes: m.recordBytes(),
+		Bytes: m.contentBytes(), DeletedBytes: m.deletedBytes(), RequestBytes: recordBytes + 24*int64(len(m.hashes)),
 	}
 	for _, e := range m.entries {
 		if e.Now.Deleted {
@@ -337,9 +353,14 @@ func run(t failer, s script, check func(h *history, e entry, before, after *fsm.
 
 // agree applies a history to the package and to the model, and compares them after each command. It counts
 // the operations that were not refused in ran.
-func agree(t failer, s script, ran everyop.Tally) {
+func agree(t failer, s script, ran everyop.Tally, forms *largeForms) {
 	t.Helper()
-	run(t, s, agreeing(ran))
+	defer useThresholds(s)()
+	agrees := agreeing(ran)
+	run(t, s, func(h *history, e entry, before, after *fsm.State, d fsm.Decision) {
+		agrees(h, e, before, after, d)
+		forms.see(after)
+	})
 }
 
 // observer is called after each command of one history.
@@ -366,14 +387,14 @@ func agreeing(ran everyop.Tally) observer {
 // TestAgreesWithModel compares the package with a second implementation of its rules. If it fails,
 // either breaks a rule of DESIGN.md, or the histories lack an operation. Then give its entry a draw.
 func TestAgreesWithModel(t *testing.T) {
-	packFrom(t, 2)
-	ran := everyop.Tally{}
-	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history"), ran) })
-	for n := 0; n < 300 && len(ran.Missing()) > 0; n++ { // the same histories in every run, so bad luck fails nothing
-		agree(t, scripts().Example(n), ran)
+	ran, forms := everyop.Tally{}, allLargeForms()
+	seed.Check(t, func(t *rapid.T) { agree(t, scripts().Draw(t, "history"), ran, forms) })
+	for n := 0; n < 300 && len(ran.Missing())+len(*forms) > 0; n++ { // the same histories in every run, so bad luck fails nothing
+		agree(t, scripts().Example(n), ran, forms)
 	}
 	t.Log(ran)
 	ran.Need(t)
+	forms.need(t)
 }
 
 // A plan is reviewed with a dry run, and applied later. If this fails, the review accepts what the

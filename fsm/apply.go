@@ -59,7 +59,7 @@ func (b *Batch) Head() Head {
 	return Head{
 		Index: b.s.index, Revision: b.s.revision, ClockMs: b.s.clockMs, Deadline: deadline, CleanupMs: cleanup,
 		Settings: b.s.settings, Held: int64(b.s.entries.Len()+b.s.deleted.Len()+b.s.fences.Len()) + b.s.recordUse().count,
-		RequestWindowMs: b.s.requestWindow(b.s.clockMs, &b.s.settings),
+		RequestWindowMs: b.s.requestWindow(),
 		Audit:           b.s.audited, ClusterID: b.s.clusterID, Access: access, schemas: b.s.schemas.copy(), members: b.s.members.Copy(),
 		Locks: int64(b.s.locked.Len()), Activity: b.activity, Level: b.s.level, ErasedIndex: b.s.erasedIndex,
 	}
@@ -126,6 +126,7 @@ func (b *Batch) run(c *Command) Decision {
 		b.signEvent(&refused)
 		b.addEvent(refused)
 	}
+	d.PromisedUntilMs = b.promisedUntil(&d)
 	b.addToSum(&d)
 	return d
 }

@@ -177,6 +177,9 @@ func (b *Builder) State() (*State, error) {
 	if !lasting.byKey.load(&lasting.byAge) || !brief.byKey.load(&brief.byAge) || !lasting.short.Reindex() || !brief.short.Reindex() {
 		return nil, ErrRecordTwice
 	}
+	if !b.s.hashes.Reindex() {
+		return nil, ErrRecordTwice
+	}
 	for r := range brief.byAge.all() {
 		if lasting.find(r.Key) != nil {
 			return nil, ErrRecordTwice

@@ -67,6 +67,10 @@ func (b *Batch) addToSum(d *Decision) {
 	if b.s.level >= Level5 {
 		e.Int(b.s.recordUse().short)
 	}
+	if b.s.level >= Level6 {
+		e.Int(b.s.hashes.Len())
+		e.Int(b.s.windows.newest())
+	}
 	if len(*b.s.issuers) > 0 {
 		e.Uint(uint64(b.s.logins.Len()))
 	}

@@ -22,6 +22,7 @@ func (*Configure) fingerprint(e *codec.Encoder) { e.String("") }
 
 func (op *Configure) apply(b *Batch) Decision {
 	b.s.settings = op.Settings
+	b.s.windows.Sample = WindowSample{} // the next window follows the new settings
 	return b.applied(Recorded)
 }
 

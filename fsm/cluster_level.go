@@ -40,7 +40,7 @@ const (
 	// People sign in, and values and events name them (access_people.go). There is RightAudit.
 	Level5 = 5
 
-	// Level6 is the level of 0.7.0.
+	// Level6 keeps a request from running again within the window that it was promised (request_promise.go).
 	Level6 = 6
 )
 
@@ -88,6 +88,9 @@ func (op *Raise) apply(b *Batch) Decision {
 			refusal.Names = []string{m.Name}
 			return *refusal
 		}
+	}
+	if b.s.level < Level6 && op.Level >= Level6 {
+		b.s.windows = longestWindows(&b.s.settings)
 	}
 	b.s.level = op.Level
 	if b.s.clusterID != "" { // a new store begins at its level, which is no event

@@ -28,35 +28,35 @@ func (s *State) numbersAfter(image *State, least uint64) numbering {
 // two values, and an ETag that a client read before the restore could match the wrong one. In all
 // other cases the revisions stay as they are, and above is 0.
 type renumbering struct {
-	above uint64   // the new numbers begin above it
-	old   []uint64 // the revisions of the image, in order
-	last  uint64   // the newest revision, as it is after the restore
+	above uint64        // the new numbers begin above it
+	old   revisionRanks // the revisions of the image
+	last  uint64        // the newest revision, as it is after the restore
 }
 
 // renumber gives the revisions in image new numbers above a given one. It leaves no gaps. Otherwise
 // restoring the backup of another cluster every night would soon use up all numbers.
 func renumber(image *State, above uint64) renumbering {
-	var all []uint64
+	all := newRevisionSet()
 	for e := range image.ScanEntries("", "") {
-		all = append(all, e.CreateRevision, e.Now.Revision)
+		all.add(e.CreateRevision)
+		all.add(e.Now.Revision)
 		for _, v := range e.Earlier {
-			all = append(all, v.Revision)
+			all.add(v.Revision)
 		}
 	}
 	for r := range image.Retained("") {
-		all = append(all, r.Value.Revision)
+		all.add(r.Value.Revision)
 	}
 	for r := range image.Records() {
-		all = append(all, r.Revision)
+		all.add(r.Revision)
 	}
 	for _, brief := range []bool{false, true} {
 		for r := range image.ShortRecords(brief) {
-			all = append(all, r.Revision)
+			all.add(r.Revision)
 		}
 	}
-	slices.Sort(all)
-	all = slices.Compact(all)
-	return renumbering{above: above, old: all, last: above + uint64(len(all))}
+	old := all.ranks()
+	return renumbering{above: above, old: old, last: above + old.count}
 }
 
 // newNumber returns the new number of a revision of the image.
@@ -64,8 +64,7 @@ func (r *renumbering) newNumber(revision uint64) uint64 {
 	if r.above == 0 {
 		return revision
 	}
-	at, _ := slices.BinarySearch(r.old, revision)
-	return r.above + 1 + uint64(at)
+	return r.above + 1 + r.old.countBelow(revision)
 }
 
 // newValue returns v with its new revision.

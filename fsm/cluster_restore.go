@@ -211,7 +211,6 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 			leased = append(leased, e.Key)
 		}
 	}
-	b.addRecordsOf(image, &numbers.image, laterMs)
 	b.addFencesOf(s, image, laterMs)
 	if s.level >= Level2 {
 		b.addHistoryOf(s, image, numbers.image, laterMs)
@@ -230,10 +229,8 @@ func (s *State) Restored(image *State, least uint64, access bool, by Enforcement
 	for e := range evidenceAfterRestore(s, image).Events(0) {
 		b.AddEvent(e)
 	}
-	next, err := b.State()
-	if err != nil {
-		panic("fsm: a state has two records of one request")
-	}
+	next, _ := b.State() // only request records could fail it
+	next.restoreRecords(image, &numbers.image, laterMs)
 	d := draft{s: next, wallMs: by.WallMs}
 	for _, key := range leased {
 		d.deleteLeased(key, 0, "", false)

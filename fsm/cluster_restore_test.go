@@ -363,7 +363,7 @@ func checkRestored(t *rapid.T, running, img, after *fsm.State, d fsm.Decision, l
 
 // revisionsOf returns all revisions that occur in s, in order.
 func revisionsOf(s *fsm.State) []uint64 {
-	var all []uint64
+	all := shortRevisions(s)
 	for e := range s.Entries("", "") {
 		all = append(all, e.CreateRevision)
 		for _, v := range append([]*fsm.Value{e.Now}, e.Earlier...) {

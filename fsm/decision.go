@@ -88,6 +88,10 @@ type Decision struct {
 
 	// Person has asked for it, in the role Author. Only in the evidence log, and from Level5 on.
 	Person PersonRef
+
+	// PromisedUntilMs is the time on the cluster clock before which the request can't run again. It is 0 below
+	// Level6, in the evidence log, and if the store remembers nothing of the request.
+	PromisedUntilMs int64 `json:",omitempty"`
 }
 
 // Applied tells a caller whose token is refused that its write took effect earlier.

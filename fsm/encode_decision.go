@@ -49,8 +49,11 @@ func EncodeDecision(e *codec.Encoder, d *Decision) {
 	e.String(d.Reason)
 	e.Uint(uint64(d.Right))
 	EncodeStrings(e, d.Names)
-	if d.Person != "" { // the bytes of earlier levels must stay as they are
+	if d.Person != "" || d.PromisedUntilMs != 0 { // the bytes of earlier levels must stay as they are
 		e.String(string(d.Person))
+	}
+	if d.PromisedUntilMs != 0 {
+		e.Int(d.PromisedUntilMs)
 	}
 }
 
@@ -107,6 +110,9 @@ func DecodeDecision(d *codec.Decoder) *Decision {
 	decision.Right, decision.Names = Right(d.Uint()), DecodeStrings(d, MaxEventNames)
 	if d.More() {
 		decision.Person = PersonRef(d.String(maxText))
+	}
+	if d.More() {
+		decision.PromisedUntilMs = d.Int()
 	}
 	d.SkipRest()
 	return decision

@@ -124,5 +124,8 @@ func (s *State) NextCleanup() (int64, bool) {
 			earliest(atMs + s.settings.RequestRetentionMs)
 		}
 	}
+	if hash := s.hashes.Oldest(); hash != nil {
+		earliest(hash.AtMs)
+	}
 	return next, found
 }

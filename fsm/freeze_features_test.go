@@ -88,6 +88,23 @@ func (w *logWriter) flood() {
 	}
 }
 
+// hashes ends a history with records that go within their windows, and with resends of their requests.
+func (w *logWriter) hashes() {
+	w.do("", &fsm.Configure{Settings: fsm.DefaultSettings()})
+	w.do("quiet", &fsm.Put{Key: "quiet"})
+	w.do("", &fsm.Configure{Settings: fsm.Settings{RequestRetentionMs: 5_000, MaxRequests: 16, MaxValue: 4, MaxSize: 20_000}})
+	for i := range 60 {
+		w.author.clock += int64(600 - 10*i)
+		w.do(fmt.Sprint("busy", i), &fsm.Delete{Key: "missing"})
+		w.do(fmt.Sprint("busy", i/2), &fsm.Delete{Key: "missing"})
+	}
+	w.do("quiet", &fsm.Put{Key: "quiet"})
+	w.do("quiet", &fsm.Seal{Scope: "quiet"})
+	w.snapshot()
+	w.restore("hashes", w.backup(), 0)
+	w.do("quiet", &fsm.Put{Key: "quiet"})
+}
+
 // raise lifts the level, first with a member whose build is too old. A key with a TTL loses its lock.
 func (w *logWriter) raise() {
 	w.do("", &fsm.SetMember{Member: fsm.Member{Name: "old", ServerID: "old-0", Format: fsm.Level1}})

@@ -53,6 +53,9 @@ func TestFreezeLog(t *testing.T) {
 			w.types()
 			w.flood()
 		}
+		if number == 6 {
+			w.hashes()
+		}
 		if number == 4 || number == 5 { // with access control and without
 			w.scenarios()
 		}

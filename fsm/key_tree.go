@@ -28,7 +28,8 @@ type keyed[V any] struct {
 	value V
 }
 
-const (
+// Only tests change these.
+var (
 	fullKeyNode   = 62 // items; half of them fill an allocation of 1 KiB
 	sparseKeyNode = fullKeyNode / 4
 )

@@ -137,6 +137,9 @@ func (s *State) WaitResult(w Wait) Decision {
 		d.Resource = w.Resource
 	}
 	d.Op, d.RequestID, d.ClockMs = KindAcquire, w.RequestID, s.clockMs
+	if s.level >= Level6 {
+		d.PromisedUntilMs = s.promisedUntil(recordKey(w.Resource, w.RequestID), new(lazyHash), &d)
+	}
 	return d
 }
 

@@ -232,7 +232,7 @@ func (m *model) changeAccess(c *fsm.Command, op *fsm.ChangeAccess) fsm.Decision 
 		return d
 	case record != nil:
 		return m.replayRecord(record)
-	case m.mayBeForgotten(c.Request):
+	case m.mayBeForgotten(c):
 		return m.expired()
 	case m.numbersUsedUp():
 		return m.refuseLimit(fsm.MaxNumber)

@@ -43,6 +43,9 @@ func (m *model) raiseLevel(op *fsm.Raise) *fsm.Decision {
 			return &d
 		}
 	}
+	if m.header.Level < fsm.Level6 {
+		m.promiseAll(m.header.Settings.RequestRetentionMs)
+	}
 	if m.header.Level = op.Level; m.header.ClusterID != "" {
 		m.administrationEvent(op, fsm.Recorded)
 	}

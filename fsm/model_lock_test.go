@@ -251,7 +251,7 @@ func (m *model) acquire(c *fsm.Command, op *fsm.Acquire) fsm.Decision {
 	if w := m.waiting(op.Resource, c.Request.ID); w != nil {
 		return m.continueWait(c, op, w)
 	}
-	if m.mayBeForgotten(c.Request) {
+	if m.mayBeForgotten(c) {
 		return m.expired()
 	}
 	if op.Replace && m.header.Level >= fsm.Level3 {
@@ -436,7 +436,7 @@ func (m *model) administer(c *fsm.Command, act func() fsm.Decision) fsm.Decision
 			d.MaxToken, d.Issued = f.MaxToken, f.Issued
 		}
 		return d
-	case m.mayBeForgotten(c.Request):
+	case m.mayBeForgotten(c):
 		return m.expired()
 	}
 	d := act()
@@ -554,7 +554,7 @@ func (m *model) seal(c *fsm.Command, op *fsm.Seal) fsm.Decision {
 	if w != nil && others(w.Principal) {
 		return notAdmin
 	}
-	if w == nil && m.mayBeForgotten(c.Request) {
+	if w == nil && c.Request.HasBase && m.mayBeForgotten(c) {
 		return m.expired()
 	}
 	if m.numbersUsedUp() {

@@ -221,7 +221,7 @@ func defineCluster() {
 	define(facts[*fsm.Tick]{samples: []*fsm.Tick{{}}, byCluster: true, rule: (*model).tick})
 	define(facts[*fsm.Configure]{
 		samples:   []*fsm.Configure{{Settings: fsm.DefaultSettings()}},
-		byCluster: true, rule: always(func(m *model, op *fsm.Configure) { m.header.Settings = op.Settings }),
+		byCluster: true, rule: always((*model).configure),
 	})
 	define(facts[*fsm.FoundCluster]{
 		samples:   []*fsm.FoundCluster{{ClusterID: "c", Above: 7, MaxSize: 9}},

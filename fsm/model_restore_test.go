@@ -63,6 +63,7 @@ func (m *model) restore(c *fsm.Command, op *fsm.Restore) fsm.Decision {
 	laterMs := h.ClockMs - saved.ClockMs
 	m.sweeps = nil
 	m.restoreKeys(op.Image, number, laterMs)
+	m.restoreRequests(saved, number, laterMs)
 	if h.Level >= fsm.Level3 { // an older backup may have keys that were never part of a tree
 		maps.DeleteFunc(m.entries, func(key string, e *fsm.Entry) bool {
 			return m.hasNoPast(key) && len(m.retained[key]) == 0 && m.treeKnownFrom(e).Revision == 0
@@ -88,14 +89,14 @@ func (m *model) restore(c *fsm.Command, op *fsm.Restore) fsm.Decision {
 	return fsm.Decision{Outcome: fsm.OutcomeApplied, Code: fsm.Restored, Revision: above, MaxToken: h.Floor}
 }
 
-// restoreKeys takes the keys, their past and the request records from image. They all keep their age.
+// restoreKeys takes the keys and their past from image. They keep their age.
 func (m *model) restoreKeys(image *fsm.State, number func(uint64) uint64, laterMs int64) {
 	value := func(v *fsm.Value) *fsm.Value {
 		moved := *v
 		moved.Revision = number(v.Revision)
 		return &moved
 	}
-	m.entries, m.retained, m.records = map[string]*fsm.Entry{}, map[string][]*fsm.RetainedValue{}, nil
+	m.entries, m.retained = map[string]*fsm.Entry{}, map[string][]*fsm.RetainedValue{}
 	for e := range image.Entries("", "") {
 		moved := &fsm.Entry{Key: e.Key, CreateRevision: number(e.CreateRevision), Now: value(e.Now), DeletedMs: e.DeletedMs}
 		for _, v := range e.Earlier {
@@ -108,11 +109,6 @@ func (m *model) restoreKeys(image *fsm.State, number func(uint64) uint64, laterM
 	}
 	for r := range image.Retained("") {
 		m.retained[r.Key] = append(m.retained[r.Key], &fsm.RetainedValue{Key: r.Key, Value: value(r.Value), SinceMs: r.SinceMs + laterMs})
-	}
-	for r := range image.Records() {
-		moved := *r
-		moved.Revision, moved.AtMs = number(r.Revision), r.AtMs+laterMs
-		m.records = append(m.records, &moved)
 	}
 }
 

@@ -22,9 +22,11 @@ type model struct {
 	members map[string]*fsm.Member
 	bare    map[string]bool // keys that must give up their earlier values, so that the write at hand fits
 	spare   map[string]bool // the keys that are bare for a quota, and whether they keep one value
-	records []*fsm.Record   // oldest first
 	waiters []*fsm.Waiter   // in order of joining
 	events  []*fsm.Event
+
+	remembered
+	pastRequests map[uint64]remembered // by index, for restores
 
 	leaseKeys map[string]*fsm.LeaseKey
 	choices   map[string]*fsm.SlotChoice
@@ -62,6 +64,8 @@ func newModel(s *fsm.State) *model {
 		fences:  map[string]*fsm.Fence{},
 		marks:   map[string]bool{},
 		members: map[string]*fsm.Member{},
+
+		pastRequests: map[uint64]remembered{},
 
 		leaseKeys: map[string]*fsm.LeaseKey{},
 		choices:   map[string]*fsm.SlotChoice{},
@@ -126,6 +130,8 @@ func (m *model) apply(at fsm.Position, c *fsm.Command) fsm.Decision {
 		m.journal.oldRules = m.header.Revision
 	}
 	m.journals[at.Index] = m.journal
+	m.pastRequests[at.Index] = m.remembered
+	d.PromisedUntilMs = m.promisedUntil(c, d)
 	return d
 }
 
@@ -215,18 +221,7 @@ func (m *model) mostForgotten(op fsm.Op) int {
 
 // forget drops at most so many old records, fences, retained values and deleted keys.
 func (m *model) forget(most int) {
-	for range most {
-		if len(m.records) == 0 {
-			break
-		}
-		oldest := m.records[0]
-		past := oldest.AtMs+m.header.Settings.RequestRetentionMs <= m.header.ClockMs
-		if !past && int64(len(m.records)) <= m.header.Settings.MaxRequests && m.recordBytes() <= m.header.Settings.MaxSize/8 {
-			break
-		}
-		m.records = m.records[1:]
-		m.header.Horizon = max(m.header.Horizon, oldest.Revision)
-	}
+	m.forgetRecords(most)
 	for range most {
 		if f := m.forgettable(); f != nil {
 			delete(m.fences, f.Resource)
@@ -315,13 +310,6 @@ func (m *model) deletedBytes() (n int64) {
 	return n
 }
 
-func (m *model) recordBytes() (n int64) {
-	for _, r := range m.records {
-		n += r.Size()
-	}
-	return n
-}
-
 // event adds something that the command did not ask for.
 func (m *model) event(d fsm.Decision) {
 	if m.header.EventSeq == fsm.MaxNumber {
@@ -377,15 +365,6 @@ func (m *model) refuseKnown(r *fsm.Record, code fsm.Code) fsm.Decision {
 	return d
 }
 
-func (m *model) record(scope, id string) *fsm.Record {
-	for _, r := range m.records {
-		if r.Key == scope+"\x00"+id {
-			return r
-		}
-	}
-	return nil
-}
-
 // recordVerdict records how a request ended, at the newest revision.
 func (m *model) recordVerdict(op fsm.Op, r fsm.Request, record fsm.Record) {
 	if r.ID == "" {
@@ -397,7 +376,7 @@ func (m *model) recordVerdict(op fsm.Op, r fsm.Request, record fsm.Record) {
 	record.Principal = cmp.Or(record.Principal, m.caller)
 	record.Revision = m.header.Revision
 	record.AtMs = m.header.ClockMs
-	m.records = append(m.records, &record)
+	m.keepRecord(record)
 }
 
 // requestRule looks for a record of the request. It returns the record, or why the request is
@@ -419,11 +398,6 @@ func (m *model) requestRule(c *fsm.Command) (*fsm.Record, fsm.Code) {
 		return record, fsm.RequestMismatch
 	}
 	return record, ""
-}
-
-// mayBeForgotten reports whether a request without a record may have had one.
-func (m *model) mayBeForgotten(r fsm.Request) bool {
-	return r.ID != "" && r.HasBase && r.Base < m.header.Horizon
 }
 
 func (m *model) expired() fsm.Decision {

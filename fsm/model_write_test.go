@@ -148,7 +148,7 @@ func (m *model) earlierCopy(c *fsm.Command, key string, token, number uint64, d 
 	if record != nil && m.isResend(c, record.Fingerprint) && record.Verdict == fsm.VerdictApplied {
 		d.Applied = &fsm.Applied{Revision: record.Revision, Version: record.Version, Token: record.Token}
 	}
-	if record == nil && m.mayBeForgotten(c.Request) {
+	if record == nil && m.mayBeForgotten(c) {
 		d.Horizon = m.header.Horizon
 	}
 	if record != nil && record.Verdict == fsm.VerdictSealedLate {
@@ -199,7 +199,7 @@ func (m *model) write(c *fsm.Command, w change) fsm.Decision {
 		return m.withTokens(w, m.refuseKnown(record, code))
 	case record != nil:
 		return m.replay(record, p)
-	case m.mayBeForgotten(c.Request):
+	case m.mayBeForgotten(c):
 		return m.withTokens(w, m.expired())
 	}
 	if d, decided := m.sequenceRule(c, w, p); decided {
@@ -301,7 +301,7 @@ func (m *model) touch(c *fsm.Command, op *fsm.Touch) fsm.Decision {
 		return m.refuseKnown(record, code)
 	case record != nil:
 		return m.replay(record, p)
-	case m.mayBeForgotten(c.Request):
+	case m.mayBeForgotten(c):
 		return m.expired()
 	case m.numbersUsedUp():
 		return m.refuseLimit(fsm.MaxNumber)
@@ -557,7 +557,7 @@ func (m *model) txn(c *fsm.Command, op *fsm.Txn) fsm.Decision {
 		return m.refuseKnown(record, code)
 	case record != nil:
 		return m.replay(record, passes...)
-	case m.mayBeForgotten(c.Request):
+	case m.mayBeForgotten(c):
 		return m.expired()
 	case m.numbersUsedUp():
 		return m.refuseLimit(fsm.MaxNumber)

@@ -17,12 +17,13 @@ import (
 // applies one history command by command, in one batch, and as a follower may do it: decoded from
 // the log in groups of any size, with a snapshot installed on the way.
 func TestReplicasAgree(t *testing.T) {
-	packFrom(t, 2)
 	seed.Check(t, func(t *rapid.T) {
+		steps := scripts().Draw(t, "history")
+		defer useThresholds(steps)()
 		var first, last *fsm.State
 		var log []entry
 		var decisions []fsm.Decision
-		run(t, scripts().Draw(t, "history"), func(_ *history, e entry, before, after *fsm.State, d fsm.Decision) {
+		run(t, steps, func(_ *history, e entry, before, after *fsm.State, d fsm.Decision) {
 			if first == nil {
 				first = before
 			}
@@ -143,7 +144,7 @@ func FuzzHistory(f *testing.F) {
 	f.Add(bytes.Repeat([]byte{8, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 4))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) <= 256*stepBytes {
-			agree(t, script(b), everyop.Tally{})
+			agree(t, script(b), everyop.Tally{}, allLargeForms())
 		}
 	})
 }

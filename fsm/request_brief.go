@@ -45,7 +45,7 @@ func (t *recordTable) HorizonOf(scope, id string) uint64 {
 // MayHaveForgotten reports whether a request without a record may have had one. One without a base is
 // taken for a new one, unless it falls into a gap. At Level4, a request with an author misses the gaps of others.
 func (s *State) MayHaveForgotten(scope string, r *Request) bool {
-	return s.mayHaveForgotten(scope, r, s.level >= Level5)
+	return s.hasHash(recordKey(scope, r.ID), new(lazyHash)) || s.mayHaveForgotten(scope, r, s.level >= Level5)
 }
 
 func (s *State) mayHaveForgotten(scope string, r *Request, everyGap bool) bool {
@@ -126,33 +126,14 @@ func (t *recordTable) putGap(gap RecordGap) {
 // closeGaps drops the gaps whose records would all have expired by now. Only ticks do that, because a gap
 // that stays longer does no harm.
 func (s *State) closeGaps() {
+	keptMs := s.settings.RequestRetentionMs
+	if s.level >= Level6 { // their windows may be from a longer retention
+		keptMs = max(keptMs, BriefRecordMs)
+	}
 	for _, gap := range s.gaps.Values() {
-		if gap.AtMs+s.settings.RequestRetentionMs <= s.clockMs {
+		if gap.AtMs+keptMs <= s.clockMs {
 			s.horizon = max(s.horizon, gap.Horizon)
 			s.gaps.Delete(gap.Principal)
 		}
-	}
-}
-
-// addRecordsOf adds the request records and gaps of an image that is restored. They keep their age.
-func (b *Builder) addRecordsOf(image *State, numbers *renumbering, laterMs int64) {
-	for r := range image.Records() {
-		next := *r
-		next.AtMs += laterMs
-		next.Revision = numbers.newNumber(r.Revision)
-		if b.s.level >= Level4 && image.brief.find(r.Key) != nil {
-			b.AddBriefRecord(&next)
-		} else {
-			b.AddRecord(&next)
-		}
-	}
-	if b.s.level >= Level4 {
-		for gap := range image.RecordGaps() {
-			gap.Horizon, gap.AtMs = b.s.horizon, gap.AtMs+laterMs
-			b.AddRecordGap(gap)
-		}
-	}
-	if b.s.level >= Level5 {
-		b.addShortRecordsOf(image, numbers, laterMs)
 	}
 }

@@ -10,8 +10,8 @@ func (b *Batch) checkRequest() (*Record, *Decision) {
 	switch {
 	case record == nil && b.isLockRequest():
 		return nil, b.refuse(RequestMismatch)
-	case record == nil && !b.cmd.Request.HasBase && b.cmd.Op.Kind() == KindRelease: // its lease ID works only once
-		return nil, nil
+	case record == nil && !b.cmd.Request.HasBase && b.cmd.Op.Kind() == KindRelease && !b.s.hasHash(b.key, &b.hash):
+		return nil, nil // its lease ID works only once
 	case record == nil && b.mayBeForgotten():
 		return nil, b.refuseExpired()
 	case record == nil:
@@ -64,12 +64,14 @@ func (b *Batch) isLockRequest() bool {
 func (b *Batch) mayBeForgotten() bool {
 	scope, r := Scope(b.cmd.Op), &b.cmd.Request
 	switch kind := b.cmd.Op.Kind(); {
+	case b.s.hasHash(b.key, &b.hash):
+		return true
 	case kind == KindSeal: // an administrator may seal anybody's request
 		return b.s.mayHaveForgotten(scope, r, true)
 	case kind == KindRelease && !r.HasBase: // it can't run twice, and would never get past the gaps of others
 		return b.s.mayHaveForgotten(scope, r, false)
 	}
-	return b.s.MayHaveForgotten(scope, r)
+	return b.s.mayHaveForgotten(scope, r, b.s.level >= Level5)
 }
 
 // refuseExpired refuses a request that may be forgotten.

@@ -161,7 +161,7 @@ func (r *resends) vary(first *fsm.Command) *fsm.Command {
 // same compares what callers see of two decisions.
 func (r *resends) same(what string, want, got fsm.Decision) {
 	r.t.Helper()
-	got.Fingerprint = want.Fingerprint
+	got.Fingerprint, got.PromisedUntilMs = want.Fingerprint, 0
 	if !reflect.DeepEqual(want, got) {
 		r.t.Fatalf("%s at %d ms (-model +store):\n%s", what, r.store.clock, cmp.Diff(want, got))
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/fencekv/fencekv/internal/state/shortrecord"
+import (
+	"math"
+
+	"github.com/fencekv/fencekv/internal/state/shortrecord"
+)
 
 // recordList holds request records that are dropped in the order in which they came.
 type recordList struct {
@@ -37,10 +41,19 @@ func (l *recordList) push(r Record) {
 	l.charge(r.Principal, recordUse{count: 1, bytes: r.Size()})
 }
 
-// pop drops the oldest record, and returns a gap that stands for it. There must be one.
-func (l *recordList) pop() RecordGap {
+// oldest returns the oldest record, which is whole or short. Both are nil if there is none.
+func (l *recordList) oldest() (*Record, *shortrecord.Record) {
 	whole, short := l.byAge.first(), l.short.Oldest()
 	if short != nil && (whole == nil || short.Revision < whole.Revision) {
+		return nil, short
+	}
+	return whole, nil
+}
+
+// pop drops the oldest record, and returns a gap that stands for it. There must be one.
+func (l *recordList) pop() RecordGap {
+	whole, short := l.oldest()
+	if short != nil {
 		return l.popShort()
 	}
 	l.byAge.pop()
@@ -63,14 +76,24 @@ func (l *recordList) popShort() RecordGap {
 
 // oldestMs returns the time of the oldest record, and whether there is one.
 func (l *recordList) oldestMs() (int64, bool) {
-	whole, short := l.byAge.first(), l.short.Oldest()
-	switch {
-	case short != nil && (whole == nil || short.Revision < whole.Revision):
+	switch whole, short := l.oldest(); {
+	case short != nil:
 		return short.AtMs, true
 	case whole != nil:
 		return whole.AtMs, true
 	}
 	return 0, false
+}
+
+// oldestRevision returns the revision of the oldest record, or the highest number if there is none.
+func (l *recordList) oldestRevision() uint64 {
+	switch whole, short := l.oldest(); {
+	case short != nil:
+		return short.Revision
+	case whole != nil:
+		return whole.Revision
+	}
+	return math.MaxUint64
 }
 
 // reachesBack reports whether there is a record from this time or before.

@@ -1,6 +1,10 @@
 package fsm
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/fencekv/fencekv/internal/state/shortrecord"
+)
 
 // recordQueue holds the request records, oldest first. It keeps them in blocks, so that the
 // garbage collector has to look at one object per block and not at a million records. That works
@@ -9,6 +13,7 @@ type recordQueue struct {
 	blocks sortedMap[uint64, *recordBlock] // by number / len(records)
 	oldest uint64                          // number of the oldest record
 	next   uint64                          // number the next record will get
+	shifts shortrecord.Shifts
 }
 
 // recordBlock is shared by successive states. Each state uses only the records between its oldest
@@ -30,12 +35,37 @@ func (q recordQueue) copy() recordQueue {
 	return q
 }
 
+// shifted returns the records after a restore. It only reads q, and shares all blocks that are full.
+func (q recordQueue) shifted(by shortrecord.Shift) recordQueue {
+	q.blocks = cloneMap(q.blocks)
+	if q.len() > 0 {
+		q.shifts = q.shifts.With(by, q.next)
+	}
+	if last, found := q.blocks.Get(q.next / blockLen); found {
+		own := &recordBlock{used: q.next % blockLen}
+		copy(own.records[:own.used], last.records[:])
+		q.blocks.Set(q.next/blockLen, own)
+	}
+	return q
+}
+
 func (q recordQueue) len() int { return int(q.next - q.oldest) }
 
 // at returns the record with a number, which must be in the queue.
 func (q recordQueue) at(number uint64) *Record {
 	block, _ := q.blocks.Get(number / blockLen)
-	return &block.records[number%blockLen]
+	return q.in(block, number)
+}
+
+// in is at for a caller that has the block.
+func (q recordQueue) in(block *recordBlock, number uint64) *Record {
+	stored := &block.records[number%blockLen]
+	if !q.shifts.Concern(number) {
+		return stored
+	}
+	r := *stored
+	r.Revision, r.AtMs = q.shifts.Apply(number, r.Revision, r.AtMs)
+	return &r
 }
 
 // first returns the oldest record, or nil.
@@ -69,6 +99,9 @@ func (q *recordQueue) pop() {
 	if q.oldest%blockLen == 0 {
 		q.blocks.Delete(q.oldest/blockLen - 1)
 	}
+	if !q.shifts.Concern(q.oldest) {
+		q.shifts = nil
+	}
 }
 
 func (q recordQueue) all() iter.Seq[*Record] {
@@ -78,7 +111,7 @@ func (q recordQueue) all() iter.Seq[*Record] {
 			if block == nil || number%blockLen == 0 {
 				block, _ = q.blocks.Get(number / blockLen)
 			}
-			if !yield(&block.records[number%blockLen]) {
+			if !yield(q.in(block, number)) {
 				return
 			}
 		}

@@ -18,10 +18,17 @@ type recordTable struct {
 	gapHorizon uint64                       // no gap has a higher one; only saves searches
 
 	hashKey shortrecord.Key // from Level5 on, see request_short.go
+
+	// From Level6 on, see request_promise.go.
+	windows Windows
+	hashes  shortrecord.Queue
 }
 
 func newRecordTable() recordTable {
-	return recordTable{lasting: newRecordList(), brief: newRecordList(), gaps: newSortedMap[string, RecordGap]()}
+	return recordTable{
+		lasting: newRecordList(), brief: newRecordList(), gaps: newSortedMap[string, RecordGap](),
+		hashes: shortrecord.Queue{Bare: true},
+	}
 }
 
 func (t *recordTable) copy() recordTable {
@@ -85,14 +92,24 @@ func (t *recordTable) findIn(l *recordList, key string, hash *lazyHash) *Record 
 
 func (t *recordTable) recordUse() recordUse { return t.lasting.total.plus(t.brief.total) }
 
+// requestBytes returns Counts.RequestBytes.
+func (t *recordTable) requestBytes() int64 {
+	return t.recordUse().bytes + t.hashes.Len()*shortrecord.BareSize
+}
+
 // addRecord adds r as a whole record. It must be newer than all others.
-func (s *State) addRecord(r Record) { s.list(s.staysBriefly(&r)).add(r) }
+func (s *State) addRecord(r Record) {
+	l := s.list(s.staysBriefly(&r))
+	s.giveWindow(l, r.Revision, recordUse{count: 1, bytes: r.Size()})
+	l.add(r)
+}
 
 // dropRecords calls dropRecord for up to so many whole records, or the short ones that count as much.
 func (s *State) dropRecords(most int) {
 	least := s.recordUse().weight() - int64(most)
 	for s.dropRecord() && s.recordUse().weight() > least {
 	}
+	s.dropHashes(most * shortPerWhole)
 }
 
 // dropRecord drops one record whose time is over, or an old one if there are too many. It reports
@@ -103,16 +120,24 @@ func (s *State) dropRecord() bool {
 	tooMany := use.weight() > limits.MaxRequests || use.bytes > limits.recordShare()
 	switch {
 	case t.lasting.reachesBack(expiredMs):
-		t.horizon = max(t.horizon, t.lasting.pop().Horizon)
+		s.forgetOldest(&t.lasting)
 	case t.brief.reachesBack(expiredMs):
-		t.horizon = max(t.horizon, t.brief.pop().Horizon)
+		s.forgetOldest(&t.brief)
 	case s.hasSpareRecord() && (tooMany || s.level < Level5 && t.brief.total.load(limits) > t.allowance(limits)),
 		tooMany && t.brief.total.load(limits) > briefReserve:
 		t.widenGap(t.brief.pop())
 	case tooMany:
-		t.horizon = max(t.horizon, t.lasting.pop().Horizon)
+		s.forgetOldest(&t.lasting)
 	default:
 		return false
 	}
 	return true
+}
+
+// forgetOldest drops the oldest record of l without leaving a gap.
+func (s *State) forgetOldest(l *recordList) {
+	if s.level >= Level6 {
+		s.leaveHash(l)
+	}
+	s.horizon = max(s.horizon, l.pop().Horizon)
 }

@@ -9,13 +9,13 @@ import (
 // From Level5 on, a busy store keeps the records of simple writes in a short form. They stay as long as whole
 // records, and give the same answers. But they can't be listed by scope and ID.
 
-const (
-	// shortPerWhole is how many short records count as one towards Settings.MaxRequests.
-	shortPerWhole = 16
+// shortPerWhole is how many short records count as one towards Settings.MaxRequests.
+const shortPerWhole = 16
 
-	// A store is busy once its records have reached both of these.
-	busyCount = 256
-	busyLoad  = fullLoad / 64
+// A store is busy once its records have reached both of these. Only tests change them.
+var (
+	busyCount int64 = 256
+	busyLoad  int64 = fullLoad / 64
 )
 
 // HasShortRecords reports whether a success of this kind may leave a short record.
@@ -49,22 +49,6 @@ func (b *Builder) AddShortRecord(brief bool, r *shortrecord.Record) {
 	l.charge(l.short.principalOf(r), shortUse(1))
 }
 
-// addShortRecordsOf is addRecordsOf for short records. Their hashes need the key of the image.
-func (b *Builder) addShortRecordsOf(image *State, numbers *renumbering, laterMs int64) {
-	b.SetHashKey(image.hashKey)
-	for _, brief := range []bool{false, true} {
-		for w := range image.ShortWriters(brief) {
-			b.AddShortWriter(brief, w)
-		}
-		for r := range image.ShortRecords(brief) {
-			next := *r
-			next.AtMs += laterMs
-			next.Revision = numbers.newNumber(r.Revision)
-			b.AddShortRecord(brief, &next)
-		}
-	}
-}
-
 // staysShort reports whether a new record gets the short form.
 func (s *State) staysShort(r *Record) bool {
 	use := s.recordUse()
@@ -72,13 +56,18 @@ func (s *State) staysShort(r *Record) bool {
 		use.count >= busyCount && use.load(&s.settings) >= busyLoad
 }
 
-// addShortRecord adds the record of the command's request. The first one takes the key from the sum. All replicas
-// have that, and no caller can choose it.
-func (b *Batch) addShortRecord(r *Record) {
-	if b.s.hashKey == (shortrecord.Key{}) {
-		b.s.hashKey, b.hash = shortrecord.Key(b.s.sum[:]), lazyHash{}
+// chooseHashKey takes the key for the first hash from the sum. All replicas have that, and no caller can choose it.
+func (s *State) chooseHashKey() {
+	if s.hashKey == (shortrecord.Key{}) {
+		s.hashKey = shortrecord.Key(s.sum[:])
 	}
+}
+
+// addShortRecord adds the record of the command's request.
+func (b *Batch) addShortRecord(r *Record) {
+	b.s.chooseHashKey()
 	l := b.s.list(b.s.staysBriefly(r))
+	b.s.giveWindow(l, r.Revision, shortUse(1))
 	l.short.Push(&shortrecord.Record{
 		Hash: b.hash.get(&b.s.hashKey, r.Key), Fingerprint: shortrecord.Fingerprint(r.Fingerprint[:]),
 		Op: uint8(r.Op), Created: r.Created, Writer: l.short.noteWrite(r.Principal, r.Scope()),
@@ -87,7 +76,8 @@ func (b *Batch) addShortRecord(r *Record) {
 	l.charge(r.Principal, shortUse(1))
 }
 
-// lazyHash is the hash of one request. It is calculated at most once, and only if short records need it.
+// lazyHash is the hash of one request. It is calculated at most once, and only if short records or hashes
+// need it.
 type lazyHash struct {
 	value shortrecord.Hash
 	known bool

@@ -14,10 +14,18 @@ import (
 // may keep only a few records uses fewer.
 const rateSample = 10_000
 
-// requestWindow returns for how many milliseconds a lasting record written now will be kept. That is as
+// requestWindow returns Head.RequestWindowMs.
+func (s *State) requestWindow() int64 {
+	if s.level >= Level6 {
+		return s.nextWindowMs()
+	}
+	return s.estimateWindow(s.clockMs, &s.settings)
+}
+
+// estimateWindow returns for how many milliseconds a lasting record written now will be kept. That is as
 // long as the settings say, or less if new records will push it out before that at the current
 // rate of writes.
-func (t *recordTable) requestWindow(clockMs int64, limits *Settings) int64 {
+func (t *recordTable) estimateWindow(clockMs int64, limits *Settings) int64 {
 	kept, records := limits.RequestRetentionMs, &t.lasting
 	sample := max(1, min(rateSample, records.total.capacity(limits)/2))
 	if records.total.count < sample {

@@ -11,6 +11,7 @@ package fsm
 //     store is larger than twice MaxSize and that eighth.
 //   - Deleted keys and request records may each use another eighth. If they take up more, the
 //     oldest are dropped.
+//   - So may the hashes that records leave, see hashLimit.
 
 func (s *Settings) deletedShare() int64 { return s.MaxSize / 8 }
 func (s *Settings) recordShare() int64  { return s.MaxSize / 8 }
@@ -32,7 +33,7 @@ func (s *State) lockSizeLimit(resource string) int64 {
 // ImageLimit returns the largest size of an image that may be restored over s. It is above what
 // any store with the same MaxSize can hold, so that its backup fits into a new cluster.
 func (s *State) ImageLimit() int64 {
-	return max(s.settings.MaxSize/2*5, s.size()+s.deletedBytes+s.recordUse().bytes)
+	return max(s.settings.MaxSize/2*5, s.size()+s.deletedBytes+s.requestBytes())
 }
 
 // Size returns how much the entry adds to the size of the store.

@@ -100,7 +100,7 @@ type Head struct {
 	Audit     AuditedSum
 
 	// RequestWindowMs is how long a request record written now will be kept, at the current
-	// rate of writes.
+	// rate of writes. From Level6 on, it is the window that the record would get.
 	RequestWindowMs int64
 
 	ErasedIndex uint64 // see State.ErasedIndex
@@ -179,7 +179,7 @@ func (s *State) Counts() Counts {
 		Lifetimes:    int64(s.lifetimes.Len()),
 		Bytes:        s.size(),
 		DeletedBytes: s.deletedBytes,
-		RequestBytes: s.recordUse().bytes,
+		RequestBytes: s.requestBytes(),
 	}
 	for _, ring := range s.events {
 		c.Events += int64(ring.Len())

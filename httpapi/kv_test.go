@@ -145,6 +145,22 @@ func TestStaleReadSaysItsAge(t *testing.T) {
 	s.do("GET", "/v1/kv/k?consistency=linearizable", "").is(200, "").has("Fence-Age-Ms", "")
 }
 
+// If this fails, a caller is promised a longer window than the store keeps, or its resend is applied over a newer value.
+func TestWindowOutlastsTheRecord(t *testing.T) {
+	s := newSite(t)
+	s.node.do(t, &fsm.Raise{Level: fsm.KnownLevel()})
+	send := func() *answer { return s.do("PUT", "/v1/kv/k", "old", "Idempotency-Key: quiet") }
+	send().is(201, wire.Applied).has("Fence-Request-Window-Ms", "600000")
+	s.node.pass(100 * time.Second)
+	send().is(201, wire.Replayed).has("Fence-Request-Window-Ms", "500000")
+
+	settings := s.node.Settings()
+	settings.MaxRequests = 1
+	s.node.do(t, &fsm.Configure{Settings: settings})
+	s.do("PUT", "/v1/kv/k", "new").is(200, wire.Applied)
+	send().is(410, wire.Unknown).has("Fence-Request-Window-Ms", "500000").fails(wire.CodeRequestExpired)
+}
+
 func TestSequenceGoesWithoutRequestRecord(t *testing.T) {
 	s := newSite(t)
 	g := s.acquire("k", "A")

@@ -106,6 +106,10 @@ func (c *checker) checkRecord(k kind, record any) error {
 		err = c.checkShortWriter(record)
 	case *shortRun:
 		err = c.checkShortRun(record)
+	case hashRun:
+		err = c.checkHashRun(record)
+	case fsm.Windows:
+		err = c.checkWindows(record)
 	case *fsm.Waiter:
 		err = errors.Join(c.checkOrder(k, record.Resource+"\x00"+record.RequestID), c.checkWaiter(record))
 	case *fsm.Member:

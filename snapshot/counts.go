@@ -38,6 +38,8 @@ func (t *stateCounts) add(record any) {
 	case *shortRun:
 		t.Requests += int64(len(record.records))
 		t.RequestBytes += int64(len(record.records)) * shortrecord.Size
+	case hashRun:
+		t.RequestBytes += int64(len(record)) * shortrecord.BareSize
 	case *fsm.Waiter:
 		t.Waiters++
 		t.Bytes += record.Size()

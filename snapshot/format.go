@@ -87,6 +87,10 @@ const (
 	kindSignOn
 	kindPerson
 
+	// From format 6 on.
+	kindHashRun
+	kindWindows
+
 	kinds // one more than the highest
 )
 
@@ -102,6 +106,7 @@ var kindNames = [...]string{
 	kindLoginLimit: "limit of logins", kindBriefRequest: "brief request record", kindRecordGap: "gap in the request records",
 	kindHashKey: "key of request hashes", kindShortWriter: "writer of short request records", kindShortRun: "short request records",
 	kindSignOn: "settings for sign-on", kindPerson: "person",
+	kindHashRun: "hashes of requests", kindWindows: "windows of requests",
 }
 
 func (k kind) String() string {
@@ -125,7 +130,10 @@ func (k kind) format() uint64 {
 	if k <= kindRecordGap {
 		return fsm.Level4
 	}
-	return fsm.Level5
+	if k <= kindPerson {
+		return fsm.Level5
+	}
+	return fsm.Level6
 }
 
 // Limits for reading, far above what a State can hold. They keep a damaged length from using up the

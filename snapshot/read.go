@@ -64,6 +64,12 @@ func Read(r io.Reader, limit int64) (*fsm.State, Info, error) {
 			for i := range record.records {
 				builder.AddShortRecord(record.brief, &record.records[i])
 			}
+		case hashRun:
+			for i := range record {
+				builder.AddRequestHash(&record[i])
+			}
+		case fsm.Windows:
+			builder.SetWindows(record)
 		case *fsm.Waiter:
 			builder.AddWaiter(record)
 		case *fsm.Member:
@@ -346,6 +352,10 @@ func (r *reader) decode(fields []byte) error {
 		record = decodeShortWriter(d)
 	case kindShortRun:
 		record = decodeShortRun(d, &r.run)
+	case kindHashRun:
+		record = decodeHashRun(d, &r.run)
+	case kindWindows:
+		record = decodeWindows(d)
 	case kindWaiter:
 		record = decodeWaiter(d, r.intern)
 	case kindMember:

@@ -84,18 +84,23 @@ func decodeShortWriter(d *codec.Decoder) shortWriter {
 
 // decodeShortRun returns a run that is valid until the next call.
 func decodeShortRun(d *codec.Decoder, run *shortRun) *shortRun {
-	run.brief, run.records = d.Bool(), run.records[:0]
-	var coder shortrecord.Coder
+	run.brief = d.Bool()
+	run.records = decodeRun(d, shortrecord.Coder{}, run.records[:0])
+	return run
+}
+
+// decodeRun appends the records of a run.
+func decodeRun(d *codec.Decoder, coder shortrecord.Coder, records []shortrecord.Record) []shortrecord.Record {
 	for rest := d.View(maxRecord); len(rest) > 0; {
-		run.records = append(run.records, shortrecord.Record{})
-		length, err := coder.Next(rest, &run.records[len(run.records)-1])
-		if err != nil || len(run.records) > runLength {
+		records = append(records, shortrecord.Record{})
+		length, err := coder.Next(rest, &records[len(records)-1])
+		if err != nil || len(records) > runLength {
 			d.Fail(shortrecord.ErrMalformed)
 			break
 		}
 		rest = rest[length:]
 	}
-	return run
+	return records
 }
 
 // shortChecks is what a checker knows about the lasting or the brief short records so far.

@@ -178,6 +178,8 @@ func (w *writer) writeState(s *fsm.State) {
 	if !w.backup { // people go with their sessions
 		w.writePeople(s)
 	}
+	w.writeHashes(s)
+	w.writeWindows(s.Windows())
 }
 
 func (w *writer) writeRequests(k kind, records iter.Seq[*fsm.Record]) {

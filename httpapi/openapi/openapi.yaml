@@ -2669,7 +2669,7 @@ components:
       description: On a stale read, the time since the node was last known to be current.
       schema: {type: integer, format: int64}
     Fence-Request-Window-Ms:
-      description: How long the store remembers the request at the current rate of writes.
+      description: For how much longer a resend of a recorded request does not run again.
       schema: {type: integer, format: int64}
     ETag:
       description: The revision of the key, in quotes.

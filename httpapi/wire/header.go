@@ -24,7 +24,7 @@ const (
 	HeaderVersion         = "Fence-Version"           // how often the key was written
 	HeaderMaxToken        = "Fence-Max-Token"         // tokens below this one are refused
 	HeaderReplayed        = "Idempotency-Replayed"    // true if this is the recorded answer of an earlier send
-	HeaderRequestWindowMs = "Fence-Request-Window-Ms" // how long the answer stays recorded
+	HeaderRequestWindowMs = "Fence-Request-Window-Ms" // for how long a resend does not run again
 	HeaderAgeMs           = "Fence-Age-Ms"            // on a stale read: time since the node was last current
 	HeaderProxied         = "Fence-Proxied"           // true on a refusal or a batch that may have come through a proxy
 	HeaderLeader          = "Fencekv-Leader"          // URL of the leader, for the next request

@@ -3,8 +3,6 @@
 package machine
 
 import (
-	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -22,8 +20,9 @@ import (
 // and wakes those who wait for it. It decides nothing.
 type Store struct {
 	Applying sync.Mutex
-	Batch    *fsm.Batch  // guarded by Applying
-	decoder  fsm.Decoder // guarded by Applying
+	Batch    *fsm.Batch   // guarded by Applying
+	decoder  fsm.Decoder  // guarded by Applying
+	image    *imageReader // guarded by Applying; nil unless parts are staged
 
 	// What readers see of Batch. A State is only made when somebody asks for one, and then kept
 	// until the next entry, because later entries must copy whatever they change in it.
@@ -101,11 +100,11 @@ func (s *Store) ApplyBatch(entries []*raftfix.Log) []any {
 		s.LastApplied.Store(entry.Index)
 		if !s.broken {
 			command, err := s.decoder.Decode(entry.Data)
+			var decision fsm.Decision
 			if err == nil {
-				err = s.attach(command)
+				decision, err = s.apply(fsm.Position{Index: entry.Index, Term: entry.Term}, command)
 			}
 			if err == nil {
-				decision := s.Batch.Apply(fsm.Position{Index: entry.Index, Term: entry.Term}, command)
 				if decisions != nil {
 					decisions[i], answers[i] = decision, &decisions[i]
 				}
@@ -185,34 +184,6 @@ func (b *batchEvents) add(d *fsm.Decision, changes []fsm.Change) {
 	b.list = watch.AppendEvents(b.list, changes)
 }
 
-// attach reads the image of a restore from its staged parts, and adds it to the command. The parts
-// are the same on every node. So if the image is damaged or too large, the state machine refuses it
-// on all of them. If this build does not know the format of the image, the node stops.
-func (s *Store) attach(c *fsm.Command) error {
-	op, ok := c.Op.(*fsm.Restore)
-	if !ok {
-		return nil
-	}
-	sum := sha256.New()
-	var parts []io.Reader
-	for _, p := range s.Batch.Staged() {
-		sum.Write(p.Data)
-		parts = append(parts, bytes.NewReader(p.Data))
-	}
-	if [32]byte(sum.Sum(nil)) != op.Sum {
-		return nil
-	}
-	image, _, err := snapshot.Read(io.MultiReader(parts...), s.Batch.ImageLimit())
-	if err == nil {
-		op.Image = image
-	}
-	op.TooLarge = errors.Is(err, snapshot.ErrTooLarge)
-	if errors.Is(err, snapshot.ErrNewer) {
-		return err
-	}
-	return nil
-}
-
 // Publish makes the applied state visible to readers.
 func (s *Store) Publish() {
 	head := s.Batch.Head()
@@ -252,6 +223,7 @@ func (s *Store) Restore(r io.ReadCloser) error {
 	s.Backlog.noteSnapshot(info, s.Backlog.Written.Load())
 	s.Applying.Lock()
 	s.Batch = next.Begin()
+	s.dropImage()
 	s.Publish()
 	s.Applying.Unlock()
 	s.Changes.Reset(s.Head.Load().Revision, watch.ErrReplaced)

@@ -149,6 +149,9 @@ func (a *Sender) SendDecision(w http.ResponseWriter, c *call.Call, d *fsm.Decisi
 	}
 	if c.RequestID != "" {
 		windowMs := a.node.RequestWindow().Milliseconds()
+		if d.PromisedUntilMs != 0 {
+			windowMs = d.PromisedUntilMs - d.ClockMs
+		}
 		if briefid.Is(c.RequestID) {
 			windowMs = min(windowMs, fsm.BriefRecordMs)
 		}

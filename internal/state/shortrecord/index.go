@@ -35,14 +35,16 @@ func newTable(from uint64, records int64) *table {
 	return &table{slots: make([]atomic.Uint32, records*4/3+1), blockMask: 1<<blockBits - 1, from: from, free: records}
 }
 
-func (t *table) add(hash Hash, number uint64) {
-	code := codeOf(hash)
+// add adds the record with a code and a number. It reports whether the table may have had the code before.
+func (t *table) add(code, number uint64) (again bool) {
 	i := t.home(code)
-	for t.slots[i].Load() != 0 {
+	for slot := t.slots[i].Load(); slot != 0; slot = t.slots[i].Load() {
+		again = again || (slot^uint32(code))&^t.blockMask == 0
 		i = t.after(i)
 	}
 	t.slots[i].Store(uint32(code)&^t.blockMask | uint32(number/blockLen-t.from/blockLen+1))
 	t.free--
+	return again
 }
 
 // candidates yields the first number of each block that may have a code.
@@ -78,15 +80,39 @@ func (x index) newest() *table { return x[len(x)-1] }
 // Reindex replaces the index by one table, and reports whether all hashes differ. If not, the queue is unusable.
 func (q *Queue) Reindex() bool {
 	t := newTable(q.oldest, q.Len()+min(q.Len(), quickToIndex)+blockLen)
-	for number, r := range q.between(q.oldest, q.next) {
-		for first := range t.candidates(codeOf(r.Hash)) {
-			if _, twice := q.search(first, number, r.Hash); twice {
+	coder, buffer := Coder{Bare: q.Bare}, make([]Hash, 0, blockLen)
+	for first := q.oldest; first < q.next; first += blockLen - first%blockLen {
+		hashes := coder.appendHashes(buffer, q.blockOf(first).run)
+		if !q.indexBlock(t, first, hashes[first%blockLen:]) {
+			return false
+		}
+	}
+	q.index = index{t}
+	return true
+}
+
+// indexBlock adds the hashes of the records from a number on to t, and reports whether all are new. Each step has
+// its own loop, because the processor can then wait for several slots at once (BenchmarkRestore in machine).
+func (q *Queue) indexBlock(t *table, first uint64, hashes []Hash) bool {
+	var codes [blockLen]uint64
+	for i, hash := range hashes {
+		codes[i] = codeOf(hash)
+	}
+	for _, code := range codes[:len(hashes)] {
+		t.slots[t.home(code)].Load()
+	}
+	for i, hash := range hashes {
+		number := first + uint64(i)
+		again := t.add(codes[i], number)
+		if !again {
+			continue
+		}
+		for candidate := range t.candidates(codes[i]) {
+			if _, twice := q.search(candidate, number, hash); twice {
 				return false
 			}
 		}
-		t.add(r.Hash, number)
 	}
-	q.index = index{t}
 	return true
 }
 

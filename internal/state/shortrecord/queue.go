@@ -10,6 +10,8 @@ import (
 // An assignment copies a queue in constant time, and neither copy sees the changes of the other. They share
 // memory, which is only appended to. So any goroutine may read its copy, but only one at a time may change one.
 type Queue struct {
+	Bare bool // see Coder; it must be set before the first record
+
 	oldest, next uint64 // records are numbered in the order in which they came
 
 	full    []block // from the one that has the oldest record
@@ -20,8 +22,9 @@ type Queue struct {
 	// claimed is next of the copy that may append to full and open in place. Any other needs its own arrays.
 	claimed *uint64
 
-	front cursor // at the oldest record
-	index index
+	front  cursor // at the oldest record
+	index  index
+	shifts Shifts
 }
 
 // block is a run of up to blockLen records.
@@ -39,10 +42,16 @@ type cursor struct {
 	coder  Coder
 }
 
-func (c *cursor) advance(run []byte) bool {
-	length, err := c.coder.Next(run[c.end:], &c.record)
+// advance reads the record with a number. c must be at the one before, unless it is the first of its block.
+func (q *Queue) advance(c *cursor, number uint64) {
+	if number%blockLen == 0 {
+		*c = cursor{coder: Coder{Bare: q.Bare}}
+	}
+	length, _ := c.coder.Next(q.blockOf(number).run[c.end:], &c.record) // Load has written it
 	c.end += length
-	return err == nil
+	if q.shifts.Concern(number) {
+		c.record.Revision, c.record.AtMs = q.shifts.Apply(number, c.record.Revision, c.record.AtMs)
+	}
 }
 
 // Len returns the number of records.
@@ -59,7 +68,7 @@ func (q *Queue) Oldest() *Record {
 // Push adds r. Its hash must not be in the queue.
 func (q *Queue) Push(r *Record) {
 	q.makeRoomInIndex()
-	q.index.newest().add(r.Hash, q.next)
+	q.index.newest().add(codeOf(r.Hash), q.next)
 	q.Load(r)
 }
 
@@ -69,36 +78,49 @@ func (q *Queue) Load(r *Record) {
 		q.full, q.open.run, q.claimed = slices.Clip(q.full), slices.Clip(q.open.run), new(uint64)
 	}
 	if q.open.run == nil {
-		q.open.run = make([]byte, 0, 32*blockLen)
+		q.openBlock()
 	}
 	q.open = block{q.coder.Append(q.open.run, r), r.AtMs}
 	q.next++
 	*q.claimed = q.next
 	if q.Len() == 1 {
-		q.front.advance(q.open.run)
+		q.advance(&q.front, q.oldest)
 	}
 	if q.next%blockLen == 0 {
 		q.full = append(q.full, q.open)
-		q.open, q.coder = block{}, Coder{}
+		q.open = block{}
 	}
+}
+
+func (q *Queue) openBlock() {
+	const shareOfIndex = 8
+	size := Size
+	if q.Bare {
+		size = BareSize
+	}
+	q.open.run = make([]byte, 0, (size-shareOfIndex)*blockLen)
+	q.coder = Coder{Bare: q.Bare}
 }
 
 // Pop drops the oldest record. There must be one.
 func (q *Queue) Pop() {
 	q.oldest++
 	if q.Len() == 0 {
-		*q = Queue{}
+		*q = Queue{Bare: q.Bare}
 		return
 	}
 	if q.oldest%blockLen == 0 {
 		q.dropBlock()
 		q.shrinkIndex()
 	}
-	q.front.advance(q.blockOf(q.oldest).run)
+	if !q.shifts.Concern(q.oldest) {
+		q.shifts = nil
+	}
+	q.advance(&q.front, q.oldest)
 }
 
 func (q *Queue) dropBlock() {
-	q.full, q.front = q.full[1:], cursor{}
+	q.full = q.full[1:]
 	q.dropped++
 	if q.dropped > len(q.full)/32 {
 		q.full = append(make([]block, 0, len(q.full)+len(q.full)/16), q.full...)
@@ -146,10 +168,7 @@ func (q *Queue) between(first, end uint64) iter.Seq2[uint64, *Record] {
 		first := max(first, q.oldest)
 		var c cursor
 		for number := first - first%blockLen; number < end; number++ {
-			if number%blockLen == 0 {
-				c = cursor{}
-			}
-			c.advance(q.blockOf(number).run)
+			q.advance(&c, number)
 			if number >= first && !yield(number, &c.record) {
 				return
 			}

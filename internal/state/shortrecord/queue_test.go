@@ -44,6 +44,13 @@ func TestCopiesAreIndependent(t *testing.T) {
 			v.queue.Push(&r)
 			v.want, made = append(v.want, r), append(made, r)
 		}
+		if step%7 == 0 {
+			v.queue = v.queue.Shifted(Shift{LaterMs: 5, Revision: func(old uint64) uint64 { return 3*old + 1 }})
+			v.want = slices.Clone(v.want)
+			for i, r := range v.want {
+				v.want[i].Revision, v.want[i].AtMs = 3*r.Revision+1, r.AtMs+5
+			}
+		}
 		for range min(len(v.want), random.IntN(155)) {
 			if got := v.queue.Oldest(); *got != v.want[0] {
 				t.Fatalf("step %d: the oldest is %+v, want %+v", step, got, v.want[0])
@@ -62,10 +69,11 @@ func TestCopiesAreIndependent(t *testing.T) {
 				t.Fatalf("step %d: the %d records differ from the %d that were pushed", step, len(all), len(v.want))
 			}
 			for range 20 {
-				want := made[len(made)-1-random.IntN(min(len(made), 1_500))]
-				got, found := v.queue.Find(want.Hash)
-				if found != slices.Contains(v.want, want) || found && got != want {
-					t.Fatalf("step %d: the search for %+v gave %+v, %t", step, want, got, found)
+				hash := made[len(made)-1-random.IntN(min(len(made), 1_500))].Hash
+				i := slices.IndexFunc(v.want, func(r Record) bool { return r.Hash == hash })
+				got, found := v.queue.Find(hash)
+				if found != (i >= 0) || found && got != v.want[i] {
+					t.Fatalf("step %d: the search for record %d gave %+v, %t", step, i, got, found)
 				}
 			}
 		}
@@ -75,6 +83,11 @@ func TestCopiesAreIndependent(t *testing.T) {
 // If this fails, a large queue loses records where its tables meet or beside a writer, or takes more memory than
 // the store has set aside.
 func TestLargeQueue(t *testing.T) {
+	t.Run("short", func(t *testing.T) { fillAndDrain(t, Queue{}, Size) })
+	t.Run("bare", func(t *testing.T) { fillAndDrain(t, Queue{Bare: true}, BareSize) })
+}
+
+func fillAndDrain(t *testing.T, q Queue, size int64) {
 	const kept = 10 * quickToIndex
 	heap := func() int64 {
 		var stats runtime.MemStats
@@ -83,7 +96,6 @@ func TestLargeQueue(t *testing.T) {
 		return int64(stats.HeapAlloc)
 	}
 	before := heap()
-	var q Queue
 	var readers sync.WaitGroup
 	for n := range uint64(2*kept + 1) {
 		if n%(kept/2) == 0 {
@@ -103,8 +115,8 @@ func TestLargeQueue(t *testing.T) {
 		}
 	}
 	readers.Wait()
-	if each := (heap() - before) / kept; each > Size*11/10 {
-		t.Errorf("a record takes %d bytes, and counts for %d", each, Size)
+	if each := (heap() - before) / kept; each > size*11/10 {
+		t.Errorf("a record takes %d bytes, and counts for %d", each, size)
 	}
 	for q.Len() > 1 {
 		q.Pop()
@@ -133,10 +145,12 @@ func TestReindexFindsTwins(t *testing.T) {
 
 // If this fails, a damaged snapshot makes a node panic.
 func TestCutRecord(t *testing.T) {
-	run := new(Coder).Append(nil, numbered(1e6))
-	for length := range run {
-		if _, err := new(Coder).Next(run[:length], new(Record)); err == nil {
-			t.Errorf("%d of %d bytes pass for a record", length, len(run))
+	for _, bare := range []bool{false, true} {
+		run := (&Coder{Bare: bare}).Append(nil, numbered(1e6))
+		for length := range run {
+			if _, err := (&Coder{Bare: bare}).Next(run[:length], new(Record)); err == nil {
+				t.Errorf("%d of %d bytes pass for a record", length, len(run))
+			}
 		}
 	}
 }

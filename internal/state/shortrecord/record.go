@@ -9,8 +9,11 @@ import (
 	"errors"
 )
 
-// Size is what a record counts towards the size of a store. It includes the record's share of the index.
-const Size = 40
+// What a record and a bare one count towards the size of a store. That includes their share of the index.
+const (
+	Size     = 40
+	BareSize = 24
+)
 
 type (
 	// Key makes the hashes of one store differ from those of all others.
@@ -57,6 +60,8 @@ type Writer struct {
 //
 // The numbers are varints. The last three are differences from those before, so most take one byte.
 type Coder struct {
+	Bare bool // a record has only its hash, its Op and its time
+
 	revision, token uint64
 	atMs            int64
 }
@@ -74,6 +79,9 @@ var ErrMalformed = errors.New("malformed short request record")
 
 // Append appends the next record to run.
 func (c *Coder) Append(run []byte, r *Record) []byte {
+	if c.Bare {
+		return c.appendBare(run, r)
+	}
 	flags := r.Op
 	if r.Created {
 		flags |= flagCreated
@@ -98,6 +106,9 @@ func (c *Coder) Append(run []byte, r *Record) []byte {
 
 // Next decodes the first record of run into r, and returns how many bytes it has.
 func (c *Coder) Next(run []byte, r *Record) (int, error) {
+	if c.Bare {
+		return c.nextBare(run, r)
+	}
 	if len(run) <= flagsAt {
 		return 0, ErrMalformed
 	}
@@ -127,6 +138,43 @@ func (c *Coder) Next(run []byte, r *Record) (int, error) {
 		r.Token = c.token
 	}
 	return length, nil
+}
+
+func (c *Coder) appendBare(run []byte, r *Record) []byte {
+	run = append(run, r.Hash[:]...)
+	run = append(run, r.Op)
+	run = binary.AppendVarint(run, r.AtMs-c.atMs)
+	c.atMs = r.AtMs
+	return run
+}
+
+func (c *Coder) nextBare(run []byte, r *Record) (int, error) {
+	const timeAt = len(Hash{}) + 1
+	laterMs, n := binary.Varint(run[min(timeAt, len(run)):])
+	if n <= 0 {
+		return 0, ErrMalformed
+	}
+	c.atMs += laterMs
+	*r = Record{Hash: Hash(run), Op: run[timeAt-1], AtMs: c.atMs}
+	return timeAt + n, nil
+}
+
+// appendHashes appends the hashes of a sound run. It is quicker than Next, because it skips the numbers.
+func (c *Coder) appendHashes(hashes []Hash, run []byte) []Hash {
+	for len(run) > 0 {
+		hashes = append(hashes, Hash(run))
+		length, numbers := flagsAt+1, 4
+		if c.Bare {
+			length, numbers = len(Hash{})+1, 1
+		} else if run[flagsAt]&flagToken != 0 {
+			numbers++
+		}
+		for ; numbers > 0; length++ {
+			numbers -= int(^run[length] >> 7) // the last byte of a varint is below 128
+		}
+		run = run[length:]
+	}
+	return hashes
 }
 
 // signed undoes the zigzag of binary.AppendVarint.

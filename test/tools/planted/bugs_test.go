@@ -64,7 +64,15 @@ var bugs = []bug{
 	},
 	{
 		what: "a write with a short record takes effect twice after a restore",
-		file: "fsm/request_short.go", old: "b.SetHashKey(image.hashKey)", new: "b.SetHashKey(shortrecord.Key{1})",
+		file: "fsm/request_restore.go", old: "s.hashKey = image.hashKey", new: "s.hashKey = shortrecord.Key{1}",
+	},
+	{
+		what: "a request takes effect twice within its window if a flood has pushed out its record",
+		file: "fsm/request_hashes.go", old: "if left.AtMs <= s.clockMs {", new: "if left.AtMs <= s.clockMs+BriefRecordMs {",
+	},
+	{
+		what: "a request from before the raise takes effect twice within its window",
+		file: "fsm/cluster_level.go", old: "b.s.windows = longestWindows(&b.s.settings)", new: "b.s.windows = Windows{}",
 	},
 	{
 		what: "an acquire that was sealed gets its lock later",
@@ -72,7 +80,7 @@ var bugs = []bug{
 	},
 	{
 		what: "the horizon is one too low after a record was forgotten",
-		file: "fsm/request_recordtable.go", old: "t.lasting.pop().Horizon)\n\tcase", new: "t.lasting.pop().Horizon-1)\n\tcase",
+		file: "fsm/request_recordtable.go", old: "l.pop().Horizon)", new: "l.pop().Horizon-1)",
 	},
 	{
 		what: "a late command of an old leader moves the clock, and leases end early",
