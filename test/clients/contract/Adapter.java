@@ -10,6 +10,7 @@ import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.net.InetAddress;
+import java.net.SocketTimeoutException;
 import java.security.cert.CertificateException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -21,6 +22,8 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.StringJoiner;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.BooleanSupplier;
@@ -90,8 +93,17 @@ final class Adapter implements Platform {
       case "txn" -> kv.txn("k", List.of(Op.delete("other")));
       case "lock" -> kv.lock("k", lock.withTtl(Duration.ofHours(1)));
       case "hold" -> hold(kv.lock("k", lock.withTtl(Duration.ofSeconds(6))));
+      case "follow" -> closeLater(order, kv.config(ConfigOptions.of("k/").withName("adapter"),
+          ConfigDocument::toMap)::close);
+      case "register" -> closeLater(order, kv.register("k", "")::close);
+      case "keep" -> closeLater(order, kv.lock("k")::close);
       default -> throw new IllegalArgumentException(order.toString());
     }
+  }
+
+  private void closeLater(Json order, Runnable close) {
+    await(order.number("forMs"), () -> false);
+    close.run();
   }
 
   private void watch(String prefix) {
@@ -143,8 +155,16 @@ final class Adapter implements Platform {
   }
 
   @Override
-  public Wire connect(Endpoint endpoint, InetAddress address, SSLContext tls, long deadline)
-      throws IOException {
+  public <T> T await(Future<T> work, long deadline) throws ExecutionException, IOException {
+    await(deadline - now, work::isDone);
+    if (!work.isDone()) {
+      throw new SocketTimeoutException("timed out");
+    }
+    return Platform.super.await(work, deadline);
+  }
+
+  @Override
+  public Wire connect(Endpoint endpoint, InetAddress address, long deadline) throws IOException {
     String fault = ask(Map.of("connect", endpoint.url())).text("fault");
     if (!fault.isEmpty()) {
       throw new IOException(fault, "untrusted".equals(fault) ? new CertificateException() : null);
@@ -220,6 +240,11 @@ final class Adapter implements Platform {
       int missing = "half".equals(reply.text("fault")) ? 1 : 0;
       text.add("Content-Length: " + (Text.utf8(reply.text("body")).length + missing));
       return text.add("").add(reply.text("body")).toString();
+    }
+
+    @Override
+    public void encrypt(SSLContext tls, Endpoint to) {
+      throw new UnsupportedOperationException("the cases have no TLS");
     }
 
     @Override

@@ -69,15 +69,7 @@ var loadCases = []loadCase{
 	}},
 }
 
-// notYet has the languages whose adapters lack these calls.
-var notYet = []string{
-	"TestJava/",
-}
-
 func runLoadCase(t *testing.T, c loadCase, client adapter) {
-	if slices.ContainsFunc(notYet, func(name string) bool { return strings.HasPrefix(t.Name(), name) }) {
-		return
-	}
 	cluster := newPlayedCluster(c.faults)
 	verdict := client(order{Call: c.call, Endpoints: endpointsOf(c.nodes), ForMs: c.forMs}, cluster.respond)
 	if verdict.Outcome != "applied" {

@@ -19,7 +19,7 @@ final class Admission {
   private FutureTask<Optional<View>> next; // about asked, or null
 
   Admission(Caller caller, String prefix, String consumer) {
-    this.caller = caller;
+    this.caller = caller.as(Traffic.PATIENT);
     this.prefix = prefix;
     this.consumer = consumer;
     this.trouble = new Trouble("the follow of " + Json.quote(prefix) + " is cut off and retries");
@@ -61,7 +61,7 @@ final class Admission {
   private void askLater(List<?> held, long pause) {
     Tree tree = asked;
     next = new FutureTask<>(() -> {
-      caller.platform().sleep(pause);
+      caller.nodes().pause(pause, () -> true);
       return ask(tree, held);
     });
     caller.platform().start("admission " + prefix, next);
@@ -76,7 +76,7 @@ final class Admission {
     if (!held.isEmpty()) {
       call.query("held", held.stream().map(String::valueOf).collect(Collectors.joining(",")))
           .query("wait", POLL + "ms");
-      asker = new Caller(caller.nodes(), 3 * (POLL + caller.tryTimeout()));
+      asker = Caller.withTryTimeout(caller.nodes(), POLL + caller.tryTimeout());
     }
     Json answer;
     try {

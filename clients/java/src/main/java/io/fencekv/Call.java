@@ -21,7 +21,6 @@ final class Call {
   private byte[] value = new byte[0];
   private Request request;
   private LongSupplier restOfWait;
-  private boolean reserved;
   private boolean optional;
   private boolean conditional;
 
@@ -43,7 +42,7 @@ final class Call {
 
   /** Each renewal is a new request, because a replayed response would name the old expiry. */
   static Call renewal(Json grant) {
-    return ofLease("renew/", grant).reserved(true);
+    return ofLease("renew/", grant);
   }
 
   static Call release(Json grant) {
@@ -114,11 +113,6 @@ final class Call {
     return header("Prefer", rest == null ? null : "respond-async, wait=5" + confirm);
   }
 
-  Call reserved(boolean usesReservedLane) {
-    reserved = usesReservedLane;
-    return this;
-  }
-
   /** Says that if one node lacks the route, no other needs to be asked. */
   Call optional() {
     optional = true;
@@ -131,10 +125,6 @@ final class Call {
 
   boolean isUnchanged(Head response) {
     return conditional && response.status() == 304;
-  }
-
-  boolean isReserved() {
-    return reserved;
   }
 
   boolean isWrite() {

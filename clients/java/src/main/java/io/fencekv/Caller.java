@@ -6,6 +6,14 @@ record Caller(Nodes nodes, long timeout) {
   private static final long MAX_BRIEF_TIMEOUT = 10_000; // later tries would find no record
   private static final long MAX_PART = 7000; // of a wait. A new leader keeps the place for 10 s
 
+  static Caller withTryTimeout(Nodes nodes, long tryTimeout) {
+    return new Caller(nodes, 3 * tryTimeout);
+  }
+
+  Caller as(Traffic traffic) {
+    return new Caller(nodes.as(traffic), timeout);
+  }
+
   Platform platform() {
     return nodes.platform();
   }
@@ -42,7 +50,8 @@ record Caller(Nodes nodes, long timeout) {
     }
     boolean resent = call.isWrite() && call.request().sent();
     var state = new Retries.State(ownId, resent, false, Retries.Round.FIRST);
-    return repeat(call, state, first == null ? routes().current() : first, deadline);
+    Endpoint endpoint = first == null ? routes().firstFor(nodes.traffic()) : first;
+    return repeat(call, state, endpoint, deadline);
   }
 
   /** Makes one try of a call that would be harmless in another cluster. */
@@ -101,7 +110,7 @@ record Caller(Nodes nodes, long timeout) {
     if (decision.step() == Retries.Step.FAIL) {
       throw verdict(call, cause, inDoubt);
     }
-    if (platform().running() + decision.pause() >= deadline) {
+    if (platform().running() + nodes.beginPause(decision.pause()).left() >= deadline) {
       // This is no refusal, because the endpoints that are down might have served the call.
       Failure why = decision.state().round().explain(cause);
       throw inDoubt ? new UnknownOutcomeException(call, why, null)
@@ -111,7 +120,7 @@ record Caller(Nodes nodes, long timeout) {
       long base = Math.max(cause.problem().number("horizon"), cause.problem().number("revision"));
       call.as(Request.random(base, cause.head().storeId()));
     }
-    platform().sleep(decision.pause());
+    nodes.pause(decision.pause(), () -> true);
   }
 
   private static FencekvException verdict(Call call, Failure last, boolean inDoubt) {
@@ -144,8 +153,7 @@ record Caller(Nodes nodes, long timeout) {
     }
     if (limit < tryTimeout() || call.isWrite() && routes().store().isKnown()) {
       try {
-        Call status = Call.status().reserved(call.isReserved());
-        nodes.send(status, endpoint, Math.min(now + limit, deadline));
+        nodes.send(Call.status(), endpoint, Math.min(now + limit, deadline));
       } catch (Failure failure) {
         if (!failure.hasCode() || failure.is(Failure.Kind.LASTING)) {
           throw failure.beforeSend();
@@ -162,7 +170,7 @@ record Caller(Nodes nodes, long timeout) {
   private Request fetchBase(long deadline) {
     Response status = run(Call.status(), null, deadline);
     routes().setRevision(status.json().number("revision"), status.head().storeId());
-    routes().prefer(status.endpoint()); // it responds, and the leader's address may not
+    routes().prefer(nodes.traffic(), status.endpoint()); // the leader's address may not respond
     return Request.random(status.json().number("revision"), status.head().storeId());
   }
 }

@@ -16,7 +16,7 @@ final class ConfigSource {
   private String etag = "";
 
   ConfigSource(Caller caller, ConfigOptions options, String consumer) {
-    this.caller = caller;
+    this.caller = caller.as(Traffic.PATIENT);
     this.options = options;
     this.consumer = consumer;
     this.trouble = new Trouble("the configuration " + options.layers() + " can't be read");
@@ -26,10 +26,10 @@ final class ConfigSource {
     return trouble.current();
   }
 
-  /** Makes an ordinary call. It returns nothing if there is no news, or if there is a problem. */
-  Optional<Answer> read() {
+  /** Makes one call. It returns nothing if there is no news, or if there is a problem. */
+  Optional<Answer> read(Traffic traffic) {
     try {
-      return receive(caller.run(call(), caller.routes().home())).filter(this::isNews);
+      return receive(caller.as(traffic).run(call())).filter(this::isNews);
     } catch (FencekvException e) {
       Optional<Answer> verdict = verdictIn(e);
       if (verdict.isEmpty() && !Platform.isInterrupted()) {
@@ -57,8 +57,8 @@ final class ConfigSource {
           caller.routes().switchFrom(node, failure);
         }
       }
-      platform.sleep(pauses.next());
-      news = read(); // one broken poll doesn't mean that contact is lost
+      caller.nodes().pause(pauses.next(), () -> true);
+      news = read(Traffic.PATIENT); // one broken poll doesn't mean that contact is lost
     }
     return news;
   }

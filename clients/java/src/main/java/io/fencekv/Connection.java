@@ -21,11 +21,12 @@ final class Connection {
   private final Platform.Wire wire;
   private final SSLContext tls;
   private final InputStream in;
+  private boolean used;
 
   // Of the current response.
   private Framing framing;
   private long left; // bytes of the body, or of its current chunk
-  private boolean keepAlive;
+  private boolean keepAlive = true;
 
   Connection(Platform.Wire wire, SSLContext tls) throws IOException {
     this.wire = wire;
@@ -35,7 +36,7 @@ final class Connection {
 
   /** Sends a request, and reads its response up to the body. */
   Head exchange(byte[] request) throws IOException {
-    keepAlive = true;
+    used = true;
     try {
       wire.output().write(request);
     } catch (IOException e) {
@@ -83,6 +84,11 @@ final class Connection {
 
   boolean isReusable(SSLContext currentTls) {
     return keepAlive && tls == currentTls && wire.isQuiet();
+  }
+
+  /** Reports whether it has had a request. */
+  boolean isUsed() {
+    return used;
   }
 
   void setDeadline(long deadline) {

@@ -28,12 +28,17 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
   private static final int LIST_TRIES = 5;
 
   private final Caller caller;
-  private final Tasks tasks = new Tasks();
+  private final Tasks tasks;
   private final List<Consumer<String>> lockChecks = new CopyOnWriteArrayList<>();
 
   Fencekv(Caller caller) {
+    this(caller, new Tasks());
+  }
+
+  private Fencekv(Caller caller, Tasks tasks) {
     super(List.of());
     this.caller = caller;
+    this.tasks = tasks;
   }
 
   /** Returns a client that uses FENCEKV_ADDR and the other variables of the command line. */
@@ -129,7 +134,7 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
    */
   public Registration register(String name, String value, Duration ttl) {
     long millis = LockOptions.millis("the TTL", ttl, 1000);
-    return new Registration(caller(), name, value, millis).start(tasks);
+    return Registration.ofServer(caller(), name, value, millis).start(tasks);
   }
 
   /** Reads a key. The result includes every write that was confirmed before. */
@@ -201,7 +206,7 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
 
   /** Is like {@link #load}, and then keeps the record current. It skips changes that don't fit. */
   public <T extends Record> Live<T> follow(String prefix, Class<T> type) {
-    return new Live<>(this, prefix, LiveSource.ofDocument(this, prefix, type)).start(tasks);
+    return new Live<>(this, prefix, LiveSource.ofDocument(prefix, type)).start(tasks);
   }
 
   /**
@@ -210,7 +215,7 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
    * registered servers until they have registered again.
    */
   public Live<Tree> follow(String prefix) {
-    return new Live<>(this, prefix, LiveSource.ofTree(this, prefix)).start(tasks);
+    return new Live<>(this, prefix, LiveSource.ofTree(prefix)).start(tasks);
   }
 
   /**
@@ -261,6 +266,11 @@ public final class Fencekv extends KeyWriter implements AutoCloseable {
       throw new IllegalStateException("not applied: the client is closed");
     }
     return caller;
+  }
+
+  /** Returns a view of this client for reads and watches of another kind of traffic. */
+  Fencekv as(Traffic traffic) {
+    return new Fencekv(caller().as(traffic), tasks);
   }
 
   Position currentPosition(String prefix) {

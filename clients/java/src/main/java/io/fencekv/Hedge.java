@@ -1,7 +1,10 @@
 package io.fencekv;
 
+import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
+import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -9,36 +12,44 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.LongSupplier;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 
 /**
- * Sends copies of a call while its first try stays under way, because that may only be slow.
+ * Sends copies of a call while its first try stays under way, because that may only be slow. The
+ * {@link Pace} has the times.
  *
  * <ol>
- *   <li>After each twentieth of the TTL, one more node gets a copy.
+ *   <li>Again and again, one more node gets a copy.
  *   <li>A node whose copy has failed gets the next one after a short pause.
- *   <li>A node that stays silent for a sixth of the TTL gets another one, over a new connection.
+ *   <li>A node that owes a response gets another one, over a new connection from the budget. For a
+ *       report, it must also be the only endpoint.
  * </ol>
  */
 final class Hedge {
-  private final Nodes nodes;
+  private final Caller caller;
+  private final Routes routes;
   private final Platform platform;
-  private final long ttl;
+  private final Pace pace;
   private final Sender sender;
   private final Predicate<Failure> isFinal;
   private volatile String trouble = "";
 
-  Hedge(Nodes nodes, long ttl, Sender sender, Predicate<Failure> isFinal) {
-    this.nodes = nodes;
-    this.platform = nodes.platform();
-    this.ttl = ttl;
+  Hedge(Caller caller, Pace pace, Sender sender, Predicate<Failure> isFinal) {
+    this.caller = caller;
+    this.routes = caller.routes();
+    this.platform = caller.platform();
+    this.pace = pace;
     this.sender = sender;
     this.isFinal = isFinal;
   }
 
-  /** Returns the first response, or null when no time is left. Throws only a final failure. */
-  Response run(LongSupplier timeLeft) throws Failure {
+  /**
+   * Returns the first response, or null when no time is left. Throws only a final failure. The
+   * pauses follow when all copies have failed.
+   */
+  Response run(LongSupplier timeLeft, Supplier<Backoff> newPauses) throws Failure {
     LongSupplier left = () -> Platform.isInterrupted() ? 0 : timeLeft.getAsLong();
-    Backoff pauses = backoff();
+    Backoff pauses = newPauses.get();
     trouble = "the nodes are silent";
     while (left.getAsLong() > 0) {
       Response response = new Race().run(left);
@@ -46,7 +57,7 @@ final class Hedge {
         trouble = "";
         return response;
       }
-      platform.sleep(Math.min(pauses.next(), left.getAsLong()), () -> left.getAsLong() > 0);
+      pause(pauses, left);
     }
     return null;
   }
@@ -56,65 +67,95 @@ final class Hedge {
     return trouble;
   }
 
-  private Backoff backoff() {
-    return new Backoff(Math.min(ttl / 50, 100), Math.min(ttl / 20, 1000));
+  private void pause(Backoff pauses, LongSupplier left) {
+    Nodes.Pause pause = caller.nodes().as(pace.traffic()).beginPause(pauses.next());
+    while (true) {
+      long rest = Math.min(Math.min(pause.left(), pace.untilLastCall()), left.getAsLong());
+      if (rest <= 0) {
+        return;
+      }
+      if (pace.pause(rest)) {
+        pauses.reset();
+        return;
+      }
+    }
   }
 
   /** Makes one try. */
   interface Sender {
-    Response send(Endpoint endpoint) throws Failure;
+    Response send(Caller caller, Endpoint endpoint) throws Failure;
   }
 
-  private record Result(Endpoint endpoint, Response response, Failure failure) {}
+  private record Copy(Endpoint endpoint, long began) {}
+
+  private record Result(Copy copy, Response response, Failure failure) {}
 
   /** Copies that overlap. A race also ends when all of them have failed. */
   private final class Race {
     private final BlockingQueue<Result> results = new LinkedBlockingQueue<>();
     private final Map<Endpoint, Long> due = new HashMap<>(); // of the nodes that have had a copy
+    private final List<Copy> underWay = new ArrayList<>(); // the oldest is first
+    private final Deque<Copy> inTime = new ArrayDeque<>(); // those younger than an ordinary try
     private long widenAt = platform.monotonic();
-    private int underWay;
+    private volatile boolean over;
 
     Response run(LongSupplier left) throws Failure {
-      Backoff pauses = backoff();
+      try {
+        return awaitResponse(left);
+      } finally {
+        over = true;
+      }
+    }
+
+    private Response awaitResponse(LongSupplier left) throws Failure {
+      Backoff pauses = pace.shortPauses();
       while (left.getAsLong() > 0) {
+        blameOverdue();
         Result result = platform.poll(results, Math.min(sendIfDue(), left.getAsLong()));
         if (result == null) {
           continue;
         }
         if (result.response() != null) {
-          if (due.size() > 1 && due.containsKey(nodes.routes().current())) {
-            nodes.routes().prefer(result.endpoint()); // later calls must not wait for a silent node
-          }
+          moveTo(result.copy());
           return result.response();
         }
         if (isFinal.test(result.failure())) {
           throw result.failure();
         }
         trouble = result.failure().getMessage();
-        if (--underWay == 0) {
+        underWay.remove(result.copy());
+        inTime.remove(result.copy());
+        if (underWay.isEmpty()) {
           break;
         }
-        due.put(result.endpoint(), platform.monotonic() + pauses.next());
+        long now = platform.monotonic();
+        due.put(result.copy().endpoint(), now + Math.min(pauses.next(), pace.untilLastCall()));
+        widenAt = pace.isPatient() ? now : widenAt; // a report has no time for a second wait
       }
       return null;
     }
 
     /** Starts the next copy and returns 0, or returns the time until it is due. */
     private long sendIfDue() {
-      List<Endpoint> all = nodes.routes().endpoints();
-      Collections.rotate(all, -Math.max(all.indexOf(nodes.routes().current()), 0));
+      List<Endpoint> all = routes.endpoints();
+      Collections.rotate(all, -Math.max(all.indexOf(routes.firstFor(pace.traffic())), 0));
       Endpoint next = Collections.min(all, Comparator.comparingLong(this::dueAt));
       long now = platform.monotonic();
       if (dueAt(next) > now) {
         return dueAt(next) - now;
       }
-      if (due.put(next, now + Math.max(ttl / 6, 250)) == null) {
-        widenAt = now + Math.min(Math.max(ttl / 20, 100), 1000);
-      } else {
-        nodes.pool().drop(new Pool.Lane(next, true));
+      if (due.put(next, now + pace.repeatAfter(caller.tryTimeout())) == null) {
+        widenAt = now + pace.copyAfter();
       }
-      underWay++;
-      platform.start("renewal", () -> results.add(send(next)));
+      Budget budget = caller.nodes().pool().budget();
+      if (underWay.stream().noneMatch(copy -> copy.endpoint().equals(next))) {
+        start(next);
+      } else if (!pace.isPatient()) {
+        budget.markSlow(next); // the copy pays once its dial has succeeded
+        start(next);
+      } else if (all.size() == 1 && budget.spend()) {
+        start(next);
+      }
       return 0;
     }
 
@@ -122,13 +163,40 @@ final class Hedge {
       return due.getOrDefault(endpoint, widenAt);
     }
 
-    // A copy that has lost the race continues, and so finds out whether its node is faulty.
-    private Result send(Endpoint endpoint) {
+    // A copy that has lost the race continues, because that saves its connection.
+    private void start(Endpoint endpoint) {
+      var copy = new Copy(endpoint, platform.running());
+      underWay.add(copy);
+      inTime.add(copy);
+      Nodes nodes = caller.nodes().as(pace.beginTry()).onlyWhile(() -> !over);
+      Caller lingering = Caller.withTryTimeout(nodes, Traffic.LINGER);
+      platform.start("renewal", () -> results.add(send(lingering, copy)));
+    }
+
+    private Result send(Caller lingering, Copy copy) {
       try {
-        return new Result(endpoint, sender.send(endpoint), null);
+        return new Result(copy, sender.send(lingering, copy.endpoint()), null);
       } catch (Failure failure) {
-        nodes.routes().switchFrom(endpoint, failure);
-        return new Result(endpoint, null, failure);
+        if (!over) {
+          routes.switchFrom(copy.endpoint(), failure);
+        }
+        return new Result(copy, null, failure);
+      }
+    }
+
+    private void blameOverdue() {
+      long overdue = platform.running() - caller.tryTimeout();
+      while (!inTime.isEmpty() && inTime.peek().began() <= overdue) {
+        routes.markFaulty(inTime.remove().endpoint());
+      }
+    }
+
+    // Later calls must not wait for a node that was overtaken. Its late response clears its name.
+    private void moveTo(Copy winner) {
+      underWay.subList(0, underWay.indexOf(winner)).stream().map(Copy::endpoint)
+          .filter(slow -> !slow.equals(winner.endpoint())).forEach(routes::markFaulty);
+      if (due.size() > 1 && due.containsKey(routes.firstFor(pace.traffic()))) {
+        routes.prefer(pace.traffic(), winner.endpoint());
       }
     }
   }

@@ -14,7 +14,7 @@ import java.util.function.Supplier;
  */
 public final class Live<T> implements Supplier<T>, AutoCloseable {
   private final Fencekv kv;
-  private final Platform platform;
+  private final Nodes nodes;
   private final String prefix;
   private final LiveSource<T> source;
   private final Trouble trouble;
@@ -25,14 +25,15 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   private volatile boolean closed;
 
   Live(Fencekv kv, String prefix, LiveSource<T> source) {
-    this.kv = kv;
-    this.platform = kv.caller().platform();
+    this.kv = kv.as(Traffic.PATIENT);
+    this.nodes = this.kv.caller().nodes();
     this.prefix = prefix;
     this.source = source;
     this.trouble = new Trouble("the last good value of " + Json.quote(prefix) + " stays in use");
-    Position position = source.reset();
-    this.value = source.value();
-    this.watch = kv.watch(prefix, position);
+    Fencekv starting = kv.as(Traffic.PROMPT);
+    Position position = source.reset(starting);
+    this.value = source.value(starting);
+    this.watch = this.kv.watch(prefix, position);
   }
 
   /** Returns the newest good value. This sends no request. */
@@ -65,7 +66,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   }
 
   Live<T> start(Tasks tasks) {
-    platform.start("follow " + prefix, () -> {
+    nodes.platform().start("follow " + prefix, () -> {
       BooleanSupplier isOpen = () -> !closed && !tasks.isClosed();
       try {
         keepCurrent(isOpen);
@@ -89,7 +90,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
     while (isOpen.getAsBoolean() && !Platform.isInterrupted()) {
       try {
         if (broken) {
-          watch = kv.watch(prefix, source.reset());
+          watch = kv.watch(prefix, source.reset(kv));
           refresh();
           broken = false;
         } else if (watch.iterator().hasNext() && source.apply(watch.iterator().next())) {
@@ -100,7 +101,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
         broken = true;
         watch.close();
         trouble.report(e);
-        platform.sleep(pauses.next(), isOpen);
+        nodes.pause(pauses.next(), isOpen);
       }
     }
   }
@@ -108,7 +109,7 @@ public final class Live<T> implements Supplier<T>, AutoCloseable {
   private void refresh() {
     T next;
     try {
-      next = source.value();
+      next = source.value(kv);
     } catch (FencekvException e) {
       if (!(e instanceof DocumentException) && !"key_not_found".equals(e.lastCode())) {
         throw e;

@@ -126,7 +126,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     termination.register();
     tasks.add(this, this::stopUpdates, this::close);
     try {
-      source.read().ifPresent(this::receive);
+      source.read(Traffic.PROMPT).ifPresent(this::receive);
       if (values.isEmpty()) {
         startFromCache();
       }

@@ -62,7 +62,7 @@ final class Login implements Credential {
     if (token.isEmpty()) {
       throw new IllegalArgumentException("it is empty");
     }
-    Call call = new Call("POST", "access/login", "").reserved(true);
+    Call call = new Call("POST", "access/login", "");
     Response response =
         nodes.with(Credential.of(() -> token)).send(call, endpoint, platform.running() + TIMEOUT);
     String secret = Credential.check(response.json().text("secret"));

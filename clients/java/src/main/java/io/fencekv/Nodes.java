@@ -1,49 +1,94 @@
 package io.fencekv;
 
 import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
 
-/** Sends single tries. */
-record Nodes(Platform platform, Pool pool, Routes routes, Credential credential) {
+/** Sends single tries of one kind of traffic. A try that is no longer wanted is not sent. */
+record Nodes(Platform platform, Pool pool, Routes routes, Credential credential, Traffic traffic,
+    BooleanSupplier isWanted) {
+  private static final long MIN_PAUSE = 50; // a try may be skipped although the backoff is over
+
+  Nodes(Platform platform, Pool pool, Routes routes, Credential credential) {
+    this(platform, pool, routes, credential, Traffic.ORDINARY, () -> true);
+  }
+
+  /** Is for a login. Other tries share that, and the one that needs it has passed the backoff. */
   Nodes with(Credential other) {
-    return new Nodes(platform, pool, routes, other);
+    Traffic kind = traffic.follows() ? Traffic.PROMPT : traffic;
+    return new Nodes(platform, pool, routes, other, kind, () -> true);
+  }
+
+  Nodes as(Traffic kind) {
+    return new Nodes(platform, pool, routes, credential, kind, isWanted);
+  }
+
+  Nodes onlyWhile(BooleanSupplier wanted) {
+    BooleanSupplier both = () -> isWanted.getAsBoolean() && wanted.getAsBoolean();
+    return new Nodes(platform, pool, routes, credential, traffic, both);
   }
 
   Response send(Call call, Endpoint endpoint, long deadline) throws Failure {
-    Platform.Moment sent = platform.now();
-    Opened opened = open(call, endpoint, deadline);
-    var lane = new Pool.Lane(endpoint, call.isReserved());
+    long limit = platform.running() + Traffic.LINGER;
+    if (!traffic.follows() || call.isWrite() || deadline >= limit) {
+      return sendInThisThread(call, endpoint, deadline);
+    }
+    // A follower's read stays under way after its timeout, because that saves its connection.
+    var awaited = new AtomicBoolean(true);
+    var read = new FutureTask<>(
+        () -> onlyWhile(awaited::get).sendInThisThread(call, endpoint, limit));
+    platform.start("read", read);
     try {
-      byte[] body = opened.connection().readBody();
-      boolean hasJson = call.returnsJson() && !call.isUnchanged(opened.head());
-      Json json = hasJson ? Json.parse(body) : Json.EMPTY;
-      pool.putBack(lane, opened.connection());
-      return new Response(endpoint, sent, opened.head(), body, json);
+      return platform.await(read, deadline);
     } catch (IOException e) {
-      opened.connection().close();
-      throw blame(lane, Failure.ofNetwork(endpoint, e, true, platform.running() >= deadline));
+      throw noteSilence(endpoint, blame(endpoint, Failure.ofNetwork(endpoint, e, true, false)));
+    } catch (ExecutionException e) {
+      if (e.getCause() instanceof Failure failure) {
+        throw failure;
+      }
+      throw e.getCause() instanceof RuntimeException cause ? cause : new IllegalStateException(e);
+    } finally {
+      awaited.set(false);
     }
   }
 
   /** Is like send, but the caller reads the body and closes the connection. */
   Opened open(Call call, Endpoint endpoint, long deadline) throws Failure {
-    String secret = credential.secret(this, endpoint, deadline);
-    try {
-      return exchange(call, secret, endpoint, deadline);
-    } catch (Failure failure) {
-      if (failure.head().status() != 401 || !credential.replace(secret)) {
-        throw failure;
-      }
-      if (failure.isDoubtful()) {
-        String why = "the credential was replaced during the request";
-        throw new Failure(Failure.Kind.LOCAL, true, why, null);
-      }
-      return exchange(call, credential.secret(this, endpoint, deadline), endpoint, deadline);
+    if (traffic == Traffic.PATIENT) {
+      routes.backoff().admit(endpoint, routes.endpoints());
     }
+    try {
+      return authenticate(call, endpoint, deadline);
+    } catch (Failure failure) {
+      throw noteSilence(endpoint, failure);
+    }
+  }
+
+  /**
+   * Begins the pause before another try. If a patient one would be skipped everywhere, that lasts
+   * as long as the backoff instead, or until a node responds to another call.
+   */
+  Pause beginPause(long usual) {
+    Platform.Moment began = platform.now();
+    if (usual == 0 || traffic != Traffic.PATIENT || !isCutOff()) {
+      return () -> usual - platform.since(began);
+    }
+    long length = Math.max(routes.backoff().pauseLeft(), MIN_PAUSE);
+    return () -> isCutOff() ? length - platform.since(began) : 0;
+  }
+
+  /** Makes such a pause, while that is wanted. */
+  void pause(long usual, BooleanSupplier wanted) {
+    Pause pause = beginPause(usual);
+    platform.sleep(pause.left(), () -> pause.left() > 0 && wanted.getAsBoolean());
   }
 
   /** Asks who responds at an endpoint. That needs no secret, and may be another cluster. */
   Head identify(Endpoint endpoint, long deadline) {
-    var lane = new Pool.Lane(endpoint, false);
+    var lane = Pool.Lane.of(endpoint, Traffic.ORDINARY);
     Connection connection = null;
     try {
       connection = pool.connect(lane, deadline);
@@ -60,53 +105,132 @@ record Nodes(Platform platform, Pool pool, Routes routes, Credential credential)
     }
   }
 
-  private Opened exchange(Call call, String secret, Endpoint endpoint, long deadline)
-      throws Failure {
-    byte[] request = call.encode(endpoint, secret);
-    var lane = new Pool.Lane(endpoint, call.isReserved());
-    Connection connection = null;
+  private boolean isCutOff() {
+    return routes.backoff().areSilent(routes.endpoints());
+  }
+
+  private Response sendInThisThread(Call call, Endpoint endpoint, long deadline) throws Failure {
+    Platform.Moment sent = platform.now();
+    Opened opened = open(call, endpoint, deadline);
     try {
-      connection = pool.connect(lane, deadline);
-      connection.setDeadline(deadline);
-      return checkResponse(call, lane, connection, connection.exchange(request));
+      byte[] body = opened.connection().readBody();
+      boolean hasJson = call.returnsJson() && !call.isUnchanged(opened.head());
+      Json json = hasJson ? Json.parse(body) : Json.EMPTY;
+      pool.putBack(Pool.Lane.of(endpoint, traffic), opened.connection());
+      return new Response(endpoint, sent, opened.head(), body, json);
     } catch (IOException e) {
-      boolean sent = connection != null;
-      if (sent) {
-        connection.close();
-      }
-      throw blame(lane, Failure.ofNetwork(endpoint, e, sent, platform.running() >= deadline));
+      opened.connection().close();
+      var failure = Failure.ofNetwork(endpoint, e, true, platform.running() >= deadline);
+      throw noteSilence(endpoint, blameConnections(endpoint, failure));
     }
   }
 
-  private Opened checkResponse(Call call, Pool.Lane lane, Connection connection, Head head)
+  private Opened authenticate(Call call, Endpoint endpoint, long deadline) throws Failure {
+    String secret = credential.secret(this, endpoint, deadline);
+    try {
+      return exchange(call, secret, endpoint, deadline);
+    } catch (Failure failure) {
+      if (failure.head().status() != 401 || !credential.replace(secret)) {
+        throw failure;
+      }
+      if (failure.isDoubtful()) {
+        String why = "the credential was replaced during the request";
+        throw new Failure(Failure.Kind.LOCAL, true, why, null);
+      }
+      return exchange(call, credential.secret(this, endpoint, deadline), endpoint, deadline);
+    }
+  }
+
+  private Opened exchange(Call call, String secret, Endpoint endpoint, long deadline)
+      throws Failure {
+    byte[] request = call.encode(endpoint, secret);
+    Connection connection;
+    try {
+      connection = pool.connect(endpoint, traffic, deadline);
+    } catch (IOException e) {
+      throw blame(endpoint, Failure.ofNetwork(endpoint, e, false, platform.running() >= deadline));
+    }
+    if (!isWanted.getAsBoolean()) {
+      pool.putBack(Pool.Lane.of(endpoint, traffic), connection);
+      throw new Failure(Failure.Kind.LOCAL, false, "the call has ended", null);
+    }
+    try {
+      connection.setDeadline(deadline);
+      Head head = pool.exchange(connection, endpoint, traffic, request);
+      return checkResponse(call, endpoint, connection, head);
+    } catch (IOException e) {
+      connection.close();
+      var failure = Failure.ofNetwork(endpoint, e, true, platform.running() >= deadline);
+      throw blameConnections(endpoint, failure);
+    }
+  }
+
+  private Opened checkResponse(Call call, Endpoint endpoint, Connection connection, Head head)
       throws Failure, IOException {
-    Endpoint endpoint = lane.endpoint();
     OwnStore store = routes.store();
     if (head.isFromNode() && !store.accepts(endpoint, head.storeId(), routes.endpoints())) {
       connection.close();
-      throw blame(lane, Failure.ofOtherStore(endpoint, head));
+      throw blameConnections(endpoint, Failure.ofOtherStore(endpoint, head));
+    }
+    if (head.isFromNode()) {
+      noteResponse(endpoint, head);
     }
     if (head.isFromNode() && (head.status() < 300 || call.isUnchanged(head))) {
       routes.learn(endpoint, head);
       return new Opened(connection, head);
     }
     var failure = Failure.ofResponse(call, endpoint, head, connection.readBody(), store.isKnown());
-    pool.putBack(lane, connection);
+    pool.putBack(Pool.Lane.of(endpoint, traffic), connection);
     if (!failure.hasCode() || failure.is(Failure.Kind.LASTING)) {
-      throw blame(lane, failure);
+      throw blameConnections(endpoint, failure);
     }
     routes.learn(endpoint, head);
     throw failure;
   }
 
-  // Renewals give up their connections only after their own failures.
-  private Failure blame(Pool.Lane lane, Failure failure) {
-    if (!Platform.isInterrupted()) {
-      routes.markFaulty(lane.endpoint());
-      pool.drop(lane);
-      pool.drop(new Pool.Lane(lane.endpoint(), false));
+  private void noteResponse(Endpoint endpoint, Head head) {
+    PatientBackoff backoff = routes.backoff();
+    backoff.noteResponse(endpoint);
+    if (traffic.follows() && head.status() < 400) {
+      backoff.noteSuccess();
+    }
+    if (backoff.areSilent(List.of(routes.home()))) { // tries that were skipped have moved on
+      routes.prefer(Traffic.PATIENT, endpoint);
+    }
+  }
+
+  private Failure noteSilence(Endpoint endpoint, Failure failure) {
+    boolean elsewhere = failure.is(Failure.Kind.LOCAL) || failure.is(Failure.Kind.FINAL);
+    if (traffic.follows() && !failure.hasCode() && !elsewhere && isAwaited()) {
+      routes.backoff().noteSilence(endpoint, failure.beforeSend());
     }
     return failure;
+  }
+
+  private Failure blame(Endpoint endpoint, Failure failure) {
+    if (isAwaited()) {
+      routes.markFaulty(endpoint);
+    }
+    return failure;
+  }
+
+  // Renewals give up their connections only after their own failures.
+  private Failure blameConnections(Endpoint endpoint, Failure failure) {
+    if (isAwaited()) {
+      pool.drop(Pool.Lane.of(endpoint, traffic));
+      pool.drop(Pool.Lane.of(endpoint, Traffic.ORDINARY));
+    }
+    return blame(endpoint, failure);
+  }
+
+  // Otherwise a failure is the caller's doing, or may be about a fault that has long passed.
+  private boolean isAwaited() {
+    return !Platform.isInterrupted() && isWanted.getAsBoolean();
+  }
+
+  /** A pause between two tries. */
+  interface Pause {
+    long left();
   }
 
   /** A successful response whose body is not read yet. */

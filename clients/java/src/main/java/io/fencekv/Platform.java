@@ -34,9 +34,8 @@ interface Platform {
   /** Waits for an item, but for a tick at most. Returns null without one, or if interrupted. */
   <T> T poll(BlockingQueue<T> queue, long millis);
 
-  /** Opens a connection, with TLS unless that is null. */
-  Wire connect(Endpoint endpoint, InetAddress address, SSLContext tls, long deadline)
-      throws IOException;
+  /** Opens a TCP connection. */
+  Wire connect(Endpoint endpoint, InetAddress address, long deadline) throws IOException;
 
   default Moment now() {
     return new Moment(monotonic(), wall());
@@ -97,6 +96,9 @@ interface Platform {
 
   /** An open connection. Its deadline, an interrupt and close all end a blocked read or write. */
   interface Wire {
+    /** Makes the TLS handshake. */
+    void encrypt(SSLContext tls, Endpoint to) throws IOException;
+
     InputStream input() throws IOException;
 
     OutputStream output() throws IOException;

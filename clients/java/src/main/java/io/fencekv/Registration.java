@@ -22,16 +22,17 @@ public final class Registration implements AutoCloseable {
   private static final long CLOSE_PATIENCE = 3000; // enough for an election
   private static final Set<String> ABOUT_ONE_REQUEST =
       Set.of("not_holder", "request_expired", "request_sealed");
+  private static final Set<String> ABOUT_EVERY_VALUE =
+      Set.of("unauthenticated", "forbidden", "cluster_conflict");
 
   private final Caller caller;
   private final Platform platform;
   private final String key;
   private final long ttl;
-  private final long horizon;
+  private final Pace pace;
   private final Trouble trouble;
   private final BlockingQueue<Boolean> ended = new LinkedBlockingQueue<>();
   private final AtomicReference<Platform.Moment> closedAt = new AtomicReference<>();
-  private final BlockingQueue<Boolean> wake = new ArrayBlockingQueue<>(1);
   private final BlockingQueue<Boolean> answered = new ArrayBlockingQueue<>(1);
   private volatile byte[] wanted;
   private volatile Supplier<String> farewell = () -> "";
@@ -41,14 +42,26 @@ public final class Registration implements AutoCloseable {
   private volatile byte[] stored;
   private volatile Response confirmed;
 
-  Registration(Caller caller, String name, String value, long ttl) {
+  private Registration(Caller caller, String name, String value, long ttl, Pace pace) {
     this.caller = caller;
     this.platform = caller.platform();
     this.key = keyFor(name, value);
-    this.horizon = Math.min(ttl, HORIZON);
+    this.pace = pace;
     this.trouble = new Trouble(Json.quote(key) + " may not be listed, and is retried");
     this.ttl = ttl;
     this.wanted = Text.utf8(value);
+  }
+
+  static Registration ofServer(Caller caller, String name, String value, long ttl) {
+    Pace pace = Pace.urgent(caller.platform(), Math.min(ttl, HORIZON));
+    return new Registration(caller, name, value, ttl, pace);
+  }
+
+  /** The put of a prompt report skips the backoff, for as long as awaitPut waits. */
+  static Registration ofReport(Caller caller, String key, String value, boolean prompt) {
+    Pace pace = Pace.ofReport(caller.platform());
+    pace.hurry(prompt ? CLOSE_PATIENCE : 0);
+    return new Registration(caller, key, value, Pace.REPORT_TTL, pace);
   }
 
   /** Returns the key that is listed. */
@@ -94,10 +107,13 @@ public final class Registration implements AutoCloseable {
     return this;
   }
 
-  /** Gives the key another value. */
-  void replace(String value) {
+  /** Gives a report another value. */
+  void replace(String value, boolean prompt) {
     wanted = Text.utf8(value);
-    wake.offer(true);
+    if (prompt) {
+      pace.hurry(CLOSE_PATIENCE);
+    }
+    pace.wake();
   }
 
   /** Waits a moment until the newest value is stored, unless there is trouble. */
@@ -129,49 +145,53 @@ public final class Registration implements AutoCloseable {
   }
 
   private void keepListed() {
-    var pauses = new Backoff(2000, 30_000);
+    Backoff pauses = pace.refusalPauses();
     while (isOpen() && !Platform.isInterrupted()) {
       long pause = 100;
+      byte[] content = wanted;
+      String refusal = "";
       try {
         // All copies are one request, so a late one doesn't bring the key back. The put continues
         // after close, because only its response names the lease to release.
-        byte[] content = wanted;
         Call put = putOf(content);
-        Hedge.Sender once = to -> caller.probeAndSend(put, to, Retries.Round.FIRST, Long.MAX_VALUE);
-        Response granted = send(once, this::patience);
+        Hedge.Sender once =
+            (via, to) -> via.probeAndSend(put, to, Retries.Round.FIRST, Long.MAX_VALUE);
+        Response granted = send(once, this::patience, pace::putPauses);
         if (granted != null && !granted.json().text("leaseId").isEmpty()) {
           pauses.reset();
           stored = content;
           answered.offer(true);
           keepRenewing(granted);
-          pause = isCurrent() ? pause : 0;
         }
       } catch (Failure failure) {
         if (!ABOUT_ONE_REQUEST.contains(failure.code())) {
           trouble.report(failure.toException());
           // A lock ends soon, and a credential is often replaced soon.
-          var limits = Map.of("lock_held", 1000L, "unauthenticated", 10_000L);
-          pause = Math.min(pauses.next(), limits.getOrDefault(failure.code(), Long.MAX_VALUE));
+          long whileLocked = pace.isPatient() ? 5000 : 1000;
+          var limits = Map.of("lock_held", whileLocked, "unauthenticated", 10_000L);
+          refusal = failure.code();
+          pause = Math.min(pauses.next(), limits.getOrDefault(refusal, Long.MAX_VALUE));
         }
       }
-      platform.sleep(pause, this::isOpen);
+      boolean outlastsValue = ABOUT_EVERY_VALUE.contains(refusal);
+      platform.sleep(pause, () -> isOpen() && (outlastsValue || wanted == content));
     }
   }
 
   private Call putOf(byte[] content) {
     var body = Map.of("holder", "put with a TTL", "ttlMs", ttl, "replace", true, "key", key,
         "valueBase64", content);
-    return new Call("POST", "acquire/", key).json(body).reserved(true)
-        .as(Request.random(Request.NO_BASE, ""));
+    return new Call("POST", "acquire/", key).json(body).as(Request.random(Request.NO_BASE, ""));
   }
 
   /** Returns when the key needs a new put, or after close. */
   private void keepRenewing(Response granted) {
     grant = granted.json();
-    Hedge.Sender renew = to -> caller.sendOnce(Call.renewal(granted.json()), to);
+    Hedge.Sender renew = (via, to) -> via.sendOnce(Call.renewal(granted.json()), to);
     try {
-      for (Response r = granted; r != null; r = send(renew, () -> isOpen() ? horizon : 0)) {
+      for (Response r = granted; r != null; r = send(renew, this::timeToRenew, pace::shortPauses)) {
         confirmed = r;
+        pace.confirm(r.sent());
         trouble.clear();
         if (!awaitRenewal(r)) {
           return;
@@ -185,14 +205,22 @@ public final class Registration implements AutoCloseable {
     }
   }
 
+  // A registration asks until it hears that its lease has ended. A report has no tries to spare.
+  private long timeToRenew() {
+    if (!isOpen()) {
+      return 0;
+    }
+    return pace.isPatient() ? confirmed.leaseLeft(platform) : pace.horizon();
+  }
+
   /** Returns false if the value has changed meanwhile. */
   private boolean awaitRenewal(Response last) {
     while (isOpen() && isCurrent() && !Platform.isInterrupted()) {
-      long left = horizon / 3 - platform.since(last.sent());
+      long left = pace.horizon() / 3 - platform.since(last.sent());
       if (left <= 0) {
         break;
       }
-      platform.poll(wake, left);
+      pace.pause(left);
     }
     return isCurrent();
   }
@@ -205,7 +233,7 @@ public final class Registration implements AutoCloseable {
     Call delete = new Call("DELETE", "kv/", key).header("Fence-Token", token)
         .header("Change-Reason", reason).as(Request.random(Request.NO_BASE, ""));
     try {
-      return send(to -> caller.sendOnce(delete, to), this::patience) != null;
+      return sendLast(delete) != null;
     } catch (Failure failure) {
       return false; // the release follows in any case
     }
@@ -220,7 +248,7 @@ public final class Registration implements AutoCloseable {
       }
       Call release = Call.release(grant);
       try {
-        send(to -> caller.sendOnce(release, to), this::patience);
+        sendLast(release);
       } catch (Failure failure) {
         if (!"not_holder".equals(failure.code())) {
           Log.warn(Json.quote(key) + " stays listed until it expires", failure);
@@ -229,8 +257,13 @@ public final class Registration implements AutoCloseable {
     }
   }
 
-  private Response send(Hedge.Sender sender, LongSupplier timeLeft) throws Failure {
-    var hedge = new Hedge(caller.nodes(), horizon, sender,
+  private Response sendLast(Call call) throws Failure {
+    return send((via, to) -> via.sendOnce(call, to), this::patience, pace::shortPauses);
+  }
+
+  private Response send(Hedge.Sender sender, LongSupplier timeLeft, Supplier<Backoff> pauses)
+      throws Failure {
+    var hedge = new Hedge(caller, pace, sender,
         failure -> failure.is(Failure.Kind.FINAL) || "unauthenticated".equals(failure.code()));
     long began = platform.running();
     return hedge.run(() -> {
@@ -238,11 +271,13 @@ public final class Registration implements AutoCloseable {
         trouble.report(new UnavailableException(hedge.trouble(), null));
       }
       return timeLeft.getAsLong();
-    });
+    }, pauses);
   }
 
   private void beginClose() {
     closedAt.compareAndSet(null, platform.now());
+    pace.hurry(CLOSE_PATIENCE);
+    pace.wake();
   }
 
   private boolean awaitEnd() {

@@ -8,8 +8,6 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /** Keeps the newest report of a consumer in a registered key. */
 final class Reporter {
-  private static final long TTL = 15_000;
-
   private final Caller caller;
   private final Tasks tasks;
   private final String key;
@@ -116,10 +114,10 @@ final class Reporter {
     report = next;
     lastWasHealthy = healthy;
     if (registration == null) {
-      registration = new Registration(caller, key, Json.write(next), TTL)
+      registration = Registration.ofReport(caller, key, Json.write(next), !healthy)
           .withFarewell(this::farewell).start(tasks);
     } else {
-      registration.replace(Json.write(next));
+      registration.replace(Json.write(next), !healthy);
     }
     return registration;
   }

@@ -17,11 +17,12 @@ final class Routes {
   private final Pool pool;
   private final OwnStore store = new OwnStore();
   private final Census census = new Census();
+  private final PatientBackoff backoff;
 
   // Guarded by this.
   private final Map<Endpoint, Long> avoidUntil = new HashMap<>();
   private Endpoint current; // gets the next try, and follows the leader
-  private Endpoint home; // serves watches and stale reads, until it fails
+  private Endpoint home; // serves followers, watches and stale reads, until it fails
   private long revision;
   private String revisionStore = "";
   private Platform.Moment revisionSeen;
@@ -30,6 +31,7 @@ final class Routes {
     this.platform = platform;
     this.listed = listed;
     this.pool = pool;
+    this.backoff = new PatientBackoff(platform);
     this.current = listed.get(0);
     this.home = current;
   }
@@ -40,6 +42,10 @@ final class Routes {
 
   Census census() {
     return census;
+  }
+
+  PatientBackoff backoff() {
+    return backoff;
   }
 
   /** Makes the client use a store, and forget the revision of another one. */
@@ -65,16 +71,21 @@ final class Routes {
     return listed.size() > 1 || pool.countAddresses(listed.get(0)) != 1;
   }
 
-  synchronized Endpoint current() {
-    return current;
+  /** Returns where a call begins. */
+  synchronized Endpoint firstFor(Traffic traffic) {
+    return traffic.follows() ? home : current;
   }
 
   synchronized Endpoint home() {
     return home;
   }
 
-  synchronized void prefer(Endpoint endpoint) {
-    current = endpoint;
+  synchronized void prefer(Traffic traffic, Endpoint endpoint) {
+    if (traffic.follows()) {
+      home = endpoint;
+    } else {
+      current = endpoint;
+    }
   }
 
   /** Returns the node for the next try. Later calls go there, unless they have already moved. */

@@ -66,16 +66,12 @@ class SystemPlatform implements Platform {
   }
 
   @Override
-  public Wire connect(Endpoint endpoint, InetAddress address, SSLContext tls, long deadline)
-      throws IOException {
+  public Wire connect(Endpoint endpoint, InetAddress address, long deadline) throws IOException {
     var wire = new SocketWire(deadline);
     try {
       watch(wire);
       wire.socket.setTcpNoDelay(true);
       wire.channel.connect(new InetSocketAddress(address, endpoint.port()));
-      if (tls != null) {
-        wire.encrypt(tls, endpoint);
-      }
       return wire;
     } catch (IOException | RuntimeException e) {
       wire.close();
@@ -123,7 +119,8 @@ class SystemPlatform implements Platform {
       this.deadline = deadline;
     }
 
-    void encrypt(SSLContext tls, Endpoint to) throws IOException {
+    @Override
+    public void encrypt(SSLContext tls, Endpoint to) throws IOException {
       var ssl = (SSLSocket) tls.getSocketFactory().createSocket(socket, to.host(), to.port(), true);
       SSLParameters parameters = ssl.getSSLParameters();
       parameters.setEndpointIdentificationAlgorithm("HTTPS");

@@ -20,6 +20,7 @@ final class Term {
   private final Json grant;
   private final long ttl;
   private final long grace;
+  private final Pace pace;
   private final Hedge renewal;
   private final BlockingQueue<Boolean> ended = new LinkedBlockingQueue<>(1);
 
@@ -36,7 +37,8 @@ final class Term {
     this.ttl = grant.number("ttlMs");
     this.grace = grace;
     this.confirmed = granted;
-    this.renewal = new Hedge(caller.nodes(), ttl, to -> caller.sendOnce(Call.renewal(grant), to),
+    this.pace = Pace.urgent(platform, ttl);
+    this.renewal = new Hedge(caller, pace, (via, to) -> via.sendOnce(Call.renewal(grant), to),
         failure -> ENDS_LEASE.contains(failure.code()));
   }
 
@@ -136,7 +138,7 @@ final class Term {
 
   private boolean renew(LongSupplier timeLeft) {
     try {
-      Response response = renewal.run(timeLeft);
+      Response response = renewal.run(timeLeft, pace::shortPauses);
       synchronized (this) {
         if (response != null && timeLeft.getAsLong() > 0) {
           confirmed = response;

@@ -125,7 +125,7 @@ public final class Watch implements Iterable<Event>, AutoCloseable {
         }
         state = decision.state();
         endpoint = caller.routes().switchFrom(endpoint, failure);
-        platform.sleep(Math.max(pauses.next(), decision.pause()), () -> !closed);
+        caller.nodes().pause(Math.max(pauses.next(), decision.pause()), () -> !closed);
       }
     }
     return Json.EMPTY;

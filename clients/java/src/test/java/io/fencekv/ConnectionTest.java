@@ -53,7 +53,7 @@ class ConnectionTest {
   private String read(String response, int requestBytes, boolean ends) throws IOException {
     try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
       Endpoint endpoint = Endpoint.parse("localhost:" + server.getLocalPort(), "http");
-      Platform.Wire wire = clock.connect(endpoint, server.getInetAddress(), null, Long.MAX_VALUE);
+      Platform.Wire wire = clock.connect(endpoint, server.getInetAddress(), Long.MAX_VALUE);
       var connection = new Connection(wire, null);
       try (Socket peer = server.accept()) {
         peer.getOutputStream().write(Text.utf8(response));

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** If these fail, secrets reach the wrong server, or a failover or a new credential ends a job. */
 class ProtectedClusterTest {
-  private static final Remote CLUSTER =
+  static final Remote CLUSTER =
       Remote.startCluster(Map.of("nodes", 3, "access", true, "tls", true));
 
   private final SkewedClock clock = new SkewedClock();
@@ -71,9 +71,12 @@ class ProtectedClusterTest {
     Endpoint right = Endpoint.parse(CLUSTER.endpoints()[0], "");
     Endpoint wrong = Endpoint.parse("other.invalid:" + right.port(), "https");
     InetAddress node = InetAddress.getByName(right.host());
-    platform.connect(right, node, trusting.get(), Long.MAX_VALUE).close();
-    var e = assertThrows(
-        IOException.class, () -> platform.connect(wrong, node, trusting.get(), Long.MAX_VALUE));
+    Platform.Wire accepted = platform.connect(right, node, Long.MAX_VALUE);
+    accepted.encrypt(trusting.get(), right);
+    accepted.close();
+    Platform.Wire refused = platform.connect(wrong, node, Long.MAX_VALUE);
+    var e = assertThrows(IOException.class, () -> refused.encrypt(trusting.get(), wrong));
+    refused.close();
     assertTrue(e.getMessage().contains("other.invalid"), e.getMessage());
   }
 
