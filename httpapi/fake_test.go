@@ -35,7 +35,6 @@ type fakeNode struct {
 	index      uint64
 	clockMs    int64
 	wallOffset time.Duration // by which the wall clock is wrong
-	written    int64         // bytes of all commands
 	taken      atomic.Int64  // calls of Stale
 	readFailed atomic.Bool   // Read has returned err
 	leader     cluster.Peer  // zero: unknown
@@ -131,7 +130,6 @@ func (n *fakeNode) StartRead(deadline time.Time, done func(*fsm.State, error)) c
 func (n *fakeNode) apply(c *fsm.Command) fsm.Decision {
 	n.index++
 	c.Stamp = fsm.Stamp{Term: 1, ClockMs: n.clockMs, WallMs: fakeStartMs + n.clockMs + n.wallOffset.Milliseconds()}
-	n.written += int64(len(fsm.Encode(c)))
 	b := n.state.Begin()
 	d := b.Apply(fsm.Position{Index: n.index, Term: 1}, c)
 	n.state = b.State()
@@ -300,7 +298,7 @@ func (n *fakeNode) Status() cluster.Status {
 	leader, _ := n.Leader()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return cluster.Status{AppliedBytes: n.written, Name: n.name, ServerID: n.name + "-1", ClusterID: "c1", Role: "leader", Build: "test", Term: 1, Leader: leader}
+	return cluster.Status{Name: n.name, ServerID: n.name + "-1", ClusterID: "c1", Role: "leader", Build: "test", Term: 1, Leader: leader}
 }
 
 func (n *fakeNode) Members() []cluster.MemberStatus {

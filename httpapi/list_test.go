@@ -36,8 +36,7 @@ type listReader struct {
 }
 
 // newListReader writes the keys app/a, app/b and app/hot, and reads the first page.
-func newListReader(t *testing.T, change ...func(*httpapi.Config)) *listReader {
-	s := newSite(t, change...)
+func newListReader(t *testing.T, s *site) *listReader {
 	for _, key := range []string{"a", "b", "hot"} {
 		s.do("PUT", "/v1/kv/app/"+key, "old").is(201, wire.Applied)
 	}
@@ -75,7 +74,7 @@ func (r *listReader) mustRead(after, key, next string) {
 // caller has 30 seconds for each page. After that, the memory for the old values is free again.
 func TestListWithHotKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newListReader(t)
+		r := newListReader(t, newSite(t))
 		r.writeHot()
 		time.Sleep(29 * time.Second)
 		r.mustRead("app/a", "app/b", "app/b")
@@ -101,18 +100,25 @@ func (s *site) hasMetric(name string, positive bool) {
 // must drop the oldest list first, also if nobody asks for a page.
 func TestListMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newListReader(t, func(cfg *httpapi.Config) { cfg.MaxLists = 1 << 20 })
-		large := strings.Repeat("v", 200<<10)
-		for range 3 {
-			r.do("PUT", "/v1/kv/other", large)
+		s := newSite(t, func(cfg *httpapi.Config) { cfg.MaxLists = 1 << 20 })
+		keys := []string{"a", "b", "c", "d", "e", "f"}
+		for _, key := range keys {
+			s.do("PUT", "/v1/kv/large/"+key, strings.Repeat("v", 200<<10))
 		}
+		replace := func(keys []string) {
+			for range s.node.Settings().History + 1 {
+				for _, key := range keys {
+					s.do("PUT", "/v1/kv/large/"+key, "small")
+				}
+			}
+		}
+		r := newListReader(t, s)
+		replace(keys[:3])
 		r.writeHot()
 		second := *r
 		second.revision = decode[wire.List](r.do("GET", "/v1/kv?prefix=app/&limit=1", "").is(200, "")).StoreRevision
 		r.mustRead("app/b", "app/hot", "")
-		for range 3 {
-			r.do("PUT", "/v1/kv/other", large)
-		}
+		replace(keys[3:])
 		r.writeHot()
 		time.Sleep(2 * time.Second)
 		r.page("app/b").fails(wire.CodeCompacted)
@@ -126,7 +132,7 @@ func TestListMemory(t *testing.T) {
 // If this fails, a caller mixes keys from before a restore with the restored ones, or continues to
 // read what the restore has replaced.
 func TestListDuringRestore(t *testing.T) {
-	r := newListReader(t)
+	r := newListReader(t, newSite(t))
 	image := r.do("GET", "/v1/backup", "").is(200, "").body
 	r.mustRead("app/a", "app/b", "app/b")
 	r.do("POST", "/v1/restore", image).is(200, wire.Applied)

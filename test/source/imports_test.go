@@ -36,7 +36,7 @@ func imports() map[string][]string {
 		"cluster/transport":  {"internal/certs", "internal/sys/socket", "internal/sys/memory", "internal/trouble"},
 		"schema":             {"fsm", "internal/state/jobs", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm", "internal/state/shortrecord"},
-		"fsm":                {"internal/state/packing", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
+		"fsm":                {"internal/state/packing", "internal/state/treediff", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
 		"client":             {"httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
@@ -61,6 +61,7 @@ func imports() map[string][]string {
 		"internal/state/shortrecord":   {},
 		"internal/state/briefid":       {},
 		"internal/state/packing":       {},
+		"internal/state/treediff":      {},
 		"internal/sys/coalesce":        {},
 		"internal/calltrace":           {},
 		"internal/sys/envproxy":        {},

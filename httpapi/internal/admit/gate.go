@@ -130,12 +130,9 @@ func (g *Gate) StartBackup() error {
 // EndBackup ends what StartBackup began.
 func (g *Gate) EndBackup() { g.backups.Add(-1) }
 
-// HoldLists sets how much memory old states take, if that is within the limit. No ticket has them,
-// because they outlive the request for a page.
-func (g *Gate) HoldLists(bytes int64) bool {
-	if bytes > g.limits.Lists {
-		return false
-	}
-	g.lists.Store(bytes)
-	return true
-}
+// ListLimit returns how much memory old states may take.
+func (g *Gate) ListLimit() int64 { return g.limits.Lists }
+
+// HoldLists sets how much memory old states take. No ticket has them, because they outlive the
+// request for a page.
+func (g *Gate) HoldLists(bytes int64) { g.lists.Store(bytes) }

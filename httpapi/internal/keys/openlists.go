@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fencekv/fencekv/cluster"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/internal/admit"
 )
@@ -13,8 +12,7 @@ import (
 const (
 	// listIdleTime is how long callers have to ask for the next page of a list.
 	listIdleTime = 30 * time.Second
-	// listOverhead is about how much memory an open list takes if little was written since: the
-	// inner nodes of the state's trees.
+	// listOverhead is what an open list counts apart from its keys.
 	listOverhead = 16 << 10
 	// listCheckInterval is the time between two checks whether open lists can be dropped.
 	listCheckInterval = time.Second
@@ -25,25 +23,27 @@ const (
 // The newest state has only a few earlier values of each key. If a key is written all the time,
 // the value that the next page needs is soon gone, and nobody could read the prefix.
 //
-// An old state shares with the newest one whatever has not changed. So all open lists together
-// count as much memory as was written since the oldest one was opened. If that is too much,
-// the oldest one is dropped. Its caller may then get "compacted" and has to start again.
-//
-// That is too little if small writes replace large values or packed entries, see
-// docs/reference/limits.md. Counting a packed entry for each write would drop lists because of one
-// busy key, of which each holds only one entry.
+// A list keeps only the keys of its state, and shares with later states whatever has not changed.
+// So each list counts the memory that the next one lacks, and the last one what the newest state
+// lacks. If the sum is too much, the oldest list is dropped. Its caller may then get "compacted"
+// and has to start again.
 type openLists struct {
-	node interface{ Status() cluster.Status }
+	node stateSource
 	gate *admit.Gate
 
 	timer *time.Timer // calls check
 
 	mu    sync.Mutex  // guards the field below
-	lists []*openList // the oldest first
+	lists []*openList // the oldest state first
+}
+
+// stateSource has the newest state of a node.
+type stateSource interface {
+	Stale() (*fsm.State, time.Duration)
 }
 
 // NewOpenLists returns the lists of a node, whose memory counts at gate.
-func NewOpenLists(node interface{ Status() cluster.Status }, gate *admit.Gate) *openLists {
+func NewOpenLists(node stateSource, gate *admit.Gate) *openLists {
 	o := &openLists{node: node, gate: gate}
 	o.timer = time.AfterFunc(listCheckInterval, o.check)
 	return o
@@ -53,8 +53,10 @@ func NewOpenLists(node interface{ Status() cluster.Status }, gate *admit.Gate) *
 type openList struct {
 	revision uint64     // which the callers read
 	state    *fsm.State // has all values of that revision
-	written  int64      // Status.AppliedBytes when the list was opened
 	lastPage time.Time
+
+	unshared int64  // bytes of state that a later one lacks
+	against  uint64 // the index of that later state
 }
 
 // find returns a state that has all values of a revision, or nil if there is no such open list.
@@ -85,16 +87,21 @@ func (o *openLists) keep(state *fsm.State, revision uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := o.list(state.Epoch(), revision)
-	if l == nil {
-		l = &openList{revision: revision, state: state, written: o.node.Status().AppliedBytes}
-		o.lists = append(o.lists, l)
+	if l != nil {
+		l.lastPage = time.Now()
+		return
 	}
-	l.lastPage = time.Now()
+	l = &openList{revision: revision, state: state.OnlyKeys(), lastPage: time.Now(), against: state.Index()}
+	place := len(o.lists)
+	for place > 0 && o.lists[place-1].state.Index() > state.Index() {
+		place--
+	}
+	o.lists = slices.Insert(o.lists, place, l)
 	o.drop()
 	o.timer.Reset(listCheckInterval)
 }
 
-// check drops lists while nobody asks for pages.
+// check drops lists while nobody opens one.
 func (o *openLists) check() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -103,16 +110,34 @@ func (o *openLists) check() {
 	}
 }
 
-// drop drops the lists that nobody reads any more, and the oldest ones while all together may take
-// too much memory. Callers hold mu.
+// drop drops the lists that nobody reads any more, and the oldest ones while all together take too
+// much memory. Callers hold mu.
 func (o *openLists) drop() {
 	o.lists = slices.DeleteFunc(o.lists, func(l *openList) bool { return time.Since(l.lastPage) > listIdleTime })
-	written := o.node.Status().AppliedBytes
-	for len(o.lists) > 0 {
-		if o.gate.HoldLists(written - o.lists[0].written + int64(len(o.lists))*listOverhead) {
-			return
-		}
-		o.lists = slices.Delete(o.lists, 0, 1)
+	if len(o.lists) == 0 {
+		o.gate.HoldLists(0)
+		return
 	}
-	o.gate.HoldLists(0)
+	later, _ := o.node.Stale()
+	limit := o.gate.ListLimit()
+	var held int64
+	for i, l := range slices.Backward(o.lists) {
+		bytes := listOverhead + l.measure(later, limit)
+		if held+bytes > limit {
+			o.lists = slices.Delete(o.lists, 0, i+1)
+			break
+		}
+		held += bytes
+		later = l.state
+	}
+	o.gate.HoldLists(held)
+}
+
+// measure returns the memory that l takes beyond a later state, or some number above limit.
+func (l *openList) measure(later *fsm.State, limit int64) int64 {
+	if l.against != later.Index() {
+		l.against = later.Index()
+		l.unshared = l.state.UnsharedKeyBytes(later, limit)
+	}
+	return l.unshared
 }
