@@ -84,7 +84,7 @@ func respellItem(item string, names []string) Patterns {
 		return Patterns{item}
 	}
 	stem := fold(item)
-	if strings.HasSuffix(strings.TrimRight(stem, "*"), "/") {
+	if namesSection(item) {
 		stem = strings.TrimRight(stem, "/*")
 	}
 	for _, depth := range []string{"", "*/"} {
@@ -125,7 +125,12 @@ func literalFor(item string, folded Patterns, name string) string {
 			return escape(name[:at[1]]) + term.Mark(separator != "/", "*")
 		}
 	}
-	return term.Mark(matches(name), escape(name))
+	return term.Mark(!namesSection(item) && matches(name), escape(name))
+}
+
+// namesSection reports whether item ends in a separator, like db/ or db.*. It then stands for no key named db.
+func namesSection(item string) bool {
+	return strings.HasSuffix(strings.TrimRight(fold(item), "*"), "/")
 }
 
 // fold gives all spellings of a name the same letters and separators.
