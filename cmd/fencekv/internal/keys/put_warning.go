@@ -32,6 +32,7 @@ type typeChange struct {
 	before, now document.Type // before is Unknown if there was none, or it can't be told
 	bySchema    bool          // a schema has chosen the new one
 	confirmed   bool          // by the store, and not only by the text
+	wasUnread   bool          // the earlier value may have been a boolean, but a read of it might be audited
 }
 
 // warnOfType warns if programs may get the version at a revision with another type than the user expects. It
@@ -53,7 +54,7 @@ func (p *typedPut) warnOfType(ctx context.Context, a *cli.App, c *cli.Caller, re
 			cli.Notef(a, "%s despite --type, because a schema has chosen that, or the cluster's upgrade to 0.4.0 is not finalized\n", head)
 		}
 	case change.bySchema:
-	case change.now == document.String && p.spellsBoolean():
+	case change.now == document.String && (p.spellsBoolean() || change.wasUnread && slices.Contains(switchWords, p.word())):
 		cli.NoteLines(a, p.advice(a, head+", which programs may take for true whatever it says.", document.Boolean, change))
 	case change.before != document.Unknown && change.before != document.String && change.before != change.now:
 		cli.NoteLines(a, p.advice(a, head+", and was "+nameOf(change.before)+".", change.before, change))
@@ -101,25 +102,48 @@ func (p *typedPut) readChange(ctx context.Context, c *cli.Caller, revision uint6
 	kind, _ := document.ParseKind(versions[i].Kind)
 	change := typeChange{now: keyOf(versions[i], p.value.Data).Type(), confirmed: true}
 	change.bySchema = kind.Settled && kind.Type != document.Unknown
-	if i+1 < len(versions) && !versions[i+1].Deleted && kind.Type == document.Unknown {
-		change.before = p.readEarlierType(ctx, c, versions[i+1])
+	if i+1 == len(versions) || versions[i+1].Deleted || kind.Type != document.Unknown {
+		return change
+	}
+	switch earlier := versions[i+1]; {
+	case !p.needsValueOf(earlier):
+		change.before = keyOf(earlier, nil).Type()
+	case isUnaudited(ctx, c, p.value.Name):
+		change.before = p.readType(ctx, c, earlier)
+	default:
+		change.wasUnread = mayBeBoolean(earlier)
 	}
 	return change
 }
 
-// readEarlierType returns the type that programs got for a version. A read of its value may be audited, so it
-// reads only short JSON, a short value whose successor is nearly a number or boolean, and one that is as long as a
-// boolean and has become a string.
-func (p *typedPut) readEarlierType(ctx context.Context, c *cli.Caller, version wire.ValueMeta) document.Type {
+// needsValueOf reports whether only the value of an earlier version shows if a type was lost. That goes for short
+// JSON, a short value whose successor is nearly a number or boolean, and one that is as long as a boolean and has
+// become a string.
+func (p *typedPut) needsValueOf(version wire.ValueMeta) bool {
 	k := keyOf(version, nil)
 	withoutUnit := bytes.TrimRightFunc([]byte(p.word()), func(r rune) bool { return r < '0' || r > '9' })
 	isNearMiss := slices.Contains(switchWords, p.word()) || fits(document.Number, withoutUnit)
-	mayBeBoolean := version.Size == len("true") || version.Size == len("false")
-	mayBeLost := p.value.Type() == document.String && (isNearMiss || mayBeBoolean)
+	mayBeLost := p.value.Type() == document.String && (isNearMiss || mayBeBoolean(version))
 	isGuessed := !hasRecordedType(k) && k.ContentType == ""
-	if needsValue := k.HasJSONType() || isGuessed && mayBeLost; !needsValue || version.Size > maxGuessedBytes {
-		return k.Type()
+	return (k.HasJSONType() || isGuessed && mayBeLost) && version.Size <= maxGuessedBytes
+}
+
+func mayBeBoolean(version wire.ValueMeta) bool {
+	return version.Size == len("true") || version.Size == len("false")
+}
+
+// isUnaudited reports whether the node is known not to log reads of key. Otherwise the value may be a secret, and
+// its writer must not become its reader. Only the full status, which has a ServerID, names the audited prefixes.
+func isUnaudited(ctx context.Context, c *cli.Caller, key string) bool {
+	status, err := c.Client.Status(ctx)
+	if err != nil || status.ServerID == "" {
+		return false
 	}
+	return !slices.ContainsFunc(status.AuditReads, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+// readType reads the value of a version, and returns the type that programs got for it.
+func (p *typedPut) readType(ctx context.Context, c *cli.Caller, version wire.ValueMeta) document.Type {
 	earlier, err := c.Get(ctx, p.value.Name, client.AsOf(version.Revision))
 	if err != nil {
 		return document.Unknown
