@@ -90,6 +90,10 @@ var (
 		Name: "stated-types", Since: "0.4", Until: "0.4",
 		Result: "`diff` and `apply` don't guess that a file is an edited export. Only unchanged values in a file with nothing but text keep their types",
 	}
+	UntestedRollouts = &Case{
+		Name: "untested-rollouts", Until: "0.5",
+		Result: "`apply --rollout` undoes a change that earlier failures keep consumers from testing",
+	}
 	// JavaBatches is read by the Java client, in Compat.java.
 	JavaBatches = &Case{
 		Name: "java-batches", Since: "0.5", Until: "0.5",
@@ -105,6 +109,7 @@ func Cases() []*Case {
 		NullText, LastPrefix, CapitalNames, TemplateBytes, RenderTimeouts, RenderHangup, LockLeftovers,
 		LeasedHistory, RolloutTable, TLSHeading,
 		PutGuess, StatedTypes,
+		UntestedRollouts,
 		JavaBatches,
 	}
 }

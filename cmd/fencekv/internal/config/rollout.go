@@ -22,6 +22,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/compat"
 	"github.com/fencekv/fencekv/internal/state/history"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
 	"github.com/fencekv/fencekv/internal/text/document"
@@ -30,7 +31,9 @@ import (
 const rolloutHelp = `With --rollout, apply keeps the lock until all consumers work with the change,
 see fencekv rollout status. If one refuses it, or after Ctrl-C, apply writes the
 old values back with the same token and exits with 9. It also exits with 9 after
-fencekv rollout abort.
+fencekv rollout abort. In two cases it exits with 9 and undoes nothing: if this
+run has changed no keys, and if earlier failures keep consumers from testing the
+change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
 
 With --stages each,25%, one consumer of each service gets the change, then a
 quarter of all, and then the rest. A size can also be a number. Each stage has
@@ -337,7 +340,7 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", p.adviseUnchanged(ctx))
 		return cli.ExitStatus(wire.ExitRollout)
 	}
-	if errors.Is(failure, errUntested) {
+	if errors.Is(failure, errUntested) && !compat.UntestedRollouts.On() {
 		cli.Notef(p.app, "Nothing was undone, because the change may not be to blame. Its rollout is stuck.\n%s\n"+
 			"When the consumers work again, run the same apply to continue.\n", p.adviseUnchanged(ctx))
 		return cli.ExitStatus(wire.ExitRollout)
