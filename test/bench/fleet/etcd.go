@@ -54,6 +54,15 @@ func (s etcdStore) followConfig(ctx context.Context, i *instance) error {
 	for _, layer := range Layers(i.service) {
 		reads = append(reads, clientv3.OpGet(layer, clientv3.WithPrefix()))
 	}
+	// etcd is slow to catch up thousands of watches that begin at an earlier revision, so they come first.
+	var watches []clientv3.WatchChan
+	for _, layer := range Layers(i.service) {
+		watch := s.Watch(ctx, layer, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+		if created := <-watch; !created.Created {
+			return errors.Join(errors.New("a watch has not begun"), created.Err())
+		}
+		watches = append(watches, watch)
+	}
 	read, err := s.Txn(ctx).Then(reads...).Commit()
 	if err != nil {
 		return err
@@ -68,11 +77,13 @@ func (s etcdStore) followConfig(ctx context.Context, i *instance) error {
 	for _, kv := range read.Responses[0].GetResponseRange().Kvs {
 		use(kv.Key, kv.Value, kv.ModRevision)
 	}
-	for _, layer := range Layers(i.service) {
+	for _, watch := range watches {
 		go func() {
-			for response := range s.Watch(ctx, layer, clientv3.WithPrefix(), clientv3.WithRev(read.Header.Revision+1)) {
+			for response := range watch {
 				for _, event := range response.Events {
-					use(event.Kv.Key, event.Kv.Value, event.Kv.ModRevision)
+					if event.Kv.ModRevision > read.Header.Revision {
+						use(event.Kv.Key, event.Kv.Value, event.Kv.ModRevision)
+					}
 				}
 			}
 			cancel(errors.New("a watch has ended"))
