@@ -49,7 +49,7 @@ type Config struct {
 	Keys *keyfile.Keys
 
 	Backups    BackupPlan     // default: none
-	StorageLow uint64         // bytes of free space below which the node counts as full; 0 for never
+	StorageLow uint64         // bytes of free space below which the node counts as full; 0 for no mark
 	Settings   SettingsChange // of the whole cluster, made by this node whenever it leads
 
 	// For a store that this node founds.

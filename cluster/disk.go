@@ -77,7 +77,11 @@ func (g *diskGuard) checkGrowth(op fsm.Op) error {
 	if why == nil || !fsm.Grows(op) {
 		return nil
 	}
-	return &Error{Reason: StorageLow, RetryAfter: 5 * time.Second, Err: fmt.Errorf("%s; the mark is %d MiB", *why, g.mark>>20)}
+	text := *why
+	if g.mark > 0 {
+		text += fmt.Sprintf("; the mark is %d MiB", g.mark>>20)
+	}
+	return &Error{Reason: StorageLow, RetryAfter: 5 * time.Second, Err: errors.New(text)}
 }
 
 // noteRefusal notes that an append has failed.

@@ -4754,7 +4754,7 @@ components:
         requestWindowMs:
           type: integer
           format: int64
-          description: How long a request is remembered at the current rate of writes.
+          description: For how long the resend of a new request does not run again.
         requestLimit:
           type: integer
           format: int64

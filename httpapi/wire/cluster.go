@@ -54,7 +54,7 @@ type Status struct {
 	Floor         uint64   `json:"floor"` // tokens below this one are stale everywhere
 	Epoch         uint64   `json:"epoch"`
 	Horizon       uint64   `json:"horizon"`
-	RequestWindow int64    `json:"requestWindowMs"` // how long a request record is kept at the current rate of writes
+	RequestWindow int64    `json:"requestWindowMs"` // for how long the resend of a new request does not run again
 	ClockMs       int64    `json:"clockMs"`
 	Counts        Counts   `json:"counts"`
 	Settings      Settings `json:"settings"`

@@ -239,7 +239,10 @@ func writeReadyChecks(w io.Writer, s *cluster.Status, starting bool, failure err
 // writeReadyWarnings writes a line for each thing that can hurt clients although the node is ready.
 func writeReadyWarnings(w io.Writer, s *cluster.Status, certificates map[string]func() time.Time) {
 	result := map[bool]string{false: "pass", true: "warn"}
-	if s.FreeSpace > 0 || s.StorageLow {
+	switch {
+	case s.StorageLow && s.FreeSpace >= s.StorageMark+s.StorageMark/4: // so the mark is not the reason
+		fmt.Fprintln(w, "warn  disk-space: no space for the log")
+	case s.FreeSpace > 0 || s.StorageLow:
 		fmt.Fprintf(w, "%s  disk-space: %d MiB free\n", result[s.StorageLow], s.FreeSpace>>20)
 	}
 	for _, port := range slices.Sorted(maps.Keys(certificates)) {

@@ -198,7 +198,7 @@ func gauges() []gauge {
 		newGauge("request_records", "Request records kept.", func(s sample) float64 { return float64(s.counts.Requests) }),
 		newGauge("request_records_limit", "Most request records that can be kept.", func(s sample) float64 { return float64(s.state.RecordLimit()) }),
 		newGauge("request_hashes", "Requests whose record has gone before the end of their window.", func(s sample) float64 { return float64(s.state.RequestHashCount()) }),
-		newGauge("request_window_seconds", "How long a request record is kept at the current rate of writes.", func(s sample) float64 { return s.window }),
+		newGauge("request_window_seconds", "For how long the resend of a new request does not run again.", func(s sample) float64 { return s.window }),
 		newGauge("size_bytes", "Size of the store, as limited by size_limit_bytes.", func(s sample) float64 { return float64(s.counts.Bytes) }),
 		newGauge("size_limit_bytes", "Size at which the store refuses writes that make it grow (--max-size). Raise it or delete keys before size_bytes reaches 80 % of it.", func(s sample) float64 { return float64(s.state.Settings().MaxSize) }),
 		newGauge("raft_term", "Raft term.", func(s sample) float64 { return float64(s.term) }),

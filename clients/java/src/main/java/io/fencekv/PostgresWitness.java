@@ -48,6 +48,10 @@ final class PostgresWitness {
     if (trial == null || clock.monotonic() - trial.at() > REMEMBER_MILLIS) {
       trial = new Trial(tryOut(connection, greeting, pool), clock.monotonic());
       TRIALS.put(greeting.connection(), trial);
+      if (trial.result() == Sessions.UNKNOWN) {
+        Log.warn("can't rule out a pooler, because the pool had no second connection, or the "
+            + "first has a LISTEN. Behind a pooler, protect the tables with --per-transaction");
+      }
     }
     return trial.result();
   }
