@@ -101,9 +101,10 @@ type Client struct {
 	putting  map[traffic]*putTurns // of registrations, and of reports
 
 	// See traffic.
-	backoff    *patientBackoff
-	budget     connectionBudget
-	urgentHTTP *urgentRequests
+	backoff       *patientBackoff
+	budget        connectionBudget
+	patientBudget connectionBudget
+	urgentHTTP    *urgentRequests
 
 	census   atomic.Pointer[census] // nil before the first lock
 	counting chan struct{}          // holds a value while a call updates census
@@ -153,6 +154,7 @@ func New(cfg Config) (*Client, error) {
 	c.links = &links{client: c, to: make(map[target]*upgrade)}
 	c.reservedLinks = &links{client: c, to: make(map[target]*upgrade)}
 	c.endpoints = newEndpoints(cfg.Endpoints, c.trustedURL)
+	c.budget.size, c.patientBudget.size = budgetSize, patientBudgetSize
 	c.backoff, c.urgentHTTP = newPatientBackoff(c.endpoints), newUrgentRequests(&c.budget)
 	if isDefault {
 		c.dialer = newDialer(c.endpoints)

@@ -89,11 +89,15 @@ func (l *Lease) hedge(ctx context.Context, node target, conn *linkConn, sent tim
 			if busyUntil = conn.advancedTo(sent).Add(l.hedgeAfter()); now.Before(busyUntil) {
 				continue
 			}
+			if l.isOnlyBusy(node) {
+				busyUntil = now.Add(l.hedgeAfter())
+				continue
+			}
 			if due[next].IsZero() {
 				widenAt = now.Add(l.hedgeAfter())
 			}
 			start(next, now, func() error {
-				l.linksTo(next).replaceIfSilent(ctx, next)
+				l.linksTo(next).replaceIfSilent(ctx, next, l.traffic)
 				return l.renewAtNode(ctx, next)
 			})
 		}

@@ -24,6 +24,9 @@ type linkCall struct {
 	id        uint32
 	done      chan struct{} // gets one value, when the caller may continue
 
+	// lastDeadline replaces deadline if the link is not silent, because the node is then only busy. It may be zero.
+	lastDeadline time.Time
+
 	// Guarded by conn.mu.
 	received uint64 // conn.received when the call was sent
 	woken    bool

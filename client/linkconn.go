@@ -77,6 +77,7 @@ type linkConn struct {
 	quiet      int         // ping intervals since the last frame, while answers are due
 	idle       int         // ping intervals without a call
 	pinger     *time.Timer // runs checkSilence
+	pingerDue  time.Time
 	expirer    *time.Timer // runs expireCalls
 	expireAt   time.Time   // when expirer fires; zero if it doesn't
 }
@@ -100,6 +101,7 @@ func newLinkConn(frames *link.Conn, store string, tryTimeout time.Duration) (*li
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.pingerDue = time.Now().Add(pingInterval)
 	c.pinger, c.expirer = time.AfterFunc(pingInterval, c.checkSilence), time.AfterFunc(math.MaxInt64, c.expireCalls)
 	go c.readLoop()
 	return c, nil
@@ -249,6 +251,9 @@ func (c *linkConn) expireCalls() {
 	now := time.Now()
 	c.expireAt = time.Time{}
 	for _, call := range c.calls {
+		if !call.deadline.After(now) && call.received != c.received {
+			call.deadline = later(call.deadline, call.lastDeadline)
+		}
 		if !call.deadline.After(now) {
 			c.abandon(call, timeoutAt(call.deadline))
 		} else if !call.over {
@@ -262,7 +267,7 @@ func (c *linkConn) expireCalls() {
 func (c *linkConn) checkSilence() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unanswered > 0 {
+	if c.unanswered > 0 && !overslept(c.pingerDue) { // otherwise the response may be waiting to be read
 		c.quiet++
 	}
 	if len(c.calls) == 0 {
@@ -275,6 +280,7 @@ func (c *linkConn) checkSilence() {
 	if c.quiet == 2 { // the first interval may have been short
 		c.frames.Send(link.Frame{Kind: link.KindPing})
 	}
+	c.pingerDue = time.Now().Add(pingInterval)
 	c.pinger.Reset(pingInterval)
 }
 

@@ -45,6 +45,9 @@ func (l *links) send(ctx context.Context, op *Call, endpoint target, token strin
 		}
 		call := conn.spare.Get().(*linkCall)
 		*call = linkCall{conn: conn, done: call.done, deadline: deadline, traffic: op.traffic, answer: Answer{Sent: sent, endpoint: endpoint}}
+		if op.traffic.follows() && op.Wait == 0 {
+			call.lastDeadline = earlier(sent.Add(DefaultTimeout), op.deadline)
+		}
 		if err = call.sendCompact(ctx, op); errors.Is(err, errNotCompact) {
 			var request *http.Request
 			if request, err = l.client.request(ctx, op, endpoint.url, ""); err == nil {
@@ -71,32 +74,32 @@ func (l *links) connect(ctx context.Context, op *Call, endpoint target, token st
 	if op.traffic != ordinary && u.isDone() && u.conn != nil && u.conn.lostCall.Load() {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		if replacement := l.replaceIfSilent(ctx, endpoint); replacement != nil {
+		if replacement := l.replaceIfSilent(ctx, endpoint, op.traffic); replacement != nil {
 			u = replacement
 		}
 	}
-	return u.await(ctx, deadline, &l.client.budget)
+	return u.await(ctx, deadline, l.client.budgetOf(op.traffic))
 }
 
-// open begins to open a link to endpoint, unless there is one or a recent attempt. Only ordinary calls open several
-// at a time for free. The result is nil if the budget has no connection for another one.
+// open begins to open a link to endpoint, unless there is one or a recent attempt. The result is nil if that would
+// need the budget, and this is used up.
 func (l *links) open(endpoint target, token string, t traffic) *upgrade {
-	transport, budget := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint), &l.client.budget
+	transport, budget := l.client.dialer.transport(currentTransport(l.client.cfg.Transport), endpoint), l.client.budgetOf(t)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.to[endpoint]
-	price := free
+	var price payment
 	switch {
 	case old.isReusable(token, transport):
-		if !old.isSlow() || !l.spendOnReplacement() {
+		if !old.isSlow() || !l.spendOnReplacement(budget) {
 			return old
 		}
-		price = paid
-	case t != ordinary && (old == nil || !old.usesHTTP()) && budget.isOpening():
+		price = payment{budget: budget}
+	case (old == nil || !old.usesHTTP()) && l.isAdditional(endpoint, t):
 		if !budget.spend() {
 			return nil
 		}
-		price = unlessQuick
+		price = payment{budget: budget, unlessQuick: true}
 	}
 	u := startUpgrade(l.client, endpoint, token, transport, old, price)
 	if old != nil {
@@ -106,9 +109,22 @@ func (l *links) open(endpoint target, token string, t traffic) *upgrade {
 	return u
 }
 
-// spendOnReplacement takes a connection from the budget. The last one is for other targets, if there are any.
-func (l *links) spendOnReplacement() bool {
-	return l.client.budget.spendAbove(min(len(l.client.endpoints.all())-1, 1))
+// isAdditional reports whether a new link to endpoint is more than that traffic gets for free. Urgent calls open one
+// at a time, and following needs only one at all. It needs l.mu.
+func (l *links) isAdditional(endpoint target, t traffic) bool {
+	if t.follows() {
+		for other, u := range l.to {
+			if other != endpoint && u.isDone() && u.conn != nil && !u.isOver() {
+				return true
+			}
+		}
+	}
+	return t != ordinary && l.client.budget.isOpening()
+}
+
+// spendOnReplacement takes a connection from a budget. The last one is for other targets, if there are any.
+func (l *links) spendOnReplacement(budget *connectionBudget) bool {
+	return budget.spendAbove(min(len(l.client.endpoints.all())-1, 1))
 }
 
 // isRefused reports whether calls to endpoint use plain HTTP, because the last Upgrade has failed or is late.
@@ -137,16 +153,17 @@ func (l *links) current(endpoint target, token string) *linkConn {
 // replaceIfSilent opens another link to endpoint if the current one is silent. The connection may be lost, or a
 // load balancer may have led it to a frozen node. The old link stays in use until the new one works,
 // because the line may only be slow. The result is the link to use, or nil.
-func (l *links) replaceIfSilent(ctx context.Context, endpoint target) *upgrade {
+func (l *links) replaceIfSilent(ctx context.Context, endpoint target, t traffic) *upgrade {
+	budget := l.client.budgetOf(t)
 	l.mu.Lock()
 	old := l.to[endpoint]
 	if old == nil || !old.isDone() || old.conn == nil || !old.conn.isSilent() {
 		l.mu.Unlock()
 		return old
 	}
-	if time.Since(old.replacingSince) >= minSilence && l.spendOnReplacement() { // otherwise the callers share an attempt
+	if time.Since(old.replacingSince) >= minSilence && l.spendOnReplacement(budget) { // otherwise the callers share an attempt
 		old.replacingSince, old.replaced = time.Now(), make(chan struct{})
-		go l.replace(endpoint, old, old.replaced)
+		go l.replace(endpoint, old, payment{budget: budget}, old.replaced)
 	}
 	replaced := old.replaced
 	l.mu.Unlock()
@@ -161,9 +178,9 @@ func (l *links) replaceIfSilent(ctx context.Context, endpoint target) *upgrade {
 	return l.to[endpoint]
 }
 
-func (l *links) replace(endpoint target, old *upgrade, done chan<- struct{}) {
+func (l *links) replace(endpoint target, old *upgrade, price payment, done chan<- struct{}) {
 	defer close(done)
-	u := startUpgrade(l.client, endpoint, old.token, old.transport, nil, paid)
+	u := startUpgrade(l.client, endpoint, old.token, old.transport, nil, price)
 	for !u.isDone() && old.conn.isSilent() && time.Now().Before(u.slowAt) {
 		select {
 		case <-u.done:

@@ -53,6 +53,7 @@ type Registration struct {
 	prompt  bool          // the next put skips the backoff
 	running bool          // there is a goroutine in run
 	putting bool          // it waits for the store
+	putAt   time.Time     // since when
 	err     error         // of the last put
 	doubt   *doubtfulPut  // the last one since a success; may be nil
 }
@@ -63,6 +64,8 @@ type pace struct {
 	// horizon is the longest time for which it trusts a renewal. It renews after a third of that, and
 	// puts the key again at the end.
 	horizon time.Duration
+	// minPut is the least time that a put gets.
+	minPut time.Duration
 	// maxFault is the longest pause after a put that the store has not decided on.
 	maxFault time.Duration
 	// The pauses after a lasting refusal grow from the first to the second.
@@ -71,11 +74,14 @@ type pace struct {
 
 var (
 	registrationPace = pace{
-		traffic: urgent, horizon: 4500 * time.Millisecond, maxFault: 300 * time.Millisecond,
+		traffic: urgent, horizon: 4500 * time.Millisecond, minPut: time.Second, maxFault: 300 * time.Millisecond,
 		minRefused: 2 * time.Second, maxRefused: 30 * time.Second,
 	}
 	// No request depends on a report, and many programs have no right to one. So it takes its time.
-	reportPace = pace{traffic: patient, horizon: DefaultTTL, maxFault: maxPatientPause, minRefused: 30 * time.Second, maxRefused: 5 * time.Minute}
+	reportPace = pace{
+		traffic: patient, horizon: DefaultTTL, minPut: DefaultTimeout, maxFault: maxPatientPause,
+		minRefused: 30 * time.Second, maxRefused: 5 * time.Minute,
+	}
 )
 
 // doubtfulPut is a put that may have taken effect, or still may.
@@ -212,10 +218,10 @@ func (r *Registration) release(ctx context.Context, lease *Lease) error {
 
 // flush waits until the newest value is listed, but not while puts fail.
 func (r *Registration) flush(ctx context.Context) {
-	_ = r.await(ctx, func() bool { return !r.needsPut() || r.err != nil }) // the caller continues in any case
+	_ = r.await(ctx, func() bool { return !r.needsPut() || r.err != nil || r.isCutOffLocked() }) // the caller continues in any case
 }
 
-// isCutOff reports whether the last put has not reached the store.
+// isCutOff reports whether the last put has not reached the store, or has been trying for seconds.
 func (r *Registration) isCutOff() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -260,7 +266,9 @@ func (r *Registration) await(ctx context.Context, done func() bool) error {
 
 // The callers of the methods below hold r.mu.
 
-func (r *Registration) isCutOffLocked() bool { return r.err != nil && !isRefusal(r.err) }
+func (r *Registration) isCutOffLocked() bool {
+	return r.err != nil && !isRefusal(r.err) || r.putting && time.Since(r.putAt) >= closePatience && r.client.backoff.allSilent()
+}
 
 func (r *Registration) isListed() bool {
 	return r.stored == r.value && r.lease != nil && r.lease.ctx.Err() == nil

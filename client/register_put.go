@@ -15,7 +15,7 @@ func (r *Registration) run() {
 	retries := newPutRetries(r.pace)
 	for r.hasWork() {
 		var value *[]byte
-		err := r.client.putting[r.pace.traffic].do(r.open, max(r.pace.horizon/5, time.Second), func(patience time.Duration) (err error) {
+		err := r.client.putting[r.pace.traffic].do(r.open, r.pace.minPut, func(patience time.Duration) (err error) {
 			value, err = r.putNewest(patience)
 			return err
 		})
@@ -54,6 +54,7 @@ func (r *Registration) putNewest(patience time.Duration) (value *[]byte, err err
 	r.edit(func() {
 		if err = context.Cause(r.open); err == nil {
 			value, r.stored, r.putting = r.value, nil, true
+			r.putAt = time.Now()
 		}
 		if r.prompt {
 			kind, r.prompt = prompt, false
@@ -88,7 +89,7 @@ func (r *Registration) put(request wire.Acquire, kind traffic, patience time.Dur
 	ctx, cancel := context.WithTimeout(withTraffic(context.Background(), kind), patience)
 	defer cancel()
 	defer context.AfterFunc(r.open, func() {
-		if kind == patient && r.client.backoff.allSilent() { // the farewell must not wait for the backoff
+		if kind.follows() && r.client.backoff.allSilent() { // the farewell must not wait for the backoff
 			cancel()
 		}
 	})()

@@ -53,6 +53,7 @@ func (r *renewer) add(l *Lease) {
 	r.leases[l] = struct{}{}
 	if l.traffic == urgent {
 		r.urgent++
+		r.wakeBy(time.Now().Add(clockCheckInterval))
 	}
 	r.queue.add(l, l.rest())
 	r.wakeIfDue()
@@ -102,6 +103,9 @@ func (r *renewer) run(c *Client) {
 	}
 	r.startOverdue()
 	r.wakeAt = r.checked.Add(clockCheckInterval)
+	if r.urgent == 0 && len(r.overdue) == 0 { // no work must stop for a report, and a fleet has thousands
+		r.wakeAt = r.checked.Add(maxPatientPause)
+	}
 	r.timer.Reset(time.Until(r.wakeAt))
 	r.wakeIfDue()
 }
@@ -134,9 +138,15 @@ func (r *renewer) finish(l *Lease, pause time.Duration) {
 
 // wakeIfDue sets the timer for the next renewal.
 func (r *renewer) wakeIfDue() {
-	if len(r.queue) > 0 && r.queue[0].due.Before(r.wakeAt) {
-		r.wakeAt = r.queue[0].due
-		r.timer.Reset(time.Until(r.wakeAt))
+	if len(r.queue) > 0 {
+		r.wakeBy(r.queue[0].due)
+	}
+}
+
+func (r *renewer) wakeBy(t time.Time) {
+	if t.Before(r.wakeAt) {
+		r.wakeAt = t
+		r.timer.Reset(time.Until(t))
 	}
 }
 

@@ -47,3 +47,13 @@ func (l *Lease) untilLastCallLocked() time.Duration {
 	}
 	return reportLastCalls[l.lastCalls] - l.elapsed(time.Now())
 }
+
+// isOnlyBusy reports whether a report needs no copy, because its node has sent something since. In an election or
+// without a leader, that node refuses the renewal by itself.
+func (l *Lease) isOnlyBusy(node target) bool {
+	if l.traffic != patient {
+		return false
+	}
+	conn := l.client.links.current(node, l.client.AuthToken())
+	return conn != nil && !conn.isSilent()
+}

@@ -74,7 +74,7 @@ func (b *patientBackoff) noteSilence(t target, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.remove(t) && errors.Is(err, context.DeadlineExceeded) { // its handshake may still end during the pause
-		b.until = time.Now().Add(b.jittered)
+		b.until = later(b.until, time.Now().Add(b.jittered))
 	}
 	b.silent = append(b.silent, silentTarget{t, unanswered})
 	b.active.Store(true)
@@ -100,6 +100,14 @@ func (b *patientBackoff) noteResponse(t target, served bool) {
 	}
 	b.responded()
 	b.quiet, b.responded = context.WithCancel(context.Background())
+}
+
+// noteOverload notes that a node has dropped a handshake after a long wait. At the usual pace, a large fleet would
+// send more of them than the nodes can serve.
+func (b *patientBackoff) noteOverload() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.until = time.Now().Add(maxPatientPause + rand.N(maxPatientPause))
 }
 
 // allSilent reports whether no target is known to respond.
@@ -155,4 +163,11 @@ func (b *patientBackoff) remove(t target) (found bool) {
 		b.silent = slices.Delete(b.silent, i, i+1)
 	}
 	return i >= 0
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }

@@ -8,8 +8,10 @@ import (
 
 const (
 	// budgetSize is enough for one failover behind a load balancer: both links, and each once more.
-	budgetSize   = 4
-	budgetRefill = 15 * time.Second // for one connection
+	budgetSize = 4
+	// patientBudgetSize lets a follower pass two frozen nodes.
+	patientBudgetSize = 2
+	budgetRefill      = 15 * time.Second // for one connection
 
 	// slowAfter is how long a handshake may take, or urgent requests get no response, before a target counts as slow.
 	slowAfter = time.Second
@@ -21,11 +23,21 @@ var errSlow = errors.New("the client still waits for a node that is slow")
 
 // connectionBudget limits the connections that a client opens because another one is slow, or slow to open. The
 // node may be overloaded, and a handshake costs it more than many calls. Connections that are refused or break cost
-// nothing. The zero value is full, and nil has no limit.
+// nothing. A nil budget has no limit.
 type connectionBudget struct {
+	size int
+
 	mu      sync.Mutex // guards the fields below
 	fullAt  time.Time
 	opening map[*upgrade]struct{}
+}
+
+// budgetOf returns the budget for the links of a kind of traffic. Locks don't share theirs with following.
+func (c *Client) budgetOf(t traffic) *connectionBudget {
+	if t.follows() {
+		return &c.patientBudget
+	}
+	return &c.budget
 }
 
 // spend reports whether the budget has a connection, and counts it.
@@ -39,7 +51,7 @@ func (b *connectionBudget) spendAbove(left int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	missing := max(time.Until(b.fullAt), 0) + budgetRefill
-	if missing > time.Duration(budgetSize-left)*budgetRefill {
+	if missing > time.Duration(b.size-left)*budgetRefill {
 		return false
 	}
 	b.fullAt = time.Now().Add(missing)

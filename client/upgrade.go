@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -55,14 +56,11 @@ type upgrade struct {
 	retryAt time.Time // with errUseHTTP
 }
 
-// payment says what an attempt has cost the budget. One that reaches no server is always refunded.
-type payment int
-
-const (
-	free payment = iota
-	paid
-	unlessQuick // it is also refunded if it ends before slowAfter
-)
+// payment is what an attempt has cost. It is refunded if the attempt reaches no server.
+type payment struct {
+	budget      *connectionBudget // nil if it was free
+	unlessQuick bool              // it is also refunded if it ends before slowAfter
+}
 
 // startUpgrade begins an attempt that follows last, which may be nil. It doesn't depend on any one caller's context.
 func startUpgrade(c *Client, endpoint target, token string, transport *http.Transport, last *upgrade, price payment) *upgrade {
@@ -80,10 +78,15 @@ func startUpgrade(c *Client, endpoint target, token string, transport *http.Tran
 	opened := c.budget.noteOpening(u)
 	go func() {
 		u.run(ctx, c, endpoint)
+		abandoned := ctx.Err() != nil
 		u.cancel()
 		opened()
-		if price != free && !u.reached.Load() || price == unlessQuick && time.Since(u.began) < slowAfter {
-			c.budget.refund()
+		quick := time.Since(u.began) < slowAfter
+		if price.budget != nil && (!u.reached.Load() || price.unlessQuick && quick) {
+			price.budget.refund()
+		}
+		if u.conn == nil && u.reached.Load() && !quick && !u.background.Load() && !abandoned {
+			c.backoff.noteOverload()
 		}
 		close(u.done)
 	}()
@@ -99,13 +102,15 @@ func (u *upgrade) run(ctx context.Context, c *Client, endpoint target) {
 	})
 	defer unreached.Stop()
 	var conn net.Conn
+	var handshake time.Duration // if that was slow, so is the rest, and no proxy is to blame
 	var late *time.Timer
 	var keepOpen func() bool
 	traced := httptrace.WithClientTrace(u.route.Track(ctx), &httptrace.ClientTrace{
 		TLSHandshakeStart: func() { u.reached.Store(true) },
 		GotConn: func(info httptrace.GotConnInfo) {
 			u.reached.Store(true)
-			conn, late = info.Conn, time.AfterFunc(upgradeTimeout, func() { close(u.late) })
+			handshake = time.Since(u.began)
+			conn, late = info.Conn, time.AfterFunc(max(upgradeTimeout, 4*handshake), func() { close(u.late) })
 			keepOpen = context.AfterFunc(ctx, func() { _ = info.Conn.Close() })
 		},
 	})
@@ -130,7 +135,7 @@ func (u *upgrade) run(ctx context.Context, c *Client, endpoint target) {
 	switch {
 	case err != nil:
 	case response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") == link.Protocol:
-		frames := link.NewConn(conn, bufio.NewReaderSize(response.Body, linkReadSize))
+		frames := link.NewConn(conn, &growingReader{from: response.Body})
 		if u.conn, err = newLinkConn(frames, response.Header.Get(wire.HeaderStore), c.cfg.tryTimeout()); err == nil {
 			keepOpen()
 			if time.Since(u.began) >= slowAfter { // otherwise the node is not short of time for handshakes
@@ -145,6 +150,10 @@ func (u *upgrade) run(ctx context.Context, c *Client, endpoint target) {
 		if response.StatusCode < http.StatusInternalServerError && response.StatusCode != http.StatusTooManyRequests {
 			pause = retryRefusedUpgrade
 		}
+	}
+	if pause == retryFailedUpgrade && handshake >= c.cfg.tryTimeout() { // plain HTTP would only add handshakes
+		u.err = connectionError(err, &u.route, false)
+		return
 	}
 	slog.Debug("fencekv: falling back to plain HTTP, which is slower", "endpoint", endpoint.url, "reason", err)
 	u.err, u.retryAt = errUseHTTP, time.Now().Add(pause)
@@ -226,4 +235,18 @@ func (u *upgrade) retire() {
 	if u.conn != nil {
 		u.conn.retire()
 	}
+}
+
+// growingReader gets a buffer of linkReadSize once a read has found more than it could take. Most links never do.
+type growingReader struct {
+	from  io.Reader
+	grown bool
+}
+
+func (r *growingReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if !r.grown && n == len(p) && n > 1<<10 {
+		r.from, r.grown = bufio.NewReaderSize(r.from, linkReadSize), true
+	}
+	return n, err
 }
