@@ -200,3 +200,33 @@ func TestConfigAtNodeWhoseLinksLackIt(t *testing.T) {
 		}
 	})
 }
+
+// If this fails, a change that keeps a node busy for seconds makes its fleet send every report again, to other nodes.
+func TestReportWaitsForBusyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var puts, links atomic.Int64
+		busy := func(r *http.Request) (*http.Response, error) {
+			if strings.HasPrefix(r.URL.Path, wire.RouteAcquire) {
+				puts.Add(1)
+				select {
+				case <-time.After(4 * time.Second):
+				case <-r.Context().Done():
+				}
+			}
+			return answer(http.StatusOK, wire.Granted{LeaseID: "lease", TTLMs: 15_000, RemainingMs: 15_000}), nil
+		}
+		nodes := &network{nodes: map[string]node{"n1": busy, "n2": busy}}
+		c := (&network{}).newClient(t, "n1", "n2")
+		c.DialLinks(func(string) (net.Conn, error) {
+			links.Add(1)
+			return acceptLink(t, nodes.serveLink), nil
+		})
+		reporter := c.NewReporter(client.ReporterOptions{Prefixes: []string{"web/"}})
+		defer reporter.Close()
+		reporter.Healthy(&client.Tree{Revision: 1})
+		<-time.After(12 * time.Second)
+		if puts.Load() != 1 || links.Load() != 1 {
+			t.Errorf("%d puts over %d links, want one of each", puts.Load(), links.Load())
+		}
+	})
+}
