@@ -251,8 +251,8 @@ func (c *linkConn) expireCalls() {
 	now := time.Now()
 	c.expireAt = time.Time{}
 	for _, call := range c.calls {
-		if !call.deadline.After(now) && call.received != c.received {
-			call.deadline = later(call.deadline, call.lastDeadline)
+		if !call.deadline.After(now) && call.received != c.received && call.lastDeadline.After(now) {
+			call.deadline = call.lastDeadline
 		}
 		if !call.deadline.After(now) {
 			c.abandon(call, timeoutAt(call.deadline))
