@@ -26,6 +26,7 @@ type patientBackoff struct {
 	pause     time.Duration  // the last one, without jitter; 0 after a success
 	jittered  time.Duration
 	until     time.Time // when that ends
+	droppedAt time.Time // see noteOverload
 	quiet     context.Context
 	responded context.CancelFunc // ends quiet when a silent target responds
 }
@@ -102,12 +103,15 @@ func (b *patientBackoff) noteResponse(t target, served bool) {
 	b.quiet, b.responded = context.WithCancel(context.Background())
 }
 
-// noteOverload notes that a node has dropped a handshake after a long wait. At the usual pace, a large fleet would
-// send more of them than the nodes can serve.
+// noteOverload notes that a node has dropped a handshake after a long wait. If that keeps happening, a large fleet
+// sends more of them than the nodes can serve.
 func (b *patientBackoff) noteOverload() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.until = time.Now().Add(maxPatientPause + rand.N(maxPatientPause))
+	if time.Since(b.droppedAt) < maxLinger {
+		b.until = time.Now().Add(maxPatientPause + rand.N(maxPatientPause))
+	}
+	b.droppedAt = time.Now()
 }
 
 // allSilent reports whether no target is known to respond.
