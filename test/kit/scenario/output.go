@@ -1,0 +1,152 @@
+package scenario
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
+)
+
+// unprinted has the fields that say nothing about the judgement. All others are printed unless they are zero, so a
+// new field of a response shows without a change here.
+var unprinted = []string{
+	"At", "Author", "Holder", "Token", "Recorded", "Previous", "Changes", "Sizes", "Through", "Services",
+	"StartedMs", "Prefixes", "Failed", "Tried", "Running", "RunningHeld", "ConsumerReport.Stages",
+}
+
+func (w *world) print(words ...string) {
+	words = slices.DeleteFunc(words, func(word string) bool { return word == "" })
+	fmt.Fprintln(w.out, ">", strings.Join(words, " "))
+}
+
+// viewer may read only the prefixes of --reads, if that is given.
+func viewer(s *step) func(key string) bool {
+	reads := s.takeList("reads")
+	return func(key string) bool {
+		return len(reads) == 0 || slices.ContainsFunc(reads, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	}
+}
+
+func (w *world) printStatus(s *step) {
+	prefix := w.firstArg(s)
+	status := rollouts.Collect(w.s).Status(prefix, viewer(s))
+	status.HeldBy = rollouts.HeldBy(w.s, prefix)
+	w.print(status.State+":", w.fields(status.Counts), w.fields(*status, "State", "Counts", "Prefix", "Revision", "Consumers", "Rollout", "Change", "Causes"))
+	if r := status.Rollout; r != nil {
+		w.print("rollout", w.nameOf(r.Revision), r.Phase, w.fields(*r, "Prefix", "Phase", "Revision"))
+	}
+	if c := status.Change; c != nil {
+		if more := w.fields(*c, "State", "Revision", "Rollout"); more != "" || c.State != status.State {
+			w.print("change", w.nameOf(c.Revision), c.State, more)
+		}
+	}
+	for _, c := range status.Consumers {
+		w.print(c.Name, c.State, "with", w.nameOf(c.Revision), w.fields(c, "Name", "State", "Revision"))
+	}
+	w.printCauses(status.Causes)
+}
+
+func (w *world) printCauses(causes []wire.Cause) {
+	for _, c := range causes {
+		var suspects []string
+		for _, s := range c.Suspects {
+			suspects = append(suspects, w.nameOf(s.Revision))
+		}
+		w.print("cause of", c.First.Name+":", fmt.Sprint("suspects=", suspects), w.fields(c, "First", "Suspects", "Prefix"))
+	}
+}
+
+func (w *world) printStages(s *step) {
+	w.print("stage:", w.fields(*rollouts.Collect(w.s).Progress(w.firstArg(s))))
+}
+
+func (w *world) printTrees(s *step) {
+	trees, causes := rollouts.Trees(w.s, viewer(s))
+	for _, t := range trees {
+		w.print(t.Prefix, t.State+":", w.fields(t.Counts), w.fields(t, "Prefix", "State", "Revision", "Counts", "Change", "Refusal"))
+	}
+	w.printCauses(causes)
+}
+
+func (w *world) printKeys(s *step) {
+	with, _ := s.take("with")
+	for _, name := range s.args {
+		p := w.start(name)
+		a := w.admission(p, with)
+		values := map[string]string{}
+		for _, layer := range p.layers {
+			for e := range w.s.Entries(layer, "") {
+				if v, _ := w.s.TreeValueAt(e, a.Revision); v != nil && !v.Deleted {
+					values[e.Key] = e.Key + "=" + string(v.Data)
+				}
+			}
+		}
+		for _, c := range a.Previous {
+			delete(values, c.Key)
+			if c.New != nil {
+				values[c.Key] = c.Key + "=" + string(c.New.Data)
+			}
+		}
+		w.print(name+":", strings.Join(slices.Sorted(maps.Values(values)), " "), w.fields(*a, "Previous", "Revision", "Records"))
+	}
+}
+
+// nameOf returns the name of the last revision up to one that has a name.
+func (w *world) nameOf(revision uint64) string {
+	var last uint64
+	for named := range w.names {
+		if named <= revision {
+			last = max(last, named)
+		}
+	}
+	if last == 0 {
+		return "nothing"
+	}
+	return w.names[last]
+}
+
+// fields returns those of a struct as words.
+func (w *world) fields(of any, except ...string) string {
+	var words []string
+	v := reflect.ValueOf(of)
+	for i := range v.NumField() {
+		field, value := v.Type().Field(i), v.Field(i)
+		name := strings.ToLower(field.Name[:1]) + field.Name[1:]
+		isLeftOut := slices.Contains(except, field.Name) || slices.Contains(unprinted, field.Name) || slices.Contains(unprinted, v.Type().Name()+"."+field.Name)
+		switch {
+		case isLeftOut || !field.IsExported() || value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0:
+		case field.Anonymous:
+			words = append(words, w.fields(value.Interface(), except...))
+		case value.Kind() == reflect.Bool:
+			words = append(words, name)
+		default:
+			words = append(words, name+"="+w.format(value))
+		}
+	}
+	return strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
+}
+
+// format takes each uint64 for a revision. Counts are signed.
+func (w *world) format(v reflect.Value) string {
+	switch v = reflect.Indirect(v); v.Kind() {
+	case reflect.Uint64:
+		return w.nameOf(v.Uint())
+	case reflect.Struct:
+		return "(" + w.fields(v.Interface()) + ")"
+	case reflect.Slice:
+		var items []string
+		for i := range v.Len() {
+			items = append(items, w.format(v.Index(i)))
+		}
+		return fmt.Sprint(items)
+	}
+	text := fmt.Sprint(v)
+	if strings.Contains(text, " ") {
+		return fmt.Sprintf("%q", text)
+	}
+	return text
+}
