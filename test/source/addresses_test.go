@@ -21,6 +21,8 @@ var forwarded = map[string]string{
 	"docs/openapi.md":    "the OpenAPI descriptions of 0.2.0 to 0.4.0",
 	"docs/python.md":     "the Python packages of 0.2.0 to 0.4.0",
 	"docs/templates.md":  "the help of render in 0.3.0 and 0.4.0",
+
+	"docs/how-to/change-configuration.md": "the manual of 0.6.0",
 }
 
 // releasedAlerts are the alerts whose runbook_url a release has. Their pages stay if the rules go.

@@ -33,10 +33,10 @@ var guides = map[string]guide{
 	"develop/lock":            {},
 	"develop/publish":         {hasGo: true, edits: []string{"-p /tmp/", "-p ", "file:///tmp/", "file://$PWD/"}},
 	"operate/recover":         {edits: []string{"NAME --data DIR", "n1 --data n1"}},
-	"configure/rollouts": {
+	"configure/exec-render": {
 		tools: []string{"curl", "nginx"},
 		edits: []string{"/var/cache/", "", "/etc/nginx/", "", "localhost:8080", "localhost:8730"},
-		tour:  "Try a rollout",
+		tour:  "Try it",
 	},
 	"configure/templates":     {},
 	"setup/tls":               {tools: []string{"openssl"}, edits: []string{"IP:10.0.0.1", "IP:127.0.0.1"}, until: "Renew"},

@@ -16,7 +16,6 @@ import (
 func TestHowTo(t *testing.T) {
 	for name, tools := range map[string][]string{
 		"cron": nil, "task-queue": {"jq"}, "leader-election": nil,
-		"change-configuration": {"nginx", "curl"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -26,6 +25,13 @@ func TestHowTo(t *testing.T) {
 			followText(t, text+deaths[name], "")
 		})
 	}
+}
+
+// If TestRolloutsPage fails, a bad change stays in the store, or a paused pipeline undoes a hotfix.
+func TestRolloutsPage(t *testing.T) {
+	t.Parallel()
+	needTools(t, "nginx", "curl")
+	followPage(t, "configure/rollouts", "")
 }
 
 // deaths continues recipes with a holder that is killed.

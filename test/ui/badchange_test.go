@@ -22,12 +22,12 @@ import (
 // docs/how-to/bad-change.md says. The test of that page in test/system uses the commands instead.
 func TestBadChangePage(t *testing.T) {
 	t.Parallel()
-	guide, sh := readGuide(t, "bad-change"), startShell(t)
+	guide, sh := readGuide(t, "how-to/bad-change"), startShell(t)
 	free, err := local.FreeAddresses(3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh("cat >nginx.tmpl <<'END'\n" + page.Blocks(readGuide(t, "change-configuration"))[0].Text + "END")
+	sh("cat >nginx.tmpl <<'END'\n" + page.Blocks(readGuide(t, "configure/rollouts"))[0].Text + "END")
 	sh(fmt.Sprintf(`. "$TREE/test/system/testdata/shop.sh" "$TREE" %s %s`, strings.Join(free, " "), harness.Steady))
 	sh(page.Code(guide, "sh")[0])
 	p := open(t, "http://"+free[0]+"/ui/")
@@ -71,7 +71,7 @@ func TestBadChangePage(t *testing.T) {
 
 func readGuide(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("docs/how-to/" + name + ".md")
+	text, err := os.ReadFile("docs/" + name + ".md")
 	if err != nil {
 		t.Fatal(err)
 	}
