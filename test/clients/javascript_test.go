@@ -75,7 +75,8 @@ func newNodeProject(t *testing.T) nodeProject {
 		}
 	}
 
-	blocks := regexp.MustCompile("(?s)```js\n(.*?)```\n(?:```text\n(.*?)```)?").FindAllStringSubmatch(p.read("docs/develop/javascript.md"), -1)
+	pages := p.read("docs/develop/javascript.md") + p.read("docs/reference/follow.md")
+	blocks := regexp.MustCompile("(?s)```js\n(.*?)```\n(?:```text\n(.*?)```)?").FindAllStringSubmatch(pages, -1)
 	for i, block := range blocks[1:] {
 		p.write(fmt.Sprintf("examples/%d.js", i+1), blocks[0][1]+block[1])
 		p.write(fmt.Sprintf("examples/%d.js.out", i+1), block[2])
