@@ -146,6 +146,12 @@ func (w *world) send(p *process, overrides string) {
 	p.lease = w.acquire(p.principal, &fsm.Acquire{Resource: p.key, Holder: sent.Name, Put: put, Replace: true})
 }
 
+func (w *world) mute(s *step) {
+	for _, name := range s.args {
+		w.forget(w.start(name).lease)
+	}
+}
+
 // farewells has the reasons with which processes delete their reports.
 var farewells = map[string]string{"stop": wire.ConsumerStopped, "fail": "the consumer has failed"}
 

@@ -95,6 +95,15 @@ func (w *world) printKeys(s *step) {
 	}
 }
 
+func (w *world) printStanding(s *step) {
+	for _, name := range s.args {
+		p := w.start(name)
+		standing := rollouts.StandingOf(w.s, p.layers[0], p.key)
+		dependsOn := strings.ReplaceAll(fmt.Sprint(standing.DependsOn), p.key, "report")
+		w.print(name+":", fmt.Sprint("excluded=", len(standing.Excluded)), "dependsOn="+dependsOn)
+	}
+}
+
 // nameOf returns the name of the last revision up to one that has a name.
 func (w *world) nameOf(revision uint64) string {
 	var last uint64
@@ -116,7 +125,10 @@ func (w *world) fields(of any, except ...string) string {
 	for i := range v.NumField() {
 		field, value := v.Type().Field(i), v.Field(i)
 		name := strings.ToLower(field.Name[:1]) + field.Name[1:]
-		isLeftOut := slices.Contains(except, field.Name) || slices.Contains(unprinted, field.Name) || slices.Contains(unprinted, v.Type().Name()+"."+field.Name)
+		isIn := func(names []string) bool {
+			return slices.Contains(names, field.Name) || slices.Contains(names, v.Type().Name()+"."+field.Name)
+		}
+		isLeftOut := (isIn(except) || isIn(unprinted)) && !isIn(w.shown)
 		switch {
 		case isLeftOut || !field.IsExported() || value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0:
 		case field.Anonymous:
@@ -137,6 +149,8 @@ func (w *world) format(v reflect.Value) string {
 		return w.nameOf(v.Uint())
 	case reflect.Struct:
 		return "(" + w.fields(v.Interface()) + ")"
+	case reflect.Map: // its keys are opaque
+		return fmt.Sprint(v.Len())
 	case reflect.Slice:
 		var items []string
 		for i := range v.Len() {

@@ -23,6 +23,7 @@
 //	crash NAME ...                 reports a refusal and exits, as exec does if its program ends
 //	fail NAME ...                  deletes its report, and says that it has failed
 //	kill NAME ...                  its report expires 10 to 15 s later
+//	mute NAME ...                  the same, but it keeps running, and may report again
 //
 //	rollout PREFIX KEY=VALUE ...   a pipeline writes a change. Flag: --stages=each,50%. JSON overrides the record
 //	admit PREFIX                   it admits the consumers that the open stage lacks
@@ -35,6 +36,9 @@
 //	stages PREFIX                  prints the progress of the stages
 //	trees                          prints the list of all trees. It has the same flag
 //	keys NAME ...                  prints the values that stages admit a process to. Flag: --with=CHANGE
+//	standing NAME ...              prints what that depends on
+//
+// These steps leave out some fields. To see them, add a flag such as --show=Author,Cause.Prefix.
 //
 // The first value of a change is its name, and "NAME: STEP" names the revision of any step. Output has these names
 // in place of revisions, and JSON may have $NAME. JSON has no spaces.
@@ -127,6 +131,7 @@ var verbs = map[string]func(*world, *step){
 	"rollout": (*world).beginRollout, "admit": (*world).admit, "next": (*world).openNextStage, "record": (*world).changeRecord,
 	"finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
+	"standing": (*world).printStanding, "mute": (*world).mute,
 }
 
 func (w *world) runLine(line string) {
@@ -158,6 +163,7 @@ func (w *world) runStep(s *step) {
 	if s.verb != "wait" {
 		w.pass(StepTime)
 	}
+	w.shown = s.takeList("show")
 	run(w, s)
 	if len(s.flags) > 0 {
 		w.failf("%s has no flags %v", s.verb, s.flags)

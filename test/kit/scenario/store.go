@@ -24,9 +24,10 @@ const admin = "admin"
 
 // world is the store of one scenario, with those who use it.
 type world struct {
-	t    *testing.T
-	out  io.Writer
-	line string // that is running
+	t     *testing.T
+	out   io.Writer
+	line  string   // that is running
+	shown []string // the fields of --show in the running step
 
 	s, backup *fsm.State
 	began     time.Time
