@@ -58,7 +58,7 @@ func terraformDiffCommand(a *cli.App) *cobra.Command {
 		Use:   "diff NAME VERSION [VERSION]",
 		Short: "Show how two versions of a state differ",
 		Long: `Show how two versions of a state differ. If you give only one version, it is
-compared with the newest. The output can contain secrets.`,
+compared with the newest. The output can contain passwords.`,
 		Example: "  fencekv terraform diff shop/prod v1",
 		Args:    cobra.RangeArgs(2, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -13,11 +13,12 @@ import (
 const commandsIntro = `# Command reference
 
 This page has the help of every command. [Command line](cli.md) explains what they have in
-common. The [global flags](#global-flags) and [exit codes](#exit-codes) apply to all of them.`
+common. The [global flags](#global-flags) and [exit codes](errors.md#exit-codes) apply to all.`
 
 // CommandsPage returns the help of all commands as Markdown, for the manual.
 func CommandsPage(root *cobra.Command) string {
 	index := "| group | commands |\n|---|---|"
+	shared := sharedFlagsOf(root)
 	var details []string
 	for _, group := range CommandGroups {
 		var links []string
@@ -25,11 +26,15 @@ func CommandsPage(root *cobra.Command) string {
 		for name := range strings.FieldsSeq(group.Commands) {
 			cmd := Subcommand(root, name)
 			links = append(links, linkTo(cmd))
-			cli.Walk(cmd, func(cmd *cobra.Command) { details = append(details, commandBlocks(cmd)...) })
+			cli.Walk(cmd, func(cmd *cobra.Command) { details = append(details, commandBlocks(cmd, shared)...) })
 		}
 		index += tableRow(group.title, strings.Join(links, ", "))
 	}
-	blocks := []string{commandsIntro, index, "## Global flags", flagTable(flagsOf(root)), "## Exit codes", codeBlock(exitCodes)}
+	blocks := []string{
+		commandsIntro, index,
+		"## Global flags", flagTable(flagsOf(root)),
+		"## Shared flags", "A command has only those that it lists.", flagTable(shared.sorted()),
+	}
 	return strings.Join(append(blocks, details...), "\n\n") + "\n"
 }
 
@@ -50,7 +55,7 @@ func SettingsPage(serve *cobra.Command, variableOf func(flag string) string) str
 }
 
 // commandBlocks returns the heading, paragraphs and tables that describe one command.
-func commandBlocks(cmd *cobra.Command) []string {
+func commandBlocks(cmd *cobra.Command, shared sharedFlags) []string {
 	blocks := []string{"### " + cmd.CommandPath(), codeBlock(synopsis(cmd))}
 	for p := range strings.SplitSeq(description(cmd), "\n\n") {
 		if hasLayout(p) {
@@ -63,19 +68,42 @@ func commandBlocks(cmd *cobra.Command) []string {
 		blocks = append(blocks, "Aliases: `"+strings.Join(cmd.Aliases, "`, `")+"`")
 	}
 	if cmd.HasAvailableSubCommands() {
-		table := "| command | purpose |\n|---|---|"
+		var links []string
 		for _, sub := range cmd.Commands() {
 			if sub.IsAvailableCommand() {
-				table += tableRow(linkTo(sub), markdown(sub.Short))
+				links = append(links, linkTo(sub))
 			}
 		}
-		blocks = append(blocks, table)
+		blocks = append(blocks, "Commands: "+strings.Join(links, ", "))
 	}
-	if cmd.Example != "" {
+	if cmd.Example != "" && strings.TrimSpace(cmd.Example) != synopsis(cmd) {
 		blocks = append(blocks, "Examples:", codeBlock(cmd.Example))
 	}
-	if flags := flagsOf(cmd); len(flags) > 0 {
-		blocks = append(blocks, flagTable(flags))
+	return append(blocks, flagBlocks(cmd, shared)...)
+}
+
+// hasSettingsPage reports whether SettingsPage describes the flags of cmd.
+func hasSettingsPage(cmd *cobra.Command) bool { return cmd.CommandPath() == "fencekv serve" }
+
+// flagBlocks describes the flags that only cmd has, and names its shared ones.
+func flagBlocks(cmd *cobra.Command, shared sharedFlags) (blocks []string) {
+	if hasSettingsPage(cmd) {
+		return []string{"[Node settings](settings.md) lists the flags."}
+	}
+	var own []flagHelp
+	var names []string
+	for _, f := range flagsOf(cmd) {
+		if shared[f.name] == f {
+			names = append(names, "`--"+f.name+"`")
+		} else {
+			own = append(own, f)
+		}
+	}
+	if len(own) > 0 {
+		blocks = append(blocks, flagTable(own))
+	}
+	if len(names) > 0 {
+		blocks = append(blocks, "[Shared flags](#shared-flags): "+strings.Join(names, ", "))
 	}
 	return blocks
 }

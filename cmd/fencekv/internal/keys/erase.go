@@ -15,7 +15,7 @@ import (
 
 const afterErase = `The values usually leave the disks within a minute. That takes longer under
 steady writes, or while a node is down. Until then, its metric
-fencekv_erase_pending is 1. Backups keep the values, so change the secret too.`
+fencekv_erase_pending is 1. Backups keep the values, so change the password.`
 
 func EraseCommand(a *cli.App) *cobra.Command {
 	var f cli.WriteFlags
