@@ -21,10 +21,22 @@ import (
 // patience is how long anything here may take on a busy machine.
 const patience = time.Minute
 
-// build compiles a command and returns its path.
+// binaries is the directory of the commands that tests have built.
+var binaries string
+
+func TestMain(m *testing.M) {
+	var err error
+	if binaries, err = os.MkdirTemp("", "fencekv-bucket"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(binaries)
+	m.Run()
+}
+
+// build compiles a command and returns its path. Go doesn't link it again for the next test.
 func build(t *testing.T, pkg string) string {
 	t.Helper()
-	binary := filepath.Join(t.TempDir(), filepath.Base(pkg))
+	binary := filepath.Join(binaries, filepath.Base(pkg))
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, pkg).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -24,7 +24,10 @@ import (
 // pausedPublisher runs the real commands against an S3 server. A's upload is held up until B has
 // taken over, published and collected. If this fails, a late worker replaces a newer file.
 func pausedPublisher(t *testing.T, helper string) {
-	binary := build(t, "github.com/fencekv/fencekv/cmd/fencekv")
+	binary := os.Getenv("FENCEKV_BINARY")
+	if binary == "" {
+		binary = build(t, "github.com/fencekv/fencekv/cmd/fencekv")
+	}
 	backend := s3mem.New()
 	if err := backend.CreateBucket("test"); err != nil {
 		t.Fatal(err)
