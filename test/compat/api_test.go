@@ -31,7 +31,7 @@ func TestGoAPI(t *testing.T) {
 	notForUsers := regexp.MustCompile(`^(\./|package ` + module + `/)(test|cmd|examples)[/.:]`)
 	for _, r := range toBuild(Releases()) {
 		for _, dir := range libraryModules(r, r.Source(t)) {
-			if dir != "." && sumOfFiles(t, filepath.Join(r.Source(t), dir)) == sumOfFiles(t, filepath.Join(Root(t), dir)) {
+			if dir != "." && sumOfCode(t, filepath.Join(r.Source(t), dir)) == sumOfCode(t, filepath.Join(Root(t), dir)) {
 				continue // it could only differ in the types of the main module
 			}
 			// An export compiles the module with all its dependencies, so those of releases are kept.
@@ -50,6 +50,12 @@ func TestGoAPI(t *testing.T) {
 			}
 		}
 	}
+}
+
+// sumOfCode returns a text that is equal for modules with the same code. It leaves out tests, and go.mod,
+// which names another version in each release.
+func sumOfCode(t *testing.T, dir string) string {
+	return run(t, dir, "sh", "-c", "find . -name '*.go' ! -name '*_test.go' -exec sha256sum {} + | sort")
 }
 
 // libraryModules returns the directories of the modules that users import.

@@ -37,7 +37,8 @@ if (versions.deno) {
 // The stories with short leases begin after the rush of starting the clusters.
 const stories = Object.entries({
   ...cluster, ...endpoints, ...requests, ...stores, ...history, ...documents, ...watches,
-  ...config, ...connections, ...register, ...busy, ...locks,
+  ...connections,
+  ...config, ...register, ...busy, ...locks,
 });
 const chosen = stories.filter(([name]) => new RegExp(env.STORIES ?? "").test(name));
 assert.ok(chosen.length > 0, "no story matches STORIES");

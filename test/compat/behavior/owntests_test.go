@@ -29,6 +29,8 @@ type files map[string][]byte
 type suite struct {
 	name  string
 	globs []string
+	// whole is true if the files are one program, so that a change in one of them repeats all tests.
+	whole bool
 	// failure matches the output of a test that has run and failed, and not that of a broken setup.
 	failure string
 	// run runs the tests of the chosen files on this build. all has the whole suite.
@@ -36,15 +38,15 @@ type suite struct {
 }
 
 var suites = []suite{
-	{"scripts", []string{"cmd/fencekv/testdata/script/*.txtar"}, `FAIL: \S+\.txtar:`, runScripts},
-	{"go", []string{"client/*_test.go", "client/*/*_test.go", "client/*/*/*_test.go", "client/*/*/*/*_test.go"}, `--- FAIL|_test\.go:\d+:\d+: `, runGoTests},
-	{"python", []string{"clients/python/tests/*.py"}, `FAILED \((failures|errors)=`, runPythonTests},
-	{"javascript", []string{"test/clients/javascript/*.js"}, `not ok \d|✖`, runJavaScriptTests},
+	{"scripts", []string{"cmd/fencekv/testdata/script/*.txtar"}, false, `FAIL: \S+\.txtar:`, runScripts},
+	{"go", []string{"client/*_test.go", "client/*/*_test.go", "client/*/*/*_test.go", "client/*/*/*/*_test.go"}, false, `--- FAIL|_test\.go:\d+:\d+: `, runGoTests},
+	{"python", []string{"clients/python/tests/*.py"}, false, `FAILED \((failures|errors)=`, runPythonTests},
+	{"javascript", []string{"test/clients/javascript/*.js"}, true, `not ok \d|✖`, runJavaScriptTests},
 }
 
 // TestOwnTests runs the tests of the last release on this build. If it fails, somebody has changed a
 // result together with its test. Files that are the same today are left out, because CI runs them
-// anyway.
+// anyway. With -short, so are the files of a whole suite that have only gained lines.
 //
 // A listed difference is an edit of a test. The test must fail without it, and pass with it. So the
 // rest of the test still counts.
@@ -70,7 +72,8 @@ func TestOwnTests(t *testing.T) {
 				edits := listed.at(last.Version+"-tests", name)
 				released[name] = followMoves(t, name, released[name])
 				edited[name] = edits.applyTo(t, released[name])
-				if !bytes.Equal(edited[name], today[name]) {
+				grown := testing.Short() && s.whole && hasAllLines(today[name], edited[name])
+				if !grown && !bytes.Equal(edited[name], today[name]) {
 					changed = append(changed, name)
 				}
 			}
@@ -91,6 +94,28 @@ func TestOwnTests(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// hasAllLines reports whether text has all lines of earlier, in their order.
+func hasAllLines(text, earlier []byte) bool {
+	missing := slices.Collect(bytes.Lines(earlier))
+	for line := range bytes.Lines(text) {
+		if len(missing) > 0 && bytes.Equal(line, missing[0]) {
+			missing = missing[1:]
+		}
+	}
+	return len(missing) == 0
+}
+
+// If this fails, the short form overlooks that a test of the release was changed or removed.
+func TestHasAllLines(t *testing.T) {
+	for text, want := range map[string]bool{
+		"a\nb\n": true, "x\na\ny\nb\nz\n": true, "": false, "a\n": false, "b\na\n": false, "a\n// b\n": false,
+	} {
+		if got := hasAllLines([]byte(text), []byte("a\nb\n")); got != want {
+			t.Errorf("%q: got %t, want %t", text, got, want)
+		}
 	}
 }
 
