@@ -13,7 +13,7 @@ export GOFLAGS := -trimpath -ldflags=-w $(filter-out -trimpath -ldflags=-w,$(she
 # Compilers and analysers are quicker if they collect less often.
 QUICK_GO = GOGC=400 $(GO)
 
-.PHONY: build jar demo cluster test check suite campaign chaos bench bench-peers release image clean help
+.PHONY: build jar demo cluster test test-long test-all check suite campaign chaos bench bench-peers release image clean help
 
 build: ## the binary, static, in bin/
 	$(QUICK_GO) build -o $(BIN) ./cmd/fencekv
@@ -58,26 +58,37 @@ SLOWEST := ./cmd/fencekv ./cluster ./fsm ./internal/server ./httpapi
 SYSTEM := ./test/system ./test/durability ./test/fault ./test/clients ./test/clients/contract
 PACKAGES = $(SLOWEST) $(filter-out $(SLOWEST) $(SYSTEM),$(patsubst github.com/fencekv/fencekv/%,./%,$(shell $(GO) list -e ./...)))
 
+# make test leaves these to make test-long, except for its story. Any other package is quick.
+LONG := ./cmd/fencekv ./cluster ./client/effects/test ./client/publish/test ./examples/% ./test/%
+QUICK = $(filter-out $(LONG),$(PACKAGES)) ./test/story
+
 # These tests run the binary or the go command. Go's cache of results doesn't know what those read.
-UNCACHED := ./cmd/fencekv ./client ./test/compat ./test/compat/freeze ./test/compat/behavior ./test/source
+UNCACHED := ./cmd/fencekv ./client ./test/compat ./test/compat/freeze ./test/compat/behavior ./test/source ./test/story
 
 # In these tests no goroutines share the product's memory, so the race detector would only slow them down.
 SEQUENTIAL := ./test/compat ./fsm ./snapshot ./client/tree ./httpapi/openapi ./internal/text/textfile ./internal/text/yamlfile \
 	./test/source ./test/compat/behavior ./test/compat/freeze ./test/tools/generate ./test/tools/lint ./test/tools/planted ./test/tools/strictgo ./test/yaml
 
-test: $(BUILT) ## the tests that need only Go; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
+test: CHOSEN = $(QUICK)
+test-long: CHOSEN = $(filter-out $(QUICK) $(EXCEPT),$(PACKAGES))
+test-all: CHOSEN = $(PACKAGES)
+
+test: ## the quick tests, and one story on three real nodes; COUNT=1 ignores cached results; RACE=1 adds the race detector, which needs a C compiler
+test-long: ## simulated clusters, the command line, the data of releases, examples and the rules for the source, but not the packages in EXCEPT
+test-all: ## both, which is all that needs only Go
+test test-long test-all: $(BUILT)
 ifdef RACE
-	$(RACE_TEST) -count=1 $(filter-out $(SEQUENTIAL),$(PACKAGES)); first=$$?; $(PLAIN_TEST) -count=1 $(SEQUENTIAL) && exit $$first
+	$(RACE_TEST) -count=1 $(filter-out $(SEQUENTIAL),$(CHOSEN)); first=$$?; $(PLAIN_TEST) -count=1 $(filter $(SEQUENTIAL),$(CHOSEN)) && exit $$first
 else
-	@$(MAKE) --no-print-directory -k -j 2 test/uncached test/cached
+	@$(MAKE) --no-print-directory -k -j 2 test/uncached test/cached CHOSEN='$(CHOSEN)'
 endif
 
 # Scripts often wait for timers, so more of them run at once than there are cores.
 test/uncached:
-	@$(PLAIN_TEST) -count=1 -parallel $$((2 * $$(getconf _NPROCESSORS_ONLN))) $(UNCACHED)
+	@$(PLAIN_TEST) -count=1 -parallel $$((2 * $$(getconf _NPROCESSORS_ONLN))) $(filter $(UNCACHED),$(CHOSEN))
 
 test/cached:
-	@$(PLAIN_TEST) $(filter-out $(UNCACHED),$(PACKAGES))
+	@$(PLAIN_TEST) $(filter-out $(UNCACHED),$(CHOSEN))
 
 check: build ## format, vet, static analysis, module file, generated files, known vulnerabilities
 	@unformatted=$$($(QUICK_GO) run mvdan.cc/gofumpt@v0.9.2 -l .); test -z "$$unformatted" || { echo "gofumpt: $$unformatted"; exit 1; }

@@ -1,5 +1,5 @@
 # For make suite NAME=…. .ci/run full runs all but the last four.
-.PHONY: system races platforms compat lint deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
+.PHONY: system races platforms compat lint starter chart deploy sql ui modules conformance matrix openapi telegraf otelcol traefik
 
 system: $(BUILT) ## real processes with real programs: pages, proxies, disks, faults, Java, Python and JavaScript
 	@$(MAKE) --no-print-directory -f Makefile -f test/suites.mk -k -j 2 $(SYSTEM:./test/%=system/%) system/bulk
@@ -17,7 +17,7 @@ system/bulk:
 system/%:
 	$(GO_TEST) -count=1 ./test/$* -skip $(BULK)
 
-races: ## a short selection of tests under the race detector; make test RACE=1 runs all
+races: ## a short selection of tests under the race detector; make test-all RACE=1 runs all
 	$(RACE_TEST) -count=1 ./client ./cluster/transport ./cluster/watch ./cluster/internal/...
 	$(RACE_TEST) -count=1 ./cluster -run '^Test(Simulation|ThreeNodes|WipedNode|CallersComeBack)$$' -args -sim.seeds 1
 	$(RACE_TEST) -count=1 ./test/kit/bubble -run '^Test(ClientOverFaults|WatchOverFaults|RacingTreeWriters|KeepLeased)$$'
@@ -34,14 +34,30 @@ lint: ## shellcheck, flake8, mypy, ESLint, tsc, checkstyle and javac; fails if o
 	$(MAKE) --no-print-directory jar JAVACFLAGS=-Werror
 	$(GO) test ./test/tools/lint -count=1 -args -tools
 
+# Maven works on a copy, so that it leaves nothing in the source.
+starter: ## compiles the Spring Boot starter with Maven, and fails for a warning; the matrix tests it
+	copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && \
+		cp -R clients/pom.xml clients/java clients/spring-boot "$$copy" && rm -rf "$$copy"/*/target && \
+		MAVEN_OPTS="$$MAVEN_OPTS -XX:TieredStopAtLevel=1 -XX:+UseSerialGC" mvn --batch-mode --quiet --file "$$copy" -Dmaven.compiler.failOnWarning compile
+
+chart: $(BUILT) ## installs Helm, renders the chart, and checks its values and refusals; the matrix also deploys it
+	test/kit/counterparts/install helm-4.2
+	cd test/deploy && $(PLAIN_TEST) -count=1 ./containers -run '^TestChart'
+
 deploy: ## installs and runs everything in deploy/, and says what it had to skip; SHORT=1 for the quick checks only
 	GO=$(GO) test/deploy/run $(if $(SHORT),-short)
 
 sql: $(BUILT) ## the guards on SQLite, and where they are installed on MariaDB and PostgreSQL, with their drivers, Java and PgBouncer
 	cd test/sql && $(PLAIN_TEST) -count=1 ./...
 
-ui: $(BUILT) ## the console in Chromium; SCREENSHOTS=dir saves pictures in three sizes and both themes
-	cd test/ui && $(PLAIN_TEST) -count=1 . $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')
+# SHORT=1 leaves out these special cases. Each page of the console keeps a test, and so does each way to write.
+UI_DETAILS := ClusterPageInLongOutage|CompareTypes|CrashLoop|DroppedConsumer|EditKeepsAString|EditTypes|ExpiriesAndReplicas
+UI_DETAILS := $(UI_DETAILS)|FailedStageWithPasswords|InternalNames|NodeDies|OneCauseIsOneCard|Quota|ReplacedCluster
+UI_DETAILS := $(UI_DETAILS)|RollBackToTheLastHealthyKeys|RollbackRestoresTheType|SlotsAndKeysOfLeases|TimelineIncident
+UI_DETAILS := $(UI_DETAILS)|AllAgreeOnLateWrites|BadChangePage
+
+ui: $(BUILT) ## the console in Chromium, with SHORT=1 without special cases; SCREENSHOTS=dir saves pictures in three sizes and both themes
+	cd test/ui && $(PLAIN_TEST) -count=1 . $(if $(SHORT),-skip '^Test($(UI_DETAILS))$$') $(if $(SCREENSHOTS),-screenshots '$(abspath $(SCREENSHOTS))')
 
 modules: $(BUILT) ## client/buckets on mock servers, and client/koanf
 	cd client/buckets && $(PLAIN_TEST) -count=1 ./...

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,7 +60,7 @@ func TestStagesOfCI(t *testing.T) {
 	for failing, want := range map[string]string{
 		"nothing":        "",
 		"make test *":    "test",
-		"make check":     "check",   // in the background
+		"make check *":   "check",   // in the background
 		"*newest token*": "planted", // not the last command of its stage
 	} {
 		output, code := runCI(t, failing, "full")
@@ -77,17 +78,33 @@ func TestStagesOfCI(t *testing.T) {
 // If this fails, a stage has dropped out of CI, or the full run uses a short form.
 func TestQuickAndFullCI(t *testing.T) {
 	for form, want := range map[string]struct{ stages, race, short string }{
-		"":     {"packages build test system ui sql modules compat races check lint", "", "1"},
-		"full": {"packages build test system ui sql modules compat conformance deploy soak matrix check lint platforms planted yaml explore", "1", ""},
+		"":     {"packages build test test-long races system ui sql modules compat check lint starter chart", "", "1"},
+		"full": {"packages build test test-long system ui sql modules compat conformance deploy soak matrix check lint starter chart platforms planted yaml explore", "1", ""},
 	} {
 		output, _ := runCI(t, "nothing", strings.Fields(form)...)
 		if diff := cmp.Diff(want.stages, stagesThat("passed", output)); diff != "" {
 			t.Errorf("stages of .ci/run %s:\n%s", form, diff)
 		}
-		for _, call := range []string{"make test COUNT=1 RACE=" + want.race, "NAME=system RACE=" + want.race, "NAME=compat SHORT=" + want.short} {
+		for _, call := range []string{"make test COUNT=1 RACE=" + want.race, "NAME=system RACE=" + want.race, "NAME=compat SHORT=" + want.short, "NAME=ui SHORT=" + want.short} {
 			if !strings.Contains(output, call+"\n") {
 				t.Errorf(".ci/run %s doesn't call %q:\n%s", form, call, output)
 			}
+		}
+	}
+}
+
+// If this fails, CI leaves a package out of make test-long, although no other stage tests it.
+func TestCITestsTheExceptions(t *testing.T) {
+	output, _ := runCI(t, "nothing", "test-long")
+	_, call, _ := strings.Cut(output, "called make test-long COUNT=1 RACE= EXCEPT=")
+	excepted, _, _ := strings.Cut(call, "\n")
+	if excepted == "" {
+		t.Fatalf("CI doesn't call make test-long with exceptions:\n%s", output)
+	}
+	elsewhere := testedBy(t, "check", "suite", "NAME=compat")
+	for pkg := range strings.FieldsSeq(excepted) {
+		if !slices.Contains(elsewhere, pkg) {
+			t.Errorf("no stage tests %s", pkg)
 		}
 	}
 }

@@ -6,23 +6,48 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
-// If this fails, CI never runs the tests of a package.
-func TestEveryPackageIsTested(t *testing.T) {
+// testedBy returns the packages whose tests make would run for these arguments, sorted.
+func testedBy(t *testing.T, args ...string) (packages []string) {
+	t.Helper()
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("needs make")
 	}
-	for _, race := range []string{"RACE=", "RACE=1"} {
-		commands, err := exec.Command("make", "--dry-run", "-C", "../..", "test", "suite", "NAME=system", race).Output()
-		if err != nil {
-			t.Fatal(err)
+	cmd := exec.Command("make", append([]string{"--dry-run", "-C", "../.."}, args...)...)
+	cmd.Env = append(cmd.Environ(), "MAKEFLAGS=", "EXCEPT=") // of the make that runs this test
+	commands, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(commands)) {
+		if !strings.Contains(line, " test -timeout ") || strings.Contains(line, " -run ") {
+			continue
 		}
-		named := strings.Fields(strings.ReplaceAll(string(commands), ";", " "))
-		for _, f := range readTree(t, "../..").files {
-			dir := path.Dir(f.path)
-			if f.test() && !slices.Contains(named, "./"+dir) {
-				t.Errorf("with %s, neither make test nor the suite system runs %s", race, f.path)
+		for word := range strings.FieldsSeq(strings.ReplaceAll(line, ";", " ")) {
+			if strings.HasPrefix(word, "./") {
+				packages = append(packages, word)
+			}
+		}
+	}
+	slices.Sort(packages)
+	return packages
+}
+
+// If this fails, CI never runs the tests of a package, or runs them twice.
+func TestEveryPackageIsTested(t *testing.T) {
+	files := readTree(t, "../..").files
+	for _, race := range []string{"RACE=", "RACE=1"} {
+		all := testedBy(t, "test-all", race)
+		if diff := cmp.Diff(all, testedBy(t, "test", "test-long", race)); diff != "" {
+			t.Errorf("with %s (-test-all +test and test-long):\n%s", race, diff)
+		}
+		all = append(all, testedBy(t, "suite", "NAME=system", race)...)
+		for _, f := range files {
+			if f.test() && !slices.Contains(all, "./"+path.Dir(f.path)) {
+				t.Errorf("with %s, neither make test-all nor the suite system runs %s", race, f.path)
 			}
 		}
 	}

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package freeze writes the data directories and the backup of a release. make campaign NAME=freeze copies it into
-// the source of that release, so that all of it is written by the release's own code. make test runs it with
+// the source of that release, so that all of it is written by the release's own code. make test-all runs it with
 // this build and drops the files, so that the story is complete when the build becomes a release.
 package freeze
 

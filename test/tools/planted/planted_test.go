@@ -22,7 +22,7 @@ var (
 	plant = flag.String("plant", "", "plant the bugs whose file and description match this `pattern`")
 	only  = flag.String("layer", "", "run only the layer with this `name`")
 	first = flag.Bool("first", false, "go on to the next bug as soon as one layer has found it")
-	trust = flag.Bool("trust", false, "don't first run each layer without a bug, because make test has done that")
+	trust = flag.Bool("trust", false, "don't first run each layer without a bug, because make test-all has done that")
 )
 
 // layer is a kind of tests that looks for bugs in its own way.
