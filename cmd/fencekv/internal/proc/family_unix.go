@@ -27,6 +27,18 @@ func bornAt(pid int) uint64 {
 	return p.born
 }
 
+// relatives returns rows of the table that include all descendants of this process, or nil if there is
+// no table. If it adopts orphans, no other row can belong to its work.
+func relatives(adopts bool) []process {
+	if adopts {
+		rows, ok := descendants()
+		if ok {
+			return append([]process{}, rows...)
+		}
+	}
+	return processes()
+}
+
 // family finds and signals the processes of a work. It lives in the keeper.
 type family struct {
 	command int  // its process ID
@@ -117,7 +129,7 @@ func (f *family) stage(childless bool) stage {
 
 // members returns the processes of the work, parents before their children.
 func (f *family) members() (found []process) {
-	table := processes()
+	table := relatives(f.adopts)
 	if table == nil {
 		return f.guessMembers()
 	}

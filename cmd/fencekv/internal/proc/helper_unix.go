@@ -105,7 +105,7 @@ func killStrays(keeper *helper, ownGroup int) bool {
 	for end := time.Now().Add(killPatience); time.Now().Before(end); time.Sleep(killInterval) {
 		found := false
 		helpers.Lock()
-		for _, p := range processes() {
+		for _, p := range relatives(true) {
 			if p.parent == os.Getpid() && p.born >= keeper.born && !helpers.running[p.pid] {
 				found = true
 				_ = syscall.Kill(p.pid, syscall.SIGKILL)

@@ -56,7 +56,7 @@ func awaitHandlers() { _, _, _ = syscall.AllThreadsSyscall(syscall.SYS_GETPID, 0
 // processes returns the table of processes. It returns nil if /proc is missing, or belongs to another
 // namespace.
 func processes() (table []process) {
-	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+	if !hasOwnProc() {
 		return nil
 	}
 	entries, _ := os.ReadDir("/proc") // use as many as there are
@@ -68,6 +68,11 @@ func processes() (table []process) {
 		}
 	}
 	return table
+}
+
+func hasOwnProc() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
 }
 
 // readProcess fails if the process is gone. proc_pid_stat(5) numbers the fields.

@@ -14,6 +14,7 @@ func setName(string)                          {}
 func adoptOrphans(bool) bool                  { return false }
 func commandAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 func systemSignals() []os.Signal              { return nil }
+func descendants() ([]process, bool)          { return nil, false }
 
 // awaitHandlers does nothing, because only Linux has a call that reaches all threads.
 func awaitHandlers() {}
