@@ -68,6 +68,9 @@ export class DirectHttp {
       request.end(body === undefined ? undefined : encode(body));
     });
     runtime.files.keepSpares();
+    // After a pause, Node.js sees the response before it has noted the end of its own write. Until
+    // then it keeps the connection, and the next renewal would lose steps to a new handshake.
+    if (!response.req?.writableFinished) await new Promise((go) => runtime.timers.setImmediate(go));
     const chunks = response[Symbol.asyncIterator]();
     const reader = { read: () => chunks.next(), cancel: async () => response.destroy() };
     const { statusCode: status } = response;
@@ -131,11 +134,11 @@ export class DirectHttp {
 }
 
 async function loadRuntime() {
-  const [fs, http, https, net, os, tls, threads] = (await Promise.all([
+  const [fs, http, https, net, os, tls, threads, timers] = (await Promise.all([
     import("node:fs"), import("node:http"), import("node:https"), import("node:net"),
-    import("node:os"), import("node:tls"), import("node:worker_threads"),
+    import("node:os"), import("node:tls"), import("node:worker_threads"), import("node:timers"),
   ])).map((module) => module.default);
-  runtime ??= { fs, http, https, net, tls, threads, files: new Files(fs, os.devNull) };
+  runtime ??= { fs, http, https, net, tls, threads, timers, files: new Files(fs, os.devNull) };
 }
 
 function newAgents(http, dialer) {

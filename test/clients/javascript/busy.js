@@ -13,6 +13,7 @@ const program = (name, options) => async (t) => {
 
 export default {
   "synchronous steps": program("steps", { access: true, tls: true }),
+  "a pause costs no connection": program("reuse", { access: true, tls: true }),
   "few files and a frozen leader": program("files", { nodes: 3 }),
   "waits rest until a file is free": program("idle"),
   "a handshake that nobody waits for lets the program exit": program("exit"),
