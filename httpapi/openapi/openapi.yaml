@@ -3969,6 +3969,25 @@ components:
         noCanary: {type: integer, format: int64, description: Services of which the full stage has no consumer.}
         noCanaryFor: {type: string, description: The name of a consumer of one of them.}
         untested: {type: boolean, description: All that could try the change fail for other reasons.}
+        untried:
+          type: array
+          items: {type: string}
+          description: Once nobody is held back, up to 20 keys of the change that no healthy consumer has tried.
+        moreUntried: {type: integer, format: int64, description: How many are beyond those.}
+        trials: {$ref: '#/components/schemas/Trials'}
+
+    Trials:
+      type: object
+      description: What `apply --rollout --repeat-trial` must know. It is absent below cluster level 6.
+      properties:
+        obstacle: {type: string, description: Why a rollout can't repeat trials.}
+        unfilled: {type: integer, format: int64, description: "Places that wait for a successor, and must not pass."}
+        unfilledFor: {type: string, description: The name of the consumer that has left one of them.}
+        bakeFrom: {type: integer, format: int64, description: "Revision of the newest end or replacement. If it rises, bake again."}
+        successors:
+          type: object
+          additionalProperties: {type: integer, format: int64}
+          description: Present if places must be filled. It replaces those of the rollout's record.
 
     StageServices:
       type: object

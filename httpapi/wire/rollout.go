@@ -24,7 +24,7 @@ const (
 	ConsumerRefused = "refused"
 	ConsumerWaiting = "waiting" // it has not tried the newest keys yet
 	ConsumerLost    = "lost"    // it died with the new values: during a rollout, repeatedly, or with none of its service healthy
-	ConsumerGone    = "gone"    // during a rollout, it died without them
+	ConsumerGone    = "gone"    // during a rollout, it died without them, or in a trial that is repeated
 	ConsumerDropped = "dropped" // its report has expired, and it may still run
 )
 

@@ -54,6 +54,24 @@ type StageProgress struct {
 	NoCanary    int64  `json:"noCanary,omitempty"`    // services of which the full stage has no consumer
 	NoCanaryFor string `json:"noCanaryFor,omitempty"` // name of a consumer of one of them
 	Untested    bool   `json:"untested,omitempty"`    // those of a service that could try the change fail for other reasons
+
+	// Once nobody is held back, these are the keys of the change that no healthy consumer has tried.
+	Untried     []string `json:"untried,omitempty"`     // at most 20
+	MoreUntried int64    `json:"moreUntried,omitempty"` // how many are beyond that
+
+	Trials *Trials `json:"trials,omitempty"` // nil below cluster level 6
+}
+
+// Trials is what a pipeline must know to repeat the trial of a consumer that ends without a reported failure.
+type Trials struct {
+	Obstacle string `json:"obstacle,omitempty"` // why a rollout can't do that
+
+	Unfilled    int64  `json:"unfilled,omitempty"`    // places that wait for a successor, and must not pass
+	UnfilledFor string `json:"unfilledFor,omitempty"` // name of the consumer that has left one of them
+	BakeFrom    uint64 `json:"bakeFrom,omitempty"`    // revision of the newest end or replacement. If it rises, bake again
+
+	// Successors is set if places must be filled. It replaces those of the rollout's record.
+	Successors map[uint64]uint64 `json:"successors,omitempty"`
 }
 
 // StageServices replaces StageProgress.Through if a size is StageEach.

@@ -85,7 +85,7 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 		sc.relate(f.open, prefixes)
 	}
 	for _, x := range slices.Backward(i.failures) {
-		if x.last.hasEndedSince(r.Revision) {
+		if x.last.hasEndedSince(r.Revision) && !sc.provesNothing(x, prefixes) {
 			f.crashes = append(f.crashes, sc.relate(sc.collectFailure(x), prefixes))
 		}
 	}

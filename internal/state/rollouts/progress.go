@@ -14,8 +14,9 @@ import (
 
 // cohort has the consumers of one service that use a change in stages.
 type cohort struct {
+	service  *service
 	id       string
-	admitted int64      // that run
+	admitted []*process // that run
 	spent    int64      // that had the change, and have ended
 	queue    []*process // the oldest first
 	failing  bool       // one has tried the change, and fails for another reason
@@ -25,11 +26,15 @@ type cohort struct {
 func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 	sc := f.newScope(prefix)
 	all := sc.judgeAll(f.instances)
-	p := &wire.StageProgress{Obstacle: findObstacle(f.s, prefix, all), Retained: hasRetention(f.s, prefix)}
+	p := &wire.StageProgress{Obstacle: findObstacle(f.s, prefix, all), Retained: hasRetention(f.s, prefix), Trials: newTrials(f.s)}
 	if f.s.Level() >= fsm.Level5 {
 		p.Services = &wire.StageServices{}
 	}
 	if !sc.rollout.holdsBack() {
+		sc.addUntried(p, all)
+		if places := sc.findPlaces(p, all); len(places) > 0 {
+			sc.fillPlaces(p, places, admitAll(all))
+		}
 		return p
 	}
 	changes, err := sc.rollout.Undo(f.s, prefix, prefix)
@@ -37,7 +42,18 @@ func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 		p.Failure = "the store has not kept the previous values, which the other consumers need: " + err.Error()
 		return p
 	}
-	sc.rollout.Stages.fill(p, sc.countStage(p, consumersOf(f.s, sc.rollout.Revision, changes, all)))
+	consumers := consumersOf(f.s, sc.rollout.Revision, changes, all)
+	places := sc.findPlaces(p, consumers)
+	cohorts := sc.countStage(p, consumers, places)
+	if p.Failure != "" {
+		return p
+	}
+	if sc.rollout.RepeatTrial && !p.Untested {
+		sc.fillPlaces(p, places, cohorts)
+	}
+	if !sc.rollout.RepeatTrial || p.Trials.Unfilled == 0 && !p.Untested {
+		sc.rollout.Stages.fill(p, cohorts)
+	}
 	if p.Untested && !sc.rollout.KnowsUnrelated { // that pipeline would open the next stage
 		p.Failure = "the consumers that had the change have failed"
 	}
@@ -46,23 +62,28 @@ func (f *Fleet) Progress(prefix string) *wire.StageProgress {
 
 // countStage counts the admitted consumers in p, and returns all by their service. The place of one that has
 // ended with the change stays vacant, or a value that ends consumers would get one after the other.
-func (sc *scope) countStage(p *wire.StageProgress, consumers []judged) (cohorts []*cohort) {
+func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []place) (cohorts []*cohort) {
 	st, change := sc.rollout.Stages, sc.rollout.Revision
 	byService := map[*service]*cohort{}
+	hasLeftPlace := map[*process]bool{}
+	for _, pl := range places {
+		hasLeftPlace[pl.ended] = true
+	}
 	var freed int64
 	for _, j := range consumers {
 		c := byService[j.service]
 		if c == nil {
-			c = &cohort{id: serviceID(j.service.name)}
+			c = &cohort{service: j.service, id: serviceID(j.service.name)}
 			byService[j.service], cohorts = c, append(cohorts, c)
 		}
 		for _, process := range j.processes {
 			isNewest, hasChange := process == j.newest(), process.version().has(change)
 			switch {
-			case process.entry.CreateRevision > st.through(c.id):
+			case process.entry.CreateRevision > st.through(c.id) && !sc.rollout.isSuccessor(process):
 				if isNewest && !j.down {
 					c.queue = append(c.queue, process)
 				}
+			case hasLeftPlace[process]:
 			case process.end == stopped && hasChange && process.hasTried(change):
 				c.spent++
 			case process.end != running: // if the change is to blame, the rollout fails anyway
@@ -80,7 +101,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged) (cohorts 
 				fallthrough
 			default:
 				p.Admitted++
-				c.admitted++
+				c.admitted = append(c.admitted, process)
 			}
 		}
 	}
@@ -90,7 +111,7 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged) (cohorts 
 			p.Untested = true
 		}
 		slices.SortFunc(c.queue, byAge)
-		p.Consumers += c.admitted + int64(len(c.queue))
+		p.Consumers += int64(len(c.admitted) + len(c.queue))
 	}
 	return cohorts
 }
@@ -126,7 +147,7 @@ func byAge(a, b *process) int { return cmp.Compare(a.entry.CreateRevision, b.ent
 func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 	open := st.Sizes[:max(st.Number, 1)]
 	spread := slices.Contains(open, wire.StageEach)
-	lacksCanary := func(c *cohort) bool { return c.admitted == 0 && len(c.queue) > 0 }
+	lacksCanary := func(c *cohort) bool { return len(c.admitted) == 0 && len(c.queue) > 0 }
 	switch {
 	case p.Admitted == 0 && p.Vacant > 0:
 		p.Failure = "all consumers that had the change have stopped"
@@ -142,8 +163,7 @@ func (st *Stages) fill(p *wire.StageProgress, cohorts []*cohort) {
 	maps.Copy(through, st.Services)
 	admit := func(c *cohort) {
 		through[c.id] = c.queue[0].entry.CreateRevision
-		c.queue = c.queue[1:]
-		c.admitted++
+		c.admitted, c.queue = append(c.admitted, c.queue[0]), c.queue[1:]
 		p.More++
 	}
 	for _, c := range cohorts {
@@ -177,7 +197,7 @@ func nextCohort(cohorts []*cohort, spread bool) (next *cohort) {
 		if !spread {
 			return 0
 		}
-		return float64(c.admitted+1) / float64(c.admitted+int64(len(c.queue)))
+		return float64(len(c.admitted)+1) / float64(len(c.admitted)+len(c.queue))
 	}
 	for _, c := range cohorts {
 		if len(c.queue) > 0 && (next == nil || cmp.Or(cmp.Compare(share(c), share(next)), byAge(c.queue[0], next.queue[0])) < 0) {
@@ -204,6 +224,36 @@ func consumersOf(s *fsm.State, revision uint64, changes []history.KeyChange, all
 		}
 		return !p.Stages || !uses[id]
 	})
+}
+
+// maxUntried limits wire.StageProgress.Untried.
+const maxUntried = 20
+
+// addUntried adds the keys of an unfinished rollout's change that no healthy consumer has tried.
+func (sc *scope) addUntried(p *wire.StageProgress, all []judged) {
+	r := sc.rollout
+	if r == nil {
+		return
+	}
+	services := map[*service]*process{}
+	for _, j := range all {
+		if j.state == wire.ConsumerHealthy && j.newest().hasTried(r.Revision) {
+			services[j.service] = j.newest()
+		}
+	}
+	tried := slices.Collect(maps.Values(services))
+	for e := range r.ownKeys(sc.s, sc.prefix) {
+		uses := func(c *process) bool { // only with stages does a later layer override
+			return isUsed(e.Key, c.layers, func(key string) bool { return c.Stages && liveEntry(sc.s, key) != nil })
+		}
+		switch {
+		case slices.ContainsFunc(tried, uses):
+		case len(p.Untried) < maxUntried:
+			p.Untried = append(p.Untried, e.Key)
+		default:
+			p.MoreUntried++
+		}
+	}
 }
 
 // findObstacle returns wire.StageProgress.Obstacle.

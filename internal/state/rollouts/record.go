@@ -39,6 +39,9 @@ type Record struct {
 	// KnowsUnrelated says that the pipeline undoes nothing for a consumer that is wire.Consumer.Unrelated.
 	KnowsUnrelated bool `json:"knowsUnrelated,omitempty"`
 
+	// RepeatTrial says that an end without a reported failure proves nothing, see trials.go. It needs Level6.
+	RepeatTrial bool `json:"repeatTrial,omitempty"`
+
 	Stages *Stages `json:"stages,omitempty"` // nil if all consumers get the change at once
 }
 
@@ -150,6 +153,12 @@ func readStored(s *fsm.State, prefix string) (*Record, *fsm.Value) {
 		return nil, nil
 	}
 	r.Revision = cmp.Or(r.Revision, e.Now.Revision)
+	if s.Level() < fsm.Level6 { // older nodes must come to the same result
+		r.RepeatTrial = false
+	}
+	if r.Stages != nil && !r.RepeatTrial {
+		r.Stages.Successors = nil
+	}
 	if r.EndedBy == "" {
 		r.Author, r.Person = e.Now.Author, personOf(e.Now)
 	}

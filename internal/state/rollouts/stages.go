@@ -21,7 +21,7 @@ import (
 //     change finds the record.
 //  2. Consumers are admitted in the order in which their reports were created. So one number names them all,
 //     and a new consumer is never among them, even if it replaces a canary. With the size "each", every
-//     service has its own number.
+//     service has its own number. Only the successors of trials.go are named one by one.
 //  3. A key is held back while it has the revision of the change. A later write reaches everybody.
 //  4. Only a write of the record admits anybody. The death of the pipeline changes nothing.
 
@@ -34,6 +34,10 @@ type Stages struct {
 
 	// Services replaces Through if a size is "each". It has that number by serviceID. It needs Level5.
 	Services map[string]uint64 `json:"services,omitempty"`
+
+	// Successors are admitted too. It has the revision at which each one's report was created, and that of the report
+	// whose place it took, or 0 if that is not known. It needs Record.RepeatTrial.
+	Successors map[uint64]uint64 `json:"successors,omitempty"`
 
 	// Deleted has the keys that the change deletes, without the prefix. The store forgets deleted keys, and
 	// nothing else would show that their values are missing.
@@ -78,8 +82,13 @@ func (r *Record) holdsBack() bool {
 
 // admits reports whether a report, which may be nil, belongs to one of the stages that are open.
 func (st *Stages) admits(report *fsm.Entry) bool {
-	if report == nil || len(st.Services) == 0 {
-		return report != nil && report.CreateRevision <= st.Through
+	switch {
+	case report == nil:
+		return false
+	case st.hasSuccessor(report.CreateRevision):
+		return true
+	case len(st.Services) == 0:
+		return report.CreateRevision <= st.Through
 	}
 	var r wire.ConsumerReport
 	return json.Unmarshal(report.Now.Data, &r) == nil && report.CreateRevision <= st.through(serviceID(serviceOf(report.Now.Sender(), r.Prefixes)))
@@ -87,7 +96,40 @@ func (st *Stages) admits(report *fsm.Entry) bool {
 
 // hasAdmitted is admits for a process that may have ended.
 func (st *Stages) hasAdmitted(p *process) bool {
-	return p.entry.CreateRevision <= st.through(serviceID(p.service))
+	return p.entry.CreateRevision <= st.through(serviceID(p.service)) || st.hasSuccessor(p.entry.CreateRevision)
+}
+
+func (st *Stages) hasSuccessor(created uint64) bool {
+	_, found := st.Successors[created]
+	return found
+}
+
+// AdmitMore admits those that the progress at a revision asks for, and reports whether there are any.
+func (r *Record) AdmitMore(p *wire.StageProgress, revision uint64) bool {
+	st := r.Stages
+	if p.Trials != nil && p.Trials.Successors != nil {
+		st.Successors = p.Trials.Successors
+		return true
+	}
+	if p.More == 0 {
+		return false
+	}
+	st.Through, st.Chosen, st.Places = p.Through, revision, p.Admitted+p.Unaffected+p.Vacant+p.More
+	if p.Services != nil {
+		st.Services = p.Services.Through
+	}
+	return true
+}
+
+// OpenNextStage ends the stage that has passed with the progress at a revision.
+func (r *Record) OpenNextStage(p *wire.StageProgress, revision uint64) {
+	st := r.Stages
+	r.Phase = wire.PhaseRolling
+	st.Number++
+	st.Chosen, st.Places = revision, p.Admitted+p.Unaffected
+	if r.RepeatTrial { // they may still get successors
+		st.Places += p.Vacant
+	}
 }
 
 func (st *Stages) through(serviceID string) uint64 { return max(st.Through, st.Services[serviceID]) }

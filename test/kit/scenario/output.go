@@ -131,6 +131,10 @@ func (w *world) fields(of any, except ...string) string {
 		isLeftOut := (isIn(except) || isIn(unprinted)) && !isIn(w.shown)
 		switch {
 		case isLeftOut || !field.IsExported() || value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0:
+		case field.Name == "Trials":
+			words = append(words, w.fields(value.Elem().Interface()))
+		case value.Kind() == reflect.Map:
+			words = append(words, fmt.Sprint(name, "=", value.Len()))
 		case field.Anonymous:
 			words = append(words, w.fields(value.Interface(), except...))
 		case value.Kind() == reflect.Bool:

@@ -90,22 +90,14 @@ func (w *world) progress(p *pipeline) *wire.StageProgress {
 
 func (w *world) admit(s *step) {
 	p := w.pipelineOf(s)
-	n, st := w.progress(p), p.record.Stages
-	if n.More == 0 {
-		return
+	if p.record.AdmitMore(w.progress(p), w.s.Revision()) {
+		w.writeRecord(p)
 	}
-	st.Through, st.Chosen, st.Places = n.Through, w.s.Revision(), n.Admitted+n.Unaffected+n.Vacant+n.More
-	if n.Services != nil {
-		st.Services = n.Services.Through
-	}
-	w.writeRecord(p)
 }
 
 func (w *world) openNextStage(s *step) {
 	p := w.pipelineOf(s)
-	n, st := w.progress(p), p.record.Stages
-	st.Number, st.Places, st.Chosen = st.Number+1, n.Admitted+n.Unaffected, w.s.Revision()
-	p.record.Phase = wire.PhaseRolling
+	p.record.OpenNextStage(w.progress(p), w.s.Revision())
 	w.writeRecord(p)
 	w.admit(s)
 }

@@ -38,7 +38,11 @@ change. With FENCEKV_COMPAT=0.5, it undoes such an untested change.
 With --stages each,25%, one consumer of each service gets the change, then a
 quarter of all, and then the rest. A size can also be a number. Each stage has
 its own --check and --bake. The other consumers keep the previous values, but
-plain reads see the change at once.`
+plain reads see the change at once.
+
+With --repeat-trial, a deployment or a scale-in undoes nothing. If a consumer
+ends without reporting a failure, a successor takes its place, and the bake
+begins again. A second such end in the same place fails the rollout.`
 
 // rolloutFlags are the flags of apply --rollout.
 type rolloutFlags struct {
@@ -46,6 +50,7 @@ type rolloutFlags struct {
 	bake      time.Duration
 	check     string
 	stages    []string // their sizes
+	repeats   bool     // --repeat-trial
 	timeout   time.Duration
 	consumers int  // at least
 	insists   bool // --min-consumers was given
@@ -55,6 +60,7 @@ func (r *rolloutFlags) define(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&r.on, "rollout", false, "wait until all consumers work with the change, and undo it if one does not")
 	flags.StringSliceVar(&r.stages, "stages", nil, "with --rollout, admit consumers in stages of these `sizes`, such as each,25% or 1,10, and then all")
+	flags.BoolVar(&r.repeats, "repeat-trial", false, "with --rollout, let a successor try the change if a consumer ends without reporting a failure")
 	flags.DurationVar(&r.bake, "bake", 0, "with --rollout, keep watching for this time after all are healthy")
 	flags.StringVar(&r.check, "check", "", "with --rollout, a `command` that must succeed once all are healthy, and every 5s of --bake")
 	cli.Protects(flags, "check", "no command checks the rollout")
@@ -68,7 +74,7 @@ func (r *rolloutFlags) complete(cmd *cobra.Command) error {
 	case !r.on && cmd.Flags().Changed("stages"):
 		return errors.New("--stages does not work without --rollout\nAdd --rollout")
 	case !r.on:
-		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
+		return cli.RefuseFlags(cmd, "an apply without --rollout", "repeat-trial", "bake", "check", "rollout-timeout", "min-consumers")
 	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
 		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
 	case r.check != "":
@@ -148,8 +154,9 @@ type pipeline struct {
 
 	seen []wire.Consumer // during stages, some of them twice
 
-	warned   bool // of services without a canary
-	canaries int  // counts the admissions of consumers for whom no other one can speak
+	warned   bool   // of services without a canary
+	canaries int    // counts the admissions of consumers for whom no other one can speak
+	bakeFrom uint64 // the highest wire.Trials.BakeFrom
 }
 
 // run rolls a plan out. ctx ends when the lock of the prefix is lost, or at Ctrl-C.
@@ -207,6 +214,9 @@ func (p *pipeline) prepare(ctx context.Context, plan *plans.Plan) error {
 		return err
 	}
 	p.record.Keys = len(p.before.Keys) + plan.Count(tree.Add) - plan.Count(tree.Delete)
+	if err := p.prepareTrials(ctx); err != nil {
+		return err
+	}
 	if err := p.prepareStages(ctx, &s); err != nil {
 		return err
 	}
@@ -309,6 +319,7 @@ func (p *pipeline) write(ctx context.Context, ops []client.Op, options ...client
 
 // finish records that the rollout has succeeded.
 func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
+	untried := p.findUntried(ctx)
 	p.record.Phase = wire.PhaseDone
 	if _, err := p.writeRecord(ctx); errors.Is(err, errEnded) {
 		return err
@@ -317,7 +328,8 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 		return err
 	}
 	if s.Counts.Gone > 0 {
-		cli.Notef(p.app, "fencekv: %s stopped reporting without trying the change%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), namesOf(s, wire.ConsumerGone))
+		how := cmp.Or(term.Mark(p.record.RepeatTrial, "during the rollout"), "without trying the change")
+		cli.Notef(p.app, "fencekv: %s stopped reporting %s%s\n", term.CountOf(int(s.Counts.Gone), "consumer"), how, namesOf(s, wire.ConsumerGone))
 	}
 	if s.Counts.Dropped > 0 {
 		cli.Notef(p.app, "fencekv: %s had stopped reporting, and may run with old values%s\n", term.CountOf(int(s.Counts.Dropped), "consumer"), namesOf(s, wire.ConsumerDropped))
@@ -326,8 +338,21 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 		cli.Notef(p.app, "warning: %s failed for other reasons, and could not test the change%s\nTo see why: %s\n",
 			term.CountOf(int(s.Counts.Unrelated), "consumer"), namesOf(s, wire.ConsumerRefused, wire.ConsumerLost), trees.StatusCommand(p.prefix))
 	}
+	if untried != "" {
+		cli.Notef(p.app, "warning: no consumer has tried %s\n", untried)
+	}
 	fmt.Fprintf(p.app.Stderr, "rolled out: %s\n", trees.DescribeCounts(s.Counts))
 	return nil
+}
+
+// findUntried names the keys of the change that no healthy consumer has tried, if the cluster can say that.
+func (p *pipeline) findUntried(ctx context.Context) string {
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
+	if err != nil || s.Stages == nil { // only a warning depends on it
+		return ""
+	}
+	more := s.Stages.MoreUntried
+	return term.Printable(strings.Join(s.Stages.Untried, ", ")) + term.Mark(more > 0, fmt.Sprintf(" and %d more", more))
 }
 
 // maxFailure limits the text of a failure in a record, in characters.
@@ -336,6 +361,9 @@ const maxFailure = 1000
 // undo writes the old values back, waits until the consumers have them, and returns how the command exits.
 func (p *pipeline) undo(ctx context.Context, failure error) error {
 	p.printFailure("the rollout failed", failure)
+	if _, silent := errors.AsType[silentEndError](failure); silent && !p.record.RepeatTrial {
+		cli.Notef(p.app, "A deployment or a scale-in looks the same. To let a successor try the change first, add --repeat-trial\n")
+	}
 	if len(p.changes) == 0 {
 		cli.Notef(p.app, "This run changed no keys, so it has nothing to write back.\n%s\n", p.adviseUnchanged(ctx))
 		return cli.ExitStatus(wire.ExitRollout)
@@ -358,6 +386,9 @@ func (p *pipeline) undo(ctx context.Context, failure error) error {
 		}
 	}
 	p.record.Phase, p.record.Failure = wire.PhaseRolledBack, fmt.Sprintf("%.*s", maxFailure, failure.Error())
+	if p.record.Stages != nil {
+		p.record.Stages.Successors = nil // checkUndo has left no space for them
+	}
 	p.noteConsumers(ctx)
 	if err := p.writeBack(ctx, ops); err != nil {
 		p.explainFailedUndo(err)

@@ -101,6 +101,7 @@ func (p *pipeline) continueStages(ctx context.Context) error {
 	}
 	if rollouts.IsUnderWay(dead.Phase) { // otherwise somebody has just ended it
 		p.record.Stages, p.record.Revision, p.record.Changes = dead.Stages, cmp.Or(dead.Revision, stored.Revision), dead.Changes
+		p.record.RepeatTrial = p.record.RepeatTrial || dead.RepeatTrial
 	}
 	return nil
 }
@@ -115,9 +116,9 @@ func (p *pipeline) stagesSize() int {
 
 func withStages(q url.Values) { q.Set("stages", "true") }
 
-// readStatus returns the status, with the progress of the stage if the rollout has stages.
+// readStatus returns the status, with the progress of the stage if the rollout has stages or repeats trials.
 func (p *pipeline) readStatus(ctx context.Context) (wire.RolloutStatus, error) {
-	if p.record.Stages == nil {
+	if p.record.Stages == nil && !p.record.RepeatTrial {
 		return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers)
 	}
 	return trees.ReadRollout(ctx, p.client, p.prefix, namedConsumers, withStages)
@@ -134,8 +135,7 @@ func (p *pipeline) watchStages(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		st.Number, st.Places, p.record.Phase = st.Number+1, s.Stages.Admitted+s.Stages.Unaffected, wire.PhaseRolling
-		st.Chosen = s.StoreRevision
+		p.record.OpenNextStage(s.Stages, s.StoreRevision)
 	}
 	if st == nil {
 		return nil
@@ -149,9 +149,6 @@ func (p *pipeline) watchStages(ctx context.Context) error {
 func (p *pipeline) openStage(ctx context.Context, s *wire.RolloutStatus) (bool, error) {
 	if err := p.findFailure(s); err != nil {
 		return false, err
-	}
-	if s.Stages.Failure != "" {
-		return false, errors.New(s.Stages.Failure)
 	}
 	if s.Rollout.Stage != nil && s.Rollout.Stage.Number == p.record.Stages.Number {
 		return true, nil
@@ -173,18 +170,15 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 		cli.Notef(p.app, "warning: this stage has no canary for %s, such as that of %s\nTo give every service one, begin --stages with each\n",
 			term.CountOf(int(n.NoCanary), "service"), term.Printable(n.NoCanaryFor))
 	}
-	if n.More == 0 {
-		return n.Healthy == n.Admitted, nil
+	isFirst := st.Chosen == 0
+	if !p.record.AdmitMore(n, s.StoreRevision) {
+		return p.arePlacesFilled(s) && n.Healthy == n.Admitted, nil
 	}
-	if st.Chosen == 0 && n.More == n.Consumers {
+	if isFirst && n.More == n.Consumers {
 		cli.Notef(p.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
 	}
-	if n.Admitted == 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach {
+	if n.Admitted == 0 || countUnfilled(s) > 0 || st.Sizes[max(st.Number, 1)-1] == wire.StageEach {
 		p.canaries++
-	}
-	st.Through, st.Chosen, st.Places = n.Through, s.StoreRevision, n.Admitted+n.Unaffected+n.Vacant+n.More
-	if n.Services != nil {
-		st.Services = n.Services.Through
 	}
 	return false, p.writeStages(ctx)
 }
@@ -207,9 +201,14 @@ func (p *pipeline) noteConsumers(ctx context.Context) {
 	if p.record.Stages == nil {
 		return
 	}
-	if s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage); err == nil { // only a message depends on it
-		p.seen = append(p.seen, slices.DeleteFunc(s.Consumers, func(c wire.Consumer) bool { return c.State == wire.ConsumerDropped })...)
+	s, err := trees.ReadRollout(ctx, p.client, p.prefix, wire.MaxPage)
+	if err != nil || s.Change == nil { // only a message depends on it
+		return
 	}
+	p.seen = append(p.seen, slices.DeleteFunc(s.Consumers, func(c wire.Consumer) bool {
+		endedBefore := (hasEnded(c) || c.Restarted) && c.At < s.Change.At // such times sort as text
+		return endedBefore || c.State == wire.ConsumerDropped
+	})...)
 }
 
 // nameEnded says which of the noted consumers no longer run.
@@ -248,8 +247,9 @@ func hasEnded(c wire.Consumer) bool {
 
 // describeProgress says how many consumers are healthy. While a stage holds others back, it counts its own.
 func describeProgress(s *wire.RolloutStatus) string {
+	text := trees.DescribeCounts(s.Counts)
 	if n := s.Stages; n != nil && s.HeldBy == s.Prefix {
-		return fmt.Sprintf("%d of %s healthy, %d held back", n.Healthy, term.CountOf(int(n.Admitted), "admitted consumer"), n.Consumers-n.Admitted)
+		text = fmt.Sprintf("%d of %s healthy, %d held back", n.Healthy, term.CountOf(int(n.Admitted), "admitted consumer"), n.Consumers-n.Admitted)
 	}
-	return trees.DescribeCounts(s.Counts)
+	return text + describeUnfilled(s)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/trees"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/rollouts"
 )
 
 const (
@@ -87,7 +88,7 @@ func (p *pipeline) isRolledOut(s *wire.RolloutStatus) (bool, error) {
 	}
 	n := s.Counts
 	switch {
-	case n.Trying+n.Waiting > n.Untouched:
+	case !p.arePlacesFilled(s) || n.Trying+n.Waiting > n.Untouched:
 		return false, nil
 	case int(n.Healthy) < p.consumers && n.Refused > 0 && s.Blocked:
 		return false, errUntested
@@ -102,10 +103,8 @@ func (p *pipeline) findFailure(s *wire.RolloutStatus) error {
 		return errEnded
 	case !trees.IsUnderWay(s.Rollout) || s.Rollout.Token != p.record.Token:
 		return errLockLost
-	case trees.CountBlamed(s.Counts) > 0:
-		return refusalOf(s)
 	}
-	return nil
+	return failureOf(s)
 }
 
 // awaitOldValues waits until the consumers have gone back, and says whether they did.
@@ -122,12 +121,13 @@ func (p *pipeline) awaitOldValues(ctx context.Context) {
 }
 
 // await polls the status and shows it, until reached returns true or an error. The timeout starts again
-// whenever more consumers are healthy, because a large fleet takes its turns for hours.
+// whenever more consumers are healthy, because a large fleet takes its turns for hours, and when a trial is repeated.
 func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.RolloutStatus) (bool, error)) (*wire.RolloutStatus, error) {
 	var label atomic.Pointer[string]
 	label.Store(&task)
 	defer p.app.Progress.ShowFunc(func() string { return *label.Load() })()
 	healthy, advancedAt := int64(0), time.Now()
+	trial, timeout := uint64(0), p.timeout
 	logged, loggedAt := "", time.Now()
 	for interval := pollInterval / 20; ; interval = min(interval*3/2, pollInterval) {
 		s, err := p.readStatus(ctx)
@@ -139,8 +139,11 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 			if done, err := reached(&s); done || err != nil {
 				return &s, err
 			}
-			if s.Counts.Healthy > healthy {
-				healthy, advancedAt = s.Counts.Healthy, time.Now()
+			if s.Counts.Healthy > healthy || p.trialBegan(&s) > trial {
+				healthy, trial, advancedAt = s.Counts.Healthy, p.trialBegan(&s), time.Now()
+			}
+			if countUnfilled(&s) > 0 {
+				timeout = p.timeout + rollouts.SuccessorWait
 			}
 			label.Store(new(task + ": " + describeProgress(&s)))
 			err = fmt.Errorf("%s%s", describeProgress(&s), namesOf(&s, wire.ConsumerTrying, wire.ConsumerWaiting))
@@ -150,7 +153,7 @@ func (p *pipeline) await(ctx context.Context, task string, reached func(*wire.Ro
 		} else {
 			label.Store(new(task + ": " + cli.WaitingForCluster))
 		}
-		if time.Since(advancedAt) > p.timeout {
+		if time.Since(advancedAt) > timeout {
 			return nil, fmt.Errorf("no progress for %s (--rollout-timeout): %w", p.timeout, err)
 		}
 		// A log has no progress line.

@@ -39,7 +39,7 @@ Consumers are exec --watch, render --watch, and programs that report:
   trying   it has them, but is not healthy yet
   refused  it does not work with them, or keeps crashing
   lost     it died with the new values
-  gone     during a rollout, it died without them
+  gone     during a rollout, it died without them, or its trial is repeated
   dropped  it has stopped reporting, and may still run
 
 RUNNING is the last revision with which a consumer was healthy. If one fails,

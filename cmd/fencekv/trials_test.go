@@ -1,0 +1,169 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/bubble"
+)
+
+const repeating = inStages + " --repeat-trial"
+
+// If this fails, a value that ends consumers without a word passes, or costs more than one further instance.
+func TestSecondEndFailsRollout(t *testing.T) {
+	for value, victims := range map[string][]string{"crash": {"w1"}, "vanish": {"w1", "w1"}, "stop": {"w1", "w1"}} {
+		t.Run(value, func(t *testing.T) {
+			inCompany(t, func(c *company) {
+				c.launch(repeating, "a: "+value).ends(wire.ExitRollout, "(?s)the rollout failed: w1.*the old values are back")
+				time.Sleep(time.Minute)
+				c.victimsAre(victims...)
+				c.have("a=old", "w1", "w2", "w3", "w4")
+			})
+		})
+	}
+}
+
+// If this fails, whoever has lost a good change to a deployment doesn't learn how to avoid that.
+func TestSilentEndNamesRepeatTrial(t *testing.T) {
+	inCompany(t, func(c *company) {
+		for value, isNamed := range map[string]bool{"crash": false, "vanish": true, "stop": true} {
+			j := c.launch(inStages, "a: "+value)
+			j.ends(wire.ExitRollout, "the old values are back")
+			if strings.Contains(j.out.String(), "add --repeat-trial") != isNamed {
+				t.Errorf("after %s, the option must be named: %t\n%s", value, isNamed, &j.out)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+// pod starts a consumer that nobody restarts. Its end is orderly.
+func (c *company) pod(prefix string) (stop func()) {
+	ctx, stop := context.WithCancel(c.t.Context())
+	trees := c.store.Client().Follow(ctx, prefix, client.Stages(), client.Report(func(*client.Tree) error { return nil }))
+	c.running.Go(func() { trees(func(*client.Tree, error) bool { return true }) })
+	time.Sleep(time.Second)
+	return stop
+}
+
+// inPods runs a test with three pods of app/web/, and one of app/api/.
+func inPods(t *testing.T, nodes int, test func(c *company, web []func())) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompany(t, nodes)
+		c.fencekv("apply - app/", "{web: {a: old}, api: {a: old}}", 0, "")
+		c.pod("app/api/")
+		test(c, []func(){c.pod("app/web/"), c.pod("app/web/"), c.pod("app/web/")})
+	})
+}
+
+// If this fails, a deployment or a scale-in undoes a good change, or shortens its bake.
+func TestGoodChangeOutlastsDeployment(t *testing.T) {
+	const line = "apply - app/web/ --rollout --repeat-trial --stages 1,2 --bake 20s --rollout-timeout 30s"
+	operations := map[string]func(*company, []func()){
+		"stop first": func(c *company, web []func()) {
+			for _, stop := range web {
+				stop()
+				time.Sleep(time.Second)
+				c.pod("app/web/")
+			}
+		},
+		"start first": func(c *company, web []func()) {
+			for _, stop := range web {
+				c.pod("app/web/")
+				stop()
+			}
+		},
+		"scale in": func(_ *company, web []func()) {
+			web[0]()
+			web[1]()
+		},
+	}
+	for name, operate := range operations {
+		for stage := range 3 {
+			t.Run(name, func(t *testing.T) {
+				inPods(t, 1, func(c *company, web []func()) {
+					j := c.launch(line, "a: new")
+					time.Sleep(time.Duration(15+20*stage) * time.Second)
+					began := time.Now()
+					operate(c, web)
+					j.ends(0, "(?s)trial is repeated.*rolled out")
+					if took, least := time.Since(began), time.Duration(3-stage)*20*time.Second; took < least {
+						t.Errorf("the rollout ended %s after the operation began, want %s or more", took, least)
+					}
+				})
+			})
+		}
+	}
+}
+
+// If this fails, a new leader or a second run forgets the option or the successor.
+func TestSuccessorOutlastsLeaderAndPipeline(t *testing.T) {
+	inPods(t, 3, func(c *company, web []func()) {
+		j := c.launch("apply - app/web/ --rollout --repeat-trial --stages 1 --bake 1m", "a: new")
+		time.Sleep(5 * time.Second)
+		web[0]()
+		time.Sleep(time.Second)
+		stop := c.pod("app/web/")
+		time.Sleep(5 * time.Second)
+		j.kill()
+		c.store.Leader().Kill()
+		time.Sleep(40 * time.Second)
+		j = c.launch("apply - app/web/ --rollout --stages 1 --bake 1m", "a: new")
+		time.Sleep(5 * time.Second)
+		stop()
+		j.ends(wire.ExitRollout, "(?s)1 of 1 admitted consumer healthy, 2 held back.*as did the consumer whose place it took")
+	})
+}
+
+// If this fails, a value that ends a whole service passes on the health of another one, or nobody is told that a
+// service has never seen its new value.
+func TestServiceWithoutConsumers(t *testing.T) {
+	inPods(t, 1, func(c *company, web []func()) {
+		const change = "{web: {a: new}, api: {a: new}}"
+		j := c.launch("apply - app/ --rollout --repeat-trial --bake 20s --rollout-timeout 30s", change)
+		time.Sleep(5 * time.Second)
+		for _, stop := range web {
+			stop()
+		}
+		j.ends(wire.ExitRollout, "(?s)3 places without a successor.*the old values are back")
+		c.launch("apply - app/ --rollout", change).ends(0, "warning: no consumer has tried app/web/a\nrolled out: 1 of 1")
+	})
+}
+
+// If this fails, whoever is on call looks for instances that were gone before the rollout.
+func TestUndoNamesNobodyWhoEndedBefore(t *testing.T) {
+	inCompany(t, func(c *company) {
+		tree, err := c.store.Client().Tree(c.t.Context(), "app/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			r := c.store.Client().NewReporter(client.ReporterOptions{Name: "deleted", Prefixes: []string{"app/"}, Stages: true})
+			r.Refused(tree, context.DeadlineExceeded)
+			r.Close()
+			time.Sleep(time.Second)
+		}
+		time.Sleep(7 * time.Minute)
+		c.launch(inStages, "a: stop").ends(wire.ExitRollout, "1 consumer ended during the rollout: w1")
+	})
+}
+
+// If this fails, an older cluster ignores the option.
+func TestRepeatTrialNeedsLevel6(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompany(t, 3, bubble.AmongPeersOf(fsm.Level5))
+		c.fencekv("apply - app/", "a: old", 0, "")
+		c.pod("app/")
+		c.fencekv("apply - app/ --repeat-trial", "a: new", wire.ExitUsage, "without --rollout")
+		c.fencekv("apply - app/ --rollout --repeat-trial", "a: new", wire.ExitUsage, "upgrade to 0.7.0 is finalized\nNothing was changed")
+		c.fencekv("get app/a", "", 0, "^old")
+	})
+}

@@ -1,0 +1,238 @@
+package rollouts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/httpapi/wire"
+)
+
+// A deployment and a bad value can end a process in the same way. With Record.RepeatTrial, nobody guesses which
+// it was:
+//
+//  1. A process that has tried the change, and ends without a reported failure, leaves its place vacant.
+//  2. The instance's replacement takes the place. After SuccessorWait, the youngest consumer of the service that is
+//     held back does, because a deployment is least likely to end that one. If none is held back, the others of
+//     the service stand for the place. If there are none, the rollout waits.
+//  3. The bake begins again.
+//  4. A second such end of an instance, or that of a successor, fails the rollout.
+
+const (
+	// SuccessorWait is how long a vacant place is kept for the instance's replacement.
+	SuccessorWait = time.Minute
+	// maxSuccessors limits the record, which each consumer's request for its admission decodes.
+	maxSuccessors = 2000
+)
+
+// place is that of a process that has ended on trial.
+type place struct {
+	judged
+	ended *process
+}
+
+// newTrials returns wire.StageProgress.Trials, without any places.
+func newTrials(s *fsm.State) *wire.Trials {
+	switch {
+	case s.Level() < fsm.Level6:
+		return nil
+	case s.Settings().History == 0:
+		return &wire.Trials{Obstacle: "the store keeps no history, so it forgets how a consumer has ended"}
+	}
+	return &wire.Trials{}
+}
+
+func (r *Record) repeatsTrial() bool { return r != nil && r.RepeatTrial }
+
+// isSuccessor reports whether the record has admitted a process to a vacant place.
+func (r *Record) isSuccessor(p *process) bool {
+	return r.Stages != nil && r.Stages.hasSuccessor(p.entry.CreateRevision)
+}
+
+// isSilent reports whether a failure is known to consist of ends that nobody has explained.
+func (x *failure) isSilent() bool {
+	return !x.reported && x.last.said != nil && x.last.entry.Now.Reason != failedFarewell
+}
+
+// endsOnTrial returns the processes of an instance that have had the change, and have ended without a reported
+// failure. It leaves out those of a failure for which the rollout is not to blame.
+func (sc *scope) endsOnTrial(i *instance, prefixes []string) (ends []*process) {
+	var x *failure // the last one that has begun
+	later := i.failures
+	for _, p := range i.processes {
+		if len(later) > 0 && later[0].first == p {
+			x, later = later[0], later[1:]
+		}
+		switch {
+		case !p.hasEndedSince(sc.rollout.Revision) || !sc.wasOnTrial(p, prefixes):
+		case x == nil || byAge(x.last, p) < 0 && p.end == stopped:
+			ends = append(ends, p)
+		case x.isSilent() && sc.relate(sc.collectFailure(x), prefixes).blamesRollout():
+			ends = append(ends, p)
+		}
+	}
+	return ends
+}
+
+// wasOnTrial reports whether the change may have made a difference to a process.
+func (sc *scope) wasOnTrial(p *process, prefixes []string) bool {
+	change := sc.rollout.Revision
+	switch {
+	case sc.rollout.Changes == 0: // the pipeline only watches the keys as they are
+		return !sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision) })
+	case !sc.concerns(prefixes):
+		return false
+	case p.version().has(change):
+		return p.hasTried(change)
+	}
+	return p.end != stopped && sc.mayHaveChange(p)
+}
+
+// secondEnd returns the first of an instance's ends on trial that was the second in its place, or nil.
+func (sc *scope) secondEnd(ends []*process) *process {
+	for n, p := range ends {
+		if n > 0 || sc.rollout.isSuccessor(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+// provesNothing reports whether the rollout repeats the trial that a failure has ended.
+func (sc *scope) provesNothing(x *failure, prefixes []string) bool {
+	return sc.rollout.RepeatTrial && x.isSilent() && x.first == x.last && sc.secondEnd(sc.endsOnTrial(x.instance, prefixes)) == nil
+}
+
+// findPlaces returns the places in which a process has ended once. For a second end, it sets p.Failure.
+func (sc *scope) findPlaces(p *wire.StageProgress, all []judged) (places []place) {
+	if !sc.rollout.repeatsTrial() {
+		return nil
+	}
+	const second = "%s has ended with the new values, as did the consumer whose place it took"
+	for _, j := range all {
+		ends := sc.endsOnTrial(j.instance, j.prefixes)
+		if again := sc.secondEnd(ends); again != nil {
+			p.Failure = fmt.Sprintf(second, again.Name)
+		} else if len(ends) > 0 {
+			places = append(places, place{j, ends[0]})
+		}
+	}
+	if p.Failure == "" && sc.rollout.Stages != nil && sc.missesSuccessor() {
+		p.Failure = fmt.Sprintf(second, "a consumer")
+	}
+	return places
+}
+
+// missesSuccessor reports whether the report of a successor has expired and returned, or was forgotten. A restore
+// ends all reports, and so proves nothing.
+func (sc *scope) missesSuccessor() bool {
+	missed := maps.Clone(sc.rollout.Stages.Successors)
+	for _, i := range sc.instances {
+		for _, p := range i.processes {
+			if p.said != nil {
+				delete(missed, p.entry.CreateRevision)
+			}
+		}
+	}
+	restored, _ := sc.s.Floor()
+	maps.DeleteFunc(missed, func(created, _ uint64) bool { return created < restored })
+	return len(missed) > 0
+}
+
+// trial has the consumers that can take a vacant place.
+type trial struct {
+	*scope
+	progress *wire.StageProgress
+	cohorts  map[*service]*cohort
+	taken    map[uint64]bool // places that have a running successor, by the report that has ended
+}
+
+// fillPlaces adds to p which places lack a successor, and who must be admitted to them. cohorts have all consumers.
+func (sc *scope) fillPlaces(p *wire.StageProgress, places []place, cohorts []*cohort) {
+	t := &trial{scope: sc, progress: p, cohorts: map[*service]*cohort{}, taken: map[uint64]bool{}}
+	for _, c := range cohorts {
+		t.cohorts[c.service] = c
+		for _, running := range c.admitted {
+			if sc.rollout.isSuccessor(running) {
+				t.taken[sc.rollout.Stages.Successors[running.entry.CreateRevision]] = true
+			}
+		}
+	}
+	var vacant []place
+	for _, pl := range places {
+		p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.ended.entry.Now.Revision)
+		if slices.Contains(t.cohorts[pl.service].admitted, pl.newest()) {
+			p.Trials.BakeFrom = max(p.Trials.BakeFrom, pl.newest().entry.CreateRevision)
+		} else if !t.taken[pl.ended.entry.CreateRevision] {
+			vacant = append(vacant, pl)
+		}
+	}
+	unexplained := p.Vacant - int64(len(vacant))
+	p.Vacant = max(p.Vacant, int64(len(vacant)))
+
+	// The replacements go first, so that no other place takes them.
+	vacant = slices.DeleteFunc(vacant, func(pl place) bool { return t.admit(t.cohorts[pl.service], pl.newest(), pl.ended.entry.CreateRevision) })
+	for _, pl := range vacant {
+		c := t.cohorts[pl.service]
+		isDue := sc.nowMs-pl.ended.entry.Now.WallMs >= SuccessorWait.Milliseconds()
+		if !isDue || !t.admitYoungest(pl.ended.entry.CreateRevision, c) && len(c.admitted) == 0 {
+			p.Trials.Unfilled++
+			p.Trials.UnfilledFor = pl.ended.Name
+		}
+	}
+	for range unexplained { // a report that has expired and returned leaves no end, and is the youngest
+		if !t.admitYoungest(0, cohorts...) && p.Admitted == 0 {
+			p.Trials.Unfilled++
+		}
+	}
+	if len(p.Trials.Successors) > maxSuccessors {
+		p.Failure = fmt.Sprintf("more than %d canaries have ended", maxSuccessors)
+	}
+}
+
+// admit gives the place of an ended report to a process, and returns true, if that is held back.
+func (t *trial) admit(c *cohort, p *process, ended uint64) bool {
+	n, trials := slices.Index(c.queue, p), t.progress.Trials
+	if n < 0 {
+		return false
+	}
+	if trials.Successors == nil {
+		trials.Successors = map[uint64]uint64{}
+		maps.Copy(trials.Successors, t.rollout.Stages.Successors)
+	}
+	c.queue = slices.Delete(c.queue, n, n+1)
+	trials.Successors[p.entry.CreateRevision] = ended
+	trials.Unfilled++
+	return true
+}
+
+// admitYoungest is admit for the youngest consumer that some services hold back.
+func (t *trial) admitYoungest(ended uint64, cohorts ...*cohort) bool {
+	var from *cohort
+	var youngest *process
+	for _, c := range cohorts {
+		if last := len(c.queue) - 1; last >= 0 && (youngest == nil || byAge(youngest, c.queue[last]) < 0) {
+			from, youngest = c, c.queue[last]
+		}
+	}
+	return from != nil && t.admit(from, youngest, ended)
+}
+
+// admitAll returns the cohorts of a rollout that holds nobody back.
+func admitAll(all []judged) (cohorts []*cohort) {
+	byService := map[*service]*cohort{}
+	for _, j := range all {
+		c := byService[j.service]
+		if c == nil {
+			c = &cohort{service: j.service}
+			byService[j.service] = c
+			cohorts = append(cohorts, c)
+		}
+		if !j.down && !j.unrelated {
+			c.admitted = append(c.admitted, j.newest())
+		}
+	}
+	return cohorts
+}
