@@ -135,10 +135,9 @@ class Keys(Story):
             self.raises(fencekv.CompactedError, next, watch)
 
     def test_guide(self):
-        """The examples of the guide and of the reference print what the pages say."""
-        root = Path(__file__).parents[3]
-        page = (root / "docs/develop/python.md").read_text("utf-8")
-        reference = (root / "docs/reference/follow.md").read_text("utf-8")
+        """The examples of docs/develop/python.md print what the page says."""
+        page = (Path(__file__).parents[3] / "docs/develop/python.md").read_text("utf-8")
+        reference = (Path(__file__).parents[3] / "docs/reference/follow.md").read_text("utf-8")
         page += reference.split("\n## Python\n")[1].split("\n## ")[0]
         blocks = {"python": "", "": ""}
         for language, text in re.findall(r"```(\w*)\n(.*?)```", page, re.S):
