@@ -19,6 +19,7 @@ common. The [global flags](#global-flags) and [exit codes](errors.md#exit-codes)
 func CommandsPage(root *cobra.Command) string {
 	index := "| group | commands |\n|---|---|"
 	shared := sharedFlagsOf(root)
+	described := map[string]*cobra.Command{}
 	var details []string
 	for _, group := range CommandGroups {
 		var links []string
@@ -26,7 +27,7 @@ func CommandsPage(root *cobra.Command) string {
 		for name := range strings.FieldsSeq(group.Commands) {
 			cmd := Subcommand(root, name)
 			links = append(links, linkTo(cmd))
-			cli.Walk(cmd, func(cmd *cobra.Command) { details = append(details, commandBlocks(cmd, shared)...) })
+			cli.Walk(cmd, func(cmd *cobra.Command) { details = append(details, commandBlocks(cmd, shared, described)...) })
 		}
 		index += tableRow(group.title, strings.Join(links, ", "))
 	}
@@ -55,15 +56,12 @@ func SettingsPage(serve *cobra.Command, variableOf func(flag string) string) str
 }
 
 // commandBlocks returns the heading, paragraphs and tables that describe one command.
-func commandBlocks(cmd *cobra.Command, shared sharedFlags) []string {
-	blocks := []string{"### " + cmd.CommandPath(), codeBlock(synopsis(cmd))}
-	for p := range strings.SplitSeq(description(cmd), "\n\n") {
-		if hasLayout(p) {
-			blocks = append(blocks, codeBlock(p))
-		} else {
-			blocks = append(blocks, markdown(p))
-		}
+func commandBlocks(cmd *cobra.Command, shared sharedFlags, described map[string]*cobra.Command) []string {
+	blocks := []string{"### " + cmd.CommandPath()}
+	if !cmd.HasSubCommands() && synopsis(cmd) != cmd.CommandPath() {
+		blocks = append(blocks, codeBlock(synopsis(cmd)))
 	}
+	blocks = append(blocks, descriptionBlocks(cmd, described)...)
 	if len(cmd.Aliases) > 0 {
 		blocks = append(blocks, "Aliases: `"+strings.Join(cmd.Aliases, "`, `")+"`")
 	}
@@ -80,6 +78,24 @@ func commandBlocks(cmd *cobra.Command, shared sharedFlags) []string {
 		blocks = append(blocks, "Examples:", codeBlock(cmd.Example))
 	}
 	return append(blocks, flagBlocks(cmd, shared)...)
+}
+
+// descriptionBlocks returns the description of cmd, or a link to an earlier command with the same one.
+// described has the first command of each description.
+func descriptionBlocks(cmd *cobra.Command, described map[string]*cobra.Command) (blocks []string) {
+	text := description(cmd)
+	if first := described[text]; first != nil {
+		return []string{fmt.Sprintf("This works like [%s](#%s).", first.CommandPath(), manName(first))}
+	}
+	described[text] = cmd
+	for p := range strings.SplitSeq(text, "\n\n") {
+		if hasLayout(p) {
+			blocks = append(blocks, codeBlock(p))
+		} else {
+			blocks = append(blocks, markdown(p))
+		}
+	}
+	return blocks
 }
 
 // hasSettingsPage reports whether SettingsPage describes the flags of cmd.
