@@ -25,6 +25,11 @@ type RestoreOrder struct {
 	Request  fsm.Request // sent again, it restores once
 	MinEpoch uint64      // the new epoch is above it, at most MaxMinEpoch; 0 for none
 	Access   bool        // add the principals and credentials of the image, see fsm.State.Restored
+
+	// Previewer, if set, gets from Forecast the store as it is, and as the restore would leave it.
+	Previewer interface {
+		Preview(before, after *fsm.State)
+	}
 }
 
 // MaxMinEpoch bounds RestoreOrder.MinEpoch, so that enough numbers remain above it.
@@ -105,7 +110,10 @@ func (r *restorer) forecast(ctx context.Context, from io.Reader, o RestoreOrder)
 	if err != nil {
 		return nil, imageError(err)
 	}
-	_, facts := state.Restored(image, epoch.Least(r.wall(), o.MinEpoch), o.Access, fsm.Enforcement{})
+	after, facts := state.Restored(image, epoch.Least(r.wall(), o.MinEpoch), o.Access, fsm.Enforcement{})
+	if o.Previewer != nil {
+		o.Previewer.Preview(state, after)
+	}
 	return facts, nil
 }
 

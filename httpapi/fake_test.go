@@ -365,7 +365,8 @@ func (n *fakeNode) Forecast(_ context.Context, r io.Reader, o cluster.RestoreOrd
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_, facts := n.state.Restored(image, (o.MinEpoch+1)*fsm.EpochSize, o.Access, fsm.Enforcement{})
+	after, facts := n.state.Restored(image, (o.MinEpoch+1)*fsm.EpochSize, o.Access, fsm.Enforcement{})
+	o.Previewer.Preview(n.state, after)
 	return facts, nil
 }
 

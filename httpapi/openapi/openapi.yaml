@@ -3856,6 +3856,10 @@ components:
         holder: {type: string}
         reason: {type: string}
         rollout: {type: boolean, description: The latest rollout has made it.}
+        restoredAt:
+          type: string
+          format: date-time
+          description: The time of a restore after the change. That may have undone later changes.
         suspect: {$ref: "#/components/schemas/SuspectChange"}
 
     SuspectChange:
@@ -4276,6 +4280,19 @@ components:
           properties:
             dryRun: {type: boolean}
             node: {type: string, description: The node that responded.}
+            keys: {$ref: '#/components/schemas/ForecastKeys'}
+
+    ForecastKeys:
+      description: >-
+        The keys that a restore would change, up to 1,000 of each kind. Those that expire are left out,
+        because they all end.
+      type: object
+      properties:
+        changed: {type: array, items: {type: string}}
+        removed: {type: array, items: {type: string}}
+        added: {type: array, items: {type: string}}
+        more: {type: integer, format: int64, description: How many are beyond the limit.}
+        hidden: {type: integer, format: int64, description: How many others the caller may not read.}
 
     Restoration:
       description: >-

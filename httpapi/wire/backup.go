@@ -36,5 +36,16 @@ type Restored struct {
 type Forecast struct {
 	DryRun bool `json:"dryRun"`
 	*Restoration
-	Node string `json:"node"`
+	Node string        `json:"node"`
+	Keys *ForecastKeys `json:"keys,omitempty"` // nil from a node before 0.7.0
+}
+
+// ForecastKeys names the keys that a restore would change, up to 1,000 of each kind. It leaves out those that
+// expire, because they all end.
+type ForecastKeys struct {
+	Changed []string `json:"changed,omitempty"`
+	Removed []string `json:"removed,omitempty"`
+	Added   []string `json:"added,omitempty"`
+	More    int64    `json:"more,omitempty"`   // how many are beyond the limit
+	Hidden  int64    `json:"hidden,omitempty"` // how many others the caller may not read
 }

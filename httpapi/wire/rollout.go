@@ -131,6 +131,9 @@ type LatestChange struct {
 	Reason   string `json:"reason,omitempty"`
 	Rollout  bool   `json:"rollout"` // the latest rollout has made it
 
+	// RestoredAt is the time of a restore after the change. That may have undone later changes.
+	RestoredAt string `json:"restoredAt,omitempty"`
+
 	// Suspect is set if consumers refuse the keys, and an earlier change of the tree is among the suspects. It
 	// is the oldest of those. Undo only what a Cause says.
 	Suspect *SuspectChange `json:"suspect,omitempty"`

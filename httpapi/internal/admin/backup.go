@@ -100,6 +100,8 @@ func (h *Backups) Restore(w http.ResponseWriter, c *call.Call) error {
 	upload := &call.UploadReader{From: c.Body, Control: http.NewResponseController(w), Timeout: c.BodyTimeout}
 	order := cluster.RestoreOrder{Request: request, MinEpoch: minEpoch, Access: withAccess}
 	if dryRun {
+		preview := &restorePreview{who: c.Who}
+		order.Previewer = preview
 		changes, err := h.Node.Forecast(ctx, upload, order)
 		if err != nil {
 			return h.restoreError(w, c.Request, upload, err)
@@ -108,7 +110,7 @@ func (h *Backups) Restore(w http.ResponseWriter, c *call.Call) error {
 			return err
 		}
 		w.Header()[wire.HeaderOutcome] = call.Outcomes[wire.NotApplied]
-		call.SendOK(w, &wire.Forecast{DryRun: true, Restoration: view.Restoration(changes), Node: h.Name})
+		call.SendOK(w, &wire.Forecast{DryRun: true, Restoration: view.Restoration(changes), Node: h.Name, Keys: preview.keys})
 		return nil
 	}
 	return h.restore(ctx, w, c, upload, order)

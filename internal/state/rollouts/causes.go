@@ -133,6 +133,9 @@ func (f *Fleet) advise(c *cause) {
 	suspects := c.sortedSuspects()
 	changes := changesOf(suspects, c.Found)
 	c.Prefix, c.Suspects = c.rows[0].scope.prefix, firstOf(changes, maxSuspects)
+	if c.NoUndo == whyRestored {
+		c.NoUndo = fmt.Sprintf(whyRestored, f.restoredAfter(0))
+	}
 	if !c.Found {
 		if len(changes) > 1 {
 			c.NoUndo = fmt.Sprintf(whyAmbiguous, len(changes))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
 
@@ -48,7 +49,26 @@ func (sc *scope) judgeAll(instances []*instance) []judged {
 			all = append(all, judged{i, judge(&f), prefixes})
 		}
 	}
+	if sc.s.Level() >= fsm.Level6 && !slices.ContainsFunc(all, func(j judged) bool { return !j.down }) {
+		sc.chooseStandIns(all)
+	}
 	return all
+}
+
+// chooseStandIns is for consumers of which none stays up. Those that may only have been deployed are the canaries
+// then, and stages judge them as if they had never ended.
+func (sc *scope) chooseStandIns(all []judged) {
+	for n, j := range all {
+		f := sc.collect(j.instance, j.prefixes)
+		if f.end != running || !f.open.mayBeMeant() {
+			continue
+		}
+		if sc.rollout != nil && sc.rollout.Stages != nil {
+			f.open = nil
+		}
+		all[n].verdict = judge(&f)
+		all[n].standIn = true
+	}
 }
 
 func (sc *scope) shared(prefixes []string) (shared []string) {
@@ -70,6 +90,7 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 	f, p := sc.collectOwn(i), i.newest()
 	if p.end == running {
 		outdated := p.Revision > sc.s.Revision() || sc.anyChanges(prefixes, func(c *changes) bool { return c.since(p.Revision) })
+		outdated = outdated || i.service.restored && sc.isDiscarded(p.Revision)
 		f.behind = outdated || sc.lacksHeld(p, prefixes)
 		f.heldBack = f.behind && !outdated && sc.rollout.holdsBack()
 	}

@@ -45,7 +45,7 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 		latest = began // it is trying newer keys, or is back at older ones
 	}
 	x := i.lastFailure()
-	if x == nil || !f.continues(x, p, began) {
+	if x == nil || !f.continues(x, p, began) || refused && f.isFirstRefusal(x, began) {
 		x = &failure{instance: i, first: p, began: began, kills: f.killsBefore(x, p)}
 		i.failures = append(i.failures, x)
 	} else if p.end != running {
@@ -93,6 +93,13 @@ func (f *Fleet) continues(x *failure, p *process, keys version) bool {
 		return false
 	}
 	return !f.hasRecovered(x, p) && (isSame || !f.wasCorrected(x, p, keys))
+}
+
+// isFirstRefusal reports whether a refusal of some keys is news, because they differ from those with which
+// processes may only have been deployed.
+func (f *Fleet) isFirstRefusal(x *failure, keys version) bool {
+	soFar := *x // examine keeps its result
+	return !x.reported && !f.past.isSame(x.last.layers, x.latest, keys) && f.collectFailure(&soFar).mayBeMeant()
 }
 
 // follows reports whether a process has soon taken the place of the last one of a failure.

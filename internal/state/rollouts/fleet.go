@@ -47,6 +47,7 @@ type service struct {
 	name      string
 	layers    []string
 	instances []*instance
+	restored  bool // a restore is known to have changed its keys
 
 	healthy     version                   // the newest with which a process has been healthy
 	working     version                   // the newest with which one has been healthy that still runs, and has not crashed lately
@@ -92,6 +93,7 @@ func (f *Fleet) addInstance(s *service, first *process) {
 		if !f.isForeign(p) {
 			s.healthy = newest(s.healthy, p.lastHealthy())
 		}
+		s.restored = s.restored || f.triesRestored(p)
 	}
 	s.instances = append(s.instances, i)
 	f.instances = append(f.instances, i)

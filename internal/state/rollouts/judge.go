@@ -54,6 +54,7 @@ type verdict struct {
 	down      bool     // it doesn't stay up, so it can't be a canary
 	unrelated bool     // it fails, or may still do so, and the unfinished rollout is not to blame
 	untouched bool     // it is trying other keys than those of that rollout
+	standIn   bool     // it is in a crash loop, and may be a canary all the same
 }
 
 func (v verdict) fails() bool { return v.state == wire.ConsumerRefused || v.state == wire.ConsumerLost }
@@ -131,6 +132,11 @@ func (f *facts) wouldFailAgain() bool {
 		return !f.someMended
 	}
 	return f.sameKeys && !f.open.late && !f.prefixWorks
+}
+
+// mayBeMeant reports whether nothing speaks against deployments as the reason for repeated crashes.
+func (x *failureFacts) mayBeMeant() bool {
+	return x.crashes > 1 && x.late && !x.reported && !x.suspected
 }
 
 func (x *failureFacts) blamesRollout() bool {

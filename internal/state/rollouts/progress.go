@@ -105,9 +105,10 @@ func (sc *scope) countStage(p *wire.StageProgress, consumers []judged, places []
 			}
 		}
 	}
+	hasStandIns := slices.ContainsFunc(consumers, func(j judged) bool { return j.standIn })
 	p.Vacant = max(0, st.Places-p.Admitted-p.Unaffected-freed)
 	for s, c := range byService {
-		if c.failing && len(c.queue) > 0 && sc.staysBroken(s) { // the others would fail like its canary
+		if c.failing && (hasStandIns || len(c.queue) > 0 && sc.staysBroken(s)) { // the others would fail like its canary
 			p.Untested = true
 		}
 		slices.SortFunc(c.queue, byAge)
@@ -274,7 +275,7 @@ func findObstacle(s *fsm.State, prefix string, all []judged) string {
 		return fmt.Sprintf("%s and %d more would take the change at once. %s", slices.Min(names), len(names)-1, advice)
 	case len(names) == 1:
 		return fmt.Sprintf("%s would take the change at once. %s", names[0], advice)
-	case slices.ContainsFunc(all, judged.fails) && !slices.ContainsFunc(all, func(j judged) bool { return !j.down }):
+	case slices.ContainsFunc(all, judged.fails) && !slices.ContainsFunc(all, func(j judged) bool { return !j.down || j.standIn }):
 		return "no consumer stays up, so none can be the canary. " + AdvicePlainApply
 	}
 	return ""

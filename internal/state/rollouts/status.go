@@ -101,7 +101,7 @@ func (sc *scope) summarize(rows []*row) *wire.RolloutStatus {
 		status.Change = &wire.LatestChange{
 			State: changeState(status), Revision: v.Revision, At: wire.FormatTime(v.WallMs),
 			Author: v.Author, Person: personOf(v), Holder: oneLine(v.Holder, maxName), Reason: oneLine(v.Reason, maxReason),
-			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision,
+			Rollout: status.Rollout != nil && status.Rollout.Revision == v.Revision, RestoredAt: sc.restoredAfter(v.Revision),
 		}
 	}
 	return status

@@ -18,6 +18,7 @@ const (
 	whyOneInstance  = "only one instance has crashed so far, which may have other reasons"
 	whyBeganBefore  = "the crashes began before that change"
 	whyForgotten    = "the store no longer knows the keys with which the service was healthy"
+	whyRestored     = "the store was restored at %s, which may have brought back old values. If so, write the current ones again"
 	whyLeased       = "keys that expire have changed too, and may be the cause"
 	whyAmbiguous    = "any of %d changes may be the cause"
 	whyTooMany      = "too many consumers fail in different ways"
@@ -25,6 +26,8 @@ const (
 	whyRollback     = "the change is a rollback itself"
 	whyTooWide      = "no rollback takes back only that change"
 )
+
+var sinceRestore = &comparison{doubt: whyRestored}
 
 // finding says which writes may have caused a failure.
 type finding struct {
@@ -41,7 +44,7 @@ func (f *Fleet) examine(x *failure) *finding {
 	}
 	isLate := f.isLate(x.first, x.began)
 	switch {
-	case x.first.said == nil || f.isForeign(x.first) || f.isForeign(x.last):
+	case x.first.said == nil || f.isForeign(x.first) || f.isForeign(x.last) || f.isDiscarded(x.began.revision):
 		x.finding = &finding{comparison: noSuspects, doubt: whyForgotten}
 	case isLate && x.crashes > 1, f.followsLateCrash(x):
 		x.finding = f.examineByTime(x)
@@ -53,6 +56,9 @@ func (f *Fleet) examine(x *failure) *finding {
 	}
 	if x.finding.doubt == "" && x.crashes > 0 && x.finding.hasOnlyLaterSuspects() { // nothing shows that older keys would work
 		x.finding.doubt = whyBeganBefore
+	}
+	if (x.finding.doubt == whyNeverHealthy || x.finding.doubt == whyNeverStable) && f.isRestored(x.first.layers, x.began.revision) {
+		x.finding.doubt = whyRestored // it has ended all earlier reports
 	}
 	return x.finding
 }
@@ -88,6 +94,9 @@ func (f *Fleet) examineByReports(x *failure) *finding {
 		if found.doubt != whySameKeys {
 			break
 		}
+	}
+	if found.doubt == whySameKeys && healthy.revision == 0 {
+		found.doubt = whyNeverHealthy
 	}
 	return found
 }
@@ -165,6 +174,9 @@ func (f *Fleet) isRepeatable(x *failure) bool {
 // whose stages are not over, and for a crash, also one that a pipeline is baking.
 func (f *Fleet) compareWith(x *failure, good version) *comparison {
 	layers := x.instance.service.layers
+	if f.isDiscarded(good.revision) && f.failsSinceRestore(x.instance.service) {
+		return sinceRestore
+	}
 	good = good.without(slices.Concat(x.first.lastHealthy().held, x.began.held)...)
 	good.revision = min(good.revision, x.began.revision)
 	for _, r := range f.unfinishedAround(layers...) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 
@@ -100,7 +101,9 @@ func restore(a *cli.App, cmd *cobra.Command, path string, from client.RestoreSou
 		return cli.Ask(cli.Shown(cmd.Context(), "", "@"+path), a, func(ctx context.Context, c *cli.Caller) (*wire.Forecast, error) {
 			return upload(ctx, c, c.CheckRestore, from, options...)
 		}, func(plan *wire.Forecast) term.Sheet {
-			return did("nothing: this is what a restore would do", plan.Restoration)
+			sheet := did("nothing: this is what a restore would do", plan.Restoration)
+			sheet.Rows = append(sheet.Rows, keyRows(plan.Keys, math.MaxInt)...)
+			return sheet
 		})
 	}
 	if err := confirmRestore(cli.Shown(cmd.Context(), "", "@"+path), a, from); err != nil {
@@ -163,8 +166,39 @@ func confirmRestore(ctx context.Context, a *cli.App, from client.RestoreSource) 
 		if r := plan.Restoration; r != nil {
 			effect += fmt.Sprintf("\nKeys: %d to add, %d to change, %d to remove. Locks held: %d.", r.Added, r.Changed, r.Removed, r.Locks)
 		}
+		for _, row := range keyRows(plan.Keys, keysInQuestion) {
+			effect += fmt.Sprintf("\n  %-6s %s", row[0], row[1])
+		}
 	}
 	return cli.Confirm(ctx, a, effect, "Restore the backup?")
+}
+
+// keysInQuestion is how many keys of each kind fit on the screen with the question.
+const keysInQuestion = 10
+
+// keyRows names at most so many keys of each kind, and counts the others. keys may be nil.
+func keyRows(keys *wire.ForecastKeys, most int) (rows [][]string) {
+	if keys == nil {
+		return nil
+	}
+	more := int(keys.More)
+	add := func(action string, names []string) {
+		shown := min(len(names), most)
+		for _, name := range names[:shown] {
+			rows = append(rows, []string{action, term.Printable(name)})
+		}
+		more += len(names) - shown
+	}
+	add("change", keys.Changed)
+	add("remove", keys.Removed)
+	add("add", keys.Added)
+	if more > 0 {
+		rows = append(rows, []string{"more", term.CountOf(more, "key")})
+	}
+	if keys.Hidden > 0 {
+		rows = append(rows, []string{"hidden", term.CountOf(int(keys.Hidden), "key") + " that you may not read"})
+	}
+	return rows
 }
 
 // openUnchanged opens a file. It fails if the file has changed since the check. A backup job may replace it

@@ -141,6 +141,9 @@ func summarySheet(s *wire.RolloutStatus) term.Sheet {
 	if c := s.Change; c != nil && !c.Rollout {
 		rows = append(rows, []string{"last change", describeChange(c.Revision, authorOf(c), c.At, c.Reason)})
 	}
+	if c := s.Change; c != nil && c.RestoredAt != "" {
+		rows = append(rows, []string{"restored", c.RestoredAt + ", which may have undone later changes"})
+	}
 	for _, cause := range s.Causes {
 		for _, c := range cause.Suspects {
 			rows = append(rows, []string{"suspect", trees.DescribeSuspect(c)})
