@@ -102,7 +102,7 @@ func TestGuidesInGo(t *testing.T) {
 		`"/var/cache/web/`, `t.TempDir() + "/`,
 	)
 	program := guideFile(t, "blocks.go.txt")
-	for _, name := range append(slices.Collect(maps.Keys(guides)), "reference/follow") {
+	for _, name := range append(slices.Collect(maps.Keys(guides)), "reference/follow", "develop/tests") {
 		for i, code := range page.Code(readPage(t, name), "go") {
 			place := fmt.Sprintf("<%s %d>", path.Base(name), i+1)
 			if !strings.Contains(program, place) {

@@ -33,7 +33,7 @@ type ContextFile struct {
 
 // ContextPath returns where the contexts are kept, or an empty string if there is no home directory.
 func ContextPath(a *App) string {
-	switch file, config, home := a.Env(envContextFile), a.Env("XDG_CONFIG_HOME"), a.home(); {
+	switch file, config, home := a.Env(EnvContextFile), a.Env("XDG_CONFIG_HOME"), a.home(); {
 	case file != "":
 		return file
 	case filepath.IsAbs(config):
@@ -85,7 +85,7 @@ func (f *ContextFile) Find(name string) (ClusterContext, error) {
 
 func (f *ContextFile) Write(path string) error {
 	if path == "" {
-		return fmt.Errorf("there is no home directory to keep contexts in\nSet HOME or %s.", envContextFile)
+		return fmt.Errorf("there is no home directory to keep contexts in\nSet HOME or %s.", EnvContextFile)
 	}
 	text, err := yaml.Marshal(f)
 	if err != nil {

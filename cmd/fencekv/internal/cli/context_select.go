@@ -15,7 +15,7 @@ import (
 
 const (
 	EnvContext     = "FENCEKV_CONTEXT"
-	envContextFile = "FENCEKV_CONTEXT_FILE"
+	EnvContextFile = "FENCEKV_CONTEXT_FILE"
 	// EnvContextAddr tells a child process that the credentials in its environment come from a
 	// context, and are only for these addresses.
 	EnvContextAddr = "FENCEKV_CONTEXT_ADDR"

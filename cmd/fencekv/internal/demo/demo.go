@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -78,13 +77,7 @@ func run(a *cli.App, cmd *cobra.Command, prefix string, postgres bool) error {
 	return err
 }
 
-func DefaultNodeListens() bool {
-	conn, err := net.DialTimeout("tcp", strings.TrimPrefix(cli.DefaultAddr, "http://"), time.Second)
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
-}
+func DefaultNodeListens() bool { return isListening(strings.TrimPrefix(cli.DefaultAddr, "http://")) }
 
 // demo is one run of the story.
 type demo struct {

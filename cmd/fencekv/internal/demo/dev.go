@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -19,6 +20,9 @@ type devConfig struct {
 	Nodes int    // 1 to 9
 	Data  string // data directory; empty for a temporary one, removed at the end
 	Port  int    // HTTP port of the first node; 0 takes free ports
+
+	Loads []string // FILE=PREFIX/
+	Argv  []string // empty if there is no command
 }
 
 func (c devConfig) validate() error {
@@ -109,15 +113,31 @@ func keepUp(ctx context.Context, n *local.Node, stdout io.Writer) {
 func DevCommand(a *cli.App) *cobra.Command {
 	cfg := devConfig{}
 	cmd := &cobra.Command{
-		Use:   "dev",
-		Short: "Run a local cluster of real processes until Ctrl-C",
+		Use:   "dev [--load FILE=PREFIX/] [-- COMMAND [ARG...]]",
+		Short: "Run a local cluster, until Ctrl-C or for one command",
 		Long: `Run a cluster on this machine, with one process for each node. If a node dies,
 it is started again, so you can kill one and watch the others. Ctrl-C stops
-all.`,
+all. With -o json, dev prints one line with "addr" and "data" once it is ready.
+
+With a command, such as your tests, dev starts one node on free ports. It sets
+FENCEKV_ADDR, and hides your contexts and all other FENCEKV_ variables but
+FENCEKV_COMPAT. Signals are passed on. When the command exits or dev is killed,
+the node and all processes of the command end.
+
+Exit code: the command's own (128 + N if signal N killed it), else 125 the node
+or a file failed, 126 the command cannot run, 127 no such command.`,
 		Example: `  fencekv dev
-  fencekv status  # in a second terminal`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+  fencekv status  # in a second terminal
+  fencekv dev --load web.yaml=cfg/web/ -- pytest`,
+		Args: checkDevArguments,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg.Argv = args
+			switch {
+			case len(args) > 0:
+				return runInSandbox(cmd.Context(), a, cfg.forCommand(cmd))
+			case len(cfg.Loads) > 0 || a.Flags.Output == cli.AsJSON:
+				return serveSandbox(cmd.Context(), a, cfg)
+			}
 			return runDev(cmd.Context(), cfg, a.Stdout, a.Stderr)
 		},
 	}
@@ -125,5 +145,27 @@ all.`,
 	f.IntVar(&cfg.Nodes, "nodes", 3, "number of nodes, 1 to 9")
 	f.StringVar(&cfg.Data, "data", "", "`directory` to keep the data in (default: a temporary one, removed at the end)")
 	f.IntVar(&cfg.Port, "port", 8700, "HTTP port of the first node; each further node adds 10; 0 chooses free ports")
+	f.StringArrayVar(&cfg.Loads, "load", nil, "first write `FILE=PREFIX/` as fencekv apply does; repeatable, and later ones win")
 	return cmd
+}
+
+func checkDevArguments(cmd *cobra.Command, args []string) error {
+	switch dash := cmd.ArgsLenAtDash(); {
+	case len(args) > 0 && dash != 0:
+		return errors.New("dev needs -- before the command\nFor example: fencekv dev --load web.yaml=cfg/web/ -- pytest")
+	case len(args) == 0 && dash == 0 && cmd.Flags().Changed("load"):
+		return errors.New("dev needs a command after --")
+	}
+	return nil
+}
+
+// forCommand returns c with the defaults for a command, with which many can run at once.
+func (c devConfig) forCommand(cmd *cobra.Command) devConfig {
+	if !cmd.Flags().Changed("nodes") {
+		c.Nodes = 1
+	}
+	if !cmd.Flags().Changed("port") {
+		c.Port = 0
+	}
+	return c
 }

@@ -84,6 +84,9 @@ func runKeeper(l *line) {
 			}
 		}
 	}
+	if orders == nil { // fencekv has died, so nobody would hear of an error
+		_ = os.RemoveAll(p.Scratch)
+	}
 }
 
 // signalParent passes a signal on, because a command that signals its parent means fencekv.

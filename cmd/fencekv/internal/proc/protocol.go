@@ -17,6 +17,7 @@ type plan struct {
 	ShareGroup  bool   // the command stays in the process group of fencekv
 	Deadline    moment // of the lease; 0 if there is none
 	Grace       time.Duration
+	Scratch     string
 }
 
 type order struct {

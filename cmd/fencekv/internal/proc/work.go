@@ -29,6 +29,9 @@ type Command struct {
 	// Grace before its deadline. It gets SIGKILL after Grace, and at the deadline at the latest.
 	Lease Lease
 	Grace time.Duration
+	// Scratch is a directory that the caller removes at its end, or empty. If fencekv is killed, the keeper
+	// removes it after the work.
+	Scratch string
 }
 
 // Lease is the part of a client.Lease that the supervisor needs.
@@ -60,6 +63,7 @@ func Start(c Command) (*Work, error) {
 	p := plan{
 		Path: c.Path, Argv: c.Argv, Env: (&exec.Cmd{Env: append([]string{}, c.Env...)}).Environ(),
 		Ignored: ignoredAtStart(), ShareGroup: !c.Background && hasTerminal(), Grace: c.Grace, MayBeScript: c.MayBeScript,
+		Scratch: c.Scratch,
 	}
 	if c.Lease != nil {
 		if c.Lease.Context().Err() != nil {
