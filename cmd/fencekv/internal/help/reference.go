@@ -74,7 +74,7 @@ func commandBlocks(cmd *cobra.Command, shared sharedFlags, described map[string]
 		}
 		blocks = append(blocks, "Commands: "+strings.Join(links, ", "))
 	}
-	if cmd.Example != "" && strings.TrimSpace(cmd.Example) != synopsis(cmd) {
+	if hasTellingExample(cmd) {
 		blocks = append(blocks, "Examples:", codeBlock(cmd.Example))
 	}
 	return append(blocks, flagBlocks(cmd, shared)...)
@@ -96,6 +96,12 @@ func descriptionBlocks(cmd *cobra.Command, described map[string]*cobra.Command) 
 		}
 	}
 	return blocks
+}
+
+// hasTellingExample reports whether the examples show more than the synopsis. The command with at most
+// one argument doesn't.
+func hasTellingExample(cmd *cobra.Command) bool {
+	return len(strings.Fields(cmd.Example)) > len(strings.Fields(cmd.CommandPath()))+1
 }
 
 // hasSettingsPage reports whether SettingsPage describes the flags of cmd.
