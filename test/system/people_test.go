@@ -71,9 +71,9 @@ func TestPeoplePage(t *testing.T) {
 	o.node.AwaitReady()
 
 	const byKim = "kim@example.com as operator"
-	const hotfixes = `have changed:\n  cache: by ` + byKim + `, \S+\n  pool: by ` + byKim + `, \S+: incident\n$`
-	o.run(lee.Secret, "diff - app/prod/", inGit, 0, hotfixes)
-	o.run(admin, fmt.Sprint("rollback --dry-run app/prod/ ", deployed), "", 0, hotfixes)
+	const hotfixes = `  cache: by ` + byKim + `, \S+\n  pool: by ` + byKim + `, \S+: incident\n$`
+	o.run(lee.Secret, "diff - app/prod/", inGit, 0, `have changed:\n  host: by \S+, \S+\n`+hotfixes)
+	o.run(admin, fmt.Sprint("rollback --dry-run app/prod/ ", deployed), "", 0, `have changed:\n`+hotfixes)
 	for _, line := range []string{"history app/prod/", "history app/prod/pool", "decisions"} {
 		o.run(admin, line, "", 0, byKim)
 	}

@@ -82,9 +82,11 @@ func importFile(ctx context.Context, a *cli.App, path, prefix string, f *plans.F
 	}
 	return cli.AsRefusal(a.WithToken(ctx, c, prefix, f.Wait, f.Reason, func(ctx context.Context, token uint64) error {
 		if !p.Have.IsCurrent(ctx, c.Client) { // the previous holder of the lock may have changed keys
+			reviewed := p
 			if p, err = plans.New(ctx, c.Client, want, prefix, false); err != nil {
 				return err
 			}
+			p.NoteHotfixesSince(ctx, a, reviewed)
 		}
 		run, partOf := &importRun{app: a, plan: p}, p.PartOf(f)
 		sent, hide := a.Progress.ShowCount("writing the values", len(p.Changes))

@@ -1,9 +1,11 @@
 package plans
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"strings"
 
 	"github.com/fencekv/fencekv/client"
@@ -14,9 +16,11 @@ import (
 )
 
 const (
-	searchedChanges = 1_000 // the newest of a tree, so that one request is enough
-	namedHotfixes   = 10
-	namedKeys       = 3 // of each hotfix
+	searchedChanges  = 1_000 // the newest of a tree, so that one request is enough
+	searchedVersions = 3     // of each key, before its current one
+	maxValueReads    = 20    // for all keys together, so that a large plan stays quick
+	namedHotfixes    = 10
+	namedKeys        = 3 // of each hotfix
 )
 
 // NoteHotfixesSince names the hotfixes that have arrived after an earlier plan, while it waited for its lock.
@@ -27,33 +31,70 @@ func (p *Plan) NoteHotfixesSince(ctx context.Context, a *cli.App, earlier *Plan)
 }
 
 func (p *Plan) noteHotfixes(ctx context.Context, a *cli.App, after uint64) {
-	replaced := make(map[string]bool, len(p.Changes))
-	for _, c := range p.Changes {
-		replaced[p.Have.Prefix+c.Key] = c.Kind != tree.Update || !c.Have.Equal(c.Want)
+	u := &undoing{plan: p, planned: make(map[string]*tree.Change, len(p.Changes))}
+	search := hotfixSearch{client: p.client, prefix: p.Have.Prefix, after: after, replaced: map[string]bool{}}
+	for i, c := range p.Changes {
+		if c.Kind != tree.Update || !c.Have.Equal(c.Want) {
+			u.planned[p.Have.Prefix+c.Key] = &p.Changes[i]
+			search.replaced[p.Have.Prefix+c.Key] = true
+		}
 	}
-	noteHotfixes(ctx, a, p.client, p.Have.Prefix, replaced, after)
+	search.note(ctx, a, u.undoes)
 }
 
-// NoteHotfixesOfRollback names the people whose work a rollback under prefix would replace.
+// NoteHotfixesOfRollback names the hotfixes that a rollback under prefix would replace. To undo is its purpose,
+// so that alone makes no change a hotfix.
 func NoteHotfixesOfRollback(ctx context.Context, a *cli.App, c *client.Client, prefix string, plan *client.RollbackPlan) {
-	replaced := make(map[string]bool, len(plan.Keys))
+	search := hotfixSearch{client: c, prefix: prefix, replaced: make(map[string]bool, len(plan.Keys))}
 	for _, k := range plan.Keys {
-		replaced[k.Key] = true
+		search.replaced[k.Key] = true
 	}
-	noteHotfixes(ctx, a, c, prefix, replaced, 0)
+	search.note(ctx, a, func(context.Context, replacedChange) bool { return false })
 }
 
-// noteHotfixes names the people who have last changed the replaced keys after a revision, with their reasons. It
-// says nothing if it can't find out.
-func noteHotfixes(ctx context.Context, a *cli.App, c *client.Client, prefix string, replaced map[string]bool, after uint64) {
-	if len(replaced) == 0 {
+// hotfixSearch looks for hotfixes among the last changes of some keys. Every plan replaces earlier changes, so a
+// warning of all would mean nothing. A change is a hotfix in these cases:
+//
+//  1. A person has made it.
+//  2. Its author is not the principal that usually changes the tree.
+//  3. The plan undoes it, so the plan's source doesn't know of it. This needs no credentials.
+type hotfixSearch struct {
+	client   *client.Client
+	prefix   string
+	after    uint64          // earlier changes are not named
+	replaced map[string]bool // the keys of the plan whose last change is not found yet
+}
+
+// replacedChange is the last change of some keys of a plan.
+type replacedChange struct {
+	*wire.TreeChange
+	replaced    []wire.ChangedKey
+	followsPlan bool // an earlier change of the tree may have been a plan
+}
+
+// note names the hotfixes, with their authors and reasons. It says nothing if it can't find out.
+func (s *hotfixSearch) note(ctx context.Context, a *cli.App, undoes func(context.Context, replacedChange) bool) {
+	if len(s.replaced) == 0 {
 		return
 	}
-	history, err := c.Changes(ctx, prefix, client.AfterRevision(after), client.Limit(searchedChanges), client.IncludeLeased(false))
+	history, err := s.client.Changes(ctx, s.prefix, client.Limit(searchedChanges), client.IncludeLeased(false))
 	if err != nil {
 		return
 	}
-	lines := describeHotfixes(history.Changes, prefix, replaced)
+	usual, usualSince := usualAuthor(history.Changes)
+	firstFenced := firstFencedRevision(history)
+	var lines []string
+	for i := range history.Changes {
+		change := s.takeKeys(&history.Changes[i])
+		if len(change.replaced) == 0 || change.Revision <= s.after {
+			continue
+		}
+		isUnusual := change.Author != usual && change.Revision > usualSince
+		change.followsPlan = change.Revision > firstFenced
+		if change.Person.ID != "" || isUnusual || undoes(ctx, change) {
+			lines = append(lines, change.describe(s.prefix))
+		}
+	}
 	if more := len(lines) - namedHotfixes; more > 0 {
 		lines = append(lines[:namedHotfixes], fmt.Sprintf("  ... and %d more, which fencekv history shows", more))
 	}
@@ -63,25 +104,111 @@ func noteHotfixes(ctx context.Context, a *cli.App, c *client.Client, prefix stri
 	}
 }
 
-// describeHotfixes returns a line for each change by a person that was the last one of a replaced key.
-// history has the newest first. It takes the keys that it finds out of replaced.
-func describeHotfixes(history []wire.TreeChange, prefix string, replaced map[string]bool) (lines []string) {
-	for _, change := range history {
-		var keys []string
-		for _, k := range change.Keys {
-			if replaced[k.Key] {
-				keys = append(keys, term.Printable(strings.TrimPrefix(k.Key, prefix)))
-				delete(replaced, k.Key)
-			}
+// takeKeys must get the newest change first.
+func (s *hotfixSearch) takeKeys(change *wire.TreeChange) replacedChange {
+	found := replacedChange{TreeChange: change}
+	for _, k := range change.Keys {
+		if s.replaced[k.Key] {
+			found.replaced = append(found.replaced, k)
+			delete(s.replaced, k.Key)
 		}
-		if len(keys) == 0 || change.Person.ID == "" {
+	}
+	return found
+}
+
+// usualAuthor returns the principal with the most changes, and the revision of its first one. In a tie, the one
+// that began earlier wins. history has the newest first.
+func usualAuthor(history []wire.TreeChange) (usual string, since uint64) {
+	counts := map[string]int{}
+	most := 0
+	for _, change := range history {
+		if change.Person.ID != "" {
 			continue
 		}
-		if more := len(keys) - namedKeys; more > 0 {
-			keys = append(keys[:namedKeys], fmt.Sprint(more, " more"))
+		counts[change.Author]++
+		if counts[change.Author] >= most {
+			most = counts[change.Author]
+			usual = change.Author
+			since = change.Revision
 		}
-		lines = append(lines, fmt.Sprintf("  %s: by %s, %s%s", strings.Join(keys, ", "),
-			term.Printable(change.Person.As(change.Author)), change.At, term.Mark(change.Reason != "", ": "+term.Printable(change.Reason))))
 	}
-	return lines
+	return usual, since
+}
+
+// firstFencedRevision returns the revision of the oldest change with a token, which every plan has. It returns 0
+// if older changes were not listed.
+func firstFencedRevision(history *client.Changes) uint64 {
+	if history.Next != 0 {
+		return 0
+	}
+	first := uint64(math.MaxUint64)
+	for _, change := range history.Changes {
+		if change.Token != 0 {
+			first = change.Revision
+		}
+	}
+	return first
+}
+
+func (c replacedChange) describe(prefix string) string {
+	var keys []string
+	for _, k := range c.replaced[:min(len(c.replaced), namedKeys)] {
+		keys = append(keys, term.Printable(strings.TrimPrefix(k.Key, prefix)))
+	}
+	if more := len(c.replaced) - namedKeys; more > 0 {
+		keys = append(keys, fmt.Sprint(more, " more"))
+	}
+	return fmt.Sprintf("  %s: by %s, %s%s", strings.Join(keys, ", "),
+		term.Printable(c.Person.As(c.Author)), c.At, term.Mark(c.Reason != "", ": "+term.Printable(c.Reason)))
+}
+
+// undoing finds out which changes a plan takes back.
+type undoing struct {
+	plan    *Plan
+	planned map[string]*tree.Change // by the whole key
+	reads   int                     // of earlier values, so far
+}
+
+// undoes reports whether the plan returns a key to a state from before a change. To delete keys is routine, so
+// that counts only if they were added after a plan, and nothing remains of that change.
+func (u *undoing) undoes(ctx context.Context, change replacedChange) bool {
+	isWhole := len(change.replaced) == len(change.Keys)
+	for _, k := range change.replaced {
+		planned := u.planned[k.Key]
+		switch {
+		case planned.Kind == tree.Add && k.Action == wire.ActionDelete:
+			return true
+		case planned.Kind == tree.Delete && k.Action == wire.ActionAdd && change.followsPlan && isWhole:
+			return true
+		case planned.Kind == tree.Update && u.hadValue(ctx, k, planned):
+			return true
+		}
+	}
+	return false
+}
+
+// hadValue reports whether a key had its planned value shortly before a version. A hotfix may have taken several
+// tries. It reads no earlier password, which the audit log would record.
+func (u *undoing) hadValue(ctx context.Context, k wire.ChangedKey, planned *tree.Change) bool {
+	if k.Version < 2 || u.reads >= maxValueReads {
+		return false
+	}
+	hidden, err := u.plan.readMask(ctx)
+	if err != nil {
+		u.reads = maxValueReads // give up
+	}
+	if hidden[planned.Key] {
+		return false
+	}
+	for back := uint64(1); back <= searchedVersions && back < k.Version && u.reads < maxValueReads; back++ {
+		u.reads++
+		earlier, err := u.plan.client.Get(ctx, k.Key, client.AtVersion(k.Version-back))
+		if err != nil {
+			return false
+		}
+		if bytes.Equal(earlier.Value, planned.Want.Data) {
+			return true
+		}
+	}
+	return false
 }
