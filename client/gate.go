@@ -61,18 +61,21 @@ func (g *Gate) Read(ctx context.Context, read func(context.Context) (*Tree, erro
 // admissionWait is the length of a long poll. Proxies take a longer silence for a failure of the node.
 const admissionWait = 25 * time.Second
 
-// ask returns what the program may use of t. With held, it first waits a while for that to change.
-func (g *Gate) ask(ctx context.Context, t *Tree, held []uint64) (*Tree, error) {
+// ask returns what the program may use of t. With its last result in known, it first waits a while for news.
+func (g *Gate) ask(ctx context.Context, t, known *Tree) (*Tree, error) {
 	op := Call{Method: http.MethodGet, Path: wire.RouteAdmission, Query: maps.Clone(g.query), store: t.StoreID}
 	op.Query.Set("revision", wire.FormatNumber(t.Revision))
-	if len(held) > 0 {
+	if known != nil {
 		var texts []string
-		for _, revision := range held {
+		for _, revision := range known.Held {
 			texts = append(texts, wire.FormatNumber(revision))
 		}
 		op.Wait = admissionWait
 		op.Query.Set("held", strings.Join(texts, ","))
 		op.Query.Set("wait", admissionWait.String())
+		if known.Canary {
+			op.Query.Set("canary", "true")
+		}
 	}
 	a, err := send[wire.Admission](ctx, g.client, op)
 	switch {
@@ -83,7 +86,7 @@ func (g *Gate) ask(ctx context.Context, t *Tree, held []uint64) (*Tree, error) {
 	case a.Outdated:
 		return nil, errOutdated
 	}
-	usable := &Tree{Revision: a.Revision, StoreID: t.StoreID, Keys: t.Keys}
+	usable := &Tree{Revision: a.Revision, StoreID: t.StoreID, Keys: t.Keys, Canary: a.Canary}
 	if len(a.Held) > 0 {
 		usable.Held, usable.Keys = a.Held, maps.Clone(t.Keys)
 	}
@@ -98,8 +101,9 @@ func (g *Gate) ask(ctx context.Context, t *Tree, held []uint64) (*Tree, error) {
 }
 
 // Follow yields the Trees of follow as your program may use them, and yields the last one again when the
-// program is admitted to more of it. follow must behave like [Client.Follow] with [AllowEmpty]. Its errors
-// are passed on. While the store can't say what the program may use, Follow yields a [CutOffError].
+// program is admitted to more of it, or is no canary any more. follow must behave like [Client.Follow] with
+// [AllowEmpty]. Its errors are passed on. While the store can't say what the program may use, Follow yields a
+// [CutOffError].
 func (g *Gate) Follow(ctx context.Context, follow func(context.Context) iter.Seq2[*Tree, error]) iter.Seq2[*Tree, error] {
 	return func(yield func(*Tree, error) bool) {
 		p := &passage{gate: g, yield: yield, pause: newBackoff(100*time.Millisecond, 5*time.Second)}
@@ -212,17 +216,17 @@ func (p *passage) finishPoll(ctx context.Context, result treeOrError) bool {
 	return p.show(ctx, result.tree)
 }
 
-// show yields t if it is news, and waits for the admission to what it holds back.
+// show yields t if it is news, and waits for the end of the stages that concern it.
 func (p *passage) show(ctx context.Context, t *Tree) bool {
 	if p.shown != nil && t.Revision < p.shown.Revision { // callers would take it for another store
-		t = &Tree{Revision: p.shown.Revision, StoreID: t.StoreID, Keys: t.Keys, Held: t.Held}
+		t = &Tree{Revision: p.shown.Revision, StoreID: t.StoreID, Keys: t.Keys, Held: t.Held, Canary: t.Canary}
 	}
-	if p.owed || !slices.Equal(t.Held, p.shown.Held) {
+	if p.owed || !slices.Equal(t.Held, p.shown.Held) || t.Canary != p.shown.Canary {
 		if p.shown, p.owed, p.cutOff = t, false, (cutOffReports{}); !p.yield(t, nil) {
 			return false
 		}
 	}
-	if len(t.Held) == 0 {
+	if len(t.Held) == 0 && !t.Canary {
 		p.pause.Reset()
 		return true
 	}
@@ -230,7 +234,7 @@ func (p *passage) show(ctx context.Context, t *Tree) bool {
 	ctx, p.endPoll = context.WithCancel(ctx)
 	p.polled = polled
 	p.background.Go(func() {
-		t, err := p.gate.ask(ctx, newest, t.Held)
+		t, err := p.gate.ask(ctx, newest, t)
 		polled <- treeOrError{t, err}
 	})
 	return true

@@ -21,6 +21,9 @@ type Tree struct {
 	// Held has the revisions of the changes that a [Gate] has kept out, because your program is not admitted
 	// to them yet.
 	Held []uint64
+	// Canary says that a [Gate] has let a change through that stages still hold back from others. Don't save
+	// such a Tree for a later start, because a new process is not admitted.
+	Canary bool
 }
 
 // TreeKey is the value of a key in a Tree.

@@ -1496,9 +1496,13 @@ paths:
           in: query
           description: The `held` of the last response, with commas between the revisions.
           schema: {type: string}
+        - name: canary
+          in: query
+          description: The `canary` of the last response.
+          schema: {type: boolean}
         - name: wait
           in: query
-          description: With `held`, wait up to this long for it to change, such as `30s`. At most `10m`.
+          description: With `held` or `canary`, wait up to this long for one to change, such as `30s`. At most `10m`.
           schema: {type: string}
       responses:
         '200':
@@ -4044,6 +4048,9 @@ components:
               type: array
               items: {type: integer, format: int64}
               description: Revisions of the changes that are held back, in order.
+            canary:
+              type: boolean
+              description: The keys have a change that stages still hold back from others, so don't cache them.
             outdated:
               type: boolean
               description: Don't use the keys at all. They have changed, so ask again with newer ones.

@@ -7,6 +7,9 @@ type Admission struct {
 	Revision uint64       `json:"revision"` // up to which the consumer's keys are known to be current
 	Held     []uint64     `json:"held"`     // revisions of the changes that it must not use yet, in order
 
+	// Canary says that its keys have a change which stages still hold back from others, as in Config.
+	Canary bool `json:"canary,omitempty"`
+
 	// Outdated says that the consumer must not use its keys at all. They have changed, so its watch brings
 	// newer ones.
 	Outdated bool `json:"outdated,omitempty"`

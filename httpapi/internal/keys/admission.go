@@ -21,7 +21,14 @@ type admissionQuery struct {
 	revision uint64
 	consumer string
 	held     []uint64 // what it knows
+	canary   bool     // the same
 	wait     time.Duration
+}
+
+// admission is the answer to an admissionQuery.
+type admission struct {
+	*rollouts.Admission
+	canary bool
 }
 
 // GetAdmission says which of its keys a consumer must not use yet, because of rollouts in stages.
@@ -34,10 +41,10 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	var a *rollouts.Admission
+	var a admission
 	isKnown := func(state *fsm.State) bool {
-		a, err = rollouts.Admit(state, q.prefixes, q.revision, q.consumer)
-		return err == nil && !a.Outdated && slices.Equal(a.Held, q.held)
+		a, err = q.admit(state)
+		return err == nil && !a.Outdated && slices.Equal(a.Held, q.held) && (a.canary || !q.canary)
 	}
 	send := func(state *fsm.State, read wire.Read) error {
 		if isKnown(state); err != nil {
@@ -45,7 +52,7 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 		}
 		return sendAdmission(w, c, a, read)
 	}
-	if q.wait == 0 || len(q.held) == 0 || !isKnown(state) {
+	if q.wait == 0 || len(q.held) == 0 && !q.canary || !isKnown(state) {
 		return send(state, read)
 	}
 	return s.longPoll(w, c, poll{
@@ -53,6 +60,23 @@ func (s *Watches) GetAdmission(w http.ResponseWriter, c *call.Call) error {
 		prefixes: func() []string { return a.Records },
 		concerns: func(change fsm.Change) bool { return slices.Contains(a.Records, change.Key) },
 	})
+}
+
+// admit finds out whether the consumer is a canary by a comparison with a caller that has no report.
+func (q *admissionQuery) admit(state *fsm.State) (admission, error) {
+	own, err := rollouts.Admit(state, q.prefixes, q.revision, q.consumer)
+	if err != nil || own.Outdated || q.consumer == "" {
+		return admission{Admission: own}, err
+	}
+	others, err := rollouts.Admit(state, q.prefixes, q.revision, "")
+	if err == nil && !others.Outdated {
+		own.Records = others.Records
+		return admission{own, len(others.Held) > len(own.Held)}, nil
+	}
+	for _, prefix := range q.prefixes { // it isn't known what the others run
+		own.Records = append(own.Records, rollouts.StandingOf(state, prefix, "").DependsOn...)
+	}
+	return admission{own, true}, nil
 }
 
 // heldValuesGone explains the error of rollouts.Admit.
@@ -70,13 +94,14 @@ func queryConsumer(c *call.Call) (string, error) {
 }
 
 func readAdmissionQuery(c *call.Call) (q admissionQuery, err error) {
-	var prefixErr, revisionErr, consumerErr error
+	var prefixErr, revisionErr, consumerErr, canaryErr error
 	var given bool
 	q.prefixes, prefixErr = c.QueryLayers()
 	q.revision, given, revisionErr = c.QueryNumber("revision")
 	q.consumer, consumerErr = queryConsumer(c)
+	q.canary, canaryErr = c.QueryFlag("canary")
 	q.wait, err = c.QueryDuration("wait", maxKeyWait)
-	if err := cmp.Or(prefixErr, revisionErr, consumerErr, err); err != nil {
+	if err := cmp.Or(prefixErr, revisionErr, consumerErr, canaryErr, err); err != nil {
 		return q, err
 	}
 	if !given {
@@ -92,7 +117,7 @@ func readAdmissionQuery(c *call.Call) (q admissionQuery, err error) {
 	return q, nil
 }
 
-func sendAdmission(w http.ResponseWriter, c *call.Call, a *rollouts.Admission, read wire.Read) error {
+func sendAdmission(w http.ResponseWriter, c *call.Call, a admission, read wire.Read) error {
 	list := call.JsonList{Call: c}
 	for _, change := range a.Previous {
 		key := wire.WatchedKey{Key: change.Key, ValueMeta: wire.ValueMeta{Deleted: true}}
@@ -104,6 +129,6 @@ func sendAdmission(w http.ResponseWriter, c *call.Call, a *rollouts.Admission, r
 			return err
 		}
 	}
-	list.Send(w, &wire.Admission{Keys: []wire.WatchedKey{}, Revision: a.Revision, Held: a.Held, Outdated: a.Outdated, Read: read})
+	list.Send(w, &wire.Admission{Keys: []wire.WatchedKey{}, Revision: a.Revision, Held: a.Held, Canary: a.canary, Outdated: a.Outdated, Read: read})
 	return nil
 }

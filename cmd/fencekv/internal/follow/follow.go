@@ -136,9 +136,10 @@ func (f *ConsumerFlags) checkKeys(t, last *client.Tree) error {
 }
 
 // Keep saves a tree in the cache. If that fails, it only prints a warning, because a full disk
-// must not stop a worker.
+// must not stop a worker. It saves no canary's tree, because a process that starts from the cache
+// is not admitted. Follow sends that tree again when all may use it.
 func (f *ConsumerFlags) Keep(a *cli.App, t *client.Tree) {
-	if f.Cache == "" {
+	if f.Cache == "" || t.Canary {
 		return
 	}
 	defer safefile.WatchReaders(a.ShowWarnings, f.Cache)()

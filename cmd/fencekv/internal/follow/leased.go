@@ -19,7 +19,7 @@ func withLeased(read *client.Tree, followed ...*client.Tree) *client.Tree {
 				continue
 			}
 			if t == read {
-				t = &client.Tree{Revision: read.Revision, StoreID: read.StoreID, Held: read.Held, Keys: maps.Clone(read.Keys)}
+				t = &client.Tree{Revision: read.Revision, StoreID: read.StoreID, Held: read.Held, Canary: read.Canary, Keys: maps.Clone(read.Keys)}
 			}
 			k.Missing = true
 			t.Keys[key] = k

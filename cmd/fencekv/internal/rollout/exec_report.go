@@ -46,6 +46,9 @@ func (r *rollout) report() {
 		r.reporter.Trying(r.tried)
 	} else {
 		r.worked.confirmed = r.tried
+		if r.worked.unsaved {
+			r.save(r.tried)
+		}
 		r.reporter.Healthy(r.tried)
 	}
 }

@@ -53,6 +53,7 @@ type configuration struct {
 	id   string // see valuesID
 
 	confirmed *client.Tree // the newest keys with the same environment that were reported as healthy; may be nil
+	unsaved   bool         // the command has worked with it, but only as a canary
 }
 
 // same reports whether a command would see no difference.
@@ -212,9 +213,15 @@ func (r *rollout) endTrial(failure error) {
 	r.health.stop()
 	if r.failure = failure; failure == nil && !r.Over() {
 		r.worked, r.hasWorked = r.running, true
-		r.cfg.Keep(r.app, r.worked.tree)
+		r.save(r.worked.tree)
 		r.turns.giveBack() // even if there are newer values, so that everybody gets a turn
 	}
+}
+
+// save writes the cache. t must give the command the values with which it has worked last.
+func (r *rollout) save(t *client.Tree) {
+	r.cfg.Keep(r.app, t)
+	r.worked.unsaved = t.Canary
 }
 
 // onTrial reports whether it is not known yet if the command works with its values.
@@ -255,7 +262,7 @@ func (r *rollout) notify(c *configuration) {
 	r.health.stop()
 	r.reportTrial()
 	r.running, r.worked, r.signaled = c, c, time.After(r.cfg.healthyAfter)
-	r.cfg.Keep(r.app, c.tree)
+	r.save(c.tree)
 	r.Signal(proc.Signal{Number: r.cfg.signal})
 }
 
