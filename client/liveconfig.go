@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 )
@@ -29,6 +31,10 @@ type ConfigOptions[T any] struct {
 
 	// Check gets each new value before anybody else, and may complete it. An error or a panic refuses the value.
 	Check func(*T) error
+	// RetryCheckFor is for a Check that can fail for reasons that pass, such as a database that is away. A failed
+	// Check is then repeated with a backoff, and rollouts see the refusal only after this time. The retries
+	// continue until the document changes. FollowConfig waits that long too, unless it can start from the cache.
+	RetryCheckFor time.Duration
 	// OnChange gets each value after the first, once it is current. An error or a panic refuses it, and the
 	// previous value becomes current again.
 	OnChange func(*T) error
@@ -56,22 +62,27 @@ type LiveConfig[T any] struct {
 	store   string
 	good    configDocument // of current
 	refusal configRefusal  // zero if the newest answer was accepted
+	retries checkRetries
 }
 
 // configRefusal says why an answer is not in use.
 type configRefusal struct {
 	document configDocument // zero if the layers form none
 	why      error
+	byCheck  bool
 }
 
 // FollowConfig reads layers of configuration as one document, decodes that like [Tree.Decode], and keeps the
 // result current in the background. The last good value stays in use through outages and bad changes.
 //
 // If the store can't be reached, or has no document that passes the check, the first value comes from the cache.
-// Without one, FollowConfig returns why the store gave none. ctx limits only this first read.
+// Without one, FollowConfig returns why the store gave none. ctx limits only this start.
 func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*LiveConfig[T], error) {
 	if err := checkLayers(o.Layers, o.Optional); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
+	}
+	if o.RetryCheckFor < 0 {
+		return nil, errors.New("client: RetryCheckFor is negative")
 	}
 	o.Layers, o.Optional = slices.Clone(o.Layers), slices.Clone(o.Optional)
 	if o.OnError == nil {
@@ -79,7 +90,7 @@ func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*L
 			slog.Warn("fencekv: trouble with the configuration", "layers", o.Layers, "error", err)
 		}
 	}
-	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers)}
+	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers), retries: checkRetries{limit: o.RetryCheckFor}}
 	l.reporter = c.NewReporter(ReporterOptions{Prefixes: o.Layers, Name: o.Name, Stages: true, OnError: func(err error) {
 		l.warn(fmt.Errorf("rollouts can't see this program: %w", err))
 	}})
@@ -118,32 +129,41 @@ func (l *LiveConfig[T]) Close() {
 }
 
 func (l *LiveConfig[T]) start(ctx context.Context) error {
-	answer, err := l.source.read(withTraffic(ctx, prompt))
-	switch {
-	case errors.Is(ctx.Err(), context.Canceled):
-		return ctx.Err()
-	case CodeOf(err) == wire.CodeInvalidRequest:
-		return err
-	case err == nil:
-		l.receive(answer)
-		err = l.refusal.why
+	for {
+		answer, err := l.source.read(withTraffic(ctx, prompt))
+		switch {
+		case errors.Is(ctx.Err(), context.Canceled):
+			return ctx.Err()
+		case CodeOf(err) == wire.CodeInvalidRequest:
+			return err
+		case err == nil:
+			l.receive(cmp.Or(answer, l.retries.answer))
+			err = l.refusal.why
+		}
+		if err == nil {
+			return nil
+		}
+		if l.useCache() {
+			l.problem.Store(&err)
+			l.warn(fmt.Errorf("started from the cache %s: %w", l.options.Cache, err))
+			return nil
+		}
+		retried := l.retries.sleep(ctx)
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return ctx.Err()
+		}
+		if !retried {
+			l.reportFirstFailure()
+			return err
+		}
 	}
-	if err == nil {
-		return nil
-	}
-	if !l.useCache() {
-		return err
-	}
-	l.problem.Store(&err)
-	l.warn(fmt.Errorf("started from the cache %s: %w", l.options.Cache, err))
-	return nil
 }
 
 func (l *LiveConfig[T]) useCache() bool {
 	saved, err := l.cache.read()
 	if saved != nil && !saved.equals(l.refusal.document) {
 		l.reporter.hide(saved.values(nil))
-		err = l.use(*saved)
+		err = l.use(*saved).why
 	}
 	if err != nil {
 		l.warn(fmt.Errorf("the cache %s is not used: %w", l.options.Cache, err))
@@ -153,7 +173,7 @@ func (l *LiveConfig[T]) useCache() bool {
 
 func (l *LiveConfig[T]) run() {
 	for ctx := withTraffic(l.open, patient); ; {
-		answer, err := l.source.next(ctx)
+		answer, err := l.source.next(ctx, l.retries.wait())
 		switch {
 		case l.open.Err() != nil:
 			return
@@ -165,6 +185,8 @@ func (l *LiveConfig[T]) run() {
 			}
 		case answer != nil:
 			l.receive(answer)
+		case l.retries.isDue():
+			l.receive(l.retries.answer)
 		default:
 			l.problem.Store(new(l.refusal.why))
 		}
@@ -176,6 +198,7 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	if a.Store != l.store {
 		l.store = a.Store
 		l.reporter.forgetRevisions()
+		l.retries.first = nil
 	}
 	document := configDocument{a.Digest, a.Document}
 	tree := &Tree{Revision: a.Revision, Held: a.Held, Keys: document.values(a.Origins)}
@@ -189,23 +212,25 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 		if document.Digest != before.document.Digest { // a rollout must not miss the refusal
 			l.reporter.Trying(tree)
 		}
-		l.refusal = configRefusal{}
-		if err := l.use(document); err != nil {
-			l.refusal = configRefusal{document, err}
-		}
+		l.refusal = l.use(document)
 	}
 	if l.open.Err() != nil {
 		return
 	}
 	l.problem.Store(new(l.refusal.why))
+	l.retries.answer = nil
+	if l.refusal.byCheck && l.retries.limit > 0 {
+		l.retries.schedule(a, failedCheck{tree, l.refusal.why}, document.Digest != before.document.Digest)
+	}
 	if why := l.refusal.why; why != nil {
-		l.reporter.Refused(tree, why)
+		l.reportRefusal(tree, why)
 		repeated := before.document.Digest == l.refusal.document.Digest && fmt.Sprint(before.why) == why.Error()
 		if !repeated && l.Current() != nil {
 			l.warn(fmt.Errorf("refused the configuration of revision %d: %w", a.Revision, why))
 		}
 		return
 	}
+	l.retries.first = nil
 	if !a.Canary { // a process that starts from the cache has not been admitted
 		if err := l.cache.write(document); err != nil {
 			l.warn(fmt.Errorf("write the cache %s: %w", l.options.Cache, err))
@@ -214,26 +239,43 @@ func (l *LiveConfig[T]) receive(a *configAnswer) {
 	l.reporter.Healthy(tree)
 }
 
+func (l *LiveConfig[T]) reportRefusal(tree *Tree, why error) {
+	if l.retries.delaysRefusal() {
+		l.reporter.Trying(tree)
+		return
+	}
+	l.reportFirstFailure()
+	l.reporter.Refused(tree, why)
+}
+
+// reportFirstFailure keeps rollouts from blaming a change that has arrived during the retries.
+func (l *LiveConfig[T]) reportFirstFailure() {
+	if first := l.retries.first; first != nil {
+		l.retries.first = nil
+		l.reporter.Refused(first.tree, first.why)
+	}
+}
+
 // use makes a document current, unless the program refuses it.
-func (l *LiveConfig[T]) use(d configDocument) error {
+func (l *LiveConfig[T]) use(d configDocument) configRefusal {
 	value := new(T)
 	if err := l.call(func(into *T) error { return d.decode(into) }, value); err != nil {
-		return err
+		return configRefusal{document: d, why: err}
 	}
 	if err := l.call(l.options.Check, value); err != nil {
-		return err
+		return configRefusal{document: d, why: err, byCheck: true}
 	}
 	if err := l.open.Err(); err != nil {
-		return err
+		return configRefusal{document: d, why: err}
 	}
 	if previous := l.current.Swap(value); previous != nil {
 		if err := l.call(l.options.OnChange, value); err != nil {
 			l.current.Store(previous)
-			return err
+			return configRefusal{document: d, why: err}
 		}
 	}
 	l.good = d
-	return nil
+	return configRefusal{}
 }
 
 // call runs the program's code. A value that makes it panic must not end every instance at once.

@@ -44,12 +44,12 @@ func (s *configSource) read(ctx context.Context) (*configAnswer, error) {
 	return answer, err
 }
 
-// next waits a while for a change.
-func (s *configSource) next(ctx context.Context) (*configAnswer, error) {
+// next waits for a change, usually up to wait.
+func (s *configSource) next(ctx context.Context, wait time.Duration) (*configAnswer, error) {
 	if !s.cutOff {
 		began := time.Now()
-		answer, err := s.poll(ctx)
-		if answer != nil || err == nil && time.Since(began) > admissionWait/2 {
+		answer, err := s.poll(ctx, wait)
+		if answer != nil || err == nil && time.Since(began) > wait/2 {
 			s.pause.Reset()
 			return answer, nil
 		}
@@ -62,9 +62,9 @@ func (s *configSource) next(ctx context.Context) (*configAnswer, error) {
 }
 
 // poll makes one try, because a second one would begin the whole wait again.
-func (s *configSource) poll(ctx context.Context) (*configAnswer, error) {
+func (s *configSource) poll(ctx context.Context, wait time.Duration) (*configAnswer, error) {
 	op := s.newCall()
-	op.Wait, op.traffic = admissionWait, patient
+	op.Wait, op.traffic = wait, patient
 	op.unhurried = true // the renewals of the report notice a frozen node
 	op.Query.Set("wait", op.Wait.String())
 	node, _ := s.client.endpoints.next(op.routing(), nil)

@@ -405,6 +405,12 @@ export interface ConfigOptions<T = any> {
    * document. An exception or false refuses it, and undoes its rollout.
    */
   check?: (document: any) => T;
+  /**
+   * For a check that can fail for reasons that pass. A failed one is then repeated with a backoff,
+   * and rollouts see the refusal only after this time. The retries continue until the document
+   * changes. The start waits that long too, unless it can use the cache.
+   */
+  retryCheckForMs?: number;
   /** Those of the layers that may be empty. */
   optional?: string | readonly string[];
   /** What rollouts call this consumer. Default: the host and the process. */

@@ -68,6 +68,10 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 	if err != nil {
 		return nil, err
 	}
+	retry, err := time.ParseDuration(os.Getenv("RETRY_MS") + "ms")
+	if err != nil {
+		return nil, err
+	}
 	c, err := client.New(client.Config{
 		Endpoints: listIn("FENCEKV_ADDR"), AuthToken: os.Getenv("FENCEKV_AUTH_TOKEN"), Timeout: timeout,
 		PlainHTTP: true, // a gate carries no links
@@ -78,6 +82,7 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 	verdicts := bufio.NewScanner(os.Stdin)
 	return client.FollowConfig(context.Background(), c, client.ConfigOptions[goSettings]{
 		Layers: listIn("LAYERS"), Optional: listIn("OPTIONAL"), Name: os.Getenv("NAME"), Cache: os.Getenv("CACHE"),
+		RetryCheckFor: retry,
 		Check: func(s *goSettings) error {
 			fmt.Println("check", s)
 			verdicts.Scan()

@@ -15,8 +15,8 @@ import (
 	"github.com/fencekv/fencekv/test/kit/harness"
 )
 
-// configPrograms follow a configuration. Their environment has LAYERS and OPTIONAL with commas, CACHE, NAME
-// and TIMEOUT_MS. They print these lines, where V is the fields mode and db.id of a document:
+// configPrograms follow a configuration. Their environment has LAYERS and OPTIONAL with commas, CACHE, NAME,
+// RETRY_MS and TIMEOUT_MS. They print these lines, where V is the fields mode and db.id of a document:
 //
 //	check V      and read a verdict, as a [consumer] does. With "crash", they die after "change"
 //	started V    or "failed CODE"
@@ -38,7 +38,7 @@ func TestConfig(t *testing.T) {
 			t.Parallel()
 			for name, story := range map[string]func(*configService){
 				"changes": followsChanges, "stages": takesPartInStages, "start": failsToStart, "cache": startsFromCache, "bad cache": ignoresBadCache,
-				"no polls": slowsDownWithoutPolls,
+				"no polls": slowsDownWithoutPolls, "retries": retriesChecks,
 			} {
 				t.Run(name, func(t *testing.T) {
 					s := newConfigService(t, node)
@@ -108,6 +108,57 @@ func slowsDownWithoutPolls(s *configService) {
 	s.put("web/mode", "next")
 	s.changes(p, "next")
 	s.stop(p, "next")
+}
+
+// A program that waits for its verdict makes no further check, so no step depends on the machine's speed.
+func retriesChecks(s *configService) {
+	p := s.start("RETRY_MS=3600000")
+	s.checks(p, "good", "away")
+	s.checks(p, "good", "accept")
+	s.expect(p, "started", "good")
+
+	hotfix := s.put("web/mode", "hotfix")
+	s.checks(p, "hotfix", "away")
+	s.expect(p, "check", "hotfix")
+	if r := s.awaitReport(p, wire.ConsumerTrying, hotfix); r.Failed != 0 || strings.Contains(s.readCache(), "hotfix") {
+		s.t.Errorf("during the retries, the report is %+v and the cache %s", r, s.readCache())
+	}
+	p.says(s.t, "accept")
+	s.expect(p, "change", "hotfix")
+	s.awaitReport(p, wire.ConsumerHealthy, hotfix)
+
+	s.put("web/mode", "bad")
+	s.expect(p, "check", "bad")
+	undone := s.put("web/mode", "hotfix")
+	p.says(s.t, "no")
+	s.awaitReport(p, wire.ConsumerHealthy, undone)
+	s.stop(p, "hotfix") // and it has not checked the bad value again
+
+	// A start doesn't wait if it has a cache.
+	s.put("web/mode", "bad")
+	p = s.start("RETRY_MS=3600000")
+	s.checks(p, "bad", "no")
+	s.expect(p, "check", "hotfix")
+	undone = s.put("web/mode", "hotfix")
+	p.says(s.t, "accept")
+	s.expect(p, "started", "hotfix")
+	s.awaitReport(p, wire.ConsumerHealthy, undone)
+	s.stop(p, "hotfix")
+
+	// When the time is over, the first change that has failed is to blame.
+	p = s.startWith("hotfix", "RETRY_MS=1")
+	bad := s.put("web/mode", "bad")
+	s.expect(p, "check", "bad")
+	later := s.put("web/mode", "later")
+	p.says(s.t, "no")
+	s.checks(p, "later", "away")
+	s.checks(p, "later", "away")
+	if r := s.awaitReport(p, wire.ConsumerRefused, later); r.Failed < bad || r.Failed >= later {
+		s.t.Errorf("it blames revision %d, want %d", r.Failed, bad)
+	}
+	s.changes(p, "later") // the retries outlast the refusal
+	s.awaitReport(p, wire.ConsumerHealthy, later)
+	s.stop(p, "later")
 }
 
 func takesPartInStages(s *configService) {

@@ -2,10 +2,11 @@
 
 /* eslint-disable no-dupe-class-members */ // it takes all private methods for one
 import { CacheFile } from "./cache.js";
+import { CheckRetries } from "./checkretries.js";
 import { parseDocument } from "./document.js";
 import { checkNoOptions, invalid } from "./errors.js";
 import { isOrderlyExit } from "./exit.js";
-import { identityOf, OFFER_WAIT_MS, Offers } from "./offers.js";
+import { identityOf, Offers } from "./offers.js";
 import { FAILED, STOPPED, reasonFor } from "./report.js";
 import { process } from "./runtime.js";
 import { backoff, onAbort, sleep } from "./time.js";
@@ -18,6 +19,7 @@ export class Config {
   #reporter;
   #offers;
   #cache;
+  #retries;
   #closed = new AbortController();
   #current; // the value in use, and its identity
   #refused; // the identity of the last offer and the reason, if it was refused
@@ -34,6 +36,7 @@ export class Config {
     const config = new Config();
     const { optional, name, cache, onError, signal } = (config.#options = checked(layers, options));
     config.#cache = cache && (await CacheFile.at(cache, layers));
+    config.#retries = new CheckRetries(config.#options.retryCheckForMs);
     config.#reporter = await newReporter(layers, name, onError);
     const lists = { layer: layers, optional, consumer: [config.#reporter.key] };
     config.#offers = new Offers(nodes, lists, config.#closed.signal);
@@ -60,17 +63,31 @@ export class Config {
   }
 
   async #begin() {
-    let failure;
+    for (let failure; (failure = await this.#askFirst()); ) {
+      if (await this.#loadCache()) {
+        this.#warn(failure.error, "starts from its cache");
+        return;
+      }
+      if (!this.#retries.delaysRefusal()) {
+        await this.#reportFirstFailure();
+        throw failure.error;
+      }
+      await sleep(Math.max(this.#retries.waitMs(), 100), this.#closed.signal);
+      this.#closed.signal.throwIfAborted();
+    }
+  }
+
+  // Returns {error} unless there is a value.
+  async #askFirst() {
     try {
-      failure = await this.#consider(await this.#offers.ask(EAGER));
+      const offer = (await this.#offers.ask(EAGER)) ?? this.#retries.offer;
+      this.#trouble = undefined;
+      return await this.#consider(offer);
     } catch (/** @type {any} */ error) {
       if (error.status === 400 || this.#closed.signal.aborted) throw error;
       this.#trouble = error.code ?? error.name;
-      failure = { error };
+      return { error };
     }
-    if (!failure) return;
-    if (!(await this.#loadCache())) throw failure.error;
-    this.#warn(failure.error, "starts from its cache");
   }
 
   async #follow() {
@@ -78,14 +95,16 @@ export class Config {
     for (let failures = 0, polls = !this.#trouble; !signal.aborted; ) {
       try {
         const began = performance.now();
-        const offer = await (polls ? this.#offers.poll() : this.#offers.ask());
+        const waitMs = this.#retries.waitMs();
+        const news = await (polls ? this.#offers.poll(waitMs) : this.#offers.ask());
         // That happens at a node that shuts down, or behind a proxy that allows no polls.
-        const endedEarly = polls && !offer && performance.now() - began < OFFER_WAIT_MS / 2;
+        const endedEarly = polls && !news && performance.now() - began < waitMs / 2;
         if (polls && !endedEarly) failures = 0;
         polls = !endedEarly;
         this.#trouble = undefined;
+        const offer = news ?? this.#retries.dueOffer();
         const refusal = offer && (await this.#consider(offer));
-        if (refusal) this.#warn(refusal.error, `refuses revision ${offer.revision}`);
+        if (refusal?.isNew) this.#warn(refusal.error, `refuses revision ${offer.revision}`);
         if (endedEarly) await sleep(backoff(failures++, 5000), signal);
       } catch (/** @type {any} */ error) {
         const trouble = error.code ?? error.name;
@@ -100,22 +119,30 @@ export class Config {
   }
 
   /**
-   * Uses an offer if the program accepts it, and reports. Returns {error} for a new refusal.
+   * Uses an offer if the program accepts it, and reports. Returns {error, isNew} for a refusal.
    * @param {ConfigOffer} offer
    */
   async #consider(offer) {
     const { flaw, identity } = offer;
+    this.#retries.offer = undefined;
+    if (offer.store !== this.#store) this.#retries.first = undefined;
     if (flaw) return this.#refuse(offer, flaw, flaw.message);
     if (identity !== this.#current?.identity) {
       // A refused document is tried again, but a rollout must not miss the refusal.
-      if (identity !== this.#refused?.identity) await this.#report("trying", offer);
+      const isNew = identity !== this.#refused?.identity;
+      if (isNew) await this.#report("trying", offer);
+      let accepted;
       try {
-        await this.#use(offer.text);
+        accepted = await this.#check(offer.text);
+        await this.#use(accepted);
       } catch (error) {
-        return this.#refuse(offer, error, await reasonFor(error, () => this.#offers.listKeys()));
+        const reason = await reasonFor(error, () => this.#offers.listKeys());
+        if (!accepted) this.#retries.schedule(offer, reason, isNew);
+        return this.#refuse(offer, error, reason);
       }
     }
     this.#refused = undefined;
+    this.#retries.first = undefined;
     if (!offer.canary) await this.#saveCache(offer);
     await this.#report("healthy", offer);
     return undefined;
@@ -125,21 +152,40 @@ export class Config {
   async #refuse(offer, error, reason) {
     const isNew = offer.identity !== this.#refused?.identity || reason !== this.#refused?.reason;
     this.#refused = { identity: offer.identity, reason };
-    await this.#report("refused", offer, reason);
-    return isNew ? { error } : undefined;
+    if (this.#retries.delaysRefusal()) {
+      await this.#report("trying", offer);
+    } else {
+      await this.#reportFirstFailure();
+      await this.#report("refused", offer, reason);
+    }
+    return { error, isNew };
+  }
+
+  // Keeps rollouts from blaming a change that has arrived during the retries.
+  async #reportFirstFailure() {
+    const { first } = this.#retries;
+    this.#retries.first = undefined;
+    if (first) await this.#report("refused", first.offer, first.reason);
   }
 
   /** @param {string} response */
-  async #use(response) {
-    const { check, onChange } = this.#options;
+  async #check(response) {
+    const { check } = this.#options;
     const { document } = parseDocument(response);
     this.#closed.signal.throwIfAborted();
     const result = await check?.(document);
     this.#closed.signal.throwIfAborted();
     if (result === false) throw new Error("check has returned false");
-    const previous = this.#current;
     const value = result === true ? document : result ?? document;
-    this.#current = { identity: identityOf(response), value };
+    return { identity: identityOf(response), value };
+  }
+
+  /** @param {{identity: string, value: unknown}} accepted */
+  async #use(accepted) {
+    this.#closed.signal.throwIfAborted();
+    const { onChange } = this.#options;
+    const previous = this.#current;
+    this.#current = accepted;
     try {
       if (previous) await onChange?.(this.current);
     } catch (error) {
@@ -165,7 +211,7 @@ export class Config {
     try {
       const saved = this.#cache && (await this.#cache.load());
       if (!saved || identityOf(saved) === this.#refused?.identity) return false;
-      await this.#use(saved);
+      await this.#use(await this.#check(saved));
       return true;
     } catch (error) {
       this.#warn(error, "can't start from its cache");
@@ -199,8 +245,12 @@ export class Config {
 
 /** @param {string[]} layers @param {any} options */
 function checked(layers, options) {
-  const { optional = [], name, cache, check, onChange, onError, signal, ...unknown } = options;
+  const { optional = [], name, cache, check, onChange, onError, signal, ...more } = options;
+  const { retryCheckForMs = 0, ...unknown } = more;
   checkNoOptions(unknown);
+  if (typeof retryCheckForMs !== "number" || !(retryCheckForMs >= 0)) {
+    throw invalid("retryCheckForMs is no time.\nPass milliseconds, such as 30_000.");
+  }
   if (layers.length === 0 || layers.some((layer) => typeof layer !== "string")) {
     throw invalid('The layers are no list of prefixes.\nPass one such as ["app/"].');
   }
@@ -212,5 +262,6 @@ function checked(layers, options) {
     if (value && typeof value !== "function") throw invalid(`${option} is no function.\nPass one.`);
   }
   if (cache && typeof cache !== "string") throw invalid("cache is no string.\nPass a file's name.");
-  return { layers, optional: [optional].flat(), name, cache, check, onChange, onError, signal };
+  const checking = { check, retryCheckForMs, onChange, onError };
+  return { layers, optional: [optional].flat(), name, cache, signal, ...checking };
 }

@@ -46,9 +46,10 @@ export class Offers {
   }
 
   // Waits for news at one node. If that fails, ask shows whether the others work.
-  poll() {
-    const attemptMs = OFFER_WAIT_MS + 5000;
-    const query = { wait: `${OFFER_WAIT_MS}ms` };
+  /** @param {number} waitMs */
+  poll(waitMs) {
+    const attemptMs = waitMs + 5000;
+    const query = { wait: `${waitMs}ms` };
     const patience = { lane: "wait", once: true, attemptMs, deadline: new Deadline(attemptMs) };
     return this.#send({ ...this.#request, query, ...patience });
   }

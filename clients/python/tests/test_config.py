@@ -24,6 +24,7 @@ class Config(Story):
         for layers in [], ["app"], ["rollouts/", "app/"], [1]:
             self.assertRaises(ValueError, self.kv.config, layers)
         self.assertRaises(ValueError, self.kv.config, "a/", optional="b/")
+        self.assertRaises(ValueError, self.kv.config, "a/", retry_check_for=-1)
         self.assertRaises(TypeError, self.kv.config, "a/", check=asyncio.sleep)
         self.assertEqual(self.requests(""), [])
         self.assertRaises(ValueError, self.kv.config, self.layer, check=lambda d: d["n"] > 1)

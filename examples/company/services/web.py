@@ -38,7 +38,9 @@ def main(env: str, name: str) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # so that a stop doesn't count as a crash
     kv = fencekv.Client()
     layers = [f"cfg/{env}/defaults/", f"cfg/{env}/web/", f"secrets/{env}/web/"]
-    with kv.config(layers, name=name, check=check, cache=f"{name}.json", on_change=show) as config:
+    with kv.config(
+        layers, name=name, check=check, retry_check_for=5, cache=f"{name}.json", on_change=show
+    ) as config:
         show(config.current)
         while True:  # a real service reads config.current once for each request
             time.sleep(0.5)  # signal.pause would miss a SIGTERM that reaches another thread

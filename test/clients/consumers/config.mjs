@@ -4,7 +4,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { Client } from "../../../clients/javascript/fencekv.js";
 
-const { LAYERS, OPTIONAL, NAME: name, CACHE: cache, TIMEOUT_MS } = process.env;
+const { LAYERS, OPTIONAL, NAME: name, CACHE: cache, RETRY_MS, TIMEOUT_MS } = process.env;
 const input = createInterface({ input: process.stdin });
 const verdicts = input[Symbol.asyncIterator]();
 const show = (event, { mode, db }) => console.log(`${event} ${mode} ${db.id}`);
@@ -25,7 +25,8 @@ function onChange(document) {
 }
 
 const kv = Client.fromEnv({ timeoutMs: Number(TIMEOUT_MS) });
-const options = { optional: OPTIONAL.split(",").filter(Boolean), name, cache, check, onChange };
+const optional = OPTIONAL.split(",").filter(Boolean);
+const options = { optional, name, cache, check, retryCheckForMs: Number(RETRY_MS), onChange };
 const config = await kv.config(LAYERS.split(","), options).catch((error) => {
   console.log(`failed ${error.code ?? "other"}`);
   throw error;

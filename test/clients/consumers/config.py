@@ -37,6 +37,7 @@ def follow(kind):
         name=os.environ["NAME"],
         cache=os.environ["CACHE"],
         check=check,
+        retry_check_for=int(os.environ["RETRY_MS"]) / 1000,
         on_change=on_change,
     )
 

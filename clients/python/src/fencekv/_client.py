@@ -233,6 +233,7 @@ class Client(Writer):
         cache: File = None,
         on_change: Callable[[Any], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
+        retry_check_for: float = 0,
         parse_float: Callable[[str], Any] = float,
     ) -> Config[Any]:
         ...
@@ -248,6 +249,7 @@ class Client(Writer):
         cache: File = None,
         on_change: Callable[[_T], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
+        retry_check_for: float = 0,
         parse_float: Callable[[str], Any] = float,
     ) -> Config[_T]:
         ...
@@ -262,6 +264,7 @@ class Client(Writer):
         cache: File = None,
         on_change: Callable[[Any], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
+        retry_check_for: float = 0,
         parse_float: Callable[[str], Any] = float,
     ) -> Config[Any]:
         """Follow the typed document that some prefixes give together, as one consumer of rollouts.
@@ -282,6 +285,10 @@ class Client(Writer):
                 refuses it, and brings back the previous one.
             on_error: Gets refusals, outages and trouble with the cache, in any thread. By default
                 they are logged as warnings.
+            retry_check_for: Seconds, for a check that can fail for reasons that pass. A failed one
+                is then repeated with a backoff, and rollouts see the refusal only after this time.
+                The retries continue until the document changes. This call waits that long too,
+                unless it can start from the cache.
             parse_float: As for document.
         """
         prefixes, pid = _as_list(layers), os.getpid()
@@ -300,6 +307,7 @@ class Client(Writer):
                 check=check,
                 on_change=on_change,
                 on_error=on_error,
+                retry_check_for=retry_check_for,
                 parse_float=parse_float,
             )
         )

@@ -16,9 +16,10 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from . import _cancel, _exit
 from ._cache import Cache
 from ._caller import Caller, backoff
+from ._check_retries import CheckRetries
 from ._errors import Error
 from ._nodes import Failure
-from ._offers import POLL, Offer, Offers, digest_of
+from ._offers import Offer, Offers, digest_of
 from ._report import FAILED, STOPPED, Reporter, reason_for
 
 _log = logging.getLogger("fencekv")
@@ -50,6 +51,7 @@ class Options:
     check: Callable[[dict[str, Any]], object] | None
     on_change: Callable[[Any], object] | None
     on_error: Callable[[Exception], object] | None
+    retry_check_for: float
     parse_float: Callable[[str], Any]
 
     def __post_init__(self) -> None:
@@ -58,6 +60,8 @@ class Options:
         for layer in self.optional:
             if layer not in self.layers:
                 raise ValueError(f"{layer!r} is optional, but no layer\nAdd it to the layers.")
+        if isinstance(self.retry_check_for, bool) or not self.retry_check_for >= 0:
+            raise ValueError("retry_check_for is no time\nPass seconds, such as 30.")
         for name in "check", "on_change", "on_error":
             function = getattr(self, name)
             if function and (not callable(function) or inspect.iscoroutinefunction(function)):
@@ -146,14 +150,21 @@ class _Follower:
         self._store: str | None = None
         self._failed: int | None = None  # the first revision refused since it was healthy
         self._trouble = ""  # why the store gives no offers
+        self._retries = CheckRetries(options.retry_check_for)
 
     def start(self) -> None:
         """Get the first value from the store, or else from the cache."""
         try:
-            if error := self._ask_first():
-                if getattr(error, "code", "") == "invalid_request" or not self._load_cache():
+            while error := self._ask_first():
+                if getattr(error, "code", "") == "invalid_request":
                     raise error
-                self._warn(error, "starts from its cache")
+                if self._load_cache():
+                    self._warn(error, "starts from its cache")
+                    break
+                if not self._retries.delays_refusal():
+                    self._report_first_failure()
+                    raise error
+                _cancel.sleep(max(self._retries.wait(), 0.1))
             self.follow_in_thread()
         except BaseException as failure:
             self.close(_exit.is_orderly(failure))
@@ -194,11 +205,12 @@ class _Follower:
 
     def _ask_first(self) -> Exception | None:
         try:
-            offer = self._offers.ask()
+            offer = self._offers.ask() or self._retries.offer
         except (Error, ValueError) as error:  # the latter is a damaged response
             self._trouble = _kind_of(error)
             return error
         assert offer
+        self._trouble = ""
         return self._consider(offer)
 
     def _run(self) -> None:
@@ -210,8 +222,9 @@ class _Follower:
         polls = self._store is not None
         while not self._closed:
             began = time.monotonic()
+            wait = self._retries.wait()
             try:
-                offer = self._offers.poll() if polls else self._offers.ask()
+                offer = self._offers.poll(wait) if polls else self._offers.ask()
             except Exception as error:
                 self._readable_at = 0
                 if not isinstance(error, Failure) and _kind_of(error) != self._trouble:
@@ -221,48 +234,72 @@ class _Follower:
                 _cancel.sleep(next(pauses))
                 continue
             self._trouble = ""
-            ended_early = polls and not offer and time.monotonic() - began < POLL / 2
+            ended_early = polls and not offer and time.monotonic() - began < wait / 2
             if polls and not ended_early:
                 pauses = backoff(0.1, 5)
             polls = not ended_early
             if ended_early:  # at a node that shuts down, or behind a proxy that allows no polls
                 _cancel.sleep(next(pauses))
-            elif offer and (refusal := self._consider(offer)):
-                self._warn(refusal, f"refuses revision {offer.revision}")
+            elif offer := offer or self._retries.due_offer():
+                known = self._refused
+                refusal = self._consider(offer)
+                if refusal and self._refused != known:
+                    self._warn(refusal, f"refuses revision {offer.revision}")
             self._readable_at = 0
 
     def _consider(self, offer: Offer) -> Exception | None:
-        """Use an offer if the program accepts it, and report. Return a refusal if it is new."""
+        """Use an offer if the program accepts it, and report. Return its refusal."""
+        self._retries.offer = None
+        if offer.store != self._store:
+            self._retries.first = None
         if offer.flaw:
             return self._refuse(offer, offer.flaw, offer.flaw.problem.get("detail", ""))
         if not self._current or offer.digest != self._current.digest:
             if offer.digest != self._refused[0]:  # a rollout must not miss the refusal
                 self._report("trying", offer)
             try:
-                self._use(offer.response, offer.digest)
+                value = self._check(offer.response)
+            except Exception as error:
+                reason = reason_for(error, self._offers.list_keys)
+                self._retries.schedule(offer, reason, offer.digest != self._refused[0])
+                return self._refuse(offer, error, reason)
+            try:
+                self._use(value, offer.digest)
             except Exception as error:
                 return self._refuse(offer, error, reason_for(error, self._offers.list_keys))
         self._refused = "", ""
+        self._retries.first = None
         if not offer.canary:
             self._settled = self._current
             self._save_cache(offer)
         self._report("healthy", offer)
         return None
 
-    def _refuse(self, offer: Offer, error: Exception, reason: str) -> Exception | None:
-        is_new = self._refused != (offer.digest, reason)
+    def _refuse(self, offer: Offer, error: Exception, reason: str) -> Exception:
         self._refused = offer.digest, reason
-        self._report("refused", offer, reason)
-        return error if is_new else None
+        if self._retries.delays_refusal():
+            self._report("trying", offer)
+        else:
+            self._report_first_failure()
+            self._report("refused", offer, reason)
+        return error
 
-    def _use(self, response: bytes, digest: str) -> None:
+    def _report_first_failure(self) -> None:
+        """Keep rollouts from blaming a change that has arrived during the retries."""
+        if first := self._retries.first:
+            self._retries.first = None
+            self._report("refused", *first)
+
+    def _check(self, response: bytes) -> object:
         document = json.loads(response, parse_float=self._options.parse_float)["document"]
         checked = self._call(self._options.check, document)
         if self._closed:
             raise _cancel.Cancelled
         if checked is False:
             raise ValueError("check has returned False")
-        value = document if checked is None or checked is True else checked
+        return document if checked is None or checked is True else checked
+
+    def _use(self, value: object, digest: str) -> None:
         previous, self._current = self._current, _Value(digest, value)
         try:
             if previous:
@@ -310,7 +347,7 @@ class _Follower:
             response = self._options.cache.load() if self._options.cache else None
             if not response or (digest := digest_of(response)) == self._refused[0]:
                 return False
-            self._use(response, digest)
+            self._use(self._check(response), digest)
         except Exception as error:
             self._warn(error, "can't start from its cache")
             return False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 from typing import Any, NamedTuple
 
 from . import _clock
@@ -51,15 +52,15 @@ class Offers:
                 raise
             return self._from_fields(error.problem, b"", error)
 
-    def poll(self) -> Offer | None:
+    def poll(self, wait: float) -> Offer | None:
         """Wait for news at one node. After a Failure, ask shows whether the others work."""
-        nodes, call = self._caller.nodes, self._call(wait=f"{POLL}s")
+        nodes, call = self._caller.nodes, self._call(wait=f"{math.ceil(wait * 1000)}ms")
         call.lane = Lane.WAIT
         call.kind = Kind.PATIENT
         endpoint = nodes.home
         try:
             self._caller.await_backoff(call, endpoint, _clock.now())
-            deadline = _clock.now() + POLL + self._caller.try_timeout
+            deadline = _clock.now() + wait + self._caller.try_timeout
             return self._from_answer(nodes.send(call, endpoint, deadline))
         except Failure as failure:
             if failure.refusal and "etag" in failure.problem:

@@ -1,6 +1,7 @@
 package io.fencekv;
 
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.Set;
@@ -12,14 +13,16 @@ public final class ConfigOptions {
   private final String name;
   private final Path cache; // or null
   private final boolean manualReady;
+  private final long retryCheckFor; // in ms
 
-  private ConfigOptions(
-      List<String> layers, List<String> optional, String name, Path cache, boolean manualReady) {
+  private ConfigOptions(List<String> layers, List<String> optional, String name, Path cache,
+      boolean manualReady, long retryCheckFor) {
     this.layers = layers;
     this.optional = optional;
     this.name = name;
     this.cache = cache;
     this.manualReady = manualReady;
+    this.retryCheckFor = retryCheckFor;
   }
 
   /** Names the layers, which are prefixes that end in a slash. A later one overrides the others. */
@@ -33,7 +36,7 @@ public final class ConfigOptions {
         throw new IllegalArgumentException("the layer " + Json.quote(layer) + " must end in /");
       }
     }
-    return new ConfigOptions(all, List.of(), "", null, false);
+    return new ConfigOptions(all, List.of(), "", null, false, 0);
   }
 
   /** Lets some of the layers be empty. Any other empty layer is an error. */
@@ -43,13 +46,13 @@ public final class ConfigOptions {
         throw new IllegalArgumentException(Json.quote(layer) + " is optional, but no layer");
       }
     }
-    return new ConfigOptions(layers, List.of(mayBeEmpty), name, cache, manualReady);
+    return new ConfigOptions(layers, List.of(mayBeEmpty), name, cache, manualReady, retryCheckFor);
   }
 
   /** Sets what rollouts call this consumer. By default, that is its host and its process ID. */
   public ConfigOptions withName(String consumer) {
     Objects.requireNonNull(consumer, "name");
-    return new ConfigOptions(layers, optional, consumer, cache, manualReady);
+    return new ConfigOptions(layers, optional, consumer, cache, manualReady, retryCheckFor);
   }
 
   /**
@@ -57,7 +60,8 @@ public final class ConfigOptions {
    * The file is not encrypted, and only its owner can read it.
    */
   public ConfigOptions withCache(Path file) {
-    return new ConfigOptions(layers, optional, name, file.toAbsolutePath(), manualReady);
+    return new ConfigOptions(
+        layers, optional, name, file.toAbsolutePath(), manualReady, retryCheckFor);
   }
 
   /**
@@ -65,7 +69,20 @@ public final class ConfigOptions {
    * learns only during its startup whether the document works.
    */
   public ConfigOptions withManualReady() {
-    return new ConfigOptions(layers, optional, name, cache, true);
+    return new ConfigOptions(layers, optional, name, cache, true, retryCheckFor);
+  }
+
+  /**
+   * Is for a check that can fail for reasons that pass, such as a database that is away. A failed
+   * one is then repeated with a backoff, and rollouts see the refusal only after this time. The
+   * retries continue until the document changes. The start waits that long too, unless it can use
+   * the cache.
+   */
+  public ConfigOptions withRetryCheckFor(Duration time) {
+    if (time.isNegative()) {
+      throw new IllegalArgumentException("the time for retries of a check must not be negative");
+    }
+    return new ConfigOptions(layers, optional, name, cache, manualReady, time.toMillis());
   }
 
   List<String> layers() {
@@ -82,6 +99,10 @@ public final class ConfigOptions {
 
   Path cache() {
     return cache;
+  }
+
+  long retryCheckFor() {
+    return retryCheckFor;
   }
 
   boolean hasManualReady() {

@@ -39,35 +39,31 @@ final class ConfigSource {
     }
   }
 
-  /** Waits for the next answer, through any outage. It returns nothing only if interrupted. */
-  Optional<Answer> await() {
-    Platform platform = caller.platform();
-    Optional<Answer> news = Optional.empty();
-    while (news.isEmpty() && !Platform.isInterrupted()) {
-      long began = platform.running();
-      if (problem().isEmpty() && !etag.isEmpty()) {
-        Endpoint node = caller.routes().home();
-        try {
-          news = poll(node).filter(this::isNews);
-          if (news.isPresent() || platform.running() - began > POLL / 2) {
-            pauses.reset();
-            continue;
-          }
-        } catch (Failure failure) {
-          caller.routes().switchFrom(node, failure);
+  /** Waits for news, usually up to a limit. It returns nothing if there is none, or a problem. */
+  Optional<Answer> await(long limit) {
+    long wait = Math.max(Math.min(limit, POLL), 1);
+    long began = caller.platform().running();
+    if (problem().isEmpty() && !etag.isEmpty()) {
+      Endpoint node = caller.routes().home();
+      try {
+        Optional<Answer> news = poll(node, wait).filter(this::isNews);
+        if (news.isPresent() || caller.platform().running() - began > wait / 2) {
+          pauses.reset();
+          return news;
         }
+      } catch (Failure failure) {
+        caller.routes().switchFrom(node, failure);
       }
-      caller.nodes().pause(pauses.next(), () -> true);
-      news = read(Traffic.PATIENT); // one broken poll doesn't mean that contact is lost
     }
-    return news;
+    caller.nodes().pause(pauses.next(), () -> true);
+    return read(Traffic.PATIENT); // one broken poll doesn't mean that contact is lost
   }
 
   /** Makes one try, because a second one would begin the whole wait again. */
-  private Optional<Answer> poll(Endpoint node) throws Failure {
-    long deadline = caller.platform().running() + POLL + caller.tryTimeout();
+  private Optional<Answer> poll(Endpoint node, long wait) throws Failure {
+    long deadline = caller.platform().running() + wait + caller.tryTimeout();
     try {
-      return receive(caller.nodes().send(call().query("wait", POLL + "ms"), node, deadline));
+      return receive(caller.nodes().send(call().query("wait", wait + "ms"), node, deadline));
     } catch (Failure failure) {
       return Optional.of(verdictIn(failure.toException()).orElseThrow(() -> failure));
     } catch (UnavailableException e) {

@@ -48,12 +48,17 @@ final class ConfigValues {
     listeners.add(listener);
   }
 
-  /** Replaces all values at once, or throws a DocumentException and keeps them. */
-  void replace(ConfigDocument next) {
+  /** Returns the results of all checks, or throws a DocumentException. */
+  List<Object> check(ConfigDocument next) {
     var results = new ArrayList<>();
     for (ConfigCheck<?> check : checks) {
       results.add(isOpen.getAsBoolean() ? run(() -> check.apply(next)) : null);
     }
+    return results;
+  }
+
+  /** Replaces all values at once, or throws a DocumentException and keeps them. */
+  void replace(ConfigDocument next, List<Object> results) {
     if (!isOpen.getAsBoolean()) {
       return;
     }

@@ -1,5 +1,6 @@
 package io.fencekv;
 
+import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CancellationException;
@@ -32,6 +33,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final ReentrantLock lock = new ReentrantLock(); // guards the rest
   private final ConfigValues values;
   private final ConfigCache cache;
+  private final CheckRetries retries;
   private ConfigSource.Answer newest; // null until a node has answered
   private boolean ready;
 
@@ -42,6 +44,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     this.reporter = new Reporter(caller, tasks, options.layers(), options.name());
     this.source = new ConfigSource(caller, options, reporter.key());
     this.cache = new ConfigCache(options);
+    this.retries = new CheckRetries(platform, options.retryCheckFor());
     this.values = new ConfigValues(options.layers(), () -> !closed);
     this.value = values.addCheck(check);
   }
@@ -126,10 +129,12 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     termination.register();
     tasks.add(this, this::stopUpdates, this::close);
     try {
-      source.read(Traffic.PROMPT).ifPresent(this::receive);
-      if (values.isEmpty()) {
-        startFromCache();
-      }
+      do {
+        source.read(Traffic.PROMPT).or(this::dueRetry).ifPresent(this::receive);
+        if (values.isEmpty()) {
+          startFromCacheOrPause();
+        }
+      } while (values.isEmpty());
     } finally {
       if (values.isEmpty()) {
         close();
@@ -141,28 +146,36 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     return this;
   }
 
-  private void startFromCache() {
+  /** Throws why there is no value, unless the cache has one or a check will be retried. */
+  private void startFromCacheOrPause() {
     FencekvException why = problem()
         .orElseThrow(() -> new UnavailableException("the start was interrupted", null));
     if ("invalid_request".equals(why.lastCode())) {
       throw why;
     }
     try {
-      cache.read().filter(saved -> !isRefused(saved)).ifPresent(values::replace);
+      cache.read().filter(saved -> !isRefused(saved))
+          .ifPresent(saved -> values.replace(saved, values.check(saved)));
     } catch (DocumentException e) {
       why.addSuppressed(e);
     }
-    if (values.isEmpty()) {
+    if (!values.isEmpty()) {
+      Log.warn("the configuration comes from the cache " + options.cache());
+    } else if (closed || Platform.isInterrupted()) {
+      throw why;
+    } else if (retries.delaysRefusal()) {
+      platform.sleep(Math.max(retries.untilDue(), 100), () -> !closed);
+    } else {
+      reportFirstFailure();
       throw why;
     }
-    Log.warn("the configuration comes from the cache " + options.cache());
   }
 
   private void keepCurrent() {
     try {
       while (!closed) {
         Thread.interrupted(); // only close ends this thread
-        awaitAnswer().ifPresent(this::receive);
+        awaitAnswer().or(this::dueRetry).ifPresent(this::receive);
       }
     } finally {
       if (!closed) {
@@ -173,7 +186,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
 
   // The task lets close interrupt a request, but never the program's own code.
   private Optional<ConfigSource.Answer> awaitAnswer() {
-    waiting = new FutureTask<>(source::await);
+    long limit = retries.untilDue();
+    waiting = new FutureTask<>(() -> source.await(limit));
     if (closed) { // close may have missed this task
       return Optional.empty();
     }
@@ -187,9 +201,19 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     }
   }
 
+  /** Returns the newest answer if its check is due again, and the store has just confirmed it. */
+  private Optional<ConfigSource.Answer> dueRetry() {
+    boolean due = !closed && source.problem().isEmpty() && retries.untilDue() == 0;
+    return due ? Optional.of(newest) : Optional.empty();
+  }
+
   private void receive(ConfigSource.Answer answer) {
     lock.lock();
     try {
+      retries.cancel();
+      if (newest != null && !newest.position().storeId().equals(answer.position().storeId())) {
+        retries.takeFirst(); // its revision means nothing in another store
+      }
       newest = answer;
       if (answer.verdict() != null) {
         refuse(new Refusal(null, answer.verdict(), answer.verdict().fact("detail").orElse("")));
@@ -205,14 +229,20 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   }
 
   private void tryNewest() {
-    if (!isRefused(newest.document())) { // a rollout must not miss the refusal
+    boolean isNew = !isRefused(newest.document());
+    if (isNew) { // a rollout must not miss the refusal
       reporter.send("trying", newest, "");
     }
+    List<Object> results = null;
     try {
-      values.replace(newest.document());
+      results = values.check(newest.document());
+      values.replace(newest.document(), results);
       refusal = null;
     } catch (DocumentException e) {
       refuse(new Refusal(newest.document(), e, ConfigValues.reasonOf(e)));
+      if (results == null) {
+        retries.schedule(new CheckRetries.Failed(newest, refusal.reason()), isNew);
+      }
     }
   }
 
@@ -230,14 +260,24 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     if (newest == null || closed) {
       return;
     }
-    if (refusal != null) {
+    if (retries.delaysRefusal()) {
+      reporter.send("trying", newest, "");
+    } else if (refusal != null) {
+      reportFirstFailure();
       reporter.send("refused", newest, refusal.reason());
     } else if (ready) {
+      retries.takeFirst();
       if (!newest.canary()) { // a process that starts from the cache has not been admitted
         cache.write(newest.document());
       }
       reporter.send("healthy", newest, "");
     }
+  }
+
+  /** Keeps rollouts from blaming a change that has arrived during the retries. */
+  private void reportFirstFailure() {
+    retries.takeFirst()
+        .ifPresent(first -> reporter.send("refused", first.answer(), first.reason()));
   }
 
   private boolean isRefused(ConfigDocument document) {

@@ -45,7 +45,8 @@ final class ConfigProgram {
 
   private static LiveConfig<Settings> start() {
     var options = ConfigOptions.of(list("LAYERS")).withOptional(list("OPTIONAL"))
-        .withName(variable("NAME"));
+        .withName(variable("NAME"))
+        .withRetryCheckFor(Duration.ofMillis(Long.parseLong(variable("RETRY_MS"))));
     if (!variable("CACHE").isEmpty()) {
       options = options.withCache(Path.of(variable("CACHE")));
     }
