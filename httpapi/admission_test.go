@@ -3,6 +3,8 @@ package httpapi_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/state/rollouts"
@@ -65,4 +67,29 @@ func TestAdmissionRefusesOutdatedKeys(t *testing.T) {
 			f.admits("app/web/", f.status().Revision, "held 0")
 		})
 	}
+}
+
+// If this fails, a canary caches a change that others must not have yet, or never learns that it may.
+func TestAdmissionNamesCanaries(t *testing.T) {
+	withLayers(t, func(t *testing.T, s layerSite) {
+		s.mustPutTTL(webReports+"canary", "{}")
+		through := s.node.state.Revision()
+		change := s.stage("app/web/", 0, 1, through, "app/web/rps=5")
+		ask := func(prefix, query string) string {
+			return fmt.Sprint("/v1/admission?prefix=", prefix, "&revision=", change, query)
+		}
+		isCanary := func(a *answer) bool { return decode[wire.Admission](a.is(200, "")).Canary }
+		equal(t, "the admitted consumer", true, isCanary(s.do("GET", ask("app/web/", asCanary), "")))
+		equal(t, "a waiting one", false, isCanary(s.do("GET", ask("app/web/", asOther), "")))
+		equal(t, "one without a changed key", false, isCanary(s.do("GET", ask("app/web/db/", asCanary), "")))
+
+		polled := make(chan *answer, 1)
+		go func() { polled <- s.do("GET", ask("app/web/", asCanary+"&canary=true&wait=1m"), "") }()
+		synctest.Wait()
+		equal(t, "responses before the last stage", 0, len(polled))
+		began := time.Now()
+		s.stage("app/web/", change, 2, through)
+		equal(t, "after the last stage", false, isCanary(<-polled))
+		equal(t, "the poll has timed out", false, time.Since(began) >= time.Minute)
+	})
 }

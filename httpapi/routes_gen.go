@@ -234,7 +234,7 @@ func (g groups) routes() []route {
 		{"/v1/admission", "", []endpoint{
 			{
 				method: "GET", serve: g.keys.Watches.GetAdmission, needs: onLayers(fsm.RightRead), traits: call.ReturnsValues,
-				params: []string{"prefix", "revision", "consumer", "held", "wait"},
+				params: []string{"prefix", "revision", "consumer", "held", "canary", "wait"},
 			},
 		}},
 		{"/v1/terraform/", anySegments, []endpoint{
