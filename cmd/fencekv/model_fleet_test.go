@@ -102,7 +102,7 @@ func (l *life) run(ctx context.Context, name string) {
 	if s.cached {
 		line += " --cache " + l.file(".cache")
 	}
-	app := &cli.App{Dial: l.dial, Host: l}
+	app := &cli.App{Dial: l.dial, Host: l, Random: l.random}
 	switch s.kind {
 	case "exec":
 		w.execute(ctx, s.name, app, io.Discard, fmt.Sprintf("%s --healthy-after %s -- %s", line, trialTime, s.name))
@@ -249,7 +249,7 @@ func (i *instance) start() {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &life{instance: i, machine: i.w.newMachine(), started: time.Now(), signals: make(chan proc.Signal, 1), cancel: cancel}
+	l := &life{instance: i, machine: i.w.machineOf(i.name), started: time.Now(), signals: make(chan proc.Signal, 1), cancel: cancel}
 	i.lives = append(i.lives, l)
 	name := i.name
 	if i.service.renamed {

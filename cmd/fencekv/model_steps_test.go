@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -325,9 +324,9 @@ func (w *world) await(limit time.Duration, done func() bool) (ok bool) {
 		if ok || !time.Now().Before(end) {
 			return ok
 		}
-		if rand.N(8) == 0 { // not from the seed, or the story would depend on how long things take
+		if w.glances.IntN(8) == 0 {
 			prefixes := append(w.layers(), "cfg/")
-			w.look(prefixes[rand.N(len(prefixes))])
+			w.look(prefixes[w.glances.IntN(len(prefixes))])
 		}
 	}
 }

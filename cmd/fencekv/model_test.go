@@ -14,7 +14,7 @@ var (
 	modelSeed  = flag.Uint64("model.seed", 1, "the seed of the first one")
 )
 
-// If this fails, one of the promises about rollouts is broken. A seed fixes the story, but not the order of messages.
+// If this fails, one of the promises about rollouts is broken.
 func TestModelOfFleet(t *testing.T) {
 	t.Parallel()
 	for seed := *modelSeed; seed < *modelSeed+*modelSeeds; seed++ {

@@ -17,6 +17,7 @@ import (
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // The model of a fleet runs real nodes, consumers and pipelines in simulated time. Only the users' programs are
@@ -26,6 +27,7 @@ import (
 //	model_fleet_test.go     services, their instances and their programs
 //	model_steps_test.go     what people and accidents do
 //	model_promises_test.go  the checks
+//	model_repeat_test.go    how a story is told again, by its seed or as a scenario
 //	model_test.go           fixed and drawn stories
 
 const sharedLayer = "cfg/defaults/"
@@ -33,7 +35,10 @@ const sharedLayer = "cfg/defaults/"
 // world is the truth of one story.
 type world struct {
 	*company
-	*rand.Rand // owned by the story's goroutine
+	*rand.Rand            // owned by the story's goroutine
+	glances    *rand.Rand // the same; says when people look at the status, so that a longer wait changes no other draw
+	seed       uint64
+	log        *storeLog
 	began      time.Time
 	dir        string
 	viewers    map[string]*client.Client
@@ -67,9 +72,13 @@ func (s settings) String() string {
 	return cmp.Or(strings.Join(changed, " "), "the first values")
 }
 
-// inWorld tells a story. If that breaks a promise, it prints what has happened.
+// inWorld tells a story. If that breaks a promise, it prints what has happened, and saves a scenario.
 func inWorld(t *testing.T, seed uint64, nodes int, tell func(*world)) {
 	t.Parallel()
+	runWorld(t, seed, nodes, tell)
+}
+
+func runWorld(t *testing.T, seed uint64, nodes int, tell func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, seed, nodes)
 		defer w.end()
@@ -80,14 +89,17 @@ func inWorld(t *testing.T, seed uint64, nodes int, tell func(*world)) {
 func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	admin := wire.NewSecret()
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), secrets: map[string]string{"admin": admin.Text}}
+	w.seed, w.glances, w.log = seed, rand.New(rand.NewPCG(seed, 1)), &storeLog{}
+	w.began = time.Now().Add(election) // the first one takes a random time
 	w.company = newCompany(t, nodes, func(o *server.Options) {
 		o.AdminSecret = func() (wire.Secret, error) { return admin, nil }
 		o.Node.RTT = 30 * time.Millisecond // fewer heartbeats to simulate
+		o.Node.Parts.Stores.Log.(*sim.Log).Tap(w.log.add)
 	})
-	w.began = time.Now()
-	w.viewers = map[string]*client.Client{"admin": w.store.Connect(client.Config{AuthToken: admin.Text})}
+	time.Sleep(time.Until(w.began))
+	w.viewers = map[string]*client.Client{"admin": w.store.Connect(client.Config{AuthToken: admin.Text, Dial: w.machineOf("admin").dial})}
 	w.grant("oncall", "read,write,lock,admin,rollout", "cfg/")
-	w.viewers["oncall"] = w.store.Connect(client.Config{AuthToken: w.secrets["oncall"]})
+	w.viewers["oncall"] = w.store.Connect(client.Config{AuthToken: w.secrets["oncall"], Dial: w.machineOf("oncall").dial})
 	for _, prefix := range []string{"cfg/", "secrets/"} {
 		w.running.Go(func() { w.recordWrites(prefix) })
 	}
@@ -101,6 +113,9 @@ func (w *world) end() {
 	defer w.mu.Unlock()
 	if w.t.Failed() || testing.Verbose() {
 		w.t.Log("the story:\n" + strings.Join(w.story, "\n"))
+	}
+	if w.t.Failed() || *modelSave {
+		w.saveScenario()
 	}
 	for _, i := range w.instances("") {
 		i.retired = true

@@ -23,6 +23,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/wire"
 	"github.com/fencekv/fencekv/internal/server"
 	"github.com/fencekv/fencekv/test/kit/bubble"
+	"github.com/fencekv/fencekv/test/kit/sim"
 )
 
 // company has a cluster, and instances that get their keys as exec does. An instance ends seven seconds after
@@ -55,6 +56,7 @@ type machine struct {
 	store *bubble.Cluster
 	alive context.Context
 	kill  context.CancelFunc
+	delay time.Duration // of each message; 0 for random ones
 }
 
 func (c *company) newMachine() *machine {
@@ -67,7 +69,7 @@ func (m *machine) dial(ctx context.Context, network, address string) (net.Conn, 
 	if m.alive.Err() != nil {
 		return nil, errors.New("the machine is dead")
 	}
-	conn, err := m.store.Dial(ctx, network, address)
+	conn, err := m.store.Dial(sim.WithDelay(ctx, m.delay), network, address)
 	if err != nil {
 		return nil, err
 	}

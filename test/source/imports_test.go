@@ -87,7 +87,7 @@ func imports() map[string][]string {
 		"internal/version":             {},
 		"test":                         {"internal/sys/keyfile", "fsm", "snapshot", "cluster", "httpapi", "httpapi/wire", "client", "internal/ops/authority", "internal/sys/durable", "internal/ops/local"},
 		"test/kit/sim":                 {"cluster/storage"},
-		"test/kit/scenario":            {"fsm", "httpapi/wire", "internal/state/rollouts"},
+		"test/kit/scenario":            {"fsm", "snapshot", "httpapi/wire", "internal/state/history", "internal/state/rollouts"},
 		"test/kit/bubble":              {"client", "cluster", "cluster/storage", "cluster/transport", "httpapi/wire", "internal/lossy", "internal/server", "test", "test/kit/sim"},
 		"test/kit/nodetest":            {"fsm", "snapshot", "cluster/storage", "cluster/transport"},
 		// It has only tests, which read the Raft log of a release.

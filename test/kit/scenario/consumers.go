@@ -3,6 +3,7 @@ package scenario
 import (
 	"cmp"
 	"encoding/json"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -131,6 +132,9 @@ func (p *process) advance(state string, revision uint64, held []uint64) {
 
 func (w *world) reportExactly(s *step) {
 	p := w.start(w.firstArg(s))
+	if id, given := s.take("id"); given {
+		p.key = path.Dir(p.key) + "/" + id
+	}
 	p.last = wire.ConsumerReport{Name: p.last.Name, Prefixes: p.layers, StartedMs: p.last.StartedMs}
 	w.send(p, s.json)
 }
@@ -146,9 +150,23 @@ func (w *world) send(p *process, overrides string) {
 	p.lease = w.acquire(p.principal, &fsm.Acquire{Resource: p.key, Holder: sent.Name, Put: put, Replace: true})
 }
 
+func (w *world) renew(s *step) {
+	for _, name := range s.args {
+		w.renewLease(w.running(name).lease)
+	}
+}
+
+func (w *world) running(name string) *process {
+	p := w.processes[name]
+	if p == nil || p.lease == nil {
+		w.failf("%s does not run", name)
+	}
+	return p
+}
+
 func (w *world) mute(s *step) {
 	for _, name := range s.args {
-		w.forget(w.start(name).lease)
+		w.forget(w.running(name).lease)
 	}
 }
 
@@ -157,10 +175,7 @@ var farewells = map[string]string{"stop": wire.ConsumerStopped, "fail": "the con
 
 func (w *world) end(s *step) {
 	for _, name := range s.args {
-		p := w.processes[name]
-		if p == nil || p.lease == nil {
-			w.failf("%s does not run", name)
-		}
+		p := w.running(name)
 		delete(w.processes, name)
 		if s.verb == "kill" {
 			w.forget(p.lease)

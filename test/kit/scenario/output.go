@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -106,16 +107,17 @@ func (w *world) printStanding(s *step) {
 
 // nameOf returns the name of the last revision up to one that has a name.
 func (w *world) nameOf(revision uint64) string {
-	var last uint64
-	for named := range w.names {
+	return cmp.Or(w.names[lastUpTo(w.names, revision)], "nothing")
+}
+
+// lastUpTo returns 0 if there is none.
+func lastUpTo(names map[uint64]string, revision uint64) (last uint64) {
+	for named := range names {
 		if named <= revision {
 			last = max(last, named)
 		}
 	}
-	if last == 0 {
-		return "nothing"
-	}
-	return w.names[last]
+	return last
 }
 
 // fields returns those of a struct as words.

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -105,7 +106,16 @@ func (w *world) openNextStage(s *step) {
 func (w *world) changeRecord(s *step) {
 	p := w.pipelineOf(s)
 	w.override(&p.record, s.json)
-	w.writeRecord(p, w.parseWrites(s, s.args[1:])...)
+	if slices.Contains(w.leases, p.lock) {
+		w.writeRecord(p, w.parseWrites(s, s.args[1:])...)
+		return
+	}
+	other := *p // somebody else ends the rollout
+	other.lock = w.lock(p.prefix)
+	written := w.writeRecord(&other, w.parseWrites(s, s.args[1:])...)
+	s.label = cmp.Or(s.label, "end")
+	w.nameChange(s, written)
+	w.release(other.lock)
 }
 
 func (w *world) finish(s *step) {

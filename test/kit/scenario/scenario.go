@@ -6,8 +6,9 @@
 //	level N                        the level of the store, as the first step. Default: the highest
 //	repeat N STEP; STEP            runs the rest of the line N times
 //	wait 20s                       time passes, and whoever is alive renews
+//	pace 0s                        another time for each step
 //
-//	put KEY=VALUE ...              one change. KEY= deletes. Flags: --rollback --part-of=N --ttl=1m
+//	put KEY=VALUE ...              one change. KEY= deletes. Flags: --rollback --part-of=N --ttl=1m --reason=a+b
 //	history N                      how many earlier values the store keeps
 //	retain PREFIX                  gives it a retention
 //	backup, restore                a restore brings back the last backup
@@ -17,7 +18,8 @@
 //	trying NAME ... {JSON}         a report about the keys that stages admit the process to, or --with=CHANGE.
 //	healthy NAME ... {JSON}        The first one starts a process. web1/a and web1/b both call themselves web1.
 //	refused NAME ... {JSON}        With new keys, "trying" is reported first, except with --untried
-//	report NAME JSON               exactly this report
+//	report NAME JSON               exactly this report. Flag: --id=ID, which ends its key
+//	renew NAME ...                 renews the report early
 //	stop NAME ...                  ends in good order
 //	exit NAME ...                  gives up its report without a word
 //	crash NAME ...                 reports a refusal and exits, as exec does if its program ends
@@ -46,6 +48,7 @@ package scenario
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -123,7 +126,7 @@ type step struct {
 }
 
 var verbs = map[string]func(*world, *step){
-	"level": (*world).setLevel, "wait": (*world).wait,
+	"level": (*world).setLevel, "wait": (*world).wait, "pace": (*world).setPace,
 	"put": (*world).put, "history": (*world).setHistory, "retain": (*world).retain, "backup": (*world).backUp, "restore": (*world).restore,
 	"service": (*world).declareService, "trying": (*world).reportState, "healthy": (*world).reportState, "refused": (*world).reportState,
 	"report": (*world).reportExactly,
@@ -131,7 +134,7 @@ var verbs = map[string]func(*world, *step){
 	"rollout": (*world).beginRollout, "admit": (*world).admit, "next": (*world).openNextStage, "record": (*world).changeRecord,
 	"finish": (*world).finish, "undo": (*world).undo, "abandon": (*world).abandon,
 	"status": (*world).printStatus, "stages": (*world).printStages, "trees": (*world).printTrees, "keys": (*world).printKeys,
-	"standing": (*world).printStanding, "mute": (*world).mute,
+	"standing": (*world).printStanding, "mute": (*world).mute, "renew": (*world).renew,
 }
 
 func (w *world) runLine(line string) {
@@ -149,9 +152,6 @@ func (w *world) runLine(line string) {
 	}
 }
 
-// StepTime is the time that passes before each step but wait.
-const StepTime = 10 * time.Millisecond
-
 func (w *world) runStep(s *step) {
 	run := verbs[s.verb]
 	if run == nil {
@@ -160,10 +160,11 @@ func (w *world) runStep(s *step) {
 	if w.s == nil && s.verb != "level" {
 		w.found(0)
 	}
-	if s.verb != "wait" {
-		w.pass(StepTime)
+	if s.verb != "wait" && s.verb != "pace" {
+		w.pass(w.pace)
 	}
-	w.shown = s.takeList("show")
+	reason, _ := s.take("reason")
+	w.shown, w.reason = s.takeList("show"), w.unescape(reason)
 	run(w, s)
 	if len(s.flags) > 0 {
 		w.failf("%s has no flags %v", s.verb, s.flags)
@@ -222,6 +223,12 @@ func (w *world) duration(text string) time.Duration {
 	d, err := time.ParseDuration(text)
 	w.check(err)
 	return d
+}
+
+func (w *world) unescape(text string) string {
+	text, err := url.QueryUnescape(text)
+	w.check(err)
+	return text
 }
 
 func (w *world) check(err error) {

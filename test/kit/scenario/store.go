@@ -24,13 +24,15 @@ const admin = "admin"
 
 // world is the store of one scenario, with those who use it.
 type world struct {
-	t     *testing.T
-	out   io.Writer
-	line  string   // that is running
-	shown []string // the fields of --show in the running step
+	t      *testing.T
+	out    io.Writer
+	line   string   // that is running
+	shown  []string // the fields of --show in the running step
+	reason string   // its --reason
 
 	s, backup *fsm.State
 	began     time.Time
+	pace      time.Duration     // passes before each step
 	leases    []*lease          // that somebody renews
 	revisions map[string]uint64 // by name
 	names     map[uint64]string // by revision
@@ -49,7 +51,8 @@ type lease struct {
 
 func newWorld(t *testing.T, out io.Writer) *world {
 	return &world{
-		t: t, out: out, began: time.Now(), revisions: map[string]uint64{}, names: map[uint64]string{},
+		t: t, out: out, began: time.Now(), pace: 10 * time.Millisecond,
+		revisions: map[string]uint64{}, names: map[uint64]string{},
 		services: map[string]*service{}, processes: map[string]*process{}, pipelines: map[string]*pipeline{},
 	}
 }
@@ -80,7 +83,7 @@ func accessFor(principal string, grants ...fsm.Grant) *fsm.ChangeAccess {
 func (w *world) newID() string { return fmt.Sprint("id-", w.s.Index()) }
 
 func (w *world) requestOf(principal string) fsm.Request {
-	return fsm.Request{ID: w.newID(), Author: principal, Credential: "of-" + principal}
+	return fsm.Request{ID: w.newID(), Author: principal, Credential: "of-" + principal, Reason: w.reason}
 }
 
 func (w *world) try(r fsm.Request, op fsm.Op) (d fsm.Decision) {
@@ -104,6 +107,8 @@ func (w *world) apply(r fsm.Request, op fsm.Op) fsm.Decision {
 
 func (w *world) wait(s *step) { w.pass(w.duration(w.firstArg(s))) }
 
+func (w *world) setPace(s *step) { w.pace = w.duration(w.firstArg(s)) }
+
 // pass stops for each renewal and each deadline, so that they have their exact times.
 func (w *world) pass(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
@@ -122,11 +127,15 @@ func (w *world) pass(d time.Duration) {
 		w.apply(fsm.Request{}, &fsm.Tick{})
 		for _, l := range w.leases {
 			if time.Since(l.renewed) >= renewInterval {
-				l.renewed = time.Now()
-				w.apply(w.requestOf(l.principal), &fsm.Renew{Resource: l.resource, LeaseID: l.id})
+				w.renewLease(l)
 			}
 		}
 	}
+}
+
+func (w *world) renewLease(l *lease) {
+	l.renewed = time.Now()
+	w.apply(w.requestOf(l.principal), &fsm.Renew{Resource: l.resource, LeaseID: l.id})
 }
 
 // acquire takes a lease, and renews it until forget or release.

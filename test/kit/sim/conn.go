@@ -109,7 +109,8 @@ func (net *Network) Dial(life context.Context, from string) func(context.Context
 		if to == "" {
 			return nil, ErrRefused
 		}
-		if err := net.Deliver(ctx, Message{From: from, To: to}); err != nil {
+		delay, _ := ctx.Value(delayKey{}).(time.Duration)
+		if err := net.Deliver(ctx, Message{From: from, To: to, delay: delay}); err != nil {
 			return nil, err
 		}
 		net.mu.Lock()
@@ -120,13 +121,13 @@ func (net *Network) Dial(life context.Context, from string) func(context.Context
 			<-ctx.Done()
 			return nil, context.Cause(ctx)
 		}
-		if err := net.Deliver(ctx, Message{From: to, To: from, Answer: true}); err != nil {
+		if err := net.Deliver(ctx, Message{From: to, To: from, Answer: true, delay: delay}); err != nil {
 			return nil, err
 		}
 		if port == nil || refusing {
 			return nil, ErrRefused
 		}
-		here, there := net.connect(from, to, number)
+		here, there := net.connect(from, to, number, delay)
 		if life.Err() != nil {
 			_ = here.Close()
 			return nil, life.Err()
@@ -142,11 +143,11 @@ func (net *Network) Dial(life context.Context, from string) func(context.Context
 	}
 }
 
-func (net *Network) connect(from, to string, number int) (here, there *conn) {
+func (net *Network) connect(from, to string, number int, delay time.Duration) (here, there *conn) {
 	net.mu.Lock()
 	defer net.mu.Unlock()
-	forth := &pipe{Message: Message{From: from, To: to}, changed: make(chan struct{})}
-	back := &pipe{Message: Message{From: to, To: from, Answer: true}, changed: make(chan struct{})}
+	forth := &pipe{Message: Message{From: from, To: to, delay: delay}, changed: make(chan struct{})}
+	back := &pipe{Message: Message{From: to, To: from, Answer: true, delay: delay}, changed: make(chan struct{})}
 	net.dials++
 	here = &conn{net: net, in: back, out: forth, local: net.Address(from, 10_000+net.dials), remote: net.Address(to, number)}
 	there = &conn{net: net, in: forth, out: back, local: here.remote, remote: here.local}

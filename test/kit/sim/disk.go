@@ -129,6 +129,19 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 // Check has the log call check with all entries that it is about to append.
 func (l *Log) Check(check func([]*raft.Log, raft.LogStore)) { l.check.Store(&check) }
 
+// Tap calls f with each entry that is written, in place of the function of Check. The command is nil for Raft's own.
+func (l *Log) Tap(f func(index, term uint64, command []byte)) {
+	l.Check(func(entries []*raft.Log, _ raft.LogStore) {
+		for _, e := range entries {
+			var command []byte
+			if e.Type == raft.LogCommand {
+				command = append(command, e.Data...)
+			}
+			f(e.Index, e.Term, command)
+		}
+	})
+}
+
 // FailNext fails the next write that begins with an entry of this type. Nil ends that.
 func (l *Log) FailNext(first *raft.LogType) { l.fails.Store(first) }
 

@@ -2,6 +2,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -51,6 +52,16 @@ type Message struct {
 	From, To     string
 	Raft, Answer bool
 	Kind         Kind
+
+	delay time.Duration // see WithDelay; 0 for a random one
+}
+
+type delayKey struct{}
+
+// WithDelay returns a context for Dial. All messages of such a connection take the same time, so their arrival
+// doesn't depend on the order in which goroutines run.
+func WithDelay(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, delayKey{}, d)
 }
 
 // ErrCut is the error of a message whose loss is reported.
@@ -170,7 +181,7 @@ func (net *Network) SetRule(rule func(Message) (time.Duration, bool)) {
 // decideDelivery decides what happens to a message. Callers hold mu.
 func (net *Network) decideDelivery(m Message) (delay time.Duration, lost, reported bool) {
 	link := net.links[[2]string{m.From, m.To}]
-	delay = net.distance + time.Duration(net.rng.Int64N(int64(net.slow+link.Slow)+1))
+	delay = net.distance + cmp.Or(m.delay, time.Duration(net.rng.Int64N(int64(net.slow+link.Slow)+1)))
 	if net.rule != nil {
 		hold, loses := net.rule(m)
 		return delay + hold, link.Lost || loses, link.Reported

@@ -49,6 +49,7 @@ type App struct {
 	Version string                                                               // of this binary
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error) // see client.Config
 	Host    proc.Host                                                            // runs the programs of exec and render
+	Random  func(n int) int                                                      // chooses among the locks for turns; nil for rand.IntN
 
 	Progress *term.Progress // nil unless stderr is a terminal
 }

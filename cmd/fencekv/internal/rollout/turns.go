@@ -68,9 +68,13 @@ const turnRelease = 5 * time.Second
 // at random. With 0 everybody always has their turn.
 func newTurns(a *cli.App, c *cli.Caller, f *follow.ConsumerFlags, service string, parallel int) *turns {
 	t := &turns{app: a, client: c, flags: f}
+	random := a.Random
+	if random == nil {
+		random = rand.IntN
+	}
 	if parallel > 0 {
 		// Not under the prefix itself, because its lock would then wait for the turns.
-		t.lock = fmt.Sprintf("rollouts/%s%s/%d", f.Prefix.Top(), service, 1+rand.IntN(parallel))
+		t.lock = fmt.Sprintf("rollouts/%s%s/%d", f.Prefix.Top(), service, 1+random(parallel))
 	}
 	return t
 }
