@@ -99,7 +99,7 @@ func (sc *scope) collect(i *instance, prefixes []string) facts {
 	if r == nil {
 		return f
 	}
-	f.rollout, f.untouched = true, !f.behind && !sc.concerns(prefixes)
+	f.rollout, f.untouched = true, !sc.concerns(prefixes)
 	f.endedInRollout = p.hasEndedSince(r.Revision)
 	f.blindPipeline = IsUnderWay(r.Phase) && !r.KnowsUnrelated
 	if f.open != nil {

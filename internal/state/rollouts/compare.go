@@ -209,7 +209,7 @@ func (p *past) badWrites(key string, w window) (writes []*fsm.Value) {
 		writes = append(writes, v)
 		before := p.valueBefore(key, v)
 		isOther := v.Revision <= w.began.revision && history.Differ(before, first) && history.Differ(before, last)
-		if before == nil || w.good.has(before.Revision) || isOther && !p.refused()[before.Revision] {
+		if before == nil || isOther && !p.refused()[before.Revision] {
 			break
 		}
 		v = before

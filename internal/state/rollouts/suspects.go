@@ -118,7 +118,7 @@ func (f *Fleet) vouchedFor(x *failure) version {
 			isKept := func(in version) bool {
 				return !history.Differ(f.past.valueIn(later.key, x.began), f.past.valueIn(later.key, in))
 			}
-			if v := f.past.valueIn(later.key, s.healthy); v == nil || x.began.has(v.Revision) || isKept(s.healthy) {
+			if v := f.past.valueIn(later.key, s.healthy); v == nil || x.began.has(v.Revision) {
 				continue
 			}
 			for _, below := range s.layers[:n+1] {
