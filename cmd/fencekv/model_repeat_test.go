@@ -28,10 +28,21 @@ func (w *world) randomFor(name string) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, sum.Sum64()))
 }
 
-// machineOf returns a machine with its own distance from the nodes. So the seed decides who wins a race.
+// seededDelays give a machine its own distance from the nodes, so the seed decides who wins a race. The distance
+// changes every few seconds, or the same machine would always win.
+type seededDelays struct {
+	w    *world
+	name string
+}
+
+func (d seededDelays) Now() time.Duration {
+	period := int64(time.Since(d.w.began) / (4 * time.Second))
+	return time.Millisecond + time.Duration(d.w.randomFor(fmt.Sprint(d.name, " ", period)).Int64N(int64(3*time.Millisecond)))
+}
+
 func (w *world) machineOf(name string) *machine {
 	m := w.company.newMachine()
-	m.delay = time.Millisecond + time.Duration(w.randomFor(name).Int64N(int64(3*time.Millisecond)))
+	m.delays = seededDelays{w, name}
 	return m
 }
 

@@ -53,10 +53,10 @@ func newCompany(t *testing.T, nodes int, changes ...func(*server.Options)) *comp
 
 // machine is the network of one process. After kill, nothing that the process does reaches the cluster.
 type machine struct {
-	store *bubble.Cluster
-	alive context.Context
-	kill  context.CancelFunc
-	delay time.Duration // of each message; 0 for random ones
+	store  *bubble.Cluster
+	alive  context.Context
+	kill   context.CancelFunc
+	delays sim.Delays // nil for random ones
 }
 
 func (c *company) newMachine() *machine {
@@ -69,7 +69,7 @@ func (m *machine) dial(ctx context.Context, network, address string) (net.Conn, 
 	if m.alive.Err() != nil {
 		return nil, errors.New("the machine is dead")
 	}
-	conn, err := m.store.Dial(sim.WithDelay(ctx, m.delay), network, address)
+	conn, err := m.store.Dial(sim.WithDelays(ctx, m.delays), network, address)
 	if err != nil {
 		return nil, err
 	}

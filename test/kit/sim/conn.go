@@ -109,8 +109,8 @@ func (net *Network) Dial(life context.Context, from string) func(context.Context
 		if to == "" {
 			return nil, ErrRefused
 		}
-		delay, _ := ctx.Value(delayKey{}).(time.Duration)
-		if err := net.Deliver(ctx, Message{From: from, To: to, delay: delay}); err != nil {
+		delays, _ := ctx.Value(delaysKey{}).(Delays)
+		if err := net.Deliver(ctx, Message{From: from, To: to, delays: delays}); err != nil {
 			return nil, err
 		}
 		net.mu.Lock()
@@ -121,13 +121,13 @@ func (net *Network) Dial(life context.Context, from string) func(context.Context
 			<-ctx.Done()
 			return nil, context.Cause(ctx)
 		}
-		if err := net.Deliver(ctx, Message{From: to, To: from, Answer: true, delay: delay}); err != nil {
+		if err := net.Deliver(ctx, Message{From: to, To: from, Answer: true, delays: delays}); err != nil {
 			return nil, err
 		}
 		if port == nil || refusing {
 			return nil, ErrRefused
 		}
-		here, there := net.connect(from, to, number, delay)
+		here, there := net.connect(from, to, number, delays)
 		if life.Err() != nil {
 			_ = here.Close()
 			return nil, life.Err()
@@ -143,11 +143,11 @@ func (net *Network) Dial(life context.Context, from string) func(context.Context
 	}
 }
 
-func (net *Network) connect(from, to string, number int, delay time.Duration) (here, there *conn) {
+func (net *Network) connect(from, to string, number int, delays Delays) (here, there *conn) {
 	net.mu.Lock()
 	defer net.mu.Unlock()
-	forth := &pipe{Message: Message{From: from, To: to, delay: delay}, changed: make(chan struct{})}
-	back := &pipe{Message: Message{From: to, To: from, Answer: true, delay: delay}, changed: make(chan struct{})}
+	forth := &pipe{Message: Message{From: from, To: to, delays: delays}, changed: make(chan struct{})}
+	back := &pipe{Message: Message{From: to, To: from, Answer: true, delays: delays}, changed: make(chan struct{})}
 	net.dials++
 	here = &conn{net: net, in: back, out: forth, local: net.Address(from, 10_000+net.dials), remote: net.Address(to, number)}
 	there = &conn{net: net, in: forth, out: back, local: here.remote, remote: here.local}

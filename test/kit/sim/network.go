@@ -2,7 +2,6 @@
 package sim
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -53,15 +52,20 @@ type Message struct {
 	Raft, Answer bool
 	Kind         Kind
 
-	delay time.Duration // see WithDelay; 0 for a random one
+	delays Delays // nil for random ones
 }
 
-type delayKey struct{}
+// Delays replace the random delays of a connection, which depend on the order in which goroutines run.
+type Delays interface {
+	// Now returns the delay of a message that is sent now.
+	Now() time.Duration
+}
 
-// WithDelay returns a context for Dial. All messages of such a connection take the same time, so their arrival
-// doesn't depend on the order in which goroutines run.
-func WithDelay(ctx context.Context, d time.Duration) context.Context {
-	return context.WithValue(ctx, delayKey{}, d)
+type delaysKey struct{}
+
+// WithDelays returns a context for Dial. d may be nil.
+func WithDelays(ctx context.Context, d Delays) context.Context {
+	return context.WithValue(ctx, delaysKey{}, d)
 }
 
 // ErrCut is the error of a message whose loss is reported.
@@ -181,7 +185,10 @@ func (net *Network) SetRule(rule func(Message) (time.Duration, bool)) {
 // decideDelivery decides what happens to a message. Callers hold mu.
 func (net *Network) decideDelivery(m Message) (delay time.Duration, lost, reported bool) {
 	link := net.links[[2]string{m.From, m.To}]
-	delay = net.distance + cmp.Or(m.delay, time.Duration(net.rng.Int64N(int64(net.slow+link.Slow)+1)))
+	delay = net.distance + time.Duration(net.rng.Int64N(int64(net.slow+link.Slow)+1))
+	if m.delays != nil {
+		delay = net.distance + m.delays.Now()
+	}
 	if net.rule != nil {
 		hold, loses := net.rule(m)
 		return delay + hold, link.Lost || loses, link.Reported
