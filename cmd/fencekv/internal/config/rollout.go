@@ -152,7 +152,7 @@ type pipeline struct {
 	recorded bool          // the store has had the record
 	ended    *wire.Rollout // nil unless somebody else has aborted or accepted it
 
-	seen []wire.Consumer // during stages, some of them twice
+	seen map[life]wire.Consumer // during stages
 
 	warned   bool   // of services without a canary
 	canaries int    // counts the admissions of consumers for whom no other one can speak

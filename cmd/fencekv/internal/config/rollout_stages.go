@@ -174,6 +174,9 @@ func (p *pipeline) fillStage(ctx context.Context, s *wire.RolloutStatus) (bool, 
 	if !p.record.AdmitMore(n, s.StoreRevision) {
 		return p.arePlacesFilled(s) && n.Healthy == n.Admitted, nil
 	}
+	if countUnfilled(s) > 0 { // a successor may be new, and may stop
+		p.noteConsumers(ctx)
+	}
 	if isFirst && n.More == n.Consumers {
 		cli.Notef(p.app, "warning: the first stage admits all consumers of the change, so none is held back\n")
 	}
@@ -196,6 +199,12 @@ func (p *pipeline) writeStages(ctx context.Context) error {
 	return err
 }
 
+// life names one process of a consumer.
+type life struct {
+	name      string
+	startedMs int64
+}
+
 // noteConsumers remembers the consumers of a rollout in stages. After its undo, the status omits the dead.
 func (p *pipeline) noteConsumers(ctx context.Context) {
 	if p.record.Stages == nil {
@@ -205,10 +214,15 @@ func (p *pipeline) noteConsumers(ctx context.Context) {
 	if err != nil || s.Change == nil { // only a message depends on it
 		return
 	}
-	p.seen = append(p.seen, slices.DeleteFunc(s.Consumers, func(c wire.Consumer) bool {
+	if p.seen == nil {
+		p.seen = map[life]wire.Consumer{}
+	}
+	for _, c := range s.Consumers {
 		endedBefore := (hasEnded(c) || c.Restarted) && c.At < s.Change.At // such times sort as text
-		return endedBefore || c.State == wire.ConsumerDropped
-	})...)
+		if !endedBefore && c.State != wire.ConsumerDropped {
+			p.seen[life{c.Name, c.StartedMs}] = c
+		}
+	}
 }
 
 // nameEnded says which of the noted consumers no longer run.
