@@ -45,6 +45,9 @@ func (f *Fleet) noteFailure(i *instance, p *process) {
 		latest = began // it is trying newer keys, or is back at older ones
 	}
 	x := i.lastFailure()
+	if x != nil && !refused && f.countsApart(x, p) {
+		x = nil
+	}
 	if x == nil || !f.continues(x, p, began) || refused && f.isFirstRefusal(x, began) {
 		x = &failure{instance: i, first: p, began: began, kills: f.killsBefore(x, p)}
 		i.failures = append(i.failures, x)

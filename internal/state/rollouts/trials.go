@@ -56,6 +56,17 @@ func (x *failure) isSilent() bool {
 	return !x.reported && x.last.said != nil && x.last.entry.Now.Reason != failedFarewell
 }
 
+// countsApart reports whether a process has ended in a rollout that repeats trials, and the failure before that
+// rollout looks like one or two deployments. Together they would be a crash loop.
+func (f *Fleet) countsApart(x *failure, p *process) bool {
+	isBetween := func(r *rollout) bool {
+		return r.RepeatTrial && p.hasEndedSince(r.Revision) && !x.last.hasEndedSince(r.Revision)
+	}
+	soFar := *x // examine keeps its result
+	return x.isSilent() && x.crashes+x.kills <= 2 && slices.ContainsFunc(f.unfinishedAround(p.layers...), isBetween) &&
+		len(f.examine(&soFar).suspects) == 0
+}
+
 // endsOnTrial returns the processes of an instance that have had the change, and have ended without a reported
 // failure. It leaves out those of a failure for which the rollout is not to blame.
 func (sc *scope) endsOnTrial(i *instance, prefixes []string) (ends []*process) {
