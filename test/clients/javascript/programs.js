@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import http from "node:http";
 import net from "node:net";
-import { argv, env, exit, nextTick } from "node:process";
+import { argv, env, exit } from "node:process";
 import { setTimeout as startTimer } from "node:timers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "fencekv";
@@ -47,7 +47,7 @@ const programs = {
     const reused = [];
     channels.subscribe("http.client.request.start", ({ request }) => {
       reused.push(request.reusedSocket);
-      nextTick(compute, 200);
+      globalThis.process.nextTick(compute, 200);
     });
     await kv.status();
     await kv.status();
