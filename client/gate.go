@@ -27,17 +27,22 @@ func Stages() FollowOption { return func(f *follower) { f.staged = true } }
 type Gate struct {
 	client *Client
 	query  url.Values // what all its requests have
+	marks  bool       // see WithCanaries
 }
 
 // NewGate returns the gate of a program that reads the keys under prefixes. r needs
 // [ReporterOptions.Stages]. If it is nil, the program is admitted with the last stage.
 func (c *Client) NewGate(prefixes []string, r *Reporter) *Gate {
-	g := &Gate{c, url.Values{"prefix": {strings.Join(prefixes, wire.LayerSeparator)}}}
+	g := &Gate{client: c, query: url.Values{"prefix": {strings.Join(prefixes, wire.LayerSeparator)}}}
 	if r != nil && r.key != nil {
 		g.query.Set("consumer", r.key.Key())
 	}
 	return g
 }
+
+// WithCanaries returns a gate for a program that saves its keys for a later start. That gate sets [Tree.Canary],
+// and its Follow yields the last Tree again when the program is no canary any more.
+func (g *Gate) WithCanaries() *Gate { return &Gate{client: g.client, query: g.query, marks: true} }
 
 var (
 	errOutdated = errors.New("the keys have changed each time before the store could say whether they may be used")
@@ -86,7 +91,7 @@ func (g *Gate) ask(ctx context.Context, t, known *Tree) (*Tree, error) {
 	case a.Outdated:
 		return nil, errOutdated
 	}
-	usable := &Tree{Revision: a.Revision, StoreID: t.StoreID, Keys: t.Keys, Canary: a.Canary}
+	usable := &Tree{Revision: a.Revision, StoreID: t.StoreID, Keys: t.Keys, Canary: a.Canary && g.marks}
 	if len(a.Held) > 0 {
 		usable.Held, usable.Keys = a.Held, maps.Clone(t.Keys)
 	}
@@ -101,9 +106,8 @@ func (g *Gate) ask(ctx context.Context, t, known *Tree) (*Tree, error) {
 }
 
 // Follow yields the Trees of follow as your program may use them, and yields the last one again when the
-// program is admitted to more of it, or is no canary any more. follow must behave like [Client.Follow] with
-// [AllowEmpty]. Its errors are passed on. While the store can't say what the program may use, Follow yields a
-// [CutOffError].
+// program is admitted to more of it. follow must behave like [Client.Follow] with [AllowEmpty]. Its errors are
+// passed on. While the store can't say what the program may use, Follow yields a [CutOffError].
 func (g *Gate) Follow(ctx context.Context, follow func(context.Context) iter.Seq2[*Tree, error]) iter.Seq2[*Tree, error] {
 	return func(yield func(*Tree, error) bool) {
 		p := &passage{gate: g, yield: yield, pause: newBackoff(100*time.Millisecond, 5*time.Second)}

@@ -22,7 +22,7 @@ type Tree struct {
 	// to them yet.
 	Held []uint64
 	// Canary says that a [Gate] has let a change through that stages still hold back from others. Don't save
-	// such a Tree for a later start, because a new process is not admitted.
+	// such a Tree for a later start, because a new process is not admitted. It needs [Gate.WithCanaries].
 	Canary bool
 }
 

@@ -3977,12 +3977,16 @@ components:
         noCanary: {type: integer, format: int64, description: Services of which the full stage has no consumer.}
         noCanaryFor: {type: string, description: The name of a consumer of one of them.}
         untested: {type: boolean, description: All that could try the change fail for other reasons.}
-        untried:
-          type: array
-          items: {type: string}
-          description: Once nobody is held back, up to 20 keys of the change that no healthy consumer has tried.
-        moreUntried: {type: integer, format: int64, description: How many are beyond those.}
+        untried: {$ref: '#/components/schemas/UntriedKeys'}
         trials: {$ref: '#/components/schemas/Trials'}
+
+    UntriedKeys:
+      type: object
+      description: Once nobody is held back, the keys of the change that no healthy consumer has tried.
+      required: [keys]
+      properties:
+        keys: {type: array, items: {type: string}, description: At most 20.}
+        more: {type: integer, format: int64, description: How many are beyond those.}
 
     Trials:
       type: object

@@ -58,11 +58,14 @@ type StageProgress struct {
 	NoCanaryFor string `json:"noCanaryFor,omitempty"` // name of a consumer of one of them
 	Untested    bool   `json:"untested,omitempty"`    // those of a service that could try the change fail for other reasons
 
-	// Once nobody is held back, these are the keys of the change that no healthy consumer has tried.
-	Untried     []string `json:"untried,omitempty"`     // at most 20
-	MoreUntried int64    `json:"moreUntried,omitempty"` // how many are beyond that
+	Untried *UntriedKeys `json:"untried,omitempty"` // nil if there are none, or consumers are still held back
+	Trials  *Trials      `json:"trials,omitempty"`  // nil below cluster level 6
+}
 
-	Trials *Trials `json:"trials,omitempty"` // nil below cluster level 6
+// UntriedKeys are the keys of a change that no healthy consumer has tried.
+type UntriedKeys struct {
+	Keys []string `json:"keys"`           // at most 20
+	More int64    `json:"more,omitempty"` // how many are beyond that
 }
 
 // Trials is what a pipeline must know to repeat the trial of a consumer that ends without a reported failure.

@@ -227,7 +227,7 @@ func consumersOf(s *fsm.State, revision uint64, changes []history.KeyChange, all
 	})
 }
 
-// maxUntried limits wire.StageProgress.Untried.
+// maxUntried limits wire.UntriedKeys.Keys.
 const maxUntried = 20
 
 // addUntried adds the keys of an unfinished rollout's change that no healthy consumer has tried.
@@ -249,10 +249,12 @@ func (sc *scope) addUntried(p *wire.StageProgress, all []judged) {
 		}
 		switch {
 		case slices.ContainsFunc(tried, uses):
-		case len(p.Untried) < maxUntried:
-			p.Untried = append(p.Untried, e.Key)
+		case p.Untried == nil:
+			p.Untried = &wire.UntriedKeys{Keys: []string{e.Key}}
+		case len(p.Untried.Keys) < maxUntried:
+			p.Untried.Keys = append(p.Untried.Keys, e.Key)
 		default:
-			p.MoreUntried++
+			p.Untried.More++
 		}
 	}
 }

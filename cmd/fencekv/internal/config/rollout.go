@@ -40,9 +40,9 @@ quarter of all, and then the rest. A size can also be a number. Each stage has
 its own --check and --bake. The other consumers keep the previous values, but
 plain reads see the change at once.
 
-With --repeat-trial, a deployment or a scale-in undoes nothing. If a consumer
-ends without reporting a failure, a successor takes its place, and the bake
-begins again. A second such end in the same place fails the rollout.`
+With --repeat-trial, you can deploy or scale in meanwhile. If a consumer ends
+without reporting a failure, a successor takes its place, and the bake begins
+again. A second such end in the same place fails the rollout.`
 
 // rolloutFlags are the flags of apply --rollout.
 type rolloutFlags struct {
@@ -348,11 +348,11 @@ func (p *pipeline) finish(ctx context.Context, s *wire.RolloutStatus) error {
 // findUntried names the keys of the change that no healthy consumer has tried, if the cluster can say that.
 func (p *pipeline) findUntried(ctx context.Context) string {
 	s, err := trees.ReadRollout(ctx, p.client, p.prefix, 1, withStages)
-	if err != nil || s.Stages == nil { // only a warning depends on it
+	if err != nil || s.Stages == nil || s.Stages.Untried == nil { // only a warning depends on it
 		return ""
 	}
-	more := s.Stages.MoreUntried
-	return term.Printable(strings.Join(s.Stages.Untried, ", ")) + term.Mark(more > 0, fmt.Sprintf(" and %d more", more))
+	more := s.Stages.Untried.More
+	return term.Printable(strings.Join(s.Stages.Untried.Keys, ", ")) + term.Mark(more > 0, fmt.Sprintf(" and %d more", more))
 }
 
 // maxFailure limits the text of a failure in a record, in characters.

@@ -24,12 +24,12 @@ func (f *ConsumerFlags) NewReporter(a *cli.App, c *cli.Caller, program string) *
 
 // Read returns the keys that the consumer may use now.
 func (f *ConsumerFlags) Read(ctx context.Context, c *cli.Caller) (*client.Tree, error) {
-	return c.NewGate(f.Prefix, f.reporter).Read(ctx, func(ctx context.Context) (*client.Tree, error) { return f.Prefix.Read(ctx, c.Client) })
+	return c.NewGate(f.Prefix, f.reporter).WithCanaries().Read(ctx, func(ctx context.Context) (*client.Tree, error) { return f.Prefix.Read(ctx, c.Client) })
 }
 
 // follow is Layers.follow with only the changes to which the consumer is admitted.
 func (f *ConsumerFlags) follow(ctx context.Context, c *cli.Caller, last *client.Tree) iter.Seq2[*client.Tree, error] {
-	return c.NewGate(f.Prefix, f.reporter).Follow(ctx, func(ctx context.Context) iter.Seq2[*client.Tree, error] {
+	return c.NewGate(f.Prefix, f.reporter).WithCanaries().Follow(ctx, func(ctx context.Context) iter.Seq2[*client.Tree, error] {
 		return f.Prefix.follow(ctx, c.Client, last)
 	})
 }
