@@ -157,7 +157,7 @@ func (w *world) runStep(s *step) {
 	if run == nil {
 		w.failf("there is no step %q", s.verb)
 	}
-	if w.s == nil && s.verb != "level" {
+	if w.s == nil && s.verb != "level" && s.verb != "pace" {
 		w.found(0)
 	}
 	if s.verb != "wait" && s.verb != "pace" {

@@ -23,7 +23,8 @@ import (
 	"github.com/fencekv/fencekv/snapshot"
 )
 
-// Transcript turns the log of a real store into a scenario. Values must be single words, and principals must have no
+// Transcript turns the log of a real store, which runs in simulated time, into a scenario.
+// Values must be single words, and principals must have no
 // digits. Keys with a TTL are left out, except for reports.
 type Transcript struct {
 	t     *testing.T
@@ -267,7 +268,7 @@ func (tr *Transcript) markRevisions(v reflect.Value) {
 // Finish returns the scenario. It ends with the status of some prefixes at present, as the real store has it.
 func (tr *Transcript) Finish(title string, prefixes ...string) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "== %s\nlevel %d\npace 0s\n", title, tr.s.Level())
+	fmt.Fprintf(&out, "== %s\npace 0s\nlevel %d\n", title, tr.s.Level())
 	for _, principal := range slices.Sorted(maps.Keys(tr.services)) {
 		fmt.Fprintln(&out, tr.services[principal])
 	}
@@ -290,7 +291,7 @@ func (tr *Transcript) Finish(title string, prefixes ...string) string {
 func (tr *Transcript) writeEvents(out io.Writer, nowMs int64) {
 	slices.SortStableFunc(tr.events, func(a, b event) int { return cmp.Compare(a.wallMs, b.wallMs) })
 	events := append(tr.events, event{wallMs: nowMs})
-	atMs := events[0].wallMs
+	atMs := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() // where simulated time begins; a status may have times
 	for _, e := range events {
 		var steps []string
 		if pause := time.Duration(min(e.wallMs, nowMs)-atMs) * time.Millisecond; pause > 0 {
