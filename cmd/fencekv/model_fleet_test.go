@@ -28,6 +28,7 @@ const (
 const (
 	trialTime   = 2 * time.Second // --healthy-after
 	restartTime = 2 * time.Second // that a supervisor waits
+	briefOutage = 3 * time.Second // of a database
 )
 
 // fleetService is a program with its way to get values.
@@ -40,6 +41,8 @@ type fleetService struct {
 	supervised bool // an instance that fails is started again
 	renamed    bool // each process has another name, as without --name
 	parallel   int  // --max-parallel
+
+	checksDatabase bool // the check of FollowConfig needs one, and is retried
 
 	layers    []string
 	instances []*instance
@@ -159,10 +162,22 @@ func (l *life) followConfig(ctx context.Context, c *client.Client, name string) 
 	if l.service.cached {
 		o.Cache = l.file(".cache")
 	}
+	if l.service.checksDatabase {
+		o.Check, o.RetryCheckFor = l.checkDatabase, 3*briefOutage
+	}
 	if config, err := client.FollowConfig(ctx, c, o); err == nil {
 		<-ctx.Done()
 		config.Close()
 	}
+}
+
+func (l *life) checkDatabase(values *settings) error {
+	var away bool
+	l.w.locked(func() { away = time.Now().Before(l.w.databaseBack) })
+	if away {
+		return errors.New("the database is away")
+	}
+	return l.reload(*values)
 }
 
 // reload gives values to a program that keeps the old ones if it refuses them.

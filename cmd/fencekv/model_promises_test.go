@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
+	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -114,6 +117,8 @@ func (w *world) lookAs(viewer, prefix string) view {
 		w.checkCrashLoops(v)
 		w.checkBlame(v)
 		w.checkSuspects(v)
+		w.checkRestoreIsNamed(v)
+		w.checkCaches()
 	})
 	return v
 }
@@ -177,7 +182,7 @@ func (l *life) seemsUp(at time.Time) bool {
 func (p *program) shows(prefix string, revision uint64, without ...uint64) bool {
 	w, s := p.life.w, p.life.service
 	for name, value := range w.settingsAt(s, prefix, revision, without...) {
-		if other := w.changeOf(p.values[name]); p.values[name] != value && (other == nil || strings.HasPrefix(other.layer, prefix)) {
+		if layer := w.layerOf(p.values[name]); p.values[name] != value && (layer == "" || strings.HasPrefix(layer, prefix)) {
 			return false
 		}
 	}
@@ -205,8 +210,12 @@ func (w *world) checkConsumer(v view, c wire.Consumer) {
 	}
 	switch c.State {
 	case wire.ConsumerHealthy:
+		revision := v.StoreRevision
+		if c.Revision < w.restored && !w.refusesRestore(l.service) { // nothing else shows which keys a restore has changed
+			revision = c.Revision
+		}
 		runs := func(p *program) bool {
-			return (!p.Over() || !w.isKnown(p.until, l.ending == killed)) && p.shows(v.Prefix, v.StoreRevision)
+			return (!p.Over() || !w.isKnown(p.until, l.ending == killed)) && p.shows(v.Prefix, revision)
 		}
 		if !l.seemsUp(time.Now()) || !slices.ContainsFunc(l.programs, runs) {
 			lie("does not run with the current values")
@@ -225,6 +234,9 @@ func (w *world) checkConsumer(v view, c wire.Consumer) {
 
 // checkCounts checks that each instance that runs is listed, and none twice.
 func (w *world) checkCounts(v view) {
+	if time.Since(w.restoredAt) < client.DefaultTTL { // it has ended all reports
+		return
+	}
 	least, most, listed := map[*fleetService]int{}, map[*fleetService]int{}, map[*fleetService]int{}
 	for _, i := range w.instances(v.Prefix) {
 		for _, l := range i.lives {
@@ -366,6 +378,9 @@ func (w *world) precedesAccident(c *fleetChange) bool {
 func (w *world) checkReach(p *program) {
 	for _, value := range p.values {
 		c := w.changeOf(value)
+		if c != nil && c.alsoIn == c.layer && p.values["shape"] == "" && w.valueAt(c.layer+"shape", newestRevision) == shapeOf+value {
+			w.breaks(stagesHoldBack, "%s has only a part of the change to %s", p.life.name, value)
+		}
 		if c == nil || !c.isStaged() || c.accepted {
 			continue
 		}
@@ -378,7 +393,7 @@ func (w *world) checkReach(p *program) {
 			isCanary := len(c.stages) < 2 || other.from.Before(c.stages[1])
 			return other.life.instance != p.life.instance && other.values[c.name] == value && isCanary && !other.life.failsWithout(c)
 		})
-		if strings.HasPrefix(c.method, "each") && c.harms(s) && !p.life.failsWithout(c) && (hadCanary || len(c.stages) > 1 && p.life.wasReadyFor(c)) {
+		if strings.HasPrefix(c.method, "each") && !c.repeats && c.harms(s) && !p.life.failsWithout(c) && (hadCanary || len(c.stages) > 1 && p.life.wasReadyFor(c)) {
 			w.breaks(stagesHoldBack, "%s has got past the canary of %s", value, s.name)
 		}
 	}
@@ -456,6 +471,9 @@ func (c *fleetChange) places(sizes []string) (most int) {
 		}
 		most = max(most, n)
 	}
+	if c.repeats {
+		return 2 * most
+	}
 	return most
 }
 
@@ -486,18 +504,118 @@ func (w *world) checkOutcome(c *fleetChange) {
 	if harmed && c.isWatched() && !c.orphaned && w.isLive(c) {
 		w.breaks(crashesShow, "the pipeline has left %s in the store", c.value)
 	}
+	isUndone := c.revision != 0 && w.valueAt(c.layer+c.name, newestRevision) == w.valueAt(c.layer+c.name, c.revision-1)
+	if isUndone && w.valueAt(c.alsoIn+"shape", newestRevision) == shapeOf+c.value {
+		w.breaks(adviceHeals, "only a part of the change to %s is undone", c.value)
+	}
+	w.checkEnded(c)
+}
+
+var endedDuringRollout = regexp.MustCompile(`ended during the rollout: (.*)`)
+
+// checkEnded checks the consumers that a pipeline names after its undo.
+func (w *world) checkEnded(c *fleetChange) {
+	found := endedDuringRollout.FindStringSubmatch(c.output)
+	if found == nil {
+		return
+	}
+	for _, i := range w.instances("") {
+		isNamed := slices.ContainsFunc(strings.Split(found[1], ", "), func(name string) bool { return strings.Split(name, "-")[0] == i.name })
+		if isNamed && !i.last().seemsUp(c.written.Add(-delivery)) {
+			w.breaks(statusIsTrue, "%s had ended before %s, but the pipeline says: %s", i.name, c.value, found[0])
+		}
+	}
+}
+
+// checkRepeatedTrial is for a change during which each instance was replaced or retired at most once.
+func (w *world) checkRepeatedTrial(c *fleetChange) {
+	switch victims := c.victims(); {
+	case !c.isBad() && c.code != 0:
+		w.breaks(adviceHeals, "a deployment has failed the rollout of %s", c.value)
+	case c.isBad() && victims > 0 && w.isLive(c):
+		w.breaks(stagesHoldBack, "%s has passed, although none of its %d instances has survived it", c.value, victims)
+	}
+}
+
+// checkStagesAfterExits is for a change with one canary, after all instances have exited for no reason but their own.
+func (w *world) checkStagesAfterExits(c *fleetChange) {
+	switch {
+	case c.revision == 0 || !c.isBad() && c.code != 0:
+		w.breaks(correctionArrives, "clean exits block the stages of %s", c.value)
+	case c.isBad() && (c.victims() > 1 || c.code == 0):
+		w.breaks(stagesHoldBack, "%s has got past its canary", c.value)
+	case c.failsAfter == atStart && w.isLive(c):
+		w.breaks(crashesShow, "the pipeline has left %s in the store", c.value)
+	}
+}
+
+// victims counts the instances that have ever had a change.
+func (c *fleetChange) victims() (n int) {
+	for _, i := range c.w.instances(c.layer) {
+		if slices.ContainsFunc(i.programs, func(p *program) bool { return p.values[c.name] == c.value }) {
+			n++
+		}
+	}
+	return n
+}
+
+// checkUntried checks that a rollout that succeeds warns of its second key if nobody has had that, and never of its first.
+func (w *world) checkUntried(c *fleetChange) {
+	warnsOf := func(key string) bool { return regexp.MustCompile("warning: .*" + key).MatchString(c.output) }
+	isTried := slices.ContainsFunc(w.services, func(s *fleetService) bool {
+		return s.has(func(p *program) bool { return p.values["shape"] == shapeOf+c.value })
+	})
+	if !c.isBad() && (c.code != 0 || warnsOf(c.layer+c.name) || warnsOf(c.alsoIn+"shape") == isTried) {
+		w.breaks(statusIsTrue, "the rollout must succeed, and warn of just the untried keys:\n%s", c.output)
+	}
+}
+
+// checkCaches checks that no instance can start with a change that stages hold back.
+func (w *world) checkCaches() {
+	for _, c := range w.changes {
+		if !c.isStaged() || c.accepted || len(c.stages) > len(strings.Split(c.method, ",")) || !w.isLive(c) {
+			continue
+		}
+		for _, i := range w.instances(c.layer) {
+			cache, _ := os.ReadFile(i.file(".cache")) // most have none
+			if bytes.Contains(cache, []byte(`"`+c.value+`"`)) {
+				w.breaks(stagesHoldBack, "the cache of %s has %s in stage %d", i.name, c.value, len(c.stages))
+			}
+		}
+	}
+}
+
+// refusesRestore reports whether the store must know that a service refuses a value that a restore has brought back.
+func (w *world) refusesRestore(s *fleetService) bool {
+	c := w.liveBadChange()
+	return c != nil && c.retired && c.failsAfter == atStart && time.Since(w.restoredAt) > client.DefaultTTL &&
+		slices.ContainsFunc(s.instances, func(i *instance) bool { return i.crashesOf(c) > 0 })
+}
+
+// checkRestoreIsNamed checks the causes while the store has a retired value.
+func (w *world) checkRestoreIsNamed(v view) {
+	c := w.liveBadChange()
+	if c == nil || !c.retired || w.valueAt(c.layer+c.name, v.StoreRevision) != c.value {
+		return
+	}
+	if slices.ContainsFunc(v.Causes, func(cause wire.Cause) bool { return !strings.Contains(cause.NoUndo, "restored") }) {
+		w.breaks(statusIsTrue, "a restore has brought back %s, but %s", c.value, v)
+	}
 }
 
 // checkCorrection allows a correction to be refused only before it is written, and with a way out.
 func (w *world) checkCorrection(c *fleetChange) {
 	hasSteadyInstance := slices.ContainsFunc(w.instances(c.layer), (*instance).staysUp)
+	mayHoldBack := func(other *fleetChange) bool {
+		return other.orphaned || other.code != 0 && (w.isLive(other) || other.alsoIn != "")
+	}
 	switch {
 	case c.code == 0:
 	case c.revision != 0:
 		if hasSteadyInstance && !w.isDisturbed(c) && !w.hasAccidents() {
 			w.breaks(correctionArrives, "the rollout of %s has failed", c.value)
 		}
-	case strings.Contains(c.output, "has stages left") && slices.ContainsFunc(w.changes, func(other *fleetChange) bool { return other.orphaned || other.code != 0 && w.isLive(other) }):
+	case strings.Contains(c.output, "has stages left") && slices.ContainsFunc(w.changes, mayHoldBack):
 	case hasSteadyInstance || !strings.Contains(c.output, "without --rollout"):
 		w.breaks(correctionArrives, "%s is refused", c.value)
 	}

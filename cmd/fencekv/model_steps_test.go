@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +21,9 @@ type fleetChange struct {
 	victim      *fleetService // nil if a bad value harms all
 	above       bool          // apply gets the prefix above the layer
 	corrects    bool          // it replaces a bad value
+	alsoIn      string        // a layer in which apply also writes the harmless key "shape"; may be empty
+	repeats     bool          // it has --repeat-trial
+	retired     bool          // it was good until it was replaced, and only a restore brings it back
 
 	*machine // of its command
 	w        *world
@@ -53,11 +57,27 @@ func (c *fleetChange) prefix() string {
 	return c.layer
 }
 
+// shapeOf begins the value of a change's second key.
+const shapeOf = "shape-of-"
+
 func (c *fleetChange) file() string {
-	if c.above {
-		return fmt.Sprintf("%s: {%s: %s}", strings.Split(c.layer, "/")[1], c.name, c.value)
+	layers := map[string]settings{c.layer: {c.name: c.value}}
+	if c.alsoIn != "" {
+		if layers[c.alsoIn] == nil {
+			layers[c.alsoIn] = settings{}
+		}
+		layers[c.alsoIn]["shape"] = shapeOf + c.value
 	}
-	return c.name + ": " + c.value
+	var document any = layers[c.layer]
+	if c.above {
+		folders := map[string]settings{}
+		for layer, values := range layers {
+			folders[strings.Split(layer, "/")[1]] = values
+		}
+		document = folders
+	}
+	text, _ := json.Marshal(document) // it has only texts
+	return string(text)
 }
 
 func (c *fleetChange) commandLine() string {
@@ -76,6 +96,9 @@ func (c *fleetChange) commandLine() string {
 	}
 	if c.isStaged() {
 		line += " --stages " + c.method
+	}
+	if c.repeats {
+		line += " --repeat-trial"
 	}
 	return line
 }
@@ -279,6 +302,11 @@ func (w *world) followAdvice(viewer, prefix string) bool {
 
 // recover repairs and starts all instances. They must then get the values of the store, and count as healthy.
 func (w *world) recover() {
+	for _, c := range w.changes {
+		if c.alsoIn != "" && c.isStaged() && (c.orphaned || c.code != 0) { // a correction of one key leaves the other held back
+			w.accept(c)
+		}
+	}
 	w.locked(func() {
 		w.tell("all instances are repaired")
 		for _, i := range w.instances("") {

@@ -22,7 +22,19 @@ func TestModelOfFleet(t *testing.T) {
 		if seed%16 == 0 { // only these stories kill a leader
 			nodes = 3
 		}
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, nodes, (*world).drawStory) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { inWorld(t, seed, nodes, storyOf(seed)) })
+	}
+}
+
+// storyOf gives three of eight seeds to the operations, which take turns. So the first 16 have them all.
+func storyOf(seed uint64) func(*world) {
+	n := slices.Index([]uint64{2, 5, 7}, seed%8)
+	if n < 0 {
+		return (*world).drawStory
+	}
+	return func(w *world) {
+		operations[(int(seed/8)*3+n)%len(operations)](w)
+		w.recover()
 	}
 }
 
@@ -39,10 +51,7 @@ func (w *world) drawMethod() string {
 // drawStory has everyday life, an incident, and its end.
 func (w *world) drawStory() {
 	for _, name := range []string{"api", "web", "jobs"}[:drawFrom(w, 1, 1, 2, 2, 3)] {
-		w.deploy(&fleetService{
-			name: name, kind: drawFrom(w, "exec", "exec", "exec", "exec", "render", "Follow", "FollowConfig", "FollowConfig"), parallel: drawFrom(w, 1, 1, 1, 2, 0),
-			passwords: w.oneIn(2), overrides: w.oneIn(4), cached: w.oneIn(3), supervised: !w.oneIn(4), renamed: w.oneIn(2),
-		}, drawFrom(w, 1, 2, 2, 3))
+		w.drawService(name, anyKind...)
 	}
 	w.recover()
 	if w.oneIn(2) {
@@ -72,6 +81,9 @@ func (w *world) drawGoodChange() {
 // drawCourse makes a change while other things happen.
 func (w *world) drawCourse(c *fleetChange) *fleetChange {
 	c.above = w.oneIn(4)
+	if c.method != "put" && w.oneIn(3) {
+		c.alsoIn = c.layer
+	}
 	w.begin(c)
 	if len(w.store.Nodes) > 1 && w.failover.IsZero() && (c.isBad() || w.oneIn(2)) {
 		w.drawPause(trialTime)

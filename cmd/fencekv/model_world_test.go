@@ -23,12 +23,13 @@ import (
 // The model of a fleet runs real nodes, consumers and pipelines in simulated time. Only the users' programs are
 // made up. So it knows which values each instance has, and why it fails. Its files are:
 //
-//	model_world_test.go     the store, and all that was written to it
-//	model_fleet_test.go     services, their instances and their programs
-//	model_steps_test.go     what people and accidents do
-//	model_promises_test.go  the checks
-//	model_repeat_test.go    how a story is told again, by its seed or as a scenario
-//	model_test.go           fixed and drawn stories
+//	model_world_test.go       the store, and all that was written to it
+//	model_fleet_test.go       services, their instances and their programs
+//	model_steps_test.go       what people and accidents do
+//	model_promises_test.go    the checks
+//	model_repeat_test.go      how a story is told again, by its seed or as a scenario
+//	model_test.go             fixed and drawn incidents
+//	model_operations_test.go  drawn deployments, restores and other operations
 
 const sharedLayer = "cfg/defaults/"
 
@@ -51,6 +52,11 @@ type world struct {
 	failover time.Time     // when a leader was last killed
 	story    []string
 	broken   bool // a promise is broken, so the story ends
+
+	backedUp     []storedWrite
+	restored     uint64 // the revision at which a restore has left the store
+	restoredAt   time.Time
+	databaseBack time.Time // until then, checks fail that need the database
 }
 
 // storedWrite is one write of a key, whoever has made it.
@@ -62,7 +68,7 @@ type storedWrite struct {
 // settings are the values of a program, by name.
 type settings map[string]string
 
-var settingNames = []string{"color", "limit", "password", "size"}
+var settingNames = []string{"color", "limit", "password", "shape", "size"}
 
 // firstValues begins the values that keys have before any change.
 const firstValues = "first-"
@@ -100,9 +106,7 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	w.viewers = map[string]*client.Client{"admin": w.store.Connect(client.Config{AuthToken: admin.Text, Dial: w.machineOf("admin").dial})}
 	w.grant("oncall", "read,write,lock,admin,rollout", "cfg/")
 	w.viewers["oncall"] = w.store.Connect(client.Config{AuthToken: w.secrets["oncall"], Dial: w.machineOf("oncall").dial})
-	for _, prefix := range []string{"cfg/", "secrets/"} {
-		w.running.Go(func() { w.recordWrites(prefix) })
-	}
+	w.watchWrites(0)
 	time.Sleep(delivery)
 	w.preset(sharedLayer, "limit")
 	return w
@@ -154,8 +158,15 @@ func (w *world) preset(layer, name string) {
 	}
 }
 
-func (w *world) recordWrites(prefix string) {
-	for e, err := range w.viewers["admin"].Watch(w.t.Context(), prefix, 0) {
+// watchWrites records the writes after a revision, until the next restore.
+func (w *world) watchWrites(after uint64) {
+	for _, prefix := range []string{"cfg/", "secrets/"} {
+		w.running.Go(func() { w.recordWrites(prefix, after) })
+	}
+}
+
+func (w *world) recordWrites(prefix string, after uint64) {
+	for e, err := range w.viewers["admin"].Watch(w.t.Context(), prefix, after) {
 		if err != nil {
 			continue
 		}
@@ -230,6 +241,19 @@ func (w *world) changeOf(value string) *fleetChange {
 		}
 	}
 	return nil
+}
+
+// layerOf returns the layer in which a change has written a value, or "".
+func (w *world) layerOf(value string) string {
+	own, isShape := strings.CutPrefix(value, shapeOf)
+	switch c := w.changeOf(own); {
+	case c == nil:
+		return ""
+	case isShape:
+		return c.alsoIn
+	default:
+		return c.layer
+	}
 }
 
 // isLive reports whether the store has the value of a change.
