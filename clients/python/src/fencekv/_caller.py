@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 import random
 import secrets
 from collections.abc import Iterator
@@ -69,8 +70,9 @@ class Caller:
 
     def _repeat(self, call: Call, deadline: float, first: Endpoint | None = None) -> Answer:
         state = State(in_doubt=call.request is not None and call.request.sent)
+        pid, acquires = os.getpid(), call.path.startswith("/v1/acquire/")
         if call.method != "GET" and call.request is None:
-            if call.path.startswith("/v1/acquire/"):
+            if acquires:
                 self._recent_revision(deadline)  # waits for a node, and resolves its name
                 self._census.choose_cluster(deadline)
             seen = self._recent_revision(deadline)
@@ -82,6 +84,9 @@ class Caller:
         # A patient try gets all its time, because cutting it short would waste a connection.
         cutoff = math.inf if call.kind is Kind.PATIENT else deadline
         while True:
+            if acquires and os.getpid() != pid:  # a forked child must not share its parent's lock
+                call.request = None
+                return self._repeat(call, deadline)
             try:
                 self.await_backoff(call, endpoint, deadline)
                 self._probe(call, endpoint, state, cutoff)
@@ -94,6 +99,8 @@ class Caller:
                 state = State(state.new_id, state.in_doubt, queued=True)
                 continue
             except Failure as last:
+                if acquires and os.getpid() != pid:
+                    continue
                 if call.optional and last.code == "route_not_found":
                     raise final_error(last) from None
                 if last.retry or last.lasting:

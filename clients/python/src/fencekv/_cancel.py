@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import threading
 import time
@@ -9,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
-from . import _clock
+from . import _clock, _fork
 
 _T = TypeVar("_T")
 
@@ -27,6 +28,7 @@ class Scope:
         self._cancelled = threading.Event()
         self._mutex = threading.Lock()
         self._socket: socket.socket | None = None  # that the call uses now; guarded by _mutex
+        self._pid = os.getpid()
 
     def run(self, function: Callable[[], _T]) -> _T:
         with _within(self):
@@ -35,6 +37,8 @@ class Scope:
 
     def cancel(self) -> None:
         self._cancelled.set()
+        if os.getpid() != self._pid:  # the socket is the parent's
+            return
         with self._mutex, suppress(OSError):
             if self._socket:  # SSLSocket.shutdown would switch the encryption off
                 socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
@@ -54,9 +58,11 @@ def sleep(seconds: float) -> None:
     _clock.announce(seconds)
     if scope := _current():
         scope._cancelled.wait(seconds)
+        _fork.halt_if_inherited()
         scope._check()
     else:
         time.sleep(seconds)
+        _fork.halt_if_inherited()
 
 
 def check() -> None:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 import queue
-import threading
 import time
 from collections import Counter
+from functools import partial
 
-from . import _cancel, _clock
+from . import _cancel, _clock, _fork
 from ._errors import UnavailableError
 from ._nodes import Nodes
 from ._transport import Endpoint
@@ -66,7 +66,7 @@ class Census:
 
         for endpoint in endpoints:
             try:
-                threading.Thread(target=ask, args=(endpoint,), name="fencekv", daemon=True).start()
+                _fork.thread(partial(ask, endpoint)).start()
             except RuntimeError:  # no thread starts while the program exits
                 ask(endpoint)
         end = _clock.now() + limit

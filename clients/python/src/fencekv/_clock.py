@@ -12,6 +12,8 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
+from . import _fork
+
 _T = TypeVar("_T")
 
 _SLACK = 0.1  # a thread that is later than this was paused
@@ -55,3 +57,5 @@ def wait(deadline: float, attempt: Callable[[float], _T]) -> _T:
         except socket.timeout as error:
             if error.errno:  # the system has given up on the connection
                 raise
+        finally:
+            _fork.halt_if_inherited()

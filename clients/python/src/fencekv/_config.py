@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from . import _cancel, _exit
+from . import _cancel, _exit, _fork
 from ._cache import Cache
 from ._caller import Caller, backoff
 from ._check_retries import CheckRetries
@@ -136,7 +136,7 @@ class _Follower:
         self._offers = Offers(options.caller, options.layers, options.optional, self._reporter.key)
         self._pid = os.getpid()
         self._scope = _cancel.Scope()
-        self._thread = threading.Thread(target=self._run, name="fencekv config", daemon=True)
+        self._thread = _fork.thread(self._run, "fencekv config")
         self._forget_exit: Callable[[], None] = lambda: None
         self._closed = False
         self._forks_at_start = self._forks_at_read = _forks
@@ -319,6 +319,8 @@ class _Follower:
             if threading.current_thread() is not self._thread:
                 raise
             raise RuntimeError("sys.exit can't end the program from a thread") from error
+        finally:
+            _fork.halt_if_inherited()
 
     def _report(self, state: str, offer: Offer, reason: str = "") -> None:
         fields: dict[str, object] = {}

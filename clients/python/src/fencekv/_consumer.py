@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import threading
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
@@ -79,11 +80,13 @@ class Loop:
         self._reporter = reporter
         self._use = use
         self._stopped = False
+        self._pid: int | None = None  # where the loop has begun
         self._checking = False
         self.paused_in: threading.Thread | None = None  # runs the body of the program's loop
         _exit.Sigterm.observe()  # the loop may run in a thread, which can't do that
 
     def trees(self) -> Generator[Tree, None, None]:
+        self._pid = os.getpid()
         forget_exit = _exit.at_exit(self._on_exit)
         orderly = False  # also after GeneratorExit, which may mean that the body has crashed
         try:
@@ -145,6 +148,10 @@ class Loop:
 
     def _check_running(self) -> None:
         if self._stopped:
+            raise _Stopped
+        if os.getpid() != self._pid:  # it would get what only the parent is admitted to
+            prefix = self._reporter.prefixes[0]
+            _log.warning("the follow of %r ends in a forked child; call follow there", prefix)
             raise _Stopped
 
 

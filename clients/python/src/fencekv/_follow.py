@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 import queue
 import threading
 import time
@@ -91,7 +92,7 @@ class Follower:
 
     def _apply_changes(self, tree: Tree, repeat: Callable[[], bool]) -> Generator[int, None, None]:
         """Yield the revision of the keys now and whenever they may have changed, until a break."""
-        revision = tree.revision
+        revision, pid = tree.revision, os.getpid()
         events: queue.SimpleQueue[Event | Exception] = queue.SimpleQueue()
         with Watch(self._caller, self._prefix, revision, tree.store_id) as watch, _Probe() as probe:
             in_new_thread(lambda: _pump(watch, events))
@@ -101,6 +102,8 @@ class Follower:
             while True:
                 _cancel.check()
                 arrived = _drain(events)
+                if os.getpid() != pid:  # the watch has stayed with the parent
+                    return
                 if self._keep_leased and probe.has_failed():
                     return
                 for event in arrived:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import math
 import queue
-import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from . import _cancel, _clock, _files, _traffic
+from . import _cancel, _clock, _files, _fork, _traffic
 from ._caller import Caller, backoff
 from ._nodes import Answer, Failure, Skipped
 from ._traffic import Copy, Exemptions, Kind
@@ -101,9 +100,11 @@ class Hedge:
         return None
 
     def _await_result(self, seconds: float) -> tuple[Copy, Answer | Exception] | None:
+        result = None
         with suppress(queue.Empty):
-            return self._ended.get(timeout=_clock.announce(seconds))
-        return None
+            result = self._ended.get(timeout=_clock.announce(seconds))
+        _fork.halt_if_inherited()
+        return result
 
     def _list_due(self, due: dict[Endpoint, float], widen_at: float, now: float) -> list[Endpoint]:
         """Return the nodes whose time for a copy has come, the most overdue one first."""
@@ -131,10 +132,11 @@ class Hedge:
             budget.under_way.discard(copy)
             ended.put((copy, result))
 
+        _fork.halt_if_inherited()
         self._under_way.append(copy)
         budget.under_way.add(copy)
         try:
-            threading.Thread(target=run, name="fencekv", daemon=True).start()
+            _fork.thread(run).start()
         except RuntimeError:  # no thread starts while the program exits
             run()
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import threading
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from typing import Generic, TypeVar
+
+from . import _fork
 
 _T = TypeVar("_T")
 
@@ -96,4 +97,4 @@ class Block:
 
 def in_new_thread(function: Callable[[], None]) -> None:
     """Run a call that may wait for long. In a pool it would hold up the call that it waits for."""
-    threading.Thread(target=function, name="fencekv", daemon=True).start()
+    _fork.thread(function).start()

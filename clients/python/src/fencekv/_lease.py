@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import math
 import os
-import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,7 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NoReturn
 
-from . import _cancel, _clock, _files
+from . import _cancel, _clock, _files, _fork
 from ._caller import Caller, backoff, is_forgotten, new_request
 from ._errors import (
     AccessError,
@@ -157,12 +156,13 @@ class Lease(Writer):
             if not self._renew(lambda: _clock.now() <= end):
                 why = self._lost or self._last_failure()
                 raise LeaseLostError(self.resource, self.token, why)
-        threading.Thread(target=self._keep_renewing, name=repr(self), daemon=True).start()
+        _fork.thread(self._keep_renewing, repr(self)).start()
 
     def _keep_renewing(self) -> None:
         while self.held:
             if (wait := self._time_to_renewal()) > 0:
                 time.sleep(min(wait, TICK))
+                _fork.halt_if_inherited()
             else:
                 self._renew(lambda: self.held)
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 import ipaddress
 import queue
 import socket
-import threading
 
-from . import _clock
+from . import _clock, _fork
 
 _MAX_ADDRESSES = 32  # of one name
 
@@ -50,7 +49,7 @@ def _look_up(host: str, port: int, timeout: float) -> list[str]:
             raise socket.timeout from None
 
     try:
-        threading.Thread(target=ask, name=f"look up {host}", daemon=True).start()
+        _fork.thread(ask, f"look up {host}").start()
     except RuntimeError:  # no thread can start while the interpreter exits
         ask()
     try:

@@ -18,7 +18,7 @@ from http.client import HTTPMessage, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
-from . import _cancel, _clock
+from . import _cancel, _clock, _fork
 from ._errors import describe, typed_refusal
 from ._files import Lane, is_shortage
 from ._store import OwnStore
@@ -432,7 +432,7 @@ class Nodes:
             login.session = session._replace(renew_after=age + pause)
             renew = partial(self._renew, login, kind, endpoint)
             with suppress(RuntimeError):  # no thread starts while the program exits
-                threading.Thread(target=renew, daemon=True).start()
+                _fork.thread(renew).start()
         return session.secret
 
     def _renew(self, login: Login, kind: Kind, endpoint: Endpoint) -> None:
@@ -528,7 +528,7 @@ class Nodes:
         if is_read and isinstance(error, socket.timeout):
             drain = partial(self._drain, connection, connection.receive)
             with suppress(RuntimeError):  # no thread starts while the program exits
-                threading.Thread(target=drain, name="fencekv", daemon=True).start()
+                _fork.thread(drain).start()
                 return
         connection.close()
 

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from . import _clock
+from . import _clock, _fork
 from ._caller import Caller, backoff, final_error, jitter, new_request
 from ._errors import Error, UnavailableError
 from ._files import Lane
@@ -74,7 +74,7 @@ class Registration:
         self._stored: Call | None = None  # that put
         self._term = Moment.now(), 0.0  # as in Lease
         self._reported = ""  # the last trouble since a success
-        self._thread = threading.Thread(target=self._run, name=repr(self), daemon=True)
+        self._thread = _fork.thread(self._run, repr(self))
         self._thread.start()
 
     @property
@@ -190,6 +190,7 @@ class Registration:
                 while watch_outage() and self._is_open() and not has_turn():
                     with suppress(queue.Empty):
                         self._wake.get(timeout=_clock.announce(TICK))
+                    _fork.halt_if_inherited()
                 if not sent and not has_turn():
                     return None
                 turn_end, sent = _clock.now() + next(stretches) * _HORIZON, True
@@ -226,6 +227,7 @@ class Registration:
         while is_wanted() and (left := seconds - since.elapsed()) > 0:
             with suppress(queue.Empty):
                 self._wake.get(timeout=min(left, TICK))
+            _fork.halt_if_inherited()
 
     def _is_open(self) -> bool:
         return self._give_up_at == math.inf

@@ -8,7 +8,6 @@ import ipaddress
 import os
 import socket
 import ssl
-import threading
 import time
 from collections import deque
 from collections.abc import Callable
@@ -17,7 +16,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple, Optional, TypeVar, Union, cast
 from urllib.parse import urlsplit
 
-from . import _cancel, _clock, _files
+from . import _cancel, _clock, _files, _fork
 from ._files import Lane
 from ._names import Names
 from ._traffic import LINGER
@@ -218,6 +217,7 @@ class Pool:
         self._left: dict[ssl.SSLSocket, tuple[Endpoint, int]] = {}
 
     def connect(self, demand: Demand, deadline: float) -> Connection:
+        _fork.halt_if_inherited()
         endpoint, lane, group, awaits_handshake, on_contact, _ = demand
         tls = self._certificates.context() if self._certificates and endpoint.tls else None
         # Without a free file, another node would be no better. But leave time for the response.
@@ -295,6 +295,7 @@ class Pool:
         try:
             if not _files.has_room(demand.lane, 0):  # many threads may have seen the same room
                 raise _files.shortage()
+            _fork.keep_from_children(sock)
             _connect(sock, target, timeout())
             demand.on_contact()
             if not tls:
@@ -306,6 +307,7 @@ class Pool:
             sock.close()
             raise
         try:
+            _fork.keep_from_children(secure)
             _shake_hands(secure, end, _cancel.check)
         except (socket.timeout, _cancel.Cancelled):
             self._leave_handshake(demand, secure)
@@ -335,7 +337,7 @@ class Pool:
         if self._count_left(endpoint) < _MAX_LEFT_HANDSHAKES:
             self._left[sock] = endpoint, os.getpid()
             with suppress(RuntimeError):  # no thread starts while the program exits
-                threading.Thread(target=finish, name="fencekv", daemon=True).start()
+                _fork.thread(finish).start()
                 return
         self._left.pop(sock, None)
         sock.close()
@@ -363,6 +365,8 @@ def _connect(sock: socket.socket, target: Any, timeout: float) -> None:
     except OSError:
         _clock.announce(timeout)  # a late success is more likely to be a pause
         raise
+    finally:
+        _fork.halt_if_inherited()
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     # Probes notice within 4 s that a node has vanished, which is before a caller that waits
     # for a lock loses its place in the queue.

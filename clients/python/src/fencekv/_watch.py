@@ -8,7 +8,7 @@ import time
 from http.client import HTTPResponse
 from typing import Any
 
-from . import _clock
+from . import _clock, _fork
 from ._caller import Caller, backoff, final_error
 from ._errors import describe
 from ._files import Lane
@@ -62,6 +62,7 @@ class Watch:
                     )
                 if not isinstance(failure, Skipped):
                     time.sleep(next(pauses))
+                    _fork.halt_if_inherited()
                 continue
             pauses, failures, state = backoff(0.05, 2), 0, State()
             # Other types come from a newer release, so their fields may mean anything.

@@ -16,8 +16,10 @@ import time
 import uuid
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
+from functools import partial
 from typing import Any
 
+from . import _fork
 from ._async import AsyncLease
 from ._errors import LeaseLostError
 from ._jobs import Job, in_new_thread
@@ -95,7 +97,7 @@ class Registration:
             for connect in self._databases:
                 point = self._call(connect, "fencekv_register")
                 self._registered.append(connect)
-                threading.Thread(target=self._unblock, args=(connect,), daemon=True).start()
+                in_new_thread(partial(self._unblock, connect))
                 path = f"/v1/points/{lease.resource}/{point}"
                 lease._write(Call("PUT", path, headers={"Fence-Token": lease.token}))
                 mixes_names |= self._log_gaps(connect)
@@ -193,7 +195,9 @@ class Registration:
 
     def _pause(self) -> bool:
         """Wait for half a second, and return whether the token is still in use."""
-        return not self._ended.wait(0.5) and self._lease.held
+        ended = self._ended.wait(0.5)
+        _fork.halt_if_inherited()
+        return not ended and self._lease.held
 
     def _execute(self, connection: Any, function: str, argument: object) -> Any:
         """Begin a transaction, and call a function of the guard in it."""
