@@ -1,10 +1,11 @@
 package client
 
 import (
-	"bytes"
-	"encoding/json"
+	"log/slog"
 	"strings"
+	"sync"
 
+	"github.com/fencekv/fencekv/client/internal/bind"
 	"github.com/fencekv/fencekv/internal/text/document"
 )
 
@@ -22,9 +23,33 @@ func (t *Tree) JSON(prefix string) []byte {
 }
 
 // Decode decodes the document of [Tree.JSON] into a struct or a map, as package encoding/json does. A number in a
-// value of type any becomes a json.Number, so that it is never rounded.
+// value of type any becomes a json.Number, so that it is never rounded. A number in a time.Duration counts
+// nanoseconds, and log/slog gets a warning about it once.
 func (t *Tree) Decode(prefix string, into any) error {
-	d := json.NewDecoder(bytes.NewReader(t.JSON(prefix)))
-	d.UseNumber()
-	return d.Decode(into)
+	return t.bind(prefix, into, false)
+}
+
+// Convert is like [Tree.Decode], but lets the type of each field say what its value means:
+//
+//   - A time.Duration takes text such as 30s.
+//   - A string takes a number or a boolean, such as a password of digits. Numbers and booleans take their text.
+//   - A nested struct or map takes flat keys such as db.host and DB_HOST. If the section has the same key, that
+//     one counts, with a warning.
+//
+// Every value that Decode binds stays the same.
+func (t *Tree) Convert(prefix string, into any) error {
+	return t.bind(prefix, into, true)
+}
+
+// loggedWarnings keeps a loop over changes from repeating them. They name only the fields of the program's types.
+var loggedWarnings sync.Map
+
+func (t *Tree) bind(prefix string, into any, convert bool) error {
+	warnings, err := bind.Decode(t.JSON(prefix), into, convert)
+	for _, warning := range warnings {
+		if _, logged := loggedWarnings.LoadOrStore(warning, true); !logged {
+			slog.Warn("fencekv: "+warning, "prefix", prefix)
+		}
+	}
+	return err
 }

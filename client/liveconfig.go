@@ -21,6 +21,8 @@ type ConfigOptions[T any] struct {
 	// Layers are prefixes that end in a slash. A later one overrides the earlier ones. You need the right read on
 	// each, and rollout on the last.
 	Layers []string
+	// Convert decodes like [Tree.Convert], so that 30s is a duration and 123456 can be a string.
+	Convert bool
 	// Optional lists the layers that may be empty. Any other empty layer is an error.
 	Optional []string
 	// Name is what rollouts call this consumer. Default: the program, its host and its process ID.
@@ -38,8 +40,8 @@ type ConfigOptions[T any] struct {
 	// OnChange gets each value after the first, once it is current. An error or a panic refuses it, and the
 	// previous value becomes current again.
 	OnChange func(*T) error
-	// OnError gets each refusal, each [CutOffError], and trouble with the cache or the reports. Default: a
-	// warning to log/slog.
+	// OnError gets each refusal, each [CutOffError], doubtful values such as a duration without a unit, and
+	// trouble with the cache or the reports. Default: a warning to log/slog.
 	OnError func(error)
 }
 
@@ -60,6 +62,7 @@ type LiveConfig[T any] struct {
 	source  *configSource
 	cache   configCache
 	store   string
+	warned  []string       // about the last document that was decoded
 	good    configDocument // of current
 	refusal configRefusal  // zero if the newest answer was accepted
 	retries checkRetries
@@ -259,7 +262,7 @@ func (l *LiveConfig[T]) reportFirstFailure() {
 // use makes a document current, unless the program refuses it.
 func (l *LiveConfig[T]) use(d configDocument) configRefusal {
 	value := new(T)
-	if err := l.call(func(into *T) error { return d.decode(into) }, value); err != nil {
+	if err := l.bind(d, value); err != nil {
 		return configRefusal{document: d, why: err}
 	}
 	if err := l.call(l.options.Check, value); err != nil {

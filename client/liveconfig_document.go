@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+
+	"github.com/fencekv/fencekv/client/internal/bind"
 )
 
 // configDocument is the merged layers, from a node or from the cache.
@@ -16,12 +18,6 @@ type configDocument struct {
 
 func (d configDocument) isComplete() bool {
 	return d.Digest != "" && bytes.HasPrefix(d.JSON, []byte("{"))
-}
-
-func (d configDocument) decode(into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(d.JSON))
-	decoder.UseNumber()
-	return decoder.Decode(into)
 }
 
 // equals doesn't rely on the digest alone, because somebody may have edited the cache during an outage.
@@ -46,7 +42,7 @@ func (d configDocument) values(origins map[string]string) map[string]TreeKey {
 }
 
 func (d configDocument) parse() (parsed any) {
-	_ = d.decode(&parsed) // it is valid, or empty
+	_, _ = bind.Decode(d.JSON, &parsed, false) // it is valid, or empty
 	return parsed
 }
 
