@@ -1,4 +1,7 @@
-"""The program of ../fork_test.go. It forks like gunicorn with gevent and --preload."""
+"""The program of ../fork_test.go. It forks like gunicorn with gevent and --preload.
+
+It imports the client before it patches, which is the harder order.
+"""
 
 import os
 import queue
@@ -9,10 +12,11 @@ import time
 from collections.abc import Callable
 from importlib import import_module
 
+import fencekv
+
 waitpid = os.waitpid  # gevent's would let the parent's greenlets run
 import_module("gevent.monkey").patch_all()
 import_module("gevent").Timeout(120).start()
-fencekv = import_module("fencekv")
 fencekv._config._RESUME_TIMEOUT = 60
 
 kv = fencekv.Client(timeout=45)
@@ -75,6 +79,7 @@ def threads_of_the_client() -> None:
     kv.get(registration.key)
     lease.put("job", "still held")
     config.close()
+    wait_for(lambda: not reports())
 
 
 def threads_of_the_program() -> None:

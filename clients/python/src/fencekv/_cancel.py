@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _socket
 import os
 import socket
 import threading
@@ -14,7 +15,9 @@ from . import _clock, _fork
 
 _T = TypeVar("_T")
 
-_thread = threading.local()  # its attribute scope is the Scope of the running call, if any
+# Of the running calls, by process and thread. gunicorn patches for gevent after it has imported the
+# program, and then a threading.local would be the same for all greenlets.
+_scopes: dict[tuple[int, int], Scope] = {}
 
 
 class Cancelled(BaseException):
@@ -40,8 +43,8 @@ class Scope:
         if os.getpid() != self._pid:  # the socket is the parent's
             return
         with self._mutex, suppress(OSError):
-            if self._socket:  # SSLSocket.shutdown would switch the encryption off
-                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+            if self._socket:
+                shut_down(self._socket)
 
     def _use(self, sock: socket.socket | None) -> None:
         with self._mutex:
@@ -49,8 +52,16 @@ class Scope:
 
     def _check(self) -> None:
         if self._cancelled.is_set():
-            _thread.scope = None  # the call may need the network to clean up
+            _set(_thread_key(), None)  # the call may need the network to clean up
             raise Cancelled
+
+
+def shut_down(sock: socket.socket) -> None:
+    """Wake the thread that uses sock. SSLSocket.shutdown would switch the encryption off."""
+    if hasattr(socket.socket, "shutdown"):
+        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+    else:  # eventlet's class only wraps a socket
+        _socket.socket.shutdown(getattr(sock, "fd", sock), socket.SHUT_RDWR)
 
 
 def sleep(seconds: float) -> None:
@@ -95,12 +106,24 @@ def postponed() -> Iterator[None]:
 
 @contextmanager
 def _within(scope: Scope | None) -> Iterator[None]:
-    outer, _thread.scope = _current(), scope
+    key, outer = _thread_key(), _current()
+    _set(key, scope)
     try:
         yield
     finally:
-        _thread.scope = outer
+        _set(key, outer)
 
 
 def _current() -> Scope | None:
-    return getattr(_thread, "scope", None)
+    return _scopes.get(_thread_key())
+
+
+def _set(key: tuple[int, int], scope: Scope | None) -> None:
+    if scope:
+        _scopes[key] = scope
+    else:
+        _scopes.pop(key, None)
+
+
+def _thread_key() -> tuple[int, int]:
+    return os.getpid(), threading.get_ident()

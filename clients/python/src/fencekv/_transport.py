@@ -155,8 +155,7 @@ class Connection:
         """Break the connection, and so wake the thread that uses it."""
         if self._pid == os.getpid():
             with suppress(OSError):
-                # SSLSocket.shutdown would switch the encryption off while the thread still writes.
-                socket.socket.shutdown(self._sock, socket.SHUT_RDWR)
+                _cancel.shut_down(self._sock)
 
     def close(self) -> None:
         self._sock.close()
