@@ -73,8 +73,10 @@ func (r *rolloutFlags) complete(cmd *cobra.Command) error {
 	switch {
 	case !r.on && cmd.Flags().Changed("stages"):
 		return errors.New("--stages does not work without --rollout\nAdd --rollout")
+	case !r.on && cmd.Flags().Changed("repeat-trial"):
+		return errors.New("--repeat-trial does not work without --rollout\nAdd --rollout")
 	case !r.on:
-		return cli.RefuseFlags(cmd, "an apply without --rollout", "repeat-trial", "bake", "check", "rollout-timeout", "min-consumers")
+		return cli.RefuseFlags(cmd, "an apply without --rollout", "bake", "check", "rollout-timeout", "min-consumers")
 	case r.bake < 0 || r.consumers < 0 || r.timeout <= 0:
 		return errors.New("--bake and --min-consumers must not be negative, and --rollout-timeout must be above 0")
 	case r.check != "":
