@@ -30,6 +30,9 @@ type ConfigOptions[T any] struct {
 	// Cache is a file for the last good document, from which your program can start during an outage. Its
 	// directory must exist. The file is not encrypted, and only its owner can read it.
 	Cache string
+	// StrictCache refuses a cache that was written for none of the client's endpoints, such as a copy from
+	// production. By default, that is only a warning.
+	StrictCache bool
 
 	// Check gets each new value before anybody else, and may complete it. An error or a panic refuses the value.
 	Check func(*T) error
@@ -93,7 +96,7 @@ func FollowConfig[T any](ctx context.Context, c *Client, o ConfigOptions[T]) (*L
 			slog.Warn("fencekv: trouble with the configuration", "layers", o.Layers, "error", err)
 		}
 	}
-	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers), retries: checkRetries{limit: o.RetryCheckFor}}
+	l := &LiveConfig[T]{options: o, cache: newConfigCache(o.Cache, o.Layers, c.cfg.Endpoints), retries: checkRetries{limit: o.RetryCheckFor}}
 	l.reporter = c.NewReporter(ReporterOptions{Prefixes: o.Layers, Name: o.Name, Stages: true, OnError: func(err error) {
 		l.warn(fmt.Errorf("rollouts can't see this program: %w", err))
 	}})
@@ -132,6 +135,9 @@ func (l *LiveConfig[T]) Close() {
 }
 
 func (l *LiveConfig[T]) start(ctx context.Context) error {
+	if err := l.cache.findFlaw(); err != nil {
+		l.warn(fmt.Errorf("the cache %s is not fit for an outage: %w", l.options.Cache, err))
+	}
 	for {
 		answer, err := l.source.read(withTraffic(ctx, prompt))
 		switch {
@@ -163,7 +169,7 @@ func (l *LiveConfig[T]) start(ctx context.Context) error {
 }
 
 func (l *LiveConfig[T]) useCache() bool {
-	saved, err := l.cache.read()
+	saved, err := l.cache.read(l.options.StrictCache)
 	if saved != nil && !saved.equals(l.refusal.document) {
 		l.reporter.hide(saved.values(nil))
 		err = l.use(*saved).why

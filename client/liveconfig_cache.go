@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/fencekv/fencekv/internal/cacheorigin"
 )
 
 const configCacheFormat = 1
@@ -16,27 +18,38 @@ var errIrregularCache = errors.New("it is not a regular file")
 
 // configCache keeps the last good document of a LiveConfig in a file.
 type configCache struct {
-	path    string // empty if there is no cache
-	layers  []string
-	written string // the digest that this process wrote last
+	path      string // empty if there is no cache
+	layers    []string
+	endpoints []string
+	written   string // the digest that this process wrote last
 }
 
 // configCacheFile is the format that all clients share.
 type configCacheFile struct {
-	Format int      `json:"format"`
-	Layers []string `json:"layers"`
+	Format    int      `json:"format"`
+	Layers    []string `json:"layers"`
+	Endpoints []string `json:"endpoints"` // of the writer; 0.6.0 names none
 	configDocument
 }
 
-func newConfigCache(path string, layers []string) configCache {
+func newConfigCache(path string, layers, endpoints []string) configCache {
 	if absolute, err := filepath.Abs(path); path != "" && err == nil { // the program may change its directory
 		path = absolute
 	}
-	return configCache{path: path, layers: layers}
+	return configCache{path: path, layers: layers, endpoints: endpoints}
+}
+
+// findFlaw returns a flaw that the next write would hide until an outage.
+func (c *configCache) findFlaw() error {
+	if info, err := os.Stat(c.path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		_, err := c.read(true)
+		return err
+	}
+	return nil
 }
 
 // read returns nil without an error if there is no file.
-func (c *configCache) read() (*configDocument, error) {
+func (c *configCache) read(checksOrigin bool) (*configDocument, error) {
 	if c.path == "" {
 		return nil, nil
 	}
@@ -51,6 +64,9 @@ func (c *configCache) read() (*configDocument, error) {
 		return nil, errors.New("it is damaged, or has an unknown format")
 	case !slices.Equal(saved.Layers, c.layers):
 		return nil, errors.New("it belongs to other layers")
+	}
+	if err := cacheorigin.Check(saved.Endpoints, c.endpoints); err != nil && checksOrigin {
+		return nil, err
 	}
 	return &saved.configDocument, nil
 }
@@ -67,7 +83,7 @@ func (c *configCache) write(d configDocument) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(newEncoder(file).Encode(configCacheFile{configCacheFormat, c.layers, d}), file.Sync(), file.Close())
+	err = errors.Join(newEncoder(file).Encode(configCacheFile{configCacheFormat, c.layers, c.endpoints, d}), file.Sync(), file.Close())
 	if err == nil {
 		err = os.Rename(file.Name(), c.path)
 	}
@@ -97,7 +113,8 @@ func readPrivateFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !isPrivateFile(opened) {
-		return nil, errors.New("it must belong to this user, and have the mode 0600")
+		return nil, errors.New("it must belong to this user, and have the mode 0600. " +
+			"If Kubernetes' fsGroup changes it, set fsGroupChangePolicy: OnRootMismatch")
 	}
 	return io.ReadAll(io.LimitReader(file, maxAnswer))
 }

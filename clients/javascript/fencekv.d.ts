@@ -417,6 +417,11 @@ export interface ConfigOptions<T = any> {
   name?: string;
   /** A file for the last good document, which only your user can read. */
   cache?: string;
+  /**
+   * Refuses a cache that was written for none of the client's endpoints, such as a copy from
+   * production. By default, that is only a warning.
+   */
+  strictCache?: boolean;
   /** Gets each value after the first. An exception refuses it, and brings back the previous one. */
   onChange?: (value: Checked<T>) => unknown;
   /** Gets refusals, outages and trouble with the cache. Default: a warning on the console. */

@@ -53,6 +53,7 @@ func runGoConsumer() {
 	defer config.Close()
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
+	runChild()
 	fmt.Println("started", config.Current())
 	select {
 	case <-stop:
@@ -82,7 +83,7 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 	verdicts := bufio.NewScanner(os.Stdin)
 	return client.FollowConfig(context.Background(), c, client.ConfigOptions[goSettings]{
 		Layers: listIn("LAYERS"), Optional: listIn("OPTIONAL"), Name: os.Getenv("NAME"), Cache: os.Getenv("CACHE"),
-		RetryCheckFor: retry,
+		RetryCheckFor: retry, StrictCache: os.Getenv("STRICT") != "",
 		Check: func(s *goSettings) error {
 			fmt.Println("check", s)
 			verdicts.Scan()
@@ -99,6 +100,15 @@ func startGoConsumer(crash chan<- struct{}) (*client.LiveConfig[goSettings], err
 			return nil
 		},
 	})
+}
+
+func runChild() {
+	if os.Getenv("FORK") == "" {
+		return
+	}
+	if err := exec.Command("true").Run(); err != nil {
+		log.Fatal(err)
+	}
 }
 
 func listIn(variable string) []string {

@@ -55,7 +55,8 @@ func newConfigService(t *testing.T, node *harness.Node) *configService {
 		Credentials: []wire.Credential{{ID: secret.ID, Principal: name, Sum: secret.Sum[:]}},
 	}))
 	s.env = []string{
-		"FENCEKV_ADDR=" + s.gate.proxies[0].URL, "FENCEKV_AUTH_TOKEN=" + secret.Text, "TIMEOUT_MS=30000", "RETRY_MS=0", "CACHE=" + s.cache,
+		"FENCEKV_ADDR=" + s.gate.proxies[0].URL, "FENCEKV_AUTH_TOKEN=" + secret.Text, "TIMEOUT_MS=30000", "RETRY_MS=0",
+		"CACHE=" + s.cache, "STRICT=1", "FORK=",
 		fmt.Sprintf("LAYERS=%sdefaults/,%[1]sweb/,%[1]slocal/", s.root), "OPTIONAL=" + s.root + "local/",
 	}
 	s.put("defaults/db/id", largeID)

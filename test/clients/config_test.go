@@ -16,7 +16,8 @@ import (
 )
 
 // configPrograms follow a configuration. Their environment has LAYERS and OPTIONAL with commas, CACHE, NAME,
-// RETRY_MS and TIMEOUT_MS. They print these lines, where V is the fields mode and db.id of a document:
+// RETRY_MS and TIMEOUT_MS. STRICT makes the cache strict. With FORK, they wait for a child process before they have
+// started. They print these lines, where V is the fields mode and db.id of a document:
 //
 //	check V      and read a verdict, as a [consumer] does. With "crash", they die after "change"
 //	started V    or "failed CODE"
@@ -222,6 +223,14 @@ func startsFromCache(s *configService) {
 	s.expect(p, "started", "edited")
 	s.awaitReport(p, wire.ConsumerRefused, bad)
 	s.stop(p, "edited")
+
+	// Another spelling of one endpoint is enough.
+	own := `"` + s.gate.proxies[0].URL + `"`
+	if !strings.Contains(s.readCache(), own) {
+		s.t.Fatalf("the cache doesn't name %s: %s", own, s.readCache())
+	}
+	respelled := `"http://retired.example",` + strings.Replace(own, "http://127.0.0.1", "https://LocalHost.", 1)
+	s.check(os.WriteFile(s.cache, []byte(strings.Replace(s.readCache(), own, respelled, 1)), 0o600))
 
 	// The edit lasts only until the store has a document that works.
 	s.refuseAll(fault{Do: "lose-request"})

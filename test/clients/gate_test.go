@@ -96,6 +96,7 @@ func (g *gate) forward(node int, w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	out.Header = r.Header
+	out.Header.Del("Upgrade") // a gate carries no links
 	answer, err := g.transport.RoundTrip(out)
 	if err != nil {
 		return false

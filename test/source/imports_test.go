@@ -20,7 +20,7 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client", "internal/state/packing",
 			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
-			"internal/text/accessjson", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
+			"internal/text/accessjson", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
 			"internal/ops/doctor", "internal/text/document", "internal/server", "internal/ops/survey", "internal/text/textfile", "internal/trouble", "internal/text/yamlfile", "internal/sys/platform",
 			"internal/state/history", "internal/state/jobs", "internal/sqlguard/mysqlguard", "internal/sqlguard/pgcheck", "internal/sqlguard/pgguard", "internal/text/redact", "internal/text/shell", "internal/state/rollouts", "internal/state/storeid", "internal/compat", "internal/version",
 		},
@@ -37,7 +37,7 @@ func imports() map[string][]string {
 		"schema":             {"fsm", "internal/state/jobs", "internal/text/document", "internal/text/textfile"},
 		"snapshot":           {"fsm", "internal/state/shortrecord"},
 		"fsm":                {"internal/state/packing", "internal/state/treediff", "internal/state/briefid", "internal/state/shortrecord", "internal/text/document"},
-		"client":             {"httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
+		"client":             {"httpapi/wire", "internal/sqlguard/pgcheck", "internal/state/jobs", "internal/state/briefid", "internal/cacheorigin", "internal/calltrace", "internal/certs", "internal/sys/coalesce", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/sys/randomid", "internal/text/redact", "internal/text/textfile", "internal/version", "internal/text/yamlfile"},
 		// A server inside its users' tests. Nothing that is released imports it.
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":                     {"client", "httpapi/wire"},
@@ -63,6 +63,7 @@ func imports() map[string][]string {
 		"internal/state/packing":       {},
 		"internal/state/treediff":      {},
 		"internal/sys/coalesce":        {},
+		"internal/cacheorigin":         {},
 		"internal/calltrace":           {},
 		"internal/sys/envproxy":        {},
 		"internal/ops/local":           {},
@@ -107,7 +108,7 @@ func listed(dir string) (string, bool) {
 
 // groupsRule puts each entry of internal wholly below or wholly above cluster and httpapi.
 func groupsRule() rule {
-	below := []string{"sys", "text", "state", "calltrace", "certs", "compat", "trouble", "version"}
+	below := []string{"sys", "text", "state", "cacheorigin", "calltrace", "certs", "compat", "trouble", "version"}
 	above := []string{"ops", "sqlguard", "server", "lossy"}
 	const main = 1
 	height := func(dir string) (height int, known bool) {

@@ -6,6 +6,7 @@ import { process } from "./runtime.js";
 
 const CACHE_FORMAT = 1;
 const MAX_CACHE_SIZE = 64 * 2 ** 20; // as for a response
+const HOST_AND_PORT = /^https?:\/\/(.+?)\.?(?::80|:443|(:\d+))?\/?$/;
 
 // Holds a response of the store as text, so that no number is rounded. It may contain secrets, and
 // decides what the program runs. So nobody else may read or write it.
@@ -13,25 +14,39 @@ export class CacheFile {
   #fs;
   #path;
   #layers;
+  #endpoints;
 
-  /** @param {string} path @param {string[]} layers */
-  static async at(path, layers) {
+  /** @param {string} path @param {string[]} layers @param {string[]} endpoints */
+  static async at(path, layers, endpoints) {
     const [fs, paths] = await Promise.all([import("node:fs"), import("node:path")]);
-    return new CacheFile(fs.default, paths.default.resolve(path), layers);
+    return new CacheFile(fs.default, paths.default.resolve(path), layers, endpoints);
   }
 
-  /** @param {any} fs @param {string} path @param {string[]} layers */
-  constructor(fs, path, layers) {
+  /** @param {any} fs @param {string} path @param {string[]} layers @param {string[]} endpoints */
+  constructor(fs, path, layers, endpoints) {
     this.#fs = fs;
     this.#path = path;
     this.#layers = layers;
+    this.#endpoints = endpoints;
   }
 
-  // Returns the response, or nothing if there is no file.
-  async load() {
+  // Returns a flaw that the next write would hide until an outage.
+  async findFlaw() {
+    const info = await this.#fs.promises.stat(this.#path).catch(() => undefined);
+    try {
+      if (info?.isFile() && info.size > 0) this.#check(await this.#read(), true);
+      return undefined;
+    } catch (/** @type {any} */ cause) {
+      const message = `The cache ${this.#path} is not fit for an outage: ${cause.message}`;
+      return new Error(message, { cause });
+    }
+  }
+
+  /** Returns the response, or nothing if there is no file. @param {boolean} checksOrigin */
+  async load(checksOrigin) {
     try {
       const text = await this.#read();
-      this.#check(text);
+      this.#check(text, checksOrigin);
       return text;
     } catch (/** @type {any} */ cause) {
       if (cause.code === "ENOENT") return undefined;
@@ -41,7 +56,8 @@ export class CacheFile {
 
   /** @param {string} response */
   async save(response) {
-    const head = JSON.stringify({ format: CACHE_FORMAT, layers: this.#layers });
+    const fields = { format: CACHE_FORMAT, layers: this.#layers, endpoints: this.#endpoints };
+    const head = JSON.stringify(fields);
     try {
       await this.#write(`${response.trimEnd().slice(0, -1)},${head.slice(1)}`);
     } catch (/** @type {any} */ cause) {
@@ -58,7 +74,8 @@ export class CacheFile {
         throw new Error("it is not a regular file of up to 64 MiB");
       }
       if (process.platform !== "win32" && (info.uid !== process.geteuid() || info.mode & 0o077)) {
-        throw new Error("it must belong to this user, and have the mode 600");
+        throw new Error("it must belong to this user, and have the mode 600. " +
+          "If Kubernetes' fsGroup changes it, set fsGroupChangePolicy: OnRootMismatch");
       }
       return new TextDecoder("utf-8", { fatal: true }).decode(await file.readFile());
     } finally {
@@ -66,21 +83,31 @@ export class CacheFile {
     }
   }
 
-  /** @param {string} text */
-  #check(text) {
+  /** @param {string} text @param {boolean} checksOrigin */
+  #check(text, checksOrigin) {
     let saved;
     try {
       saved = JSON.parse(text);
     } catch {
       // Its message would quote the file.
     }
-    const { format, layers, document } = saved ?? {};
+    const { format, layers, endpoints, document } = saved ?? {};
     const isObject = Object(document) === document && !Array.isArray(document);
     if (format !== CACHE_FORMAT || !isObject) {
       throw new Error("it is damaged, or has another format");
     }
     if (JSON.stringify(layers) !== JSON.stringify(this.#layers)) {
       throw new Error("it has the values of other layers");
+    }
+    // 0.6.0 names no endpoints.
+    if (checksOrigin && Array.isArray(endpoints)) this.#checkOrigin(endpoints.map(String));
+  }
+
+  /** @param {string[]} saved */
+  #checkOrigin(saved) {
+    const own = this.#endpoints.map(cachedAddress);
+    if (saved.length > 0 && !saved.some((endpoint) => own.includes(cachedAddress(endpoint)))) {
+      throw new Error(`it was written for ${saved}, but this program uses ${this.#endpoints}`);
     }
   }
 
@@ -99,4 +126,13 @@ export class CacheFile {
       throw error;
     }
   }
+}
+
+/**
+ * Is the same for all spellings. It has no scheme, because a cluster may begin to use TLS.
+ * @param {string} endpoint
+ */
+function cachedAddress(endpoint) {
+  const [, host = endpoint, port = ""] = HOST_AND_PORT.exec(endpoint.toLowerCase()) ?? [];
+  return (["127.0.0.1", "[::1]"].includes(host) ? "localhost" : host) + port;
 }

@@ -35,7 +35,7 @@ export class Config {
   static async start(nodes, newReporter, layers, options) {
     const config = new Config();
     const { optional, name, cache, onError, signal } = (config.#options = checked(layers, options));
-    config.#cache = cache && (await CacheFile.at(cache, layers));
+    config.#cache = cache && (await CacheFile.at(cache, layers, nodes.urls));
     config.#retries = new CheckRetries(config.#options.retryCheckForMs);
     config.#reporter = await newReporter(layers, name, onError);
     const lists = { layer: layers, optional, consumer: [config.#reporter.key] };
@@ -63,6 +63,8 @@ export class Config {
   }
 
   async #begin() {
+    const flaw = this.#cache && (await this.#cache.findFlaw());
+    if (flaw) this.#warn(flaw, "has trouble");
     for (let failure; (failure = await this.#askFirst()); ) {
       if (await this.#loadCache()) {
         this.#warn(failure.error, "starts from its cache");
@@ -209,7 +211,7 @@ export class Config {
 
   async #loadCache() {
     try {
-      const saved = this.#cache && (await this.#cache.load());
+      const saved = this.#cache && (await this.#cache.load(this.#options.strictCache));
       if (!saved || identityOf(saved) === this.#refused?.identity) return false;
       await this.#use(await this.#check(saved));
       return true;
@@ -246,7 +248,7 @@ export class Config {
 /** @param {string[]} layers @param {any} options */
 function checked(layers, options) {
   const { optional = [], name, cache, check, onChange, onError, signal, ...more } = options;
-  const { retryCheckForMs = 0, ...unknown } = more;
+  const { retryCheckForMs = 0, strictCache = false, ...unknown } = more;
   checkNoOptions(unknown);
   if (typeof retryCheckForMs !== "number" || !(retryCheckForMs >= 0)) {
     throw invalid("retryCheckForMs is no time.\nPass milliseconds, such as 30_000.");
@@ -263,5 +265,5 @@ function checked(layers, options) {
   }
   if (cache && typeof cache !== "string") throw invalid("cache is no string.\nPass a file's name.");
   const checking = { check, retryCheckForMs, onChange, onError };
-  return { layers, optional: [optional].flat(), name, cache, signal, ...checking };
+  return { layers, optional: [optional].flat(), name, cache, strictCache, signal, ...checking };
 }

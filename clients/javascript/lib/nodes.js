@@ -39,6 +39,7 @@ export class Nodes {
   #login; // if the client has a token instead of a secret
   #base; // a revision that a store has reached, the store's ID, and a Stopwatch for its age
   storeId; // of the store that the last revision came from
+  urls; // of the listed endpoints
   pacer;
 
   constructor(endpoints, options) {
@@ -51,6 +52,7 @@ export class Nodes {
     }
     if (!cert !== !key) throw invalid("cert and key go together.\nGive both, or neither.");
     const urls = [...new Set(endpoints.map(parseEndpoint))];
+    this.urls = urls;
     this.#endpoints = new Endpoints(urls, !fetch && !RESENDS_SILENTLY);
     this.pacer = new Pacer(this.#endpoints);
     this.#census = new Census(this.#endpoints, this.#identify.bind(this));

@@ -21,7 +21,8 @@ instance() {
     api) exec node "$services/api.mjs" "$env" "$name" ;;
     worker)
       # The short times are for the demo. Leave them out, and give a real service a --check.
-      exec fencekv exec --watch --name "$name" --cache "$name.json" --wait 0s --healthy-after 1s \
+      exec fencekv exec --watch --name "$name" --cache "$name.json" --strict-cache \
+        --wait 0s --healthy-after 1s \
         --prefix "cfg/$env/defaults/" --prefix "cfg/$env/worker/" --prefix "secrets/$env/worker/" \
         -- "$services/worker.sh"
       ;;

@@ -22,6 +22,8 @@ function show({ timeout, url }) {
 const [env, name] = process.argv.slice(2);
 const kv = Client.fromEnv();
 const layers = [`cfg/${env}/defaults/`, `cfg/${env}/api/`, `secrets/${env}/api/`];
-const config = await kv.config(layers, { name, check, cache: `${name}.json`, onChange: show });
+const config = await kv.config(layers, {
+  name, check, onChange: show, cache: `${name}.json`, strictCache: true,
+});
 process.on("SIGTERM", () => config.close()); // so that a stop doesn't count as a crash
 show(config.current); // a real service reads config.current once for each request

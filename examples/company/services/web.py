@@ -39,7 +39,8 @@ def main(env: str, name: str) -> None:
     kv = fencekv.Client()
     layers = [f"cfg/{env}/defaults/", f"cfg/{env}/web/", f"secrets/{env}/web/"]
     with kv.config(
-        layers, name=name, check=check, retry_check_for=5, cache=f"{name}.json", on_change=show
+        layers, name=name, check=check, retry_check_for=5, on_change=show,
+        cache=f"{name}.json", strict_cache=True,
     ) as config:
         show(config.current)
         while True:  # a real service reads config.current once for each request

@@ -1,5 +1,6 @@
 // The program of ../config_test.go.
 
+import { execFileSync } from "node:child_process";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { Client } from "../../../clients/javascript/fencekv.js";
@@ -27,6 +28,7 @@ function onChange(document) {
 const kv = Client.fromEnv({ timeoutMs: Number(TIMEOUT_MS) });
 const optional = OPTIONAL.split(",").filter(Boolean);
 const options = { optional, name, cache, check, retryCheckForMs: Number(RETRY_MS), onChange };
+options.strictCache = Boolean(process.env.STRICT);
 const config = await kv.config(LAYERS.split(","), options).catch((error) => {
   console.log(`failed ${error.code ?? "other"}`);
   throw error;
@@ -37,4 +39,5 @@ process.on("SIGTERM", async () => {
   input.close();
   process.stdin.destroy();
 });
+if (process.env.FORK) execFileSync("true");
 show("started", config.current);

@@ -36,10 +36,19 @@ def follow(kind):
         optional=filter(None, os.environ["OPTIONAL"].split(",")),
         name=os.environ["NAME"],
         cache=os.environ["CACHE"],
+        strict_cache=bool(os.environ["STRICT"]),
         check=check,
         retry_check_for=int(os.environ["RETRY_MS"]) / 1000,
         on_change=on_change,
     )
+
+
+def run_child(config):
+    child = os.fork()
+    if not child:
+        config.close()
+        sys.exit()
+    assert os.waitpid(child, 0)[1] == 0
 
 
 def await_end():
@@ -67,6 +76,8 @@ try:
         config = asyncio.run(work_in_loop())
     else:
         config = follow(fencekv.Client)
+        if os.environ["FORK"]:
+            run_child(config)
         work(config)
         config.close()
 except (fencekv.Error, ValueError) as error:

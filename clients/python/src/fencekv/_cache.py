@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import stat
 import sys
 import tempfile
@@ -11,6 +12,7 @@ from contextlib import suppress
 
 _FORMAT = 1
 _MAX_SIZE = 64 << 20  # as for a response
+_HOST_AND_PORT = re.compile(r"https?://(.+?)\.?(?::80|:443|(:\d+))?/?")
 
 
 class Cache:
@@ -19,15 +21,28 @@ class Cache:
     It may contain secrets, and decides what the program runs. So nobody else may read or write it.
     """
 
-    def __init__(self, path: str | os.PathLike[str], layers: list[str]) -> None:
+    def __init__(
+        self, path: str | os.PathLike[str], layers: list[str], endpoints: list[str], strict: bool
+    ) -> None:
         self._path = os.path.abspath(path)
-        self._head = {"format": _FORMAT, "layers": layers}
+        self._head = {"format": _FORMAT, "layers": layers, "endpoints": endpoints}
+        self._endpoints = endpoints
+        self._strict = strict
+
+    def find_flaw(self) -> OSError | None:
+        """Return a flaw that the next write would hide until an outage."""
+        try:
+            if os.path.isfile(self._path) and os.path.getsize(self._path) > 0:
+                self._check(self._read(), checks_origin=True)
+            return None
+        except OSError as error:
+            return OSError(f"the cache {self._path} is not fit for an outage: {error}")
 
     def load(self) -> bytes | None:
         """Return the response, or None if there is no file. Raise OSError if it is unusable."""
         try:
             text = self._read()
-            self._check(text)
+            self._check(text, checks_origin=self._strict)
             return text
         except FileNotFoundError:
             return None
@@ -49,10 +64,13 @@ class Cache:
             if not stat.S_ISREG(info.st_mode) or info.st_size > _MAX_SIZE:
                 raise OSError("it is not a regular file of up to 64 MiB")
             if sys.platform != "win32" and (info.st_uid != os.geteuid() or info.st_mode & 0o077):
-                raise OSError("it must belong to this user, and have the mode 600")
+                raise OSError(
+                    "it must belong to this user, and have the mode 600. If Kubernetes' fsGroup "
+                    "changes it, set fsGroupChangePolicy: OnRootMismatch"
+                )
             return file.read()
 
-    def _check(self, text: bytes) -> None:
+    def _check(self, text: bytes, checks_origin: bool) -> None:
         try:
             saved = json.loads(text)
             valid = saved["format"] == _FORMAT and isinstance(saved["document"], dict)
@@ -62,6 +80,13 @@ class Cache:
             raise OSError("it is damaged, or has another format")
         if saved.get("layers") != self._head["layers"]:
             raise OSError("it has the values of other layers")
+        if checks_origin and isinstance(saved.get("endpoints"), list):  # 0.6.0 names none
+            self._check_origin([str(endpoint) for endpoint in saved["endpoints"]])
+
+    def _check_origin(self, saved: list[str]) -> None:
+        if saved and set(map(_address, saved)).isdisjoint(map(_address, self._endpoints)):
+            own = ",".join(self._endpoints)
+            raise OSError(f"it was written for {','.join(saved)}, but this program uses {own}")
 
     def _write(self, text: bytes) -> None:
         if os.path.exists(self._path) and not os.path.isfile(self._path):  # such as /dev/null
@@ -78,3 +103,12 @@ class Cache:
             with suppress(OSError):
                 os.unlink(temporary)
             raise
+
+
+def _address(endpoint: str) -> str:
+    """The same for all spellings. It has no scheme, because a cluster may begin to use TLS."""
+    parts = _HOST_AND_PORT.fullmatch(endpoint.lower())
+    if not parts:
+        return endpoint
+    host, port = parts.groups("")
+    return ("localhost" if host in ("127.0.0.1", "[::1]") else host) + port

@@ -231,6 +231,7 @@ class Client(Writer):
         optional: str | Iterable[str] = (),
         name: str | None = None,
         cache: File = None,
+        strict_cache: bool = False,
         on_change: Callable[[Any], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
@@ -247,6 +248,7 @@ class Client(Writer):
         optional: str | Iterable[str] = (),
         name: str | None = None,
         cache: File = None,
+        strict_cache: bool = False,
         on_change: Callable[[_T], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
@@ -262,6 +264,7 @@ class Client(Writer):
         optional: str | Iterable[str] = (),
         name: str | None = None,
         cache: File = None,
+        strict_cache: bool = False,
         on_change: Callable[[Any], object] | None = None,
         on_error: Callable[[Exception], object] | None = None,
         retry_check_for: float = 0,
@@ -281,6 +284,8 @@ class Client(Writer):
             optional: Those of the layers that may be empty.
             name: What rollouts call this consumer. By default the program, host and process.
             cache: A file for the last good document, which only your user can read.
+            strict_cache: Refuses a cache that was written for none of the client's endpoints, such
+                as a copy from production. By default, that is only a warning.
             on_change: Gets each value after the first, in the follower's thread. An exception
                 refuses it, and brings back the previous one.
             on_error: Gets refusals, outages and trouble with the cache, in any thread. By default
@@ -292,6 +297,7 @@ class Client(Writer):
             parse_float: As for document.
         """
         prefixes, pid = _as_list(layers), os.getpid()
+        urls = list(dict.fromkeys(endpoint.url for endpoint in self._caller.nodes.endpoints))
 
         def new_reporter(warn: Callable[[Error], None] | None) -> Reporter:
             is_child = name and os.getpid() != pid
@@ -303,7 +309,7 @@ class Client(Writer):
                 new_reporter=new_reporter,
                 layers=prefixes,
                 optional=_as_list(optional),
-                cache=Cache(cache, prefixes) if cache else None,
+                cache=Cache(cache, prefixes, urls, strict_cache) if cache else None,
                 check=check,
                 on_change=on_change,
                 on_error=on_error,

@@ -155,6 +155,8 @@ class _Follower:
     def start(self) -> None:
         """Get the first value from the store, or else from the cache."""
         try:
+            if self._options.cache and (flaw := self._options.cache.find_flaw()):
+                self._warn(flaw, "has trouble")
             while error := self._ask_first():
                 if getattr(error, "code", "") == "invalid_request":
                     raise error

@@ -8,18 +8,21 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/safefile"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/cacheorigin"
 )
 
 // treeCache is the file that --cache names. It holds the last values that were read.
 type treeCache struct {
-	Prefix   string                 `json:"prefix"` // one on each line
-	StoreID  string                 `json:"storeId,omitempty"`
-	Revision uint64                 `json:"revision"`
-	Held     []uint64               `json:"held,omitempty"`
-	At       time.Time              `json:"at"`
-	Keys     map[string]cachedValue `json:"keys"`
+	Prefix    string                 `json:"prefix"`    // one on each line
+	Endpoints []string               `json:"endpoints"` // of the writer; 0.6.0 names none
+	StoreID   string                 `json:"storeId,omitempty"`
+	Revision  uint64                 `json:"revision"`
+	Held      []uint64               `json:"held,omitempty"`
+	At        time.Time              `json:"at"`
+	Keys      map[string]cachedValue `json:"keys"`
 }
 
 type cachedValue struct {
@@ -31,8 +34,8 @@ type cachedValue struct {
 }
 
 // saveCache saves a tree. Only the user of this process can read the file.
-func saveCache(path string, prefixes Layers, t *client.Tree) error {
-	c := treeCache{strings.Join(prefixes, "\n"), t.StoreID, t.Revision, t.Held, time.Now().UTC(), map[string]cachedValue{}}
+func saveCache(path string, prefixes Layers, endpoints []string, t *client.Tree) error {
+	c := treeCache{strings.Join(prefixes, "\n"), endpoints, t.StoreID, t.Revision, t.Held, time.Now().UTC(), map[string]cachedValue{}}
 	for key, k := range t.Keys {
 		c.Keys[key] = cachedValue{wire.MakeValue(k.Value), k.ContentType, k.Kind, k.Leased, k.Missing}
 	}
@@ -43,10 +46,20 @@ func saveCache(path string, prefixes Layers, t *client.Tree) error {
 	return safefile.ReplaceAll(safefile.Content{Path: path, Mode: 0o600, Bytes: text})
 }
 
+// warnOfFlawedCache warns of a flaw that the next write would hide until an outage.
+func (f *ConsumerFlags) warnOfFlawedCache(a *cli.App) {
+	if info, err := os.Stat(f.Cache); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return
+	}
+	if _, _, err := f.readCache(a, true); err != nil {
+		cli.Notef(a, "fencekv: warning: the cache is not fit for an outage: %v\n", err)
+	}
+}
+
 // LoadCache returns the saved tree to use instead of the store's, and when it was saved. Its keys that
 // expire count as missing, so they get time to return when the store does.
-func LoadCache(path string, prefixes Layers) (*client.Tree, string, error) {
-	t, at, err := readCache(path, prefixes)
+func (f *ConsumerFlags) LoadCache(a *cli.App) (*client.Tree, string, error) {
+	t, at, err := f.readCache(a, f.strictCache)
 	if err != nil {
 		return nil, "", err
 	}
@@ -54,11 +67,13 @@ func LoadCache(path string, prefixes Layers) (*client.Tree, string, error) {
 		k.Missing = k.Leased
 		t.Keys[key] = k
 	}
+	f.loaded = t
 	return t, at, nil
 }
 
 // readCache returns the tree as it was saved, and when that was.
-func readCache(path string, prefixes Layers) (*client.Tree, string, error) {
+func (f *ConsumerFlags) readCache(a *cli.App, checksOrigin bool) (*client.Tree, string, error) {
+	path := f.Cache
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, "", err
@@ -67,8 +82,11 @@ func readCache(path string, prefixes Layers) (*client.Tree, string, error) {
 	if err := json.Unmarshal(text, &c); err != nil {
 		return nil, "", fmt.Errorf("%s: %w", path, err)
 	}
-	if c.Prefix != strings.Join(prefixes, "\n") {
+	if c.Prefix != strings.Join(f.Prefix, "\n") {
 		return nil, "", fmt.Errorf("%s has the values of another prefix, %q", path, c.Prefix)
+	}
+	if err := cacheorigin.Check(c.Endpoints, a.Flags.Endpoints); err != nil && checksOrigin {
+		return nil, "", fmt.Errorf("%s: %w", path, err)
 	}
 	t := &client.Tree{Revision: c.Revision, StoreID: c.StoreID, Held: c.Held, Keys: map[string]client.TreeKey{}}
 	for key, v := range c.Keys {

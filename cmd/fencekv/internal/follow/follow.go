@@ -27,6 +27,9 @@ type ConsumerFlags struct {
 	// new cluster, and not as a configuration.
 	AllowEmpty bool
 
+	strictCache bool         // refuses a cache for other endpoints
+	loaded      *client.Tree // from the cache. Saved again, it would seem to come from this cluster
+
 	MaxParallel int // instances that may apply a change at the same time; 0 for all
 	Quiescence  quiescence
 
@@ -40,6 +43,7 @@ func (f *ConsumerFlags) Define(cmd *cobra.Command) {
 	flags.StringVar(&f.wait, "wait", "2s:10s", "`MIN:MAX`: react after MIN without a change, or at the latest MAX after the first change")
 	flags.StringVar(&f.Cache, "cache", "", "save the values in `FILE`, and start from it if the current ones can't be read")
 	cli.Protects(flags, "cache", "a start without the cluster has no saved values")
+	flags.BoolVar(&f.strictCache, "strict-cache", false, "refuse a cache that was written for other endpoints")
 	flags.IntVar(&f.MaxParallel, "max-parallel", 1, "with --watch, the `number` of instances that may apply a change at the same time; 0 for all")
 	flags.StringVar(&f.name, "name", "", "with --watch, the `name` of this instance in fencekv rollout status (default: program, host and process)")
 	flags.BoolVar(&f.AllowEmpty, "allow-empty", false, "accept that there are no keys under PREFIX/")
@@ -80,7 +84,7 @@ func (f *ConsumerFlags) First(ctx context.Context, a *cli.App, c *cli.Caller, us
 	if f.Cache == "" || ctx.Err() != nil {
 		return err
 	}
-	t, at, failed := LoadCache(f.Cache, f.Prefix)
+	t, at, failed := f.LoadCache(a)
 	if failed != nil {
 		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
 	}
@@ -100,11 +104,12 @@ func (f *ConsumerFlags) FirstFromStore(ctx context.Context, a *cli.App, c *cli.C
 // read returns the current keys, and those of the cache if there are any. A new cluster that lacks the keys
 // counts as an outage, because it probably waits for its restore.
 func (f *ConsumerFlags) read(ctx context.Context, a *cli.App, c *cli.Caller) (t, saved *client.Tree, err error) {
+	f.warnOfFlawedCache(a)
 	counted, done := trees.ShowKeysRead(ctx, a, "reading "+f.Prefix.String())
 	t, err = f.Read(counted, c)
 	done()
 	if err == nil && f.Cache != "" {
-		saved, _, _ = readCache(f.Cache, f.Prefix) // the store's keys are enough to start
+		saved, _, _ = f.readCache(a, f.strictCache) // the store's keys are enough to start
 	}
 	if saved != nil && countMissing(withLeased(t, saved)) > 0 {
 		t, err = f.resume(ctx, a, c, saved)
@@ -139,11 +144,11 @@ func (f *ConsumerFlags) checkKeys(t, last *client.Tree) error {
 // must not stop a worker. It saves no canary's tree, because a process that starts from the cache
 // is not admitted. Follow sends that tree again when all may use it.
 func (f *ConsumerFlags) Keep(a *cli.App, t *client.Tree) {
-	if f.Cache == "" || t.Canary {
+	if f.Cache == "" || t.Canary || t == f.loaded {
 		return
 	}
 	defer safefile.WatchReaders(a.ShowWarnings, f.Cache)()
-	if err := saveCache(f.Cache, f.Prefix, t); err != nil {
+	if err := saveCache(f.Cache, f.Prefix, a.Flags.Endpoints, t); err != nil {
 		cli.Notef(a, "fencekv: --cache: %v\n", err)
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
-	"github.com/fencekv/fencekv/cmd/fencekv/internal/follow"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/proc"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 )
@@ -107,7 +106,7 @@ func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
 	if r.cfg.Cache == "" || ctx.Err() != nil {
 		return err
 	}
-	saved, at, failed := follow.LoadCache(r.cfg.Cache, r.cfg.Prefix)
+	saved, at, failed := r.cfg.LoadCache(r.app)
 	if failed == nil {
 		r.worked, failed = r.configure(saved)
 	}

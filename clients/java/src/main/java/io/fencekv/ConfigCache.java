@@ -14,30 +14,55 @@ import java.nio.file.attribute.PosixFileAttributes;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.nio.file.attribute.UserPrincipal;
 import java.util.List;
+import java.util.Locale;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /** The last good document, in a file whose format all clients share. Trouble is only logged. */
 final class ConfigCache {
   private static final int FORMAT = 1;
   private static final int MAX_SIZE = 128 << 20; // far more than any document
+  private static final Pattern HOST_AND_PORT =
+      Pattern.compile("https?://(.+?)\\.?(?::80|:443|(:\\d+))?/?");
 
   private final Path file; // null if there is no cache
   private final List<String> layers;
+  private final List<String> endpoints;
+  private final boolean strict;
   private ConfigDocument written;
   private boolean failing;
 
-  ConfigCache(ConfigOptions options) {
+  ConfigCache(ConfigOptions options, List<Endpoint> endpoints) {
     this.file = options.cache();
     this.layers = options.layers();
+    this.endpoints = endpoints.stream().map(Endpoint::url).distinct().toList();
+    this.strict = options.hasStrictCache();
   }
 
-  Optional<ConfigDocument> read() {
+  /** Returns a warning about a flaw that the next write would hide until an outage. */
+  Optional<String> findFlaw() {
     try {
-      return file == null ? Optional.empty() : Optional.of(parse());
+      if (file != null && Files.isRegularFile(file) && Files.size(file) > 0) {
+        parse(true);
+      }
+      return Optional.empty();
+    } catch (IOException e) {
+      return Optional.of("the cache " + file + " is not fit for an outage: " + e);
+    }
+  }
+
+  /** If the file can't be used, this adds the reason to the failure of the start. */
+  Optional<ConfigDocument> read(FencekvException failure) {
+    try {
+      return file == null ? Optional.empty() : Optional.of(parse(strict));
     } catch (NoSuchFileException e) {
       return Optional.empty();
     } catch (IOException e) {
-      Log.warn("the cache " + file + " is not used: " + e);
+      String why = "the cache " + file + " is not used: " + e;
+      Log.warn(why);
+      failure.addSuppressed(new IOException(why, e));
       return Optional.empty();
     }
   }
@@ -47,8 +72,10 @@ final class ConfigCache {
       return;
     }
     try {
-      replace(Text.utf8("{\"format\":%s,\"layers\":%s,\"digest\":%s,\"document\":%s}\n"
-          .formatted(FORMAT, Json.write(layers), Json.quote(document.digest()), document.json())));
+      replace(Text.utf8(
+          "{\"format\":%s,\"layers\":%s,\"endpoints\":%s,\"digest\":%s,\"document\":%s}\n"
+              .formatted(FORMAT, Json.write(layers), Json.write(endpoints),
+                  Json.quote(document.digest()), document.json())));
       written = document;
       failing = false;
     } catch (IOException e) {
@@ -59,7 +86,7 @@ final class ConfigCache {
     }
   }
 
-  private ConfigDocument parse() throws IOException {
+  private ConfigDocument parse(boolean checksOrigin) throws IOException {
     checkPrivate();
     Json saved;
     try (InputStream in = Files.newInputStream(file, NOFOLLOW_LINKS)) {
@@ -72,7 +99,28 @@ final class ConfigCache {
     if (!layers.equals(saved.list("layers"))) {
       throw new IOException("it belongs to other layers");
     }
+    if (checksOrigin) {
+      checkOrigin(saved.list("endpoints").stream().map(String::valueOf).toList());
+    }
     return document;
+  }
+
+  private void checkOrigin(List<String> saved) throws IOException {
+    List<String> own = endpoints.stream().map(ConfigCache::address).toList();
+    if (!saved.isEmpty() && saved.stream().map(ConfigCache::address).noneMatch(own::contains)) {
+      throw new IOException("it was written for " + String.join(",", saved)
+          + ", but this program uses " + String.join(",", endpoints));
+    }
+  }
+
+  // Is the same for all spellings. It has no scheme, because a cluster may begin to use TLS.
+  private static String address(String endpoint) {
+    Matcher parts = HOST_AND_PORT.matcher(endpoint.toLowerCase(Locale.ROOT));
+    if (!parts.matches()) {
+      return endpoint;
+    }
+    boolean isLocal = List.of("127.0.0.1", "[::1]").contains(parts.group(1));
+    return (isLocal ? "localhost" : parts.group(1)) + Objects.toString(parts.group(2), "");
   }
 
   // Whoever can write the file chooses the program's configuration.
@@ -84,7 +132,8 @@ final class ConfigCache {
       var facts = Files.readAttributes(file, PosixFileAttributes.class, NOFOLLOW_LINKS);
       if (!PosixFilePermissions.toString(facts.permissions()).endsWith("------")
           || !isThisUser(facts.owner())) {
-        throw new IOException("it must belong to this user, and have the mode 0600");
+        throw new IOException("it must belong to this user, and have the mode 0600. "
+            + "If Kubernetes' fsGroup changes it, set fsGroupChangePolicy: OnRootMismatch");
       }
     }
   }

@@ -12,15 +12,17 @@ public final class ConfigOptions {
   private final List<String> optional;
   private final String name;
   private final Path cache; // or null
+  private final boolean strictCache;
   private final boolean manualReady;
   private final long retryCheckFor; // in ms
 
   private ConfigOptions(List<String> layers, List<String> optional, String name, Path cache,
-      boolean manualReady, long retryCheckFor) {
+      boolean strictCache, boolean manualReady, long retryCheckFor) {
     this.layers = layers;
     this.optional = optional;
     this.name = name;
     this.cache = cache;
+    this.strictCache = strictCache;
     this.manualReady = manualReady;
     this.retryCheckFor = retryCheckFor;
   }
@@ -36,7 +38,7 @@ public final class ConfigOptions {
         throw new IllegalArgumentException("the layer " + Json.quote(layer) + " must end in /");
       }
     }
-    return new ConfigOptions(all, List.of(), "", null, false, 0);
+    return new ConfigOptions(all, List.of(), "", null, false, false, 0);
   }
 
   /** Lets some of the layers be empty. Any other empty layer is an error. */
@@ -46,13 +48,15 @@ public final class ConfigOptions {
         throw new IllegalArgumentException(Json.quote(layer) + " is optional, but no layer");
       }
     }
-    return new ConfigOptions(layers, List.of(mayBeEmpty), name, cache, manualReady, retryCheckFor);
+    return new ConfigOptions(
+        layers, List.of(mayBeEmpty), name, cache, strictCache, manualReady, retryCheckFor);
   }
 
   /** Sets what rollouts call this consumer. By default, that is its host and its process ID. */
   public ConfigOptions withName(String consumer) {
     Objects.requireNonNull(consumer, "name");
-    return new ConfigOptions(layers, optional, consumer, cache, manualReady, retryCheckFor);
+    return new ConfigOptions(
+        layers, optional, consumer, cache, strictCache, manualReady, retryCheckFor);
   }
 
   /**
@@ -61,7 +65,15 @@ public final class ConfigOptions {
    */
   public ConfigOptions withCache(Path file) {
     return new ConfigOptions(
-        layers, optional, name, file.toAbsolutePath(), manualReady, retryCheckFor);
+        layers, optional, name, file.toAbsolutePath(), strictCache, manualReady, retryCheckFor);
+  }
+
+  /**
+   * Refuses a cache that was written for none of the client's endpoints, such as a copy from
+   * production. By default, that is only a warning.
+   */
+  public ConfigOptions withStrictCache() {
+    return new ConfigOptions(layers, optional, name, cache, true, manualReady, retryCheckFor);
   }
 
   /**
@@ -69,7 +81,7 @@ public final class ConfigOptions {
    * learns only during its startup whether the document works.
    */
   public ConfigOptions withManualReady() {
-    return new ConfigOptions(layers, optional, name, cache, true, retryCheckFor);
+    return new ConfigOptions(layers, optional, name, cache, strictCache, true, retryCheckFor);
   }
 
   /**
@@ -82,7 +94,8 @@ public final class ConfigOptions {
     if (time.isNegative()) {
       throw new IllegalArgumentException("the time for retries of a check must not be negative");
     }
-    return new ConfigOptions(layers, optional, name, cache, manualReady, time.toMillis());
+    return new ConfigOptions(
+        layers, optional, name, cache, strictCache, manualReady, time.toMillis());
   }
 
   List<String> layers() {
@@ -99,6 +112,10 @@ public final class ConfigOptions {
 
   Path cache() {
     return cache;
+  }
+
+  boolean hasStrictCache() {
+    return strictCache;
   }
 
   long retryCheckFor() {

@@ -24,6 +24,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final Reporter reporter;
   private final ConfigSource source;
   private final Supplier<T> value;
+  private final Optional<String> cacheFlaw; // as it was before the start
   private final Termination termination = new Termination(this::close);
   private final Trouble trouble = new Trouble("a configuration gets no more changes");
   private volatile boolean closed;
@@ -43,7 +44,8 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     this.options = options;
     this.reporter = new Reporter(caller, tasks, options.layers(), options.name());
     this.source = new ConfigSource(caller, options, reporter.key());
-    this.cache = new ConfigCache(options);
+    this.cache = new ConfigCache(options, caller.routes().endpoints());
+    this.cacheFlaw = cache.findFlaw();
     this.retries = new CheckRetries(platform, options.retryCheckFor());
     this.values = new ConfigValues(options.layers(), () -> !closed);
     this.value = values.addCheck(check);
@@ -98,6 +100,9 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     try {
       if (!ready && !closed) {
         ready = true;
+        if (options.hasManualReady()) { // frameworks drop what is logged early in their startup
+          cacheFlaw.ifPresent(Log::warn);
+        }
         reporter.markStarted();
         recordResult();
         platform.start("config " + options.layers(), this::keepCurrent);
@@ -126,6 +131,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   }
 
   LiveConfig<T> start() {
+    cacheFlaw.ifPresent(Log::warn);
     termination.register();
     tasks.add(this, this::stopUpdates, this::close);
     try {
@@ -154,7 +160,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
       throw why;
     }
     try {
-      cache.read().filter(saved -> !isRefused(saved))
+      cache.read(why).filter(saved -> !isRefused(saved))
           .ifPresent(saved -> values.replace(saved, values.check(saved)));
     } catch (DocumentException e) {
       why.addSuppressed(e);

@@ -2,6 +2,7 @@ package io.fencekv;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Scanner;
@@ -16,13 +17,16 @@ final class ConfigProgram {
 
   private ConfigProgram() {}
 
-  public static void main(String[] args) throws InterruptedException {
+  public static void main(String[] args) throws InterruptedException, IOException {
     LiveConfig<Settings> config;
     try {
       config = start();
     } catch (FencekvException | IllegalArgumentException e) {
       System.out.println("failed " + (e instanceof RefusedException r ? r.code() : "otherwise"));
       throw e;
+    }
+    if (!variable("FORK").isEmpty()) {
+      new ProcessBuilder("true").start().waitFor();
     }
     var stop = new Thread(() -> {
       config.close();
@@ -49,6 +53,9 @@ final class ConfigProgram {
         .withRetryCheckFor(Duration.ofMillis(Long.parseLong(variable("RETRY_MS"))));
     if (!variable("CACHE").isEmpty()) {
       options = options.withCache(Path.of(variable("CACHE")));
+    }
+    if (!variable("STRICT").isEmpty()) {
+      options = options.withStrictCache();
     }
     return Fencekv.builder().environment(System.getenv())
         .timeout(Duration.ofMillis(Long.parseLong(variable("TIMEOUT_MS")))).build()

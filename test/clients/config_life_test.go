@@ -1,0 +1,218 @@
+//go:build linux
+
+package clients
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/test/kit/harness"
+)
+
+// life is one program's life. Each row continues where the one before has ended.
+var life = []struct {
+	name string
+	run  func(*lifeStory)
+}{
+	{"start after fsGroup has changed the cache", (*lifeStory).startsWithSharedCache},
+	{"fork", (*lifeStory).outlivesChild},
+	{"reload", (*lifeStory).reloads},
+	{"outage", (*lifeStory).catchesUp},
+	{"stop", (*lifeStory).stops},
+	{"start from production's cache", (*lifeStory).warnsOfForeignCache},
+	{"refuse production's cache", (*lifeStory).refusesForeignCache},
+	{"replace production's cache", (*lifeStory).replacesForeignCache},
+}
+
+// If this fails, an event of ordinary life has different results in the clients and in exec. TestConfig has the
+// cases that only clients have.
+func TestLife(t *testing.T) {
+	production := startConfigNode(t)
+	local := harness.Start(t, 1).Nodes[0]
+	harness.Await(t, "cluster level 4", func() bool { return local.Status(t).Level >= 4 })
+	programs := maps.Clone(configPrograms)
+	programs["exec"] = execProgram
+	delete(programs, "asyncio") // it wraps Python's follower
+	for name, program := range programs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &lifeStory{configService: newConfigService(t, production), local: local, isExec: name == "exec"}
+			s.program = program
+			for _, row := range life {
+				t.Log(row.name)
+				row.run(s)
+			}
+		})
+	}
+}
+
+type lifeStory struct {
+	*configService
+	local  *harness.Node // has none of the service's keys
+	isExec bool
+	p      *consumer
+}
+
+func (s *lifeStory) startsWithSharedCache() {
+	s.put("local/zone", "a") // exec has no optional layers
+	s.check(os.WriteFile(s.cache, []byte("{}"), 0o600), os.Chmod(s.cache, 0o660))
+	s.p = s.startWith("good", "FORK=1")
+	s.awaitCache("good")
+}
+
+// The child has ended before the program printed "started".
+func (s *lifeStory) outlivesChild() {
+	s.awaitReport(s.p, wire.ConsumerHealthy, 0)
+	s.checkFarewells(0)
+}
+
+func (s *lifeStory) reloads() {
+	revision := s.put("web/mode", "next")
+	s.switches("good", "next")
+	s.awaitReport(s.p, wire.ConsumerHealthy, revision)
+}
+
+func (s *lifeStory) catchesUp() {
+	s.gate.setFaults([]fault{{Match: "GET /v1/", Do: "lose-request", Times: -1}})
+	s.gate.cut()
+	harness.Await(s.t, "a lost request", func() bool {
+		return slices.ContainsFunc(s.gate.recorded(), func(r request) bool { return r.Fault != "" })
+	})
+	revision := s.put("web/mode", "production")
+	s.gate.setFaults(nil)
+	s.switches("next", "production")
+	s.awaitReport(s.p, wire.ConsumerHealthy, revision)
+}
+
+func (s *lifeStory) stops() {
+	s.awaitCache("production")
+	s.terminate("production")
+	harness.Await(s.t, "the report ends", func() bool { return s.report(s.p) == nil })
+	s.hasLogged("is not fit for an outage")
+	if !s.isExec { // exec accepts any mode, and only minds the contents
+		s.hasLogged("fsGroupChangePolicy: OnRootMismatch")
+	}
+}
+
+func (s *lifeStory) warnsOfForeignCache() {
+	s.node = s.local
+	s.env = append(s.env, "FENCEKV_ADDR="+s.local.URL, "FENCEKV_AUTH_TOKEN=")
+	before := s.readCache()
+	s.p = s.startWith("production", "STRICT=")
+	harness.Await(s.t, "a report", func() bool { return s.report(s.p) != nil })
+	s.terminate("production")
+	s.hasNamedBothClusters()
+	if after := s.readCache(); after != before {
+		s.t.Errorf("the cache has changed from %s to %s", before, after)
+	}
+}
+
+func (s *lifeStory) refusesForeignCache() {
+	s.p = s.start()
+	if !s.isExec {
+		s.prints(s.p, fmt.Sprint("failed ", wire.CodeKeyNotFound))
+	}
+	s.awaitExit(false)
+	s.hasNamedBothClusters()
+}
+
+func (s *lifeStory) replacesForeignCache() {
+	s.put("defaults/db/id", largeID)
+	s.put("local/zone", "a")
+	s.put("web/mode", "laptop")
+	s.p = s.startWith("laptop")
+	s.awaitReport(s.p, wire.ConsumerHealthy, 0)
+	s.awaitCache("laptop")
+	s.terminate("laptop")
+	s.hasNamedBothClusters()
+	if cache := s.readCache(); !strings.Contains(cache, `["`+s.local.URL+`"]`) {
+		s.t.Errorf("the cache doesn't name its new endpoint: %s", cache)
+	}
+}
+
+func (s *lifeStory) switches(from, to string) {
+	s.t.Helper()
+	if !s.isExec {
+		s.changes(s.p, to)
+		return
+	}
+	s.expect(s.p, "stopped", from)
+	s.checks(s.p, to, "accept")
+	s.expect(s.p, "started", to)
+}
+
+// terminate doesn't check the farewell, because a program waits only three seconds to deliver that.
+func (s *lifeStory) terminate(mode string) {
+	s.t.Helper()
+	s.check(s.p.cmd.Process.Signal(syscall.SIGTERM))
+	s.expect(s.p, "stopped", mode)
+	s.awaitExit(true)
+}
+
+func (s *lifeStory) awaitExit(succeeds bool) {
+	s.t.Helper()
+	if line, open := receive(s.t, s.p.name+" exits", s.p.shown); open {
+		s.t.Fatalf("%s has also printed %q", s.p.name, line)
+	}
+	if err := s.p.cmd.Wait(); (err == nil) != succeeds {
+		s.t.Fatalf("%s has ended with the error %v", s.p.name, err)
+	}
+}
+
+func (s *lifeStory) awaitCache(mode string) {
+	s.t.Helper()
+	harness.Await(s.t, "the cache has "+mode, func() bool { return strings.Contains(s.readCache(), `"`+mode+`"`) })
+}
+
+func (s *lifeStory) hasNamedBothClusters() {
+	s.t.Helper()
+	s.hasLogged("written for " + s.gate.proxies[0].URL + ", but this program uses " + s.local.URL)
+}
+
+// hasLogged is for a program that has exited.
+func (s *lifeStory) hasLogged(text string) {
+	s.t.Helper()
+	if !strings.Contains(fmt.Sprint(s.p.cmd.Stderr), text) {
+		s.t.Errorf("%s has not logged %q", s.p.name, text)
+	}
+}
+
+// With this argument, the test binary is the command that exec runs.
+const asExecCommand = "print-config"
+
+func init() {
+	if len(os.Args) == 2 && os.Args[1] == asExecCommand {
+		runExecCommand()
+		os.Exit(0)
+	}
+}
+
+// execProgram is like one of configPrograms, but a change stops and starts it, and a failure prints nothing.
+func execProgram(t *testing.T, env []string) *exec.Cmd {
+	const prefixes = `for layer in $(echo "$LAYERS" | tr , ' '); do set -- "$@" --prefix "$layer"; done`
+	const run = `exec "$0" exec --watch --wait 0s --healthy-after 1ms --kill-after 1h --name "$NAME" \
+		--cache "$CACHE" ${STRICT:+--strict-cache} --timeout "$TIMEOUT_MS"ms "$@" -- "$COMMAND" ` + asExecCommand
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", prefixes+"\n"+run, os.Getenv(harness.BinaryVariable))
+	cmd.Env = slices.Concat(withoutSettings(), env, []string{"COMMAND=" + os.Args[0]})
+	return cmd
+}
+
+func runExecCommand() {
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	values := os.Getenv("MODE") + " " + os.Getenv("DB_ID")
+	fmt.Println("check", values)
+	_, _ = fmt.Scanln(new(string)) // TestLife accepts everything
+	runChild()
+	fmt.Println("started", values)
+	<-stop
+	fmt.Println("stopped", values)
+}
