@@ -59,6 +59,20 @@ func TestBootTables(t *testing.T) {
 	})
 }
 
+// If this fails, a late row commits in an application whose log says that its job is fenced.
+func TestBootGaps(t *testing.T) {
+	s := newBootStage(t, 1)
+	s.runCases("Gaps", "FIRST_URL="+s.addSharedNotes(), "SECOND_URL="+s.addSharedNotes())
+}
+
+// addSharedNotes makes a database with a protected table that the returned URL may change without a token.
+func (s *bootStage) addSharedNotes() string {
+	url := s.addPostgres()
+	s.must("CREATE TABLE notes (id text)")
+	s.shell("fencekv postgres protect notes --lock shedlock/notes --shared-with app")
+	return url + "?user=app"
+}
+
 // runCases runs a class of testdata/boot, together with the classes of the guide.
 func (s *bootStage) runCases(class string, variables ...string) {
 	t := s.t

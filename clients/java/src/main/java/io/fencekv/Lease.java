@@ -134,6 +134,14 @@ public final class Lease extends KeyWriter implements AutoCloseable {
   }
 
   /**
+   * Returns the leases that the current thread works under, the innermost first. They may have
+   * ended.
+   */
+  public static List<Lease> current() {
+    return ThreadLeases.current();
+  }
+
+  /**
    * Ends the current thread's work under this lease, which stays held. Call it if another thread
    * will close the lease.
    */

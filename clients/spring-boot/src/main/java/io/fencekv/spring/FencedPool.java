@@ -3,6 +3,7 @@ package io.fencekv.spring;
 import io.fencekv.LeaseAwareDataSource;
 import java.lang.reflect.Modifier;
 import java.sql.SQLException;
+import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -13,20 +14,25 @@ import org.springframework.aop.framework.ProxyFactory;
  * Flyway's setup, metrics and the application's own code ask it for its settings.
  */
 final class FencedPool implements MethodInterceptor {
-  private final LeaseAwareDataSource fenced;
+  private final Supplier<DataSource> source;
 
-  private FencedPool(LeaseAwareDataSource fenced) {
-    this.fenced = fenced;
+  private FencedPool(Supplier<DataSource> source) {
+    this.source = source;
   }
 
-  static Object wrap(DataSource pool, FencekvProperties settings) {
+  static DataSource aware(DataSource pool, FencekvProperties settings) {
     if (pool instanceof LeaseAwareDataSource) {
       throw new IllegalStateException("the pool is already a LeaseAwareDataSource\nRemove that "
           + "wrapper, and list all its locks in fencekv.fenced-locks.");
     }
+    return LeaseAwareDataSource.of(pool).forLocks(settings::isFenced);
+  }
+
+  /** The source is asked for each connection, because a router's target depends on the thread. */
+  static Object wrap(DataSource pool, Supplier<DataSource> source) {
     var proxy = new ProxyFactory(pool);
     proxy.setProxyTargetClass(!Modifier.isFinal(pool.getClass().getModifiers()));
-    proxy.addAdvice(new FencedPool(LeaseAwareDataSource.of(pool).forLocks(settings::isFenced)));
+    proxy.addAdvice(new FencedPool(source));
     return proxy.getProxy();
   }
 
@@ -36,6 +42,7 @@ final class FencedPool implements MethodInterceptor {
       return call.proceed();
     }
     Object[] account = call.getArguments();
+    DataSource fenced = source.get();
     try {
       return account.length == 2 ? fenced.getConnection((String) account[0], (String) account[1])
           : fenced.getConnection();

@@ -7,6 +7,7 @@ import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -40,8 +41,8 @@ public final class FencekvAutoConfiguration {
   }
 
   @Bean
-  static Fencing fencekvFencing(Environment environment, ApplicationContext context) {
-    return new Fencing(FencekvProperties.strictlyFrom(Binder.get(environment)), context);
+  static Fencing fencekvFencing(Environment environment, ConfigurableListableBeanFactory beans) {
+    return new Fencing(FencekvProperties.strictlyFrom(Binder.get(environment)), beans);
   }
 
   @Configuration(proxyBeanMethods = false)
@@ -49,8 +50,8 @@ public final class FencekvAutoConfiguration {
   static class ShedLock {
     @Bean
     @ConditionalOnMissingBean(LockProvider.class)
-    LockProvider fencekvLockProvider(Fencekv client, FencekvProperties settings) {
-      var provider = new FencekvLockProvider(client, settings);
+    LockProvider fencekvLockProvider(Fencekv client, FencekvProperties settings, Fencing fencing) {
+      var provider = new FencekvLockProvider(client, settings, fencing.gaps());
       return settings.shedlockKeepAlive() ? provider.keptAlive() : provider;
     }
 

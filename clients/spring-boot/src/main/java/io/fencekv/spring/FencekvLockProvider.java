@@ -23,9 +23,11 @@ final class FencekvLockProvider implements ExtensibleLockProvider {
   private final Set<String> logged = ConcurrentHashMap.newKeySet();
   private final Fencekv client;
   private final FencekvProperties settings;
+  private final Gaps gaps;
   private final LockOptions options;
 
-  FencekvLockProvider(Fencekv client, FencekvProperties settings) {
+  FencekvLockProvider(Fencekv client, FencekvProperties settings, Gaps gaps) {
+    this.gaps = gaps;
     this.client = client;
     this.settings = settings;
     this.options = LockOptions.defaults().withTtl(settings.shedlockTtl());
@@ -39,7 +41,7 @@ final class FencekvLockProvider implements ExtensibleLockProvider {
       checkNotMeant(times.getName(), resource);
     }
     if (logged.size() < MAX_LOGGED && logged.add(resource)) {
-      LOG.info("the job with the lock " + resource + (fenced ? " is fenced" : " is not fenced"));
+      LOG.info("the job with the lock " + resource + describe(fenced));
     }
     return client.tryLock(resource, options)
         .flatMap(lease -> new JobLock(client, lease, fenced).start(times));
@@ -51,6 +53,13 @@ final class FencekvLockProvider implements ExtensibleLockProvider {
     timer.setKeepAliveTime(1, TimeUnit.MINUTES);
     timer.allowCoreThreadTimeOut(true);
     return new KeepAliveLockProvider(this, timer);
+  }
+
+  private String describe(boolean fenced) {
+    if (!fenced) {
+      return " is not fenced";
+    }
+    return gaps.hasWarned() ? " is only partly fenced. The warnings name the gaps" : " is fenced";
   }
 
   /** A job that is declared with another prefix would silently run without a token. */

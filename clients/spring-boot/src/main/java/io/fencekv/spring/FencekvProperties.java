@@ -34,7 +34,9 @@ import org.springframework.util.StringUtils;
  * @param cacheDir Folder for the last good configuration.
  * @param consumer What rollouts call this instance. By default, its host and process ID.
  * @param fencedLocks Locks that protect tables. A name that ends in a slash covers all below it.
- * @param dataSource Name of the pool's bean, whose connections carry the tokens of those locks.
+ * @param dataSource Names of the pools' beans, whose connections carry the tokens of those locks.
+ * @param strictFencing Whether executors pass on leases, and a gap in the fencing stops the start.
+ * @param unfenced Beans of pools and executors, and locks of jobs, that write no protected table.
  * @param shedlockPrefix Prefix for the names of ShedLock's locks.
  * @param shedlockTtl How long a fenced job keeps its lock after its instance stops responding.
  * @param shedlockKeepAlive Whether to extend lockAtMostFor while a job runs.
@@ -54,7 +56,9 @@ record FencekvProperties(
     String cacheDir,
     @DefaultValue("") String consumer,
     @DefaultValue List<String> fencedLocks,
-    @DefaultValue("dataSource") String dataSource,
+    @DefaultValue("dataSource") List<String> dataSource,
+    @DefaultValue("false") Boolean strictFencing,
+    @DefaultValue List<String> unfenced,
     @DefaultValue("shedlock/") String shedlockPrefix,
     @DefaultValue("15s") Duration shedlockTtl,
     boolean shedlockKeepAlive) {
@@ -99,8 +103,16 @@ record FencekvProperties(
   }
 
   boolean isFenced(String lock) {
-    return fencedLocks.stream()
-        .anyMatch(name -> name.endsWith("/") ? lock.startsWith(name) : lock.equals(name));
+    return fencedLocks.stream().anyMatch(entry -> covers(entry, lock));
+  }
+
+  /** Reports whether the application has said nothing about a lock. */
+  boolean isUndeclared(String lock) {
+    return !isFenced(lock) && unfenced.stream().noneMatch(entry -> covers(entry, lock));
+  }
+
+  static boolean covers(String entry, String lock) {
+    return entry.endsWith("/") ? lock.startsWith(entry) : lock.equals(entry);
   }
 
   /** Leaves out the secret. */

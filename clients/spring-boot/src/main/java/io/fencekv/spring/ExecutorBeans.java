@@ -1,0 +1,106 @@
+package io.fencekv.spring;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+import java.util.function.Supplier;
+import org.springframework.aop.Advisor;
+import org.springframework.aop.interceptor.AsyncExecutionAspectSupport;
+import org.springframework.beans.DirectFieldAccessor;
+import org.springframework.scheduling.annotation.AsyncAnnotationBeanPostProcessor;
+import org.springframework.util.function.SingletonSupplier;
+
+/** Finds the application's executors that pass no leases. With strict-fencing, it mends them. */
+final class ExecutorBeans {
+  private static final String DEFAULT_EXECUTOR = "defaultExecutor";
+
+  private final FencekvProperties settings;
+  private final Beans beans;
+  private final FencedExecutor fencing;
+  private final Set<String> passing = ConcurrentHashMap.newKeySet();
+  private volatile Supplier<?> asyncExecutor = () -> null;
+
+  ExecutorBeans(FencekvProperties settings, Beans beans) {
+    this.settings = settings;
+    this.beans = beans;
+    this.fencing = new FencedExecutor(settings);
+  }
+
+  Object adapt(Executor executor, String name) {
+    if (!settings.strictFencing() || settings.unfenced().contains(name)) {
+      return executor;
+    }
+    Optional<Object> wrapped = fencing.wrap(executor, beans.declaredType(name));
+    wrapped.ifPresent(bean -> passing.add(name));
+    return wrapped.orElse(executor);
+  }
+
+  /**
+   * Covers the default executor of Async methods, which may be no bean. An AsyncConfigurer can make
+   * one, and Spring does if it can't choose among the beans. Only private fields lead to it.
+   */
+  void adaptAsync(Object bean) {
+    Object advice = bean;
+    if (bean instanceof AsyncAnnotationBeanPostProcessor) {
+      advice = ((Advisor) new DirectFieldAccessor(bean).getPropertyValue("advisor")).getAdvice();
+    }
+    if (!(advice instanceof AsyncExecutionAspectSupport)) {
+      return;
+    }
+    var fields = new DirectFieldAccessor(advice);
+    Supplier<?> chosen = (Supplier<?>) fields.getPropertyValue(DEFAULT_EXECUTOR);
+    asyncExecutor = chosen;
+    if (settings.strictFencing()) {
+      fields.setPropertyValue(DEFAULT_EXECUTOR, SingletonSupplier.of(() -> {
+        Object executor = chosen.get();
+        return isUnmanaged(executor) ? fencing.wrap(executor, Executor.class).orElseThrow()
+            : executor;
+      }));
+    }
+  }
+
+  List<String> gaps() {
+    List<String> gaps = new ArrayList<>();
+    if (!settings.strictFencing()) {
+      Object executor = findAsyncExecutor();
+      if (isUnmanaged(executor) && !FencedExecutor.passesLeases(executor)) {
+        gaps.add("@Async methods run without the job's token\nSet fencekv.strict-fencing=true.");
+      }
+    }
+    beans.of(Executor.class).forEach((name, executor) -> gaps.addAll(gapsOf(executor, name)));
+    return gaps;
+  }
+
+  List<String> gapsOf(Object executor, String name) {
+    if (settings.unfenced().contains(name)) {
+      return List.of();
+    }
+    boolean passes;
+    String remedy;
+    if (settings.strictFencing()) {
+      // Again, because another post-processor may have replaced the decorator.
+      passes = fencing.decorate(executor) || passing.contains(name);
+      remedy = "Let its @Bean method return an interface, such as ExecutorService.";
+    } else {
+      passes = FencedExecutor.passesLeases(executor);
+      remedy = "Set fencekv.strict-fencing=true.";
+    }
+    return passes ? List.of() : List.of("the executor " + name + " runs a job's tasks without its "
+        + "token\n" + remedy + " If they write no protected table, add it to fencekv.unfenced.");
+  }
+
+  private Object findAsyncExecutor() {
+    try {
+      return asyncExecutor.get();
+    } catch (RuntimeException e) { // the first Async call fails likewise, so it writes nothing
+      return null;
+    }
+  }
+
+  private boolean isUnmanaged(Object executor) {
+    return executor != null && !beans.isAmong(beans.namesOf(Executor.class), executor);
+  }
+}

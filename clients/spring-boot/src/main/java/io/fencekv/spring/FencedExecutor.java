@@ -1,0 +1,153 @@
+package io.fencekv.spring;
+
+import io.fencekv.Lease;
+import java.util.Collection;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.DirectFieldAccessor;
+import org.springframework.core.task.SimpleAsyncTaskExecutor;
+import org.springframework.core.task.SyncTaskExecutor;
+import org.springframework.core.task.TaskDecorator;
+import org.springframework.scheduling.concurrent.SimpleAsyncTaskScheduler;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
+
+/**
+ * Lets an executor run each task under the fenced leases of the thread that submits it. A task that
+ * is scheduled for later gets none, because each of its runs would keep a lease that has ended.
+ */
+final class FencedExecutor implements MethodInterceptor {
+  private static final String DECORATOR = "taskDecorator"; // Spring has no getter for this field
+  private static final Set<String> SUBMITTING = Set.of(
+      "execute", "submit", "submitCompletable", "submitListenable", "invokeAll", "invokeAny");
+
+  private final FencekvProperties settings;
+
+  FencedExecutor(FencekvProperties settings) {
+    this.settings = settings;
+  }
+
+  /** Returns the executor or a proxy for it, or nothing if neither can pass leases. */
+  Optional<Object> wrap(Object executor, Class<?> declared) {
+    if (executor instanceof SyncTaskExecutor || decorate(executor)) {
+      return Optional.of(executor);
+    }
+    return Proxies.of(executor, declared, this);
+  }
+
+  /**
+   * Adds to the decorator of Spring's usual executors, and reports whether this is one. Unlike a
+   * proxy, that also covers the pool that getThreadPoolExecutor returns.
+   */
+  boolean decorate(Object executor) {
+    boolean usual =
+        executor instanceof ThreadPoolTaskExecutor || executor instanceof SimpleAsyncTaskExecutor;
+    if (!usual || !hasDecoratorField(executor)) {
+      return false;
+    }
+    TaskDecorator own = decoratorOf(executor).orElse(task -> task);
+    if (!(own instanceof Decorator)) {
+      new DirectFieldAccessor(executor).setPropertyValue(DECORATOR, new Decorator(own));
+    }
+    return true;
+  }
+
+  /** Tries out the application's own decorator, in a thread whose state doesn't matter. */
+  static boolean passesLeases(Object executor) {
+    Optional<TaskDecorator> decorator = decoratorOf(executor);
+    if (decorator.isEmpty()) {
+      return executor instanceof SyncTaskExecutor;
+    }
+    var passes = new CompletableFuture<Boolean>();
+    Runnable probe = () -> passes.complete(isCalledByClient());
+    CompletableFuture.runAsync(() -> decorator.get().decorate(probe).run(), Daemons::start)
+        .whenComplete((result, failure) -> passes.complete(false));
+    return passes.completeOnTimeout(false, 1, TimeUnit.MINUTES).join();
+  }
+
+  @Override
+  public Object invoke(MethodInvocation call) throws Throwable {
+    Object[] arguments = call.getArguments();
+    if (SUBMITTING.contains(call.getMethod().getName()) && arguments.length > 0) {
+      Class<?> type = call.getMethod().getParameterTypes()[0];
+      if (type == Runnable.class) {
+        arguments[0] = underLeases((Runnable) arguments[0]);
+      } else if (type == Callable.class) {
+        arguments[0] = underLeases((Callable<?>) arguments[0]);
+      } else if (type == Collection.class) {
+        arguments[0] = ((Collection<?>) arguments[0]).stream()
+            .map(task -> task instanceof Callable<?> callable ? underLeases(callable) : task)
+            .toList();
+      }
+    }
+    return call.proceed();
+  }
+
+  /** Without a lease, the task stays the same object. A queue may compare it, for example. */
+  private Runnable underLeases(Runnable task) {
+    Runnable wrapped = task;
+    for (Lease lease : fencedLeases()) {
+      wrapped = lease.wrap(wrapped);
+    }
+    return wrapped;
+  }
+
+  private Callable<?> underLeases(Callable<?> task) {
+    Callable<?> wrapped = task;
+    for (Lease lease : fencedLeases()) {
+      wrapped = lease.wrap(wrapped);
+    }
+    return wrapped;
+  }
+
+  private List<Lease> fencedLeases() {
+    return Lease.current().stream().filter(lease -> settings.isFenced(lease.resource())).toList();
+  }
+
+  private static boolean isCalledByClient() {
+    return StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE).walk(frames ->
+        frames.anyMatch(frame -> frame.getDeclaringClass().getPackageName()
+            .equals(Lease.class.getPackageName())));
+  }
+
+  /** From Spring 7 on, this call decorates its task at once, and for all later runs. */
+  private static boolean isScheduling() {
+    return StackWalker.getInstance().walk(frames -> frames.anyMatch(frame ->
+        frame.getClassName().equals(SimpleAsyncTaskScheduler.class.getName())
+            && frame.getMethodName().equals("scheduleWithFixedDelay")));
+  }
+
+  private static boolean hasDecoratorField(Object executor) {
+    return !AopUtils.isAopProxy(executor)
+        && new DirectFieldAccessor(executor).getPropertyType(DECORATOR) == TaskDecorator.class;
+  }
+
+  private static Optional<TaskDecorator> decoratorOf(Object executor) {
+    if (!hasDecoratorField(executor)) {
+      return Optional.empty();
+    }
+    return Optional.ofNullable(
+        (TaskDecorator) new DirectFieldAccessor(executor).getPropertyValue(DECORATOR));
+  }
+
+  /** The application's own decorator runs under the leases, too. */
+  private final class Decorator implements TaskDecorator {
+    private final TaskDecorator own;
+
+    Decorator(TaskDecorator own) {
+      this.own = own;
+    }
+
+    @Override
+    public Runnable decorate(Runnable task) {
+      Runnable decorated = own.decorate(task);
+      return fencedLeases().isEmpty() || isScheduling() ? decorated : underLeases(decorated);
+    }
+  }
+}
