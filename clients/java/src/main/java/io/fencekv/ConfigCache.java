@@ -23,6 +23,8 @@ import java.util.regex.Pattern;
 /** The last good document, in a file whose format all clients share. Trouble is only logged. */
 final class ConfigCache {
   private static final int FORMAT = 1;
+  private static final String LAYOUT =
+      "{\"format\":%s,\"layers\":%s,\"endpoints\":%s,\"store\":%s,\"digest\":%s,\"document\":%s}\n";
   private static final int MAX_SIZE = 128 << 20; // far more than any document
   private static final Pattern HOST_AND_PORT =
       Pattern.compile("https?://(.+?)\\.?(?::80|:443|(:\\d+))?/?");
@@ -31,7 +33,7 @@ final class ConfigCache {
   private final List<String> layers;
   private final List<String> endpoints;
   private final boolean strict;
-  private ConfigDocument written;
+  private Saved written;
   private boolean failing;
 
   ConfigCache(ConfigOptions options, List<Endpoint> endpoints) {
@@ -53,10 +55,19 @@ final class ConfigCache {
     }
   }
 
+  /** Returns the ID of the store whose values the file has for these endpoints, or "". */
+  String findStore() {
+    try {
+      return file == null ? "" : parse(true).storeOfValues();
+    } catch (IOException e) {
+      return "";
+    }
+  }
+
   /** If the file can't be used, this adds the reason to the failure of the start. */
   Optional<ConfigDocument> read(FencekvException failure) {
     try {
-      return file == null ? Optional.empty() : Optional.of(parse(strict));
+      return file == null ? Optional.empty() : Optional.of(parse(strict).document());
     } catch (NoSuchFileException e) {
       return Optional.empty();
     } catch (IOException e) {
@@ -67,16 +78,15 @@ final class ConfigCache {
     }
   }
 
-  void write(ConfigDocument document) {
-    if (file == null || document.equals(written)) {
+  void write(ConfigDocument document, String store) {
+    var next = new Saved(document, store);
+    if (file == null || next.equals(written)) {
       return;
     }
     try {
-      replace(Text.utf8(
-          "{\"format\":%s,\"layers\":%s,\"endpoints\":%s,\"digest\":%s,\"document\":%s}\n"
-              .formatted(FORMAT, Json.write(layers), Json.write(endpoints),
-                  Json.quote(document.digest()), document.json())));
-      written = document;
+      replace(Text.utf8(LAYOUT.formatted(FORMAT, Json.write(layers), Json.write(endpoints),
+          Json.quote(store), Json.quote(document.digest()), document.json())));
+      written = next;
       failing = false;
     } catch (IOException e) {
       if (!failing) {
@@ -86,7 +96,7 @@ final class ConfigCache {
     }
   }
 
-  private ConfigDocument parse(boolean checksOrigin) throws IOException {
+  private Saved parse(boolean checksOrigin) throws IOException {
     checkPrivate();
     Json saved;
     try (InputStream in = Files.newInputStream(file, NOFOLLOW_LINKS)) {
@@ -102,7 +112,7 @@ final class ConfigCache {
     if (checksOrigin) {
       checkOrigin(saved.list("endpoints").stream().map(String::valueOf).toList());
     }
-    return document;
+    return new Saved(document, saved.text("store"));
   }
 
   private void checkOrigin(List<String> saved) throws IOException {
@@ -166,5 +176,12 @@ final class ConfigCache {
 
   private Path newPrivateFile() throws IOException {
     return Files.createTempFile(file.getParent(), "." + file.getFileName() + ".", "");
+  }
+
+  /** The store is "" in a file from another client, or from before 0.7.0. */
+  private record Saved(ConfigDocument document, String store) {
+    String storeOfValues() {
+      return document.isEmpty() ? "" : store;
+    }
   }
 }

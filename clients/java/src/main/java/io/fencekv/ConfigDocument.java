@@ -73,6 +73,10 @@ public final class ConfigDocument {
         ? new ConfigDocument(document, envelope.text("digest")) : null;
   }
 
+  boolean isEmpty() {
+    return fields.isEmpty();
+  }
+
   String digest() {
     return digest;
   }

@@ -36,6 +36,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
   private final ConfigCache cache;
   private final CheckRetries retries;
   private ConfigSource.Answer newest; // null until a node has answered
+  private String storeOfValues; // those in use or in the cache; "" if unknown or there are none
   private boolean ready;
 
   LiveConfig(Caller caller, Tasks tasks, ConfigOptions options, ConfigCheck<T> check) {
@@ -46,6 +47,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     this.source = new ConfigSource(caller, options, reporter.key());
     this.cache = new ConfigCache(options, caller.routes().endpoints());
     this.cacheFlaw = cache.findFlaw();
+    this.storeOfValues = cache.findStore();
     this.retries = new CheckRetries(platform, options.retryCheckFor());
     this.values = new ConfigValues(options.layers(), () -> !closed);
     this.value = values.addCheck(check);
@@ -167,6 +169,12 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     }
     if (!values.isEmpty()) {
       Log.warn("the configuration comes from the cache " + options.cache());
+    } else if (newest != null && isEmptyReplacement(newest)) { // the cache has failed its check
+      storeOfValues = "";
+      receive(newest);
+      if (values.isEmpty()) {
+        startFromCacheOrPause();
+      }
     } else if (closed || Platform.isInterrupted()) {
       throw why;
     } else if (retries.delaysRefusal()) {
@@ -223,15 +231,28 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
       newest = answer;
       if (answer.verdict() != null) {
         refuse(new Refusal(null, answer.verdict(), answer.verdict().fact("detail").orElse("")));
+      } else if (isEmptyReplacement(answer)) {
+        var empty = new DocumentException(String.join(",", options.layers()), "is empty in a new "
+            + "cluster, so the old values stay. Store one, or restart without the cache", null);
+        refuse(new Refusal(null, empty, ConfigValues.reasonOf(empty)));
       } else if (values.areOf(answer.document())) {
         refusal = null;
       } else {
         tryNewest();
       }
+      if (refusal == null) {
+        storeOfValues = answer.document().isEmpty() ? "" : answer.position().storeId();
+      }
       recordResult();
     } finally {
       lock.unlock();
     }
+  }
+
+  /** Optional layers are empty in a cluster that has yet to be filled. Nobody has deleted them. */
+  private boolean isEmptyReplacement(ConfigSource.Answer answer) {
+    return answer.document() != null && answer.document().isEmpty() && !storeOfValues.isEmpty()
+        && !storeOfValues.equals(answer.position().storeId());
   }
 
   private void tryNewest() {
@@ -274,7 +295,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
     } else if (ready) {
       retries.takeFirst();
       if (!newest.canary()) { // a process that starts from the cache has not been admitted
-        cache.write(newest.document());
+        cache.write(newest.document(), newest.position().storeId());
       }
       reporter.send("healthy", newest, "");
     }
