@@ -7,9 +7,9 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.health.contributor.Health;
 import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
-import org.springframework.core.env.ConfigurableEnvironment;
 
 /** The health indicator, with the types of Boot 4. */
 @Configuration(proxyBeanMethods = false)
@@ -18,8 +18,8 @@ import org.springframework.core.env.ConfigurableEnvironment;
 class Boot4Health {
   @Bean
   @ConditionalOnMissingBean(name = "fencekvHealthIndicator")
-  HealthIndicator fencekvHealthIndicator(Fencekv client, ConfigurableEnvironment environment) {
-    var probe = new HealthProbe(client, environment);
+  HealthIndicator fencekvHealthIndicator(Fencekv client, ApplicationContext context) {
+    var probe = new HealthProbe(client, context);
     return () -> {
       Map<String, String> problems = probe.problems();
       return Health.status(HealthProbe.statusOf(problems)).withDetails(problems).build();

@@ -17,6 +17,7 @@ import org.springframework.boot.ssl.SslBundles;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Lazy;
@@ -24,14 +25,21 @@ import org.springframework.core.env.Environment;
 
 /** Declares the starter's beans. */
 @AutoConfiguration
+@Conditional(Switch.On.class)
 @EnableConfigurationProperties(FencekvProperties.class)
 @Import({Boot3Health.class, Boot4Health.class})
 public final class FencekvAutoConfiguration {
-  @Bean
+  @Bean(destroyMethod = "")
   @ConditionalOnMissingBean
-  Fencekv fencekvClient(FencekvProperties settings, ObjectProvider<SslBundles> bundles) {
-    return settings.newClient(
-        settings.bundleName().map(name -> BundleContext.of(name, bundles.getObject())));
+  Fencekv fencekvClient(
+      FencekvProperties settings, ObjectProvider<SslBundles> bundles, ClientLife life) {
+    return life.own(settings.newClient(
+        settings.bundleName().map(name -> BundleContext.of(name, bundles.getObject()))));
+  }
+
+  @Bean
+  static ClientLife fencekvClientLife(Environment environment) {
+    return new ClientLife(FencekvProperties.from(Binder.get(environment)).timeout());
   }
 
   @Bean
@@ -50,8 +58,9 @@ public final class FencekvAutoConfiguration {
   static class ShedLock {
     @Bean
     @ConditionalOnMissingBean(LockProvider.class)
-    LockProvider fencekvLockProvider(Fencekv client, FencekvProperties settings, Fencing fencing) {
-      var provider = new FencekvLockProvider(client, settings, fencing.gaps());
+    LockProvider fencekvLockProvider(
+        Fencekv client, FencekvProperties settings, Fencing fencing, ClientLife life) {
+      var provider = new FencekvLockProvider(client, settings, fencing.gaps(), life);
       return settings.shedlockKeepAlive() ? provider.keptAlive() : provider;
     }
 

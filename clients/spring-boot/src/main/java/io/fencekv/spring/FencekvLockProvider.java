@@ -25,11 +25,13 @@ final class FencekvLockProvider implements ExtensibleLockProvider {
   private final FencekvProperties settings;
   private final Gaps gaps;
   private final LockOptions options;
+  private final ClientLife life;
 
-  FencekvLockProvider(Fencekv client, FencekvProperties settings, Gaps gaps) {
+  FencekvLockProvider(Fencekv client, FencekvProperties settings, Gaps gaps, ClientLife life) {
     this.gaps = gaps;
     this.client = client;
     this.settings = settings;
+    this.life = life;
     this.options = LockOptions.defaults().withTtl(settings.shedlockTtl());
   }
 
@@ -43,8 +45,8 @@ final class FencekvLockProvider implements ExtensibleLockProvider {
     if (logged.size() < MAX_LOGGED && logged.add(resource)) {
       LOG.info("the job with the lock " + resource + describe(fenced));
     }
-    return client.tryLock(resource, options)
-        .flatMap(lease -> new JobLock(client, lease, fenced).start(times));
+    return AwaitedLock.take(life, times, () -> client.tryLock(resource, options)
+        .flatMap(lease -> new JobLock(client, lease, fenced).start(times)));
   }
 
   /** Returns a provider that extends lockAtMostFor while a job runs. */

@@ -21,6 +21,7 @@ import org.springframework.util.StringUtils;
 /**
  * The starter's settings. Boot also finds them in the command line's variables, like FENCEKV_ADDR.
  *
+ * @param enabled Whether the starter imports, locks and fences at all.
  * @param addr URLs of all nodes.
  * @param authToken Secret of the application's principal.
  * @param authTokenFile File with that secret.
@@ -32,6 +33,7 @@ import org.springframework.util.StringUtils;
  * @param insecureAllowPlaintext Whether the credential may cross the network without TLS.
  * @param timeout How long a call may take with all its tries.
  * @param cacheDir Folder for the last good configuration.
+ * @param strictCache Whether to refuse a cache that was written for none of the nodes in addr.
  * @param consumer What rollouts call this instance. By default, its host and process ID.
  * @param fencedLocks Locks that protect tables. A name that ends in a slash covers all below it.
  * @param dataSource Names of the pools' beans, whose connections carry the tokens of those locks.
@@ -43,6 +45,7 @@ import org.springframework.util.StringUtils;
  */
 @ConfigurationProperties("fencekv")
 record FencekvProperties(
+    @DefaultValue("true") Boolean enabled,
     @DefaultValue("http://127.0.0.1:8700") List<String> addr,
     String authToken,
     String authTokenFile,
@@ -54,6 +57,7 @@ record FencekvProperties(
     boolean insecureAllowPlaintext,
     @DefaultValue("10s") Duration timeout,
     String cacheDir,
+    @DefaultValue("false") Boolean strictCache,
     @DefaultValue("") String consumer,
     @DefaultValue List<String> fencedLocks,
     @DefaultValue("dataSource") List<String> dataSource,

@@ -7,7 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import org.springframework.core.env.ConfigurableEnvironment;
+import org.springframework.context.ApplicationContext;
 
 /** Finds the problems of the client and of the imports, without holding up a health check. */
 final class HealthProbe {
@@ -17,9 +17,9 @@ final class HealthProbe {
   private final List<ImportedLayers> imports;
   private CompletableFuture<Optional<String>> ping; // guarded by this
 
-  HealthProbe(Fencekv client, ConfigurableEnvironment environment) {
+  HealthProbe(Fencekv client, ApplicationContext context) {
     this.client = client;
-    this.imports = ImportedLayers.in(environment);
+    this.imports = ApplicationImports.of(context);
   }
 
   /** Isn't DOWN, because an outage of the store would then take all instances out of service. */
@@ -33,7 +33,7 @@ final class HealthProbe {
     sharedPing().copy().completeOnTimeout(slow, TIMEOUT_MILLIS, TimeUnit.MILLISECONDS).join()
         .ifPresent(problem -> problems.put("cluster", problem));
     for (ImportedLayers layers : imports) {
-      layers.problem().ifPresent(problem -> problems.put(layers.getName(), problem));
+      layers.problem().ifPresent(problem -> problems.put(layers.name(), problem));
     }
     return problems;
   }

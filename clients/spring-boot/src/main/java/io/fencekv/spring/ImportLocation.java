@@ -5,10 +5,9 @@ import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.ArrayList;
-import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.stream.Stream;
 import org.springframework.boot.context.config.ConfigDataLocation;
 import org.springframework.boot.context.config.ConfigDataResource;
 import org.springframework.boot.context.properties.bind.Binder;
@@ -19,14 +18,25 @@ final class ImportLocation extends ConfigDataResource {
   private static final String OPTIONAL = ConfigDataLocation.OPTIONAL_PREFIX;
 
   private final ConfigDataLocation location;
+  private final boolean enabled;
   private final FencekvProperties settings;
   private final Optional<BundleContext> tls;
 
   ImportLocation(ConfigDataLocation location, Binder binder) {
     super(location.isOptional());
     this.location = location;
-    this.settings = FencekvProperties.from(binder);
+    this.enabled = Switch.isOn(binder);
+    this.settings = FencekvProperties.from(enabled ? binder : new Binder());
     this.tls = settings.bundleName().map(name -> BundleContext.of(name, binder));
+  }
+
+  boolean isEnabled() {
+    return enabled;
+  }
+
+  boolean readsSameAs(ImportLocation other) {
+    return equals(other) && enabled == other.enabled
+        && settings.addr().equals(other.settings.addr());
   }
 
   boolean mayBeMissing() {
@@ -41,29 +51,32 @@ final class ImportLocation extends ConfigDataResource {
     return tls;
   }
 
-  /** Returns the options of the follower, and makes the folder of its cache. */
-  ConfigOptions prepareOptions() throws IOException {
-    List<String> layers = new ArrayList<>();
-    List<String> optional = new ArrayList<>();
-    for (String part : location.getNonPrefixedValue(PREFIX).strip().split("\\s*;\\s*")) {
-      boolean marked = part.startsWith(OPTIONAL);
-      String layer = marked ? part.substring(OPTIONAL.length()) : part;
-      layers.add(layer);
-      if (marked || mayBeMissing()) {
-        optional.add(layer);
+  ConfigOptions options() {
+    String[] optional = parts().filter(part -> part.startsWith(OPTIONAL) || mayBeMissing())
+        .map(ImportLocation::layerOf).toArray(String[]::new);
+    return ConfigOptions.of(layers()).withManualReady().withOptional(optional)
+        .withName(settings.consumer());
+  }
+
+  ConfigOptions withCache(ConfigOptions options) {
+    UUID name = UUID.nameUUIDFromBytes(String.join(";", layers()).getBytes(StandardCharsets.UTF_8));
+    ConfigOptions cached = settings.cacheFolder()
+        .map(folder -> options.withCache(folder.resolve(name + ".json"))).orElse(options);
+    return settings.strictCache() ? cached.withStrictCache() : cached;
+  }
+
+  /** Returns what has gone wrong, because logging is still off. */
+  Optional<String> makeCacheFolder() {
+    try {
+      Optional<Path> folder = settings.cacheFolder();
+      if (folder.isPresent() && !Files.isDirectory(folder.get())) { // Java 17 may refuse a link
+        Files.createDirectories(folder.get());
       }
+      return Optional.empty();
+    } catch (IOException e) {
+      return Optional.of("fencekv.cache-dir can't be made, so the application won't start during "
+          + "an outage: " + e);
     }
-    ConfigOptions options = ConfigOptions.of(layers.toArray(String[]::new)).withManualReady()
-        .withOptional(optional.toArray(String[]::new)).withName(settings.consumer());
-    if (settings.cacheFolder().isEmpty()) {
-      return options;
-    }
-    Path folder = settings.cacheFolder().get();
-    if (!Files.isDirectory(folder)) { // in Java 17, createDirectories may refuse a link
-      Files.createDirectories(folder);
-    }
-    UUID name = UUID.nameUUIDFromBytes(String.join(";", layers).getBytes(StandardCharsets.UTF_8));
-    return options.withCache(folder.resolve(name + ".json"));
   }
 
   @Override
@@ -79,5 +92,17 @@ final class ImportLocation extends ConfigDataResource {
   @Override
   public String toString() {
     return location.getValue();
+  }
+
+  private String[] layers() {
+    return parts().map(ImportLocation::layerOf).toArray(String[]::new);
+  }
+
+  private Stream<String> parts() {
+    return Stream.of(location.getNonPrefixedValue(PREFIX).strip().split("\\s*;\\s*"));
+  }
+
+  private static String layerOf(String part) {
+    return part.startsWith(OPTIONAL) ? part.substring(OPTIONAL.length()) : part;
   }
 }

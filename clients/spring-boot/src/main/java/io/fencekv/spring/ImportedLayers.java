@@ -1,39 +1,80 @@
 package io.fencekv.spring;
 
+import io.fencekv.ConfigOptions;
 import io.fencekv.Fencekv;
+import io.fencekv.FencekvException;
 import io.fencekv.LiveConfig;
-import java.util.List;
+import io.fencekv.UnavailableException;
 import java.util.Map;
 import java.util.Optional;
-import org.springframework.core.env.ConfigurableEnvironment;
-import org.springframework.core.env.MapPropertySource;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.apache.commons.logging.Log;
+import org.springframework.boot.ssl.SslBundles;
+import org.springframework.context.ConfigurableApplicationContext;
 
-/** The properties that an import had at the start. Only its follower sees later changes. */
-final class ImportedLayers extends MapPropertySource {
+/** One import of a running application, with its client and its follower. */
+final class ImportedLayers {
   private final ImportLocation location;
   private final Fencekv client;
   private final Optional<LiveConfig<Map<String, Object>>> follower;
+  private final Optional<String> folderProblem;
+  private final Map<String, Object> first;
+  private volatile Map<String, Object> accepted;
 
-  ImportedLayers(
-      ImportLocation location, Fencekv client, Optional<LiveConfig<Map<String, Object>>> follower) {
-    super(location.toString(), follower.map(LiveConfig::get).orElse(Map.of()));
+  private ImportedLayers(ImportLocation location, ConfigOptions options) {
     this.location = location;
-    this.client = client;
-    this.follower = follower;
+    this.folderProblem = location.makeCacheFolder();
+    this.client = location.settings().newClient(location.tls());
+    this.follower = location.isEnabled() ? startFollower(options) : Optional.empty();
+    this.first = follower.map(LiveConfig::get).orElse(Map.of());
+    this.accepted = first;
   }
 
-  static List<ImportedLayers> in(ConfigurableEnvironment environment) {
-    return environment.getPropertySources().stream()
-        .filter(ImportedLayers.class::isInstance).map(ImportedLayers.class::cast).toList();
+  static ImportedLayers start(ImportLocation location) {
+    return new ImportedLayers(location, location.withCache(location.options()));
+  }
+
+  /**
+   * Reads an import that no application owns, such as one that a refresh has found for the first
+   * time. Nothing checks its values, so it doesn't write the cache.
+   */
+  static Map<String, Object> readOnce(ImportLocation location) {
+    if (!location.isEnabled()) {
+      return Map.of();
+    }
+    try (Fencekv client = location.settings().newClient(location.tls())) {
+      LiveConfig<Map<String, Object>> brief = client.config(location.options(), FlatProperties::of);
+      brief.ready(); // or rollouts would take its end for a crash
+      return brief.get();
+    } catch (FencekvException e) {
+      ImportedLayers cached = start(location);
+      cached.close();
+      return cached.first;
+    }
+  }
+
+  /** Is also the name of the property source. */
+  String name() {
+    return location.toString();
   }
 
   ImportLocation location() {
     return location;
   }
 
-  /** Returns nothing if an optional import was skipped. */
+  /** Returns nothing if the import was skipped. */
   Optional<LiveConfig<Map<String, Object>>> follower() {
     return follower;
+  }
+
+  Map<String, Object> first() {
+    return first;
+  }
+
+  /** The follower's own value also shows a change that the checks have yet to refuse. */
+  Map<String, Object> accepted() {
+    return accepted;
   }
 
   Optional<String> problem() {
@@ -43,7 +84,50 @@ final class ImportedLayers extends MapPropertySource {
     return follower.get().problem().map(Throwable::getMessage);
   }
 
+  /** Logging was still off when the follower said so. */
+  void logStart(Log log) {
+    folderProblem.ifPresent(log::warn);
+    problem().ifPresent(problem ->
+        log.warn(name() + (follower.isPresent() ? " comes from the cache: " : " was ") + problem));
+  }
+
+  /** All beans exist now, so this listener comes after their checks. */
+  void markReady(ConfigurableApplicationContext context) {
+    location.tls()
+        .ifPresent(tls -> context.getBeanProvider(SslBundles.class).ifAvailable(tls::follow));
+    var hidden = new HiddenProperties(name(), context.getEnvironment());
+    follower.ifPresent(live -> {
+      live.subscribe(next -> {
+        accepted = next;
+        hidden.warnOfChanges(next);
+      });
+      live.ready();
+    });
+  }
+
   void close() {
     client.close();
+  }
+
+  private Optional<LiveConfig<Map<String, Object>>> startFollower(ConfigOptions options) {
+    try {
+      return Optional.of(client.config(options, FlatProperties::of));
+    } catch (FencekvException e) {
+      client.close();
+      if (location.mayBeMissing() && e instanceof UnavailableException) {
+        return Optional.empty();
+      }
+      throw new IllegalStateException(explain(e), e);
+    }
+  }
+
+  private String explain(FencekvException failure) {
+    String cache = Stream.concat(folderProblem.stream(),
+            Stream.of(failure.getSuppressed()).map(Throwable::getMessage))
+        .map(problem -> "\n" + problem).collect(Collectors.joining());
+    return "can't import " + location
+        + (cache.isEmpty() ? ", and fencekv.cache-dir has no copy: " : ": ")
+        + failure.getMessage() + cache + "\nIf a test needs no cluster, set fencekv.enabled=false "
+        + "in its properties. A profile's own file is read too late for that.";
   }
 }

@@ -26,7 +26,7 @@ public final class LiveProperties {
   LiveProperties(ConfigurableApplicationContext context) {
     this.context = context;
     this.binder = new PropertiesBinder(context);
-    for (ImportedLayers layers : ImportedLayers.in(context.getEnvironment())) {
+    for (ImportedLayers layers : ApplicationImports.of(context)) {
       layers.follower().ifPresent(follower -> follower.subscribe(next -> replace(layers, next)));
     }
   }
@@ -53,11 +53,11 @@ public final class LiveProperties {
   private void replace(ImportedLayers layers, Map<String, Object> properties) {
     lock.lock();
     try {
-      if (properties.equals(changed.getOrDefault(layers.getName(), layers.getSource()))) {
+      if (properties.equals(changed.getOrDefault(layers.name(), layers.first()))) {
         return;
       }
       var next = new HashMap<>(changed);
-      next.put(layers.getName(), properties);
+      next.put(layers.name(), properties);
       var bound = new HashMap<>(values);
       bound.replaceAll((type, old) -> binder.bind(type, next));
       checkNextStart(next);

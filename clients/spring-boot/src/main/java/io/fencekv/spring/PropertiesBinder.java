@@ -1,5 +1,6 @@
 package io.fencekv.spring;
 
+import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
@@ -33,6 +34,7 @@ import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.PropertySource;
 import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
 import org.springframework.util.function.SingletonSupplier;
 import org.springframework.validation.FieldError;
 import org.springframework.validation.Validator;
@@ -41,6 +43,8 @@ import org.springframework.validation.beanvalidation.OptionalValidatorFactoryBea
 
 /** Makes new objects by the rules that Boot has for {@code @ConfigurationProperties} beans. */
 final class PropertiesBinder {
+  private static final String JASYPT = "encryptablePropertySourceConverter";
+
   private final ConfigurableApplicationContext context;
   private final Supplier<Validator> constraints = SingletonSupplier.of(this::newValidator);
 
@@ -66,7 +70,8 @@ final class PropertiesBinder {
     List<PropertySource<?>> sources = new ArrayList<>();
     for (PropertySource<?> source : context.getEnvironment().getPropertySources()) {
       if (changed.containsKey(source.getName())) {
-        sources.add(new MapPropertySource(source.getName(), changed.get(source.getName())));
+        var next = new MapPropertySource(source.getName(), changed.get(source.getName()));
+        sources.add(withDecryption(next));
       } else if (!ConfigurationPropertySources.isAttachedConfigurationPropertySource(source)) {
         sources.add(source);
       }
@@ -77,6 +82,17 @@ final class PropertiesBinder {
     return new Binder(ConfigurationPropertySources.from(sources),
         new PropertySourcesPlaceholdersResolver(sources), converters,
         beans::copyRegisteredEditorsTo);
+  }
+
+  /** Jasypt has wrapped the source that this one replaces, so ENC(...) must work here, too. */
+  private PropertySource<?> withDecryption(PropertySource<?> source) {
+    if (!context.containsBean(JASYPT)) {
+      return source;
+    }
+    Object converter = context.getBean(JASYPT);
+    Method wrap =
+        ClassUtils.getMethod(converter.getClass(), "makeEncryptable", PropertySource.class);
+    return (PropertySource<?>) ReflectionUtils.invokeMethod(wrap, converter, source);
   }
 
   private BindHandler newHandler(Class<?> type, ConfigurationProperties annotation) {
