@@ -52,7 +52,7 @@ type configuration struct {
 	id   string // see valuesID
 
 	confirmed *client.Tree // the newest keys with the same environment that were reported as healthy; may be nil
-	unsaved   bool         // the command has worked with it, but only as a canary
+	unsaved   bool         // the command has worked with it, but the cache is yet to be written
 }
 
 // same reports whether a command would see no difference.
@@ -112,6 +112,9 @@ func (r *rollout) readFirst(ctx context.Context, c *cli.Caller) error {
 	}
 	switch {
 	case err == nil:
+		if r.newest.same(r.worked) { // no trial will save them, but the endpoints may have changed
+			r.worked.unsaved = true
+		}
 		return nil
 	case failed != nil:
 		return fmt.Errorf("%w; and there are no saved values: %w", err, failed)
