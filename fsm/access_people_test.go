@@ -112,6 +112,29 @@ func TestPersonLosesRights(t *testing.T) {
 	}
 }
 
+// If this fails, a person with a mapped subject keeps their last group, or gets a session without the claim.
+func TestSignInWithoutClaim(t *testing.T) {
+	w := withPeople(t)
+	w.by("", "", &fsm.Raise{Level: fsm.Level6})
+	op := withoutClaim(signIn(&company, "kim/2", "kim", wallStart+dayMs))
+	if level := fsm.LevelOf(op); level != fsm.Level6 {
+		t.Errorf("it has level %d", level)
+	}
+	w.is(w.by("", "", op), fsm.OutcomeRefused, fsm.Unauthenticated)
+	w.signIn("kim/1", "ops")
+	w.is(w.inSession("kim/1", "a", &fsm.Put{Key: "other"}), fsm.OutcomeApplied, fsm.Written)
+	before := w.s
+	w.is(w.by("", "", op), fsm.OutcomeRefused, fsm.Unauthenticated)
+	w.is(w.inSession("kim/1", "b", &fsm.Put{Key: "other"}), fsm.OutcomeRefused, fsm.Forbidden)
+	w.is(w.inSession("kim/2", "c", &fsm.Put{Key: "other"}), fsm.OutcomeRefused, fsm.Unauthenticated)
+	if w.s.AccessRevision() == before.AccessRevision() {
+		t.Error("nodes would not check open watches again")
+	}
+	if len(before.Person(idOf("kim")).Groups) == 0 {
+		t.Error("an earlier state has changed")
+	}
+}
+
 // If this fails, two people in one role can use each other's locks or use up each other's limits, or a new
 // session loses what the last one held.
 func TestPeopleShareOnlyGrants(t *testing.T) {

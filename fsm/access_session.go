@@ -13,12 +13,21 @@ type SignIn struct {
 	Person     Person     // see Issuer.NewPerson
 	Credential Credential // its principal is the person's ID
 	IssuerSum  [32]byte   // Issuer.Sum
+
+	// LacksGroups says that the provider has sent no claim for groups. It needs Level6. The sign-in is
+	// refused, and the person's sessions keep only the roles of their subject.
+	LacksGroups bool
 }
 
 // Kind returns KindSignIn.
 func (*SignIn) Kind() Kind { return KindSignIn }
 
-func (*SignIn) traits() traits { return byCluster(Level5) }
+func (op *SignIn) traits() traits {
+	if op.LacksGroups {
+		return byCluster(Level6)
+	}
+	return byCluster(Level5)
+}
 
 func (*SignIn) needs(_ *Request, to []Need) []Need { return to }
 
@@ -27,6 +36,9 @@ func (op *SignIn) validate() error {
 	if requestIDProblem(c.ID) != "" || c.ID == SocketCredential || c.Principal != op.Person.ID || c.Join != "" || c.Expires <= 0 {
 		return invalid("session", "needs an ID, its person and an end")
 	}
+	if op.LacksGroups && len(op.Person.Groups) > 0 {
+		return invalid("groups", "must be empty if their claim is missing")
+	}
 	return validatePerson(&op.Person)
 }
 
@@ -34,10 +46,19 @@ func (op *SignIn) encode(e *codec.Encoder) {
 	EncodePerson(e, &op.Person)
 	EncodeCredential(e, &op.Credential)
 	e.Sum(op.IssuerSum)
+	if op.LacksGroups { // the bytes of Level5 must stay as they are
+		e.Bool(true)
+	}
 }
 
 func (op *SignIn) decode(d *codec.Decoder) {
 	*op = SignIn{Person: DecodePerson(d), Credential: DecodeCredential(d), IssuerSum: d.Sum()}
+	if d.More() {
+		op.LacksGroups = d.Bool()
+		if !op.LacksGroups {
+			d.Fail(codec.ErrCanonical)
+		}
+	}
 }
 
 func (op *SignIn) fingerprint(e *codec.Encoder) { op.encode(e) }
@@ -64,6 +85,10 @@ func (op *SignIn) apply(b *Batch) Decision {
 		}
 		return *b.refuse(Unauthenticated)
 	}
+	if op.LacksGroups {
+		b.dropGroups(known)
+		return *b.refuse(Unauthenticated)
+	}
 	// As for workloads, nobody pushes out another's login, and a full table still takes a person's first.
 	switch sessions := b.s.sessionsOf(&p); {
 	case len(sessions) == 0 && b.s.people.Len() >= MaxPeople:
@@ -79,6 +104,18 @@ func (op *SignIn) apply(b *Batch) Decision {
 	b.s.putLogin(session)
 	b.s.people.Set(p.ID, rights)
 	return b.applied(Recorded)
+}
+
+// dropGroups takes all groups from a person whose subject has a role. known is nil if they have no session.
+func (d *draft) dropGroups(known *Person) {
+	if known == nil || len(known.Groups) == 0 {
+		return
+	}
+	p := *known
+	p.Groups = nil
+	d.s.unshareLogins()
+	d.s.people.Set(p.ID, d.s.roleIndex.deriveRights(&p))
+	d.reviseSessions()
 }
 
 // reviseSessions removes the logins that end early. It takes a revision, so that nodes check the rights of

@@ -41,6 +41,7 @@ const (
 	Level5 = 5
 
 	// Level6 keeps a request from running again within the window that it was promised (request_promise.go).
+	// A sign-in without the claim for groups takes them from the person's sessions (SignIn.LacksGroups).
 	Level6 = 6
 )
 

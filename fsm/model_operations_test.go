@@ -194,7 +194,7 @@ func defineAccess() {
 		byCluster: true, refusesStrangers: true, forwarding: fsm.Forwarded, rule: unlessRefused((*model).logIn),
 	})
 	define(facts[*fsm.SignIn]{
-		samples:   []*fsm.SignIn{signIn(&company, "s", "lee", 1, "db", "ops")},
+		samples:   []*fsm.SignIn{signIn(&company, "s", "lee", 1, "db", "ops"), withoutClaim(signIn(&company, "s", "kim", 1))},
 		draws:     []draw{drawSignIn, drawSignIn},
 		byCluster: true, refusesStrangers: true, forwarding: fsm.Forwarded, rule: unlessRefused((*model).signIn),
 	})

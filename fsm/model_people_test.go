@@ -23,14 +23,23 @@ func signIn(i *fsm.Issuer, session, subject string, expiresMs int64, groups ...s
 	return &fsm.SignIn{Person: p, Credential: fsm.Credential{ID: session, Principal: p.ID, Expires: expiresMs}, IssuerSum: i.Sum()}
 }
 
+func withoutClaim(op *fsm.SignIn) *fsm.SignIn {
+	op.Person.Groups, op.LacksGroups = nil, true
+	return op
+}
+
 // drawSignIn lets two people sign in with some groups, usually after the issuer was set.
-func drawSignIn(a *author, _ *fsm.State, id string, c *choices) []fsm.Op {
+func drawSignIn(a *author, s *fsm.State, id string, c *choices) []fsm.Op {
 	lasting := company
 	lasting.MaxTTLMs = pick(c, int64(0), dayMs, dayMs)
 	ops := []fsm.Op{&fsm.ChangeAccess{Principals: everybody[1:], Issuers: []fsm.Issuer{lasting}}}
 	for _, subject := range []string{"kim", "lee"} {
 		groups := slices.DeleteFunc([]string{"ops", "db", "dev", "unmapped"}, func(string) bool { return c.of(3) == 0 })
-		ops = append(ops, signIn(&company, fmt.Sprint(id, subject), subject, wallStart+a.clock+pick(c, int64(9_000), 2*dayMs, 2*dayMs), groups...))
+		op := signIn(&company, fmt.Sprint(id, subject), subject, wallStart+a.clock+pick(c, int64(9_000), 2*dayMs, 2*dayMs), groups...)
+		if s.Level() >= fsm.Level6 && !slices.Contains(groups, "unmapped") {
+			op = withoutClaim(op)
+		}
+		ops = append(ops, op)
 	}
 	return ops[c.of(4)/3:]
 }
@@ -113,6 +122,13 @@ func (m *model) signIn(op *fsm.SignIn) *fsm.Decision {
 	}
 	if m.rolesOf(&p) == nil {
 		m.endLogins(func(l *fsm.Login) bool { return l.Principal == p.ID })
+		return new(m.refuse(fsm.Unauthenticated))
+	}
+	if op.LacksGroups {
+		if known != nil {
+			p.Name = known.Name
+			m.people[p.ID] = &p
+		}
 		return new(m.refuse(fsm.Unauthenticated))
 	}
 	l := &fsm.Login{Credential: op.Credential, Issuer: p.Issuer, Subject: p.Subject}

@@ -108,11 +108,15 @@ var (
 		"sign-on", "people can't sign in",
 		"Check the provider, the network to it, and this node's --client-secrets-file.", hclog.Warn, time.Hour,
 	}
+	NameClaim = Kind{
+		"name-claim", "the claim for names is ignored, so `access revoke` may not find people by it",
+		"Let the provider send the claim, or choose another --name-claim. An email counts only if it is verified.", hclog.Warn, time.Hour,
+	}
 )
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn}
+	return []Kind{Connections, Handshakes, Throttled, Member, Formation, Stray, OtherCluster, LoopbackName, Snapshot, Backup, Unrestored, FreeSpace, DiskFull, CatchUp, Expiry, Certificate, AuditLog, AuditGap, Profiles, Logins, Issuer, SignOn, NameClaim}
 }
 
 // IsSplit reports whether the named kind means that there are two clusters in the place of one.

@@ -20,13 +20,13 @@ func imports() map[string][]string {
 		"cmd": {
 			"fsm", "snapshot", "cluster", "httpapi/wire", "client", "internal/state/packing",
 			"internal/ops/authority", "internal/state/backupdir", "internal/state/backupfile", "internal/certs", "internal/sys/durable", "internal/ops/load", "internal/ops/local", "internal/sys/memory",
-			"internal/text/accessjson", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
+			"internal/text/accessjson", "internal/state/accessinput", "internal/cacheorigin", "internal/calltrace", "internal/sys/datadir", "internal/sys/keyfile", "internal/sys/envproxy", "internal/state/format1", "cmd/fencekv/internal/migrate",
 			"internal/ops/doctor", "internal/text/document", "internal/server", "internal/ops/survey", "internal/text/textfile", "internal/trouble", "internal/text/yamlfile", "internal/sys/platform",
 			"internal/state/history", "internal/state/jobs", "internal/sqlguard/mysqlguard", "internal/sqlguard/pgcheck", "internal/sqlguard/pgguard", "internal/text/redact", "internal/text/shell", "internal/state/rollouts", "internal/state/storeid", "internal/compat", "internal/version",
 		},
 		"cmd/fencekv/internal/migrate": {"cluster", "cluster/storage", "fsm", "snapshot", "internal/sys/datadir", "internal/sys/durable", "internal/state/epoch", "internal/state/format1", "internal/ops/local", "internal/sys/randomid", "internal/sys/platform"},
 
-		"httpapi":            {"internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/briefid", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
+		"httpapi":            {"internal/sys/worker", "cluster", "console", "fsm", "schema", "terraform", "httpapi/wire", "internal/text/accessjson", "internal/state/accessinput", "internal/state/briefid", "internal/compat", "internal/text/document", "internal/sys/envproxy", "internal/state/history", "internal/state/jobs", "internal/sys/randomid", "internal/sys/memory", "internal/state/rollouts", "internal/state/storeid", "internal/trouble", "internal/text/shell"},
 		"terraform":          {"fsm", "schema", "httpapi/wire", "internal/sys/randomid", "internal/text/shell"},
 		"console":            {"clients/javascript"},
 		"clients/javascript": {},
@@ -42,6 +42,7 @@ func imports() map[string][]string {
 		"client/clienttest":            {"client", "cluster", "internal/lossy", "internal/server"},
 		"examples":                     {"client", "httpapi/wire"},
 		"internal/text/accessjson":     {},
+		"internal/state/accessinput":   {"fsm", "httpapi/wire"},
 		"internal/ops/authority":       {"fsm", "internal/certs", "internal/sys/durable"},
 		"internal/state/backupdir":     {"internal/sys/durable", "snapshot", "internal/state/backupfile", "internal/sys/keyfile"},
 		"internal/state/backupfile":    {"internal/sys/keyfile"},

@@ -35,11 +35,15 @@ func newOffice(t *testing.T, flags ...string) *office {
 }
 
 func (o *office) signIn(user, name string, groups ...string) wire.LoggedIn {
-	o.provider.SetUser(user, provider.Claims{"email": name, "groups": groups})
+	return harness.Decode[wire.LoggedIn](o.t, o.node.Send(o.t, "POST", wire.RouteSignOnFinish, nil, o.begin(user, provider.Claims{"email": name, "groups": groups})))
+}
+
+// begin returns the request that finishes a sign-in.
+func (o *office) begin(user string, claims provider.Claims) wire.SignOnFinish {
+	o.provider.SetUser(user, claims)
 	request := wire.SignOnBegin{Issuer: "corp", ReturnURL: "https://kv.example.com/ui/"}
 	begun := harness.Decode[wire.SignOnBegun](o.t, o.node.Send(o.t, "POST", wire.RouteSignOnBegin, nil, request))
-	finish := wire.SignOnFinish{SignOnBegin: request, Verifier: begun.Verifier, Response: o.provider.SignIn(o.t, begun.URL, user).Encode()}
-	return harness.Decode[wire.LoggedIn](o.t, o.node.Send(o.t, "POST", wire.RouteSignOnFinish, nil, finish))
+	return wire.SignOnFinish{SignOnBegin: request, Verifier: begun.Verifier, Response: o.provider.SignIn(o.t, begun.URL, user).Encode()}
 }
 
 // run checks the exit code of a command, and that its output matches want.
@@ -107,6 +111,33 @@ func TestPeoplePage(t *testing.T) {
 	o.run(admin, "access issuer map corp id-lee owner", "", 0, "")
 	o.run(lee.Secret, "access apply - --prune --yes", "principals: [{name: new}]", 0, `developer: state = "revoked"`)
 	o.run(lee.Secret, "access can lee@example.com access", "", 0, "as owner, by their subject")
+}
+
+// If this fails, somebody keeps access that an administrator has ended, here or at the provider.
+func TestAccessEnds(t *testing.T) {
+	o := newOffice(t)
+	admin := o.node.Secret
+	mixed, upper := o.signIn("a", "Kim@Example.com", "on-call"), o.signIn("b", "KIM@example.com", "on-call")
+	o.run(admin, "access revoke kim@example.com", "", 1, `2 people are called(?s:.*)`+mixed.Person.ID)
+	o.run(admin, "access revoke KIM@example.com", "", 0, "of KIM@example.com have ended")
+	o.run(upper.Secret, "put app/prod/pool 1", "", 2, "unauthenticated")
+	o.run(mixed.Secret, "access can kim@example.com write app/prod/pool", "", 0, "yes")
+	o.run(admin, "access revoke kim@example.com", "", 0, "of Kim@Example.com have ended")
+	o.run(mixed.Secret, "put app/prod/pool 1", "", 2, "unauthenticated")
+	o.run(admin, "access revoke kim@example.com", "", 3, `No session has ended(?s:.*)access ls --people`)
+
+	o.run(admin, "access issuer map corp id-lee developer", "", 0, "")
+	lee := o.signIn("lee", "lee@example.com", "on-call")
+	o.run(lee.Secret, "put app/prod/pool 2", "", 0, "")
+	if response := o.node.Send(t, "POST", wire.RouteSignOnFinish, nil, o.begin("lee", provider.Claims{})); response.Status != http.StatusUnauthorized {
+		t.Errorf("a sign-in without the claim for groups has status %d", response.Status)
+	}
+	o.run(lee.Secret, "put app/prod/pool 3", "", 2, "forbidden")
+	o.run(lee.Secret, "get app/prod/pool", "", 0, "2")
+
+	o.run(admin, "access issuer set corp "+o.provider.URL+" --audience fencekv --name-claim upn", "", 0, "")
+	o.signIn("lee", "lee@example.com", "on-call")
+	o.run(admin, "status -o json", "", 0, `"name-claim".*corp: upn`)
 }
 
 // If this fails, a query of docs/operate/logs.md hides a person behind their role, or behind a name that they chose.

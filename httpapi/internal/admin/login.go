@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -91,18 +90,4 @@ func issuerOf(i *fsm.Issuer) wire.Issuer {
 		issuer.Groups = append(issuer.Groups, wire.GroupMapping(m))
 	}
 	return issuer
-}
-
-func parseIssuer(i *wire.Issuer) (fsm.Issuer, error) {
-	issuer := fsm.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, CA: i.CA, Keys: i.Keys, MaxTTLMs: i.MaxTTLMs}
-	for _, m := range i.Mappings {
-		issuer.Mappings = append(issuer.Mappings, fsm.Mapping(m))
-	}
-	slices.SortFunc(issuer.Mappings, func(a, b fsm.Mapping) int { return strings.Compare(a.Subject, b.Subject) })
-	issuer.SignOn = (*fsm.SignOn)(i.SignOn)
-	for _, m := range i.Groups {
-		issuer.Groups = append(issuer.Groups, fsm.GroupMapping(m))
-	}
-	slices.SortFunc(issuer.Groups, fsm.GroupMapping.Compare)
-	return issuer, login.CheckIssuer(&issuer)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/problem"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/accessinput"
 )
 
 func signedInOf(state *fsm.State, p *fsm.Person) wire.SignedIn {
@@ -27,8 +28,7 @@ func addPerson(caller *wire.Caller, state *fsm.State, p *fsm.Person) {
 	}
 }
 
-// checkKeepsSignOn refuses to turn an issuer for people into one for workloads. Clients before 0.6.0 would do
-// that by accident, because they write an issuer back without the fields that they don't know.
+// checkKeepsSignOn compares the issuers of change with the present ones.
 func (h *Principals) checkKeepsSignOn(ctx context.Context, change *fsm.ChangeAccess) error {
 	if len(change.Issuers) == 0 {
 		return nil
@@ -39,8 +39,9 @@ func (h *Principals) checkKeepsSignOn(ctx context.Context, change *fsm.ChangeAcc
 	}
 	for _, next := range change.Issuers {
 		old := state.Issuer(next.Name)
-		if old != nil && old.SignOn != nil && next.SignOn == nil && !slices.Contains(change.RemoveIssuers, next.Name) {
-			return problem.Invalid("signOn", "is missing, but %s is an issuer for people. Send it with fencekv 0.6.0 or later, or remove the issuer first", old.Name)
+		wasForPeople := old != nil && old.SignOn != nil && !slices.Contains(change.RemoveIssuers, next.Name)
+		if invalid := accessinput.CheckKeepsSignOn(&next, wasForPeople); invalid != nil {
+			return problem.Invalid(invalid.Field, "%s", invalid.Problem)
 		}
 	}
 	return nil

@@ -2,7 +2,7 @@ package admin
 
 import (
 	"net/http"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
@@ -15,6 +15,7 @@ import (
 	"github.com/fencekv/fencekv/httpapi/internal/store"
 	"github.com/fencekv/fencekv/httpapi/internal/view"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/internal/text/accessjson"
 )
 
@@ -82,14 +83,14 @@ func (h *Principals) ChangeAccess(w http.ResponseWriter, c *call.Call) error {
 		change.Control = map[bool]fsm.Switch{true: fsm.SwitchOn, false: fsm.SwitchOff}[*body.AccessControl]
 	}
 	for _, p := range body.Principals {
-		principal, err := parsePrincipal(&p)
-		if err != nil {
-			return err
+		principal := accessinput.ParsePrincipal(&p)
+		if slices.ContainsFunc(principal.Grants, func(g fsm.Grant) bool { return g.Rights == 0 }) {
+			return problem.Invalid("rights", "of %s must be some of read, write, lock, admin, rollout, backup, restore, members, access, metrics and audit", problem.Truncate(p.Name))
 		}
 		change.Principals = append(change.Principals, principal)
 	}
 	for _, one := range body.Credentials {
-		credential := fsm.Credential{ID: one.ID, Principal: one.Principal, Expires: milliseconds(one.Expires), Join: one.Join}
+		credential := fsm.Credential{ID: one.ID, Principal: one.Principal, Expires: accessinput.Milliseconds(one.Expires), Join: one.Join}
 		if copy(credential.Sum[:], one.Sum) != len(credential.Sum) || len(one.Sum) != len(credential.Sum) {
 			return problem.Invalid("sum", "must be the 32 bytes of a SHA-256 in base64")
 		}
@@ -97,7 +98,7 @@ func (h *Principals) ChangeAccess(w http.ResponseWriter, c *call.Call) error {
 	}
 	change.RemoveIssuers = body.RemoveIssuers
 	for _, one := range body.Issuers {
-		issuer, err := parseIssuer(&one)
+		issuer, err := accessinput.ParseIssuer(&one)
 		if err != nil {
 			return err
 		}
@@ -164,27 +165,4 @@ func principalOf(p *fsm.Principal) wire.Principal {
 		Name: p.Name, Grants: grants, Subjects: p.Subjects, Disabled: p.Disabled,
 		Since: expiry.TimeOf(p.Since), Limits: wire.PrincipalLimits(p.Limits),
 	}
-}
-
-func parsePrincipal(p *wire.Principal) (fsm.Principal, error) {
-	principal := fsm.Principal{
-		Name: p.Name, Subjects: p.Subjects, Disabled: p.Disabled,
-		Since: milliseconds(p.Since), Limits: fsm.PrincipalLimits(p.Limits),
-	}
-	for _, g := range p.Grants {
-		rights := fsm.ParseRight(strings.Join(g.Rights, ","))
-		if rights == 0 {
-			return principal, problem.Invalid("rights", "of %s must be some of read, write, lock, admin, rollout, backup, restore, members, access, metrics and audit", problem.Truncate(p.Name))
-		}
-		principal.Grants = append(principal.Grants, fsm.Grant{Prefix: g.Prefix, Rights: rights})
-	}
-	return principal, nil
-}
-
-// milliseconds is the inverse of expiry.TimeOf.
-func milliseconds(t time.Time) int64 {
-	if t.IsZero() {
-		return 0
-	}
-	return t.UnixMilli()
 }

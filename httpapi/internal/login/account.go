@@ -2,6 +2,7 @@ package login
 
 import (
 	"cmp"
+	"maps"
 	"strings"
 	"sync"
 	"unicode"
@@ -15,20 +16,17 @@ type account struct {
 	name        string
 	groups      []string
 	lacksGroups bool // the issuer maps groups, but their claim is missing
+	isMisnamed  bool // the issuer has a claim for names, but name is from another
 }
 
 // claims are those of an ID token or of user info, by their exact names.
 type claims map[string]any
 
-// readAccount calls userInfo only if the token lacks the name, or groups that it needs.
+// readAccount calls userInfo only if the token lacks the name, a verified address, or groups that it needs.
 func readAccount(i *fsm.Issuer, subject string, all claims, userInfo func() (claims, error)) (*account, error) {
 	userInfo = sync.OnceValues(userInfo)
-	name := all.personName(i.SignOn.NameClaim)
-	if chosen := i.SignOn.NameClaim; name == "" || chosen != "" && all[chosen] == nil {
-		more, _ := userInfo() // no right depends on the name
-		name = cmp.Or(more.personName(chosen), name)
-	}
-	a := &account{subject: subject, name: cmp.Or(name, cleanName(subject))}
+	name, isChosen := readName(i.SignOn.NameClaim, all, userInfo)
+	a := &account{subject: subject, name: cmp.Or(name, cleanName(subject)), isMisnamed: !isChosen && i.SignOn.NameClaim != ""}
 	if len(i.Groups) == 0 {
 		return a, nil
 	}
@@ -91,15 +89,42 @@ func (c claims) isCutOff(claim string) bool {
 
 func (c claims) isTrue(name string) bool { return c[name] == true || c[name] == "true" }
 
-// personName returns the chosen claim, or the best of the usual ones. People can often edit their own
+// readName returns the chosen claim, or the best of the usual ones. People can often edit their own
 // profile, so none of the usual ones may look like an email address unless it is verified.
-func (c claims) personName(chosen string) string {
-	if name := cleanName(c.text(chosen)); name != "" && chosen != "" && chosen != "email" {
-		return name
+func readName(chosen string, token claims, userInfo func() (claims, error)) (name string, isChosen bool) {
+	if name := token.chosenName(chosen); name != "" {
+		return name, true
 	}
-	if email := cleanName(c.text("email")); email != "" && c.isTrue("email_verified") {
-		return email
+	if name := token.plainName(); name != "" && chosen == "" && token["email"] == nil {
+		return name, false
 	}
+	more, _ := userInfo() // no right depends on the name
+	if more["email"] == nil && token["email_verified"] == nil && more.isTrue("email_verified") {
+		more = maps.Clone(more)
+		more["email"] = token["email"] // there is no other address that it could be about
+	}
+	if name := more.chosenName(chosen); name != "" {
+		return name, true
+	}
+	return cmp.Or(token.verifiedEmail(), more.verifiedEmail(), token.plainName(), more.plainName()), false
+}
+
+func (c claims) chosenName(chosen string) string {
+	if chosen == "" || chosen == "email" {
+		return c.verifiedEmail()
+	}
+	return cleanName(c.text(chosen))
+}
+
+func (c claims) verifiedEmail() string {
+	if !c.isTrue("email_verified") {
+		return ""
+	}
+	return cleanName(c.text("email"))
+}
+
+// plainName returns a name from the profile that can't be taken for an address.
+func (c claims) plainName() string {
 	for _, claim := range []string{"preferred_username", "name"} {
 		if name := cleanName(c.text(claim)); name != "" && !strings.Contains(name, "@") {
 			return name

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,7 +13,7 @@ import (
 	"time"
 
 	"github.com/fencekv/fencekv/fsm"
-	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/internal/sys/envproxy"
 )
 
@@ -24,14 +23,6 @@ const (
 	maxDocument  = 256 << 10       // bytes
 	maxRedirects = 3
 )
-
-func parseIssuerURL(text string) (*url.URL, error) {
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || !wire.IsPrivate(u) || u.Host == "" || u.User != nil || strings.ContainsAny(text, "?#") {
-		return nil, errors.New("must be an https:// URL without a user or a query, unless you give its keys")
-	}
-	return u, nil
-}
 
 // TryFetch returns why this node can't fetch the keys of an issuer, or nil. It stores nothing, and a
 // failure delays no login.
@@ -63,11 +54,11 @@ type signOnEndpoints struct {
 
 // discover fetches and checks a discovery document. Package oidc would read one of any size.
 func discover(ctx context.Context, i *fsm.Issuer) (*discovery, error) {
-	issuer, err := parseIssuerURL(i.URL)
+	issuer, err := accessinput.ParseIssuerURL(i.URL)
 	if err != nil {
 		return nil, fmt.Errorf("the URL %w", err)
 	}
-	roots, err := parseCA(i.CA)
+	roots, err := accessinput.ParseCA(i.CA)
 	if err != nil {
 		return nil, fmt.Errorf("the CA %w", err)
 	}
@@ -110,11 +101,11 @@ func fetchKeys(ctx context.Context, i *fsm.Issuer) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	keys, err := parseKeys(string(text))
+	keys, err := accessinput.ParseKeys(string(text))
 	if err != nil {
 		return "", fmt.Errorf("the keys %w", err)
 	}
-	return formatKeys(keys)
+	return accessinput.FormatKeys(keys)
 }
 
 func checkRedirect(next *http.Request, via []*http.Request) error {

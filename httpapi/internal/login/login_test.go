@@ -26,6 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/internal/trouble"
 	"github.com/fencekv/fencekv/test/kit/issuer"
 )
@@ -198,7 +199,7 @@ func TestGivenKeys(t *testing.T) {
 		"https://":    {URL: "http://issuer.invalid"},
 		"in PEM":      {URL: "https://issuer.invalid", CA: "text"},
 	} {
-		if err := CheckIssuer(&i); err == nil || !strings.Contains(err.Error(), want) {
+		if err := accessinput.CheckIssuer(&i); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

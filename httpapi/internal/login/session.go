@@ -25,11 +25,13 @@ type PersonError struct {
 
 func (e *PersonError) Unwrap() error { return e.error }
 
-func (s *SignOn) beginSession(ctx context.Context, i *fsm.Issuer, a *account) (_ *Session, err error) {
+func (s *SignOn) beginSession(ctx context.Context, f *flow, a *account) (_ *Session, err error) {
+	i := f.issuer
 	person := i.NewPerson(a.subject, a.name, a.groups)
 	secret := wire.NewSecret()
 	credential := fsm.Credential{ID: secret.ID, Principal: person.ID, Sum: secret.Sum, Expires: s.logins.now().UnixMilli() + i.SessionMs()}
-	command := fsm.NewCommand(fsm.Request{}, &fsm.SignIn{Person: person, Credential: credential, IssuerSum: i.Sum()})
+	op := &fsm.SignIn{Person: person, Credential: credential, IssuerSum: i.Sum(), LacksGroups: a.lacksGroups && f.level >= fsm.Level6}
+	command := fsm.NewCommand(fsm.Request{}, op)
 	if err := fsm.Validate(command); err != nil {
 		return nil, refusef("the account of %q can't be used: %v", a.name, err)
 	}
@@ -41,7 +43,7 @@ func (s *SignOn) beginSession(ctx context.Context, i *fsm.Issuer, a *account) (_
 		}
 	}()
 	hasRole := len(roles) > 0
-	if hasRole && a.lacksGroups { // they would silently get only the role of their subject
+	if hasRole && a.lacksGroups && !op.LacksGroups { // below Level6, they would silently get only the role of their subject
 		return nil, a.explainNoRole(i)
 	}
 	// The store must hear of a person who has left their last group, so that their sessions end.
@@ -57,7 +59,7 @@ func (s *SignOn) beginSession(ctx context.Context, i *fsm.Issuer, a *account) (_
 		return &Session{fsm.Login{Credential: credential, Issuer: i.Name, Subject: a.subject}, &person, roles, secret.Text}, nil
 	case d.Code == fsm.LimitExceeded:
 		return nil, refusef("the store has reached its limit of %s. Ask an administrator to end some sessions", d.Limit)
-	case !hasRole:
+	case !hasRole || a.lacksGroups:
 		return nil, a.explainNoRole(i)
 	}
 	return nil, refusef("the settings of %s have changed meanwhile (%s). Sign in again", i.Name, d.Code)

@@ -78,9 +78,12 @@ func (s *SignOn) Finish(ctx context.Context, request *wire.SignOnFinish) (sessio
 	}
 	account, err := s.accountFor(ctx, f, code)
 	if err == nil {
-		session, err = s.beginSession(ctx, f.issuer, account)
+		session, err = s.beginSession(ctx, f, account)
 	}
 	s.report(f.issuer, err)
+	if err == nil {
+		s.reportName(f.issuer, account)
+	}
 	return session, err
 }
 
@@ -105,7 +108,7 @@ func (s *SignOn) flowOf(ctx context.Context, request wire.SignOnBegin, verifier 
 		s.report(i, err)
 		return nil, err
 	}
-	return &flow{request: request, verifier: verifier, issuer: i, endpoints: endpoints}, nil
+	return &flow{request: request, verifier: verifier, issuer: i, endpoints: endpoints, level: state.Level()}, nil
 }
 
 // accountFor returns what the provider says about the person who got code.
@@ -157,12 +160,22 @@ func (s *SignOn) report(i *fsm.Issuer, err error) {
 	}
 }
 
+// reportName tells the operator if the latest session at i did not get its name from the chosen claim.
+func (s *SignOn) reportName(i *fsm.Issuer, a *account) {
+	if a.isMisnamed {
+		s.logins.troubles.Report(s.logins.log, trouble.NameClaim, i.Name, "issuer", i.Name, "claim", i.SignOn.NameClaim)
+	} else {
+		s.logins.troubles.End(trouble.NameClaim, i.Name)
+	}
+}
+
 // flow is one sign-in.
 type flow struct {
 	request   wire.SignOnBegin
 	verifier  string
 	issuer    *fsm.Issuer
 	endpoints *discovery
+	level     uint64 // of the store
 }
 
 func (f *flow) config() *oauth2.Config {
@@ -211,28 +224,3 @@ func describeError(code, description string) string {
 }
 
 func refusef(format string, args ...any) Refusal { return Refusal(fmt.Sprintf(format, args...)) }
-
-// checkSignOn returns the field of an issuer with which nobody could sign in, and why.
-func checkSignOn(i *fsm.Issuer) (field string, err error) {
-	if i.SignOn == nil {
-		return "", nil
-	}
-	if i.Keys != "" {
-		return "keys", errors.New("can't be given, because nodes must reach the provider for each sign-in anyway")
-	}
-	for _, address := range i.SignOn.ReturnURLs {
-		if !isConsoleURL(address) {
-			return "returnUrls", fmt.Errorf("must be addresses of the console as a browser shows them, such as https://kv.example/ui/, not %.200q. Only loopback may use http://", address)
-		}
-	}
-	return "", nil
-}
-
-func isConsoleURL(address string) bool {
-	u, err := parseIssuerURL(address)
-	if err != nil {
-		return false
-	}
-	usualPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
-	return address == u.Scheme+"://"+strings.TrimSuffix(strings.ToLower(u.Host), usualPort)+"/ui/"
-}

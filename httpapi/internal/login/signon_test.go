@@ -10,6 +10,7 @@ import (
 
 	"github.com/fencekv/fencekv/fsm"
 	"github.com/fencekv/fencekv/httpapi/wire"
+	"github.com/fencekv/fencekv/internal/state/accessinput"
 	"github.com/fencekv/fencekv/test/kit/provider"
 )
 
@@ -78,6 +79,11 @@ func TestSignOnClaims(t *testing.T) {
 		{claims{"sub": "boss", "userinfo": claims{"sub": "boss"}}, `sent no claim "groups"`},
 		{claims{"groups": "web", "email_verified": "true"}, "<kim@example.com has"},
 		{claims{"groups": "web", "email_verified": false, "preferred_username": "ceo@example.com"}, "<id-kim has"},
+		{claims{"groups": "web", "email_verified": nil, "name": "Kim"}, "<Kim has"},
+		{claims{"groups": "web", "email_verified": nil, "name": "Kim", "userinfo": claims{"email_verified": true}}, "<kim@example.com has"},
+		{claims{"groups": "web", "email_verified": false, "name": "Kim", "userinfo": claims{"email_verified": true}}, "<Kim has"},
+		{claims{"groups": "web", "email_verified": nil, "name": "Kim", "userinfo": claims{"email": "k@example.com", "email_verified": true}}, "<k@example.com has"},
+		{claims{"groups": "web", "email_verified": nil, "name": "Kim", "userinfo": claims{"email": "k@example.com"}}, "<Kim has"},
 		{claims{"groups": "web", "email": nil, "name": "Kim\n\x1b\u202eLee"}, "<Kim Lee has"},
 		{claims{"groups": "web", "email": strings.Repeat("€", 100)}, "<" + strings.Repeat("€", 85) + " has"},
 		{claims{"groups": "web", "aud": "wiki"}, `not for the audience "fencekv"`},
@@ -180,7 +186,7 @@ func TestReturnURLs(t *testing.T) {
 		"http://kv.test/ui/": false, "https://kv.test/ui": false, "https://kv.test:443/ui/": false, "https://KV.test/ui/": false,
 		"https://kv.test/ui/#/keys": false, "https://a@kv.test/ui/": false, "/ui/": false,
 	} {
-		if err := CheckIssuer(&fsm.Issuer{URL: "https://id.test", SignOn: &fsm.SignOn{ReturnURLs: []string{address}}}); (err == nil) != valid {
+		if err := accessinput.CheckIssuer(&fsm.Issuer{URL: "https://id.test", SignOn: &fsm.SignOn{ReturnURLs: []string{address}}}); (err == nil) != valid {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/fencekv/fencekv/fsm"
+	"github.com/fencekv/fencekv/internal/state/accessinput"
 )
 
 const (
@@ -98,7 +99,7 @@ func (t *token) identify(ctx context.Context, rules *fsm.Access, now time.Time) 
 
 // verify checks the signature, the issuer, the audience and the time.
 func (t *token) verify(ctx context.Context, i *fsm.Issuer, now time.Time) (*identity, error) {
-	public, err := parseKeys(cmp.Or(i.Keys, i.Fetched))
+	public, err := accessinput.ParseKeys(cmp.Or(i.Keys, i.Fetched))
 	if err != nil {
 		return nil, ErrNoKeys
 	}

@@ -287,7 +287,7 @@ func (a *accessApp) findCaller(ctx context.Context, c *cli.Caller, name string) 
 		return now.describe(name)
 	}
 	me, failed := cli.Call(ctx, c, c.Whoami)
-	if failed != nil || me.Name != name && (name == "" || me.Person.Name != name) {
+	if failed != nil || me.Name != name && (name == "" || !strings.EqualFold(me.Person.Name, name)) {
 		return nil, err
 	}
 	return me, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fencekv/fencekv/client"
 	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/plans"
@@ -86,6 +87,7 @@ and neither do disabled ones. The plan lists the secrets, also with --dry-run.`,
 			var untried []wire.Issuer
 			var secrets secretPlan
 			var warnings []string
+			var invalid error // only a dry run relies on it, because the nodes may be of another release
 			asks := prune && !dry && !a.Flags.Yes
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
 				change := planAccess(now, want, prune, me)
@@ -96,8 +98,12 @@ and neither do disabled ones. The plan lists the secrets, also with --dry-run.`,
 				}
 				secrets, warnings = planSecrets(now, want, issuers, secretsDir), now.endedLogins(change)
 				changes = slices.Concat(changes, tree.Compare(issuerTree(now.Issuers), issuerTree(issuers), true), secrets.changes())
-				if dry || len(changes) == 0 {
+				if len(changes) == 0 {
 					return nil, nil
+				}
+				invalid = file.check(now, change)
+				if dry {
+					return nil, cmp.Or(invalid, file.checkLimits(after(now.Principals, change), issuers))
 				}
 				if err := secrets.checkFiles(); err != nil {
 					return nil, err
@@ -113,6 +119,9 @@ and neither do disabled ones. The plan lists the secrets, also with --dry-run.`,
 				}
 				return change, nil
 			})
+			if invalid != nil && client.CodeOf(err) == wire.CodeInvalidRequest && a.Flags.Output != cli.AsJSON {
+				cli.Notef(a.App, "%s\n", term.Printable(invalid.Error()))
+			}
 			if err != nil {
 				return err
 			}
@@ -170,9 +179,13 @@ func (a *accessApp) explainGrants(principals []wire.Principal, changes []tree.Ch
 // grantKey names a grant in an accessTree.
 func grantKey(principal string, g wire.Grant) string { return principal + " " + shownPrefix(g.Prefix) }
 
-// showAccessPlan prints a line for each grant or setting that goes, and for each that comes.
 func showAccessPlan(a *cli.App, changes []tree.Change) error {
-	d := &term.DiffText{Screen: a.ScreenOf(a.Stdout)}
+	return plans.ShowChanges(a, "", changes, accessDiff(a.ScreenOf(a.Stdout), changes))
+}
+
+// accessDiff has a line for each grant or setting that goes, and for each that comes.
+func accessDiff(screen term.Screen, changes []tree.Change) *term.DiffText {
+	d := &term.DiffText{Screen: screen}
 	for _, c := range changes {
 		if c.Kind != tree.Add {
 			d.Line(term.Red, "- ", fmt.Sprintf("%s = %q", term.Printable(c.Key), c.Have.Data))
@@ -181,11 +194,11 @@ func showAccessPlan(a *cli.App, changes []tree.Change) error {
 			d.Line(term.Green, "+ ", fmt.Sprintf("%s = %q", term.Printable(c.Key), c.Want.Data))
 		}
 	}
-	return plans.ShowChanges(a, "", changes, d)
+	return d
 }
 
 // loadAccess reads principals and issuers from a file, or from standard input if path is -.
-func (a *accessApp) loadAccess(path string) (*wire.Access, error) {
+func (a *accessApp) loadAccess(path string) (*accessFile, error) {
 	path, text, err := textfile.ReadArg(path, a.Stdin, textfile.MaxSettings)
 	if err != nil {
 		return nil, err
@@ -225,7 +238,7 @@ func (a *accessApp) loadAccess(path string) (*wire.Access, error) {
 		p.Grants = grants
 		p.Since = p.Since.UTC().Truncate(time.Millisecond) // as the store keeps it
 	}
-	return &file.Access, checkIssuers(path, file.Issuers)
+	return &accessFile{file.Access, path, top}, checkIssuers(path, file.Issuers)
 }
 
 // planAccess returns the change that makes principals those of a file. The caller me stays, and so do

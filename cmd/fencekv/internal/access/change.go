@@ -196,8 +196,9 @@ but all of these stay void.
 The store keeps the name for that. With --forget it does not. Only use that if
 there are no certificates, because they would count again after a new grant.
 
-NAME may also be the name or ID of a person. All their sessions end. They can
-sign in again while the provider lets them.`,
+NAME may also be the name or ID of a person. Case counts only if several names
+match. All their sessions end. They can sign in again while the provider lets
+them.`,
 		Example:           "  fencekv access revoke bill",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -214,6 +215,7 @@ sign in again while the provider lets them.`,
 					if i := slices.IndexFunc(now.People, func(p wire.SignedIn) bool { return p.Name == id }); i >= 0 && !isPrincipal {
 						return nil, fmt.Errorf("%s is both a principal and a person\nPass --principal, or name the person by their ID: %s", id, now.People[i].ID)
 					}
+					a.noteNamesakes(now, id)
 					text = fmt.Sprintf("%s may do nothing any more. It has lost its grants (%d), secrets (%d), certificates and locks\n",
 						id, len(p.Grants), len(now.secretsOf(id)))
 					text += term.Mark(len(now.People) > 0, locksOfPeopleStay)
@@ -241,7 +243,8 @@ sign in again while the provider lets them.`,
 				}
 				i := slices.IndexFunc(now.Credentials, func(c wire.Credential) bool { return c.ID == id })
 				if i < 0 {
-					return nil, now.orSignedOut(fmt.Errorf("principal or secret %s: %w", term.Printable(id), cli.ErrNotFound))
+					advice := term.Mark(now.hasSignOn(), "\nNo session has ended. The provider may call the person something else")
+					return nil, now.orSignedOut(fmt.Errorf("principal or secret %s: %w%s", term.Printable(id), cli.ErrNotFound, advice))
 				}
 				change.RemoveCredentials = []string{id}
 				text = fmt.Sprintf("The secret %s is void. No node can join with it any more\n", id)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fencekv/fencekv/client"
+	"github.com/fencekv/fencekv/client/tree"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/cli"
 	"github.com/fencekv/fencekv/cmd/fencekv/internal/term"
 	"github.com/fencekv/fencekv/fsm"
@@ -48,7 +49,8 @@ func issuerSetCommand(a *accessApp) *cobra.Command {
 		Use:   "set ISSUER URL --audience TEXT",
 		Short: "Register an issuer of tokens, or replace its settings",
 		Long: `Register an issuer of tokens under the name ISSUER, or replace its settings.
-Its mappings stay, and so does --max-ttl unless you give it. If the URL or the
+Its mappings stay, and so does --max-ttl unless you give it. Repeat --ca and
+--keys, or they go. The command prints what goes and comes. If the URL or the
 audience changes, its logins end.
 
 URL must be exactly the claim iss of its tokens. Nodes fetch its keys from
@@ -57,7 +59,7 @@ tries that at once, and the command warns if it fails.
 
 With --return-url, the issuer is only for people. The audience is then the
 client's ID, and --max-ttl the length of a session, which is otherwise an hour.
-The settings for people stay unless you give them.`,
+The settings for people stay unless you give them. A list is replaced whole.`,
 		Example: `  fencekv access issuer set k8s https://kubernetes.default.svc.cluster.local \
     --audience fencekv --keys keys.json`,
 		Args:              cobra.ExactArgs(2),
@@ -78,9 +80,10 @@ The settings for people stay unless you give them.`,
 				return err
 			}
 			issuer := wire.Issuer{Name: args[0], URL: args[1], Audience: audience, CA: ca, Keys: keys}
+			var old wire.Issuer
 			var warnings []string
 			err = a.changeAccess(cmd.Context(), func(now *accessNow) (*wire.AccessChange, error) {
-				old, _ := now.issuer(issuer.Name)
+				old, _ = now.issuer(issuer.Name)
 				issuer.Mappings, issuer.MaxTTLMs = old.Mappings, old.MaxTTLMs
 				settings, err := signOn.over(cmd, old.SignOn)
 				if err != nil {
@@ -96,6 +99,12 @@ The settings for people stay unless you give them.`,
 			})
 			if err != nil {
 				return err
+			}
+			if old.Name != "" {
+				a.noteReplaced(old, issuer)
+			}
+			if signOn.NameClaim == "email" {
+				warnings = append(warnings, "The claim email names only people whose address the provider marks as verified. Entra ID does not")
 			}
 			cli.NoteLines(a.App, warnings)
 			a.tryFetch(cmd.Context(), issuer)
@@ -115,6 +124,24 @@ The settings for people stay unless you give them.`,
 	cmd.Flags().DurationVar(&maxTTL, "max-ttl", 0, "let access login --ttl outlast the token, up to this time")
 	signOn.define(cmd)
 	return cmd
+}
+
+// noteReplaced prints the settings of an issuer that have gone and come.
+func (a *accessApp) noteReplaced(old, next wire.Issuer) {
+	changes := tree.Compare(issuerTree([]wire.Issuer{old}), issuerTree([]wire.Issuer{next}), true)
+	fmt.Fprint(a.Stderr, accessDiff(a.ScreenOf(a.Stderr), changes).String())
+	if old.CA+old.Keys != "" && next.CA+next.Keys == "" {
+		flag := cmp.Or(term.Mark(old.CA != "", "--ca"), "--keys")
+		cli.Notef(a.App, "warning: %s has lost its %s. To keep that, repeat the command with it\n", next.Name, flag)
+	}
+	if old.SignOn == nil || next.SignOn == nil {
+		return
+	}
+	for _, address := range old.SignOn.ReturnURLs {
+		if !slices.Contains(next.SignOn.ReturnURLs, address) {
+			cli.Notef(a.App, "warning: nobody can sign in at %s any more. To keep an address, repeat its --return-url\n", term.Printable(address))
+		}
+	}
 }
 
 func checkTTL(flag string, ttl time.Duration) error {

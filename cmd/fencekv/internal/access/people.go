@@ -18,21 +18,37 @@ func (now *accessNow) person(name string) (*wire.SignedIn, error) {
 	if _, err := now.principal(name); err == nil || now.hasCredential(name) {
 		return nil, nil
 	}
-	var found *wire.SignedIn
+	if i := slices.IndexFunc(now.People, func(p wire.SignedIn) bool { return p.ID == name }); i >= 0 {
+		return &now.People[i], nil
+	}
+	found := now.peopleCalled(name)
+	switch len(found) {
+	case 0:
+		return nil, nil
+	case 1:
+		return &found[0], nil
+	}
 	var ids []string
+	for _, p := range found {
+		ids = append(ids, p.ID)
+	}
+	return nil, fmt.Errorf("%d people are called %s\nName one by their ID: %s", len(ids), term.Printable(name), strings.Join(ids, ", "))
+}
+
+// peopleCalled returns the people with exactly this name, or else those whose name differs only in case.
+func (now *accessNow) peopleCalled(name string) []wire.SignedIn {
+	var exact, similar []wire.SignedIn
 	for _, p := range now.People {
-		if p.ID == name {
-			return &p, nil
-		}
 		if p.Name == name {
-			found = &p
-			ids = append(ids, p.ID)
+			exact = append(exact, p)
+		} else if strings.EqualFold(p.Name, name) {
+			similar = append(similar, p)
 		}
 	}
-	if len(ids) > 1 {
-		return nil, fmt.Errorf("%d people are called %s\nName one by their ID: %s", len(ids), term.Printable(name), strings.Join(ids, ", "))
+	if exact != nil {
+		return exact
 	}
-	return found, nil
+	return similar
 }
 
 func (now *accessNow) hasCredential(id string) bool {
@@ -79,19 +95,21 @@ func (a *accessApp) noteNamesakes(now *accessNow, name string) {
 	if _, err := now.principal(name); err != nil {
 		return
 	}
-	for _, p := range now.People {
-		if p.Name == name {
-			cli.Notef(a.App, "This is about the principal %s. A person has that name, too. For them, use the ID %s\n", name, p.ID)
-		}
+	for _, p := range now.peopleCalled(name) {
+		cli.Notef(a.App, "This is about the principal %s. A person has that name, too. For them, use the ID %s\n", name, p.ID)
 	}
 }
 
 // orSignedOut adds another explanation to the error for an unknown name, which may be nil.
 func (now *accessNow) orSignedOut(err error) error {
-	if err == nil || !slices.ContainsFunc(now.Issuers, func(i wire.Issuer) bool { return i.SignOn != nil }) {
+	if err == nil || !now.hasSignOn() {
 		return err
 	}
 	return fmt.Errorf("%w\nA person is known only while they have a session. See fencekv access ls --people", err)
+}
+
+func (now *accessNow) hasSignOn() bool {
+	return slices.ContainsFunc(now.Issuers, func(i wire.Issuer) bool { return i.SignOn != nil })
 }
 
 func (a *accessApp) listPeople(now *accessNow) error {

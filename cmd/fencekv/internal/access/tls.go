@@ -50,7 +50,7 @@ listens there if that is an IP address, and otherwise on all addresses.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			defer watchTLSFiles(a, args[0])()
-			return initTLS(a.Stdout, args[0], nodes, clients, settings)
+			return initTLS(a, args[0], nodes, clients, settings)
 		},
 	}
 	initialize.Flags().StringArrayVar(&nodes, "node", nil, "make a certificate for this node; `NAME=HOST,HOST`")
@@ -153,7 +153,8 @@ gets its key now, so run this as the user of the node, and with its
 	return cmd
 }
 
-func initTLS(out io.Writer, dir string, nodes, clients []string, settings bool) error {
+func initTLS(a *cli.App, dir string, nodes, clients []string, settings bool) error {
+	out := a.Stdout
 	hosts := map[string][]string{}
 	var names []string
 	for _, node := range nodes {
@@ -167,6 +168,9 @@ func initTLS(out io.Writer, dir string, nodes, clients []string, settings bool) 
 		if strings.ContainsAny(list, `"'`) {
 			return fmt.Errorf("--node %s has quotes in a host, so no client would accept the certificate\nRemove them", term.Printable(node))
 		}
+		if err := checkOneNode(name, hosts[name]); err != nil {
+			return err
+		}
 		names = append(names, name)
 	}
 	installed := machines{dir, names, hosts}
@@ -174,6 +178,9 @@ func initTLS(out io.Writer, dir string, nodes, clients []string, settings bool) 
 		if err := installed.check(); err != nil {
 			return err
 		}
+	}
+	for _, name := range names {
+		warnOfHosts(a, name, hosts[name])
 	}
 	ca, err := authority.Open(dir)
 	created := errors.Is(err, authority.ErrNone)
@@ -209,6 +216,35 @@ func initTLS(out io.Writer, dir string, nodes, clients []string, settings bool) 
 		return err
 	}
 	return showServeLine(out, ca, dir, names, hosts, known > len(hosts))
+}
+
+// checkOneNode refuses a list of nodes, such as --peers takes, in the place of one node's hosts.
+func checkOneNode(name string, hosts []string) error {
+	wrong := slices.IndexFunc(hosts, func(host string) bool { return strings.Contains(host, "=") })
+	if wrong < 0 {
+		return nil
+	}
+	right := "--node " + name + "=" + hosts[0]
+	for _, host := range hosts[1:] {
+		if strings.Contains(host, "=") {
+			right += " --node " + host
+		} else {
+			right += "," + host
+		}
+	}
+	if wrong == 0 {
+		right = "--node NAME=HOST --node NAME=HOST"
+	}
+	return fmt.Errorf("--node %s: %q is no host\nGive each node its own flag: %s", name, hosts[wrong], right)
+}
+
+// warnOfHosts names those that no client will match. The certificate still works for the others.
+func warnOfHosts(a *cli.App, name string, hosts []string) {
+	for _, host := range hosts {
+		if net.ParseIP(host) == nil && !hostName.MatchString(strings.TrimPrefix(host, "*.")) {
+			cli.Notef(a, "warning: --node %s: %q is no host. Give a DNS name or an IP address, without scheme or port\n", name, host)
+		}
+	}
 }
 
 // showServeLine prints how to start the first of the new nodes. It joins a cluster if there are others, or

@@ -1,4 +1,4 @@
-package login
+package accessinput
 
 import (
 	"crypto"
@@ -15,8 +15,6 @@ import (
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
-
-	"github.com/fencekv/fencekv/fsm"
 )
 
 // maxKeys limits the keys of an issuer, because a token is compared with each.
@@ -24,35 +22,9 @@ const maxKeys = 64
 
 var errPrivateKey = errors.New("contain a private key. Give only public ones")
 
-// CheckIssuer returns an *fsm.InvalidError if no token could ever be checked with these settings.
-func CheckIssuer(i *fsm.Issuer) error {
-	invalid := func(field string, err error) error {
-		return &fsm.InvalidError{Field: field, Problem: fmt.Sprintf("of %.64q %v", i.Name, err)}
-	}
-	if field, err := checkSignOn(i); err != nil {
-		return invalid(field, err)
-	}
-	if i.Keys != "" {
-		if i.CA != "" {
-			return invalid("ca", errors.New("is of no use, because its keys are given and not fetched"))
-		}
-		if _, err := parseKeys(i.Keys); err != nil {
-			return invalid("keys", err)
-		}
-		return nil
-	}
-	if _, err := parseIssuerURL(i.URL); err != nil {
-		return invalid("url", err)
-	}
-	if _, err := parseCA(i.CA); err != nil {
-		return invalid("ca", err)
-	}
-	return nil
-}
-
-// parseKeys returns the usable keys in a JSON Web Key Set, or in PEM blocks. Its errors continue a
+// ParseKeys returns the usable keys in a JSON Web Key Set, or in PEM blocks. Its errors continue a
 // sentence that begins with "the keys".
-func parseKeys(text string) ([]crypto.PublicKey, error) {
+func ParseKeys(text string) ([]crypto.PublicKey, error) {
 	parse := parsePEMKeys
 	if strings.HasPrefix(strings.TrimSpace(text), "{") {
 		parse = parseKeySet
@@ -111,8 +83,8 @@ func isUsable(key crypto.PublicKey) bool {
 	return false
 }
 
-// formatKeys returns keys in PEM. The same keys give the same text, in whatever order they come.
-func formatKeys(keys []crypto.PublicKey) (string, error) {
+// FormatKeys returns keys in PEM. The same keys give the same text, in whatever order they come.
+func FormatKeys(keys []crypto.PublicKey) (string, error) {
 	var blocks []string
 	for _, key := range keys {
 		der, err := x509.MarshalPKIXPublicKey(key)
@@ -125,8 +97,8 @@ func formatKeys(keys []crypto.PublicKey) (string, error) {
 	return strings.Join(slices.Compact(blocks), ""), nil
 }
 
-// parseCA returns nil for an empty text, which stands for the CAs of the system.
-func parseCA(text string) (*x509.CertPool, error) {
+// ParseCA returns nil for an empty text, which stands for the CAs of the system.
+func ParseCA(text string) (*x509.CertPool, error) {
 	if text == "" {
 		return nil, nil
 	}
