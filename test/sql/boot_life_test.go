@@ -26,24 +26,32 @@ func TestBootLife(t *testing.T) {
 
 // If this fails, a refresh undoes good rollouts, or Jasypt stops the live values.
 func TestBootCloud(t *testing.T) {
-	s := newBootStage(t, 1)
 	cloud := counterparts.Chosen(t, "spring-cloud")
 	if cloud == nil {
 		t.Skip("make suite NAME=matrix runs this")
 	}
+	own := regexp.MustCompile(`^(spring-cloud|spring-security|jasypt)`) // the rest is another version of Boot
+	classes := []string{"Cloud"}
+	var jars []string
 	for _, jar := range cloud.Jars {
-		version, isContext := strings.CutPrefix(filepath.Base(jar), "spring-cloud-context-")
-		if isContext {
-			cloud.Met(t, version)
+		name := filepath.Base(jar)
+		if own.MatchString(name) {
+			jars = append(jars, jar)
+		}
+		if strings.HasPrefix(name, "spring-cloud-context-") {
+			cloud.Met(t, name)
+		}
+		if strings.HasPrefix(name, "jasypt-spring-boot-starter-") {
+			classes = append(classes, "Jasypt")
 		}
 	}
-	own := regexp.MustCompile(`/(spring-cloud|spring-security|jasypt)[^/]*$`) // the rest is another version of Boot
-	for _, jar := range cloud.Jars {
-		if own.MatchString(jar) {
-			s.classes = append(s.classes, jar)
-		}
+	for _, class := range classes {
+		t.Run(class, func(t *testing.T) {
+			s := newBootStage(t, 1)
+			s.classes = append(s.classes, jars...)
+			s.runsWith = bootWithoutWeb
+			check(t, os.CopyFS(s.dir, os.DirFS("testdata/boot-"+strings.ToLower(class))))
+			s.runCases(class)
+		})
 	}
-	s.runsWith = bootWithoutWeb
-	check(t, os.CopyFS(s.dir, os.DirFS("testdata/boot-cloud")))
-	s.runCases("Cloud")
 }

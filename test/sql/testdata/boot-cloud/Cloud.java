@@ -1,17 +1,14 @@
 package boot;
 
 import io.fencekv.Fencekv;
-import io.fencekv.spring.LiveProperties;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Supplier;
-import org.jasypt.encryption.StringEncryptor;
 import org.springframework.cloud.context.refresh.ContextRefresher;
 import org.springframework.context.ApplicationContext;
 
-/** Libraries that wrap or replace the property sources: Spring Cloud and Jasypt. */
+/** Spring Cloud's refresh, which loads all imports again. Jasypt takes part if it is there. */
 final class Cloud extends Cases {
   private static final String PASSWORD = "jasypt.encryptor.password=test";
   private static final String NO_JASYPT = "spring.autoconfigure.exclude="
@@ -20,6 +17,7 @@ final class Cloud extends Cases {
   public void refreshReusesTheConsumer() throws Exception {
     shell("fencekv put refreshed/limits/items 1");
     try (var app = start(Life.WholeShop.class, Life.IMPORT + "fencekv:refreshed/", NO_JASYPT)) {
+      await(() -> consumers("refreshed/") > 0);
       expect("1", refreshed(app));
       expect(1, consumers("refreshed/"));
       shell("echo 'limits: {items: 2}' | fencekv apply - refreshed/ --rollout");
@@ -29,7 +27,7 @@ final class Cloud extends Cases {
       expect("2", refreshed(app));
       expect(true, app.getBean(Checkout.class).accepts(2));
     }
-    expect(0, consumers("refreshed/"));
+    await(() -> consumers("refreshed/") == 0);
   }
 
   public void refreshKeepsToTheStages() throws Exception {
@@ -37,6 +35,7 @@ final class Cloud extends Cases {
     String layers = Life.IMPORT + "fencekv:turns/";
     try (var one = start(Life.WholeShop.class, layers, PASSWORD, "fencekv.consumer=one");
         var two = start(Life.WholeShop.class, layers, PASSWORD, "fencekv.consumer=two")) {
+      await(() -> consumers("turns/") > 1);
       refreshed(one);
       expect(2, consumers("turns/"));
       var rollout = CompletableFuture.supplyAsync(() -> failureOf(() -> shell(
@@ -57,20 +56,7 @@ final class Cloud extends Cases {
     try (var app = start(Life.WholeShop.class, "spring.config.name=added", NO_JASYPT)) {
       Files.writeString(Path.of("added.properties"), Life.IMPORT + "fencekv:added/");
       expect("4", refreshed(app));
-      expect(0, consumers("added/"));
-    }
-  }
-
-  public void jasypt() throws Exception {
-    shell("fencekv put encrypted/limits/items 1");
-    try (var app = start(Life.WholeShop.class, Life.IMPORT + "fencekv:encrypted/", PASSWORD)) {
-      Supplier<Limits> limits = app.getBean(LiveProperties.class).of(Limits.class);
-      String five = app.getBean("lazyJasyptStringEncryptor", StringEncryptor.class).encrypt("5");
-      shell("echo 'limits: {items: ENC(" + five + ")}' | fencekv apply - encrypted/ --rollout");
-      expect(5, limits.get().items());
-      fails("the old values are back",
-          () -> shell("echo 'limits: {items: 0}' | fencekv apply - encrypted/ --rollout"));
-      expect(5, limits.get().items());
+      await(() -> consumers("added/") == 0);
     }
   }
 

@@ -140,7 +140,7 @@ final class Life extends Cases {
     try (var log = new Output(); var app = start(Shop.class, layers, cache, DOWN, hasty)) {
       has("but this program uses", log.text());
     }
-    fails("but this program uses",
+    fails(System.getenv("FENCEKV_ADDR") + ", but this program uses " + System.getenv("UNAVAILABLE"),
         () -> start(Shop.class, layers, cache, DOWN, hasty, "fencekv.strict-cache=true"));
   }
 

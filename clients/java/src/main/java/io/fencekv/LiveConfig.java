@@ -233,7 +233,7 @@ public final class LiveConfig<T> implements Supplier<T>, AutoCloseable {
         refuse(new Refusal(null, answer.verdict(), answer.verdict().fact("detail").orElse("")));
       } else if (isEmptyReplacement(answer)) {
         var empty = new DocumentException(String.join(",", options.layers()), "is empty in a new "
-            + "cluster, so the old values stay. Store one, or restart without the cache", null);
+            + "cluster, so the old values stay. Store a key, or restart without the cache", null);
         refuse(new Refusal(null, empty, ConfigValues.reasonOf(empty)));
       } else if (values.areOf(answer.document())) {
         refusal = null;
